@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use benches::members::Members;
+use benches::members::SimulatedCluster;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use simulator::determinism::simulate;
 
-fn etcd(criterion: &mut Criterion) {
+fn bench_etcd(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("etcd");
     group.sample_size(10).measurement_time(Duration::from_secs(10));
     let operations = 200;
@@ -16,7 +16,8 @@ fn etcd(criterion: &mut Criterion) {
         group.bench_function(format!("200 puts to {size} members"), |bencher| {
             bencher.iter(|| {
                 let done = simulate(1, async |simulation| {
-                    let mut client = Members::start(&simulation, size).await.client().await;
+                    let mut client =
+                        SimulatedCluster::start(&simulation, size).await.client().await;
                     for number in 0..operations {
                         let key = format!("k{}", number % 10);
                         client.put(key, "value", None).await.expect("taken");
@@ -28,7 +29,8 @@ fn etcd(criterion: &mut Criterion) {
         group.bench_function(format!("200 reads of {size} members"), |bencher| {
             bencher.iter(|| {
                 let done = simulate(1, async |simulation| {
-                    let mut client = Members::start(&simulation, size).await.client().await;
+                    let mut client =
+                        SimulatedCluster::start(&simulation, size).await.client().await;
                     for _ in 0..operations {
                         client.get("k", None).await.expect("read");
                     }
@@ -40,5 +42,5 @@ fn etcd(criterion: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, etcd);
+criterion_group!(benches, bench_etcd);
 criterion_main!(benches);

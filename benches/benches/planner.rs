@@ -7,7 +7,7 @@ use criterion::{Criterion, criterion_group, criterion_main};
 use jiff::Timestamp;
 use operator::plan::plan;
 
-fn planner(criterion: &mut Criterion) {
+fn bench_planner(criterion: &mut Criterion) {
     for (name, voters, size) in
         [("settled at 5", 5, 5), ("growing 3 to 5", 3, 5), ("shrinking 5 to 3", 5, 3)]
     {
@@ -18,5 +18,5 @@ fn planner(criterion: &mut Criterion) {
     }
 }
 
-criterion_group!(benches, planner);
+criterion_group!(benches, bench_planner);
 criterion_main!(benches);

@@ -6,33 +6,33 @@ use benches::runs;
 use criterion::{Criterion, criterion_group, criterion_main};
 use scenarios::{
     faults::Fault,
-    fuzz::{attempt, generate, shrink::shrink},
+    fuzz::{generate, run_attempt, shrink::shrink},
 };
 
-fn calm(criterion: &mut Criterion) {
+fn bench_scenarios(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("scenario");
     group.sample_size(10).measurement_time(Duration::from_secs(10));
     for size in [1, 3, 5] {
-        let minutes = runs::calm(size, "10m");
+        let minutes = runs::idle_scenario(size, "10m");
         group.bench_function(format!("10 idle minutes, {size} members"), |bencher| {
-            bencher.iter(|| runs::pass(&minutes, 1));
+            bencher.iter(|| runs::run_to_completion(&minutes, 1));
         });
     }
-    let walk = runs::walk();
+    let walk = runs::scaling_scenario();
     group.bench_function("scale 1-3-5-3-1", |bencher| {
-        bencher.iter(|| runs::pass(&walk, 1));
+        bencher.iter(|| runs::run_to_completion(&walk, 1));
     });
     group.finish();
 }
 
-fn chaos(criterion: &mut Criterion) {
+fn bench_fuzzing(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("fuzz");
     group.sample_size(10).measurement_time(Duration::from_secs(20));
     let kinds = Fault::kinds();
     group.bench_function("8 seeds", |bencher| {
         bencher.iter(|| {
             for seed in 1..=8 {
-                black_box(attempt(&generate::scenario(seed, &kinds), seed));
+                black_box(run_attempt(&generate::scenario(seed, &kinds), seed));
             }
         });
     });
@@ -44,5 +44,5 @@ fn chaos(criterion: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, calm, chaos);
+criterion_group!(benches, bench_scenarios, bench_fuzzing);
 criterion_main!(benches);

@@ -2,15 +2,15 @@
 
 use jiff::Timestamp;
 use serde_json::json;
-use simulator::kubernetes::api::{Answer, ApiServer, Reply, Request, Watch};
+use simulator::kubernetes::api::{ApiResponse, ApiServer, Reply, Request, Watch};
 
 /// A simulated API server that benchmarks call in-process.
-pub struct Api {
+pub struct BenchApiServer {
     server: ApiServer,
     now: Timestamp,
 }
 
-impl Api {
+impl BenchApiServer {
     /// Creates a server with `count` pods in the namespace `default`.
     #[must_use]
     pub fn with_pods(count: u16) -> Self {
@@ -21,7 +21,7 @@ impl Api {
                 "apiVersion": "v1", "kind": "Pod", "metadata": {"name": format!("pod-{number}")},
                 "spec": {"containers": [{"name": "etcd", "image": "etcd:v3.5.21"}]},
             });
-            api.ask("POST", "/api/v1/namespaces/default/pods", &pod.to_string());
+            api.send("POST", "/api/v1/namespaces/default/pods", &pod.to_string());
         }
         api
     }
@@ -31,11 +31,11 @@ impl Api {
     /// # Panics
     ///
     /// Panics if the request is rejected or starts a watch.
-    pub fn ask(&mut self, method: &str, path: &str, body: &str) -> Reply {
-        match self.server.handle(self.now, &request(method, path, body)) {
-            Answer::Reply(reply) if reply.code < 300 => reply,
-            Answer::Reply(reply) => panic!("{method} {path}: {}", reply.value()),
-            Answer::Watch(_) => panic!("{method} {path} is a watch"),
+    pub fn send(&mut self, method: &str, path: &str, body: &str) -> Reply {
+        match self.server.handle(self.now, &build_request(method, path, body)) {
+            ApiResponse::Reply(reply) if reply.code < 300 => reply,
+            ApiResponse::Reply(reply) => panic!("{method} {path}: {}", reply.value()),
+            ApiResponse::Watch(_) => panic!("{method} {path} is a watch"),
         }
     }
 
@@ -47,20 +47,20 @@ impl Api {
     pub fn watch(&mut self, path: &str, count: u16) -> Vec<Watch> {
         let revision = self.server.revision();
         let path = format!("{path}?watch=true&resourceVersion={revision}");
-        let mut open = || match self.server.handle(self.now, &request("GET", &path, "")) {
-            Answer::Watch(watch) => *watch,
-            Answer::Reply(reply) => panic!("{path}: {}", reply.value()),
+        let mut open = || match self.server.handle(self.now, &build_request("GET", &path, "")) {
+            ApiResponse::Watch(watch) => *watch,
+            ApiResponse::Reply(reply) => panic!("{path}: {}", reply.value()),
         };
         (0..count).map(|_| open()).collect()
     }
 
     /// Polls `watch` and returns the number of events received.
-    pub fn told(&self, watch: &mut Watch) -> usize {
+    pub fn poll_event_count(&self, watch: &mut Watch) -> usize {
         watch.step(&self.server, self.now).lines.len()
     }
 }
 
-fn request(method: &str, path: &str, body: &str) -> Request {
+fn build_request(method: &str, path: &str, body: &str) -> Request {
     let kind = match (method, path.contains("fieldManager=")) {
         ("PATCH", true) => "application/apply-patch+yaml",
         ("PATCH", false) => "application/merge-patch+json",

@@ -5,13 +5,13 @@ use std::{fs, time::Duration};
 use scenarios::memory::memory_kib;
 
 /// The unit of the CPU times in `/proc` (`USER_HZ`), which is 10 ms on all supported platforms.
-const TICK: Duration = Duration::from_millis(10);
+const CLOCK_TICK: Duration = Duration::from_millis(10);
 
 /// Runs `work` and returns its result and the CPU time used.
-pub fn on_a_core<T>(work: impl FnOnce() -> T) -> (T, Duration) {
-    let before = core_time();
+pub fn measure_cpu_time<T>(work: impl FnOnce() -> T) -> (T, Duration) {
+    let before = process_cpu_time();
     let done = work();
-    (done, core_time().saturating_sub(before))
+    (done, process_cpu_time().saturating_sub(before))
 }
 
 /// Returns the user and system CPU time of this process.
@@ -20,13 +20,13 @@ pub fn on_a_core<T>(work: impl FnOnce() -> T) -> (T, Duration) {
 ///
 /// Panics if `/proc/self/stat` cannot be read.
 #[must_use]
-pub fn core_time() -> Duration {
+pub fn process_cpu_time() -> Duration {
     let text = fs::read_to_string("/proc/self/stat").expect("/proc/self/stat is readable on Linux");
     // Skip the program name, which is in parentheses and may contain spaces.
     let (_, fields) = text.rsplit_once(')').unwrap_or_default();
     let of_user_and_system = fields.split_whitespace().skip(11).take(2);
     let ticks = of_user_and_system.filter_map(|field| field.parse::<u32>().ok());
-    TICK * ticks.sum::<u32>()
+    CLOCK_TICK * ticks.sum::<u32>()
 }
 
 /// Returns a process's memory figure from [`memory_kib`], converted to MiB.
@@ -40,8 +40,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_takes_time_and_memory() {
-        let (sum, took) = on_a_core(|| (0..200_000_000u64).fold(0, |sum, it| sum ^ (it * it)));
+    fn cpu_time_and_memory_are_measured() {
+        let (sum, took) =
+            measure_cpu_time(|| (0..200_000_000u64).fold(0, |sum, it| sum ^ (it * it)));
         assert_ne!(sum, 1);
         assert!(took > Duration::ZERO);
         assert!(memory_mib("self", "VmHWM:").is_some_and(|mib| mib > 1.0));

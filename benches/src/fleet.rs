@@ -18,13 +18,13 @@ use tokio::time::Instant;
 
 /// The number of clusters per namespace. Controllers scan whole namespaces, so a single namespace would be an
 /// unrealistic load.
-const PER_NAMESPACE: usize = 20;
+const CLUSTERS_PER_NAMESPACE: usize = 20;
 /// The maximum number of clusters created concurrently, which a control plane on one core can keep up with.
-const AT_ONCE: usize = 50;
+const MAX_CONCURRENT_LAUNCHES: usize = 50;
 
 /// An error while creating or updating the clusters.
 #[derive(Debug, thiserror::Error)]
-pub enum FleetFailed {
+pub enum FleetError {
     /// An API server request failed.
     #[error("call the API server: {0}")]
     Refused(#[from] kube::Error),
@@ -60,23 +60,26 @@ impl Fleet {
     /// # Errors
     ///
     /// Fails if an API request or a watch fails.
-    pub async fn launch(&self) -> Result<(), FleetFailed> {
+    pub async fn launch(&self) -> Result<(), FleetError> {
         let namespaces = Api::<Namespace>::all(self.client.clone());
-        for number in (0..self.count).step_by(PER_NAMESPACE) {
+        for number in (0..self.count).step_by(CLUSTERS_PER_NAMESPACE) {
             let namespace = Namespace {
-                metadata: ObjectMeta { name: Some(namespace(number)), ..ObjectMeta::default() },
+                metadata: ObjectMeta {
+                    name: Some(namespace_name(number)),
+                    ..ObjectMeta::default()
+                },
                 ..Namespace::default()
             };
             let params = PostParams::default();
             namespaces.create(&params, &namespace).await?;
         }
         let launches = stream::iter(0..self.count).map(|number| self.launch_one(number));
-        let launches = launches.buffer_unordered(AT_ONCE);
+        let launches = launches.buffer_unordered(MAX_CONCURRENT_LAUNCHES);
         launches.try_for_each(|()| future::ready(Ok(()))).await
     }
 
-    async fn launch_one(&self, number: usize) -> Result<(), FleetFailed> {
-        let (clusters, name) = (self.clusters(number), name(number));
+    async fn launch_one(&self, number: usize) -> Result<(), FleetError> {
+        let (clusters, name) = (self.cluster_api(number), cluster_name(number));
         let mut cluster = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
             "metadata": {"name": name}, "spec": {"size": self.members},
@@ -104,11 +107,11 @@ impl Fleet {
     /// # Errors
     ///
     /// Fails if an API request or a watch fails.
-    pub async fn change(&self, times: usize) -> Result<Vec<Duration>, FleetFailed> {
+    pub async fn measure_edit_latencies(&self, times: usize) -> Result<Vec<Duration>, FleetError> {
         let mut took = Vec::new();
         for time in 0..times {
             let (lap, number) = (time / self.count, time % self.count);
-            let (clusters, name) = (self.clusters(number), name(number));
+            let (clusters, name) = (self.cluster_api(number), cluster_name(number));
             let policy = if lap % 2 == 0 { "Delete" } else { "Retain" };
             let spec = json!({"spec": {"storage": {"retentionPolicy": policy}}});
             let (patch, params) = (Patch::Merge(spec), PatchParams::default());
@@ -124,15 +127,15 @@ impl Fleet {
         Ok(took)
     }
 
-    fn clusters(&self, number: usize) -> Api<EtcdCluster> {
-        Api::namespaced(self.client.clone(), &namespace(number))
+    fn cluster_api(&self, number: usize) -> Api<EtcdCluster> {
+        Api::namespaced(self.client.clone(), &namespace_name(number))
     }
 }
 
-fn namespace(number: usize) -> String {
-    format!("team-{}", number / PER_NAMESPACE)
+fn namespace_name(number: usize) -> String {
+    format!("team-{}", number / CLUSTERS_PER_NAMESPACE)
 }
 
-fn name(number: usize) -> String {
+fn cluster_name(number: usize) -> String {
     format!("c{number}")
 }

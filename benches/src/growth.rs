@@ -7,11 +7,11 @@ use std::{env, error::Error, fs, path::Path, process::Command};
 use clap::ValueEnum;
 use serde_json::json;
 
-use crate::idle::{Idle, Took};
+use crate::idle::{Idle, IdleMeasurements};
 
 /// The dimension to scale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Curve {
+pub enum ScalingCurve {
     /// The number of one-member clusters, each idle for ten minutes.
     Clusters,
     /// The number of members in one cluster, idle for an hour.
@@ -20,7 +20,7 @@ pub enum Curve {
     Days,
 }
 
-impl Curve {
+impl ScalingCurve {
     const ALL: [Self; 3] = [Self::Clusters, Self::Members, Self::Days];
 
     fn name(self) -> &'static str {
@@ -54,15 +54,15 @@ impl Curve {
 /// # Errors
 ///
 /// Fails if a measurement fails or a file cannot be written.
-pub fn report(only: &[Curve], folder: &Path) -> Result<(), Box<dyn Error>> {
+pub fn report(only: &[ScalingCurve], folder: &Path) -> Result<(), Box<dyn Error>> {
     fs::create_dir_all(folder)?;
-    let chosen = Curve::ALL.into_iter();
+    let chosen = ScalingCurve::ALL.into_iter();
     for curve in chosen.filter(|curve| only.is_empty() || only.contains(curve)) {
         let mut points = Vec::new();
-        println!("{}", heading(curve));
+        println!("{}", table_header(curve));
         for (x, idle) in curve.points() {
-            let took = in_a_process(idle)?;
-            println!("{}", row(x, idle, &took));
+            let took = measure_in_subprocess(idle)?;
+            println!("{}", table_row(x, idle, &took));
             points.push(json!({"idle": idle, "took": took}));
             let file = folder.join(format!("{}.json", curve.name()));
             fs::write(file, serde_json::to_string_pretty(&points)?)?;
@@ -77,7 +77,7 @@ pub fn report(only: &[Curve], folder: &Path) -> Result<(), Box<dyn Error>> {
 /// # Errors
 ///
 /// Fails if the child process does not produce a result.
-pub fn in_a_process(idle: Idle) -> Result<Took, Box<dyn Error>> {
+pub fn measure_in_subprocess(idle: Idle) -> Result<IdleMeasurements, Box<dyn Error>> {
     let options = [
         ("--clusters", idle.clusters as u64),
         ("--members", u64::from(idle.members)),
@@ -103,7 +103,7 @@ pub fn in_a_process(idle: Idle) -> Result<Took, Box<dyn Error>> {
     Ok(serde_json::from_slice(&output.stdout)?)
 }
 
-fn heading(curve: Curve) -> String {
+fn table_header(curve: ScalingCurve) -> String {
     format!(
         "{:>8} {:>10} {:>12} {:>12} {:>8} {:>12} {:>8} {:>16}",
         curve.name(),
@@ -117,7 +117,7 @@ fn heading(curve: Curve) -> String {
     )
 }
 
-fn row(x: f64, idle: Idle, took: &Took) -> String {
+fn table_row(x: f64, idle: Idle, took: &IdleMeasurements) -> String {
     format!(
         "{x:>8.3} {:>10.1} {:>12.2} {:>12.0} {:>8.0} {:>12.2} {:>8} {:>8.1} {:>8.1}",
         took.launch_s,

@@ -5,17 +5,17 @@
 use std::time::Duration;
 
 use clap::Args;
-use scenarios::{show::progress::Progress, world::Calls};
+use scenarios::{show::progress::Progress, world::CallCounts};
 use serde::{Deserialize, Serialize};
 use simulator::{
     determinism::{Simulation, SimulationOptions, simulate_with},
     net::SimNetOptions,
-    world::{Counter, Operator, SimWorld, WorldOptions},
+    world::{CallCounter, Operator, SimWorld, WorldOptions},
 };
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    cost::{core_time, memory_mib},
+    cost::{memory_mib, process_cpu_time},
     fleet::Fleet,
 };
 
@@ -23,13 +23,13 @@ use crate::{
 const MEMBERS_PER_NODE: usize = 60;
 /// IP addresses for the API server, the operator and the user, plus spares because a released address is not reused
 /// immediately.
-const OTHER_ADDRESSES: usize = 16;
+const EXTRA_ADDRESSES: usize = 16;
 
 /// The size and duration of an idle benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, Args)]
 pub struct Idle {
     /// The number of clusters.
-    #[arg(long, default_value_t = 1, value_parser = at_least_one)]
+    #[arg(long, default_value_t = 1, value_parser = parse_cluster_count)]
     pub clusters: usize,
     /// The number of members in each cluster.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=9))]
@@ -46,7 +46,7 @@ pub struct Idle {
     pub changes: usize,
 }
 
-fn at_least_one(text: &str) -> Result<usize, String> {
+fn parse_cluster_count(text: &str) -> Result<usize, String> {
     let number = text.parse::<usize>().map_err(|error| error.to_string())?;
     let some = (number > 0).then_some(number);
     some.ok_or_else(|| "at least one cluster is required".to_owned())
@@ -55,19 +55,19 @@ fn at_least_one(text: &str) -> Result<usize, String> {
 impl Idle {
     /// Returns the number of nodes needed for all members, at least 3.
     #[must_use]
-    pub fn nodes(&self) -> usize {
-        (self.pods() / MEMBERS_PER_NODE).max(3)
+    pub fn node_count(&self) -> usize {
+        (self.pod_count() / MEMBERS_PER_NODE).max(3)
     }
 
-    fn pods(&self) -> usize {
+    fn pod_count(&self) -> usize {
         self.clusters * self.members as usize
     }
 
     /// Returns simulation options with enough IP addresses for every member and node.
-    fn simulation(&self) -> SimulationOptions {
+    fn simulation_options(&self) -> SimulationOptions {
         let usual = SimulationOptions::new(1);
-        let addresses =
-            u16::try_from(self.pods() + self.nodes() + OTHER_ADDRESSES).unwrap_or(u16::MAX);
+        let addresses = u16::try_from(self.pod_count() + self.node_count() + EXTRA_ADDRESSES)
+            .unwrap_or(u16::MAX);
         let net = SimNetOptions { addresses: addresses.max(usual.net.addresses), ..usual.net };
         SimulationOptions { net, ..usual }
     }
@@ -75,7 +75,7 @@ impl Idle {
 
 /// The measurements of an idle benchmark in the simulated world.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Took {
+pub struct IdleMeasurements {
     /// Simulated seconds until all clusters were running.
     pub launch_s: f64,
     /// CPU seconds used until all clusters were running.
@@ -100,49 +100,51 @@ pub struct Took {
 ///
 /// Panics if the simulation or the clusters fail to start.
 #[must_use]
-pub fn idle(idle: Idle) -> Took {
+pub fn run_idle_benchmark(idle: Idle) -> IdleMeasurements {
     let body = async |simulation: Simulation| {
-        let options = WorldOptions { nodes: idle.nodes(), ..WorldOptions::new(simulation.seed) };
+        let options =
+            WorldOptions { nodes: idle.node_count(), ..WorldOptions::new(simulation.seed) };
         let sim = SimWorld::start(&simulation, options, Vec::new()).await;
         let world = sim.expect("addresses for all").world;
         world.install_crd().expect("the CRD is valid");
         let operator = world.start_operator(operator::Options::default());
         let operator = operator.expect("an address for the operator");
         let user = world.net().add_host("user").expect("an address for a user");
-        let counter = Counter::default();
+        let counter = CallCounter::default();
         let client = world.private_kube_client(user, "user", &counter).await;
         let client = client.expect("a port for a user");
-        watch(
+        measure_fleet(
             idle,
             &operator,
             &Fleet::new(client, idle.clusters, idle.members).with_backups(idle.backups),
         )
         .await
     };
-    simulate_with(idle.simulation(), body).unwrap_or_else(|failed| panic!("failed to {failed}"))
+    simulate_with(idle.simulation_options(), body)
+        .unwrap_or_else(|failed| panic!("failed to {failed}"))
 }
 
-async fn watch(idle: Idle, operator: &Operator, fleet: &Fleet) -> Took {
-    let (began, core) = (Instant::now(), core_time());
+async fn measure_fleet(idle: Idle, operator: &Operator, fleet: &Fleet) -> IdleMeasurements {
+    let (began, core) = (Instant::now(), process_cpu_time());
     let mut progress = Progress::on_stderr();
     progress.show(&format!("launching {} clusters", idle.clusters));
     fleet.launch().await.unwrap_or_else(|failed| panic!("failed to {failed}"));
-    let (launched, launched_core) = (began.elapsed(), core_time());
+    let (launched, launched_core) = (began.elapsed(), process_cpu_time());
     // Wait for the final status write and the reconcile that follows it.
     sleep(Duration::from_secs(60)).await;
 
-    let (before, idle_core) = (calls(operator), core_time());
+    let (before, idle_core) = (operator_calls(operator), process_cpu_time());
     for minute in 0..idle.minutes {
         progress.show(&format!("idle for {minute} of {} minutes", idle.minutes));
         sleep(Duration::from_secs(60)).await;
     }
-    let (after, idled_core) = (calls(operator), core_time());
-    let answers = fleet.change(idle.changes).await;
+    let (after, idled_core) = (operator_calls(operator), process_cpu_time());
+    let answers = fleet.measure_edit_latencies(idle.changes).await;
     let mut answers = answers.unwrap_or_else(|failed| panic!("failed to {failed}"));
     answers.sort_unstable();
-    let sum = |calls: &Calls| calls.kubernetes.values().sum::<u64>();
-    let etcd = |calls: &Calls| calls.etcd.values().sum::<u64>();
-    Took {
+    let sum = |calls: &CallCounts| calls.kubernetes.values().sum::<u64>();
+    let etcd = |calls: &CallCounts| calls.etcd.values().sum::<u64>();
+    IdleMeasurements {
         launch_s: launched.as_secs_f64(),
         launch_core_s: (launched_core - core).as_secs_f64(),
         idle_core_s: (idled_core - idle_core).as_secs_f64(),
@@ -154,7 +156,7 @@ async fn watch(idle: Idle, operator: &Operator, fleet: &Fleet) -> Took {
     }
 }
 
-fn calls(operator: &Operator) -> Calls {
+fn operator_calls(operator: &Operator) -> CallCounts {
     let calls = operator.counter().calls();
-    Calls { kubernetes: calls.kubernetes, etcd: calls.etcd }
+    CallCounts { kubernetes: calls.kubernetes, etcd: calls.etcd }
 }

@@ -1,9 +1,6 @@
 //! Shared fixtures and measurements for benchmarks of the planner and the simulator. See `README.md` for how to read
 //! the results.
 
-// This crate is internal, so doc comments are optional.
-#![allow(missing_docs)]
-
 pub mod api;
 pub mod cost;
 pub mod fleet;
@@ -16,7 +13,7 @@ pub mod targets;
 
 use operator::{
     etcd::{Member, MemberReport},
-    identity::Identity,
+    identity::ClusterIdentity,
     observe::{Membership, Observed, PodView, StatefulSetView},
     validate::Desired,
 };
@@ -24,7 +21,7 @@ use operator::{
 /// Returns planner inputs for a healthy cluster with `voters` voting members and a desired size of `size`.
 #[must_use]
 pub fn healthy_cluster(voters: u32, size: u32) -> (Desired, Observed) {
-    let desired = desired(size);
+    let desired = desired_state(size);
     let mut observed = Observed {
         stateful_set: Some(StatefulSetView {
             replicas: voters,
@@ -52,13 +49,13 @@ pub fn healthy_cluster(voters: u32, size: u32) -> (Desired, Observed) {
             ..PodView::default()
         };
         observed.pods.insert(ordinal, pod);
-        observed.reports.insert(ordinal, Ok(report(&desired, id)));
+        observed.reports.insert(ordinal, Ok(member_report(&desired, id)));
     }
     observed.membership = Membership::Known { cluster_id: 1, members };
     (desired, observed)
 }
 
-fn report(desired: &Desired, id: u64) -> MemberReport {
+fn member_report(desired: &Desired, id: u64) -> MemberReport {
     MemberReport {
         member_id: id,
         cluster_id: 1,
@@ -73,9 +70,9 @@ fn report(desired: &Desired, id: u64) -> MemberReport {
     }
 }
 
-fn desired(size: u32) -> Desired {
+fn desired_state(size: u32) -> Desired {
     Desired {
-        identity: Identity {
+        identity: ClusterIdentity {
             name: "demo".into(),
             namespace: "default".into(),
             uid: "5f3e1c00-1111-4222-8333-444455556666".into(),

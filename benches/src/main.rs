@@ -5,7 +5,7 @@
 use std::{path::PathBuf, process::ExitCode};
 
 use benches::{
-    growth::{self, Curve},
+    growth::{self, ScalingCurve},
     idle::{self, Idle},
     served::{self, Programs},
     targets,
@@ -37,7 +37,7 @@ enum Command {
     Growth {
         /// The curve to measure (default: all).
         #[arg(long, value_enum)]
-        only: Vec<Curve>,
+        only: Vec<ScalingCurve>,
         /// The directory for the JSON results.
         #[arg(long, default_value = "growth", value_name = "FOLDER")]
         out: PathBuf,
@@ -62,9 +62,9 @@ fn main() -> ExitCode {
     let done = match Cli::parse().command {
         Command::Targets { json } => targets::report(json.as_deref()),
         Command::Growth { only, out } => growth::report(&only, &out),
-        Command::Idle(idle) => print(&idle::idle(idle)),
+        Command::Idle(idle) => print_json(&idle::run_idle_benchmark(idle)),
         Command::Served { idle, programs } => {
-            served::served(&programs, idle).and_then(|took| print(&took))
+            served::run_served_benchmark(&programs, idle).and_then(|took| print_json(&took))
         }
     };
     match done {
@@ -76,7 +76,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn print(took: &impl Serialize) -> Result<(), Box<dyn std::error::Error>> {
+fn print_json(took: &impl Serialize) -> Result<(), Box<dyn std::error::Error>> {
     println!("{}", serde_json::to_string(took)?);
     Ok(())
 }
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_is_sound() {
+    fn cli_definition_is_valid() {
         Cli::command().debug_assert();
     }
 }

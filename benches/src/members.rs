@@ -16,7 +16,7 @@ use tower::{
 };
 
 /// The running members of one simulated etcd cluster.
-pub struct Members {
+pub struct SimulatedCluster {
     net: Arc<dyn Net>,
     client: HostId,
     first: IpAddr,
@@ -24,15 +24,15 @@ pub struct Members {
 }
 
 /// A resolver that resolves no names, because all URLs use IP addresses.
-struct NoNames;
+struct NullResolver;
 
-impl Resolve for NoNames {
+impl Resolve for NullResolver {
     fn resolve(&self, _: &str) -> Vec<IpAddr> {
         Vec::new()
     }
 }
 
-impl Members {
+impl SimulatedCluster {
     /// Starts `size` members and waits until they have a leader.
     ///
     /// # Panics
@@ -69,7 +69,7 @@ impl Members {
                 label: name.clone(),
             };
             let (clock, trace) = (simulation.clock, simulation.trace.clone());
-            launch(Arc::clone(&net), Arc::new(NoNames), *host, clock, trace, start)
+            launch(Arc::clone(&net), Arc::new(NullResolver), *host, clock, trace, start)
         });
         let members = Self {
             _running: running.collect(),
@@ -98,7 +98,7 @@ impl Members {
             let net = Arc::clone(&net);
             async move {
                 let (host, port) = (uri.host().unwrap_or_default(), uri.port_u16().unwrap_or(80));
-                let stream = connect_by_name(net, Arc::new(NoNames), from, host, port).await;
+                let stream = connect_by_name(net, Arc::new(NullResolver), from, host, port).await;
                 stream.map(TokioIo::new)
             }
         });

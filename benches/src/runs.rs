@@ -3,7 +3,7 @@
 use scenarios::{
     scenario::{Scenario, parse},
     sim,
-    worlds::{Effort, Request},
+    worlds::{RunRequest, SimulationCost},
 };
 
 /// Returns a scenario that creates a cluster and leaves it idle for `lasting`, a duration such as `10m`.
@@ -12,7 +12,7 @@ use scenarios::{
 ///
 /// Panics if `lasting` is not a valid duration.
 #[must_use]
-pub fn calm(size: u32, lasting: &str) -> Scenario {
+pub fn idle_scenario(size: u32, lasting: &str) -> Scenario {
     let member = if size == 1 { "member" } else { "members" };
     let text = format!(
         "cluster demo: size {size}, version 3.5.21, volumes deleted with it\n\n\
@@ -29,7 +29,7 @@ pub fn calm(size: u32, lasting: &str) -> Scenario {
 ///
 /// Only if the bundled scenario file is invalid.
 #[must_use]
-pub fn walk() -> Scenario {
+pub fn scaling_scenario() -> Scenario {
     parse(include_str!("../../scenarios/files/walk-1-3-5-3-1.scenario")).expect("it parses")
 }
 
@@ -38,8 +38,8 @@ pub fn walk() -> Scenario {
 /// # Panics
 ///
 /// Panics if the scenario fails.
-pub fn pass(scenario: &Scenario, seed: u64) -> Effort {
-    let request = Request::new(scenario.clone(), seed);
+pub fn run_to_completion(scenario: &Scenario, seed: u64) -> SimulationCost {
+    let request = RunRequest::new(scenario.clone(), seed);
     let ran = sim::run(&request, &mut |_| {}).unwrap_or_else(|failed| panic!("{failed}"));
     assert_eq!(ran.outcome.reason, None);
     ran.effort.expect("a simulated run reports its effort")

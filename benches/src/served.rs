@@ -40,7 +40,7 @@ pub struct Programs {
 
 /// The measurements of an operator process with idle clusters.
 #[derive(Clone, Debug, Serialize)]
-pub struct Took {
+pub struct OperatorMeasurements {
     /// Seconds until all clusters were running.
     pub launch_s: f64,
     /// The operator's resident memory at the end of the idle period, in MiB.
@@ -56,9 +56,9 @@ pub struct Took {
 }
 
 /// A child process that is killed on drop.
-struct Ends(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Ends {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         // The process may have exited already.
         let _ = self.0.kill();
@@ -71,22 +71,28 @@ impl Drop for Ends {
 /// # Errors
 ///
 /// Fails if a process does not start or an API request fails.
-pub fn served(programs: &Programs, idle: Idle) -> Result<Took, Box<dyn Error>> {
+pub fn run_served_benchmark(
+    programs: &Programs,
+    idle: Idle,
+) -> Result<OperatorMeasurements, Box<dyn Error>> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(watch(programs, idle))
+    runtime.block_on(measure_operator(programs, idle))
 }
 
-async fn watch(programs: &Programs, idle: Idle) -> Result<Took, Box<dyn Error>> {
+async fn measure_operator(
+    programs: &Programs,
+    idle: Idle,
+) -> Result<OperatorMeasurements, Box<dyn Error>> {
     let folder = tempfile::tempdir()?;
     let kubeconfig = folder.path().join("kubeconfig");
-    let _world = serve(&programs.simulator, &kubeconfig, idle).await?;
-    let client = client(&kubeconfig).await?;
+    let _world = start_simulator(&programs.simulator, &kubeconfig, idle).await?;
+    let client = client_from_kubeconfig(&kubeconfig).await?;
     let definitions = Api::all(client.clone());
     definitions.create(&PostParams::default(), &operator::crd()).await?;
 
     // Let the OS pick a free port. It is unlikely to be taken before the operator binds it.
     let metrics = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
-    let operator = Ends(
+    let operator = KillOnDrop(
         Command::new(&programs.operator)
             .args(["run", "--http-address", &metrics])
             .env("KUBECONFIG", &kubeconfig)
@@ -101,14 +107,14 @@ async fn watch(programs: &Programs, idle: Idle) -> Result<Took, Box<dyn Error>> 
     // Wait for the final status write and the reconcile that follows it.
     sleep(Duration::from_secs(60)).await;
 
-    let before = Requests::of(&metrics).await?;
+    let before = RequestCounts::scrape(&metrics).await?;
     sleep(Duration::from_secs(idle.minutes * 60)).await;
-    let after = Requests::of(&metrics).await?;
+    let after = RequestCounts::scrape(&metrics).await?;
     let operator_mib = memory_mib(&process, "VmRSS:").unwrap_or(f64::NAN);
-    let mut answers = fleet.change(idle.changes).await?;
+    let mut answers = fleet.measure_edit_latencies(idle.changes).await?;
     answers.sort_unstable();
     let minutes = idle.minutes as f64;
-    Ok(Took {
+    Ok(OperatorMeasurements {
         launch_s,
         operator_mib,
         operator_peak_mib: memory_mib(&process, "VmHWM:").unwrap_or(f64::NAN),
@@ -118,15 +124,19 @@ async fn watch(programs: &Programs, idle: Idle) -> Result<Took, Box<dyn Error>> 
     })
 }
 
-async fn serve(simulator: &Path, kubeconfig: &Path, idle: Idle) -> io::Result<Ends> {
+async fn start_simulator(
+    simulator: &Path,
+    kubeconfig: &Path,
+    idle: Idle,
+) -> io::Result<KillOnDrop> {
     let world = Command::new(simulator)
         .args(["serve", "--listen", "127.0.0.1:0", "--nodes"])
-        .arg(idle.nodes().to_string())
+        .arg(idle.node_count().to_string())
         .arg("--kubeconfig")
         .arg(kubeconfig)
         .stdout(Stdio::null())
         .spawn()?;
-    let mut world = Ends(world);
+    let mut world = KillOnDrop(world);
     while !fs::read_to_string(kubeconfig).is_ok_and(|text| text.contains("users:")) {
         if let Some(status) = world.0.try_wait()? {
             return Err(io::Error::other(format!("the simulator exited: {status}")));
@@ -136,20 +146,20 @@ async fn serve(simulator: &Path, kubeconfig: &Path, idle: Idle) -> io::Result<En
     Ok(world)
 }
 
-async fn client(kubeconfig: &Path) -> Result<Client, Box<dyn Error>> {
+async fn client_from_kubeconfig(kubeconfig: &Path) -> Result<Client, Box<dyn Error>> {
     let options = KubeConfigOptions::default();
     let read = Kubeconfig::read_from(kubeconfig)?;
     Ok(Client::try_from(Config::from_custom_kubeconfig(read, &options).await?)?)
 }
 
 /// API request counts from the operator's metrics.
-struct Requests {
+struct RequestCounts {
     all: f64,
     writes: f64,
 }
 
-impl Requests {
-    async fn of(address: &str) -> io::Result<Self> {
+impl RequestCounts {
+    async fn scrape(address: &str) -> io::Result<Self> {
         let mut stream = TcpStream::connect(address).await?;
         stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
         let mut text = String::new();

@@ -4,34 +4,34 @@
 
 use std::{error::Error, fs, path::Path, time::Duration};
 
-use model::{Bounds, search};
+use model::{SearchBounds, search};
 use operator::{plan::plan, version::EtcdVersion};
 use scenarios::{
     faults::Fault,
-    fuzz::{attempt, generate},
+    fuzz::{generate, run_attempt},
     scenario::Scenario,
 };
 use serde::Serialize;
 
 use crate::{
-    cost::on_a_core,
-    growth::{in_a_process, quantile},
+    cost::measure_cpu_time,
+    growth::{measure_in_subprocess, quantile},
     idle::Idle,
 };
 
 /// The number of generated fault scenarios to run for the throughput measurement.
-const STORIES: usize = 60;
+const SCENARIO_COUNT: usize = 60;
 
 /// A performance target and its measured value.
 #[derive(Debug, Serialize)]
-struct Row {
+struct TargetResult {
     what: &'static str,
     measured: f64,
     target: f64,
     more_is_better: bool,
 }
 
-impl Row {
+impl TargetResult {
     fn at_least(what: &'static str, target: f64, measured: f64) -> Self {
         Self { what, measured, target, more_is_better: true }
     }
@@ -40,10 +40,10 @@ impl Row {
         Self { more_is_better: false, ..Self::at_least(what, target, measured) }
     }
 
-    fn text(&self) -> String {
+    fn table_row(&self) -> String {
         let sign = if self.more_is_better { '≥' } else { '≤' };
-        let target = format!("{sign} {}", short(self.target));
-        let (what, measured) = (self.what, short(self.measured));
+        let target = format!("{sign} {}", format_number(self.target));
+        let (what, measured) = (self.what, format_number(self.measured));
         format!("{what:<58} {measured:>10} {target:>12}")
     }
 }
@@ -56,9 +56,11 @@ impl Row {
 pub fn report(json: Option<&Path>) -> Result<(), Box<dyn Error>> {
     println!("{:<58} {:>10} {:>12}", "", "measured", "target");
     let mut rows = Vec::new();
-    for measure in [calm, chaos, search_states, many] {
+    for measure in
+        [measure_idle_speed, measure_fuzz_speed, measure_model_checker, measure_idle_fleet]
+    {
         for row in measure()? {
-            println!("{}", row.text());
+            println!("{}", row.table_row());
             rows.push(row);
         }
     }
@@ -68,51 +70,55 @@ pub fn report(json: Option<&Path>) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn calm() -> Result<Vec<Row>, Box<dyn Error>> {
+fn measure_idle_speed() -> Result<Vec<TargetResult>, Box<dyn Error>> {
     let hour = Idle { clusters: 1, members: 3, minutes: 60, changes: 1, backups: false };
-    let took = in_a_process(hour)?;
+    let took = measure_in_subprocess(hour)?;
     let seconds = 3600.0 / took.idle_core_s;
-    Ok(vec![Row::at_least("simulated seconds per CPU second, 3 idle members", 10_000.0, seconds)])
+    Ok(vec![TargetResult::at_least(
+        "simulated seconds per CPU second, 3 idle members",
+        10_000.0,
+        seconds,
+    )])
 }
 
-fn chaos() -> Result<Vec<Row>, Box<dyn Error>> {
+fn measure_fuzz_speed() -> Result<Vec<TargetResult>, Box<dyn Error>> {
     let kinds = Fault::kinds();
     let all = (1..).map(|seed| (seed, generate::scenario(seed, &kinds)));
-    let (_, core) = run(all.clone().take(STORIES));
-    let runs = STORIES as f64 * 60.0 / core.as_secs_f64();
+    let (_, core) = run_scenarios(all.clone().take(SCENARIO_COUNT));
+    let runs = SCENARIO_COUNT as f64 * 60.0 / core.as_secs_f64();
     let of_five = all.filter(|(_, story)| story.cluster.size == 5);
-    let (simulated_five, core_five) = run(of_five.take(STORIES / 3));
+    let (simulated_five, core_five) = run_scenarios(of_five.take(SCENARIO_COUNT / 3));
     Ok(vec![
-        Row::at_least(
+        TargetResult::at_least(
             "simulated seconds per CPU second, 5 members, all faults",
             2_000.0,
             simulated_five.as_secs_f64() / core_five.as_secs_f64(),
         ),
-        Row::at_least("fault scenarios per CPU minute", 300.0, runs),
+        TargetResult::at_least("fault scenarios per CPU minute", 300.0, runs),
     ])
 }
 
 /// Runs the scenarios and returns the total simulated time and CPU time.
-fn run(stories: impl Iterator<Item = (u64, Scenario)>) -> (Duration, Duration) {
+fn run_scenarios(stories: impl Iterator<Item = (u64, Scenario)>) -> (Duration, Duration) {
     let (mut simulated, mut core) = (Duration::ZERO, Duration::ZERO);
     for (seed, story) in stories {
-        let (ended, took) = on_a_core(|| attempt(&story, seed));
+        let (ended, took) = measure_cpu_time(|| run_attempt(&story, seed));
         simulated += Duration::from_millis(ended.world_ms);
         core += took;
     }
     (simulated, core)
 }
 
-fn search_states() -> Result<Vec<Row>, Box<dyn Error>> {
-    let bounds = Bounds {
+fn measure_model_checker() -> Result<Vec<TargetResult>, Box<dyn Error>> {
+    let bounds = SearchBounds {
         largest: 3,
         edits: 1,
         faults: 1,
         version: EtcdVersion { major: 3, minor: 5, patch: 21 },
         states: usize::MAX,
     };
-    let (found, took) = on_a_core(|| search(&bounds, &plan, &mut |_| {}));
-    let row = Row::at_least(
+    let (found, took) = measure_cpu_time(|| search(&bounds, &plan, &mut |_| {}));
+    let row = TargetResult::at_least(
         "model checker states per CPU second",
         1_000_000.0,
         found.progress.states as f64 / took.as_secs_f64(),
@@ -120,8 +126,8 @@ fn search_states() -> Result<Vec<Row>, Box<dyn Error>> {
     Ok(vec![row])
 }
 
-fn many() -> Result<Vec<Row>, Box<dyn Error>> {
-    let took = in_a_process(Idle {
+fn measure_idle_fleet() -> Result<Vec<TargetResult>, Box<dyn Error>> {
+    let took = measure_in_subprocess(Idle {
         clusters: 1000,
         members: 1,
         minutes: 10,
@@ -134,10 +140,14 @@ fn many() -> Result<Vec<Row>, Box<dyn Error>> {
         quantile(&took.answers_ms, 0.5),
         quantile(&took.answers_ms, 0.99)
     );
-    Ok(vec![Row::at_most("writes to the API server per minute, 1 000 idle clusters", 0.0, writes)])
+    Ok(vec![TargetResult::at_most(
+        "writes to the API server per minute, 1 000 idle clusters",
+        0.0,
+        writes,
+    )])
 }
 
-fn short(value: f64) -> String {
+fn format_number(value: f64) -> String {
     match value {
         0.0 => "0".to_owned(),
         value if value >= 100.0 => format!("{value:.0}"),

@@ -7,12 +7,12 @@ use std::{io, process::ExitCode};
 
 use chaos::history::{
     export,
-    linearizable::{Budget, verify},
+    linearizable::{SearchBudget, verify},
 };
 
 fn main() -> ExitCode {
     operator::broken_pipe::exit_quietly();
-    let histories = match export::read(io::stdin().lock()) {
+    let histories = match export::read_histories(io::stdin().lock()) {
         Ok(histories) => histories,
         Err(error) => {
             eprintln!("error: failed to read the histories: {error}");
@@ -20,7 +20,7 @@ fn main() -> ExitCode {
         }
     };
     for (_, operations) in histories {
-        let findings = verify(&operations, Budget::default());
+        let findings = verify(&operations, SearchBudget::default());
         let verdict = match (&findings.violations[..], &findings.undecided[..]) {
             ([], []) => "linearizable",
             ([], _) => "undecided",

@@ -13,14 +13,14 @@ pub struct DestructiveCall {
     pub at: Duration,
     /// The call as it appears in violation messages: `DELETE pods demo-1`.
     pub call: String,
-    pub act: Act,
+    pub act: CallEffect,
     /// The data placement of the affected cluster, if any, just before the call.
-    pub before: Holdings,
+    pub before: DataPlacement,
 }
 
 /// The effect of a [`DestructiveCall`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Act {
+pub enum CallEffect {
     /// Removes the member with this ID from the membership.
     RemovesMember(u64),
     /// Deletes the volumes of these PVCs, immediately or with the pods that use them.
@@ -30,12 +30,12 @@ pub enum Act {
     /// Writes or deletes this object, which belongs to no cluster.
     TouchesStranger(String),
     /// Destroys no data, but changes a cluster that the user has put on hold.
-    Disturbs(Wish),
+    Disturbs(ChangeRestriction),
 }
 
 /// A user's restriction on changes to a running cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wish {
+pub enum ChangeRestriction {
     /// The cluster is paused: the operator must not change its members.
     Paused,
     /// The operator may restart healthy members only after the user approves.
@@ -44,7 +44,7 @@ pub enum Wish {
 
 /// The members and volumes that hold a cluster's data at one point in time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Holdings {
+pub struct DataPlacement {
     /// The desired cluster size; `None` if the user has deleted the cluster.
     pub wanted: Option<u32>,
     /// IDs of the voters; `None` if no member reports the membership.
@@ -52,12 +52,12 @@ pub struct Holdings {
     /// IDs of the learners.
     pub learners: BTreeSet<u64>,
     /// Every volume that the cluster's pods use or have used.
-    pub volumes: Vec<Volume>,
+    pub volumes: Vec<VolumeState>,
 }
 
 /// A volume and the member data on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Volume {
+pub struct VolumeState {
     /// The name of the PVC.
     pub claim: String,
     /// Whether a member can still start on the volume: its PVC and a suitable node exist.
@@ -65,12 +65,12 @@ pub struct Volume {
     /// Whether the PVC was deleted, so that the volume lasts only as long as its pod.
     pub going: bool,
     /// The data directories on the volume from which a member could start.
-    pub data: Vec<Data>,
+    pub data: Vec<MemberData>,
 }
 
 /// One member's data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Data {
+pub struct MemberData {
     /// The etcd member ID.
     pub member: u64,
     /// The index of the last Raft entry that the member knows to be committed.
@@ -79,11 +79,11 @@ pub struct Data {
     pub also_on: BTreeSet<String>,
 }
 
-impl Holdings {
+impl DataPlacement {
     /// Returns the IDs of the voters that have their data, running or not. If the membership is unknown, every member
     /// with data counts.
     #[must_use]
-    pub fn holders(&self) -> BTreeSet<u64> {
+    pub fn voters_with_data(&self) -> BTreeSet<u64> {
         let in_reach = self.volumes.iter().filter(|volume| volume.in_reach);
         let members = in_reach.flat_map(|volume| &volume.data).map(|it| it.member);
         let votes = |id: &u64| self.voters.as_ref().is_none_or(|voters| voters.contains(id));
@@ -94,7 +94,7 @@ impl Holdings {
     pub fn data_on<'a>(
         &'a self,
         claims: &'a BTreeSet<String>,
-    ) -> impl Iterator<Item = (&'a str, &'a Data)> {
+    ) -> impl Iterator<Item = (&'a str, &'a MemberData)> {
         let volumes = self.volumes.iter().filter(|it| claims.contains(&it.claim));
         volumes.flat_map(|volume| volume.data.iter().map(|data| (volume.claim.as_str(), data)))
     }
@@ -108,18 +108,18 @@ pub(crate) mod example {
     use crate::Observation;
 
     /// Returns a cluster with voters 1 to `voters`, of which `holders` have identical data.
-    pub(crate) fn holdings(wanted: u32, voters: u64, holders: &[u64]) -> Holdings {
+    pub(crate) fn data_placement(wanted: u32, voters: u64, holders: &[u64]) -> DataPlacement {
         let claims = |but: u64| {
             let others = holders.iter().filter(move |id| **id != but);
             others.map(|id| format!("data-{id}")).collect()
         };
-        let volumes = holders.iter().map(|id| Volume {
+        let volumes = holders.iter().map(|id| VolumeState {
             claim: format!("data-{id}"),
             in_reach: true,
             going: false,
-            data: vec![Data { member: *id, committed: 10, also_on: claims(*id) }],
+            data: vec![MemberData { member: *id, committed: 10, also_on: claims(*id) }],
         });
-        Holdings {
+        DataPlacement {
             wanted: Some(wanted),
             voters: Some((1..=voters).collect()),
             learners: BTreeSet::new(),
@@ -128,7 +128,7 @@ pub(crate) mod example {
     }
 
     /// Returns an observation that contains one destructive call.
-    pub(crate) fn done(act: Act, before: Holdings) -> Observation {
+    pub(crate) fn observation_with_call(act: CallEffect, before: DataPlacement) -> Observation {
         Observation {
             destructive_calls: vec![DestructiveCall {
                 at: Duration::from_secs(1),
@@ -141,7 +141,7 @@ pub(crate) mod example {
     }
 
     /// Returns the PVC names of these members.
-    pub(crate) fn claims(members: &[u64]) -> BTreeSet<String> {
+    pub(crate) fn claim_names(members: &[u64]) -> BTreeSet<String> {
         members.iter().map(|id| format!("data-{id}")).collect()
     }
 }

@@ -18,11 +18,11 @@ pub struct Observation {
     /// When the observation completed, relative to the start of the run.
     pub at: Duration,
     /// The EtcdCluster, if it exists.
-    pub resource: Option<Resource>,
+    pub resource: Option<ObservedCluster>,
     /// The cluster's pods, sorted by name.
-    pub pods: Vec<Pod>,
+    pub pods: Vec<ObservedPod>,
     /// The pods of external members, which the operator does not manage.
-    pub others: Vec<Pod>,
+    pub others: Vec<ObservedPod>,
     /// Whether the etcd members were queried. If not, a missing answer says nothing about a member.
     pub asked: bool,
     /// Whether a fault keeps the operator from working, so that the status may be stale.
@@ -40,7 +40,7 @@ pub struct Observation {
     /// The number of in-place restores that the user has requested.
     pub went_back: u32,
     /// The cluster's EtcdBackups, sorted by name.
-    pub backups: Vec<Backup>,
+    pub backups: Vec<ObservedBackup>,
 }
 
 /// Behaviour that is never acceptable from an operator or its pods.
@@ -58,18 +58,18 @@ pub enum ForbiddenAct {
 
 /// The user-visible state of an EtcdBackup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Backup {
+pub struct ObservedBackup {
     pub name: String,
     pub uid: String,
     /// For a safety backup taken before an in-place restore, the ID of the etcd cluster that it must contain.
     pub of_cluster: Option<u64>,
     /// The backup's contents, once its status says that it is complete.
-    pub content: Option<Content>,
+    pub content: Option<BackupContent>,
 }
 
 /// The contents of a completed backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Content {
+pub struct BackupContent {
     /// The EtcdCluster that was backed up, as `NAMESPACE/NAME/UID`.
     pub cluster: String,
     /// The backup contains every write up to this etcd revision.
@@ -82,7 +82,7 @@ pub struct Content {
 
 /// The user-visible spec and status of an EtcdCluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Resource {
+pub struct ObservedCluster {
     /// The UID, which distinguishes a recreated resource from its predecessor.
     pub uid: String,
     /// The creation timestamp.
@@ -131,13 +131,13 @@ pub struct Condition {
 impl Condition {
     /// Whether the condition has the status expected of a healthy cluster.
     #[must_use]
-    pub fn is_well(&self) -> bool {
+    pub fn is_healthy(&self) -> bool {
         let is_trouble = ["Degraded", "Progressing"].contains(&self.kind.as_str());
         self.holds == Some(!is_trouble)
     }
 }
 
-impl Resource {
+impl ObservedCluster {
     /// Returns the status of the condition of type `kind`, or `None` if it is unknown or absent.
     #[must_use]
     pub fn condition(&self, kind: &str) -> Option<bool> {
@@ -146,14 +146,14 @@ impl Resource {
 
     /// Whether backups are scheduled.
     #[must_use]
-    pub fn backs_up(&self) -> bool {
+    pub fn has_scheduled_backups(&self) -> bool {
         self.conditions.iter().any(|it| it.kind == "BackedUp")
     }
 }
 
 /// An observed member pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Pod {
+pub struct ObservedPod {
     pub name: String,
     pub uid: String,
     /// The creation timestamp.
@@ -175,12 +175,12 @@ pub struct Pod {
     /// The restart count of the pod's containers.
     pub restarts: u32,
     /// The status of the etcd member in this pod, if it answered.
-    pub member: Option<Member>,
+    pub member: Option<MemberStatus>,
 }
 
 /// The status reported by one etcd member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Member {
+pub struct MemberStatus {
     /// The etcd cluster ID.
     pub cluster: u64,
     /// The member ID.
@@ -198,21 +198,21 @@ pub struct Member {
     /// The etcd version.
     pub version: String,
     /// The member list according to this member. Learners do not serve it.
-    pub list: Option<List>,
+    pub list: Option<MemberList>,
 }
 
 /// An etcd member list, as returned by one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct List {
+pub struct MemberList {
     /// Whether a linearizable read on the same member preceded the request, so that the list is not stale.
     pub linearizable: bool,
     /// The members, sorted by ID.
-    pub members: Vec<Listed>,
+    pub members: Vec<ListedMember>,
 }
 
 /// An entry in an etcd member list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Listed {
+pub struct ListedMember {
     pub id: u64,
     /// The member name; empty until the member has started.
     pub name: String,
@@ -220,7 +220,7 @@ pub struct Listed {
     pub learner: bool,
 }
 
-impl Pod {
+impl ObservedPod {
     /// Returns the StatefulSet ordinal at the end of the pod's name.
     #[must_use]
     pub fn ordinal(&self) -> Option<u32> {
@@ -228,7 +228,7 @@ impl Pod {
     }
 }
 
-impl List {
+impl MemberList {
     /// IDs of the voters.
     #[must_use]
     pub fn voters(&self) -> BTreeSet<u64> {
@@ -244,27 +244,27 @@ impl List {
 
 impl Observation {
     /// Returns the status of every member that answered, including external members.
-    pub fn members(&self) -> impl Iterator<Item = &Member> {
+    pub fn members(&self) -> impl Iterator<Item = &MemberStatus> {
         self.all_pods().filter_map(|pod| pod.member.as_ref())
     }
 
     /// Returns the pods of both managed and external members.
-    pub fn all_pods(&self) -> impl Iterator<Item = &Pod> {
+    pub fn all_pods(&self) -> impl Iterator<Item = &ObservedPod> {
         self.pods.iter().chain(&self.others)
     }
 
     /// Whether an in-place restore had already replaced `member` as a voter when the call `deed` was made. If the call
     /// recorded no voters, uses those of this observation.
     #[must_use]
-    pub fn made_room(&self, deed: &DestructiveCall, member: u64) -> bool {
-        let told = || self.newest_list().map(|(_, list)| list.voters());
+    pub fn was_replaced_by_restore(&self, deed: &DestructiveCall, member: u64) -> bool {
+        let told = || self.newest_member_list().map(|(_, list)| list.voters());
         let voters = deed.before.voters.clone().or_else(told);
         self.went_back > 0 && voters.is_some_and(|voters| !voters.contains(&member))
     }
 
     /// Returns the highest applied index among the members that served a member list, together with that member's list.
     #[must_use]
-    pub fn newest_list(&self) -> Option<(u64, &List)> {
+    pub fn newest_member_list(&self) -> Option<(u64, &MemberList)> {
         let lists =
             self.members().filter_map(|member| Some((member.applied, member.list.as_ref()?)));
         lists.max_by_key(|(applied, _)| *applied)
@@ -278,16 +278,16 @@ pub(crate) mod example {
     use super::*;
 
     /// A pod `demo-N` whose member has ID N + 1 and leader 1.
-    pub(crate) fn pod(index: u64, list: &[Listed]) -> Pod {
+    pub(crate) fn pod(index: u64, list: &[ListedMember]) -> ObservedPod {
         let listed = list.iter().find(|listed| listed.id == index + 1);
         let learner = listed.is_some_and(|listed| listed.learner);
-        let list = List { linearizable: true, members: list.to_vec() };
-        Pod {
+        let list = MemberList { linearizable: true, members: list.to_vec() };
+        ObservedPod {
             name: format!("demo-{index}"),
             uid: format!("pod-{index}"),
             running: true,
             ready: true,
-            member: Some(Member {
+            member: Some(MemberStatus {
                 cluster: 7,
                 id: index + 1,
                 leader: 1,
@@ -298,24 +298,29 @@ pub(crate) mod example {
                 version: "3.5.21".to_owned(),
                 list: (!learner).then_some(list),
             }),
-            ..Pod::default()
+            ..ObservedPod::default()
         }
     }
 
-    pub(crate) fn voter(id: u64) -> Listed {
-        Listed { id, name: format!("demo-{}", id - 1), learner: false }
+    pub(crate) fn voter(id: u64) -> ListedMember {
+        ListedMember { id, name: format!("demo-{}", id - 1), learner: false }
     }
 
-    pub(crate) fn learner(id: u64) -> Listed {
-        Listed { learner: true, ..voter(id) }
+    pub(crate) fn learner(id: u64) -> ListedMember {
+        ListedMember { learner: true, ..voter(id) }
     }
 
-    pub(crate) fn unstarted(id: u64) -> Listed {
-        Listed { name: String::new(), ..voter(id) }
+    pub(crate) fn unstarted_voter(id: u64) -> ListedMember {
+        ListedMember { name: String::new(), ..voter(id) }
     }
 
     /// Builds an observation at second `at` with the member list `list` and a pod for each ID in `running`.
-    pub(crate) fn look(at: u64, applied: u64, list: &[Listed], running: &[u64]) -> Observation {
+    pub(crate) fn observation_at(
+        at: u64,
+        applied: u64,
+        list: &[ListedMember],
+        running: &[u64],
+    ) -> Observation {
         let pods = running.iter().map(|id| {
             let mut pod = pod(id - 1, list);
             if let Some(member) = &mut pod.member {
@@ -323,14 +328,14 @@ pub(crate) mod example {
             }
             pod
         });
-        let resource = Resource {
+        let resource = ObservedCluster {
             uid: "u".to_owned(),
             generation: 1,
             observed_generation: Some(1),
             wanted: running.len() as u32,
             version: "3.5.21".to_owned(),
             ready: running.len() as u32,
-            ..Resource::default()
+            ..ObservedCluster::default()
         };
         let at = Duration::from_secs(at);
         Observation {

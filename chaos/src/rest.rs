@@ -7,14 +7,17 @@
 use std::{collections::BTreeMap, time::Duration};
 
 /// The API request rate allowed for an idle operator. Leaves room for renewing watches.
-const REQUESTS_PER_MINUTE: u64 = 60;
+const MAX_REQUESTS_PER_MINUTE: u64 = 60;
 
 /// Checks that the API requests made over an idle period are within the limits. `kubernetes` counts requests by `VERB
 /// resource`.
 ///
 /// # Errors
 /// Describes the limit that was exceeded.
-pub fn check(kubernetes: &BTreeMap<String, u64>, during: Duration) -> Result<(), String> {
+pub fn check_idle_requests(
+    kubernetes: &BTreeMap<String, u64>,
+    during: Duration,
+) -> Result<(), String> {
     let writes = |call: &str| {
         let (verb, resource) = call.split_once(' ').unwrap_or_default();
         // Leader election has to renew its Lease continuously.
@@ -34,7 +37,7 @@ pub fn check(kubernetes: &BTreeMap<String, u64>, during: Duration) -> Result<(),
         .map(|(_, count)| count)
         .sum();
     let minutes = during.as_secs().div_ceil(60).max(1);
-    if requests > REQUESTS_PER_MINUTE * minutes {
+    if requests > MAX_REQUESTS_PER_MINUTE * minutes {
         return Err(format!(
             "the operator made {requests} requests to the API server in {} s",
             during.as_secs()
@@ -47,26 +50,26 @@ pub fn check(kubernetes: &BTreeMap<String, u64>, during: Duration) -> Result<(),
 mod tests {
     use super::*;
 
-    fn calls(calls: &[(&str, u64)]) -> BTreeMap<String, u64> {
+    fn call_counts(calls: &[(&str, u64)]) -> BTreeMap<String, u64> {
         calls.iter().map(|(call, count)| ((*call).to_owned(), *count)).collect()
     }
 
     #[test]
-    fn reading_and_leases_are_rest_and_a_write_is_not() {
+    fn an_idle_operator_may_read_and_renew_leases_but_not_write() {
         let minute = Duration::from_secs(60);
-        let at_rest = calls(&[("WATCH pods", 3), ("PUT leases", 30), ("GET pods", 6)]);
-        assert_eq!(check(&at_rest, minute), Ok(()));
-        let writes = calls(&[("PATCH etcdclusters/status", 2)]);
+        let at_rest = call_counts(&[("WATCH pods", 3), ("PUT leases", 30), ("GET pods", 6)]);
+        assert_eq!(check_idle_requests(&at_rest, minute), Ok(()));
+        let writes = call_counts(&[("PATCH etcdclusters/status", 2)]);
         assert_eq!(
-            check(&writes, minute),
+            check_idle_requests(&writes, minute),
             Err("the operator wrote: 2 × PATCH etcdclusters/status".to_owned())
         );
     }
 
     #[test]
-    fn reading_all_the_time_is_no_rest() {
-        let loops = calls(&[("GET pods", 200)]);
-        assert!(check(&loops, Duration::from_secs(60)).is_err());
-        assert!(check(&loops, Duration::from_secs(20)).is_err());
+    fn a_read_loop_exceeds_the_idle_limit() {
+        let loops = call_counts(&[("GET pods", 200)]);
+        assert!(check_idle_requests(&loops, Duration::from_secs(60)).is_err());
+        assert!(check_idle_requests(&loops, Duration::from_secs(20)).is_err());
     }
 }

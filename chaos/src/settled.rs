@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use operator::quantity::thousandths;
+use operator::quantity::to_thousandths;
 
-use crate::{Observation, observation::Resource};
+use crate::{Observation, observation::ObservedCluster};
 
 impl Observation {
     /// Checks that the cluster has exactly `count` healthy voters that agree on the membership and the leader, has no
@@ -13,14 +13,14 @@ impl Observation {
     ///
     /// # Errors
     /// Describes the first unmet requirement.
-    pub fn settled_at(&self, count: u32) -> Result<(), String> {
+    pub fn check_converged(&self, count: u32) -> Result<(), String> {
         let resource = self.resource.as_ref().ok_or("there is no EtcdCluster")?;
-        self.members_agree(count)?;
+        self.check_members_agree(count)?;
         let mut members = self.pods.iter().filter_map(|pod| pod.member.as_ref());
         if let Some(other) = members.find(|it| it.version != resource.version) {
             return Err(format!("a member runs version {}", other.version));
         }
-        self.pods_are_as_wanted(resource)?;
+        self.check_pods_match_spec(resource)?;
         if resource.observed_generation != Some(resource.generation) {
             return Err("the status still describes an earlier spec".to_owned());
         }
@@ -31,10 +31,10 @@ impl Observation {
     }
 
     /// Checks that every pod has the memory limit and volume size from the spec, and that no PVC is being deleted.
-    fn pods_are_as_wanted(&self, resource: &Resource) -> Result<(), String> {
+    fn check_pods_match_spec(&self, resource: &ObservedCluster) -> Result<(), String> {
         let shown = |text: &Option<String>| text.clone().unwrap_or_else(|| "none".to_owned());
         for pod in &self.pods {
-            if !same_amount(pod.memory_limit.as_deref(), resource.memory_limit.as_deref()) {
+            if !is_same_quantity(pod.memory_limit.as_deref(), resource.memory_limit.as_deref()) {
                 let limit = shown(&pod.memory_limit);
                 return Err(format!("{} has a memory limit of {limit}", pod.name));
             }
@@ -42,7 +42,7 @@ impl Observation {
                 return Err(format!("the PVC of {} was deleted", pod.name));
             }
             let (size, wanted) = (&pod.volume_size, &resource.volume_size);
-            if size.is_some() && !same_amount(size.as_deref(), wanted.as_deref()) {
+            if size.is_some() && !is_same_quantity(size.as_deref(), wanted.as_deref()) {
                 let size = shown(&pod.volume_size);
                 return Err(format!("{} has a volume of {size}", pod.name));
             }
@@ -54,7 +54,7 @@ impl Observation {
     ///
     /// # Errors
     /// Describes the first unmet requirement.
-    pub fn members_agree(&self, count: u32) -> Result<(), String> {
+    pub fn check_members_agree(&self, count: u32) -> Result<(), String> {
         if self.pods.len() != count as usize {
             return Err(format!("there are {} pods", self.pods.len()));
         }
@@ -101,29 +101,29 @@ impl Observation {
 
 /// Compares two quantities by value. Kubernetes normalizes `1024Mi` to `1Gi` in built-in resources, but not in custom
 /// resources.
-fn same_amount(one: Option<&str>, other: Option<&str>) -> bool {
-    let amount = |text: Option<&str>| thousandths(&Quantity(text?.to_owned()));
+fn is_same_quantity(one: Option<&str>, other: Option<&str>) -> bool {
+    let amount = |text: Option<&str>| to_thousandths(&Quantity(text?.to_owned()));
     one == other || amount(one).is_some_and(|it| Some(it) == amount(other))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::{List, Member, Resource, example::*};
+    use crate::observation::{MemberList, MemberStatus, ObservedCluster, example::*};
 
     #[test]
     fn three_voters_that_agree_are_settled() {
         let list = [voter(1), voter(2), voter(3)];
-        assert_eq!(look(1, 10, &list, &[1, 2, 3]).settled_at(3), Ok(()));
+        assert_eq!(observation_at(1, 10, &list, &[1, 2, 3]).check_converged(3), Ok(()));
     }
 
     #[test]
-    fn what_is_missing_is_said() {
+    fn the_error_names_the_unmet_requirement() {
         let list = [voter(1), voter(2), voter(3)];
         let say = |change: fn(&mut Observation)| {
-            let mut look = look(1, 10, &list, &[1, 2, 3]);
+            let mut look = observation_at(1, 10, &list, &[1, 2, 3]);
             change(&mut look);
-            look.settled_at(3).expect_err("not settled")
+            look.check_converged(3).expect_err("not settled")
         };
         assert_eq!(say(|look| look.resource = None), "there is no EtcdCluster");
         assert_eq!(
@@ -134,45 +134,53 @@ mod tests {
         );
         assert_eq!(say(|look| look.pods[1].member = None), "demo-1 does not answer");
         assert_eq!(say(|look| look.pods[1].ready = false), "pod demo-1 is not ready");
-        assert!(say(|look| member(look).leader = 2).contains("do not agree on a leader"));
-        assert!(say(|look| member(look).cluster = 8).contains("2 different clusters"));
-        assert!(say(|look| member(look).learner = true).contains("is a learner"));
         assert!(
-            say(|look| list_of(look).linearizable = false).contains("no linearizable member list")
+            say(|look| second_member_mut(look).leader = 2).contains("do not agree on a leader")
+        );
+        assert!(say(|look| second_member_mut(look).cluster = 8).contains("2 different clusters"));
+        assert!(say(|look| second_member_mut(look).learner = true).contains("is a learner"));
+        assert!(
+            say(|look| member_list_mut(look).linearizable = false)
+                .contains("no linearizable member list")
         );
         assert!(
             say(|look| {
-                list_of(look).members.pop();
+                member_list_mut(look).members.pop();
             })
             .contains("lists other members")
         );
-        assert!(say(|look| member(look).version = "3.5.20".to_owned()).contains("version 3.5.20"));
-        assert!(say(|look| resource(look).ready = 2).contains("the status says 2 ready"));
-        assert!(say(|look| resource(look).generation = 2).contains("earlier spec"));
+        assert!(
+            say(|look| second_member_mut(look).version = "3.5.20".to_owned())
+                .contains("version 3.5.20")
+        );
+        assert!(say(|look| resource_mut(look).ready = 2).contains("the status says 2 ready"));
+        assert!(say(|look| resource_mut(look).generation = 2).contains("earlier spec"));
     }
 
-    fn member(look: &mut Observation) -> &mut Member {
+    fn second_member_mut(look: &mut Observation) -> &mut MemberStatus {
         look.pods[1].member.as_mut().expect("answers")
     }
 
-    fn list_of(look: &mut Observation) -> &mut List {
-        member(look).list.as_mut().expect("tells")
+    fn member_list_mut(look: &mut Observation) -> &mut MemberList {
+        second_member_mut(look).list.as_mut().expect("tells")
     }
 
-    fn resource(look: &mut Observation) -> &mut Resource {
+    fn resource_mut(look: &mut Observation) -> &mut ObservedCluster {
         look.resource.as_mut().expect("exists")
     }
 
     #[test]
-    fn a_leader_that_is_no_member_is_no_leader() {
+    fn the_leader_must_be_a_member() {
         let list = [voter(2), voter(3)];
-        let look = look(1, 10, &list, &[2, 3]);
-        assert!(look.settled_at(2).expect_err("leader 1 is gone").contains("leader"));
+        let look = observation_at(1, 10, &list, &[2, 3]);
+        assert!(look.check_converged(2).expect_err("leader 1 is gone").contains("leader"));
     }
 
     #[test]
-    fn an_amount_is_the_same_however_it_is_written() {
-        assert!(same_amount(Some("1Gi"), Some("1024Mi")) && same_amount(None, None));
-        assert!(!same_amount(Some("1Gi"), Some("1000Mi")) && !same_amount(None, Some("1Gi")));
+    fn quantities_are_compared_by_value() {
+        assert!(is_same_quantity(Some("1Gi"), Some("1024Mi")) && is_same_quantity(None, None));
+        assert!(
+            !is_same_quantity(Some("1Gi"), Some("1000Mi")) && !is_same_quantity(None, Some("1Gi"))
+        );
     }
 }

@@ -14,7 +14,7 @@ pub struct Span {
 const MAX_MILLIS: u64 = 24 * 3_600_000;
 
 /// Alternative spellings accepted for each unit.
-const WORDS: [(&str, &[&str]); 5] = [
+const UNIT_ALIASES: [(&str, &[&str]); 5] = [
     ("d", &["day", "days"]),
     ("h", &["hr", "hrs", "hour", "hours"]),
     ("m", &["min", "mins", "minute", "minutes"]),
@@ -63,7 +63,7 @@ impl FromStr for Span {
         let typed = text.trim().to_ascii_lowercase();
         let (mut left, mut millis) = (typed.as_str(), Some(0_u64));
         while !left.is_empty() {
-            let (part, rest) = first_part(left);
+            let (part, rest) = parse_first_component(left);
             millis = millis.zip(part).and_then(|(sum, part)| sum.checked_add(part));
             left = rest;
         }
@@ -74,20 +74,20 @@ impl FromStr for Span {
 }
 
 /// Parses the leading number and unit, such as `1m` in `1m30s`. Returns the milliseconds and the remaining text.
-fn first_part(text: &str) -> (Option<u64>, &str) {
+fn parse_first_component(text: &str) -> (Option<u64>, &str) {
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, rest) = text.split_at(digits);
     let end = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
     let (unit, rest) = rest.split_at(end);
     let unit = unit.trim();
-    let word = WORDS.iter().find(|(_, words)| words.contains(&unit));
+    let word = UNIT_ALIASES.iter().find(|(_, words)| words.contains(&unit));
     let unit = word.map_or(unit, |(unit, _)| unit);
     let known = UNITS.into_iter().chain([DAY]).find(|(name, _)| *name == unit);
-    (known.and_then(|(_, millis)| times(number, millis)), rest)
+    (known.and_then(|(_, millis)| decimal_to_millis(number, millis)), rest)
 }
 
 /// Multiplies a decimal `number` by `unit` milliseconds. Returns `None` unless the result is a whole number.
-fn times(number: &str, unit: u64) -> Option<u64> {
+fn decimal_to_millis(number: &str, unit: u64) -> Option<u64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
     let of = |digits: &str| digits.parse::<u64>().ok()?.checked_mul(unit);
     let scale = 10_u64.checked_pow(fraction.len().try_into().ok()?)?;
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_duration_is_refused_with_examples() {
+    fn invalid_durations_are_rejected_with_examples() {
         for text in [
             "",
             "5",

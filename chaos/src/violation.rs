@@ -4,7 +4,7 @@ use std::{fmt, time::Duration};
 
 use serde::Serialize;
 
-use crate::invariants::source;
+use crate::invariants::rule_source;
 
 /// A violation of a safety invariant, with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -28,8 +28,8 @@ impl fmt::Display for Violation {
 impl Violation {
     /// Formats the invariant's name, the time of the violation, and the invariant's source.
     #[must_use]
-    pub fn rule(&self) -> String {
-        let source = source(self.invariant).map(|source| format!("; {source}"));
+    pub fn describe_invariant(&self) -> String {
+        let source = rule_source(self.invariant).map(|source| format!("; {source}"));
         let at = self.at.as_secs_f64();
         format!("{} (violated at {at:.1} s{})", self.invariant, source.unwrap_or_default())
     }

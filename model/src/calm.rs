@@ -5,23 +5,24 @@
 //! reaches a state that is already known to converge.
 
 use crate::{
-    decision::Decisions,
-    packed::Packed,
-    pass::{Pass, pass},
-    picture::{Age, Picture},
-    prints::Prints,
-    safety::Broken,
-    steps::{Next, Step, arrive, calm_step},
+    decision::DecisionCache,
+    packed::PackedWorld,
+    pass::{ReconcilePass, run_pass},
+    picture::{OperatorView, StateAge},
+    prints::FingerprintSet,
+    safety::BrokenRule,
+    steps::{Step, StepResult, commit_pending_change, visit_environment_steps},
     world::{
-        Claim, Data, File, Left, Member, Pod, Role, Seen, Set, Template, Told, Whom, World, slots,
+        Claim, Data, File, KubeSlot, MemberState, Pod, RemainingBudget, Role, StatefulSetState,
+        Template, Told, Whom, World, ordinals,
     },
 };
 
 /// The number of steps after which a run counts as a livelock.
-const ENDLESS: usize = 1_000;
+const MAX_RUN_STEPS: usize = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Order {
+enum Schedule {
     /// etcd and Kubernetes take all their steps before the next reconcile pass.
     World,
     /// The operator reconciles until nothing changes before each step of etcd or Kubernetes.
@@ -29,21 +30,24 @@ enum Order {
 }
 
 /// A fault-free run that gets stuck or breaks a safety rule.
-pub struct Lost {
+pub struct ConvergenceFailure {
     /// The steps of the run, each with the state before it.
     pub taken: Vec<(Step, World)>,
     /// The rule that the run breaks.
-    pub broken: Broken,
+    pub broken: BrokenRule,
 }
 
 /// Checks convergence and remembers, for each schedule, the states that are known to converge.
-pub struct Calm {
-    by_order: [(Order, Prints); 2],
+pub struct ConvergenceChecker {
+    by_order: [(Schedule, FingerprintSet); 2],
 }
 
-impl Calm {
+impl ConvergenceChecker {
     pub fn new() -> Self {
-        Self { by_order: [Order::World, Order::Operator].map(|order| (order, Prints::new())) }
+        Self {
+            by_order: [Schedule::World, Schedule::Operator]
+                .map(|order| (order, FingerprintSet::new())),
+        }
     }
 
     /// Runs `world` without further faults until it matches the spec, once for each schedule.
@@ -51,33 +55,37 @@ impl Calm {
     /// # Errors
     ///
     /// The run, with [`BrokenRule::Stuck`] if it does not converge, or with the safety rule that it breaks.
-    pub fn follow(&mut self, world: &World, decisions: &mut Decisions<'_>) -> Result<(), Lost> {
-        let calmed = calmed(world);
-        if is_doomed(&calmed) {
+    pub fn check_convergence(
+        &mut self,
+        world: &World,
+        decisions: &mut DecisionCache<'_>,
+    ) -> Result<(), ConvergenceFailure> {
+        let calmed = without_faults(world);
+        if is_only_volume_terminating(&calmed) {
             return Ok(());
         }
         for (order, well) in &mut self.by_order {
             let mut world = calmed;
             let (mut way, mut taken) = (Vec::new(), Vec::new());
             loop {
-                let print = Packed::new(&world).fingerprint();
+                let print = PackedWorld::new(&world).fingerprint();
                 // A permanent quorum loss needs a user-approved recovery, which is not modelled.
-                if well.has(print) || world.is_lost_for_good() {
+                if well.contains(print) || world.is_quorum_permanently_lost() {
                     break;
                 }
                 way.push(print);
-                let end = match next(&world, *order, decisions) {
+                let end = match next_step(&world, *order, decisions) {
                     Some((step, Err(broken))) => (Some(step), broken),
-                    Some((step, Ok(next))) if way.len() < ENDLESS => {
+                    Some((step, Ok(next))) if way.len() < MAX_RUN_STEPS => {
                         taken.push((step, world));
                         world = next;
                         continue;
                     }
-                    None if has_arrived(&world, decisions) => break,
-                    _ => (None, Broken::Stuck(stuck(&world, decisions))),
+                    None if has_converged(&world, decisions) => break,
+                    _ => (None, BrokenRule::Stuck(describe_stuck_state(&world, decisions))),
                 };
                 taken.extend(end.0.map(|step| (step, world)));
-                return Err(Lost { taken, broken: end.1 });
+                return Err(ConvergenceFailure { taken, broken: end.1 });
             }
             for print in way {
                 well.insert(print);
@@ -89,7 +97,7 @@ impl Calm {
 
 /// Whether the only voter's PVC is being deleted. No action can save its data, so the operator reports that and waits
 /// for the user.
-fn is_doomed(world: &World) -> bool {
+fn is_only_volume_terminating(world: &World) -> bool {
     let mut voters = world.voters();
     match (voters.next(), voters.next()) {
         (Some(only), None) => world.kube.slots[only].claim == Claim::Going,
@@ -98,32 +106,36 @@ fn is_doomed(world: &World) -> bool {
 }
 
 /// Returns `world` with fresh caches, a valid spec, no pending proposal and no fault or edit budget.
-fn calmed(world: &World) -> World {
-    let mut calmed = World { cache: None, left: Left { edits: 0, faults: 0 }, ..*world };
+fn without_faults(world: &World) -> World {
+    let mut calmed = World { cache: None, left: RemainingBudget { edits: 0, faults: 0 }, ..*world };
     calmed.kube.bad = false;
     match calmed.pending {
-        Some(change) => arrive(&calmed, change),
+        Some(change) => commit_pending_change(&calmed, change),
         None => calmed,
     }
 }
 
-fn next(world: &World, order: Order, decisions: &mut Decisions<'_>) -> Option<(Step, Next)> {
+fn next_step(
+    world: &World,
+    order: Schedule,
+    decisions: &mut DecisionCache<'_>,
+) -> Option<(Step, StepResult)> {
     let mut look = |age| {
-        let calm = Pass::calm(age);
-        Some((Step::Pass(calm), pass(world, calm, decisions)?))
+        let calm = ReconcilePass::fault_free(age);
+        Some((Step::Pass(calm), run_pass(world, calm, decisions)?))
     };
     let going_on = match order {
-        Order::World => go_on(world).or_else(|| look(Age::Settled)),
-        Order::Operator => look(Age::Settled).or_else(|| go_on(world)),
+        Schedule::World => next_environment_step(world).or_else(|| look(StateAge::Settled)),
+        Schedule::Operator => look(StateAge::Settled).or_else(|| next_environment_step(world)),
     };
     // Timeouts expire only when no other step is enabled.
-    going_on.or_else(|| look(Age::Old))
+    going_on.or_else(|| look(StateAge::Old))
 }
 
-fn go_on(world: &World) -> Option<(Step, Next)> {
+fn next_environment_step(world: &World) -> Option<(Step, StepResult)> {
     let mut first = None;
-    for slot in slots() {
-        calm_step(world, slot, &mut |step, next| {
+    for slot in ordinals() {
+        visit_environment_steps(world, slot, &mut |step, next| {
             first.get_or_insert((step, next));
         });
         if first.is_some() {
@@ -134,39 +146,43 @@ fn go_on(world: &World) -> Option<(Step, Next)> {
 }
 
 /// Whether the cluster matches the spec and the planner has nothing to do or wait for.
-fn has_arrived(world: &World, decisions: &mut Decisions<'_>) -> bool {
+fn has_converged(world: &World, decisions: &mut DecisionCache<'_>) -> bool {
     let size = usize::from(world.kube.size);
-    let picture = Picture::of(world, Age::Settled, None);
+    let picture = OperatorView::from_world(world, StateAge::Settled, None);
     let as_wanted = if size == 0 {
         world.kube.slots.iter().all(|seen| seen.pod == Pod::None)
     } else {
-        let set = Set { replicas: world.kube.size, template: Template::Good };
-        world.serves()
+        let set = StatefulSetState { replicas: world.kube.size, template: Template::Good };
+        world.has_leader()
             && world.kube.set == Some(set)
-            && slots().all(|slot| {
+            && ordinals().all(|slot| {
                 let (member, seen) = (&world.members[slot], &world.kube.slots[slot]);
-                if slot < size { is_well(member, seen) } else { is_clear(member, seen) }
+                if slot < size {
+                    is_healthy_voter(member, seen)
+                } else {
+                    is_slot_empty(member, seen)
+                }
             })
     };
-    as_wanted && decisions.on(&picture).settled
+    as_wanted && decisions.decision_for(&picture).settled
 }
 
-fn is_well(member: &Member, seen: &Seen) -> bool {
-    *member == Member { role: Role::Voter, told: Told::All, data: Data::Here }
+fn is_healthy_voter(member: &MemberState, seen: &KubeSlot) -> bool {
+    *member == MemberState { role: Role::Voter, told: Told::All, data: Data::Here }
         && (seen.pod, seen.template) == (Pod::Running, Template::Good)
         && (seen.claim, seen.file) == (Claim::Bound, File::Started)
         && seen.record.whom == Whom::Present
         && !seen.record.learner
 }
 
-fn is_clear(member: &Member, seen: &Seen) -> bool {
+fn is_slot_empty(member: &MemberState, seen: &KubeSlot) -> bool {
     member.role == Role::None
         && (seen.pod, seen.claim, seen.file) == (Pod::None, Claim::None, File::None)
         && seen.record.whom == Whom::Nobody
 }
 
-fn stuck(world: &World, decisions: &Decisions<'_>) -> String {
-    let picture = Picture::of(world, Age::Old, None);
-    let words = decisions.in_words(&picture);
+fn describe_stuck_state(world: &World, decisions: &DecisionCache<'_>) -> String {
+    let picture = OperatorView::from_world(world, StateAge::Old, None);
+    let words = decisions.describe_plan(&picture);
     format!("{world}\n     operator's plan after ten minutes: {words}")
 }

@@ -13,17 +13,17 @@ use std::{
 use jiff::Timestamp;
 use operator::{
     observe::Observed,
-    plan::{Action, Plan, Removal, Restart, Seeding, audit::audit},
+    plan::{Action, Plan, RemovalReason, RestartReason, SeedStep, audit::audit},
     report,
     validate::Desired,
     version::EtcdVersion,
 };
 
 use crate::{
-    packed::fold,
-    picture::{NOW, Picture},
-    terms::Terms,
-    world::{File, Record, SLOTS},
+    packed::hash_words,
+    picture::{NOW, OperatorView},
+    terms::Translator,
+    world::{File, MAX_MEMBERS, StatusRecord},
 };
 
 /// A planner function: the real one, or one with a planted bug.
@@ -31,12 +31,12 @@ pub type Planner<'a> = &'a dyn Fn(&Desired, &Observed, Timestamp) -> Plan;
 
 /// A planned action, with the member identified by its ordinal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Act {
+pub enum ModelAction {
     Add(u8),
     Promote(u8),
-    Remove(u8, Removal),
+    Remove(u8, RemovalReason),
     MoveLeader(u8),
-    Restart(u8, Restart),
+    Restart(u8, RestartReason),
     DeleteClaim(u8),
 }
 
@@ -46,12 +46,12 @@ pub struct Decision {
     /// The desired replica count of the StatefulSet.
     pub replicas: Option<u8>,
     /// Every member's configuration file.
-    pub files: Option<[File; SLOTS]>,
-    pub act: Option<Act>,
+    pub files: Option<[File; MAX_MEMBERS]>,
+    pub act: Option<ModelAction>,
     /// The number of initial members whose volumes are to be seeded.
     pub seeds: Option<u8>,
     /// The member entries of the resulting status.
-    pub records: [Record; SLOTS],
+    pub records: [StatusRecord; MAX_MEMBERS],
     /// Whether the resulting status has the cluster ID.
     pub has_id: bool,
     /// Whether the plan has no action and waits for nothing.
@@ -60,19 +60,19 @@ pub struct Decision {
     pub finding: Option<String>,
 }
 
-pub struct Decisions<'a> {
+pub struct DecisionCache<'a> {
     planner: Planner<'a>,
-    terms: Terms,
+    terms: Translator,
     learner_limit: usize,
-    by_picture: HashMap<u128, u32, BuildHasherDefault<Folding>>,
+    by_picture: HashMap<u128, u32, BuildHasherDefault<DeterministicHasher>>,
     all: Vec<Decision>,
 }
 
-impl<'a> Decisions<'a> {
+impl<'a> DecisionCache<'a> {
     pub fn new(planner: Planner<'a>, version: EtcdVersion) -> Self {
         Self {
             planner,
-            terms: Terms::new(version),
+            terms: Translator::new(version),
             learner_limit: version.learner_limit(),
             by_picture: HashMap::default(),
             all: Vec::new(),
@@ -80,7 +80,7 @@ impl<'a> Decisions<'a> {
     }
 
     /// Returns the number of distinct views that the planner was run on.
-    pub fn asked(&self) -> usize {
+    pub fn planner_call_count(&self) -> usize {
         self.all.len()
     }
 
@@ -90,12 +90,12 @@ impl<'a> Decisions<'a> {
     }
 
     /// Returns the decision for a view, running the planner only if it is not cached.
-    pub fn on(&mut self, picture: &Picture) -> &Decision {
-        let key = picture.key();
+    pub fn decision_for(&mut self, picture: &OperatorView) -> &Decision {
+        let key = picture.cache_key();
         let index = match self.by_picture.get(&key) {
             Some(index) => *index,
             None => {
-                let decision = self.ask(picture);
+                let decision = self.compute_decision(picture);
                 let index = u32::try_from(self.all.len()).unwrap_or(u32::MAX);
                 self.all.push(decision);
                 self.by_picture.insert(key, index);
@@ -106,8 +106,8 @@ impl<'a> Decisions<'a> {
     }
 
     /// Returns the planned action or waiting reason for a view, as text for traces.
-    pub fn in_words(&self, picture: &Picture) -> String {
-        let (_, _, plan) = self.plan(picture);
+    pub fn describe_plan(&self, picture: &OperatorView) -> String {
+        let (_, _, plan) = self.run_planner(picture);
         match (&plan.action, &plan.waiting) {
             (Some(action), _) => action.to_string(),
             (None, Some(waiting)) => format!("waits: {}", waiting.reason()),
@@ -115,28 +115,28 @@ impl<'a> Decisions<'a> {
         }
     }
 
-    fn plan(&self, picture: &Picture) -> (&Desired, Observed, Plan) {
+    fn run_planner(&self, picture: &OperatorView) -> (&Desired, Observed, Plan) {
         let desired = self.terms.desired(picture);
         let observed = self.terms.observed(picture);
         let plan = (self.planner)(desired, &observed, NOW);
         (desired, observed, plan)
     }
 
-    fn ask(&self, picture: &Picture) -> Decision {
-        let (desired, observed, plan) = self.plan(picture);
-        let mut records = [Record::NONE; SLOTS];
+    fn compute_decision(&self, picture: &OperatorView) -> Decision {
+        let (desired, observed, plan) = self.run_planner(picture);
+        let mut records = [StatusRecord::NONE; MAX_MEMBERS];
         for member in report::member_statuses(desired, &observed, NOW) {
-            if let Some((slot, record)) = self.terms.read_record(&member) {
+            if let Some((slot, record)) = self.terms.parse_member_status(&member) {
                 records[slot] = record;
             }
         }
         let finding = audit(desired, &observed, &plan).into_iter().next();
         Decision {
             replicas: plan.replicas.map(|count| u8::try_from(count).unwrap_or(u8::MAX)),
-            files: plan.config.as_ref().map(|files| self.terms.read_files(files)),
-            act: plan.action.as_ref().map(act),
+            files: plan.config.as_ref().map(|files| self.terms.classify_config_files(files)),
+            act: plan.action.as_ref().map(to_model_action),
             seeds: match &plan.seeding {
-                Some(Seeding::Create { cluster, .. }) => u8::try_from(cluster.members).ok(),
+                Some(SeedStep::Create { cluster, .. }) => u8::try_from(cluster.members).ok(),
                 _ => None,
             },
             records,
@@ -147,15 +147,15 @@ impl<'a> Decisions<'a> {
     }
 }
 
-fn act(action: &Action) -> Act {
+fn to_model_action(action: &Action) -> ModelAction {
     let slot = |ordinal: &u32| u8::try_from(*ordinal).unwrap_or(u8::MAX);
     match action {
-        Action::AddLearner { ordinal } => Act::Add(slot(ordinal)),
-        Action::Promote { ordinal, .. } => Act::Promote(slot(ordinal)),
-        Action::MoveLeader { to, .. } => Act::MoveLeader(slot(to)),
-        Action::RemoveMember { ordinal, why, .. } => Act::Remove(slot(ordinal), *why),
-        Action::RestartPod { ordinal, why, .. } => Act::Restart(slot(ordinal), *why),
-        Action::DeleteClaim { ordinal, .. } => Act::DeleteClaim(slot(ordinal)),
+        Action::AddLearner { ordinal } => ModelAction::Add(slot(ordinal)),
+        Action::Promote { ordinal, .. } => ModelAction::Promote(slot(ordinal)),
+        Action::MoveLeader { to, .. } => ModelAction::MoveLeader(slot(to)),
+        Action::RemoveMember { ordinal, why, .. } => ModelAction::Remove(slot(ordinal), *why),
+        Action::RestartPod { ordinal, why, .. } => ModelAction::Restart(slot(ordinal), *why),
+        Action::DeleteClaim { ordinal, .. } => ModelAction::DeleteClaim(slot(ordinal)),
         // The model has no volume or database growth, alarms, quorum recovery, TLS, upgrades or external members.
         Action::WakeKubelet { .. }
         | Action::UpdateImage { .. }
@@ -176,16 +176,16 @@ fn act(action: &Action) -> Act {
 
 /// An unseeded hasher, so that every run produces the same hashes.
 #[derive(Default)]
-struct Folding(u64);
+struct DeterministicHasher(u64);
 
-impl Hasher for Folding {
+impl Hasher for DeterministicHasher {
     fn finish(&self) -> u64 {
         self.0
     }
 
     fn write(&mut self, bytes: &[u8]) {
         for byte in bytes {
-            self.0 = fold(&[self.0, u64::from(*byte)]);
+            self.0 = hash_words(&[self.0, u64::from(*byte)]);
         }
     }
 
@@ -193,6 +193,6 @@ impl Hasher for Folding {
         let bytes = number.to_le_bytes();
         let (low, high) = bytes.split_at(8);
         let word = |half: &[u8]| half.iter().rfold(0, |sum, byte| sum << 8 | u64::from(*byte));
-        self.0 = fold(&[word(low), word(high)]);
+        self.0 = hash_words(&[word(low), word(high)]);
     }
 }

@@ -6,10 +6,10 @@
 //! Invariants: a leader exists only while a majority of the voters is running, and is one of them.
 
 use crate::{
-    safety::Broken,
+    safety::BrokenRule,
     world::{
-        Claim, Data, File, Member, Pod, Proposal, Role, Seen, Template, Told, Volume, Whom, World,
-        slots, small,
+        Claim, Data, File, KubeSlot, MemberState, MembershipChange, Pod, Role, Template, Told,
+        Volume, Whom, World, ordinal_to_u8, ordinals,
     },
 };
 
@@ -20,42 +20,42 @@ pub fn quorum(voters: usize) -> usize {
 
 impl World {
     /// Whether the etcd process at this ordinal is running.
-    pub fn runs(&self, slot: usize) -> bool {
+    pub fn is_running(&self, slot: usize) -> bool {
         self.kube.slots[slot].pod == Pod::Running
     }
 
     /// Returns the ordinals of the voters.
     pub fn voters(&self) -> impl Iterator<Item = usize> + '_ {
-        slots().filter(|slot| self.members[*slot].role == Role::Voter)
+        ordinals().filter(|slot| self.members[*slot].role == Role::Voter)
     }
 
-    pub fn live(&self) -> usize {
-        self.voters().filter(|slot| self.runs(*slot)).count()
+    pub fn running_voter_count(&self) -> usize {
+        self.voters().filter(|slot| self.is_running(*slot)).count()
     }
 
     /// Whether a majority of voters runs.
     pub fn has_quorum(&self) -> bool {
-        self.formed && self.live() >= quorum(self.voters().count())
+        self.formed && self.running_voter_count() >= quorum(self.voters().count())
     }
 
     /// Whether the cluster has a leader and so serves requests.
-    pub fn serves(&self) -> bool {
+    pub fn has_leader(&self) -> bool {
         self.leader.is_some()
     }
 
-    pub fn learners(&self) -> usize {
-        let learners = slots().filter(|slot| self.members[*slot].role == Role::Learner);
+    pub fn learner_count(&self) -> usize {
+        let learners = ordinals().filter(|slot| self.members[*slot].role == Role::Learner);
         learners.count()
     }
 
     /// Applies the immediate effects of a member starting or stopping: the cluster bootstraps, or loses its leader.
-    pub fn settle(&mut self) {
+    pub fn apply_quorum_effects(&mut self) {
         if !self.formed {
-            self.form();
+            self.try_bootstrap();
         }
         if let Some(leader) = self.leader {
             let leader = usize::from(leader);
-            let leads = self.members[leader].role == Role::Voter && self.runs(leader);
+            let leads = self.members[leader].role == Role::Voter && self.is_running(leader);
             if !leads || !self.has_quorum() {
                 self.leader = None;
             }
@@ -64,74 +64,75 @@ impl World {
 
     /// Bootstraps the cluster once a majority of the members with `initial-cluster-state: new` is running. All of them
     /// become voters.
-    fn form(&mut self) {
-        let founders = || slots().filter(|slot| self.kube.slots[*slot].file == File::New);
-        let running = founders().filter(|slot| self.runs(*slot)).count();
+    fn try_bootstrap(&mut self) {
+        let founders = || ordinals().filter(|slot| self.kube.slots[*slot].file == File::New);
+        let running = founders().filter(|slot| self.is_running(*slot)).count();
         if running == 0 || running < quorum(founders().count()) {
             return;
         }
         for slot in founders().collect::<Vec<_>>() {
-            let data = if self.runs(slot) { Data::Here } else { Data::Never };
-            self.members[slot] = Member { role: Role::Voter, told: Told::Name, data };
+            let data = if self.is_running(slot) { Data::Here } else { Data::Never };
+            self.members[slot] = MemberState { role: Role::Voter, told: Told::Name, data };
         }
         self.formed = true;
     }
 
     /// Whether etcd accepts this membership change. It adds a member only while all voters are connected, and removes a
     /// voter only if a connected majority remains.
-    pub fn takes(&self, change: Proposal, learner_limit: usize) -> bool {
+    pub fn accepts_change(&self, change: MembershipChange, learner_limit: usize) -> bool {
         let voters = self.voters().count();
-        self.serves()
+        self.has_leader()
             && match change {
-                Proposal::Add(slot) => {
+                MembershipChange::Add(slot) => {
                     self.members[usize::from(slot)].role == Role::None
-                        && self.learners() < learner_limit
-                        && self.live() == voters
+                        && self.learner_count() < learner_limit
+                        && self.running_voter_count() == voters
                 }
-                Proposal::Promote(slot) => {
+                MembershipChange::Promote(slot) => {
                     let member = self.members[usize::from(slot)];
                     member.role == Role::Learner
                         && member.data == Data::Here
-                        && self.runs(usize::from(slot))
+                        && self.is_running(usize::from(slot))
                 }
-                Proposal::Remove(slot) => {
+                MembershipChange::Remove(slot) => {
                     let slot = usize::from(slot);
                     let votes = usize::from(self.members[slot].role == Role::Voter);
-                    let lives = usize::from(votes == 1 && self.runs(slot));
+                    let lives = usize::from(votes == 1 && self.is_running(slot));
                     self.members[slot].role != Role::None
                         && (votes == 0
-                            || (voters > 1 && self.live() - lives >= quorum(voters - votes)))
+                            || (voters > 1
+                                && self.running_voter_count() - lives >= quorum(voters - votes)))
                 }
             }
     }
 
     /// Commits a membership change. Does nothing if the change is obsolete: the ordinal is taken or the member is gone.
-    pub fn change(&mut self, change: Proposal) {
+    pub fn apply_change(&mut self, change: MembershipChange) {
         match change {
-            Proposal::Add(slot) => {
+            MembershipChange::Add(slot) => {
                 let member = &mut self.members[usize::from(slot)];
                 if member.role == Role::None {
                     member.role = Role::Learner;
                 }
             }
-            Proposal::Promote(slot) => {
+            MembershipChange::Promote(slot) => {
                 let member = &mut self.members[usize::from(slot)];
                 if member.role == Role::Learner {
                     member.role = Role::Voter;
                 }
             }
-            Proposal::Remove(slot) => self.remove(usize::from(slot)),
+            MembershipChange::Remove(slot) => self.remove_member(usize::from(slot)),
         }
-        self.settle();
+        self.apply_quorum_effects();
     }
 
     /// Removes a member and stops its process. Its status entry and configuration file then refer to an earlier member.
-    fn remove(&mut self, slot: usize) {
+    fn remove_member(&mut self, slot: usize) {
         if self.members[slot].role == Role::None {
             return;
         }
-        self.members[slot] = Member::NONE;
-        if matches!(self.pending, Some(Proposal::Promote(other) | Proposal::Remove(other)) if other == small(slot))
+        self.members[slot] = MemberState::NONE;
+        if matches!(self.pending, Some(MembershipChange::Promote(other) | MembershipChange::Remove(other)) if other == ordinal_to_u8(slot))
         {
             self.pending = None;
         }
@@ -139,14 +140,14 @@ impl World {
         if seen.pod == Pod::Running {
             seen.pod = Pod::Crashed;
         }
-        becomes_earlier(seen);
+        mark_member_removed(seen);
         if let Some(cache) = &mut self.cache {
-            becomes_earlier(&mut cache.kube.slots[slot]);
+            mark_member_removed(&mut cache.kube.slots[slot]);
         }
     }
 
     /// Starts the container of a pod that is not running. Returns `None` if the state does not change.
-    pub fn start(&self, slot: usize) -> Option<Result<Self, Broken>> {
+    pub fn start_container(&self, slot: usize) -> Option<Result<Self, BrokenRule>> {
         let seen = self.kube.slots[slot];
         let waits =
             matches!(seen.pod, Pod::Pending | Pod::Crashed | Pod::SaidNoData | Pod::SaidNoFile);
@@ -156,7 +157,7 @@ impl World {
             return None;
         }
         let mut world = *self;
-        let pod = self.outcome(slot)?;
+        let pod = self.start_outcome(slot)?;
         if pod == seen.pod {
             return None;
         }
@@ -166,19 +167,19 @@ impl World {
             // If an initial member never published itself, its peers cannot know that it had data.
             let voted = member.role == Role::Voter && member.told != Told::Name;
             if voted && member.data == Data::Lost {
-                return Some(Err(Broken::Forgotten(small(slot))));
+                return Some(Err(BrokenRule::Forgotten(ordinal_to_u8(slot))));
             }
             member.data = Data::Here;
         }
-        world.settle();
+        world.apply_quorum_effects();
         Some(Ok(world))
     }
 
     /// Returns the pod's state after its container starts, or `None` if etcd keeps retrying to join.
-    fn outcome(&self, slot: usize) -> Option<Pod> {
+    fn start_outcome(&self, slot: usize) -> Option<Pod> {
         let member = self.members[slot];
-        let others_run = slots().any(|other| {
-            other != slot && self.members[other].role != Role::None && self.runs(other)
+        let others_run = ordinals().any(|other| {
+            other != slot && self.members[other].role != Role::None && self.is_running(other)
         });
         Some(match self.kube.slots[slot].file {
             File::None => Pod::SaidNoFile,
@@ -197,10 +198,10 @@ impl World {
     }
 
     /// Step: a running member publishes its client URLs to the cluster.
-    pub fn publish(&self, slot: usize) -> Option<Self> {
+    pub fn publish_client_urls(&self, slot: usize) -> Option<Self> {
         let member = self.members[slot];
         let news = member.role != Role::None && member.told != Told::All;
-        (news && self.runs(slot) && self.serves()).then(|| {
+        (news && self.is_running(slot) && self.has_leader()).then(|| {
             let mut world = *self;
             world.members[slot].told = Told::All;
             world
@@ -208,11 +209,11 @@ impl World {
     }
 
     /// Step: a running voter is elected leader.
-    pub fn elect(&self, slot: usize) -> Option<Self> {
-        let may = self.members[slot].role == Role::Voter && self.runs(slot);
+    pub fn elect_leader(&self, slot: usize) -> Option<Self> {
+        let may = self.members[slot].role == Role::Voter && self.is_running(slot);
         (may && self.leader.is_none() && self.has_quorum()).then(|| {
             let mut world = *self;
-            world.leader = Some(small(slot));
+            world.leader = Some(ordinal_to_u8(slot));
             world
         })
     }
@@ -222,14 +223,14 @@ impl World {
         (self.members[slot].data == Data::Here).then(|| {
             let mut world = *self;
             world.members[slot].lose_data();
-            world.stop(slot);
-            world.settle();
+            world.stop_container(slot);
+            world.apply_quorum_effects();
             world
         })
     }
 
     /// Marks the member's container as crashed if it is running.
-    pub fn stop(&mut self, slot: usize) {
+    pub fn stop_container(&mut self, slot: usize) {
         let pod = &mut self.kube.slots[slot].pod;
         if *pod == Pod::Running {
             *pod = Pod::Crashed;
@@ -238,7 +239,7 @@ impl World {
 
     /// Whether so many voters have lost their data that quorum can never return. An initial member that never had data
     /// but is configured as started counts as lost.
-    pub fn is_lost_for_good(&self) -> bool {
+    pub fn is_quorum_permanently_lost(&self) -> bool {
         let voters = self.voters().count();
         let lost = self.voters().filter(|slot| match self.members[*slot].data {
             Data::Here => false,
@@ -249,7 +250,7 @@ impl World {
     }
 }
 
-impl Member {
+impl MemberState {
     /// Marks the member's data as lost, if it had any.
     pub fn lose_data(&mut self) {
         if self.data == Data::Here {
@@ -258,7 +259,7 @@ impl Member {
     }
 }
 
-fn becomes_earlier(seen: &mut Seen) {
+fn mark_member_removed(seen: &mut KubeSlot) {
     if seen.record.whom == Whom::Present {
         seen.record.whom = Whom::Earlier;
         seen.record.volume = Volume::None;

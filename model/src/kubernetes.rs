@@ -3,11 +3,13 @@
 //! Invariants: a deleted PVC remains while a pod uses it. A PVC is created together with its pod, and never for a pod
 //! that already exists.
 
-use crate::world::{Cache, Claim, Pod, SLOTS, Set, Template, Volume, World};
+use crate::world::{
+    Claim, MAX_MEMBERS, Pod, StaleCache, StatefulSetState, Template, Volume, World,
+};
 
 impl World {
     /// Step: the StatefulSet controller creates a missing pod and its PVC.
-    pub fn create(&self, slot: usize) -> Option<Self> {
+    pub fn create_pod(&self, slot: usize) -> Option<Self> {
         let set = self.kube.set?;
         if slot >= usize::from(set.replicas) || self.kube.slots[slot].pod != Pod::None {
             return None;
@@ -31,27 +33,27 @@ impl World {
     pub fn scale_down(&self, slot: usize) -> Option<Self> {
         let set = self.kube.set?;
         let beyond = slot >= usize::from(set.replicas);
-        (beyond && self.has_pod_to_stay(slot)).then(|| self.with_pod_ending(slot))
+        (beyond && self.has_active_pod(slot)).then(|| self.with_pod_terminating(slot))
     }
 
     /// Fault: a pod is deleted.
     pub fn delete_pod(&self, slot: usize) -> Option<Self> {
-        self.has_pod_to_stay(slot).then(|| self.with_pod_ending(slot))
+        self.has_active_pod(slot).then(|| self.with_pod_terminating(slot))
     }
 
-    fn has_pod_to_stay(&self, slot: usize) -> bool {
+    fn has_active_pod(&self, slot: usize) -> bool {
         !matches!(self.kube.slots[slot].pod, Pod::None | Pod::Ending)
     }
 
-    fn with_pod_ending(&self, slot: usize) -> Self {
+    fn with_pod_terminating(&self, slot: usize) -> Self {
         let mut world = *self;
         world.kube.slots[slot].pod = Pod::Ending;
-        world.settle();
+        world.apply_quorum_effects();
         world
     }
 
     /// Step: the kubelet finishes terminating a deleted pod.
-    pub fn gone(&self, slot: usize) -> Option<Self> {
+    pub fn finish_pod_deletion(&self, slot: usize) -> Option<Self> {
         (self.kube.slots[slot].pod == Pod::Ending).then(|| {
             let mut world = *self;
             let seen = &mut world.kube.slots[slot];
@@ -65,7 +67,7 @@ impl World {
     }
 
     /// Step: a deleted PVC that no pod uses is removed, with its data.
-    pub fn claim_gone(&self, slot: usize) -> Option<Self> {
+    pub fn finish_claim_deletion(&self, slot: usize) -> Option<Self> {
         let seen = self.kube.slots[slot];
         let held = !matches!(seen.pod, Pod::None | Pod::Pending);
         (seen.claim == Claim::Going && !held).then(|| {
@@ -93,22 +95,22 @@ impl World {
     }
 
     /// Fault: a container exits for a reason unrelated to its data.
-    pub fn crash(&self, slot: usize) -> Option<Self> {
-        self.runs(slot).then(|| {
+    pub fn crash_container(&self, slot: usize) -> Option<Self> {
+        self.is_running(slot).then(|| {
             let mut world = *self;
-            world.stop(slot);
-            world.settle();
+            world.stop_container(slot);
+            world.apply_quorum_effects();
             world
         })
     }
 
     /// Fault: the operator's caches stop updating and keep the current Kubernetes state.
-    pub fn freeze(&self) -> Option<Self> {
+    pub fn freeze_cache(&self) -> Option<Self> {
         self.cache.is_none().then_some(Self {
-            cache: Some(Cache {
+            cache: Some(StaleCache {
                 kube: self.kube,
-                same_pod: [true; SLOTS],
-                same_claim: [true; SLOTS],
+                same_pod: [true; MAX_MEMBERS],
+                same_claim: [true; MAX_MEMBERS],
                 edited: false,
             }),
             ..*self
@@ -116,7 +118,7 @@ impl World {
     }
 
     /// Step: the operator's caches catch up.
-    pub fn thaw(&self) -> Option<Self> {
+    pub fn refresh_cache(&self) -> Option<Self> {
         self.cache.is_some().then_some(Self { cache: None, ..*self })
     }
 
@@ -130,7 +132,7 @@ impl World {
     }
 
     /// Edit: the user makes a valid change to the pod template, which outdates all existing pods.
-    pub fn edit(&self) -> Self {
+    pub fn edit_template(&self) -> Self {
         let mut world = *self;
         let earlier = |template: &mut Template| {
             if *template == Template::Good {
@@ -153,7 +155,7 @@ impl World {
     }
 
     /// Edit: the user breaks the pod template so that no member starts (`bad`), or reverts that edit.
-    pub fn mistake(&self, bad: bool) -> Option<Self> {
+    pub fn set_template_broken(&self, bad: bool) -> Option<Self> {
         (self.kube.bad != bad).then(|| {
             let mut world = *self;
             world.kube.bad = bad;
@@ -162,12 +164,12 @@ impl World {
     }
 
     /// Writes the StatefulSet for the operator. A template that was built from a stale cache may already be outdated.
-    pub fn declare_set(&mut self, set: Set) {
+    pub fn write_stateful_set(&mut self, set: StatefulSetState) {
         let outdated = self.cache.is_some_and(|cache| cache.edited);
         let template = match set.template {
             Template::Good if outdated => Template::Old,
             template => template,
         };
-        self.kube.set = Some(Set { template, ..set });
+        self.kube.set = Some(StatefulSetState { template, ..set });
     }
 }

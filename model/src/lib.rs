@@ -13,9 +13,6 @@
 //! configuration files, and changes between an observation and the resulting action. All timestamps in a view have the
 //! same age, so an old pod never appears beside a new one.
 
-// This crate is internal, so only items that need an explanation are documented.
-#![allow(missing_docs)]
-
 mod calm;
 mod decision;
 mod etcd;
@@ -33,6 +30,6 @@ pub mod trust;
 mod world;
 
 pub use decision::Planner;
-pub use safety::Broken;
-pub use search::{Bounds, Progress, Report, Violation, search};
-pub use world::SLOTS;
+pub use safety::BrokenRule;
+pub use search::{SearchBounds, SearchProgress, SearchReport, Violation, search};
+pub use world::MAX_MEMBERS;

@@ -8,7 +8,7 @@ use std::{
 };
 
 use clap::Parser;
-use model::{Bounds, Broken, Progress, Report, search, trust};
+use model::{BrokenRule, SearchBounds, SearchProgress, SearchReport, search, trust};
 use operator::{plan::plan, version::EtcdVersion};
 
 // Most of the run time is spent allocating short-lived strings.
@@ -44,14 +44,23 @@ struct Arguments {
 fn main() -> ExitCode {
     operator::broken_pipe::exit_quietly();
     let arguments = Arguments::parse();
-    if usize::from(arguments.sizes) > model::SLOTS || arguments.edits > 7 || arguments.faults > 7 {
-        eprintln!("--sizes must be at most {}, and --edits and --faults at most 7", model::SLOTS);
+    if usize::from(arguments.sizes) > model::MAX_MEMBERS
+        || arguments.edits > 7
+        || arguments.faults > 7
+    {
+        eprintln!(
+            "--sizes must be at most {}, and --edits and --faults at most 7",
+            model::MAX_MEMBERS
+        );
         return ExitCode::from(64);
     }
     if arguments.trust {
-        return conclude_trust(&trust::check(&trust::next, arguments.edits));
+        return print_trust_report(&trust::check_rotation(
+            &trust::next_certificates,
+            arguments.edits,
+        ));
     }
-    let bounds = Bounds {
+    let bounds = SearchBounds {
         largest: arguments.sizes,
         edits: arguments.edits,
         faults: arguments.faults,
@@ -63,14 +72,14 @@ fn main() -> ExitCode {
     let report = search(&bounds, &plan, &mut |progress| {
         if last.elapsed() >= Duration::from_secs(5) {
             last = Instant::now();
-            println!("{}", line(progress, began.elapsed()));
+            println!("{}", progress_line(progress, began.elapsed()));
         }
     });
-    println!("{}", line(&report.progress, began.elapsed()));
-    conclude(&report)
+    println!("{}", progress_line(&report.progress, began.elapsed()));
+    print_report(&report)
 }
 
-fn conclude_trust(found: &trust::Found) -> ExitCode {
+fn print_trust_report(found: &trust::TrustReport) -> ExitCode {
     println!("{} states", found.worlds);
     let Some((refused, steps)) = &found.refused else {
         println!("checked every state within the bounds: no TLS connection is rejected");
@@ -83,8 +92,8 @@ fn conclude_trust(found: &trust::Found) -> ExitCode {
     ExitCode::from(1)
 }
 
-fn line(progress: &Progress, elapsed: Duration) -> String {
-    let Progress { states, done, steps, depth, pictures } = progress;
+fn progress_line(progress: &SearchProgress, elapsed: Duration) -> String {
+    let SearchProgress { states, done, steps, depth, pictures } = progress;
     let seconds = elapsed.as_secs_f64().max(0.001);
     let (each_second, steps_each_second) = (*done as f64 / seconds, *steps as f64 / seconds);
     format!(
@@ -93,7 +102,7 @@ fn line(progress: &Progress, elapsed: Duration) -> String {
     )
 }
 
-fn conclude(report: &Report) -> ExitCode {
+fn print_report(report: &SearchReport) -> ExitCode {
     let Some(violation) = &report.violation else {
         println!(
             "{}",
@@ -114,7 +123,7 @@ fn conclude(report: &Report) -> ExitCode {
     }
     println!("{}", violation.broken);
     match violation.broken {
-        Broken::Stuck(_) => ExitCode::from(2),
+        BrokenRule::Stuck(_) => ExitCode::from(2),
         _ => ExitCode::from(1),
     }
 }

@@ -5,8 +5,8 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    packed::{self, Writer},
-    world::{Kube, Member, Pod, SLOTS, World, slots},
+    packed::{self, BitWriter},
+    world::{KubeState, MAX_MEMBERS, MemberState, Pod, World, ordinals},
 };
 
 /// The fixed time that every planner call receives.
@@ -14,7 +14,7 @@ pub const NOW: Timestamp = Timestamp::constant(1_800_000_000, 0);
 
 /// The time since the cluster last changed. Pod ages, member downtimes and learner ages all share this value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Age {
+pub enum StateAge {
     /// One second: shorter than every timeout of the planner.
     Young,
     /// 30 seconds: pods have settled, and no deadline has passed.
@@ -23,7 +23,7 @@ pub enum Age {
     Old,
 }
 
-impl Age {
+impl StateAge {
     pub const ALL: [Self; 3] = [Self::Young, Self::Settled, Self::Old];
 
     pub fn duration(self) -> SignedDuration {
@@ -37,26 +37,26 @@ impl Age {
 
 /// The cluster state as the operator observes it in one reconcile pass.
 #[derive(Clone, Copy, Debug)]
-pub struct Picture {
-    pub members: [Member; SLOTS],
-    pub answers: [bool; SLOTS],
+pub struct OperatorView {
+    pub members: [MemberState; MAX_MEMBERS],
+    pub answers: [bool; MAX_MEMBERS],
     pub leader: Option<u8>,
-    pub kube: Kube,
+    pub kube: KubeState,
     /// The time since the cluster last changed.
-    pub age: Age,
+    pub age: StateAge,
 }
 
-impl Picture {
+impl OperatorView {
     /// Observes `world`. The operator contacts members at the addresses of the cached pods, and cannot reach the member
     /// `unreachable`.
     #[must_use]
-    pub fn of(world: &World, age: Age, unreachable: Option<usize>) -> Self {
-        let kube = *world.read();
+    pub fn from_world(world: &World, age: StateAge, unreachable: Option<usize>) -> Self {
+        let kube = *world.cached_kube();
         Self {
             members: world.members,
             answers: std::array::from_fn(|slot| {
                 Some(slot) != unreachable
-                    && world.runs(slot)
+                    && world.is_running(slot)
                     && world.is_same_pod(slot)
                     && !matches!(kube.slots[slot].pod, Pod::Pending | Pod::None)
             }),
@@ -68,19 +68,19 @@ impl Picture {
 
     /// Returns the planner's entire input, packed into 114 bits.
     #[must_use]
-    pub fn key(&self) -> u128 {
-        let (mut low, mut high) = (Writer::new(), Writer::new());
-        for slot in slots() {
+    pub fn cache_key(&self) -> u128 {
+        let (mut low, mut high) = (BitWriter::new(), BitWriter::new());
+        for slot in ordinals() {
             let writer = if slot < 3 { &mut low } else { &mut high };
-            packed::seen(writer, &self.kube.slots[slot]);
+            packed::pack_kube_slot(writer, &self.kube.slots[slot]);
             // The operator cannot observe whether a member has its data.
-            writer.put(self.members[slot].role.number(), 2);
-            writer.put(self.members[slot].told.number(), 2);
-            writer.put(u64::from(self.answers[slot]), 1);
+            writer.write_bits(self.members[slot].role.number(), 2);
+            writer.write_bits(self.members[slot].told.number(), 2);
+            writer.write_bits(u64::from(self.answers[slot]), 1);
         }
-        packed::kube(&mut high, &self.kube);
-        high.put(self.leader.map_or(7, u64::from), 3);
-        high.put(self.age as u64, 2);
-        u128::from(low.word()) | u128::from(high.word()) << 64
+        packed::pack_kube_state(&mut high, &self.kube);
+        high.write_bits(self.leader.map_or(7, u64::from), 3);
+        high.write_bits(self.age as u64, 2);
+        u128::from(low.into_word()) | u128::from(high.into_word()) << 64
     }
 }

@@ -3,27 +3,27 @@
 //! It uses open addressing in a power-of-two array that is at most five eighths full.
 
 /// Marks an empty bucket. The fingerprint 0 is stored as 1.
-const EMPTY: u64 = 0;
+const EMPTY_BUCKET: u64 = 0;
 
-pub struct Prints {
+pub struct FingerprintSet {
     places: Vec<u64>,
     len: usize,
 }
 
-impl Prints {
+impl FingerprintSet {
     pub fn new() -> Self {
-        Self { places: vec![EMPTY; 1 << 12], len: 0 }
+        Self { places: vec![EMPTY_BUCKET; 1 << 12], len: 0 }
     }
 
-    pub fn has(&self, print: u64) -> bool {
+    pub fn contains(&self, print: u64) -> bool {
         let print = print.max(1);
-        self.places[self.place(print)] == print
+        self.places[self.find_bucket(print)] == print
     }
 
     /// Adds a fingerprint. Returns `false` if it was already present.
     pub fn insert(&mut self, print: u64) -> bool {
         let print = print.max(1);
-        let place = self.place(print);
+        let place = self.find_bucket(print);
         if self.places[place] == print {
             return false;
         }
@@ -36,20 +36,20 @@ impl Prints {
     }
 
     /// Returns the index of the bucket that holds the fingerprint, or where it would be inserted.
-    fn place(&self, print: u64) -> usize {
+    fn find_bucket(&self, print: u64) -> usize {
         let mask = self.places.len() - 1;
         let mut place = print as usize & mask;
-        while self.places[place] != EMPTY && self.places[place] != print {
+        while self.places[place] != EMPTY_BUCKET && self.places[place] != print {
             place = (place + 1) & mask;
         }
         place
     }
 
     fn grow(&mut self) {
-        let larger = vec![EMPTY; self.places.len() * 2];
+        let larger = vec![EMPTY_BUCKET; self.places.len() * 2];
         let before = std::mem::replace(&mut self.places, larger);
-        for print in before.into_iter().filter(|print| *print != EMPTY) {
-            let place = self.place(print);
+        for print in before.into_iter().filter(|print| *print != EMPTY_BUCKET) {
+            let place = self.find_bucket(print);
             self.places[place] = print;
         }
     }
@@ -60,11 +60,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_print_is_new_once_however_often_the_set_has_grown() {
-        let mut prints = Prints::new();
+    fn fingerprints_are_kept_when_the_set_grows() {
+        let mut prints = FingerprintSet::new();
         let all = || (0..20_000_u64).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         assert!(all().all(|print| prints.insert(print)));
-        assert!(all().all(|print| prints.has(print) && !prints.insert(print)));
-        assert!(!prints.has(7));
+        assert!(all().all(|print| prints.contains(print) && !prints.insert(print)));
+        assert!(!prints.contains(7));
     }
 }

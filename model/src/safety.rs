@@ -3,17 +3,17 @@
 //! Unlike the plan audit, which checks the observed state, these rules check the true state. An action is checked when
 //! the operator requests it, even if etcd would reject it.
 
-use operator::plan::{Removal, Restart};
+use operator::plan::{RemovalReason, RestartReason};
 
 use crate::{
-    decision::Act,
+    decision::ModelAction,
     etcd::quorum,
-    world::{Claim, Data, File, Role, World, slots, small},
+    world::{Claim, Data, File, Role, World, ordinal_to_u8, ordinals},
 };
 
 /// A safety or liveness rule that the operator broke.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Broken {
+pub enum BrokenRule {
     /// The plan fails the operator's own audit.
     #[error("the plan fails the operator's audit: {0}")]
     Audit(String),
@@ -72,231 +72,252 @@ pub enum Broken {
 }
 
 /// Checks the operator's changes to the StatefulSet and the member configuration.
-pub fn declaration(before: &World, after: &World) -> Result<(), Broken> {
+pub fn check_object_changes(before: &World, after: &World) -> Result<(), BrokenRule> {
     let pods = |world: &World| world.kube.set.map_or(0, |set| set.replicas);
     let replicas = pods(after);
     if before.kube.size > 0 && replicas < pods(before) {
-        let mut beyond = slots().skip(usize::from(replicas));
+        let mut beyond = ordinals().skip(usize::from(replicas));
         let needed = |slot: &usize| before.members[*slot].data == Data::Here;
-        if let Some(slot) = beyond.find(needed).map(small) {
-            return Err(Broken::PodsBelowMembers { replicas, slot });
+        if let Some(slot) = beyond.find(needed).map(ordinal_to_u8) {
+            return Err(BrokenRule::PodsBelowMembers { replicas, slot });
         }
     }
     let exists = |file: File| matches!(file, File::Join | File::Started | File::Earlier);
     let files = |world: &World| world.kube.slots.map(|seen| seen.file);
     let begun = before.kube.has_id || files(before).into_iter().any(exists);
     let told = |slot: &usize| files(after)[*slot] == File::New && files(before)[*slot] != File::New;
-    match slots().find(told) {
-        Some(slot) if begun => Err(Broken::SecondBirth(small(slot))),
+    match ordinals().find(told) {
+        Some(slot) if begun => Err(BrokenRule::SecondBirth(ordinal_to_u8(slot))),
         _ => Ok(()),
     }
 }
 
 /// Checks that an action is safe in the true state of the cluster.
-pub fn act(world: &World, act: Act, learner_limit: usize) -> Result<(), Broken> {
+pub fn check_action(
+    world: &World,
+    act: ModelAction,
+    learner_limit: usize,
+) -> Result<(), BrokenRule> {
     match act {
-        Act::Add(_) => addition(world, learner_limit),
-        Act::Promote(slot) => promotion(world, slot),
-        Act::Remove(slot, why) => removal(world, slot, why),
-        Act::Restart(slot, why) => restart(world, slot, why),
-        Act::DeleteClaim(slot) => {
+        ModelAction::Add(_) => check_addition(world, learner_limit),
+        ModelAction::Promote(slot) => check_promotion(world, slot),
+        ModelAction::Remove(slot, why) => check_removal(world, slot, why),
+        ModelAction::Restart(slot, why) => check_restart(world, slot, why),
+        ModelAction::DeleteClaim(slot) => {
             let at = usize::from(slot);
             let needed = world.members[at].role != Role::None
                 && world.members[at].data == Data::Here
                 && world.is_same_claim(at);
             if needed {
-                return Err(Broken::MembersVolume(slot));
+                return Err(BrokenRule::MembersVolume(slot));
             }
             Ok(())
         }
-        Act::MoveLeader(_) => Ok(()),
+        ModelAction::MoveLeader(_) => Ok(()),
     }
 }
 
-fn addition(world: &World, learner_limit: usize) -> Result<(), Broken> {
-    let learners = world.learners();
+fn check_addition(world: &World, learner_limit: usize) -> Result<(), BrokenRule> {
+    let learners = world.learner_count();
     let members = learners + world.voters().count();
     if learners >= learner_limit {
-        return Err(Broken::TooManyLearners(learners));
+        return Err(BrokenRule::TooManyLearners(learners));
     }
     // One extra member is allowed while an ordinal below the desired size is vacant.
     let size = usize::from(world.kube.size);
     let complete = (0..size).all(|slot| world.members[slot].role != Role::None);
     // One is also allowed to copy the data of a member that is about to lose its volume.
-    let goes = |slot: usize| holds_on_to_its_volume(world, slot);
+    let goes = |slot: usize| runs_on_deleted_pvc(world, slot);
     let mut voters = world.voters();
     let is_safe = voters.any(|slot| !goes(slot));
-    let evacuates = slots().any(goes) && (members <= size || !is_safe);
+    let evacuates = ordinals().any(goes) && (members <= size || !is_safe);
     if world.cache.is_none() && !evacuates && (complete || members > size) {
-        return Err(Broken::AddedBeyond(members));
+        return Err(BrokenRule::AddedBeyond(members));
     }
     Ok(())
 }
 
-fn promotion(world: &World, slot: u8) -> Result<(), Broken> {
-    let runs = world.runs(usize::from(slot));
-    majority(world, world.live() + usize::from(runs), world.voters().count() + 1)?;
+fn check_promotion(world: &World, slot: u8) -> Result<(), BrokenRule> {
+    let runs = world.is_running(usize::from(slot));
+    check_quorum_kept(
+        world,
+        world.running_voter_count() + usize::from(runs),
+        world.voters().count() + 1,
+    )?;
     // A stale cache may show a stopped pod as running. etcd itself then checks that the learner is in sync.
     if world.cache.is_none() && !runs {
-        return Err(Broken::PromotedAsleep(slot));
+        return Err(BrokenRule::PromotedAsleep(slot));
     }
     Ok(())
 }
 
-fn removal(world: &World, slot: u8, why: Removal) -> Result<(), Broken> {
+fn check_removal(world: &World, slot: u8, why: RemovalReason) -> Result<(), BrokenRule> {
     let at = usize::from(slot);
     if world.members[at].role != Role::Voter {
         return Ok(());
     }
     let voters = world.voters().count();
-    majority(world, world.live() - usize::from(world.runs(at)), voters - 1)?;
-    let is_spare = voters > usize::from(world.kube.size) && holds_on_to_its_volume(world, at);
-    let is_kept = world.kube.slots[at].claim == Claim::Bound || holds_on_to_its_volume(world, at);
+    check_quorum_kept(
+        world,
+        world.running_voter_count() - usize::from(world.is_running(at)),
+        voters - 1,
+    )?;
+    let is_spare = voters > usize::from(world.kube.size) && runs_on_deleted_pvc(world, at);
+    let is_kept = world.kube.slots[at].claim == Claim::Bound || runs_on_deleted_pvc(world, at);
     let has_data = world.members[at].data == Data::Here && is_kept && !is_spare;
     match why {
-        Removal::DataLost(_) if has_data => Err(Broken::RemovedWithData(slot)),
-        Removal::DataLost(_) => Ok(()),
-        Removal::ScaleDown if voters > usize::from(world.kube.size) => Ok(()),
-        Removal::ScaleDown | Removal::LearnerLate | Removal::LearnerMisled => {
-            Err(Broken::RemovedUnasked(slot))
+        RemovalReason::DataLost(_) if has_data => Err(BrokenRule::RemovedWithData(slot)),
+        RemovalReason::DataLost(_) => Ok(()),
+        RemovalReason::ScaleDown if voters > usize::from(world.kube.size) => Ok(()),
+        RemovalReason::ScaleDown | RemovalReason::LearnerLate | RemovalReason::LearnerMisled => {
+            Err(BrokenRule::RemovedUnasked(slot))
         }
     }
 }
 
 /// Whether the voter is running on a deleted PVC, so that its data is lost when its pod stops.
-fn holds_on_to_its_volume(world: &World, at: usize) -> bool {
+fn runs_on_deleted_pvc(world: &World, at: usize) -> bool {
     let member = world.members[at];
     let has_data = member.role == Role::Voter && member.data == Data::Here;
-    has_data && world.kube.slots[at].claim == Claim::Going && world.runs(at)
+    has_data && world.kube.slots[at].claim == Claim::Going && world.is_running(at)
 }
 
-fn restart(world: &World, slot: u8, why: Restart) -> Result<(), Broken> {
+fn check_restart(world: &World, slot: u8, why: RestartReason) -> Result<(), BrokenRule> {
     let at = usize::from(slot);
-    if world.cache.is_none() && holds_on_to_its_volume(world, at) {
-        return Err(Broken::MembersVolume(slot));
+    if world.cache.is_none() && runs_on_deleted_pvc(world, at) {
+        return Err(BrokenRule::MembersVolume(slot));
     }
-    let sound = world.members[at].role == Role::Voter && world.runs(at);
+    let sound = world.members[at].role == Role::Voter && world.is_running(at);
     // Without a leader the cluster is already unavailable, and a restart may repair it.
-    if !sound || !world.serves() {
+    if !sound || !world.has_leader() {
         return Ok(());
     }
-    if world.live() < world.voters().count() {
-        return Err(Broken::RestartBesideSick(slot));
+    if world.running_voter_count() < world.voters().count() {
+        return Err(BrokenRule::RestartBesideSick(slot));
     }
-    if why.can_wait() && world.learners() > 0 {
-        return Err(Broken::RestartBesideLearner(slot));
+    if why.can_wait() && world.learner_count() > 0 {
+        return Err(BrokenRule::RestartBesideLearner(slot));
     }
     Ok(())
 }
 
-fn majority(world: &World, live: usize, voters: usize) -> Result<(), Broken> {
+fn check_quorum_kept(world: &World, live: usize, voters: usize) -> Result<(), BrokenRule> {
     if world.has_quorum() && live < quorum(voters) {
-        return Err(Broken::Quorum { live, voters });
+        return Err(BrokenRule::Quorum { live, voters });
     }
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use operator::plan::Damage;
+    use operator::plan::DataLoss;
 
     use super::*;
-    use crate::world::{Left, Member, Pod, Set, Template, Told};
+    use crate::world::{MemberState, Pod, RemainingBudget, StatefulSetState, Template, Told};
 
     /// Returns a converged cluster of `voters` running voters, with member 0 as leader.
-    fn running(voters: u8) -> World {
-        let left = Left { edits: 0, faults: 0 };
+    fn running_cluster(voters: u8) -> World {
+        let left = RemainingBudget { edits: 0, faults: 0 };
         let mut world = World::new(voters, left);
         for slot in 0..usize::from(voters) {
-            world.members[slot] = Member { role: Role::Voter, told: Told::All, data: Data::Here };
+            world.members[slot] =
+                MemberState { role: Role::Voter, told: Told::All, data: Data::Here };
             world.kube.slots[slot].pod = Pod::Running;
             world.kube.slots[slot].claim = Claim::Bound;
             world.kube.slots[slot].file = File::Started;
         }
-        world.kube.set = Some(Set { replicas: voters, template: Template::Good });
+        world.kube.set = Some(StatefulSetState { replicas: voters, template: Template::Good });
         (world.formed, world.leader) = (true, Some(0));
         world
     }
 
-    fn with(mut world: World, change: impl FnOnce(&mut World)) -> World {
+    fn modified(mut world: World, change: impl FnOnce(&mut World)) -> World {
         change(&mut world);
         world
     }
 
-    fn lost() -> Removal {
-        Removal::DataLost(Damage::VolumeReplaced)
+    fn data_loss_removal() -> RemovalReason {
+        RemovalReason::DataLost(DataLoss::VolumeReplaced)
     }
 
     #[test]
-    fn a_removal_needs_a_wish_or_a_loss_and_leaves_a_majority() {
-        let three = running(3);
-        let remove = |world: &World, why| act(world, Act::Remove(2, why), 1);
-        let unasked = Err(Broken::RemovedUnasked(2));
-        assert_eq!(remove(&three, Removal::ScaleDown), unasked);
-        let wished = with(three, |world| world.kube.size = 2);
-        assert_eq!(remove(&wished, Removal::ScaleDown), Ok(()));
-        assert_eq!(remove(&three, lost()), Err(Broken::RemovedWithData(2)));
-        let dead = with(three, |world| world.members[2].data = Data::Lost);
-        assert_eq!(remove(&dead, lost()), Ok(()));
-        let others = with(wished, |world| world.stop(1));
-        assert_eq!(remove(&others, Removal::ScaleDown), Err(Broken::Quorum { live: 1, voters: 2 }));
+    fn removal_requires_scale_down_or_data_loss_and_keeps_quorum() {
+        let three = running_cluster(3);
+        let remove = |world: &World, why| check_action(world, ModelAction::Remove(2, why), 1);
+        let unasked = Err(BrokenRule::RemovedUnasked(2));
+        assert_eq!(remove(&three, RemovalReason::ScaleDown), unasked);
+        let wished = modified(three, |world| world.kube.size = 2);
+        assert_eq!(remove(&wished, RemovalReason::ScaleDown), Ok(()));
+        assert_eq!(remove(&three, data_loss_removal()), Err(BrokenRule::RemovedWithData(2)));
+        let dead = modified(three, |world| world.members[2].data = Data::Lost);
+        assert_eq!(remove(&dead, data_loss_removal()), Ok(()));
+        let others = modified(wished, |world| world.stop_container(1));
+        assert_eq!(
+            remove(&others, RemovalReason::ScaleDown),
+            Err(BrokenRule::Quorum { live: 1, voters: 2 })
+        );
     }
 
     #[test]
-    fn a_learner_is_promoted_only_while_it_runs_and_added_only_where_there_is_room() {
-        let growing = with(running(2), |world| {
+    fn learner_is_promoted_only_if_running_and_added_only_within_limits() {
+        let growing = modified(running_cluster(2), |world| {
             world.kube.size = 3;
             world.members[2].role = Role::Learner;
         });
-        let asleep = Err(Broken::PromotedAsleep(2));
-        assert_eq!(act(&growing, Act::Promote(2), 1), asleep);
-        let awake = with(growing, |world| world.kube.slots[2].pod = Pod::Running);
-        assert_eq!(act(&awake, Act::Promote(2), 1), Ok(()));
-        let many = Err(Broken::TooManyLearners(1));
-        assert_eq!(act(&growing, Act::Add(3), 1), many);
-        assert_eq!(act(&running(3), Act::Add(3), 1), Err(Broken::AddedBeyond(3)));
-        let moving = with(running(2), |world| world.kube.size = 3);
-        assert_eq!(act(&moving, Act::Add(2), 1), Ok(()));
+        let asleep = Err(BrokenRule::PromotedAsleep(2));
+        assert_eq!(check_action(&growing, ModelAction::Promote(2), 1), asleep);
+        let awake = modified(growing, |world| world.kube.slots[2].pod = Pod::Running);
+        assert_eq!(check_action(&awake, ModelAction::Promote(2), 1), Ok(()));
+        let many = Err(BrokenRule::TooManyLearners(1));
+        assert_eq!(check_action(&growing, ModelAction::Add(3), 1), many);
+        assert_eq!(
+            check_action(&running_cluster(3), ModelAction::Add(3), 1),
+            Err(BrokenRule::AddedBeyond(3))
+        );
+        let moving = modified(running_cluster(2), |world| world.kube.size = 3);
+        assert_eq!(check_action(&moving, ModelAction::Add(2), 1), Ok(()));
     }
 
     #[test]
-    fn a_member_that_runs_is_restarted_only_while_all_others_do_and_nobody_joins() {
-        let restart = |world: &World| act(world, Act::Restart(1, Restart::Outdated), 1);
-        assert_eq!(restart(&running(3)), Ok(()));
-        let sick = with(running(3), |world| world.stop(2));
-        assert_eq!(restart(&sick), Err(Broken::RestartBesideSick(1)));
-        let growing = with(running(3), |world| world.members[3].role = Role::Learner);
-        assert_eq!(restart(&growing), Err(Broken::RestartBesideLearner(1)));
+    fn restart_requires_all_voters_running_and_no_learner() {
+        let restart = |world: &World| {
+            check_action(world, ModelAction::Restart(1, RestartReason::Outdated), 1)
+        };
+        assert_eq!(restart(&running_cluster(3)), Ok(()));
+        let sick = modified(running_cluster(3), |world| world.stop_container(2));
+        assert_eq!(restart(&sick), Err(BrokenRule::RestartBesideSick(1)));
+        let growing = modified(running_cluster(3), |world| world.members[3].role = Role::Learner);
+        assert_eq!(restart(&growing), Err(BrokenRule::RestartBesideLearner(1)));
     }
 
     #[test]
-    fn what_a_member_needs_is_left_to_it() {
-        let three = running(3);
-        let delete = |world: &World| act(world, Act::DeleteClaim(1), 1);
-        assert_eq!(delete(&three), Err(Broken::MembersVolume(1)));
-        let left = with(three, |world| world.members[1] = Member::NONE);
+    fn member_keeps_its_volume_pod_and_config() {
+        let three = running_cluster(3);
+        let delete = |world: &World| check_action(world, ModelAction::DeleteClaim(1), 1);
+        assert_eq!(delete(&three), Err(BrokenRule::MembersVolume(1)));
+        let left = modified(three, |world| world.members[1] = MemberState::NONE);
         assert_eq!(delete(&left), Ok(()));
 
-        let fewer = with(three, |world| {
-            world.kube.set = Some(Set { replicas: 2, template: Template::Good });
+        let fewer = modified(three, |world| {
+            world.kube.set = Some(StatefulSetState { replicas: 2, template: Template::Good });
         });
         assert_eq!(
-            declaration(&three, &fewer),
-            Err(Broken::PodsBelowMembers { replicas: 2, slot: 2 })
+            check_object_changes(&three, &fewer),
+            Err(BrokenRule::PodsBelowMembers { replicas: 2, slot: 2 })
         );
-        let again = with(three, |world| world.kube.slots[0].file = File::New);
-        assert_eq!(declaration(&three, &again), Err(Broken::SecondBirth(0)));
-        assert_eq!(declaration(&three, &three), Ok(()));
+        let again = modified(three, |world| world.kube.slots[0].file = File::New);
+        assert_eq!(check_object_changes(&three, &again), Err(BrokenRule::SecondBirth(0)));
+        assert_eq!(check_object_changes(&three, &three), Ok(()));
     }
 
     #[test]
     fn a_voter_without_its_data_must_not_come_back() {
-        let forgetful = with(running(3), |world| {
+        let forgetful = modified(running_cluster(3), |world| {
             world.kube.slots[2].pod = Pod::Crashed;
             world.kube.slots[2].file = File::Join;
             world.members[2].told = Told::Nothing;
             world.members[2].lose_data();
         });
-        assert_eq!(forgetful.start(2), Some(Err(Broken::Forgotten(2))));
+        assert_eq!(forgetful.start_container(2), Some(Err(BrokenRule::Forgotten(2))));
     }
 }

@@ -6,18 +6,18 @@
 use operator::version::EtcdVersion;
 
 use crate::{
-    calm::Calm,
-    decision::{Decisions, Planner},
-    packed::Packed,
-    prints::Prints,
-    safety::Broken,
-    steps::{Step, each},
-    world::{Left, SLOTS, World},
+    calm::ConvergenceChecker,
+    decision::{DecisionCache, Planner},
+    packed::PackedWorld,
+    prints::FingerprintSet,
+    safety::BrokenRule,
+    steps::{Step, for_each_step},
+    world::{MAX_MEMBERS, RemainingBudget, World},
 };
 
 /// The limits of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bounds {
+pub struct SearchBounds {
     /// The largest cluster size. Every initial size up to it is searched.
     pub largest: u8,
     /// The maximum number of spec edits in a run.
@@ -30,7 +30,7 @@ pub struct Bounds {
 
 /// Counters of a running or finished search.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
+pub struct SearchProgress {
     pub states: usize,
     /// The number of states whose successors have all been generated.
     pub done: usize,
@@ -43,9 +43,9 @@ pub struct Progress {
 
 /// The result of a search.
 #[derive(Clone, Debug)]
-pub struct Report {
+pub struct SearchReport {
     /// The final counters.
-    pub progress: Progress,
+    pub progress: SearchProgress,
     /// Whether every state within the bounds was visited.
     pub complete: bool,
     /// The first violation, if there is one.
@@ -55,33 +55,33 @@ pub struct Report {
 /// A broken rule, with the trace that leads to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    pub broken: Broken,
+    pub broken: BrokenRule,
     /// A description of each step from the initial state, and of the state after it.
     pub trace: Vec<(String, String)>,
 }
 
 /// The fingerprints and parents of all discovered states, in order of discovery.
-struct Known {
-    prints: Prints,
+struct VisitedStates {
+    prints: FingerprintSet,
     in_order: Vec<u64>,
     from: Vec<u32>,
 }
 
-impl Known {
+impl VisitedStates {
     fn add(&mut self, print: u64, from: u32) -> Option<u32> {
         self.prints.insert(print).then(|| {
             self.in_order.push(print);
             self.from.push(from);
-            index(self.in_order.len() - 1)
+            to_state_id(self.in_order.len() - 1)
         })
     }
 
     /// Returns the fingerprints on the path from an initial state to the state `to`.
-    fn way(&self, to: u32) -> Vec<u64> {
-        let mut at = position(to);
+    fn path_to(&self, to: u32) -> Vec<u64> {
+        let mut at = to_vec_index(to);
         let mut way = vec![self.in_order[at]];
-        while self.from[at] != index(at) {
-            at = position(self.from[at]);
+        while self.from[at] != to_state_id(at) {
+            at = to_vec_index(self.from[at]);
             way.push(self.in_order[at]);
         }
         way.reverse();
@@ -89,11 +89,11 @@ impl Known {
     }
 }
 
-fn index(at: usize) -> u32 {
+fn to_state_id(at: usize) -> u32 {
     u32::try_from(at).unwrap_or(u32::MAX)
 }
 
-fn position(index: u32) -> usize {
+fn to_vec_index(index: u32) -> usize {
     usize::try_from(index).unwrap_or(usize::MAX)
 }
 
@@ -102,56 +102,64 @@ fn position(index: u32) -> usize {
 /// # Panics
 ///
 /// If `bounds.largest` exceeds [`MAX_MEMBERS`].
-pub fn search(bounds: &Bounds, planner: Planner<'_>, tell: &mut dyn FnMut(&Progress)) -> Report {
-    assert!(usize::from(bounds.largest) <= SLOTS, "at most {SLOTS} members");
+pub fn search(
+    bounds: &SearchBounds,
+    planner: Planner<'_>,
+    tell: &mut dyn FnMut(&SearchProgress),
+) -> SearchReport {
+    assert!(usize::from(bounds.largest) <= MAX_MEMBERS, "at most {MAX_MEMBERS} members");
     let mut search = Search {
         bounds: *bounds,
-        decisions: Decisions::new(planner, bounds.version),
-        calm: Calm::new(),
-        known: Known { prints: Prints::new(), in_order: Vec::new(), from: Vec::new() },
-        progress: Progress::default(),
+        decisions: DecisionCache::new(planner, bounds.version),
+        calm: ConvergenceChecker::new(),
+        known: VisitedStates {
+            prints: FingerprintSet::new(),
+            in_order: Vec::new(),
+            from: Vec::new(),
+        },
+        progress: SearchProgress::default(),
     };
     let found = search.run(tell);
-    search.told();
-    Report {
+    search.update_progress();
+    SearchReport {
         progress: search.progress,
         complete: found.is_none() && search.progress.done == search.progress.states,
-        violation: found.map(|found| search.explain(found)),
+        violation: found.map(|found| search.build_trace(found)),
     }
 }
 
 struct Search<'a> {
-    bounds: Bounds,
-    decisions: Decisions<'a>,
-    calm: Calm,
-    known: Known,
-    progress: Progress,
+    bounds: SearchBounds,
+    decisions: DecisionCache<'a>,
+    calm: ConvergenceChecker,
+    known: VisitedStates,
+    progress: SearchProgress,
 }
 
 /// A violation on a path that starts at `state`, before it is turned into a trace.
-struct Found {
+struct RawViolation {
     state: u32,
     /// The steps of that path, each with the state before it.
     taken: Vec<(Step, World)>,
     /// Whether the path is a fault-free run of the convergence check.
     calm: bool,
-    broken: Broken,
+    broken: BrokenRule,
 }
 
 /// The number of expanded states between two progress reports.
-const TELL_EVERY: usize = 1 << 16;
+const STATES_PER_REPORT: usize = 1 << 16;
 
 impl Search<'_> {
-    fn beginnings(&self) -> impl Iterator<Item = World> + use<> {
-        let Bounds { largest, edits, faults, .. } = self.bounds;
-        (1..=largest).map(move |size| World::new(size, Left { edits, faults }))
+    fn initial_states(&self) -> impl Iterator<Item = World> + use<> {
+        let SearchBounds { largest, edits, faults, .. } = self.bounds;
+        (1..=largest).map(move |size| World::new(size, RemainingBudget { edits, faults }))
     }
 
-    fn run(&mut self, tell: &mut dyn FnMut(&Progress)) -> Option<Found> {
+    fn run(&mut self, tell: &mut dyn FnMut(&SearchProgress)) -> Option<RawViolation> {
         let mut layer = Vec::new();
-        for world in self.beginnings() {
-            let packed = Packed::new(&world);
-            let own = index(self.known.in_order.len());
+        for world in self.initial_states() {
+            let packed = PackedWorld::new(&world);
+            let own = to_state_id(self.known.in_order.len());
             if let Some(state) = self.known.add(packed.fingerprint(), own) {
                 layer.push((state, packed));
             }
@@ -162,12 +170,12 @@ impl Search<'_> {
                 if self.known.in_order.len() >= self.bounds.states {
                     return None;
                 }
-                if let Some(found) = self.expand(state, &packed.world(), &mut next_layer) {
+                if let Some(found) = self.expand(state, &packed.unpack(), &mut next_layer) {
                     return Some(found);
                 }
                 self.progress.done += 1;
-                if self.progress.done.is_multiple_of(TELL_EVERY) {
-                    self.told();
+                if self.progress.done.is_multiple_of(STATES_PER_REPORT) {
+                    self.update_progress();
                     tell(&self.progress);
                 }
             }
@@ -177,9 +185,9 @@ impl Search<'_> {
         None
     }
 
-    fn told(&mut self) {
+    fn update_progress(&mut self) {
         self.progress.states = self.known.in_order.len();
-        self.progress.pictures = self.decisions.asked();
+        self.progress.pictures = self.decisions.planner_call_count();
     }
 
     /// Checks that a state converges, and adds its new successors to `layer`.
@@ -187,43 +195,53 @@ impl Search<'_> {
         &mut self,
         state: u32,
         world: &World,
-        layer: &mut Vec<(u32, Packed)>,
-    ) -> Option<Found> {
-        if let Err(lost) = self.calm.follow(world, &mut self.decisions) {
-            return Some(Found { state, taken: lost.taken, calm: true, broken: lost.broken });
+        layer: &mut Vec<(u32, PackedWorld)>,
+    ) -> Option<RawViolation> {
+        if let Err(lost) = self.calm.check_convergence(world, &mut self.decisions) {
+            return Some(RawViolation {
+                state,
+                taken: lost.taken,
+                calm: true,
+                broken: lost.broken,
+            });
         }
         let (known, steps) = (&mut self.known, &mut self.progress.steps);
         let mut found = None;
-        each(world, self.bounds.largest, &mut self.decisions, &mut |step, next| match next {
-            Err(why) => {
-                found.get_or_insert((step, why));
-            }
-            Ok(next) => {
-                *steps += 1;
-                let packed = Packed::new(&next);
-                if let Some(state) = known.add(packed.fingerprint(), state) {
-                    layer.push((state, packed));
+        for_each_step(
+            world,
+            self.bounds.largest,
+            &mut self.decisions,
+            &mut |step, next| match next {
+                Err(why) => {
+                    found.get_or_insert((step, why));
                 }
-            }
-        });
+                Ok(next) => {
+                    *steps += 1;
+                    let packed = PackedWorld::new(&next);
+                    if let Some(state) = known.add(packed.fingerprint(), state) {
+                        layer.push((state, packed));
+                    }
+                }
+            },
+        );
         let (step, broken) = found?;
-        Some(Found { state, taken: vec![(step, *world)], calm: false, broken })
+        Some(RawViolation { state, taken: vec![(step, *world)], calm: false, broken })
     }
 
     /// Replays the path to a violation and describes each step.
-    fn explain(&mut self, found: Found) -> Violation {
-        let way = self.known.way(found.state);
+    fn build_trace(&mut self, found: RawViolation) -> Violation {
+        let way = self.known.path_to(found.state);
         let mut world = self
-            .beginnings()
-            .find(|world| Packed::new(world).fingerprint() == way[0])
-            .unwrap_or_else(|| World::new(0, Left { edits: 0, faults: 0 }));
+            .initial_states()
+            .find(|world| PackedWorld::new(world).fingerprint() == way[0])
+            .unwrap_or_else(|| World::new(0, RemainingBudget { edits: 0, faults: 0 }));
         let mut trace = vec![("the user creates the cluster".to_owned(), world.to_string())];
         for print in &way[1..] {
             let mut taken = None;
-            each(&world, self.bounds.largest, &mut self.decisions, &mut |step, next| {
+            for_each_step(&world, self.bounds.largest, &mut self.decisions, &mut |step, next| {
                 if let Ok(next) = next
                     && taken.is_none()
-                    && Packed::new(&next).fingerprint() == *print
+                    && PackedWorld::new(&next).fingerprint() == *print
                 {
                     taken = Some((step, next));
                 }

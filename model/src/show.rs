@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::world::{Claim, Data, File, Pod, Role, Template, Told, Volume, Whom, World, slots};
+use crate::world::{Claim, Data, File, Pod, Role, Template, Told, Volume, Whom, World, ordinals};
 
 impl fmt::Display for World {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -13,7 +13,7 @@ impl fmt::Display for World {
         if let Some(leader) = self.leader {
             write!(f, ", leader {leader}")?;
         }
-        for slot in slots() {
+        for slot in ordinals() {
             self.write_slot(f, slot)?;
         }
         Ok(())

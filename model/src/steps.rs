@@ -6,16 +6,16 @@
 use std::fmt;
 
 use crate::{
-    decision::Decisions,
-    pass::{End, Pass, pass},
-    picture::{Age, Picture},
-    safety::Broken,
-    world::{Left, Proposal, World, slots},
+    decision::DecisionCache,
+    pass::{PassOutcome, ReconcilePass, run_pass},
+    picture::{OperatorView, StateAge},
+    safety::BrokenRule,
+    world::{MembershipChange, RemainingBudget, World, ordinals},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    Pass(Pass),
+    Pass(ReconcilePass),
     Gone(usize),
     ClaimGone(usize),
     Create(usize),
@@ -36,50 +36,54 @@ pub enum Step {
 }
 
 /// The state after a step, or the rule that the step breaks.
-pub type Next = Result<World, Broken>;
+pub type StepResult = Result<World, BrokenRule>;
 
 /// Calls `visit` for every step that changes `world`.
-pub fn each(
+pub fn for_each_step(
     world: &World,
     largest: u8,
-    decisions: &mut Decisions<'_>,
-    visit: &mut dyn FnMut(Step, Next),
+    decisions: &mut DecisionCache<'_>,
+    visit: &mut dyn FnMut(Step, StepResult),
 ) {
-    for age in Age::ALL {
-        let calm = Pass::calm(age);
-        if let Some(next) = pass(world, calm, decisions) {
+    for age in StateAge::ALL {
+        let calm = ReconcilePass::fault_free(age);
+        if let Some(next) = run_pass(world, calm, decisions) {
             visit(Step::Pass(calm), next);
         }
     }
-    for slot in slots() {
-        calm_step(world, slot, visit);
+    for slot in ordinals() {
+        visit_environment_steps(world, slot, visit);
     }
     if let Some(change) = world.pending {
-        visit(Step::Arrive, Ok(arrive(world, change)));
+        visit(Step::Arrive, Ok(commit_pending_change(world, change)));
     }
-    if let Some(next) = world.thaw() {
+    if let Some(next) = world.refresh_cache() {
         visit(Step::Thaw, Ok(next));
     }
     if world.left.edits > 0 {
-        edits(world, largest, visit);
+        visit_edits(world, largest, visit);
     }
     if world.left.faults > 0 {
-        faults(world, visit);
-        broken_passes(world, decisions, visit);
+        visit_faults(world, visit);
+        visit_faulty_passes(world, decisions, visit);
     }
 }
 
 /// Calls `visit` for each fault-free step of etcd or Kubernetes at one ordinal.
-pub fn calm_step(world: &World, slot: usize, visit: &mut dyn FnMut(Step, Next)) {
+pub fn visit_environment_steps(
+    world: &World,
+    slot: usize,
+    visit: &mut dyn FnMut(Step, StepResult),
+) {
     let sure = [
-        (Step::Gone(slot), world.gone(slot)),
-        (Step::ClaimGone(slot), world.claim_gone(slot)),
-        (Step::Create(slot), world.create(slot)),
+        (Step::Gone(slot), world.finish_pod_deletion(slot)),
+        (Step::ClaimGone(slot), world.finish_claim_deletion(slot)),
+        (Step::Create(slot), world.create_pod(slot)),
         (Step::ScaleDown(slot), world.scale_down(slot)),
-        (Step::Publish(slot), world.publish(slot)),
-        (Step::Elect(slot), world.elect(slot)),
+        (Step::Publish(slot), world.publish_client_urls(slot)),
+        (Step::Elect(slot), world.elect_leader(slot)),
     ];
-    if let Some(next) = world.start(slot) {
+    if let Some(next) = world.start_container(slot) {
         visit(Step::Start(slot), next);
     }
     for (step, next) in sure {
@@ -90,14 +94,14 @@ pub fn calm_step(world: &World, slot: usize, visit: &mut dyn FnMut(Step, Next)) 
 }
 
 /// Commits the pending membership change.
-pub fn arrive(world: &World, change: Proposal) -> World {
+pub fn commit_pending_change(world: &World, change: MembershipChange) -> World {
     let mut next = World { pending: None, ..*world };
-    next.change(change);
+    next.apply_change(change);
     next
 }
 
-fn edits(world: &World, largest: u8, visit: &mut dyn FnMut(Step, Next)) {
-    let left = Left { edits: world.left.edits - 1, ..world.left };
+fn visit_edits(world: &World, largest: u8, visit: &mut dyn FnMut(Step, StepResult)) {
+    let left = RemainingBudget { edits: world.left.edits - 1, ..world.left };
     let mut edit = |step, next: Option<World>| {
         if let Some(next) = next {
             visit(step, Ok(World { left, ..next }));
@@ -106,48 +110,57 @@ fn edits(world: &World, largest: u8, visit: &mut dyn FnMut(Step, Next)) {
     for size in 0..=largest {
         edit(Step::Resize(size), world.resize(size));
     }
-    edit(Step::Edit, Some(world.edit()));
-    edit(Step::Mistake(true), world.mistake(true));
-    edit(Step::Mistake(false), world.mistake(false));
+    edit(Step::Edit, Some(world.edit_template()));
+    edit(Step::Mistake(true), world.set_template_broken(true));
+    edit(Step::Mistake(false), world.set_template_broken(false));
 }
 
-fn less(world: &World) -> Left {
-    Left { faults: world.left.faults - 1, ..world.left }
+fn budget_after_fault(world: &World) -> RemainingBudget {
+    RemainingBudget { faults: world.left.faults - 1, ..world.left }
 }
 
-fn faults(world: &World, visit: &mut dyn FnMut(Step, Next)) {
-    let left = less(world);
+fn visit_faults(world: &World, visit: &mut dyn FnMut(Step, StepResult)) {
+    let left = budget_after_fault(world);
     let mut fault = |step, next: Option<World>| {
         if let Some(next) = next {
             visit(step, Ok(World { left, ..next }));
         }
     };
-    for slot in slots() {
-        fault(Step::Crash(slot), world.crash(slot));
+    for slot in ordinals() {
+        fault(Step::Crash(slot), world.crash_container(slot));
         fault(Step::DeletePod(slot), world.delete_pod(slot));
         fault(Step::LoseData(slot), world.lose_data(slot));
         fault(Step::DeleteClaim(slot), world.delete_claim(slot));
     }
-    fault(Step::Freeze, world.freeze());
+    fault(Step::Freeze, world.freeze_cache());
 }
 
 /// Visits the reconcile passes with a fault: a rejected write, an operator crash, a lost response or an unreachable
 /// member.
-fn broken_passes(world: &World, decisions: &mut Decisions<'_>, visit: &mut dyn FnMut(Step, Next)) {
-    let left = less(world);
-    let mut try_pass = |one: Pass| {
-        if let Some(next) = pass(world, one, decisions) {
+fn visit_faulty_passes(
+    world: &World,
+    decisions: &mut DecisionCache<'_>,
+    visit: &mut dyn FnMut(Step, StepResult),
+) {
+    let left = budget_after_fault(world);
+    let mut try_pass = |one: ReconcilePass| {
+        if let Some(next) = run_pass(world, one, decisions) {
             visit(Step::Pass(one), next.map(|next| World { left, ..next }));
         }
     };
-    for age in Age::ALL {
-        for end in [End::NotDeclared, End::AfterDeclaring, End::BeforeReporting, End::Late] {
-            try_pass(Pass { end, ..Pass::calm(age) });
+    for age in StateAge::ALL {
+        for end in [
+            PassOutcome::NotDeclared,
+            PassOutcome::AfterDeclaring,
+            PassOutcome::BeforeReporting,
+            PassOutcome::Late,
+        ] {
+            try_pass(ReconcilePass { end, ..ReconcilePass::fault_free(age) });
         }
     }
-    for age in [Age::Settled, Age::Old] {
-        for slot in slots().filter(|slot| world.runs(*slot)) {
-            try_pass(Pass { unreachable: Some(slot), ..Pass::calm(age) });
+    for age in [StateAge::Settled, StateAge::Old] {
+        for slot in ordinals().filter(|slot| world.is_running(*slot)) {
+            try_pass(ReconcilePass { unreachable: Some(slot), ..ReconcilePass::fault_free(age) });
         }
     }
 }
@@ -155,12 +168,12 @@ fn broken_passes(world: &World, decisions: &mut Decisions<'_>, visit: &mut dyn F
 impl Step {
     /// Describes the step for a trace. A reconcile pass includes its plan.
     #[must_use]
-    pub fn describe(&self, world: &World, decisions: &Decisions<'_>) -> String {
+    pub fn describe(&self, world: &World, decisions: &DecisionCache<'_>) -> String {
         let Self::Pass(pass) = self else {
             return self.to_string();
         };
-        let picture = Picture::of(world, pass.age, pass.unreachable);
-        format!("{self}: {}", decisions.in_words(&picture))
+        let picture = OperatorView::from_world(world, pass.age, pass.unreachable);
+        format!("{self}: {}", decisions.describe_plan(&picture))
     }
 }
 
@@ -192,21 +205,23 @@ impl fmt::Display for Step {
     }
 }
 
-fn write_pass(f: &mut fmt::Formatter<'_>, pass: &Pass) -> fmt::Result {
+fn write_pass(f: &mut fmt::Formatter<'_>, pass: &ReconcilePass) -> fmt::Result {
     let when = match pass.age {
-        Age::Young => "immediately",
-        Age::Settled => "after half a minute",
-        Age::Old => "after ten minutes",
+        StateAge::Young => "immediately",
+        StateAge::Settled => "after half a minute",
+        StateAge::Old => "after ten minutes",
     };
     write!(f, "the operator reconciles {when}")?;
     if let Some(slot) = pass.unreachable {
         write!(f, " and cannot reach member {slot}")?;
     }
     match pass.end {
-        End::Whole => Ok(()),
-        End::NotDeclared => write!(f, ", and the API server rejects every write except the status"),
-        End::AfterDeclaring => write!(f, ", writes objects and crashes before it acts"),
-        End::BeforeReporting => write!(f, ", acts and crashes before it writes the status"),
-        End::Late => write!(f, ", and gets an error for a change that etcd commits later"),
+        PassOutcome::Whole => Ok(()),
+        PassOutcome::NotDeclared => {
+            write!(f, ", and the API server rejects every write except the status")
+        }
+        PassOutcome::AfterDeclaring => write!(f, ", writes objects and crashes before it acts"),
+        PassOutcome::BeforeReporting => write!(f, ", acts and crashes before it writes the status"),
+        PassOutcome::Late => write!(f, ", and gets an error for a change that etcd commits later"),
     }
 }

@@ -11,8 +11,8 @@ use k8s_openapi::apimachinery::pkg::{
 use operator::{
     api::MemberStatus,
     etcd::{self, MemberReport},
-    identity::Identity,
-    observe::{ClaimView, Exit, Membership, Observed, PodView, StatefulSetView},
+    identity::ClusterIdentity,
+    observe::{ClaimView, ContainerExit, Membership, Observed, PodView, StatefulSetView},
     report::AVAILABLE,
     resources::member_config,
     validate::Desired,
@@ -20,25 +20,26 @@ use operator::{
 };
 
 use crate::{
-    picture::{NOW, Picture},
+    picture::{NOW, OperatorView},
     world::{
-        Claim, File, Member, Pod, Record, Role, SLOTS, Template, Told, Volume, Whom, slots, small,
+        Claim, File, MAX_MEMBERS, MemberState, Pod, Role, StatusRecord, Template, Told, Volume,
+        Whom, ordinal_to_u8, ordinals,
     },
 };
 
 /// The etcd cluster ID of every modelled cluster.
-const CLUSTER: u64 = 0xc;
-const VOLUME: &str = "1Gi";
+const CLUSTER_ID: u64 = 0xc;
+const VOLUME_SIZE: &str = "1Gi";
 
 /// Converts views into planner inputs, and planner outputs back into the model's types.
-pub struct Terms {
+pub struct Translator {
     /// Indexed by cluster size, then by whether the pod template is broken.
-    desired: [[Desired; 2]; SLOTS + 1],
+    desired: [[Desired; 2]; MAX_MEMBERS + 1],
     version: String,
-    slots: [Slot; SLOTS],
+    slots: [SlotFixtures; MAX_MEMBERS],
 }
 
-struct Slot {
+struct SlotFixtures {
     ordinal: u32,
     name: String,
     /// The ID of the current member at this ordinal. It is always the bootstrap ID, so that initial and later members
@@ -53,21 +54,21 @@ struct Slot {
     earlier: String,
 }
 
-impl Terms {
+impl Translator {
     /// Precomputes the values for clusters of this etcd version.
     pub fn new(version: EtcdVersion) -> Self {
-        let desired = desired(version);
+        let desired = base_desired(version);
         let identity = &desired.identity;
-        let ids: BTreeMap<u32, u64> = slots()
-            .map(|slot| u32::from(small(slot)))
+        let ids: BTreeMap<u32, u64> = ordinals()
+            .map(|slot| u32::from(ordinal_to_u8(slot)))
             .map(|ordinal| (ordinal, identity.bootstrap_member_id(ordinal)))
             .collect();
         let new = member_config::bootstrap_files(&desired, &ids);
-        let join = member_config::files(&desired, &ids, &BTreeSet::new());
+        let join = member_config::config_files(&desired, &ids, &BTreeSet::new());
         let slots = std::array::from_fn(|slot| {
-            let ordinal = u32::from(small(slot));
+            let ordinal = u32::from(ordinal_to_u8(slot));
             let file_name = member_config::file_name(identity, ordinal);
-            Slot {
+            SlotFixtures {
                 ordinal,
                 name: identity.member(ordinal),
                 id: ids[&ordinal],
@@ -75,14 +76,18 @@ impl Terms {
                 client_url: identity.client_url(ordinal),
                 new: new[&file_name].clone(),
                 join: join[&file_name].clone(),
-                started: member_config::started_file(&desired, ordinal, ids[&ordinal]),
-                earlier: member_config::started_file(&desired, ordinal, earlier(slot)),
+                started: member_config::started_member_file(&desired, ordinal, ids[&ordinal]),
+                earlier: member_config::started_member_file(
+                    &desired,
+                    ordinal,
+                    removed_member_id(slot),
+                ),
                 file_name,
             }
         });
         let wanted = |size, template| Desired {
-            size: u32::from(small(size)),
-            template_hash: hash(template),
+            size: u32::from(ordinal_to_u8(size)),
+            template_hash: template_hash(template),
             ..desired.clone()
         };
         Self {
@@ -94,44 +99,44 @@ impl Terms {
         }
     }
 
-    pub fn desired(&self, picture: &Picture) -> &Desired {
+    pub fn desired(&self, picture: &OperatorView) -> &Desired {
         &self.desired[usize::from(picture.kube.size)][usize::from(picture.kube.bad)]
     }
 
-    pub fn observed(&self, picture: &Picture) -> Observed {
+    pub fn observed(&self, picture: &OperatorView) -> Observed {
         let mut observed = Observed {
             stateful_set: picture.kube.set.map(|set| StatefulSetView {
                 uid: "set".into(),
                 revision: String::new(),
                 replicas: u32::from(set.replicas),
                 terminating: false,
-                template: Some(hash(set.template)),
+                template: Some(template_hash(set.template)),
                 up_to_date: true,
                 owned: true,
                 rendering: 0,
                 asks_for_restarts: false,
                 image: None,
             }),
-            config: self.files(picture),
+            config: self.config_files(picture),
             membership: self.membership(picture),
             ..Observed::default()
         };
-        for slot in slots() {
-            self.observe(picture, slot, &mut observed);
+        for slot in ordinals() {
+            self.observe_slot(picture, slot, &mut observed);
         }
-        observed.status.cluster_id = picture.kube.has_id.then(|| format!("{CLUSTER:x}"));
+        observed.status.cluster_id = picture.kube.has_id.then(|| format!("{CLUSTER_ID:x}"));
         if observed.membership.members().is_none() {
-            observed.status.conditions.push(unavailable(picture));
+            observed.status.conditions.push(unavailable_condition(picture));
         }
         observed
     }
 
-    fn observe(&self, picture: &Picture, slot: usize, observed: &mut Observed) {
+    fn observe_slot(&self, picture: &OperatorView, slot: usize, observed: &mut Observed) {
         let ordinal = self.slots[slot].ordinal;
-        let pod = pod(picture, slot);
+        let pod = pod_view(picture, slot);
         let has_address = pod.as_ref().is_some_and(|pod| pod.ip.is_some());
         if picture.answers[slot] {
-            let report = self.report(picture, slot);
+            let report = self.member_report(picture, slot);
             observed.reports.insert(ordinal, Ok(report));
         } else if has_address {
             let refused = Err("connection refused".to_owned());
@@ -140,18 +145,18 @@ impl Terms {
         if let Some(pod) = pod {
             observed.pods.insert(ordinal, pod);
         }
-        if let Some(claim) = claim(picture, slot) {
+        if let Some(claim) = claim_view(picture, slot) {
             observed.claims.insert(ordinal, claim);
         }
-        if let Some(record) = self.record(picture, slot) {
+        if let Some(record) = self.member_status(picture, slot) {
             observed.status.members.push(record);
         }
     }
 
-    fn report(&self, picture: &Picture, slot: usize) -> MemberReport {
+    fn member_report(&self, picture: &OperatorView, slot: usize) -> MemberReport {
         MemberReport {
             member_id: self.slots[slot].id,
-            cluster_id: CLUSTER,
+            cluster_id: CLUSTER_ID,
             leader: picture.leader.map(|leader| self.slots[usize::from(leader)].id),
             term: 2,
             raft_index: 100,
@@ -164,20 +169,21 @@ impl Terms {
     }
 
     /// Returns the membership, which is known only if there is a leader and a voter responds.
-    fn membership(&self, picture: &Picture) -> Membership {
+    fn membership(&self, picture: &OperatorView) -> Membership {
         let votes = |slot: usize| picture.members[slot].role == Role::Voter;
-        if picture.leader.is_none() || !slots().any(|slot| picture.answers[slot] && votes(slot)) {
+        if picture.leader.is_none() || !ordinals().any(|slot| picture.answers[slot] && votes(slot))
+        {
             return Membership::Unknown { why: "no reachable member has a leader".into() };
         }
-        let members = slots().zip(&picture.members);
+        let members = ordinals().zip(&picture.members);
         let members = members.filter(|(_, member)| member.role != Role::None);
         Membership::Known {
-            cluster_id: CLUSTER,
-            members: members.map(|(slot, member)| self.member(slot, member)).collect(),
+            cluster_id: CLUSTER_ID,
+            members: members.map(|(slot, member)| self.etcd_member(slot, member)).collect(),
         }
     }
 
-    fn member(&self, slot: usize, member: &Member) -> etcd::Member {
+    fn etcd_member(&self, slot: usize, member: &MemberState) -> etcd::Member {
         let slot = &self.slots[slot];
         etcd::Member {
             id: slot.id,
@@ -194,11 +200,11 @@ impl Terms {
         }
     }
 
-    fn record(&self, picture: &Picture, slot: usize) -> Option<MemberStatus> {
-        let Record { whom, learner, volume } = picture.kube.slots[slot].record;
+    fn member_status(&self, picture: &OperatorView, slot: usize) -> Option<MemberStatus> {
+        let StatusRecord { whom, learner, volume } = picture.kube.slots[slot].record;
         let id = match whom {
             Whom::Nobody => return None,
-            Whom::Earlier => earlier(slot),
+            Whom::Earlier => removed_member_id(slot),
             Whom::Present => self.slots[slot].id,
         };
         let silent = whom == Whom::Earlier || !picture.answers[slot];
@@ -207,8 +213,8 @@ impl Terms {
             id: format!("{id:x}"),
             learner,
             healthy: !silent,
-            last_seen: silent.then(|| Time(since(picture))),
-            learner_since: learner.then(|| Time(since(picture))),
+            last_seen: silent.then(|| Time(last_change_time(picture))),
+            learner_since: learner.then(|| Time(last_change_time(picture))),
             volume: match volume {
                 Volume::None => None,
                 Volume::Same => Some(claim_uid(slot)),
@@ -220,10 +226,10 @@ impl Terms {
     }
 
     /// Converts a member's status entry into its ordinal and a model record.
-    pub fn read_record(&self, member: &MemberStatus) -> Option<(usize, Record)> {
-        let slot = slots().find(|slot| self.slots[*slot].name == member.name)?;
+    pub fn parse_member_status(&self, member: &MemberStatus) -> Option<(usize, StatusRecord)> {
+        let slot = ordinals().find(|slot| self.slots[*slot].name == member.name)?;
         let is_present = member.id == format!("{:x}", self.slots[slot].id);
-        let record = Record {
+        let record = StatusRecord {
             whom: if is_present { Whom::Present } else { Whom::Earlier },
             learner: member.learner,
             volume: match &member.volume {
@@ -236,7 +242,7 @@ impl Terms {
         Some((slot, record))
     }
 
-    fn files(&self, picture: &Picture) -> Option<BTreeMap<String, String>> {
+    fn config_files(&self, picture: &OperatorView) -> Option<BTreeMap<String, String>> {
         let mut files = BTreeMap::new();
         for (slot, seen) in self.slots.iter().zip(&picture.kube.slots) {
             let content = match seen.file {
@@ -256,7 +262,7 @@ impl Terms {
     /// # Panics
     ///
     /// If a file has `force-new-cluster`: quorum recovery is not modelled.
-    pub fn read_files(&self, files: &BTreeMap<String, String>) -> [File; SLOTS] {
+    pub fn classify_config_files(&self, files: &BTreeMap<String, String>) -> [File; MAX_MEMBERS] {
         std::array::from_fn(|slot| {
             let slot = &self.slots[slot];
             let Some(file) = files.get(&slot.file_name) else {
@@ -276,9 +282,9 @@ impl Terms {
     }
 }
 
-fn desired(version: EtcdVersion) -> Desired {
+fn base_desired(version: EtcdVersion) -> Desired {
     Desired {
-        identity: Identity {
+        identity: ClusterIdentity {
             name: "demo".into(),
             namespace: "default".into(),
             uid: "5f3e1c00-1111".into(),
@@ -289,7 +295,7 @@ fn desired(version: EtcdVersion) -> Desired {
         size: 0,
         version,
         image: format!("gcr.io/etcd-development/etcd:v{version}"),
-        storage_size: Quantity(VOLUME.into()),
+        storage_size: Quantity(VOLUME_SIZE.into()),
         storage_class: None,
         retention: operator::api::RetentionPolicy::Retain,
         version_refused: None,
@@ -319,13 +325,13 @@ fn desired(version: EtcdVersion) -> Desired {
     }
 }
 
-fn since(picture: &Picture) -> Timestamp {
+fn last_change_time(picture: &OperatorView) -> Timestamp {
     NOW - picture.age.duration()
 }
 
-fn pod(picture: &Picture, slot: usize) -> Option<PodView> {
+fn pod_view(picture: &OperatorView, slot: usize) -> Option<PodView> {
     let seen = &picture.kube.slots[slot];
-    let says = |message: &str| Exit {
+    let says = |message: &str| ContainerExit {
         code: 1,
         reason: "Error".into(),
         message: message.into(),
@@ -344,7 +350,7 @@ fn pod(picture: &Picture, slot: usize) -> Option<PodView> {
         uid: format!("pod-{slot}"),
         revision: "1".into(),
         ip: (seen.pod != Pod::Pending).then(|| "10.0.0.1".into()),
-        created: Some(since(picture)),
+        created: Some(last_change_time(picture)),
         terminating: seen.pod == Pod::Ending,
         running,
         trouble: last_exit.as_ref().map(|_| "CrashLoopBackOff: back-off".into()),
@@ -352,12 +358,12 @@ fn pod(picture: &Picture, slot: usize) -> Option<PodView> {
         withdrawn: None,
         resynced: false,
         refreshed: true,
-        started: running.then(|| since(picture)),
+        started: running.then(|| last_change_time(picture)),
         joined: running,
         node: None,
         restarts: u32::from(last_exit.is_some()),
         last_exit,
-        template: Some(hash(seen.template)),
+        template: Some(template_hash(seen.template)),
         rendering: 0,
         tls: None,
         peers: Default::default(),
@@ -369,39 +375,39 @@ fn pod(picture: &Picture, slot: usize) -> Option<PodView> {
     })
 }
 
-fn claim(picture: &Picture, slot: usize) -> Option<ClaimView> {
+fn claim_view(picture: &OperatorView, slot: usize) -> Option<ClaimView> {
     let seen = &picture.kube.slots[slot];
     (seen.claim != Claim::None).then(|| ClaimView {
         uid: claim_uid(slot),
         revision: String::new(),
         terminating: seen.claim == Claim::Going,
         bound: true,
-        requested: Some(Quantity(VOLUME.into())),
+        requested: Some(Quantity(VOLUME_SIZE.into())),
         ..ClaimView::default()
     })
 }
 
-fn unavailable(picture: &Picture) -> Condition {
+fn unavailable_condition(picture: &OperatorView) -> Condition {
     Condition {
         type_: AVAILABLE.into(),
         status: "False".into(),
         reason: "QuorumLost".into(),
         message: String::new(),
-        last_transition_time: Time(since(picture)),
+        last_transition_time: Time(last_change_time(picture)),
         observed_generation: None,
     }
 }
 
 /// Returns the ID of a removed member that had this ordinal.
-fn earlier(slot: usize) -> u64 {
-    0xea00 + u64::from(small(slot))
+fn removed_member_id(slot: usize) -> u64 {
+    0xea00 + u64::from(ordinal_to_u8(slot))
 }
 
 fn claim_uid(slot: usize) -> String {
     format!("claim-{slot}")
 }
 
-fn hash(template: Template) -> String {
+fn template_hash(template: Template) -> String {
     match template {
         Template::Good => "good",
         Template::Old => "old",

@@ -10,14 +10,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
-use operator::tls::{ExternalCertificate, InUse, Pair, Signers, Wanted};
+use operator::tls::{
+    ActiveCertificates, CertKeyPair, ClusterCas, DesiredCertificates, ExternalCertificate,
+};
 
 /// The number of parties that mount certificates: the members, then the user.
-const HOLDERS: usize = 3;
-const MEMBERS: usize = HOLDERS - 1;
+const CERTIFICATE_HOLDERS: usize = 3;
+const MEMBER_COUNT: usize = CERTIFICATE_HOLDERS - 1;
 
 /// Longer than the time that clients are given to pick up a changed CA bundle.
-const LONG: SignedDuration = SignedDuration::from_mins(6);
+const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(6);
 
 /// Identifies the CA that signed a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,7 +34,7 @@ pub enum Signer {
 
 /// The certificates and CA bundles in use, each reduced to its signer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Seal {
+pub struct SignerSet {
     server: Signer,
     authorities: Vec<Signer>,
     operator: Signer,
@@ -45,7 +47,7 @@ pub struct Seal {
 
 /// The stage that the latest certificate change has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Age {
+enum PropagationStage {
     /// Any mounted files may still be the old ones.
     New,
     /// The user has the new files.
@@ -55,23 +57,23 @@ enum Age {
 }
 
 /// An index into `CertificateFixtures::seals`.
-type Id = usize;
+type SignerSetId = usize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct World {
+struct TrustState {
     signers: u8,
     company: Option<u8>,
-    now: Id,
-    age: Age,
-    files: [Id; HOLDERS],
+    now: SignerSetId,
+    age: PropagationStage,
+    files: [SignerSetId; CERTIFICATE_HOLDERS],
     /// For each member, the signer set whose CA bundles it loaded at startup.
-    started: [Id; MEMBERS],
+    started: [SignerSetId; MEMBER_COUNT],
 }
 
 /// The inputs of one rotation decision by the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Question {
-    now: Id,
+struct RotationInput {
+    now: SignerSetId,
     signers: u8,
     company: Option<u8>,
     members_know: bool,
@@ -80,7 +82,8 @@ struct Question {
 }
 
 /// Decides the next certificates to use: [`InUse::next`], or a variant with a planted bug.
-pub type Rule<'a> = &'a dyn Fn(&InUse, &Wanted<'_>) -> InUse;
+pub type RotationRule<'a> =
+    &'a dyn Fn(&ActiveCertificates, &DesiredCertificates<'_>) -> ActiveCertificates;
 
 /// Applies the operator's real rotation rule.
 ///
@@ -88,32 +91,39 @@ pub type Rule<'a> = &'a dyn Fn(&InUse, &Wanted<'_>) -> InUse;
 ///
 /// If a certificate cannot be generated because the random number generator fails.
 #[must_use]
-pub fn next(in_use: &InUse, wanted: &Wanted<'_>) -> InUse {
-    in_use.next(wanted).expect("a certificate can be made")
+pub fn next_certificates(
+    in_use: &ActiveCertificates,
+    wanted: &DesiredCertificates<'_>,
+) -> ActiveCertificates {
+    in_use.next_step(wanted).expect("a certificate can be made")
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct TrustReport {
     pub worlds: usize,
     /// The first rejected TLS connection, and the steps that lead to it.
     pub refused: Option<(String, Vec<String>)>,
 }
 
 /// Real certificates for every possible signer, and the memoized rotation decisions.
-struct Notary<'a> {
-    rule: Rule<'a>,
+struct CertificateFixtures<'a> {
+    rule: RotationRule<'a>,
     time: Timestamp,
-    clusters: Vec<(Signers, InUse)>,
+    clusters: Vec<(ClusterCas, ActiveCertificates)>,
     companies: Vec<ExternalCertificate>,
-    seals: Vec<Seal>,
+    seals: Vec<SignerSet>,
     signed: BTreeMap<String, Signer>,
-    answers: BTreeMap<Question, Id>,
+    answers: BTreeMap<RotationInput, SignerSetId>,
 }
 
-const NAME: &str = "demo-client.default.svc";
+const SERVICE_DNS_NAME: &str = "demo-client.default.svc";
 
-fn wanted<'a>(signers: &'a Signers, names: &'a [String], now: Timestamp) -> Wanted<'a> {
-    Wanted {
+fn desired_certificates<'a>(
+    signers: &'a ClusterCas,
+    names: &'a [String],
+    now: Timestamp,
+) -> DesiredCertificates<'a> {
+    DesiredCertificates {
         signers,
         own: None,
         names,
@@ -124,13 +134,14 @@ fn wanted<'a>(signers: &'a Signers, names: &'a [String], now: Timestamp) -> Want
     }
 }
 
-impl<'a> Notary<'a> {
-    fn new(rule: Rule<'a>, changes: u8) -> Self {
+impl<'a> CertificateFixtures<'a> {
+    fn new(rule: RotationRule<'a>, changes: u8) -> Self {
         let time = "2026-12-21T00:00:00Z".parse().expect("a time");
-        let names = [NAME.to_owned()];
+        let names = [SERVICE_DNS_NAME.to_owned()];
         let begin = |name: &str| {
-            let signers = Signers::new(name, time).expect("authorities");
-            let first = InUse::first(&wanted(&signers, &names, time)).expect("certificates");
+            let signers = ClusterCas::new(name, time).expect("authorities");
+            let first = ActiveCertificates::initial(&desired_certificates(&signers, &names, time))
+                .expect("certificates");
             (signers, first)
         };
         let companies = (0..=changes).map(|_| {
@@ -151,7 +162,7 @@ impl<'a> Notary<'a> {
         }
     }
 
-    fn cluster(&self, signer: Signer) -> &(Signers, InUse) {
+    fn cluster_certificates(&self, signer: Signer) -> &(ClusterCas, ActiveCertificates) {
         match signer {
             Signer::Cluster(number) | Signer::Next(number) | Signer::Company(number) => {
                 &self.clusters[usize::from(number)]
@@ -159,15 +170,15 @@ impl<'a> Notary<'a> {
         }
     }
 
-    fn server(&self, signer: Signer) -> Pair {
+    fn server_certificate(&self, signer: Signer) -> CertKeyPair {
         match signer {
             Signer::Company(number) => self.companies[usize::from(number)].server.clone(),
-            _ => self.cluster(signer).1.server.clone(),
+            _ => self.cluster_certificates(signer).1.server.clone(),
         }
     }
 
-    fn authority(&self, signer: Signer, of_peers: bool) -> String {
-        let Signers { clients, peers } = &self.cluster(signer).0;
+    fn ca_certificate(&self, signer: Signer, of_peers: bool) -> String {
+        let ClusterCas { clients, peers } = &self.cluster_certificates(signer).0;
         let both = if of_peers { peers } else { clients };
         match signer {
             Signer::Cluster(_) => both.current.certificate.clone(),
@@ -176,59 +187,59 @@ impl<'a> Notary<'a> {
         }
     }
 
-    fn all(&self) -> impl Iterator<Item = Signer> {
+    fn all_signers(&self) -> impl Iterator<Item = Signer> {
         let clusters = (0_u8..).take(self.clusters.len());
         let clusters = clusters.flat_map(|it| [Signer::Cluster(it), Signer::Next(it)]);
         clusters.chain((0_u8..).take(self.companies.len()).map(Signer::Company))
     }
 
-    fn real(&self, seal: &Seal, is_heard: bool) -> InUse {
+    fn certificates_for(&self, seal: &SignerSet, is_heard: bool) -> ActiveCertificates {
         let list = |signers: &[Signer], of_peers| {
-            let certificates = signers.iter().map(|it| self.authority(*it, of_peers));
+            let certificates = signers.iter().map(|it| self.ca_certificate(*it, of_peers));
             certificates.collect()
         };
-        let ago = if is_heard { LONG } else { SignedDuration::ZERO };
-        InUse {
-            server: self.server(seal.server),
+        let ago = if is_heard { PROPAGATION_DELAY } else { SignedDuration::ZERO };
+        ActiveCertificates {
+            server: self.server_certificate(seal.server),
             authorities: list(&seal.authorities, false),
             changed: self.time - ago,
-            operator: self.cluster(seal.operator).1.operator.clone(),
-            user: self.cluster(seal.user).1.user.clone(),
+            operator: self.cluster_certificates(seal.operator).1.operator.clone(),
+            user: self.cluster_certificates(seal.user).1.user.clone(),
             // The gateway certificate always has the same signer as the user's.
-            gateway: self.cluster(seal.user).1.gateway.clone(),
+            gateway: self.cluster_certificates(seal.user).1.gateway.clone(),
             accepted: list(&seal.accepted, false),
-            peer: self.cluster(seal.peer).1.peer.clone(),
-            peer_client: self.cluster(seal.peer_client).1.peer_client.clone(),
+            peer: self.cluster_certificates(seal.peer).1.peer.clone(),
+            peer_client: self.cluster_certificates(seal.peer_client).1.peer_client.clone(),
             peers_accepted: list(&seal.peers_accepted, true),
         }
     }
 
-    fn signer(&mut self, pair: &Pair, of_peers: bool) -> Signer {
+    fn find_signer(&mut self, pair: &CertKeyPair, of_peers: bool) -> Signer {
         if let Some(known) = self.signed.get(&pair.certificate) {
             return *known;
         }
-        let mut all = self.all();
-        let found = all.find(|it| pair.is_signed_by(&self.authority(*it, of_peers)));
+        let mut all = self.all_signers();
+        let found = all.find(|it| pair.is_signed_by(&self.ca_certificate(*it, of_peers)));
         let found = found.expect("a known CA signed the certificate");
         drop(all);
         self.signed.insert(pair.certificate.clone(), found);
         found
     }
 
-    fn seal(&mut self, real: &InUse) -> Seal {
-        let mut signer = |pair, of_peers| self.signer(pair, of_peers);
+    fn signer_set_of(&mut self, real: &ActiveCertificates) -> SignerSet {
+        let mut signer = |pair, of_peers| self.find_signer(pair, of_peers);
         let (server, operator, user) =
             (signer(&real.server, false), signer(&real.operator, false), signer(&real.user, false));
         let (peer, peer_client) = (signer(&real.peer, true), signer(&real.peer_client, true));
         let list = |certificates: &[String], of_peers| {
             let signers = certificates.iter().map(|certificate| {
-                let mut all = self.all();
-                let found = all.find(|it| self.authority(*it, of_peers) == *certificate);
+                let mut all = self.all_signers();
+                let found = all.find(|it| self.ca_certificate(*it, of_peers) == *certificate);
                 found.expect("the bundle contains only known CAs")
             });
             signers.collect()
         };
-        Seal {
+        SignerSet {
             server,
             authorities: list(&real.authorities, false),
             operator,
@@ -240,7 +251,7 @@ impl<'a> Notary<'a> {
         }
     }
 
-    fn id(&mut self, seal: Seal) -> Id {
+    fn intern_signer_set(&mut self, seal: SignerSet) -> SignerSetId {
         let known = self.seals.iter().position(|it| *it == seal);
         known.unwrap_or_else(|| {
             self.seals.push(seal);
@@ -248,100 +259,102 @@ impl<'a> Notary<'a> {
         })
     }
 
-    fn next(&mut self, question: Question) -> Id {
+    fn apply_rule(&mut self, question: RotationInput) -> SignerSetId {
         if let Some(known) = self.answers.get(&question) {
             return *known;
         }
-        let names = [NAME.to_owned()];
+        let names = [SERVICE_DNS_NAME.to_owned()];
         let signers = &self.clusters[usize::from(question.signers)].0;
         let own = question.company.map(|it| &self.companies[usize::from(it)]);
-        let wanted = Wanted {
+        let wanted = DesiredCertificates {
             own,
             members_know: question.members_know,
             members_show: question.members_show,
-            ..wanted(signers, &names, self.time)
+            ..desired_certificates(signers, &names, self.time)
         };
-        let now = self.real(&self.seals[question.now], question.is_heard);
+        let now = self.certificates_for(&self.seals[question.now], question.is_heard);
         let next = (self.rule)(&now, &wanted);
-        let next = self.seal(&next);
-        let next = self.id(next);
+        let next = self.signer_set_of(&next);
+        let next = self.intern_signer_set(next);
         self.answers.insert(question, next);
         next
     }
 
     /// Whether the CA bundles of `next` accept the server and peer certificates of `shown`. The peer client certificate
     /// cannot be observed, but changes together with them.
-    fn pass_with(&self, shown: Id, next: Id) -> bool {
+    fn is_trusted_by(&self, shown: SignerSetId, next: SignerSetId) -> bool {
         let (shown, next) = (&self.seals[shown], &self.seals[next]);
         next.authorities.contains(&shown.server) && next.peers_accepted.contains(&shown.peer)
     }
 
     /// Whether two signer sets have the same CA bundles for clients and peers.
-    fn have_the_same_lists(&self, one: Id, other: Id) -> bool {
+    fn have_same_ca_bundles(&self, one: SignerSetId, other: SignerSetId) -> bool {
         let (one, other) = (&self.seals[one], &self.seals[other]);
         one.accepted == other.accepted && one.peers_accepted == other.peers_accepted
     }
 }
 
-impl World {
-    fn new(notary: &mut Notary<'_>) -> Self {
+impl TrustState {
+    fn new(notary: &mut CertificateFixtures<'_>) -> Self {
         let first = notary.clusters[0].1.clone();
-        let first = notary.seal(&first);
-        let now = notary.id(first);
+        let first = notary.signer_set_of(&first);
+        let now = notary.intern_signer_set(first);
         Self {
             signers: 0,
             company: None,
             now,
-            age: Age::Heard,
-            files: [now; HOLDERS],
-            started: [now; MEMBERS],
+            age: PropagationStage::Heard,
+            files: [now; CERTIFICATE_HOLDERS],
+            started: [now; MEMBER_COUNT],
         }
     }
 
     /// Returns the state after the operator reconciles the certificates.
-    fn look(mut self, notary: &mut Notary<'_>) -> Self {
+    fn reconcile_certificates(mut self, notary: &mut CertificateFixtures<'_>) -> Self {
         let mut started = self.started.iter();
-        let question = Question {
+        let question = RotationInput {
             now: self.now,
             signers: self.signers,
             company: self.company,
-            members_know: started.all(|it| notary.have_the_same_lists(*it, self.now)),
+            members_know: started.all(|it| notary.have_same_ca_bundles(*it, self.now)),
             members_show: true,
-            is_heard: self.age == Age::Heard,
+            is_heard: self.age == PropagationStage::Heard,
         };
-        let mut next = notary.next(question);
-        let files = &self.files[..MEMBERS];
-        if !files.iter().all(|it| notary.pass_with(*it, next)) {
-            next = notary.next(Question { members_show: false, ..question });
+        let mut next = notary.apply_rule(question);
+        let files = &self.files[..MEMBER_COUNT];
+        if !files.iter().all(|it| notary.is_trusted_by(*it, next)) {
+            next = notary.apply_rule(RotationInput { members_show: false, ..question });
         }
         if next != self.now {
-            (self.now, self.age) = (next, Age::New);
+            (self.now, self.age) = (next, PropagationStage::New);
         }
         self
     }
 
     /// Returns every successor state, each with a description of its step.
-    fn steps(&self, notary: &mut Notary<'_>, changes: u8) -> Vec<(String, Self)> {
-        let mut steps =
-            vec![("the operator reconciles the certificates".to_owned(), self.look(notary))];
+    fn successors(&self, notary: &mut CertificateFixtures<'_>, changes: u8) -> Vec<(String, Self)> {
+        let mut steps = vec![(
+            "the operator reconciles the certificates".to_owned(),
+            self.reconcile_certificates(notary),
+        )];
         let mut step = |what: String, change: &dyn Fn(&mut Self)| {
             let mut after = *self;
             change(&mut after);
             steps.push((what, after));
         };
         step("time passes".to_owned(), &|it| match it.age {
-            Age::New => {
-                it.age = Age::Arrived;
-                it.files[MEMBERS] = it.now;
+            PropagationStage::New => {
+                it.age = PropagationStage::Arrived;
+                it.files[MEMBER_COUNT] = it.now;
             }
-            Age::Arrived | Age::Heard => it.age = Age::Heard,
+            PropagationStage::Arrived | PropagationStage::Heard => it.age = PropagationStage::Heard,
         });
-        for member in 0..MEMBERS {
+        for member in 0..MEMBER_COUNT {
             step(format!("member {member} restarts"), &|it| {
                 it.started[member] = it.now;
             });
         }
-        for holder in 0..HOLDERS {
+        for holder in 0..CERTIFICATE_HOLDERS {
             step(format!("the mounted certificate files of holder {holder} are updated"), &|it| {
                 it.files[holder] = it.now;
             });
@@ -361,8 +374,8 @@ impl World {
         steps
     }
 
-    fn refused(&self, notary: &Notary<'_>) -> Option<String> {
-        let seal = |id: Id| &notary.seals[id];
+    fn find_rejection(&self, notary: &CertificateFixtures<'_>) -> Option<String> {
+        let seal = |id: SignerSetId| &notary.seals[id];
         let (files, now) = (self.files.map(seal), seal(self.now));
         let (user, members) = files.split_last()?;
         for (number, (member, started)) in members.iter().zip(self.started.map(seal)).enumerate() {
@@ -388,28 +401,31 @@ impl World {
 
 /// Searches every state that is reachable with up to `changes` CA replacements for a rejected TLS connection.
 #[must_use]
-pub fn check(rule: Rule<'_>, changes: u8) -> Found {
-    let mut notary = Notary::new(rule, changes);
-    let first = World::new(&mut notary);
+pub fn check_rotation(rule: RotationRule<'_>, changes: u8) -> TrustReport {
+    let mut notary = CertificateFixtures::new(rule, changes);
+    let first = TrustState::new(&mut notary);
     let mut known = BTreeSet::from([first]);
     // Each state with the index of its parent and the step that led to it.
-    let mut all: Vec<(World, usize, String)> = vec![(first, 0, String::new())];
+    let mut all: Vec<(TrustState, usize, String)> = vec![(first, 0, String::new())];
     let mut next = 0;
     while let Some(world) = all.get(next).map(|(world, ..)| *world) {
-        if let Some(refused) = world.refused(&notary) {
-            return Found { worlds: all.len(), refused: Some((refused, way(&all, next))) };
+        if let Some(refused) = world.find_rejection(&notary) {
+            return TrustReport {
+                worlds: all.len(),
+                refused: Some((refused, trace_to(&all, next))),
+            };
         }
-        for (what, after) in world.steps(&mut notary, changes) {
+        for (what, after) in world.successors(&mut notary, changes) {
             if known.insert(after) {
                 all.push((after, next, what));
             }
         }
         next += 1;
     }
-    Found { worlds: all.len(), refused: None }
+    TrustReport { worlds: all.len(), refused: None }
 }
 
-fn way(all: &[(World, usize, String)], mut to: usize) -> Vec<String> {
+fn trace_to(all: &[(TrustState, usize, String)], mut to: usize) -> Vec<String> {
     let mut steps = Vec::new();
     while to != 0 {
         steps.push(all[to].2.clone());

@@ -4,7 +4,7 @@
 //! earlier member's), which keeps it finite. Equal states have the same successors.
 
 /// The number of ordinals in the model, and so the largest cluster size.
-pub const SLOTS: usize = 5;
+pub const MAX_MEMBERS: usize = 5;
 
 /// Declares a small enum with conversions to and from its discriminant, for bit packing.
 macro_rules! states {
@@ -114,7 +114,7 @@ states! {
 
 /// A member's entry in the EtcdCluster status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Record {
+pub struct StatusRecord {
     /// The member that the entry refers to.
     pub whom: Whom,
     /// Whether the entry lists a learner.
@@ -125,20 +125,20 @@ pub struct Record {
 
 /// The Kubernetes state of one ordinal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct KubeSlot {
     pub pod: Pod,
     /// The template that the pod was created from.
     pub template: Template,
     pub claim: Claim,
     /// The member's entry in the EtcdCluster status.
-    pub record: Record,
+    pub record: StatusRecord,
     /// The configuration file in the ConfigMap.
     pub file: File,
 }
 
 /// The etcd state of one ordinal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Member {
+pub struct MemberState {
     pub role: Role,
     /// The attributes that the member has published.
     pub told: Told,
@@ -146,7 +146,7 @@ pub struct Member {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Set {
+pub struct StatefulSetState {
     pub replicas: u8,
     /// The template for new pods.
     pub template: Template,
@@ -154,10 +154,10 @@ pub struct Set {
 
 /// The state that the operator reads from the API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Kube {
-    pub slots: [Seen; SLOTS],
+pub struct KubeState {
+    pub slots: [KubeSlot; MAX_MEMBERS],
     /// The StatefulSet, if there is one.
-    pub set: Option<Set>,
+    pub set: Option<StatefulSetState>,
     pub size: u8,
     /// Whether the spec has a broken pod template, with which no member starts.
     pub bad: bool,
@@ -167,19 +167,19 @@ pub struct Kube {
 
 /// A stale cache, from which the operator reads an earlier Kubernetes state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Cache {
-    pub kube: Kube,
+pub struct StaleCache {
+    pub kube: KubeState,
     /// For each ordinal, whether the live pod is still the cached one, or still absent.
-    pub same_pod: [bool; SLOTS],
+    pub same_pod: [bool; MAX_MEMBERS],
     /// For each ordinal, whether the live PVC is still the cached one, or still absent.
-    pub same_claim: [bool; SLOTS],
+    pub same_claim: [bool; MAX_MEMBERS],
     /// Whether the pod template has been edited since the cache froze.
     pub edited: bool,
 }
 
 /// A membership change that etcd has not committed yet, and may commit at any time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Proposal {
+pub enum MembershipChange {
     Add(u8),
     Promote(u8),
     Remove(u8),
@@ -187,7 +187,7 @@ pub enum Proposal {
 
 /// The number of spec edits and faults that may still occur in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Left {
+pub struct RemainingBudget {
     pub edits: u8,
     pub faults: u8,
 }
@@ -195,51 +195,57 @@ pub struct Left {
 /// One state of the model: the etcd members, the Kubernetes objects and the operator's cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct World {
-    pub members: [Member; SLOTS],
-    pub kube: Kube,
+    pub members: [MemberState; MAX_MEMBERS],
+    pub kube: KubeState,
     /// The operator's cache, if it is stale.
-    pub cache: Option<Cache>,
+    pub cache: Option<StaleCache>,
     /// Ordinal of the leader.
     pub leader: Option<u8>,
     /// Whether the cluster has been bootstrapped.
     pub formed: bool,
     /// A requested membership change that etcd may still commit.
-    pub pending: Option<Proposal>,
+    pub pending: Option<MembershipChange>,
     /// The remaining edits and faults.
-    pub left: Left,
+    pub left: RemainingBudget,
 }
 
-pub fn slots() -> std::ops::Range<usize> {
-    0..SLOTS
+pub fn ordinals() -> std::ops::Range<usize> {
+    0..MAX_MEMBERS
 }
 
 /// Converts an ordinal to `u8`, saturating.
-pub(crate) fn small(slot: usize) -> u8 {
+pub(crate) fn ordinal_to_u8(slot: usize) -> u8 {
     u8::try_from(slot).unwrap_or(u8::MAX)
 }
 
-impl Record {
+impl StatusRecord {
     pub const NONE: Self = Self { whom: Whom::Nobody, learner: false, volume: Volume::None };
 }
 
-impl Member {
+impl MemberState {
     pub const NONE: Self = Self { role: Role::None, told: Told::Nothing, data: Data::Never };
 }
 
 impl World {
     /// Returns the initial state: an EtcdCluster of this size, and no other objects.
     #[must_use]
-    pub fn new(size: u8, left: Left) -> Self {
-        let nothing = Seen {
+    pub fn new(size: u8, left: RemainingBudget) -> Self {
+        let nothing = KubeSlot {
             pod: Pod::None,
             template: Template::Good,
             claim: Claim::None,
-            record: Record::NONE,
+            record: StatusRecord::NONE,
             file: File::None,
         };
         Self {
-            members: [Member::NONE; SLOTS],
-            kube: Kube { slots: [nothing; SLOTS], set: None, size, bad: false, has_id: false },
+            members: [MemberState::NONE; MAX_MEMBERS],
+            kube: KubeState {
+                slots: [nothing; MAX_MEMBERS],
+                set: None,
+                size,
+                bad: false,
+                has_id: false,
+            },
             cache: None,
             leader: None,
             formed: false,
@@ -250,7 +256,7 @@ impl World {
 
     /// Returns the Kubernetes state as the operator reads it through its caches.
     #[must_use]
-    pub fn read(&self) -> &Kube {
+    pub fn cached_kube(&self) -> &KubeState {
         self.cache.as_ref().map_or(&self.kube, |cache| &cache.kube)
     }
 

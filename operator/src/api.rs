@@ -36,7 +36,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::CustomResourceExt;
 use serde_json::Value;
 
-pub(crate) use backup::ASKED_AT;
+pub(crate) use backup::ASKED_AT_ANNOTATION;
 pub use backup::{
     BackupPhase, BackupWaitReason, ClusterReference, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
     backup_crd,
@@ -45,17 +45,22 @@ pub use backup_options::{BackupOptions, Compression, Continuous, Keep};
 pub use backup_status::{BackupStatus, ContinuousStatus, DrillStatus};
 pub use bootstrap::{BackupReference, Bootstrap, Join, Restore};
 pub use client_service::ClientService;
-pub use cluster::{EtcdCluster, EtcdClusterSpec, FENCED, MAX_SIZE, PAUSED, SpecVersion};
+pub use cluster::{
+    EtcdCluster, EtcdClusterSpec, FENCED_ANNOTATION, MAX_CLUSTER_SIZE, PAUSED_ANNOTATION,
+    SpecVersion,
+};
 pub use conditions::{AVAILABLE, BACKED_UP, CERTIFICATES_VALID, DEGRADED, PROGRESSING, READY};
 pub(crate) use conditions::{
     BOOTSTRAPPING, JOINING, MOVED_OUT, QUORUM_LOST, RESTORE_REJECTED, RESTORING, RESUMING, STOPPED,
 };
 pub use defragmentation::Defragmentation;
-pub(crate) use encryption::{ENCRYPTED, Recipient, SECRET_KEY, has_secret_key, recipients};
-pub use encryption::{Encryption, RecipientsRefused};
-pub(crate) use flags::{lines as flag_lines, longer_log};
+pub(crate) use encryption::{
+    ENCRYPTED_SUFFIX, Recipient, SECRET_KEY_PREFIX, has_secret_key, parse_recipients,
+};
+pub use encryption::{Encryption, InvalidRecipients};
+pub(crate) use flags::{extra_wal_bytes, render_flags as flag_lines};
 pub(crate) use maintenance::WindowState;
-pub use maintenance::{Maintenance, MaintenanceWindow, WindowRefused};
+pub use maintenance::{InvalidWindow, Maintenance, MaintenanceWindow};
 pub use network_policy::NetworkPolicyOptions;
 pub use options::{AutoCompactionMode, EtcdOptions, LogLevel};
 pub use pod_template::{PodMetadata, PodTemplate};
@@ -64,8 +69,8 @@ pub(crate) use spec_error::SpecError;
 pub use status::{EtcdClusterStatus, MemberRole, MemberStatus, PendingApproval, Phase};
 pub use storage::{RetentionPolicy, Storage};
 pub use store::{
-    AzureStore, Credential, GcsStore, S3Store, STORE_AUTHORITIES, STORE_AUTHORITIES_FILE,
-    STORE_PROXY, STORE_TOKEN_FILE, SecretReference, ServerSideEncryption, Store, VolumeStore,
+    AzureStore, Credential, GcsStore, S3Store, STORE_CA_FILE, STORE_CA_KEY, STORE_PROXY,
+    STORE_TOKEN_FILE, SecretReference, ServerSideEncryption, Store, VolumeStore,
 };
 pub use tls::{IssuerReference, PeerConnections, TlsMode, TlsOptions, TlsStatus};
 pub use user::{Access, EtcdUser, EtcdUserSpec, EtcdUserStatus, KeyPermission, user_crd};
@@ -79,7 +84,7 @@ pub(crate) const CRD_REVISION: u32 = 27;
 /// The CustomResourceDefinition of [`EtcdCluster`].
 #[must_use]
 pub fn crd() -> CustomResourceDefinition {
-    definition(EtcdCluster::crd())
+    prepare_crd(EtcdCluster::crd())
 }
 
 /// Every CustomResourceDefinition that the operator needs.
@@ -90,7 +95,7 @@ pub fn crds() -> [CustomResourceDefinition; 3] {
 
 /// Adds the operator's annotations to `crd` and makes its schema permissive. The annotations stop Argo CD, Flux and
 /// Helm from pruning the CRD, which would delete every object of its kind.
-fn definition(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
+fn prepare_crd(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let annotations = [
         (CRD_REVISION_ANNOTATION, CRD_REVISION.to_string().as_str()),
         ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
@@ -99,12 +104,12 @@ fn definition(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     ]
     .map(|(key, value)| (key.to_owned(), value.to_owned()));
     crd.metadata.annotations = Some(annotations.into());
-    open::open(crd)
+    open::relax_crd(crd)
 }
 
 /// Returns the strict `spec` schema of each resource, in the order of [`crds`]. The installed CRDs are more permissive.
 #[must_use]
-pub fn specs() -> [Value; 3] {
+pub fn spec_schemas() -> [Value; 3] {
     [EtcdCluster::crd(), EtcdBackup::crd(), EtcdUser::crd()].map(|crd| {
         let mut crd = serde_json::json!(crd);
         crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"].take()
@@ -112,7 +117,7 @@ pub fn specs() -> [Value; 3] {
 }
 
 /// A `skip_serializing_if` predicate for internal fields that are set during deserialization and never serialized.
-fn is_not_written<T>(_: &T) -> bool {
+fn always_skip<T>(_: &T) -> bool {
     true
 }
 

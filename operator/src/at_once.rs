@@ -16,34 +16,34 @@ use tokio::sync::Semaphore;
 use tower::{BoxError, Layer, Service};
 
 /// The maximum number of API requests in flight. A response takes milliseconds, so this allows thousands per second.
-const AT_ONCE: usize = 32;
+const MAX_CONCURRENT_REQUESTS: usize = 32;
 
 /// Tower layer that queues API requests while 32 others are in flight.
 #[derive(Clone, Debug)]
-pub struct AtOnce(Arc<Semaphore>);
+pub struct ConcurrencyLimitLayer(Arc<Semaphore>);
 
-impl Default for AtOnce {
+impl Default for ConcurrencyLimitLayer {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new(AT_ONCE)))
+        Self(Arc::new(Semaphore::new(MAX_CONCURRENT_REQUESTS)))
     }
 }
 
 /// Tower service that acquires a permit before it sends an API request.
 #[derive(Clone, Debug)]
-pub struct Waiting<S> {
+pub struct ConcurrencyLimit<S> {
     service: S,
     turns: Arc<Semaphore>,
 }
 
-impl<S> Layer<S> for AtOnce {
-    type Service = Waiting<S>;
+impl<S> Layer<S> for ConcurrencyLimitLayer {
+    type Service = ConcurrencyLimit<S>;
 
-    fn layer(&self, service: S) -> Waiting<S> {
-        Waiting { service, turns: Arc::clone(&self.0) }
+    fn layer(&self, service: S) -> ConcurrencyLimit<S> {
+        ConcurrencyLimit { service, turns: Arc::clone(&self.0) }
     }
 }
 
-impl<S, A> Service<Request<A>> for Waiting<S>
+impl<S, A> Service<Request<A>> for ConcurrencyLimit<S>
 where
     S: Service<Request<A>>,
     S::Error: Into<BoxError>,
@@ -58,7 +58,7 @@ where
     }
 
     fn call(&mut self, request: Request<A>) -> Self::Future {
-        let waits = !is_watch(request.uri()) && !is_about_a_lease(request.uri());
+        let waits = !is_watch(request.uri()) && !is_lease_request(request.uri());
         let turns = waits.then(|| Arc::clone(&self.turns));
         // The request is not sent until its future is polled.
         let answer = self.service.call(request);
@@ -78,7 +78,7 @@ fn is_watch(uri: &Uri) -> bool {
     options.any(|option| option == "watch=true" || option == "watch=1")
 }
 
-fn is_about_a_lease(uri: &Uri) -> bool {
+fn is_lease_request(uri: &Uri) -> bool {
     uri.path().starts_with("/apis/coordination.k8s.io/")
 }
 
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn requests_wait_for_each_other_and_the_lease_for_none() {
+    async fn requests_are_limited_except_for_leases() {
         let (under_way, most) = (AtomicUsize::new(0), AtomicUsize::new(0));
         let counters: &'static _ = Box::leak(Box::new((under_way, most)));
         let server = service_fn(move |_: Request<()>| async move {
@@ -107,17 +107,23 @@ mod tests {
             counters.0.fetch_sub(1, SeqCst);
             Ok::<_, Infallible>(())
         });
-        let service = AtOnce::default().layer(server);
+        let service = ConcurrencyLimitLayer::default().layer(server);
         let ask = |uri: &'static str| {
             let request = Request::get(uri).body(()).expect("a request");
             service.clone().oneshot(request)
         };
-        let all = tokio::spawn(join_all((0..3 * AT_ONCE).map(|_| ask("/api/v1/pods/demo-0"))));
+        let all = tokio::spawn(join_all(
+            (0..3 * MAX_CONCURRENT_REQUESTS).map(|_| ask("/api/v1/pods/demo-0")),
+        ));
         tokio::task::yield_now().await;
         let lease = ask("/apis/coordination.k8s.io/v1/namespaces/default/leases/etcd-operator");
         let renewed = timeout(Duration::from_millis(1500), lease).await;
         assert!(renewed.is_ok_and(|answer| answer.is_ok()), "the Lease request was queued");
         assert!(all.await.expect("answers").iter().all(Result::is_ok));
-        assert_eq!(counters.1.load(SeqCst), AT_ONCE + 1, "the limit plus the Lease request");
+        assert_eq!(
+            counters.1.load(SeqCst),
+            MAX_CONCURRENT_REQUESTS + 1,
+            "the limit plus the Lease request"
+        );
     }
 }

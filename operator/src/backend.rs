@@ -12,7 +12,7 @@ use tokio::{net::TcpStream, time::timeout};
 use tonic::transport::Endpoint;
 
 use crate::{
-    page::{self, PageFailed},
+    page::{self, HttpGetError},
     tls::TlsClient,
 };
 
@@ -38,8 +38,13 @@ pub trait Dial: Send + Sync {
 
     /// Sends an HTTP GET to `host:port` and returns the body. A member that serves no clients still serves its metrics.
     /// The default implementation returns an error, so such a member counts as unresponsive.
-    fn page(&self, host: &str, port: u16, path: &str) -> BoxFuture<'_, Result<String, PageFailed>> {
-        let failed = PageFailed::Connect(ErrorKind::Unsupported.into());
+    fn page(
+        &self,
+        host: &str,
+        port: u16,
+        path: &str,
+    ) -> BoxFuture<'_, Result<String, HttpGetError>> {
+        let failed = HttpGetError::Connect(ErrorKind::Unsupported.into());
         let _ = (host, port, path);
         Box::pin(std::future::ready(Err(failed)))
     }
@@ -66,7 +71,7 @@ pub struct Backend {
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The HTTP/2 keep-alive interval, also used as the keep-alive timeout.
-pub const KEEP_ALIVE: Duration = Duration::from_secs(5);
+pub const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Dials members over TCP.
 #[derive(Clone, Copy, Debug, Default)]
@@ -77,15 +82,15 @@ pub struct TcpDial;
 /// # Errors
 ///
 /// Fails if `host` is not valid in a URL.
-pub fn endpoint(host: &str, port: u16, over_tls: bool) -> Result<Endpoint, Error> {
+pub fn member_endpoint(host: &str, port: u16, over_tls: bool) -> Result<Endpoint, Error> {
     let bracketed = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
     let wrong = |error: &dyn fmt::Display| Error::EndpointError(error.to_string());
     let endpoint = Endpoint::from_shared(format!("http://{bracketed}:{port}"));
     let endpoint = endpoint
         .map_err(|error| wrong(&error))?
         // A failed node never responds; without keep-alive its channel would stay open forever.
-        .http2_keep_alive_interval(KEEP_ALIVE)
-        .keep_alive_timeout(KEEP_ALIVE);
+        .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
+        .keep_alive_timeout(KEEP_ALIVE_INTERVAL);
     if !over_tls {
         return Ok(endpoint);
     }
@@ -96,7 +101,7 @@ pub fn endpoint(host: &str, port: u16, over_tls: bool) -> Result<Endpoint, Error
 
 impl Dial for TcpDial {
     fn dial(&self, host: &str, port: u16) -> BoxFuture<'_, Result<Client, Error>> {
-        let endpoint = endpoint(host, port, false);
+        let endpoint = member_endpoint(host, port, false);
         Box::pin(async move {
             let channel = endpoint?.connect_timeout(CONNECT_TIMEOUT).connect().await?;
             Client::from_channel(Channel::Tonic(channel), None).await
@@ -109,7 +114,7 @@ impl Dial for TcpDial {
         port: u16,
         tls: &TlsClient,
     ) -> BoxFuture<'_, Result<Client, Error>> {
-        let endpoint = endpoint(host, port, true);
+        let endpoint = member_endpoint(host, port, true);
         let connector = tls.connector((host.to_owned(), port));
         Box::pin(async move {
             let endpoint = endpoint?.connect_timeout(CONNECT_TIMEOUT);
@@ -118,13 +123,18 @@ impl Dial for TcpDial {
         })
     }
 
-    fn page(&self, host: &str, port: u16, path: &str) -> BoxFuture<'_, Result<String, PageFailed>> {
+    fn page(
+        &self,
+        host: &str,
+        port: u16,
+        path: &str,
+    ) -> BoxFuture<'_, Result<String, HttpGetError>> {
         let (host, path) = (host.to_owned(), path.to_owned());
         Box::pin(async move {
             let dialled = timeout(CONNECT_TIMEOUT, TcpStream::connect((host.as_str(), port))).await;
             let dialled = dialled.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
-            let stream = dialled.map_err(PageFailed::Connect)?;
-            page::read(TokioIo::new(stream), &host, &path).await
+            let stream = dialled.map_err(HttpGetError::Connect)?;
+            page::http_get(TokioIo::new(stream), &host, &path).await
         })
     }
 }

@@ -9,11 +9,11 @@ use kube::core::Status;
 
 /// Formats an error and its sources on one line.
 #[must_use]
-pub fn chain(error: &(dyn Error + 'static)) -> String {
-    let error = opened(error);
+pub fn error_chain(error: &(dyn Error + 'static)) -> String {
+    let error = unwrap_client_error(error);
     let mut text = error.to_string();
     let mut next = error.source();
-    while let Some(cause) = next.map(opened) {
+    while let Some(cause) = next.map(unwrap_client_error) {
         let cause_text = cause.to_string();
         if !text.contains(&cause_text) {
             text = format!("{text}: {cause_text}");
@@ -23,7 +23,7 @@ pub fn chain(error: &(dyn Error + 'static)) -> String {
     text
 }
 
-fn opened<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
+fn unwrap_client_error<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     let boxed = || {
         let boxed = error.downcast_ref::<Box<etcd_client::Error>>();
         boxed.map(AsRef::as_ref)
@@ -38,7 +38,7 @@ fn opened<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
 }
 
 /// Returns the API server's response if retrying cannot help: the request is invalid, over quota or forbidden.
-pub(crate) fn refusal_of(error: &kube::Error) -> Option<&Status> {
+pub(crate) fn permanent_rejection(error: &kube::Error) -> Option<&Status> {
     match error {
         kube::Error::Api(answer) if [400, 403, 422].contains(&answer.code) => Some(answer),
         _ => None,
@@ -54,18 +54,18 @@ mod tests {
     struct Unreachable(#[source] Box<etcd_client::Error>);
 
     #[test]
-    fn what_kept_a_connection_from_being_made_is_told() {
+    fn the_cause_of_a_transport_error_is_included() {
         let inside = tonic::transport::Endpoint::from_shared("").expect_err("no address");
         let expected = format!("failed to reach demo-0: {inside}");
         let error = Unreachable(Box::new(inside.into()));
-        assert!(chain(&error).starts_with(&expected), "{}", chain(&error));
-        assert!(!chain(&error).contains("transport error: "));
+        assert!(error_chain(&error).starts_with(&expected), "{}", error_chain(&error));
+        assert!(!error_chain(&error).contains("transport error: "));
     }
 
     #[test]
-    fn what_the_api_server_says_is_told_in_its_words() {
+    fn api_errors_show_their_message() {
         let answer = kube::core::Status::failure("the server is busy", "ServiceUnavailable");
         let error = kube::Error::Api(Box::new(answer));
-        assert_eq!(chain(&error), "the server is busy: ServiceUnavailable");
+        assert_eq!(error_chain(&error), "the server is busy: ServiceUnavailable");
     }
 }

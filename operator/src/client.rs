@@ -9,18 +9,25 @@ use kube::{
 };
 use tower::{BoxError, Service, util::MapResponseLayer};
 
-use crate::{at_once::AtOnce, deadline::Deadline, metrics::Metrics, server_clock::ServerClock};
+use crate::{
+    at_once::ConcurrencyLimitLayer, deadline::RequestTimeoutLayer, metrics::Metrics,
+    server_clock::ServerClock,
+};
 
 /// Disables kube's automatic retries of 429, 503 and 504. The operator must see these responses, such as a 429 for an
 /// eviction that a PodDisruptionBudget blocks.
 #[must_use]
-pub fn configured(mut config: Config) -> Config {
+pub fn disable_retries(mut config: Config) -> Config {
     config.default_retry = false;
     config
 }
 
 /// Builds the Kubernetes client with the metrics, server clock, concurrency limit and timeout layers.
-pub fn client<S, B>(reaches: ClientBuilder<S>, metrics: &Metrics, clock: &ServerClock) -> Client
+pub fn build_client<S, B>(
+    reaches: ClientBuilder<S>,
+    metrics: &Metrics,
+    clock: &ServerClock,
+) -> Client
 where
     S: Service<Request<Body>, Response = Response<B>> + Send + 'static,
     S::Error: Into<BoxError>,
@@ -29,17 +36,17 @@ where
     B::Error: Into<BoxError>,
 {
     reaches
-        .with_layer(&metrics.count_requests())
-        .with_layer(&listening(clock))
-        .with_layer(&AtOnce::default())
-        .with_layer(&Deadline)
+        .with_layer(&metrics.request_counter_layer())
+        .with_layer(&server_clock_layer(clock))
+        .with_layer(&ConcurrencyLimitLayer::default())
+        .with_layer(&RequestTimeoutLayer)
         .build()
 }
 
 /// Returns a layer that updates `clock` from every API server response.
-pub fn listening<B>(
+pub fn server_clock_layer<B>(
     clock: &ServerClock,
 ) -> MapResponseLayer<impl Fn(Response<B>) -> Response<B> + Clone + use<B>> {
     let clock = clock.clone();
-    MapResponseLayer::new(move |answer| clock.listen(answer))
+    MapResponseLayer::new(move |answer| clock.sync_from_response(answer))
 }

@@ -49,19 +49,19 @@ use crate::{
     api::EtcdCluster,
     backend::Backend,
     identity::DEFAULT_DOMAIN,
-    lease::{Leadership, Lease},
+    lease::{LeaderElectionConfig, LeaderElector},
     lease_guard::LeaseGuard,
-    memory::Memory,
-    metrics::{Metrics, Standing},
-    observe::{CachesSynced, Connections, Stores},
+    memory::ReconcileMemory,
+    metrics::{Metrics, OperatorState},
+    observe::{CachesSynced, ConnectionPool, Stores},
     resources::FIELD_MANAGER,
 };
 
-pub(crate) use certificates::in_force;
-pub(crate) use member_setup::other_setup;
-use put_status::OldCrd;
+pub(crate) use certificates::read_current_certificates;
+pub(crate) use member_setup::detect_setup_change;
+use put_status::CrdCompatibility;
 pub use reconcile_failed::ReconcileFailed;
-pub(crate) use surroundings::{Surroundings, wanted};
+pub(crate) use surroundings::{KubernetesObserver, load_desired_state};
 pub(crate) use watches::MANAGED_BY_SELECTOR;
 use watches::Watches;
 
@@ -76,7 +76,7 @@ pub struct Options {
     /// processes, is detected by the next one: within 15 s including timeouts.
     pub look_every: Duration,
     /// Leader election settings, or `None` if no other operator manages the same clusters.
-    pub leadership: Option<Leadership>,
+    pub leadership: Option<LeaderElectionConfig>,
     /// The operator's Prometheus metrics.
     pub metrics: Metrics,
     /// The operator's own image, in which backup and restore pods run.
@@ -104,7 +104,7 @@ impl Default for Options {
 
 impl Options {
     /// Returns one copy of the options for each watched namespace.
-    fn by_namespace(&self) -> Vec<Self> {
+    fn split_by_namespace(&self) -> Vec<Self> {
         let names = self.namespace.iter().flat_map(|names| names.split(','));
         let names = names.map(str::trim).filter(|name| !name.is_empty());
         let mut places: Vec<Option<String>> = names.map(|name| Some(name.to_owned())).collect();
@@ -118,7 +118,7 @@ impl Options {
 
 /// An error that keeps the controller from starting.
 #[derive(Debug, thiserror::Error)]
-enum NotYet {
+enum StartupError {
     #[error(
         "failed to list EtcdClusters because the resource does not exist: install the CRD with \
          `operator crd | kubectl apply --server-side -f -`"
@@ -128,7 +128,7 @@ enum NotYet {
     NoAccess(#[source] kube::Error),
 }
 
-impl From<kube::Error> for NotYet {
+impl From<kube::Error> for StartupError {
     fn from(error: kube::Error) -> Self {
         match error {
             kube::Error::Api(answer) if answer.code == 404 => Self::NoCrd,
@@ -137,7 +137,7 @@ impl From<kube::Error> for NotYet {
     }
 }
 
-struct Context {
+struct ReconcileContext {
     backend: Backend,
     options: Options,
     /// Event recorder. All reconciles share it, so that repeated events are aggregated.
@@ -145,30 +145,30 @@ struct Context {
     clusters: Store<EtcdCluster>,
     stores: Stores,
     filled: CachesSynced,
-    connections: Connections,
-    memory: Memory,
+    connections: ConnectionPool,
+    memory: ReconcileMemory,
     /// Checked before each change to etcd. The Kubernetes client checks the Lease itself.
     lease: LeaseGuard,
     /// Tracks whether the installed CRD is older than this operator; see [`status_patch`].
-    old_crd: OldCrd,
+    old_crd: CrdCompatibility,
 }
 
 /// The maximum number of clusters that are reconciled concurrently. This bounds connections and memory at startup, when
 /// every cluster is due. An unreachable member delays its reconcile by 2 s, so a few dozen such clusters do not starve
 /// the others.
-const RECONCILES_AT_ONCE: u16 = 64;
+const MAX_CONCURRENT_RECONCILES: u16 = 64;
 
 /// Time that running reconciles get to finish on shutdown. It is short because cancelling a reconcile is safe and the
 /// next leader is waiting.
-const LAST_RECONCILES: Duration = Duration::from_secs(2);
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// Delay after a failed reconcile, to protect the API server. Unlike a requeue delay, a watch event cannot cut it
 /// short.
-const SPARED: Duration = Duration::from_millis(100);
+const MIN_ERROR_DELAY: Duration = Duration::from_millis(100);
 
 /// Initial delay between startup checks. It doubles up to `MAX_STARTUP_RETRY_DELAY`.
-const BEGIN_AGAIN: Duration = Duration::from_millis(250);
-const BEGIN_AGAIN_AT_MOST: Duration = Duration::from_secs(5);
+const STARTUP_RETRY_DELAY: Duration = Duration::from_millis(250);
+const MAX_STARTUP_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Runs the operator until `shutdown` completes. If the API server is unreachable or the CRD is missing, it waits and
 /// reports that through readiness and the log.
@@ -178,44 +178,48 @@ pub async fn run(
     shutdown: impl Future<Output = ()> + Send + Sync + 'static,
 ) {
     let shutdown = shutdown.shared();
-    for place in options.by_namespace() {
+    for place in options.split_by_namespace() {
         tokio::select! {
-            () = ready_to_begin(&backend, &place) => {}
+            () = wait_for_crd(&backend, &place) => {}
             () = shutdown.clone() => return,
         }
     }
     match options.leadership.clone() {
         Some(wanted) => {
-            let lease = Lease::new(&backend, wanted, options.metrics.clone());
-            lead(&backend, &options, &lease, shutdown).await;
+            let lease = LeaderElector::new(&backend, wanted, options.metrics.clone());
+            run_with_leader_election(&backend, &options, &lease, shutdown).await;
         }
         None => {
-            options.metrics.stands(Standing::Leading);
-            work(&backend, &options, LeaseGuard::unlimited(), shutdown).await;
+            options.metrics.set_operator_state(OperatorState::Leading);
+            run_controllers(&backend, &options, LeaseGuard::disabled(), shutdown).await;
         }
     }
 }
 
-async fn ready_to_begin(backend: &Backend, options: &Options) {
-    let clusters: Api<EtcdCluster> = watches::api(&backend.kube, options);
+async fn wait_for_crd(backend: &Backend, options: &Options) {
+    let clusters: Api<EtcdCluster> = watches::scoped_api(&backend.kube, options);
     let probe = kube::api::ListParams::default().limit(1);
-    let (mut told, mut pause) = (String::new(), BEGIN_AGAIN);
+    let (mut told, mut pause) = (String::new(), STARTUP_RETRY_DELAY);
     while let Err(error) = clusters.list_metadata(&probe).await {
-        let why = crate::causes::chain(&NotYet::from(error));
-        options.metrics.stands(Standing::Unable(why.clone()));
+        let why = crate::causes::error_chain(&StartupError::from(error));
+        options.metrics.set_operator_state(OperatorState::Unable(why.clone()));
         if why != told {
             warn!("{why}; retrying");
             told = why;
         }
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(BEGIN_AGAIN_AT_MOST);
+        pause = (pause * 2).min(MAX_STARTUP_RETRY_DELAY);
     }
-    options.metrics.stands(Standing::Starting);
+    options.metrics.set_operator_state(OperatorState::Starting);
 }
 
 /// Runs the controllers whenever this operator holds the Lease. Losing the Lease cancels all work in progress.
-async fn lead<F>(backend: &Backend, options: &Options, lease: &Lease, shutdown: Shared<F>)
-where
+async fn run_with_leader_election<F>(
+    backend: &Backend,
+    options: &Options,
+    lease: &LeaderElector,
+    shutdown: Shared<F>,
+) where
     F: Future<Output = ()> + Send + Sync + 'static,
 {
     loop {
@@ -225,35 +229,39 @@ where
         };
         info!("leading");
         let guard = held.guard();
-        let backend = Backend { kube: guard.guarded(&backend.kube), ..backend.clone() };
+        let backend = Backend { kube: guard.wrap_client(&backend.kube), ..backend.clone() };
         tokio::select! {
-            () = work(&backend, options, guard, shutdown.clone()) => {
+            () = run_controllers(&backend, options, guard, shutdown.clone()) => {
                 return lease.release(held).await;
             }
-            lost = lease.keep(&mut held) => {
-                options.metrics.stands(Standing::Unable(lost.to_string()));
+            lost = lease.renew_until_lost(&mut held) => {
+                options.metrics.set_operator_state(OperatorState::Unable(lost.to_string()));
                 warn!(%lost, "lost leadership");
             }
         }
     }
 }
 
-async fn work<F>(backend: &Backend, options: &Options, lease: LeaseGuard, shutdown: Shared<F>)
-where
+async fn run_controllers<F>(
+    backend: &Backend,
+    options: &Options,
+    lease: LeaseGuard,
+    shutdown: Shared<F>,
+) where
     F: Future<Output = ()> + Send + Sync + 'static,
 {
-    let places = options.by_namespace().into_iter();
+    let places = options.split_by_namespace().into_iter();
     let places: Vec<_> =
-        places.map(|place| (watches::start(&backend.kube, &place), place)).collect();
+        places.map(|place| (watches::watch_clusters(&backend.kube, &place), place)).collect();
     let caches = places.iter().map(|(watches, _)| watches.cluster_store.clone());
-    options.metrics.follow(caches.collect());
-    let work = places
-        .into_iter()
-        .map(|(watches, place)| work_in(backend, place, watches, lease.clone(), shutdown.clone()));
+    options.metrics.set_cluster_stores(caches.collect());
+    let work = places.into_iter().map(|(watches, place)| {
+        run_in_namespace(backend, place, watches, lease.clone(), shutdown.clone())
+    });
     join_all(work).await;
 }
 
-async fn work_in<F>(
+async fn run_in_namespace<F>(
     backend: &Backend,
     options: Options,
     watches: Watches,
@@ -263,9 +271,9 @@ async fn work_in<F>(
     F: Future<Output = ()> + Send + Sync + 'static,
 {
     let latest = &watches.stores.latest_backups;
-    let backup_watches = watches::backups(&backend.kube, &options, latest);
-    let filled = watches.stores.filled();
-    let for_backups = backups::Context {
+    let backup_watches = watches::watch_backups(&backend.kube, &options, latest);
+    let filled = watches.stores.wait_until_synced();
+    let for_backups = backups::BackupContext {
         backend: backend.clone(),
         image: options.agent_image.clone(),
         pull_policy: options.agent_pull_policy.clone(),
@@ -279,19 +287,20 @@ async fn work_in<F>(
         turns: Mutex::default(),
         priority: Default::default(),
     };
-    let context = Arc::new(Context {
+    let context = Arc::new(ReconcileContext {
         filled,
-        events: events(backend, &options),
-        memory: Memory::new(watches.cluster_store.clone()),
+        events: new_event_recorder(backend, &options),
+        memory: ReconcileMemory::new(watches.cluster_store.clone()),
         clusters: watches.cluster_store.clone(),
         backend: backend.clone(),
         options,
         stores: watches.stores,
-        connections: Connections::default(),
+        connections: ConnectionPool::default(),
         lease,
-        old_crd: OldCrd::default(),
+        old_crd: CrdCompatibility::default(),
     });
-    let config = kube::runtime::controller::Config::default().concurrency(RECONCILES_AT_ONCE);
+    let config =
+        kube::runtime::controller::Config::default().concurrency(MAX_CONCURRENT_RECONCILES);
     let mut controller = Controller::for_stream(watches.clusters, watches.cluster_store)
         .with_config(config)
         .graceful_shutdown_on(shutdown.clone());
@@ -299,12 +308,12 @@ async fn work_in<F>(
         controller = controller.watches_stream(stream, |object| watches::cluster_of(&object));
     }
     info!("watching EtcdClusters");
-    let orphans = users::tell_orphans(Arc::clone(&context));
-    let stopped = stopped_members::tell(Arc::clone(&context), watches.touched);
+    let orphans = users::report_orphaned_users(Arc::clone(&context));
+    let stopped = stopped_members::report_stopped_members(Arc::clone(&context), watches.touched);
     let clusters = controller.run(reconcile, on_error, context).for_each(|_| async {});
     let backups = backups::run(backup_watches, for_backups, shutdown.clone());
     let reconciles = join(clusters, backups);
-    let out_of_patience = shutdown.then(|()| tokio::time::sleep(LAST_RECONCILES));
+    let out_of_patience = shutdown.then(|()| tokio::time::sleep(SHUTDOWN_GRACE_PERIOD));
     tokio::select! {
         _ = reconciles => {}
         () = orphans => {}
@@ -313,7 +322,7 @@ async fn work_in<F>(
     }
 }
 
-fn events(backend: &Backend, options: &Options) -> Recorder {
+fn new_event_recorder(backend: &Backend, options: &Options) -> Recorder {
     let identity = options.leadership.as_ref().map(|it| it.identity.clone());
     let reporter = Reporter { controller: FIELD_MANAGER.to_owned(), instance: identity };
     Recorder::new(backend.kube.clone(), reporter)
@@ -321,30 +330,34 @@ fn events(backend: &Backend, options: &Options) -> Recorder {
 
 async fn reconcile(
     cluster: Arc<EtcdCluster>,
-    context: Arc<Context>,
+    context: Arc<ReconcileContext>,
 ) -> Result<Requeue, ReconcileFailed> {
     let (metrics, began) = (&context.options.metrics, Instant::now());
-    metrics.reconcile_began(&cluster);
-    let requeue = match reconcile::run(&cluster, &context).await {
+    metrics.record_reconcile_start(&cluster);
+    let requeue = match reconcile::reconcile_cluster(&cluster, &context).await {
         Ok(requeue) => requeue,
         Err(failed) => {
-            tokio::time::sleep(SPARED).await;
+            tokio::time::sleep(MIN_ERROR_DELAY).await;
             return Err(failed);
         }
     };
-    metrics.reconcile_succeeded(&cluster, began.elapsed());
+    metrics.record_reconcile_success(&cluster, began.elapsed());
     Ok(requeue)
 }
 
 /// Requeues a failed reconcile with a delay that grows with consecutive failures.
-fn on_error(cluster: Arc<EtcdCluster>, failed: &ReconcileFailed, context: Arc<Context>) -> Requeue {
-    let class = failed.class();
+fn on_error(
+    cluster: Arc<EtcdCluster>,
+    failed: &ReconcileFailed,
+    context: Arc<ReconcileContext>,
+) -> Requeue {
+    let class = failed.metric_label();
     let longest = context.options.look_every;
-    let delay = context.memory.pause(&cluster, class.clone(), longest);
+    let delay = context.memory.next_backoff_delay(&cluster, class.clone(), longest);
     let delay = delay.max(Duration::from_millis(500));
     let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
-    let error = crate::causes::chain(failed);
-    if context.options.metrics.reconcile_failed(&cluster, &class) {
+    let error = crate::causes::error_chain(failed);
+    if context.options.metrics.record_reconcile_failure(&cluster, &class) {
         warn!(namespace, cluster = name, class, error, "reconcile failed, retrying");
     } else {
         debug!(namespace, cluster = name, class, error, ?delay, "reconcile failed again");

@@ -17,41 +17,41 @@ use tokio::time::timeout;
 use tower::{BoxError, Layer, Service};
 
 /// Timeout for API reads, status writes and events. It is longer than a busy API server takes.
-pub const ANSWER_WITHIN: Duration = Duration::from_secs(15);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for writes that go through admission. It outlasts unresponsive webhooks, which are called in sequence for 10
 /// s each by default and 30 s at most (Kubernetes documentation, "Dynamic Admission Control", timeouts).
-pub const WRITTEN_WITHIN: Duration = Duration::from_secs(35);
+pub const ADMISSION_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// The API server did not respond within [`REQUEST_TIMEOUT`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the API server gave no answer within {ANSWER_WITHIN:?}")]
-pub struct NoAnswer;
+#[error("the API server gave no answer within {REQUEST_TIMEOUT:?}")]
+pub struct RequestTimedOut;
 
 /// The API server did not confirm a write within [`ADMISSION_TIMEOUT`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the API server gave no answer within {WRITTEN_WITHIN:?}; it may be waiting for an \
+    "the API server gave no answer within {ADMISSION_TIMEOUT:?}; it may be waiting for an \
      unavailable admission webhook"
 )]
-pub struct NotWritten;
+pub struct WriteTimedOut;
 
 /// Tower layer that puts a timeout on every API request.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Deadline;
+pub struct RequestTimeoutLayer;
 
 /// Tower service that fails API requests that exceed their timeout.
 #[derive(Clone, Debug)]
-pub struct Bounded<S>(S);
+pub struct RequestTimeoutService<S>(S);
 
-impl<S> Layer<S> for Deadline {
-    type Service = Bounded<S>;
+impl<S> Layer<S> for RequestTimeoutLayer {
+    type Service = RequestTimeoutService<S>;
 
-    fn layer(&self, inner: S) -> Bounded<S> {
-        Bounded(inner)
+    fn layer(&self, inner: S) -> RequestTimeoutService<S> {
+        RequestTimeoutService(inner)
     }
 }
 
-impl<S, A, B> Service<Request<A>> for Bounded<S>
+impl<S, A, B> Service<Request<A>> for RequestTimeoutService<S>
 where
     S: Service<Request<A>, Response = Response<B>>,
     S::Error: Into<BoxError>,
@@ -67,14 +67,14 @@ where
     }
 
     fn call(&mut self, request: Request<A>) -> Self::Future {
-        let is_admitted = is_admitted(request.method(), request.uri());
+        let is_admitted = is_subject_to_admission(request.method(), request.uri());
         let answer = self.0.call(request);
         let bounded = async move {
-            let time = if is_admitted { WRITTEN_WITHIN } else { ANSWER_WITHIN };
+            let time = if is_admitted { ADMISSION_TIMEOUT } else { REQUEST_TIMEOUT };
             match timeout(time, answer).await {
                 Ok(answer) => answer.map_err(Into::into),
-                Err(_) if is_admitted => Err(NotWritten.into()),
-                Err(_) => Err(NoAnswer.into()),
+                Err(_) if is_admitted => Err(WriteTimedOut.into()),
+                Err(_) => Err(RequestTimedOut.into()),
             }
         };
         bounded.boxed()
@@ -82,7 +82,7 @@ where
 }
 
 /// Whether admission webhooks may delay the request. Reads, status writes and events are assumed not to be intercepted.
-fn is_admitted(method: &Method, uri: &Uri) -> bool {
+fn is_subject_to_admission(method: &Method, uri: &Uri) -> bool {
     let tells = uri.path().ends_with("/status") || uri.path().starts_with("/apis/events.k8s.io/");
     *method != Method::GET && !tells
 }
@@ -108,41 +108,46 @@ mod tests {
     use tower::{ServiceExt, service_fn};
 
     use super::*;
-    use crate::client::configured;
+    use crate::client::disable_retries;
 
     /// Sends a request to a server that never responds. Returns the error and the elapsed time.
-    async fn ask(method: Method, uri: &str) -> (BoxError, Duration) {
+    async fn send_unanswered_request(method: Method, uri: &str) -> (BoxError, Duration) {
         let silent = service_fn(|_: Request<()>| pending::<Result<Response<()>, Infallible>>());
         let request = Request::builder().method(method).uri(uri);
         let (request, sent) = (request.body(()).expect("a request"), Instant::now());
-        let answer = Deadline.layer(silent).oneshot(request).await;
+        let answer = RequestTimeoutLayer.layer(silent).oneshot(request).await;
         (answer.expect_err("the request times out"), sent.elapsed())
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_request_on_a_dead_connection_ends_and_so_does_a_watch_that_never_begins() {
+    async fn requests_and_watches_time_out_on_a_dead_connection() {
         for uri in ["/api/v1/pods", "/api/v1/pods?allowWatchBookmarks=true&watch=true"] {
-            let (failed, after) = ask(Method::GET, uri).await;
-            assert!(failed.is::<NoAnswer>(), "{uri}: {failed}");
-            assert_eq!(after, ANSWER_WITHIN, "{uri}");
+            let (failed, after) = send_unanswered_request(Method::GET, uri).await;
+            assert!(failed.is::<RequestTimedOut>(), "{uri}: {failed}");
+            assert_eq!(after, REQUEST_TIMEOUT, "{uri}");
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_admission_webhooks_may_hold_up_is_waited_for_longer() {
-        let (failed, after) = ask(Method::POST, "/api/v1/namespaces/n/pods").await;
-        assert!(failed.is::<NotWritten>(), "{failed}");
-        assert_eq!(after, WRITTEN_WITHIN);
+    async fn writes_subject_to_admission_get_a_longer_timeout() {
+        let (failed, after) =
+            send_unanswered_request(Method::POST, "/api/v1/namespaces/n/pods").await;
+        assert!(failed.is::<WriteTimedOut>(), "{failed}");
+        assert_eq!(after, ADMISSION_TIMEOUT);
         for told in [
             "/apis/etcd.etcd.io/v1alpha1/namespaces/n/etcdclusters/demo/status",
             "/apis/events.k8s.io/v1/namespaces/n/events",
         ] {
-            assert_eq!(ask(Method::PATCH, told).await.1, ANSWER_WITHIN, "{told}");
+            assert_eq!(
+                send_unanswered_request(Method::PATCH, told).await.1,
+                REQUEST_TIMEOUT,
+                "{told}"
+            );
         }
     }
 
     /// Answers every request with 429, as for an exhausted PodDisruptionBudget.
-    async fn refuse(listener: TcpListener, asked: Arc<AtomicUsize>) {
+    async fn serve_too_many_requests(listener: TcpListener, asked: Arc<AtomicUsize>) {
         let body = r#"{"kind":"Status","apiVersion":"v1","status":"Failure","message":"no","reason":"TooManyRequests","code":429}"#;
         let answer = format!(
             "HTTP/1.1 429 Too Many Requests\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
@@ -160,13 +165,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_spent_budget_is_told_at_once() {
+    async fn a_429_is_returned_without_retries() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         let asked = Arc::<AtomicUsize>::default();
-        tokio::spawn(refuse(listener, Arc::clone(&asked)));
+        tokio::spawn(serve_too_many_requests(listener, Arc::clone(&asked)));
         let server = format!("http://{address}").parse().expect("a URL");
-        let config = configured(kube::Config::new(server));
+        let config = disable_retries(kube::Config::new(server));
         let pods: Api<Pod> = Api::namespaced(Client::try_from(config).expect("a client"), "n");
         let refused = pods.get("demo-0").await.expect_err("it is refused");
         assert!(matches!(&refused, kube::Error::Api(answer) if answer.code == 429), "{refused}");

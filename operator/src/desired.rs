@@ -11,22 +11,22 @@ use crate::{
         SecretReference, Store, TlsMode,
     },
     defaults::Defaults,
-    identity::Identity,
-    moment::Moment,
-    version::{EtcdVersion, PathRefused},
+    identity::ClusterIdentity,
+    moment::RestoreTarget,
+    version::{EtcdVersion, VersionChangeError},
 };
 
 /// The validated desired state of a cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Desired {
     /// The cluster's name, namespace and UID, from which the names of its objects are derived.
-    pub identity: Identity,
+    pub identity: ClusterIdentity,
     /// The number of members. 0 means that the cluster is stopped.
     pub size: u32,
     /// The etcd version that every member should run.
     pub version: EtcdVersion,
     /// The reason why the spec's version was rejected, if `version` differs from it.
-    pub version_refused: Option<PathRefused>,
+    pub version_refused: Option<VersionChangeError>,
     /// Describes any other parts of the spec that were rejected, and why.
     pub refused: Option<String>,
     /// The earlier minor release to downgrade to, once etcd has prepared the members' databases for it.
@@ -56,9 +56,9 @@ pub struct Desired {
     /// Members to stop while keeping their pods and volumes, as named by the user.
     pub fenced: Vec<String>,
     /// Client TLS settings, or `None` if TLS is disabled.
-    pub tls: Option<Tls>,
+    pub tls: Option<DesiredTls>,
     /// The listeners that members open for peer traffic.
-    pub peers: Listeners,
+    pub peers: PeerListeners,
     /// Name of the ConfigMap with the CAs that members trust, if they use TLS.
     pub accepted: Option<String>,
     /// Whether the cluster has, or is about to have, external members.
@@ -86,14 +86,14 @@ pub struct Desired {
 impl Desired {
     /// Whether clients may connect without TLS.
     #[must_use]
-    pub fn serves_plain(&self) -> bool {
+    pub fn allows_plaintext(&self) -> bool {
         let tls = self.tls.as_ref();
         tls.is_none_or(|tls| tls.mode != TlsMode::Required)
     }
 
     /// Whether every client must present a certificate, which identifies it to etcd.
     #[must_use]
-    pub fn asks_for_certificates(&self) -> bool {
+    pub fn requires_client_certificates(&self) -> bool {
         let tls = self.tls.as_ref();
         tls.is_some_and(|tls| tls.mode == TlsMode::Required && tls.client_certificates)
     }
@@ -124,7 +124,7 @@ pub struct RestoreSource {
     /// Whether `backup` is a literal name, even if it reads `latest`.
     pub by_name: bool,
     /// The point-in-time recovery target, or `None` to restore the backup as it is.
-    pub to: Option<Moment>,
+    pub to: Option<RestoreTarget>,
     /// The size of the backup in bytes, if known.
     pub size: Option<i64>,
     /// The newest etcd version that may have written the backup, if known.
@@ -149,7 +149,7 @@ pub struct RestoreSource {
 
 /// The desired TLS settings for client connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Tls {
+pub struct DesiredTls {
     /// Whether TLS is required or preferred. Never [`TlsMode::Disabled`].
     pub mode: TlsMode,
     /// Whether clients must present a certificate.
@@ -166,7 +166,7 @@ pub struct Tls {
 
 /// The listeners that a member opens for peer traffic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Listeners {
+pub enum PeerListeners {
     /// Plaintext only.
     #[default]
     Plain,
@@ -176,10 +176,10 @@ pub enum Listeners {
     Secure,
 }
 
-impl Listeners {
+impl PeerListeners {
     /// Returns the listeners needed to move from the current `peers` mode to TLS (`over_tls`) or to plaintext.
     #[must_use]
-    pub fn between(peers: PeerConnections, over_tls: bool) -> Self {
+    pub fn for_transition(peers: PeerConnections, over_tls: bool) -> Self {
         match (over_tls, peers) {
             (true, PeerConnections::Secure) => Self::Secure,
             (false, PeerConnections::Plain) => Self::Plain,

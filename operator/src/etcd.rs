@@ -13,26 +13,26 @@ use etcd_client::{
     MemberAddOptions,
 };
 
-pub use access::{AccessChange, Keys, Permissions};
-pub use failure::{CallFailed, WANTS_LOGIN};
+pub use access::{AccessChange, KeyRange, Permissions};
+pub use failure::{CallFailed, LOGIN_REQUIRED_MESSAGE};
 
 use crate::version::EtcdVersion;
 
 /// Timeout for calls that a member answers locally, or that either complete immediately or not at all.
-pub const LOCAL_DEADLINE: Duration = Duration::from_millis(1500);
+pub const LOCAL_CALL_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Timeout for calls that need quorum. Longer than a leader election.
-pub const QUORUM_DEADLINE: Duration = Duration::from_secs(3);
+pub const QUORUM_CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Timeout for `HashKV` and physical compaction, which may read gigabytes.
-pub const HASH_DEADLINE: Duration = Duration::from_secs(300);
+pub const HASH_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Timeout for defragmentation. etcd continues defragmenting after the caller disconnects.
-pub const DEFRAGMENT_DEADLINE: Duration = Duration::from_secs(300);
+pub const DEFRAGMENT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Result of etcd's `HashKV`. Hashes at the same revision are comparable, between members or with a restored cluster,
 /// only if the compact revisions are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Hash {
+pub struct KvHash {
     /// The revision at which the keys were hashed.
     pub revision: i64,
     /// The revision up to which history is compacted, or -1 if it was never compacted.
@@ -81,26 +81,26 @@ impl MemberReport {
     /// Whether there is a CORRUPT alarm for member ID 0, which means that etcd found a mismatch but could not identify
     /// the corrupt member.
     #[must_use]
-    pub fn has_corrupt_alarm_of_nobody(&self) -> bool {
+    pub fn has_unattributed_corrupt_alarm(&self) -> bool {
         self.corrupt_alarms().any(|id| id == 0)
     }
 
     /// Whether there is any CORRUPT alarm. The alarm does not reliably identify the corrupt member: if the leader is
     /// corrupt, etcd's periodic check names a healthy follower (`PeriodicCheck` in `corrupt.go`).
     #[must_use]
-    pub fn has_corrupt_alarm_of_unknown(&self) -> bool {
+    pub fn has_any_corrupt_alarm(&self) -> bool {
         self.corrupt_alarms().next().is_some()
     }
 
     /// Returns the member ID of each CORRUPT alarm, including 0 for an alarm that names no member.
     pub fn corrupt_alarms(&self) -> impl Iterator<Item = u64> + '_ {
-        self.alarms_of("alarm:CORRUPT")
+        self.members_with_alarm("alarm:CORRUPT")
     }
 
     /// Returns the IDs of the members with this alarm. Every member reports all alarms as `memberID:<decimal>
     /// alarm:<KIND>`, with whitespace that varies by release. etcd omits an ID of 0, which means no member.
-    fn alarms_of(&self, alarm: &'static str) -> impl Iterator<Item = u64> + '_ {
-        self.alarms().filter_map(move |told| {
+    fn members_with_alarm(&self, alarm: &'static str) -> impl Iterator<Item = u64> + '_ {
+        self.normalized_alarms().filter_map(move |told| {
             let member = told.strip_suffix(alarm)?;
             match member.strip_prefix("memberID:") {
                 Some(id) => id.parse().ok(),
@@ -113,16 +113,16 @@ impl MemberReport {
     /// the alarm is disarmed.
     #[must_use]
     pub fn has_space_alarm(&self) -> bool {
-        self.full_members().next().is_some()
+        self.members_with_space_alarm().next().is_some()
     }
 
     /// Returns the IDs of the members with a NOSPACE alarm.
-    pub fn full_members(&self) -> impl Iterator<Item = u64> + '_ {
-        self.alarms_of("alarm:NOSPACE")
+    pub fn members_with_space_alarm(&self) -> impl Iterator<Item = u64> + '_ {
+        self.members_with_alarm("alarm:NOSPACE")
     }
 
     /// Returns the reported alarms and errors with whitespace removed.
-    fn alarms(&self) -> impl Iterator<Item = String> + '_ {
+    fn normalized_alarms(&self) -> impl Iterator<Item = String> + '_ {
         let errors = self.errors.iter();
         errors.map(|error| error.split_whitespace().collect())
     }
@@ -130,7 +130,7 @@ impl MemberReport {
 
 /// The database fields of a member's `Status` response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Database {
+pub struct DatabaseStatus {
     /// Bytes in use.
     pub in_use: i64,
     /// The storage version of the database. Not reported before etcd 3.6.
@@ -160,7 +160,7 @@ impl Member {
     /// voter without a name has started: it caught up and was promoted, and only the publication of its attributes was
     /// lost.
     #[must_use]
-    pub fn started(&self) -> bool {
+    pub fn has_started(&self) -> bool {
         !self.client_urls.is_empty() || (!self.learner && self.name.is_empty())
     }
 }
@@ -182,7 +182,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// See [`CallFailed`].
-    pub async fn report(&self) -> Result<MemberReport, CallFailed> {
+    pub async fn member_report(&self) -> Result<MemberReport, CallFailed> {
         self.status().await.map(|(report, _)| report)
     }
 
@@ -190,9 +190,9 @@ impl MemberClient {
     ///
     /// # Errors
     /// See [`CallFailed`].
-    pub async fn status(&self) -> Result<(MemberReport, Database), CallFailed> {
+    pub async fn status(&self) -> Result<(MemberReport, DatabaseStatus), CallFailed> {
         let mut client = self.client.clone();
-        let mut status = within(LOCAL_DEADLINE, client.status()).await?;
+        let mut status = call_with_timeout(LOCAL_CALL_TIMEOUT, client.status()).await?;
         let header = status.take_header();
         let report = MemberReport {
             member_id: header.as_ref().map_or(0, etcd_client::ResponseHeader::member_id),
@@ -207,7 +207,7 @@ impl MemberClient {
             errors: status.errors().to_vec(),
         };
         let downgrade = status.downgrade_info().filter(|it| it.enabled());
-        let database = Database {
+        let database = DatabaseStatus {
             in_use: status.raft_used_db_size(),
             format: status.storage_version().parse().ok(),
             back_to: downgrade.and_then(|it| it.target_version().parse().ok()),
@@ -227,14 +227,14 @@ impl MemberClient {
     /// # Errors
     /// See [`CallFailed`]. An error means that the membership is unknown, never that it is empty.
     pub async fn membership(&self) -> Result<Vec<Member>, CallFailed> {
-        self.confirm_majority().await?;
-        self.own_list().await
+        self.confirm_quorum().await?;
+        self.local_member_list().await
     }
 
     /// Returns this member's local copy of the member list, which may be stale.
-    pub(crate) async fn own_list(&self) -> Result<Vec<Member>, CallFailed> {
+    pub(crate) async fn local_member_list(&self) -> Result<Vec<Member>, CallFailed> {
         let mut client = self.client.clone();
-        let list = within(LOCAL_DEADLINE, client.member_list()).await?;
+        let list = call_with_timeout(LOCAL_CALL_TIMEOUT, client.member_list()).await?;
         Ok(list
             .members()
             .iter()
@@ -252,10 +252,10 @@ impl MemberClient {
     ///
     /// # Errors
     /// See [`CallFailed`].
-    pub async fn confirm_majority(&self) -> Result<(), CallFailed> {
+    pub async fn confirm_quorum(&self) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
         let read = GetOptions::new().with_count_only();
-        match within(LOCAL_DEADLINE, client.get("\0", Some(read))).await {
+        match call_with_timeout(LOCAL_CALL_TIMEOUT, client.get("\0", Some(read))).await {
             Ok(_) | Err(CallFailed::WantsLogin) => Ok(()),
             Err(failed) => Err(failed),
         }
@@ -268,7 +268,7 @@ impl MemberClient {
     pub async fn revision(&self) -> Result<i64, CallFailed> {
         let mut client = self.client.clone();
         let read = GetOptions::new().with_count_only();
-        let read = within(QUORUM_DEADLINE, client.get("\0", Some(read))).await?;
+        let read = call_with_timeout(QUORUM_CALL_TIMEOUT, client.get("\0", Some(read))).await?;
         Ok(read.header().map_or(0, etcd_client::ResponseHeader::revision))
     }
 
@@ -276,10 +276,10 @@ impl MemberClient {
     ///
     /// # Errors
     /// See [`CallFailed`]; [`CallFailed::Compacted`] if the revision has been compacted.
-    pub async fn hash(&self, revision: i64) -> Result<Hash, CallFailed> {
+    pub async fn hash(&self, revision: i64) -> Result<KvHash, CallFailed> {
         let mut client = self.client.clone();
-        let hashed = within(HASH_DEADLINE, client.hash_kv(revision)).await?;
-        Ok(Hash { revision, compact_revision: hashed.compact_version(), hash: hashed.hash() })
+        let hashed = call_with_timeout(HASH_TIMEOUT, client.hash_kv(revision)).await?;
+        Ok(KvHash { revision, compact_revision: hashed.compact_version(), hash: hashed.hash() })
     }
 
     /// Compacts history up to `revision` and waits for the physical compaction. Does nothing if it is already
@@ -290,7 +290,7 @@ impl MemberClient {
     pub async fn compact(&self, revision: i64) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
         let options = CompactionOptions::new().with_physical();
-        match within(HASH_DEADLINE, client.compact(revision, Some(options))).await {
+        match call_with_timeout(HASH_TIMEOUT, client.compact(revision, Some(options))).await {
             Ok(_) | Err(CallFailed::Compacted) => Ok(()),
             Err(failed) => Err(failed),
         }
@@ -306,7 +306,7 @@ impl MemberClient {
             .with_count_only()
             .with_serializable()
             .with_revision(compact_revision.max(1));
-        match within(LOCAL_DEADLINE, client.get("\0", Some(read))).await {
+        match call_with_timeout(LOCAL_CALL_TIMEOUT, client.get("\0", Some(read))).await {
             Ok(_) => Ok(false),
             Err(CallFailed::Compacted) => Ok(true),
             Err(failed) => Err(failed),
@@ -317,9 +317,10 @@ impl MemberClient {
     ///
     /// # Errors
     /// See [`CallFailed`].
-    pub async fn granted(&self, lease: i64) -> Result<Option<i64>, CallFailed> {
+    pub async fn granted_lease_ttl(&self, lease: i64) -> Result<Option<i64>, CallFailed> {
         let mut client = self.client.clone();
-        let told = within(QUORUM_DEADLINE, client.lease_time_to_live(lease, None)).await?;
+        let told =
+            call_with_timeout(QUORUM_CALL_TIMEOUT, client.lease_time_to_live(lease, None)).await?;
         Ok(Some(told.granted_ttl()).filter(|it| *it > 0))
     }
 
@@ -330,7 +331,9 @@ impl MemberClient {
     pub async fn add_learner(&self, peer_url: &str) -> Result<u64, CallFailed> {
         let mut client = self.client.clone();
         let options = MemberAddOptions::new().with_is_learner();
-        let added = within(QUORUM_DEADLINE, client.member_add([peer_url], Some(options))).await?;
+        let added =
+            call_with_timeout(QUORUM_CALL_TIMEOUT, client.member_add([peer_url], Some(options)))
+                .await?;
         Ok(added.member().map_or(0, etcd_client::Member::id))
     }
 
@@ -340,7 +343,7 @@ impl MemberClient {
     /// See [`CallFailed`].
     pub async fn promote(&self, id: u64) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
-        within(QUORUM_DEADLINE, client.member_promote(id)).await.map(drop)
+        call_with_timeout(QUORUM_CALL_TIMEOUT, client.member_promote(id)).await.map(drop)
     }
 
     /// Sets a member's peer URL.
@@ -349,7 +352,9 @@ impl MemberClient {
     /// See [`CallFailed`].
     pub async fn update_peer_url(&self, id: u64, url: &str) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
-        within(QUORUM_DEADLINE, client.member_update(id, [url.to_owned()])).await.map(drop)
+        call_with_timeout(QUORUM_CALL_TIMEOUT, client.member_update(id, [url.to_owned()]))
+            .await
+            .map(drop)
     }
 
     /// Removes a member.
@@ -358,14 +363,14 @@ impl MemberClient {
     /// See [`CallFailed`].
     pub async fn remove(&self, id: u64) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
-        within(QUORUM_DEADLINE, client.member_remove(id)).await.map(drop)
+        call_with_timeout(QUORUM_CALL_TIMEOUT, client.member_remove(id)).await.map(drop)
     }
 
     /// Disarms a member's CORRUPT alarm.
     ///
     /// # Errors
     /// See [`CallFailed`].
-    pub async fn disarm_corrupt(&self, id: u64) -> Result<(), CallFailed> {
+    pub async fn disarm_corrupt_alarm(&self, id: u64) -> Result<(), CallFailed> {
         self.disarm(AlarmType::Corrupt, id).await
     }
 
@@ -373,7 +378,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// See [`CallFailed`].
-    pub async fn disarm_space(&self, id: u64) -> Result<(), CallFailed> {
+    pub async fn disarm_space_alarm(&self, id: u64) -> Result<(), CallFailed> {
         self.disarm(AlarmType::Nospace, id).await
     }
 
@@ -382,7 +387,7 @@ impl MemberClient {
         let mut options = AlarmOptions::new();
         options.with_member(id);
         let call = client.alarm(AlarmAction::Deactivate, alarm, Some(options));
-        within(QUORUM_DEADLINE, call).await.map(drop)
+        call_with_timeout(QUORUM_CALL_TIMEOUT, call).await.map(drop)
     }
 
     /// Defragments the member's database. The member serves no reads or writes until it finishes.
@@ -391,7 +396,7 @@ impl MemberClient {
     /// See [`CallFailed`].
     pub async fn defragment(&self) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
-        within(DEFRAGMENT_DEADLINE, client.defragment()).await.map(drop)
+        call_with_timeout(DEFRAGMENT_TIMEOUT, client.defragment()).await.map(drop)
     }
 
     /// Enables a downgrade: every member migrates its database to the storage format of the previous minor release.
@@ -413,7 +418,7 @@ impl MemberClient {
 
     async fn downgrade(&self, options: DowngradeOptions) -> Result<(), CallFailed> {
         let mut client = self.client.maintenance_client();
-        within(QUORUM_DEADLINE, client.downgrade(options)).await.map(drop)
+        call_with_timeout(QUORUM_CALL_TIMEOUT, client.downgrade(options)).await.map(drop)
     }
 
     /// Transfers leadership to another member. Must be called on the leader.
@@ -424,11 +429,11 @@ impl MemberClient {
         let mut client = self.client.clone();
         // Raft aborts a leadership transfer after one election timeout, 1 s (Raft thesis, 3.10). etcd would keep
         // waiting, and the operator would not observe the members in the meantime.
-        within(LOCAL_DEADLINE, client.move_leader(to)).await.map(drop)
+        call_with_timeout(LOCAL_CALL_TIMEOUT, client.move_leader(to)).await.map(drop)
     }
 }
 
-async fn within<T>(
+async fn call_with_timeout<T>(
     deadline: Duration,
     call: impl Future<Output = Result<T, etcd_client::Error>>,
 ) -> Result<T, CallFailed> {
@@ -444,7 +449,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_corrupt_alarm_may_name_nobody() {
+    fn corrupt_alarm_may_have_no_member_id() {
         let told_by = |version: &str, errors: &[&str]| MemberReport {
             member_id: 7,
             cluster_id: 1,
@@ -459,13 +464,13 @@ mod tests {
         };
         let report = |errors: &[&str]| told_by("3.6.16", errors);
         let nobody = report(&["alarm:CORRUPT "]);
-        assert!(nobody.has_corrupt_alarm_of_nobody() && !nobody.has_corrupt_alarm());
+        assert!(nobody.has_unattributed_corrupt_alarm() && !nobody.has_corrupt_alarm());
         assert_eq!(nobody.corrupt_members().count(), 0);
         let named = report(&["memberID:9 alarm:NOSPACE ", "memberID:7 alarm:CORRUPT "]);
-        assert!(named.has_corrupt_alarm() && !named.has_corrupt_alarm_of_nobody());
-        assert!(named.has_corrupt_alarm_of_unknown());
+        assert!(named.has_corrupt_alarm() && !named.has_unattributed_corrupt_alarm());
+        assert!(named.has_any_corrupt_alarm());
         let unbelieved = told_by("3.5.6", &["memberID:7 alarm:CORRUPT "]);
-        assert!(unbelieved.has_corrupt_alarm_of_unknown() && !unbelieved.has_corrupt_alarm());
+        assert!(unbelieved.has_any_corrupt_alarm() && !unbelieved.has_corrupt_alarm());
         // Recorded from etcd 3.7.4.
         let other_blanks = report(&["memberID:7  alarm:CORRUPT"]);
         assert!(other_blanks.has_corrupt_alarm() && !other_blanks.has_space_alarm());

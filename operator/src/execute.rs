@@ -30,23 +30,23 @@ use std::collections::BTreeMap;
 use kube::{Api, Resource};
 use tokio::{sync::OnceCell, time::Instant};
 
-pub(crate) use create::{create_agent, create_missing, create_rendered};
-pub use outcome::{NotNow, Outcome, WriteFailed};
-use write::Seen;
-pub(crate) use write::{delete_lost, delete_only, write_status};
+pub(crate) use create::{create_agent_pod, create_from_json, create_if_missing};
+pub use outcome::{DeferReason, Outcome, WriteFailed};
+use write::ObservedVersion;
+pub(crate) use write::{delete_by_uid, force_delete, write_status};
 
 use crate::{
     api::{EtcdCluster, SpecVersion},
     backend::Backend,
     etcd::MemberClient,
     lease_guard::LeaseGuard,
-    memory::Memory,
-    observe::{Connections, Observed},
+    memory::ReconcileMemory,
+    observe::{ConnectionPool, Observed},
     plan::{Action, Plan},
     validate::Desired,
 };
 
-fn refused(verb: &'static str, kind: &str, name: String, source: kube::Error) -> WriteFailed {
+fn write_failed(verb: &'static str, kind: &str, name: String, source: kube::Error) -> WriteFailed {
     WriteFailed { verb, kind: kind.to_owned(), name, source }
 }
 
@@ -55,9 +55,9 @@ pub struct Executor<'a> {
     /// The Kubernetes client, etcd dialer and clock.
     pub backend: &'a Backend,
     /// Open connections to members.
-    pub connections: &'a Connections,
+    pub connections: &'a ConnectionPool,
     /// In-memory state that is kept between reconciles.
-    pub memory: &'a Memory,
+    pub memory: &'a ReconcileMemory,
     /// The EtcdCluster as read for this reconcile.
     pub cluster: &'a EtcdCluster,
     /// The desired state, derived from the spec.
@@ -81,32 +81,38 @@ impl Executor<'_> {
     ///
     /// # Errors
     /// [`WriteFailed`] if a Kubernetes request fails. An etcd error is returned as an [`Outcome`].
-    pub async fn act(&self, plan: &Plan, observed: &Observed) -> Result<Outcome, WriteFailed> {
+    pub async fn execute_action(
+        &self,
+        plan: &Plan,
+        observed: &Observed,
+    ) -> Result<Outcome, WriteFailed> {
         let Some(action) = plan.action.clone() else {
             return Ok(Outcome::Nothing);
         };
-        if !self.is_latest().await? {
-            let why = NotNow::Stale("the EtcdCluster");
+        if !self.is_spec_current().await? {
+            let why = DeferReason::Stale("the EtcdCluster");
             return Ok(Outcome::NotNow { action, why });
         }
         let (pods, claims) = (&observed.pods, &observed.claims);
-        let pod = |ordinal, uid| Seen::new(uid, pods.get(ordinal).map(|it| &it.revision));
-        let claim = |ordinal, uid| Seen::new(uid, claims.get(ordinal).map(|it| &it.revision));
+        let pod =
+            |ordinal, uid| ObservedVersion::new(uid, pods.get(ordinal).map(|it| &it.revision));
+        let claim =
+            |ordinal, uid| ObservedVersion::new(uid, claims.get(ordinal).map(|it| &it.revision));
         let result = match &action {
             Action::DeleteClaim { ordinal, uid } => {
                 self.delete_claim(*ordinal, claim(ordinal, uid)).await?
             }
             Action::RestartPod { ordinal, uid, why } => {
                 let pod = pod(ordinal, uid);
-                let questions = action.asked_before(observed);
-                match self.ask_all(questions, Instant::now(), observed).await? {
+                let questions = action.preconditions(observed);
+                match self.check_preconditions(questions, Instant::now(), observed).await? {
                     Ok(()) => self.restart_pod(*ordinal, pod, *why, plan, observed).await?,
                     Err(why) => Err(why),
                 }
             }
             Action::GrowVolume { ordinal, uid, size } => {
                 let claim = claim(ordinal, uid);
-                self.grow_volume(*ordinal, claim, size).await?
+                self.expand_volume(*ordinal, claim, size).await?
             }
             Action::UpdateImage { ordinal, uid } => {
                 self.update_image(
@@ -121,9 +127,9 @@ impl Executor<'_> {
             }
             Action::KeepVolume { ordinal, uid, volume } => {
                 let claim = claim(ordinal, uid);
-                self.keep_volume(*ordinal, claim, volume).await?
+                self.retain_volume(*ordinal, claim, volume).await?
             }
-            _ => self.change_membership(&action, observed).await?,
+            _ => self.execute_etcd_action(&action, observed).await?,
         };
         Ok(match result {
             Ok(()) => Outcome::Done(action),
@@ -131,23 +137,29 @@ impl Executor<'_> {
         })
     }
 
-    async fn change_membership(
+    async fn execute_etcd_action(
         &self,
         action: &Action,
         observed: &Observed,
-    ) -> Result<Result<(), NotNow>, WriteFailed> {
+    ) -> Result<Result<(), DeferReason>, WriteFailed> {
         let began = Instant::now();
-        let member = match self.member_to_ask(action, observed).await {
+        let member = match self.connect_for_action(action, observed).await {
             Ok(member) => member,
             Err(why) => return Ok(Err(why)),
         };
-        Ok(match self.ask_all(action.asked_before(observed), began, observed).await? {
-            Ok(()) => self.ask_member(&member, action).await,
-            Err(why) => Err(why),
-        })
+        Ok(
+            match self.check_preconditions(action.preconditions(observed), began, observed).await? {
+                Ok(()) => self.send_action_to_member(&member, action).await,
+                Err(why) => Err(why),
+            },
+        )
     }
 
-    async fn ask_member(&self, member: &MemberClient, action: &Action) -> Result<(), NotNow> {
+    async fn send_action_to_member(
+        &self,
+        member: &MemberClient,
+        action: &Action,
+    ) -> Result<(), DeferReason> {
         self.lease.check()?;
         match action {
             Action::AddLearner { ordinal } => {
@@ -163,11 +175,11 @@ impl Executor<'_> {
             }
             Action::UpdatePeerUrl { ordinal, id, secure } => {
                 let identity = &self.desired.identity;
-                let url = identity.peer_url_over(*ordinal, *secure);
+                let url = identity.peer_url_with_tls(*ordinal, *secure);
                 member.update_peer_url(*id, &url).await?;
             }
-            Action::DisarmAlarm { id } => member.disarm_corrupt(*id).await?,
-            Action::DisarmSpaceAlarm { id } => member.disarm_space(*id).await?,
+            Action::DisarmAlarm { id } => member.disarm_corrupt_alarm(*id).await?,
+            Action::DisarmSpaceAlarm { id } => member.disarm_space_alarm(*id).await?,
             Action::Defragment { .. } => member.defragment().await?,
             Action::EnableDowngrade { to } => member.enable_downgrade(*to).await?,
             Action::CancelDowngrade => member.cancel_downgrade().await?,
@@ -186,48 +198,51 @@ impl Executor<'_> {
     ///
     /// # Errors
     /// If the EtcdCluster cannot be read from the API server.
-    pub async fn is_latest(&self) -> Result<bool, WriteFailed> {
+    pub async fn is_spec_current(&self) -> Result<bool, WriteFailed> {
         let ask = || async {
             // Skip the read if a recent API server response already confirmed this version.
-            Ok(self.memory.is_latest(self.cluster) || self.reads_the_same().await?)
+            Ok(self.memory.is_spec_confirmed(self.cluster) || self.live_spec_matches().await?)
         };
         self.latest.get_or_try_init(ask).await.copied()
     }
 
     /// Reads the EtcdCluster from the API server and returns whether its spec version matches this reconcile's.
-    async fn reads_the_same(&self) -> Result<bool, WriteFailed> {
-        let (clusters, name) = (self.objects::<EtcdCluster>(), &self.desired.identity.name);
+    async fn live_spec_matches(&self) -> Result<bool, WriteFailed> {
+        let (clusters, name) = (self.namespaced_api::<EtcdCluster>(), &self.desired.identity.name);
         let live = clusters.get_opt(name).await;
-        let live = live.map_err(|source| refused("read", "EtcdCluster", name.clone(), source))?;
-        live.iter().for_each(|live| self.memory.hear(live));
-        Ok(live.is_some_and(|live| SpecVersion::of(&live) == SpecVersion::of(self.cluster)))
+        let live =
+            live.map_err(|source| write_failed("read", "EtcdCluster", name.clone(), source))?;
+        live.iter().for_each(|live| self.memory.record_live_cluster(live));
+        Ok(live.is_some_and(|live| {
+            SpecVersion::from_cluster(&live) == SpecVersion::from_cluster(self.cluster)
+        }))
     }
 
     /// Connects to the voter that should receive `action`, preferring the leader because it need not forward the
     /// request. Defragmentation goes to the target member; a removal never does.
-    async fn member_to_ask(
+    async fn connect_for_action(
         &self,
         action: &Action,
         observed: &Observed,
-    ) -> Result<MemberClient, NotNow> {
+    ) -> Result<MemberClient, DeferReason> {
         let may_ask = |member: u64| match action {
             Action::RemoveMember { id, .. } | Action::RemoveOther { id, .. } => member != *id,
             Action::Defragment { id, .. } => member == *id,
             _ => true,
         };
         let mut last = "no voter is responding".to_owned();
-        let voters = observed.voters_to_ask().into_iter();
+        let voters = observed.responding_voter_endpoints().into_iter();
         for (door, _) in voters.filter(|(_, report)| may_ask(report.member_id)) {
-            match self.connections.through(self.backend.etcd.as_ref(), door).await {
+            match self.connections.connect(self.backend.etcd.as_ref(), door).await {
                 Ok(client) => return Ok(client),
                 Err(why) => last = why,
             }
         }
-        Err(NotNow::NobodyToAsk(last))
+        Err(DeferReason::NobodyToAsk(last))
     }
 
     /// Returns the API for objects of kind `K` in the cluster's namespace.
-    pub(crate) fn objects<K>(&self) -> Api<K>
+    pub(crate) fn namespaced_api<K>(&self) -> Api<K>
     where
         K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,
     {

@@ -12,16 +12,16 @@ use std::{collections::BTreeMap, fmt::Debug};
 use serde::Serialize;
 
 use crate::{
-    api::{EtcdClusterStatus, PAUSED},
+    api::{EtcdClusterStatus, PAUSED_ANNOTATION},
     controller::ReconcileFailed,
-    etcd::{Member, MemberReport, WANTS_LOGIN},
+    etcd::{LOGIN_REQUIRED_MESSAGE, Member, MemberReport},
     observe::{Membership, Observed},
     plan::{Gate, Plan, quorum},
-    resources::stateful_set::RENDERING,
-    validate::{Desired, Invalid},
+    resources::stateful_set::RENDERING_VERSION,
+    validate::{Desired, InvalidSpec},
 };
 
-pub use certificates::TlsSeen;
+pub use certificates::TlsSummary;
 pub use look::explain;
 
 /// Error returned by [`explain`].
@@ -42,7 +42,7 @@ pub enum ExplainFailed {
     },
     /// The spec is invalid, so the operator does not plan for this cluster.
     #[error("the operator does not reconcile this cluster: {0}")]
-    Invalid(#[from] Invalid),
+    Invalid(#[from] InvalidSpec),
     /// Observing the cluster failed for another reason.
     #[error(transparent)]
     Look(ReconcileFailed),
@@ -69,13 +69,13 @@ pub struct Explanation {
     /// Why the membership is unknown, if it is.
     pub membership_unknown: Option<String>,
     /// Each member, or each pod when the membership is unknown.
-    pub members: Vec<MemberSeen>,
+    pub members: Vec<MemberSummary>,
     /// The voter counts that safety checks use. `None` while the membership is unknown.
-    pub gate: Option<GateSeen>,
+    pub gate: Option<QuorumSummary>,
     /// The steps that the operator would take next.
     pub next: Vec<String>,
     /// The reason why the operator is waiting, if it is.
-    pub waiting: Option<Reason>,
+    pub waiting: Option<WaitReason>,
     /// Name of the planner rule that produced the action or, without an action, the wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rule: Option<&'static str>,
@@ -86,7 +86,7 @@ pub struct Explanation {
 /// The observed state of one member, as shown by `operator explain`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct MemberSeen {
+pub struct MemberSummary {
     /// The member's name, which is also its pod's name.
     pub name: String,
     /// The member ID in hexadecimal.
@@ -103,13 +103,13 @@ pub struct MemberSeen {
     pub volume: String,
     /// The member's server certificate and trusted CAs. `None` without TLS.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub tls: Option<TlsSeen>,
+    pub tls: Option<TlsSummary>,
 }
 
 /// The voter counts that the planner's safety checks use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct GateSeen {
+pub struct QuorumSummary {
     /// Number of voting members.
     pub voters: usize,
     /// Number of healthy voters.
@@ -121,7 +121,7 @@ pub struct GateSeen {
 /// The reason why the operator is waiting, with a message for users.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Reason {
+pub struct WaitReason {
     /// A stable, machine-readable reason.
     pub reason: &'static str,
     /// A human-readable explanation.
@@ -135,10 +135,10 @@ impl Explanation {
         let identity = &desired.identity;
         let gate = observed.membership.members().map(|members| {
             let gate = Gate::new(observed, members);
-            GateSeen {
-                voters: gate.voters(),
-                healthy: gate.healthy(),
-                quorum: quorum(gate.voters()),
+            QuorumSummary {
+                voters: gate.voter_count(),
+                healthy: gate.healthy_count(),
+                quorum: quorum(gate.voter_count()),
             }
         });
         Self {
@@ -153,24 +153,24 @@ impl Explanation {
             membership_unknown: match &observed.membership {
                 Membership::Known { .. } => None,
                 Membership::Unknown { why } => Some(why.clone()),
-                Membership::Withheld => Some(WANTS_LOGIN.to_owned()),
+                Membership::Withheld => Some(LOGIN_REQUIRED_MESSAGE.to_owned()),
                 Membership::NotAsked => Some("no member is running".to_owned()),
             },
-            members: members(desired, observed),
+            members: summarize_members(desired, observed),
             gate,
-            next: next(desired, observed, plan),
-            waiting: plan
-                .waiting
-                .as_ref()
-                .map(|waiting| Reason { reason: waiting.reason(), message: waiting.to_string() }),
+            next: next_steps(desired, observed, plan),
+            waiting: plan.waiting.as_ref().map(|waiting| WaitReason {
+                reason: waiting.reason(),
+                message: waiting.to_string(),
+            }),
             rule: plan.rule,
-            notes: notes(desired, observed, plan),
+            notes: collect_notes(desired, observed, plan),
         }
     }
 }
 
 /// Summarizes every member, plus any pod or PVC that has no member.
-fn members(desired: &Desired, observed: &Observed) -> Vec<MemberSeen> {
+fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummary> {
     let identity = &desired.identity;
     let mut known: BTreeMap<u32, (u64, bool)> = BTreeMap::new();
     let list = observed.membership.members().unwrap_or_default();
@@ -185,12 +185,12 @@ fn members(desired: &Desired, observed: &Observed) -> Vec<MemberSeen> {
     ordinals.dedup();
     let gate = Gate::new(observed, list);
     let others = list.iter().filter(|it| identity.ordinal_of_member(&it.peer_urls).is_none());
-    let others = others.map(|member| of_others(desired, observed, &gate, member));
+    let others = others.map(|member| summarize_external_member(desired, observed, &gate, member));
     ordinals
         .into_iter()
         .map(|ordinal| {
             let member = known.get(&ordinal).copied();
-            MemberSeen {
+            MemberSummary {
                 name: identity.member(ordinal),
                 id: member.map(|(id, _)| format!("{id:x}")),
                 role: match member {
@@ -199,11 +199,11 @@ fn members(desired: &Desired, observed: &Observed) -> Vec<MemberSeen> {
                     None if list.is_empty() => "unknown",
                     None => "no member",
                 },
-                says: says(observed, ordinal),
+                says: describe_member_status(observed, ordinal),
                 healthy: member.filter(|(_, learner)| !learner).map(|(id, _)| gate.is_healthy(id)),
-                pod: pod(observed, ordinal),
-                volume: volume(observed, ordinal),
-                tls: certificates::of_member(observed, ordinal),
+                pod: describe_pod(observed, ordinal),
+                volume: describe_pvc(observed, ordinal),
+                tls: certificates::member_tls_summary(observed, ordinal),
             }
         })
         .chain(others)
@@ -211,14 +211,19 @@ fn members(desired: &Desired, observed: &Observed) -> Vec<MemberSeen> {
 }
 
 /// Summarizes an external member (one that this operator does not run).
-fn of_others(desired: &Desired, observed: &Observed, gate: &Gate, member: &Member) -> MemberSeen {
-    MemberSeen {
-        name: desired.identity.name_of_other(member.id, &member.name),
+fn summarize_external_member(
+    desired: &Desired,
+    observed: &Observed,
+    gate: &Gate,
+    member: &Member,
+) -> MemberSummary {
+    MemberSummary {
+        name: desired.identity.external_member_name(member.id, &member.name),
         id: Some(format!("{:x}", member.id)),
         role: if member.learner { "learner" } else { "voter" },
         says: match observed.report_of(member.id) {
-            Some(report) => in_words(report),
-            None => format!("unknown: {}", observed.silence_of_other(member)),
+            Some(report) => describe_report(report),
+            None => format!("unknown: {}", observed.external_unresponsive_reason(member)),
         },
         healthy: (!member.learner).then(|| gate.is_healthy(member.id)),
         pod: format!("none, external member ({})", member.client_urls.join(", ")),
@@ -227,15 +232,15 @@ fn of_others(desired: &Desired, observed: &Observed, gate: &Gate, member: &Membe
     }
 }
 
-fn says(observed: &Observed, ordinal: u32) -> String {
+fn describe_member_status(observed: &Observed, ordinal: u32) -> String {
     match observed.reports.get(&ordinal) {
         None => "not queried: its pod has no IP address".to_owned(),
         Some(Err(why)) => format!("unknown: {why}"),
-        Some(Ok(report)) => in_words(report),
+        Some(Ok(report)) => describe_report(report),
     }
 }
 
-fn in_words(report: &MemberReport) -> String {
+fn describe_report(report: &MemberReport) -> String {
     let leader = match report.leader {
         Some(id) if id == report.member_id => "leads".to_owned(),
         Some(id) => format!("follows {id:x}"),
@@ -251,7 +256,7 @@ fn in_words(report: &MemberReport) -> String {
     says
 }
 
-fn pod(observed: &Observed, ordinal: u32) -> String {
+fn describe_pod(observed: &Observed, ordinal: u32) -> String {
     let Some(pod) = observed.pods.get(&ordinal) else {
         let is_seeding = observed.seeds.contains_key(&ordinal);
         return if is_seeding { "a seed pod" } else { "none" }.to_owned();
@@ -266,7 +271,7 @@ fn pod(observed: &Observed, ordinal: u32) -> String {
     format!("{state} ({address})")
 }
 
-fn volume(observed: &Observed, ordinal: u32) -> String {
+fn describe_pvc(observed: &Observed, ordinal: u32) -> String {
     match observed.claims.get(&ordinal) {
         None => "none".to_owned(),
         Some(claim) if claim.terminating => "being deleted".to_owned(),
@@ -274,7 +279,7 @@ fn volume(observed: &Observed, ordinal: u32) -> String {
     }
 }
 
-fn next(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
+fn next_steps(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
     let mut next: Vec<String> = plan.tasks.iter().map(ToString::to_string).collect();
     next.extend(plan.seeding.as_ref().map(ToString::to_string));
     if let Some(files) = &plan.config
@@ -295,7 +300,7 @@ fn next(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
     next
 }
 
-fn notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
+fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
     let mut notes = Vec::new();
     let asked = !observed.reports.is_empty();
     if asked && observed.reports.values().all(Result::is_err) {
@@ -306,18 +311,18 @@ fn notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
              explain {} -n {}`",
             desired.identity.name, desired.identity.namespace
         ));
-        notes.extend(last_reported(&observed.status));
+        notes.extend(last_status_notes(&observed.status));
     }
-    notes.extend(unasked(desired, observed).map(str::to_owned));
+    notes.extend(skipped_check_notes(desired, observed).map(str::to_owned));
     if desired.paused {
         let next = plan.on_hold.as_ref().map(|next| format!("; otherwise it would {next}"));
         let next = next.unwrap_or_default();
         notes.push(format!(
-            "the annotation {PAUSED} pauses the cluster, so the operator does not change its \
+            "the annotation {PAUSED_ANNOTATION} pauses the cluster, so the operator does not change its \
              members{next}"
         ));
     }
-    let questions = plan.action.iter().flat_map(|action| action.asked_before(observed));
+    let questions = plan.action.iter().flat_map(|action| action.preconditions(observed));
     let asked: Vec<String> = questions.map(|it| it.to_string()).collect();
     if !asked.is_empty() {
         notes.push(format!(
@@ -330,11 +335,14 @@ fn notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
 }
 
 /// Returns notes on state that only the running operator knows and that may change its next step.
-fn unasked(desired: &Desired, observed: &Observed) -> impl Iterator<Item = &'static str> {
+fn skipped_check_notes(
+    desired: &Desired,
+    observed: &Observed,
+) -> impl Iterator<Item = &'static str> {
     let mut pods = observed.pods.values();
-    let is_outdated = pods.any(|pod| pod.rendering < RENDERING);
+    let is_outdated = pods.any(|pod| pod.rendering < RENDERING_VERSION);
     let lacks_certificates = desired.tls.is_some() && desired.accepted.is_none();
-    let is_one_corrupt = observed.all_reports().any(MemberReport::has_corrupt_alarm_of_unknown);
+    let is_one_corrupt = observed.all_reports().any(MemberReport::has_any_corrupt_alarm);
     let notes = [
         (
             is_one_corrupt,
@@ -356,7 +364,7 @@ fn unasked(desired: &Desired, observed: &Observed) -> impl Iterator<Item = &'sta
 }
 
 /// Formats the status that the operator last wrote, for use when no member is reachable.
-fn last_reported(status: &EtcdClusterStatus) -> Vec<String> {
+fn last_status_notes(status: &EtcdClusterStatus) -> Vec<String> {
     let mut told = vec![format!(
         "last status written by the operator: {:?}, {} healthy voters of {} members",
         status.phase, status.ready_replicas, status.replicas

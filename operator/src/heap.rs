@@ -8,11 +8,11 @@ use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// Interval between heap trims. A trim takes a few milliseconds with a thousand clusters.
-const EVERY: Duration = Duration::from_secs(60);
+const TRIM_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Returns free heap memory to the operating system every minute.
-pub async fn give_back_regularly() {
-    let mut minutes = interval(EVERY);
+pub async fn trim_periodically() {
+    let mut minutes = interval(TRIM_INTERVAL);
     minutes.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         minutes.tick().await;
@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn room_between_what_stays_is_given_back() {
+    fn free_pages_between_live_allocations_are_released() {
         let mut blocks: Vec<Option<Vec<u8>>> = (0..65_536).map(|_| Some(vec![1; 1024])).collect();
         let full = resident_kib();
         for (index, block) in blocks.iter_mut().enumerate() {

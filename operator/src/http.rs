@@ -15,23 +15,23 @@ use tokio::{
 };
 use tracing::{debug, warn};
 
-use crate::metrics::{CONTENT_TYPE, Metrics, Standing};
+use crate::metrics::{CONTENT_TYPE, Metrics, OperatorState};
 
 /// Maximum concurrent connections; enough for a few scrapers and the kubelet.
-const CONNECTIONS: usize = 32;
+const MAX_CONNECTIONS: usize = 32;
 /// Time limit for a connection, which serves a single request.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves metrics and health probes until the future is dropped.
 pub async fn serve(listener: TcpListener, metrics: Metrics) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS));
+    let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
         let Ok(place) = Arc::clone(&places).acquire_owned().await else {
             return;
         };
         match listener.accept().await {
             Ok((stream, _)) => {
-                let connection = serve_one(stream, metrics.clone());
+                let connection = serve_connection(stream, metrics.clone());
                 tokio::spawn(async move {
                     connection.await;
                     drop(place);
@@ -46,7 +46,7 @@ pub async fn serve(listener: TcpListener, metrics: Metrics) {
     }
 }
 
-async fn serve_one(stream: TcpStream, metrics: Metrics) {
+async fn serve_connection(stream: TcpStream, metrics: Metrics) {
     let answer = service_fn(move |request| {
         let answer = respond(&request, &metrics);
         async move { Ok::<_, Infallible>(answer) }
@@ -55,7 +55,7 @@ async fn serve_one(stream: TcpStream, metrics: Metrics) {
         .keep_alive(false)
         .timer(TokioTimer::new())
         .serve_connection(TokioIo::new(stream), answer);
-    match timeout(PATIENCE, connection).await {
+    match timeout(CONNECTION_TIMEOUT, connection).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => debug!(%error, "connection ended"),
         Err(_) => debug!("connection timed out"),
@@ -64,9 +64,9 @@ async fn serve_one(stream: TcpStream, metrics: Metrics) {
 
 fn respond(request: &Request<Incoming>, metrics: &Metrics) -> Response<String> {
     let (code, kind, body) = if request.method() == Method::GET {
-        answer(request.uri().path(), metrics)
+        handle_get(request.uri().path(), metrics)
     } else {
-        (StatusCode::METHOD_NOT_ALLOWED, TEXT, "only GET is supported\n".to_owned())
+        (StatusCode::METHOD_NOT_ALLOWED, TEXT_CONTENT_TYPE, "only GET is supported\n".to_owned())
     };
     let mut response = Response::new(body);
     *response.status_mut() = code;
@@ -75,13 +75,13 @@ fn respond(request: &Request<Incoming>, metrics: &Metrics) -> Response<String> {
     response
 }
 
-const TEXT: &str = "text/plain; charset=utf-8";
+const TEXT_CONTENT_TYPE: &str = "text/plain; charset=utf-8";
 
-fn answer(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, String) {
+fn handle_get(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, String) {
     match path {
-        "/healthz" => (StatusCode::OK, TEXT, "ok\n".to_owned()),
+        "/healthz" => (StatusCode::OK, TEXT_CONTENT_TYPE, "ok\n".to_owned()),
         "/readyz" => {
-            let (standing, lacking) = (metrics.standing(), metrics.lacking());
+            let (standing, lacking) = (metrics.standing(), metrics.crd_problem());
             let is_able = lacking.as_ref().is_none_or(|it| !it.is_missing);
             let code = if standing.is_ready() && is_able {
                 StatusCode::OK
@@ -90,29 +90,29 @@ fn answer(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, String) {
             };
             let lacking = lacking.map(|it| format!("{}\n", it.why));
             let lacking = lacking.unwrap_or_default();
-            (code, TEXT, format!("{}\n{lacking}", words(&standing)))
+            (code, TEXT_CONTENT_TYPE, format!("{}\n{lacking}", readiness_message(&standing)))
         }
         "/metrics" => match metrics.text() {
             Ok(text) => (StatusCode::OK, CONTENT_TYPE, text),
             Err(error) => (
                 StatusCode::INTERNAL_SERVER_ERROR,
-                TEXT,
+                TEXT_CONTENT_TYPE,
                 format!("failed to write the metrics: {error}\n"),
             ),
         },
         _ => (
             StatusCode::NOT_FOUND,
-            TEXT,
+            TEXT_CONTENT_TYPE,
             "not found; available paths are /metrics, /healthz and /readyz\n".to_owned(),
         ),
     }
 }
 
-fn words(standing: &Standing) -> String {
+fn readiness_message(standing: &OperatorState) -> String {
     match standing {
-        Standing::Starting => "starting".to_owned(),
-        Standing::StandingBy => "ok: standing by, another operator is the leader".to_owned(),
-        Standing::Leading => "ok: leading".to_owned(),
-        Standing::Unable(why) => format!("not ready: {why}"),
+        OperatorState::Starting => "starting".to_owned(),
+        OperatorState::StandingBy => "ok: standing by, another operator is the leader".to_owned(),
+        OperatorState::Leading => "ok: leading".to_owned(),
+        OperatorState::Unable(why) => format!("not ready: {why}"),
     }
 }

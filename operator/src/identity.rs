@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use sha1::{Digest, Sha1};
 
 use crate::api::EtcdCluster;
-pub use crate::mounts::{AUTHORITIES_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
+pub use crate::mounts::{CA_BUNDLE_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
 
 /// Port for client traffic.
 pub const CLIENT_PORT: u16 = 2379;
@@ -55,14 +55,14 @@ pub const RESTART_ANNOTATION: &str = "etcd.etcd.io/restart";
 pub const DRILL_ANNOTATION: &str = "etcd.etcd.io/drill";
 
 /// Label with the UID of the cluster that an object belongs to.
-pub const CLUSTER_UID: &str = "etcd.etcd.io/cluster-uid";
+pub const CLUSTER_UID_LABEL: &str = "etcd.etcd.io/cluster-uid";
 
 /// Maximum length of an EtcdCluster's name.
-const LONGEST_NAME: usize = 45;
+const MAX_NAME_LENGTH: usize = 45;
 
 /// The values from which a cluster's object names, URLs and etcd IDs are derived.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Identity {
+pub struct ClusterIdentity {
     /// Name of the EtcdCluster.
     pub name: String,
     pub namespace: String,
@@ -77,7 +77,7 @@ pub struct Identity {
     pub volumes: Option<String>,
 }
 
-impl Identity {
+impl ClusterIdentity {
     /// Returns `NAMESPACE/NAME/UID`, which distinguishes clusters that reused a name, for example in a backup store.
     #[must_use]
     pub fn full_name(&self) -> String {
@@ -107,9 +107,9 @@ impl Identity {
     /// Returns the name to display for an external member. Falls back to its ID if the name is empty, clashes with a
     /// managed member's, or could pass for a command in a message.
     #[must_use]
-    pub fn name_of_other(&self, id: u64, name: &str) -> String {
+    pub fn external_member_name(&self, id: u64, name: &str) -> String {
         let is_taken =
-            self.ordinal_of_name(name).is_some() || self.recovery_of_name(name).is_some();
+            self.ordinal_of_name(name).is_some() || self.parse_recovery_number(name).is_some();
         let is_unsafe = name.chars().any(|it| it.is_control() || "`$;|&".contains(it));
         if name.is_empty() || is_taken || is_unsafe { format!("{id:x}") } else { name.to_owned() }
     }
@@ -123,7 +123,7 @@ impl Identity {
 
     /// Parses the recovery number from a name built by [`ClusterIdentity::recovery_member_name`].
     #[must_use]
-    pub fn recovery_of_name(&self, name: &str) -> Option<u32> {
+    pub fn parse_recovery_number(&self, name: &str) -> Option<u32> {
         let (member, recovery) = name.split_once(".recovery-")?;
         self.ordinal_of_name(member)?;
         recovery.parse().ok()
@@ -137,7 +137,7 @@ impl Identity {
             ("app.kubernetes.io/name", "etcd"),
             ("app.kubernetes.io/instance", self.name.as_str()),
             ("app.kubernetes.io/managed-by", "etcd-operator"),
-            (CLUSTER_UID, self.uid.as_str()),
+            (CLUSTER_UID_LABEL, self.uid.as_str()),
         ]
         .into_iter()
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
@@ -147,55 +147,55 @@ impl Identity {
     /// Returns the label selector for listing the cluster's objects.
     #[must_use]
     pub fn selector(&self) -> String {
-        format!("{CLUSTER_UID}={}", self.uid)
+        format!("{CLUSTER_UID_LABEL}={}", self.uid)
     }
 
     /// Name of the headless Service that gives members their DNS names.
     #[must_use]
-    pub fn peer_service(&self) -> String {
+    pub fn peer_service_name(&self) -> String {
         self.name.clone()
     }
 
     /// Name of the Service that clients use.
     #[must_use]
-    pub fn client_service(&self) -> String {
+    pub fn client_service_name(&self) -> String {
         format!("{}-client", self.name)
     }
 
     /// Name of the Secret with the certificates that are in use.
     #[must_use]
-    pub fn tls_secret(&self) -> String {
+    pub fn tls_secret_name(&self) -> String {
         format!("{}-tls", self.name)
     }
 
     /// Name of the Secret with the TLS credentials for client applications.
     #[must_use]
-    pub fn client_tls_secret(&self) -> String {
+    pub fn client_tls_secret_name(&self) -> String {
         format!("{}-client-tls", self.name)
     }
 
     /// Name of the cert-manager Certificate for the server certificate, and of its Secret.
     #[must_use]
-    pub fn server_certificate(&self) -> String {
+    pub fn server_certificate_name(&self) -> String {
         format!("{}-server-tls", self.name)
     }
 
     /// Name of the Secret with the CA that signs the cluster's certificates.
     #[must_use]
-    pub fn authority_secret(&self) -> String {
+    pub fn ca_secret_name(&self) -> String {
         format!("{}-ca", self.name)
     }
 
     /// Name of the ConfigMap with the trusted CA bundle that has this ID.
     #[must_use]
-    pub fn accepted_authorities(&self, id: &str) -> String {
+    pub fn ca_bundle_name(&self, id: &str) -> String {
         format!("{}-ca-{id}", self.name)
     }
 
     /// Returns the DNS names of the client Service, fully qualified name first.
     #[must_use]
-    pub fn client_names(&self) -> [String; 4] {
-        let (service, namespace) = (self.client_service(), &self.namespace);
+    pub fn client_dns_names(&self) -> [String; 4] {
+        let (service, namespace) = (self.client_service_name(), &self.namespace);
         [
             format!("{service}.{namespace}.svc.{}", self.domain),
             format!("{service}.{namespace}.svc"),
@@ -206,8 +206,8 @@ impl Identity {
 
     /// Returns the names at which individual members are reached: wildcards under the peer Service, and loopback.
     #[must_use]
-    pub fn member_names(&self) -> [String; 5] {
-        let members = format!("*.{}.{}.svc", self.peer_service(), self.namespace);
+    pub fn member_dns_names(&self) -> [String; 5] {
+        let members = format!("*.{}.{}.svc", self.peer_service_name(), self.namespace);
         [
             format!("{members}.{}", self.domain),
             members,
@@ -219,65 +219,65 @@ impl Identity {
 
     /// Name of the ConfigMap with the members' configuration.
     #[must_use]
-    pub fn config_map(&self) -> String {
+    pub fn config_map_name(&self) -> String {
         format!("{}-config", self.name)
     }
 
     /// Name of the temporary EtcdCluster used for drills (restore tests) of this cluster's backups.
     #[must_use]
-    pub fn drill(&self) -> String {
-        const ENDING: &str = "-drill";
-        let kept = self.name.len().min(LONGEST_NAME - ENDING.len());
-        format!("{}{ENDING}", self.name[..kept].trim_end_matches('-'))
+    pub fn drill_cluster_name(&self) -> String {
+        const SUFFIX: &str = "-drill";
+        let kept = self.name.len().min(MAX_NAME_LENGTH - SUFFIX.len());
+        format!("{}{SUFFIX}", self.name[..kept].trim_end_matches('-'))
     }
 
     /// Name of the volume in the pod, and of the claim template. It carries the cluster's UID, so
     /// that volumes kept from an earlier cluster of the same name are neither adopted nor deleted.
     #[must_use]
-    pub fn volume(&self) -> String {
+    pub fn volume_name(&self) -> String {
         let own = || format!("data-{}", self.uid.split('-').next().unwrap_or_default());
         self.volumes.clone().unwrap_or_else(own)
     }
 
     /// Name of a member's PersistentVolumeClaim, as the StatefulSet controller composes it.
     #[must_use]
-    pub fn claim(&self, ordinal: u32) -> String {
-        format!("{}-{}", self.volume(), self.member(ordinal))
+    pub fn pvc_name(&self, ordinal: u32) -> String {
+        format!("{}-{}", self.volume_name(), self.member(ordinal))
     }
 
     /// The member's stable DNS name.
     #[must_use]
-    pub fn host(&self, ordinal: u32) -> String {
-        let (member, service) = (self.member(ordinal), self.peer_service());
+    pub fn member_host(&self, ordinal: u32) -> String {
+        let (member, service) = (self.member(ordinal), self.peer_service_name());
         [&member, ".", &service, ".", &self.namespace, ".svc.", &self.domain].concat()
     }
 
     /// The URL by which the other members reach this one.
     #[must_use]
     pub fn peer_url(&self, ordinal: u32) -> String {
-        self.peer_url_over(ordinal, self.secure_peers)
+        self.peer_url_with_tls(ordinal, self.secure_peers)
     }
 
     /// Returns the member's peer URL with or without TLS, regardless of `secure_peers`.
     #[must_use]
-    pub fn peer_url_over(&self, ordinal: u32, tls: bool) -> String {
+    pub fn peer_url_with_tls(&self, ordinal: u32, tls: bool) -> String {
         let (scheme, port) =
             if tls { ("https://", SECURE_PEER_PORT) } else { ("http://", PEER_PORT) };
-        [scheme, &self.host(ordinal), ":", &port.to_string()].concat()
+        [scheme, &self.member_host(ordinal), ":", &port.to_string()].concat()
     }
 
     /// The client URL that this member advertises.
     #[must_use]
     pub fn client_url(&self, ordinal: u32) -> String {
-        format!("http://{}:{CLIENT_PORT}", self.host(ordinal))
+        format!("http://{}:{CLIENT_PORT}", self.member_host(ordinal))
     }
 
     /// The URL of the client Service, which is stable across membership changes.
     #[must_use]
-    pub fn endpoint(&self) -> String {
+    pub fn client_endpoint(&self) -> String {
         format!(
             "http://{}.{}.svc.{}:{CLIENT_PORT}",
-            self.client_service(),
+            self.client_service_name(),
             self.namespace,
             self.domain
         )
@@ -289,7 +289,7 @@ impl Identity {
         let host = peer_url.split_once("://")?.1.split('.').next()?;
         let ordinal = self.ordinal_of_name(host)?;
         let mut ours = [false, true].into_iter();
-        ours.any(|tls| self.peer_url_over(ordinal, tls) == peer_url).then_some(ordinal)
+        ours.any(|tls| self.peer_url_with_tls(ordinal, tls) == peer_url).then_some(ordinal)
     }
 
     /// Returns the ordinal of the member with these peer URLs. `None` for an external member.
@@ -300,12 +300,12 @@ impl Identity {
 
     /// Returns the DNS domain of the first peer URL that belongs to this cluster under any domain.
     #[must_use]
-    pub fn domain_of_members<'a>(
+    pub fn domain_from_peer_urls<'a>(
         &self,
         peer_urls: impl IntoIterator<Item = &'a String>,
     ) -> Option<&'a str> {
         peer_urls.into_iter().find_map(|url| {
-            let domain = domain_in(url)?;
+            let domain = domain_from_url(url)?;
             let there = Self { domain: domain.to_owned(), ..self.clone() };
             there.ordinal_of_url(url).map(|_| domain)
         })
@@ -333,7 +333,7 @@ impl Identity {
     /// Whether these IDs are those of member 0 and of a cluster that it bootstrapped alone. Tries peer URLs with and
     /// without TLS, because IDs survive a change of peer URL.
     #[must_use]
-    pub fn has_begun_alone(&self, member: u64, cluster: u64) -> bool {
+    pub fn is_single_member_bootstrap(&self, member: u64, cluster: u64) -> bool {
         let first = |secure_peers| Self { secure_peers, ..self.clone() }.bootstrap_member_id(0);
         cluster == cluster_id(vec![member]) && [false, true].map(first).contains(&member)
     }
@@ -359,16 +359,16 @@ impl Identity {
 /// Returns the DNS domain in a bootstrapped cluster's `status.endpoints`. Members keep their original names, so this
 /// takes precedence over the operator's configured domain.
 #[must_use]
-pub fn domain_of(cluster: &EtcdCluster) -> Option<&str> {
+pub fn domain_from_status(cluster: &EtcdCluster) -> Option<&str> {
     let status = cluster.status.as_ref()?;
     status.cluster_id.as_ref()?;
-    domain_in(status.endpoints.first()?)
+    domain_from_url(status.endpoints.first()?)
 }
 
 /// Extracts the cluster's DNS domain from a pod's `/etc/resolv.conf`, where the kubelet lists the search domains
 /// `NAMESPACE.svc.DOMAIN`, `svc.DOMAIN` and `DOMAIN`.
 #[must_use]
-pub fn domain_of_resolver(resolver: &str) -> Option<&str> {
+pub fn domain_from_resolv_conf(resolver: &str) -> Option<&str> {
     let mut searched = resolver
         .lines()
         .filter_map(|line| line.trim().strip_prefix("search"))
@@ -378,7 +378,7 @@ pub fn domain_of_resolver(resolver: &str) -> Option<&str> {
 
 /// Extracts the DNS domain from a URL, such as `cluster.local` from
 /// `http://demo-0.demo.default.svc.cluster.local:2380`.
-fn domain_in(url: &str) -> Option<&str> {
+fn domain_from_url(url: &str) -> Option<&str> {
     let (host, _) = url.split_once("://")?.1.rsplit_once(':')?;
     Some(host.split_once(".svc.")?.1)
 }
@@ -404,7 +404,7 @@ fn first_eight_bytes(digest: &[u8]) -> u64 {
 }
 
 #[cfg(test)]
-impl Identity {
+impl ClusterIdentity {
     /// The cluster `demo` in the namespace `n`, with the UID `u`.
     pub(crate) fn example() -> Self {
         Self {
@@ -422,8 +422,8 @@ impl Identity {
 mod tests {
     use super::*;
 
-    fn demo() -> Identity {
-        Identity {
+    fn demo_identity() -> ClusterIdentity {
+        ClusterIdentity {
             name: "demo".into(),
             namespace: "default".into(),
             uid: "t1".into(),
@@ -434,54 +434,55 @@ mod tests {
     }
 
     #[test]
-    fn a_drills_cluster_has_a_name_that_clusters_may_have() {
-        let drill_of = |name: String| Identity { name, ..demo() }.drill();
+    fn drill_cluster_name_is_a_valid_cluster_name() {
+        let drill_of =
+            |name: String| ClusterIdentity { name, ..demo_identity() }.drill_cluster_name();
         assert_eq!(drill_of("demo".into()), "demo-drill");
         let long = drill_of(format!("{}-{}", "a".repeat(38), "b".repeat(6)));
         assert_eq!(long, format!("{}-drill", "a".repeat(38)));
-        assert!(long.len() <= LONGEST_NAME);
+        assert!(long.len() <= MAX_NAME_LENGTH);
     }
 
     #[test]
-    fn a_peer_url_leads_back_to_its_ordinal() {
-        let id = demo();
+    fn ordinal_is_parsed_from_peer_url() {
+        let id = demo_identity();
         assert_eq!(id.ordinal_of_url(&id.peer_url(7)), Some(7));
-        assert_eq!(id.ordinal_of_url(&id.peer_url_over(7, true)), Some(7));
+        assert_eq!(id.ordinal_of_url(&id.peer_url_with_tls(7, true)), Some(7));
         assert_eq!(id.ordinal_of_url("http://demo-7.other.default.svc.cluster.local:2380"), None);
         assert_eq!(id.ordinal_of_url("http://10.0.0.1:2380"), None);
         assert_eq!(id.ordinal_of_name("demo-07"), None);
         assert_eq!(id.ordinal_of_name("demo-x"), None);
-        assert_eq!(id.recovery_of_name(&id.recovering_member(2, 7)), Some(7));
-        assert_eq!(id.recovery_of_name("demo-2"), None);
+        assert_eq!(id.parse_recovery_number(&id.recovering_member(2, 7)), Some(7));
+        assert_eq!(id.parse_recovery_number("demo-2"), None);
     }
 
     #[test]
-    fn members_tell_the_domain_that_they_were_born_in() {
-        let there = Identity { domain: "k8s.example".into(), ..demo() };
+    fn domain_is_parsed_from_peer_urls() {
+        let there = ClusterIdentity { domain: "k8s.example".into(), ..demo_identity() };
         let urls = ["http://10.0.0.1:2380".to_owned(), there.peer_url(2)];
-        assert_eq!(demo().domain_of_members(&urls), Some("k8s.example"));
+        assert_eq!(demo_identity().domain_from_peer_urls(&urls), Some("k8s.example"));
         let strangers = ["http://other-0.other.default.svc.k8s.example:2380".to_owned()];
-        assert_eq!(demo().domain_of_members(&strangers), None);
+        assert_eq!(demo_identity().domain_from_peer_urls(&strangers), None);
     }
 
     #[test]
-    fn a_pod_knows_the_domain_of_its_cluster() {
+    fn domain_is_parsed_from_resolv_conf() {
         let pod = "nameserver 10.96.0.10\nsearch ops.svc.corp.example svc.corp.example corp.example lan\n\
                    options ndots:5\n";
-        assert_eq!(domain_of_resolver(pod), Some("corp.example"));
-        assert_eq!(domain_of_resolver("search lan\nnameserver 192.0.2.1"), None);
+        assert_eq!(domain_from_resolv_conf(pod), Some("corp.example"));
+        assert_eq!(domain_from_resolv_conf("search lan\nnameserver 192.0.2.1"), None);
     }
 
     #[test]
-    fn two_clusters_of_one_name_share_no_id() {
-        let (old, new) = (demo(), Identity { uid: "t2".into(), ..demo() });
+    fn recreated_cluster_gets_new_ids() {
+        let (old, new) = (demo_identity(), ClusterIdentity { uid: "t2".into(), ..demo_identity() });
         assert_ne!(old.bootstrap_member_id(0), new.bootstrap_member_id(0));
         assert_ne!(old.bootstrap_cluster_id(3), new.bootstrap_cluster_id(3));
     }
 
     #[test]
-    fn a_backup_in_place_of_a_cluster_shares_no_id_with_it() {
-        let (id, earlier) = (demo(), "c1".to_owned());
+    fn in_place_restore_gets_new_ids() {
+        let (id, earlier) = (demo_identity(), "c1".to_owned());
         let new = (id.bootstrap_cluster_id(1), id.bootstrap_member_id(0));
         assert_eq!(id.restored_ids("b", None), new);
         let (one, other) =
@@ -490,8 +491,8 @@ mod tests {
     }
 
     #[test]
-    fn an_external_member_whose_name_imitates_a_command_goes_by_its_id() {
-        let name = |name| Identity::example().name_of_other(0xa1, name);
+    fn unsafe_external_member_name_falls_back_to_id() {
+        let name = |name| ClusterIdentity::example().external_member_name(0xa1, name);
         assert_eq!(name("etcd-0.example.org"), "etcd-0.example.org");
         assert_eq!([name("x: `kubectl delete ns a`"), name("a\nb"), name("demo-0")], ["a1"; 3]);
     }

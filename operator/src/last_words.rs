@@ -16,7 +16,7 @@ use std::fmt;
 
 /// The cause of an etcd member's exit, as inferred from its termination message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LastWords {
+pub enum ExitCause {
     /// The data directory was empty, so the member tried to join again, which etcd rejects for an existing member.
     NoData,
     /// The Raft log is missing entries that the member had acknowledged.
@@ -40,32 +40,35 @@ pub enum LastWords {
     Parted,
 }
 
-const TABLE: [(&str, LastWords); 18] = [
-    (".strict-reconfig-check", LastWords::Fenced),
-    ("conflict with committed entry", LastWords::Parted),
-    ("panic: need non-empty snapshot", LastWords::Parted),
-    ("no space left on device", LastWords::DiskFull),
-    (": permission denied", LastWords::NoAccess),
-    ("invalid downgrade; server version is lower", LastWords::LeftBehind),
-    (r#"\" is not supported""#, LastWords::LeftBehind),
-    ("is out of range [lastIndex(", LastWords::LogLost),
-    ("walpb: crc mismatch", LastWords::LogCorrupt),
-    ("panic: cannot use none as id", LastWords::LogCorrupt),
-    ("\"error\":\"invalid database\"", LastWords::DatabaseCorrupt),
-    ("panic: failed to recover v3 backend from snapshot", LastWords::DatabaseCorrupt),
-    ("failed to find database snapshot file", LastWords::DatabaseCorrupt),
-    ("has already been bootstrapped", LastWords::NoData),
-    ("member count is unequal", LastWords::NoData),
-    ("no match found for existing member", LastWords::NoData),
-    ("could not retrieve cluster information from the given URLs", LastWords::NoData),
-    ("failed to verify flags\",\"error\":\"open ", LastWords::NoConfiguration),
+const EXIT_PATTERNS: [(&str, ExitCause); 18] = [
+    (".strict-reconfig-check", ExitCause::Fenced),
+    ("conflict with committed entry", ExitCause::Parted),
+    ("panic: need non-empty snapshot", ExitCause::Parted),
+    ("no space left on device", ExitCause::DiskFull),
+    (": permission denied", ExitCause::NoAccess),
+    ("invalid downgrade; server version is lower", ExitCause::LeftBehind),
+    (r#"\" is not supported""#, ExitCause::LeftBehind),
+    ("is out of range [lastIndex(", ExitCause::LogLost),
+    ("walpb: crc mismatch", ExitCause::LogCorrupt),
+    ("panic: cannot use none as id", ExitCause::LogCorrupt),
+    ("\"error\":\"invalid database\"", ExitCause::DatabaseCorrupt),
+    ("panic: failed to recover v3 backend from snapshot", ExitCause::DatabaseCorrupt),
+    ("failed to find database snapshot file", ExitCause::DatabaseCorrupt),
+    ("has already been bootstrapped", ExitCause::NoData),
+    ("member count is unequal", ExitCause::NoData),
+    ("no match found for existing member", ExitCause::NoData),
+    ("could not retrieve cluster information from the given URLs", ExitCause::NoData),
+    ("failed to verify flags\",\"error\":\"open ", ExitCause::NoConfiguration),
 ];
 
-impl LastWords {
+impl ExitCause {
     /// Classifies a termination message by the first known fragment that it contains.
     #[must_use]
     pub fn of(message: &str) -> Option<Self> {
-        TABLE.into_iter().find(|(words, _)| message.contains(words)).map(|(_, meaning)| meaning)
+        EXIT_PATTERNS
+            .into_iter()
+            .find(|(words, _)| message.contains(words))
+            .map(|(_, meaning)| meaning)
     }
 
     /// Whether the member's data is lost, as opposed to temporarily inaccessible.
@@ -83,7 +86,7 @@ impl LastWords {
     }
 }
 
-impl fmt::Display for LastWords {
+impl fmt::Display for ExitCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NoData => "its data directory is empty",

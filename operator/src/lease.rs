@@ -27,21 +27,21 @@ use tracing::{debug, info, warn};
 use crate::{
     backend::{Backend, Clock},
     lease_guard::LeaseGuard,
-    metrics::{Metrics, Standing},
+    metrics::{Metrics, OperatorState},
 };
 
 /// A Lease that has not changed for this long has expired. Short, so that failover after a crash takes at most 6 s.
-pub const DURATION: Duration = Duration::from_secs(5);
+pub const LEASE_DURATION: Duration = Duration::from_secs(5);
 /// Interval between renewals. These 30 writes a minute are an idle operator's only writes.
-pub const RENEW_EVERY: Duration = Duration::from_secs(2);
+pub const RENEW_INTERVAL: Duration = Duration::from_secs(2);
 /// The leader stops acting if it cannot renew for this long, one second before another operator may take over.
-pub const RENEW_WITHIN: Duration = Duration::from_secs(4);
+pub const RENEW_TIMEOUT: Duration = Duration::from_secs(4);
 /// Timeout for one Lease request; short enough to allow a retry after a hung connection.
-const REQUEST: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Leader election timings. The leader writes `duration` into the Lease, and candidates use that value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Pace {
+struct LeaseTimings {
     duration: Duration,
     renew_every: Duration,
     renew_within: Duration,
@@ -49,15 +49,15 @@ struct Pace {
 }
 
 /// Timings for a responsive API server.
-const QUICK: Pace = Pace {
-    duration: DURATION,
-    renew_every: RENEW_EVERY,
-    renew_within: RENEW_WITHIN,
-    request: REQUEST,
+const FAST_TIMINGS: LeaseTimings = LeaseTimings {
+    duration: LEASE_DURATION,
+    renew_every: RENEW_INTERVAL,
+    renew_within: RENEW_TIMEOUT,
+    request: REQUEST_TIMEOUT,
 };
 
 /// Timings for a slow API server, on which the fast timings would never elect a leader. Close to client-go's defaults.
-const PATIENT: Pace = Pace {
+const SLOW_TIMINGS: LeaseTimings = LeaseTimings {
     duration: Duration::from_secs(20),
     renew_every: Duration::from_secs(5),
     renew_within: Duration::from_secs(17),
@@ -65,15 +65,15 @@ const PATIENT: Pace = Pace {
 };
 
 /// A response this slow switches to [`SLOW_TIMINGS`]; one within a quarter of this switches back.
-const SLOW: Duration = Duration::from_millis(400);
+const SLOW_RESPONSE_THRESHOLD: Duration = Duration::from_millis(400);
 /// Interval between polls of a Lease held by another operator, and between retries after a failure.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Upper limit on the duration read from a Lease, in case it was manually set to an absurd value.
-const LONGEST: Duration = Duration::from_secs(60);
+const MAX_LEASE_DURATION: Duration = Duration::from_secs(60);
 
 /// Leader election settings: the Lease to use and this operator's identity.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Leadership {
+pub struct LeaderElectionConfig {
     pub namespace: String,
     pub name: String,
     /// This operator's `holderIdentity`, unique among running operators. An operator restarted with the same identity
@@ -83,7 +83,7 @@ pub struct Leadership {
 
 /// The reason why this operator lost leadership.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Lost {
+pub(crate) enum LeadershipLost {
     /// The Lease could not be renewed in time.
     #[error("the lease could not be renewed for {within:?}: {why}")]
     NotRenewed {
@@ -101,9 +101,9 @@ pub(crate) enum Lost {
 }
 
 /// Acquires, renews and releases the leader election Lease.
-pub(crate) struct Lease {
+pub(crate) struct LeaderElector {
     api: Api<Object>,
-    wanted: Leadership,
+    wanted: LeaderElectionConfig,
     clock: Arc<dyn Clock>,
     metrics: Metrics,
     /// Whether recent responses of the API server were slow.
@@ -111,42 +111,42 @@ pub(crate) struct Lease {
 }
 
 /// A Lease that this operator currently holds.
-pub(crate) struct Held {
+pub(crate) struct HeldLease {
     object: Object,
     /// The timings in effect at the last successful write of the Lease.
-    pace: Pace,
+    pace: LeaseTimings,
     until: watch::Sender<Instant>,
 }
 
-impl Held {
+impl HeldLease {
     pub(crate) fn guard(&self) -> LeaseGuard {
-        LeaseGuard::until(self.until.subscribe())
+        LeaseGuard::from_deadline(self.until.subscribe())
     }
 }
 
 /// The `resourceVersion` of a Lease held by another operator, and when it was first observed.
-struct Seen {
+struct ObservedLease {
     version: String,
     since: Instant,
 }
 
 /// Error from a single Lease request.
 #[derive(Debug, thiserror::Error)]
-enum Failed {
+enum LeaseRequestError {
     #[error("timed out after {0:?}")]
     NoAnswer(Duration),
     #[error(transparent)]
     Kubernetes(#[from] kube::Error),
 }
 
-impl Failed {
+impl LeaseRequestError {
     fn is_conflict(&self) -> bool {
         matches!(self, Self::Kubernetes(kube::Error::Api(answer)) if answer.code == 409)
     }
 }
 
-impl Lease {
-    pub(crate) fn new(backend: &Backend, wanted: Leadership, metrics: Metrics) -> Self {
+impl LeaderElector {
+    pub(crate) fn new(backend: &Backend, wanted: LeaderElectionConfig, metrics: Metrics) -> Self {
         Self {
             api: Api::namespaced(backend.kube.clone(), &wanted.namespace),
             wanted,
@@ -156,29 +156,29 @@ impl Lease {
         }
     }
 
-    fn pace(&self) -> Pace {
-        if self.is_slow.load(Ordering::Relaxed) { PATIENT } else { QUICK }
+    fn current_timings(&self) -> LeaseTimings {
+        if self.is_slow.load(Ordering::Relaxed) { SLOW_TIMINGS } else { FAST_TIMINGS }
     }
 
     /// Waits until this operator has acquired the Lease.
-    pub(crate) async fn acquire(&self) -> Held {
+    pub(crate) async fn acquire(&self) -> HeldLease {
         let mut seen = None;
         let mut last_failure = String::new();
         loop {
-            let (sent, pace) = (Instant::now(), self.pace());
-            match self.take(&mut seen, pace).await {
+            let (sent, pace) = (Instant::now(), self.current_timings());
+            match self.try_acquire(&mut seen, pace).await {
                 Ok(Some(object)) => {
                     let (until, _) = watch::channel(sent + pace.renew_within);
-                    self.metrics.stands(Standing::Leading);
-                    return Held { object, pace, until };
+                    self.metrics.set_operator_state(OperatorState::Leading);
+                    return HeldLease { object, pace, until };
                 }
                 Ok(None) => {
                     last_failure.clear();
-                    self.metrics.stands(Standing::StandingBy);
+                    self.metrics.set_operator_state(OperatorState::StandingBy);
                 }
                 Err(failed) => {
-                    let failure = crate::causes::chain(&failed);
-                    self.metrics.stands(Standing::Unable(failure.clone()));
+                    let failure = crate::causes::error_chain(&failed);
+                    self.metrics.set_operator_state(OperatorState::Unable(failure.clone()));
                     if failure != last_failure {
                         warn!(
                             lease = self.wanted.name,
@@ -189,12 +189,12 @@ impl Lease {
                     }
                 }
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Renews the Lease until leadership is lost, and returns the reason.
-    pub(crate) async fn keep(&self, held: &mut Held) -> Lost {
+    pub(crate) async fn renew_until_lost(&self, held: &mut HeldLease) -> LeadershipLost {
         loop {
             let until = *held.until.borrow();
             sleep_until(until - held.pace.renew_within + held.pace.renew_every).await;
@@ -205,7 +205,7 @@ impl Lease {
     }
 
     /// Releases the Lease, so that the next operator need not wait for it to expire.
-    pub(crate) async fn release(&self, held: Held) {
+    pub(crate) async fn release(&self, held: HeldLease) {
         let mut object = held.object;
         if let Some(spec) = &mut object.spec {
             spec.holder_identity = None;
@@ -215,7 +215,7 @@ impl Lease {
             Ok(_) => info!(lease = self.wanted.name, "released the leader election lease"),
             Err(failed) => warn!(
                 lease = self.wanted.name,
-                error = crate::causes::chain(&failed),
+                error = crate::causes::error_chain(&failed),
                 "failed to release the leader election lease; it expires in {:?}",
                 held.pace.duration
             ),
@@ -223,16 +223,20 @@ impl Lease {
     }
 
     /// Makes one attempt to acquire the Lease. Returns `None` if another operator holds it.
-    async fn take(&self, seen: &mut Option<Seen>, pace: Pace) -> Result<Option<Object>, Failed> {
-        let found = self.ask(pace.request, self.api.get_opt(&self.wanted.name)).await?;
+    async fn try_acquire(
+        &self,
+        seen: &mut Option<ObservedLease>,
+        pace: LeaseTimings,
+    ) -> Result<Option<Object>, LeaseRequestError> {
+        let found = self.timed_request(pace.request, self.api.get_opt(&self.wanted.name)).await?;
         let Some(mut object) = found else {
-            return not_lost_to_another(self.create(pace).await);
+            return ignore_conflict(self.create(pace).await);
         };
         let spec = object.spec.get_or_insert_default();
         let holder = spec.holder_identity.clone().filter(|it| !it.is_empty());
         let ours = holder.as_ref() == Some(&self.wanted.identity);
         if let Some(holder) = holder.filter(|_| !ours) {
-            let duration = believed(spec.lease_duration_seconds);
+            let duration = capped_lease_duration(spec.lease_duration_seconds);
             let version = object.resource_version().unwrap_or_default();
             let known = seen.take().filter(|seen| seen.version == version);
             if known.is_none() {
@@ -242,28 +246,28 @@ impl Lease {
                 );
             }
             let now = Instant::now();
-            let known = seen.insert(known.unwrap_or(Seen { version, since: now }));
+            let known = seen.insert(known.unwrap_or(ObservedLease { version, since: now }));
             if now.duration_since(known.since) < duration {
                 return Ok(None);
             }
             info!(lease = self.wanted.name, holder, "the previous leader's lease has expired");
         }
-        self.sign(object.spec.get_or_insert_default(), pace, !ours);
-        not_lost_to_another(self.replace(&object, pace.request).await)
+        self.set_holder(object.spec.get_or_insert_default(), pace, !ours);
+        ignore_conflict(self.replace(&object, pace.request).await)
     }
 
     /// Renews the Lease, retrying until the deadline. A request that times out may still have been applied, so the
     /// local deadline is shortened before sending a renewal with a shorter duration.
-    async fn renew(&self, held: &mut Held) -> Result<(), Lost> {
+    async fn renew(&self, held: &mut HeldLease) -> Result<(), LeadershipLost> {
         let mut why = "the process was suspended".to_owned();
         let within = held.pace.renew_within;
         while Instant::now() < *held.until.borrow() {
-            let (sent, pace) = (Instant::now(), self.pace());
+            let (sent, pace) = (Instant::now(), self.current_timings());
             let shorter = sent + pace.renew_within;
             held.until.send_modify(|until| *until = shorter.min(*until));
             let until = *held.until.borrow();
             let mut object = held.object.clone();
-            self.sign(object.spec.get_or_insert_default(), pace, false);
+            self.set_holder(object.spec.get_or_insert_default(), pace, false);
             let left = pace.request.min(until - sent);
             match self.replace(&object, left).await {
                 Ok(object) => {
@@ -272,28 +276,34 @@ impl Lease {
                     held.until.send_replace(sent + pace.renew_within);
                     return Ok(());
                 }
-                Err(failed) if failed.is_conflict() => self.read_again(held, left).await?,
+                Err(failed) if failed.is_conflict() => {
+                    self.refresh_after_conflict(held, left).await?
+                }
                 Err(failed) => {
-                    why = crate::causes::chain(&failed);
+                    why = crate::causes::error_chain(&failed);
                     debug!(lease = self.wanted.name, error = why, "failed to renew the lease");
-                    sleep(LOOK_EVERY.min(until.saturating_duration_since(Instant::now()))).await;
+                    sleep(POLL_INTERVAL.min(until.saturating_duration_since(Instant::now()))).await;
                 }
             }
         }
-        Err(Lost::NotRenewed { within, why })
+        Err(LeadershipLost::NotRenewed { within, why })
     }
 
     /// Rereads the Lease after a conflict, caused by a manual edit or by a timed-out renewal that was applied.
     /// Leadership is kept if the holder is unchanged.
-    async fn read_again(&self, held: &mut Held, within: Duration) -> Result<(), Lost> {
-        let found = self.ask(within, self.api.get_opt(&self.wanted.name));
+    async fn refresh_after_conflict(
+        &self,
+        held: &mut HeldLease,
+        within: Duration,
+    ) -> Result<(), LeadershipLost> {
+        let found = self.timed_request(within, self.api.get_opt(&self.wanted.name));
         let Ok(Some(object)) = found.await else {
             return Ok(());
         };
         let holder = object.spec.as_ref().and_then(|it| it.holder_identity.clone());
         if holder.as_ref() != Some(&self.wanted.identity) {
             let by = holder.filter(|it| !it.is_empty());
-            return Err(Lost::Taken {
+            return Err(LeadershipLost::Taken {
                 by: by
                     .unwrap_or_else(|| "an unknown holder (holderIdentity was cleared)".to_owned()),
             });
@@ -302,43 +312,47 @@ impl Lease {
         Ok(())
     }
 
-    async fn create(&self, pace: Pace) -> Result<Object, Failed> {
+    async fn create(&self, pace: LeaseTimings) -> Result<Object, LeaseRequestError> {
         let mut spec = LeaseSpec::default();
-        self.sign(&mut spec, pace, true);
+        self.set_holder(&mut spec, pace, true);
         let object = Object {
             metadata: ObjectMeta { name: Some(self.wanted.name.clone()), ..ObjectMeta::default() },
             spec: Some(spec),
         };
         let params = PostParams::default();
-        self.ask(pace.request, self.api.create(&params, &object)).await
+        self.timed_request(pace.request, self.api.create(&params, &object)).await
     }
 
-    async fn replace(&self, object: &Object, within: Duration) -> Result<Object, Failed> {
+    async fn replace(
+        &self,
+        object: &Object,
+        within: Duration,
+    ) -> Result<Object, LeaseRequestError> {
         let params = PostParams::default();
         let request = self.api.replace(&self.wanted.name, &params, object);
-        self.ask(within, request).await
+        self.timed_request(within, request).await
     }
 
     /// Runs a request with a timeout, and records whether the API server is slow.
-    async fn ask<T>(
+    async fn timed_request<T>(
         &self,
         within: Duration,
         request: impl Future<Output = kube::Result<T>>,
-    ) -> Result<T, Failed> {
+    ) -> Result<T, LeaseRequestError> {
         let sent = Instant::now();
         let answer = timeout(within, request).await;
         let took = sent.elapsed();
-        if took >= SLOW || took <= SLOW / 4 {
-            self.is_slow.store(took >= SLOW, Ordering::Relaxed);
+        if took >= SLOW_RESPONSE_THRESHOLD || took <= SLOW_RESPONSE_THRESHOLD / 4 {
+            self.is_slow.store(took >= SLOW_RESPONSE_THRESHOLD, Ordering::Relaxed);
         }
         match answer {
             Ok(answer) => Ok(answer?),
-            Err(_) => Err(Failed::NoAnswer(within)),
+            Err(_) => Err(LeaseRequestError::NoAnswer(within)),
         }
     }
 
     /// Writes this operator into `spec` as the holder. The timestamps are informational; no decision depends on them.
-    fn sign(&self, spec: &mut LeaseSpec, pace: Pace, anew: bool) {
+    fn set_holder(&self, spec: &mut LeaseSpec, pace: LeaseTimings, anew: bool) {
         let now = self.now();
         spec.holder_identity = Some(self.wanted.identity.clone());
         spec.lease_duration_seconds = i32::try_from(pace.duration.as_secs()).ok();
@@ -357,7 +371,9 @@ impl Lease {
 }
 
 /// Maps a conflict to `None`: another candidate acquired the Lease first.
-fn not_lost_to_another(taken: Result<Object, Failed>) -> Result<Option<Object>, Failed> {
+fn ignore_conflict(
+    taken: Result<Object, LeaseRequestError>,
+) -> Result<Option<Object>, LeaseRequestError> {
     match taken {
         Ok(object) => Ok(Some(object)),
         Err(failed) if failed.is_conflict() => Ok(None),
@@ -365,7 +381,7 @@ fn not_lost_to_another(taken: Result<Object, Failed>) -> Result<Option<Object>, 
     }
 }
 
-fn believed(seconds: Option<i32>) -> Duration {
+fn capped_lease_duration(seconds: Option<i32>) -> Duration {
     let written = seconds.and_then(|seconds| u64::try_from(seconds).ok());
-    written.map_or(DURATION, Duration::from_secs).min(LONGEST)
+    written.map_or(LEASE_DURATION, Duration::from_secs).min(MAX_LEASE_DURATION)
 }

@@ -18,11 +18,11 @@ pub struct NotLeading;
 
 impl LeaseGuard {
     /// Returns a guard that always passes, for use when leader election is disabled.
-    pub(crate) fn unlimited() -> Self {
+    pub(crate) fn disabled() -> Self {
         Self(None)
     }
 
-    pub(crate) fn until(end: watch::Receiver<Instant>) -> Self {
+    pub(crate) fn from_deadline(end: watch::Receiver<Instant>) -> Self {
         Self(Some(end))
     }
 
@@ -36,7 +36,7 @@ impl LeaseGuard {
     }
 
     /// Wraps `client` so that all requests except GET fail once the Lease has expired.
-    pub(crate) fn guarded(&self, client: &Client) -> Client {
+    pub(crate) fn wrap_client(&self, client: &Client) -> Client {
         if self.0.is_none() {
             return client.clone();
         }
@@ -71,7 +71,7 @@ mod tests {
             Ok::<_, Infallible>(Response::new(Body::from(object)))
         });
         let (until, end) = watch::channel(Instant::now() + Duration::from_secs(5));
-        let client = LeaseGuard::until(end).guarded(&Client::new(server, "n"));
+        let client = LeaseGuard::from_deadline(end).wrap_client(&Client::new(server, "n"));
         let objects: Api<ConfigMap> = Api::default_namespaced(client);
         let write = async || objects.create(&PostParams::default(), &ConfigMap::default()).await;
         write().await.expect("writes succeed while the lease is held");

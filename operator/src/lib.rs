@@ -56,5 +56,5 @@ pub use api::{EtcdCluster, crd};
 pub use backend::{Backend, Clock, Dial};
 pub use controller::{Options, run};
 pub use etcd_database as database;
-pub use lease::Leadership;
+pub use lease::LeaderElectionConfig;
 pub use metrics::Metrics;

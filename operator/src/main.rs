@@ -11,12 +11,15 @@ use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 use futures::{FutureExt, future::pending};
 use kube::client::ClientBuilder;
 use operator::{
-    Backend, Leadership, Metrics, Options,
-    agent::{Agent, AgentContext, live_http_client, open_folder, proxy_variables, serve_page},
+    Backend, LeaderElectionConfig, Metrics, Options,
+    agent::{
+        Agent, AgentContext, open_directory, production_http_client, proxy_variables,
+        start_http_server,
+    },
     backend::{SystemClock, TcpDial},
     client,
-    deadline::Deadline,
-    definition::Watched,
+    deadline::RequestTimeoutLayer,
+    definition::CrdMonitor,
     heap,
     identity::{self, DEFAULT_DOMAIN},
     own_pod::own_image,
@@ -124,7 +127,7 @@ fn main() -> ExitCode {
             match run(flags) {
                 Ok(()) => ExitCode::SUCCESS,
                 Err(failure) => {
-                    error!("{}", operator::causes::chain(failure.as_ref()));
+                    error!("{}", operator::causes::error_chain(failure.as_ref()));
                     ExitCode::FAILURE
                 }
             }
@@ -132,7 +135,7 @@ fn main() -> ExitCode {
         Command::Explain(flags) => match explain(flags) {
             Ok(()) => ExitCode::SUCCESS,
             Err(failure) => {
-                eprintln!("{}", operator::causes::chain(failure.as_ref()));
+                eprintln!("{}", operator::causes::error_chain(failure.as_ref()));
                 ExitCode::FAILURE
             }
         },
@@ -162,33 +165,33 @@ const TERMINATION_LOG: &str = "/dev/termination-log";
 #[tokio::main(flavor = "current_thread")]
 async fn run_agent(agent: &Agent) -> ExitCode {
     let variables = std::env::vars().collect();
-    let http = match live_http_client(&variables) {
+    let http = match production_http_client(&variables) {
         Ok(http) => http,
         Err(failure) => {
-            return end_agent(1, &operator::causes::chain(&failure));
+            return finish_agent(1, &operator::causes::error_chain(&failure));
         }
     };
     let outside = AgentContext {
         etcd: Arc::new(TcpDial),
         http,
-        folder: Arc::new(open_folder),
+        folder: Arc::new(open_directory),
         variables,
         clock: Arc::new(SystemClock),
-        serve: Arc::new(serve_page),
+        serve: Arc::new(start_http_server),
         stop: match agent {
             // The log archiver handles signals so that it can flush the writes it has received.
-            Agent::Follow(_) => shutdown().boxed().shared(),
+            Agent::Follow(_) => shutdown_signal().boxed().shared(),
             _ => pending().boxed().shared(),
         },
     };
     if let Agent::Backup(job) = agent {
-        job.tidy_volume();
+        job.clean_store_volume();
     }
-    let (code, words) = agent.last_words(&outside).await;
-    end_agent(code, &words)
+    let (code, words) = agent.run_to_exit_status(&outside).await;
+    finish_agent(code, &words)
 }
 
-fn end_agent(code: u8, words: &str) -> ExitCode {
+fn finish_agent(code: u8, words: &str) -> ExitCode {
     if std::path::Path::new(TERMINATION_LOG).exists()
         && let Err(failure) = std::fs::write(TERMINATION_LOG, words)
     {
@@ -213,7 +216,7 @@ fn start_logging(format: LogFormat) {
 
 #[tokio::main(flavor = "current_thread")]
 async fn run(flags: RunFlags) -> Result<(), Box<dyn std::error::Error>> {
-    let config = cluster().await?;
+    let config = infer_kube_config().await?;
     info!(server = %config.cluster_url, "connecting");
     let metrics = Metrics::default();
     if let Some(address) = flags.http_address {
@@ -223,22 +226,22 @@ async fn run(flags: RunFlags) -> Result<(), Box<dyn std::error::Error>> {
         tokio::spawn(operator::http::serve(listener, metrics.clone()));
     }
     let install_crd = flags.install_crd;
-    let mut options = options(flags, metrics, &config.default_namespace);
+    let mut options = options_from_flags(flags, metrics, &config.default_namespace);
     let clock = ServerClock::default();
-    let reaches = ClientBuilder::try_from(client::configured(config))?;
-    let kube = client::client(reaches, &options.metrics, &clock);
-    let stop = shutdown().shared();
-    let mut definitions = Watched::new(install_crd);
-    definitions.look(&kube, &options.metrics).await;
-    tokio::spawn(definitions.keep(kube.clone(), options.metrics.clone()));
+    let reaches = ClientBuilder::try_from(client::disable_retries(config))?;
+    let kube = client::build_client(reaches, &options.metrics, &clock);
+    let stop = shutdown_signal().shared();
+    let mut definitions = CrdMonitor::new(install_crd);
+    definitions.check_crds(&kube, &options.metrics).await;
+    tokio::spawn(definitions.run(kube.clone(), options.metrics.clone()));
     if options.agent_image.is_none() {
         tokio::select! {
             image = image_of_this_pod(&kube) => options.agent_image = image,
             () = stop.clone() => return Ok(()),
         }
     }
-    tokio::spawn(heap::give_back_regularly());
-    operator::run(live(kube, clock), options, stop).await;
+    tokio::spawn(heap::trim_periodically());
+    operator::run(real_backend(kube, clock), options, stop).await;
     Ok(())
 }
 
@@ -260,15 +263,15 @@ async fn image_of_this_pod(kube: &kube::Client) -> Option<String> {
 
 #[tokio::main(flavor = "current_thread")]
 async fn explain(flags: ExplainFlags) -> Result<(), Box<dyn std::error::Error>> {
-    let config = cluster().await?;
+    let config = infer_kube_config().await?;
     let namespace = flags.namespace.unwrap_or(config.default_namespace.clone());
     let clock = ServerClock::default();
     let kube = ClientBuilder::try_from(config)?
-        .with_layer(&client::listening(&clock))
-        .with_layer(&Deadline)
+        .with_layer(&client::server_clock_layer(&clock))
+        .with_layer(&RequestTimeoutLayer)
         .build();
-    let backend = live(kube, clock);
-    let domain = domain(flags.cluster_domain);
+    let backend = real_backend(kube, clock);
+    let domain = resolve_cluster_domain(flags.cluster_domain);
     let explanation =
         operator::explain::explain(&backend, &domain, &namespace, &flags.name).await?;
     let text = if flags.json {
@@ -283,17 +286,17 @@ async fn explain(flags: ExplainFlags) -> Result<(), Box<dyn std::error::Error>> 
     }
 }
 
-async fn cluster() -> Result<kube::Config, String> {
+async fn infer_kube_config() -> Result<kube::Config, String> {
     kube::Config::infer().await.map_err(|failure| {
         format!("failed to find a cluster: set KUBECONFIG or run in a pod: {failure}")
     })
 }
 
-fn live(kube: kube::Client, clock: ServerClock) -> Backend {
+fn real_backend(kube: kube::Client, clock: ServerClock) -> Backend {
     Backend { kube, etcd: Arc::new(TcpDial), clock: Arc::new(clock) }
 }
 
-fn options(flags: RunFlags, metrics: Metrics, own_namespace: &str) -> Options {
+fn options_from_flags(flags: RunFlags, metrics: Metrics, own_namespace: &str) -> Options {
     let lease_namespace = flags
         .lease_namespace
         .or_else(|| {
@@ -307,8 +310,8 @@ fn options(flags: RunFlags, metrics: Metrics, own_namespace: &str) -> Options {
     });
     Options {
         namespace: flags.namespace,
-        domain: domain(flags.cluster_domain),
-        leadership: flags.leader_election.then(|| Leadership {
+        domain: resolve_cluster_domain(flags.cluster_domain),
+        leadership: flags.leader_election.then(|| LeaderElectionConfig {
             namespace: lease_namespace,
             name: FIELD_MANAGER.to_owned(),
             identity,
@@ -322,17 +325,17 @@ fn options(flags: RunFlags, metrics: Metrics, own_namespace: &str) -> Options {
 }
 
 /// Returns the cluster's DNS domain: `named` if set, else the one in `/etc/resolv.conf`, else the default.
-fn domain(named: Option<String>) -> String {
+fn resolve_cluster_domain(named: Option<String>) -> String {
     if let Some(named) = named.filter(|named| !named.is_empty()) {
         return named;
     }
     let resolver = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
-    let domain = identity::domain_of_resolver(&resolver);
+    let domain = identity::domain_from_resolv_conf(&resolver);
     domain.unwrap_or(DEFAULT_DOMAIN).to_owned()
 }
 
 /// Completes on Ctrl-C or SIGTERM.
-async fn shutdown() {
+async fn shutdown_signal() {
     let interrupt = tokio::signal::ctrl_c();
     let terminate = async {
         match tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()) {

@@ -7,11 +7,11 @@ use std::{fmt, str::FromStr};
 use jiff::Timestamp;
 
 /// Precedes a restore target where an EtcdBackup name is otherwise expected. Object names cannot contain it.
-pub(crate) const MARK: char = '@';
+pub(crate) const TARGET_PREFIX: char = '@';
 
 /// The target of a point-in-time recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Moment {
+pub enum RestoreTarget {
     /// Restore all writes up to this etcd revision.
     Revision(i64),
     /// Restore all writes up to this time.
@@ -24,21 +24,21 @@ pub enum Moment {
     "{0:?} is neither an etcd revision, such as 812344, nor a timestamp with a time zone, such \
      as 2026-12-20T10:03:00Z"
 )]
-pub struct NoMoment(String);
+pub struct InvalidRestoreTarget(String);
 
-impl FromStr for Moment {
-    type Err = NoMoment;
+impl FromStr for RestoreTarget {
+    type Err = InvalidRestoreTarget;
 
-    fn from_str(text: &str) -> Result<Self, NoMoment> {
+    fn from_str(text: &str) -> Result<Self, InvalidRestoreTarget> {
         let trimmed = text.trim();
         let revision = trimmed.parse().ok().filter(|it| *it > 0).map(Self::Revision);
-        let time = || with_attached_offset(trimmed).parse().ok().map(Self::Time);
-        revision.or_else(time).ok_or_else(|| NoMoment(text.to_owned()))
+        let time = || normalize_time_zone(trimmed).parse().ok().map(Self::Time);
+        revision.or_else(time).ok_or_else(|| InvalidRestoreTarget(text.to_owned()))
     }
 }
 
 /// Rewrites the zone as `date`, Go and PostgreSQL print it (`UTC`, `-0500`, `+0100 CET`) into an RFC 3339 offset.
-fn with_attached_offset(text: &str) -> String {
+fn normalize_time_zone(text: &str) -> String {
     let is_offset = |word: &str| word.starts_with(['+', '-']);
     let is_utc = |word: &str| ["UTC", "GMT", "Z"].iter().any(|it| it.eq_ignore_ascii_case(word));
     match text.split_whitespace().collect::<Vec<_>>().as_slice() {
@@ -50,7 +50,7 @@ fn with_attached_offset(text: &str) -> String {
     }
 }
 
-impl fmt::Display for Moment {
+impl fmt::Display for RestoreTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Revision(revision) => write!(f, "{revision}"),
@@ -64,8 +64,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_a_revision_or_a_time_with_its_zone() {
-        let read = |text: &str| text.parse::<Moment>().map(|it| it.to_string()).ok();
+    fn target_is_a_revision_or_a_zoned_timestamp() {
+        let read = |text: &str| text.parse::<RestoreTarget>().map(|it| it.to_string()).ok();
         assert_eq!(read(" 812344\n").as_deref(), Some("812344"));
         for text in ["2026-12-20T10:03:00Z", "2026-12-20 11:03:00+01:00"] {
             assert_eq!(read(text).as_deref(), Some("2026-12-20T10:03:00Z"), "{text}");
@@ -76,8 +76,8 @@ mod tests {
     }
 
     #[test]
-    fn a_zone_may_stand_apart_from_the_time() {
-        let expected = "2026-12-26T07:09:31Z".parse::<Moment>();
+    fn time_zone_may_be_separated_by_spaces() {
+        let expected = "2026-12-26T07:09:31Z".parse::<RestoreTarget>();
         for zone in [
             "07:09:31 UTC",
             "07:09:31  gmt",
@@ -85,9 +85,9 @@ mod tests {
             "08:09:31 +01:00",
             "08:09:31 +0100 CET",
         ] {
-            assert_eq!(format!("2026-12-26 {zone}").parse::<Moment>(), expected, "{zone}");
+            assert_eq!(format!("2026-12-26 {zone}").parse::<RestoreTarget>(), expected, "{zone}");
         }
         // An abbreviation alone is ambiguous.
-        assert!("2026-12-26 02:09:31 EST".parse::<Moment>().is_err());
+        assert!("2026-12-26 02:09:31 EST".parse::<RestoreTarget>().is_err());
     }
 }

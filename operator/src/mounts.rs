@@ -7,4 +7,4 @@ pub const CONFIG_MOUNT: &str = "/etc/etcd";
 /// Mount path of the members' certificate.
 pub const TLS_MOUNT: &str = "/etc/etcd-tls";
 /// Mount path of the CA bundle that members trust.
-pub const AUTHORITIES_MOUNT: &str = "/etc/etcd-authorities";
+pub const CA_BUNDLE_MOUNT: &str = "/etc/etcd-authorities";

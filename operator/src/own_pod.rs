@@ -7,13 +7,13 @@ use kube::{Api, Client};
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::causes::chain;
+use crate::causes::error_chain;
 
 /// Name of the operator's container in all manifests. Injected sidecars may come before it.
-const CONTAINER: &str = "operator";
+const OPERATOR_CONTAINER: &str = "operator";
 
 /// Delay between attempts to read the pod.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Returns the image of the operator's container, retrying on transient errors. `None` if the pod does not exist or
 /// access is forbidden.
@@ -22,11 +22,11 @@ pub async fn own_image(kube: &Client, namespace: &str, pod: &str) -> Option<Stri
     let mut told = false;
     loop {
         let failure = match pods.get(pod).await {
-            Ok(pod) => return image(pod),
+            Ok(pod) => return operator_image(pod),
             Err(failure) => failure,
         };
         let is_answer = matches!(&failure, kube::Error::Api(it) if [403, 404].contains(&it.code));
-        let why = chain(&failure);
+        let why = error_chain(&failure);
         if is_answer {
             warn!(
                 why,
@@ -38,13 +38,13 @@ pub async fn own_image(kube: &Client, namespace: &str, pod: &str) -> Option<Stri
             warn!(why, "failed to determine the operator's own image, retrying");
         }
         told = true;
-        sleep(AGAIN).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
-fn image(pod: Pod) -> Option<String> {
+fn operator_image(pod: Pod) -> Option<String> {
     let containers = pod.spec?.containers;
-    let own = containers.iter().find(|it| it.name == CONTAINER);
+    let own = containers.iter().find(|it| it.name == OPERATOR_CONTAINER);
     own.or(containers.first())?.image.clone()
 }
 
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn it_is_asked_for_until_there_is_an_answer_and_is_not_that_of_a_proxy() {
+    async fn lookup_retries_and_skips_sidecars() {
         static ASKED: AtomicU32 = AtomicU32::new(0);
         let pod = json!({
             "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"},

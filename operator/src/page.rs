@@ -14,13 +14,13 @@ use hyper::{
 use tokio::time::timeout;
 
 /// Timeout for the request and its response. A healthy member takes milliseconds.
-const WITHIN: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum response size. etcd's metrics are about 60 KiB.
-const AT_MOST: usize = 4 << 20;
+const MAX_BODY_BYTES: usize = 4 << 20;
 
 /// The error of an HTTP GET request.
 #[derive(Debug, thiserror::Error)]
-pub enum PageFailed {
+pub enum HttpGetError {
     /// The connection broke, or the peer does not speak HTTP.
     #[error("failed to GET {path}")]
     Http {
@@ -32,7 +32,7 @@ pub enum PageFailed {
     #[error("failed to read {0}")]
     Body(String),
     /// The request timed out.
-    #[error("no answer within {WITHIN:?}")]
+    #[error("no answer within {REQUEST_TIMEOUT:?}")]
     Silent,
     /// The connection could not be opened.
     #[error("failed to connect")]
@@ -44,45 +44,45 @@ pub enum PageFailed {
 /// # Errors
 ///
 /// See [`HttpGetError`].
-pub async fn read<C>(connection: C, host: &str, path: &str) -> Result<String, PageFailed>
+pub async fn http_get<C>(connection: C, host: &str, path: &str) -> Result<String, HttpGetError>
 where
     C: Read + Write + Unpin + Send + 'static,
 {
-    let failed = |source| PageFailed::Http { path: path.to_owned(), source };
-    let unreadable = |_| PageFailed::Body(path.to_owned());
+    let failed = |source| HttpGetError::Http { path: path.to_owned(), source };
+    let unreadable = |_| HttpGetError::Body(path.to_owned());
     let asked = async {
         let (mut sender, connection) = http1::handshake(connection).await.map_err(failed)?;
         let request = Request::get(path).header(HOST, host).body(Empty::<Bytes>::new());
-        let request = request.map_err(|_| PageFailed::Body(path.to_owned()))?;
+        let request = request.map_err(|_| HttpGetError::Body(path.to_owned()))?;
         let answer = async move {
             let answer = sender.send_request(request).await.map_err(failed)?;
-            let body = Limited::new(answer.into_body(), AT_MOST).collect().await;
+            let body = Limited::new(answer.into_body(), MAX_BODY_BYTES).collect().await;
             let body = body.map_err(unreadable)?.to_bytes();
-            String::from_utf8(body.into()).map_err(|_| PageFailed::Body(path.to_owned()))
+            String::from_utf8(body.into()).map_err(|_| HttpGetError::Body(path.to_owned()))
         };
         let (_, answer) = futures::join!(connection, answer);
         answer
     };
-    timeout(WITHIN, asked).await.unwrap_or(Err(PageFailed::Silent))
+    timeout(REQUEST_TIMEOUT, asked).await.unwrap_or(Err(HttpGetError::Silent))
 }
 
 /// Parses the integer value of a metric without labels (Prometheus documentation, "Exposition formats").
 #[must_use]
-pub fn metric(page: &str, name: &str) -> Option<u64> {
+pub fn parse_metric(page: &str, name: &str) -> Option<u64> {
     let mut lines = page.lines();
-    number(lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?)
+    parse_sample_value(lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?)
 }
 
 /// Parses the value of the metric that has `label`, given as `NAME="VALUE"`.
-pub(crate) fn labelled(page: &str, name: &str, label: &str) -> Option<u64> {
+pub(crate) fn parse_labelled_metric(page: &str, name: &str, label: &str) -> Option<u64> {
     let mut lines = page.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix('{'));
     lines.find_map(|line| {
         let (labels, value) = line.rsplit_once("} ")?;
-        labels.split(',').any(|it| it == label).then(|| number(value))?
+        labels.split(',').any(|it| it == label).then(|| parse_sample_value(value))?
     })
 }
 
-fn number(value: &str) -> Option<u64> {
+fn parse_sample_value(value: &str) -> Option<u64> {
     let value: f64 = value.split(' ').next()?.parse().ok()?;
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     (value >= 0.0).then_some(value as u64)
@@ -93,17 +93,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_number_is_written_as_a_power_of_ten() {
+    fn scientific_notation_is_parsed() {
         let page = "# TYPE applied gauge\napplied 1.234567e+06\napplied_total 3\nsmall 42 1700\n";
-        assert_eq!(metric(page, "applied"), Some(1_234_567));
-        assert_eq!(metric(page, "small"), Some(42));
-        assert_eq!(metric(page, "other"), None);
+        assert_eq!(parse_metric(page, "applied"), Some(1_234_567));
+        assert_eq!(parse_metric(page, "small"), Some(42));
+        assert_eq!(parse_metric(page, "other"), None);
     }
 
     #[test]
     fn a_value_is_found_by_its_label() {
         let page = "peers{Local=\"a\",Remote=\"b\"} 1\npeers{Local=\"a\",Remote=\"c\"} 0\n";
-        let of = |member| labelled(page, "peers", &format!("Remote=\"{member}\""));
+        let of = |member| parse_labelled_metric(page, "peers", &format!("Remote=\"{member}\""));
         assert_eq!((of("b"), of("c"), of("d")), (Some(1), Some(0), None));
     }
 }

@@ -24,11 +24,11 @@ const SUFFIXES: [(&str, i128); 14] = [
 ];
 
 /// The largest decimal exponent that is accepted. No real Kubernetes quantity comes near it.
-const LARGEST_EXPONENT: u32 = 18;
+const MAX_EXPONENT: u32 = 18;
 
 /// Parses a quantity into thousandths of a unit, rounded up as Kubernetes does. Returns `None` if it is invalid.
 #[must_use]
-pub fn thousandths(quantity: &Quantity) -> Option<i128> {
+pub fn to_thousandths(quantity: &Quantity) -> Option<i128> {
     let text = quantity.0.as_str();
     let (number, scale) =
         SUFFIXES.iter().find_map(|(suffix, scale)| Some((text.strip_suffix(suffix)?, *scale)))?;
@@ -38,7 +38,7 @@ pub fn thousandths(quantity: &Quantity) -> Option<i128> {
         }
         _ => (number, 0),
     };
-    let power = Some(exponent.unsigned_abs()).filter(|it| *it <= LARGEST_EXPONENT)?;
+    let power = Some(exponent.unsigned_abs()).filter(|it| *it <= MAX_EXPONENT)?;
     let power = 10_i128.pow(power);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
@@ -63,7 +63,7 @@ pub fn thousandths(quantity: &Quantity) -> Option<i128> {
 
 /// Normalizes common spellings such as `8 GiB` and `8gi` to Kubernetes' quantity syntax.
 #[must_use]
-pub fn meant(text: &str) -> String {
+pub fn normalize(text: &str) -> String {
     let text: String = text.split_whitespace().collect();
     let short = text.strip_suffix(['B', 'b']).unwrap_or(&text);
     let binary = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"].into_iter().find(|unit| {
@@ -80,8 +80,8 @@ pub fn meant(text: &str) -> String {
 
 /// Rounds a quantity with the suffix `m` up to whole units. Kubernetes stores `1.2Gi` in thousandths of a byte.
 #[must_use]
-pub fn in_whole_units(quantity: Quantity) -> Quantity {
-    match thousandths(&quantity).filter(|_| quantity.0.ends_with('m')) {
+pub fn round_up_to_units(quantity: Quantity) -> Quantity {
+    match to_thousandths(&quantity).filter(|_| quantity.0.ends_with('m')) {
         Some(amount) => Quantity(((amount + 999) / 1000).to_string()),
         None => quantity,
     }
@@ -89,14 +89,14 @@ pub fn in_whole_units(quantity: Quantity) -> Quantity {
 
 /// Parses a quantity into whole units, such as bytes, rounded down.
 #[must_use]
-pub fn units(quantity: &Quantity) -> Option<i128> {
-    thousandths(quantity).map(|amount| amount / 1000)
+pub fn to_units(quantity: &Quantity) -> Option<i128> {
+    to_thousandths(quantity).map(|amount| amount / 1000)
 }
 
 /// Whether `one` is less than `other`. Returns `false` if either is invalid.
 #[must_use]
-pub fn less(one: &Quantity, other: &Quantity) -> bool {
-    match (thousandths(one), thousandths(other)) {
+pub fn is_less(one: &Quantity, other: &Quantity) -> bool {
+    match (to_thousandths(one), to_thousandths(other)) {
         (Some(one), Some(other)) => one < other,
         _ => false,
     }
@@ -105,25 +105,25 @@ pub fn less(one: &Quantity, other: &Quantity) -> bool {
 /// Returns the smaller of two quantities.
 #[must_use]
 pub fn smaller<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
-    if less(one, other) { one } else { other }
+    if is_less(one, other) { one } else { other }
 }
 
 /// Returns the larger of two quantities.
 #[must_use]
 pub fn larger<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
-    if less(one, other) { other } else { one }
+    if is_less(one, other) { other } else { one }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn read(text: &str) -> Option<i128> {
-        thousandths(&Quantity(text.to_owned()))
+    fn parse(text: &str) -> Option<i128> {
+        to_thousandths(&Quantity(text.to_owned()))
     }
 
     #[test]
-    fn amounts_are_exact_whatever_their_suffix() {
+    fn parses_every_suffix_exactly() {
         for (text, expected) in [
             ("1", 1000),
             ("500m", 500),
@@ -138,19 +138,19 @@ mod tests {
             ("1.5e-1", 150),
             ("2E", 2_000_000_000_000_000_000_000),
         ] {
-            assert_eq!(read(text), Some(expected), "{text}");
+            assert_eq!(parse(text), Some(expected), "{text}");
         }
     }
 
     #[test]
-    fn what_is_no_amount_is_not_read() {
+    fn rejects_invalid_quantities() {
         for text in ["", "Gi", "1e", "e3", "1e3Mi", "1e99", "-1", "1.2.3", "one", "1 Gi", "."] {
-            assert_eq!(read(text), None, "{text}");
+            assert_eq!(parse(text), None, "{text}");
         }
     }
 
     #[test]
-    fn units_are_read_as_people_write_them() {
+    fn normalizes_common_spellings() {
         for (written, amount) in [
             ("8Gi", "8Gi"),
             ("8 GiB", "8Gi"),
@@ -161,15 +161,15 @@ mod tests {
             ("8B", "8B"),
             ("much", "much"),
         ] {
-            assert_eq!(meant(written), amount);
+            assert_eq!(normalize(written), amount);
         }
     }
 
     #[test]
-    fn amounts_compare_by_what_they_are_worth() {
+    fn compares_by_numeric_value() {
         let amount = |text: &str| Quantity(text.to_owned());
-        assert!(less(&amount("1G"), &amount("1Gi")));
-        assert!(!less(&amount("1024Mi"), &amount("1Gi")));
-        assert!(!less(&amount("rubbish"), &amount("1Gi")));
+        assert!(is_less(&amount("1G"), &amount("1Gi")));
+        assert!(!is_less(&amount("1024Mi"), &amount("1Gi")));
+        assert!(!is_less(&amount("rubbish"), &amount("1Gi")));
     }
 }

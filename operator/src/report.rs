@@ -21,26 +21,26 @@ use crate::{
     backup,
     etcd::Member,
     execute::Outcome,
-    identity::{Identity, RECOVERY_ANNOTATION},
+    identity::{ClusterIdentity, RECOVERY_ANNOTATION},
     legacy,
-    observe::{Kept, Membership, Observed, PodView},
+    observe::{DataRetention, Membership, Observed, PodView},
     plan::{
-        Gate, Plan, Seeding, Waiting, is_late, is_made_by_newer, largest_volume, last_index,
-        pending_approvals, successor,
+        Gate, Plan, SeedStep, Waiting, highest_commit_index, is_approval_expired,
+        is_rendered_by_newer_operator, largest_volume_size, pending_approvals, restored_cluster_id,
     },
-    validate::{Desired, Invalid},
+    validate::{Desired, InvalidSpec},
     version::EtcdVersion,
 };
 
 pub use crate::api::{AVAILABLE, DEGRADED, PROGRESSING, READY};
-pub(crate) use conditions::{stamp, truth};
-pub use connections::peers;
-pub use stopped::{lacks_majority, without_majority};
+pub(crate) use conditions::{new_condition, set_transition_times};
+pub use connections::peer_connections;
+pub use stopped::{has_unreported_quorum_loss, quorum_lost_status};
 pub use transitions::{Transition, transitions};
 
 /// Computes the cluster's status at the end of a reconcile.
 #[must_use]
-pub fn status(
+pub fn compute_status(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
@@ -52,16 +52,16 @@ pub fn status(
     let gate = Gate::new(observed, members);
     let settled = is_settled(desired, observed, plan, outcome, &gate);
     let seeded = match &plan.seeding {
-        Some(Seeding::Record { cluster, volumes }) => Some((cluster, volumes)),
+        Some(SeedStep::Record { cluster, volumes }) => Some((cluster, volumes)),
         _ => None,
     };
     let phase = match plan.waiting {
         Some(Waiting::Restoring { .. }) if !desired.deleting => Phase::Creating,
         _ if seeded.is_some() => Phase::Creating,
-        _ => phase(desired, observed, &gate, settled),
+        _ => compute_phase(desired, observed, &gate, settled),
     };
-    let cluster_id = successor(desired, observed)
-        .or_else(|| others::joined(observed, plan).map(|it| it.id))
+    let cluster_id = restored_cluster_id(desired, observed)
+        .or_else(|| others::cluster_being_joined(observed, plan).map(|it| it.id))
         .or_else(|| seeded.map(|(cluster, _)| cluster.id(&desired.identity)))
         .map(|id| format!("{id:x}"))
         .or_else(|| cluster_id(observed));
@@ -69,43 +69,45 @@ pub fn status(
         phase,
         ready_replicas: ready_replicas(desired, observed, &gate),
         replicas: match &observed.membership {
-            Membership::Known { members, .. } => others::own_members(desired, members),
+            Membership::Known { members, .. } => others::managed_member_count(desired, members),
             Membership::Unknown { .. } | Membership::NotAsked | Membership::Withheld => {
                 previous.replicas
             }
         },
         observed_generation: desired.generation,
-        restore: restore::status(desired, observed, plan, cluster_id.as_ref(), now),
+        restore: restore::restore_status(desired, observed, plan, cluster_id.as_ref(), now),
         cluster_id,
         version: latest_version(observed)
-            .or_else(|| others::version(others::joined(observed, plan)?)),
-        volume_size: largest_volume(observed),
-        retention_policy: retention_in_force(desired, observed),
+            .or_else(|| others::host_version(others::cluster_being_joined(observed, plan)?)),
+        volume_size: largest_volume_size(observed),
+        retention_policy: effective_retention_policy(desired, observed),
         leader_id: observed.leader().map(|id| format!("{id:x}")),
-        endpoints: connections::endpoints(desired, observed),
-        tls: connections::tls(desired, observed),
-        selector: Some(selector(&desired.identity)),
-        members: match (others::joined(observed, plan), seeded) {
-            (Some(host), _) => others::members(desired, host),
+        endpoints: connections::client_endpoints(desired, observed),
+        tls: connections::tls_status(desired, observed),
+        selector: Some(pod_selector(&desired.identity)),
+        members: match (others::cluster_being_joined(observed, plan), seeded) {
+            (Some(host), _) => others::host_member_statuses(desired, host),
             (None, Some((cluster, volumes))) => {
-                members::seeded(&desired.identity, cluster, volumes)
+                members::seeded_member_statuses(&desired.identity, cluster, volumes)
             }
-            (None, None) => members::statuses(desired, observed, &gate, now),
+            (None, None) => members::compute_statuses(desired, observed, &gate, now),
         },
         guest: others::is_guest(desired, observed, plan),
         pending_approvals: pending_approvals(plan),
         kept_volumes: kept_volumes(observed),
         backup: match &observed.backups {
-            Some(backups) => Some(backup::status(backups)),
-            None => compared(observed).or_else(|| previous.backup.clone()),
+            Some(backups) => Some(backup::backup_status(backups)),
+            None => drill_comparison_status(observed).or_else(|| previous.backup.clone()),
         },
-        conditions: conditions::conditions(desired, observed, plan, outcome, &gate, phase, now),
+        conditions: conditions::compute_conditions(
+            desired, observed, plan, outcome, &gate, phase, now,
+        ),
         ..recovery_fields(desired, observed, now)
     }
 }
 
 /// The label selector of the members' pods, for the scale subresource.
-fn selector(identity: &Identity) -> String {
+fn pod_selector(identity: &ClusterIdentity) -> String {
     let labels = identity.labels().into_iter().map(|(key, value)| format!("{key}={value}"));
     labels.collect::<Vec<_>>().join(",")
 }
@@ -114,16 +116,17 @@ fn selector(identity: &Identity) -> String {
 fn recovery_fields(desired: &Desired, observed: &Observed, now: Timestamp) -> EtcdClusterStatus {
     let previous = &observed.status;
     let recoveries =
-        recoveries(desired, previous, observed.membership.members().unwrap_or_default());
+        recovery_count(desired, previous, observed.membership.members().unwrap_or_default());
     let has_recovered = recoveries > previous.recoveries;
     EtcdClusterStatus {
         recoveries,
         // Earlier builds did not record the time, so only backups from now on are known to be newer.
         recovered_at: (has_recovered || recoveries > 0 && previous.recovered_at.is_none())
-            .then(|| Time(whole_seconds(now)))
+            .then(|| Time(truncate_to_seconds(now)))
             .or(previous.recovered_at.clone()),
         settled_recoveries: if has_recovered { recoveries } else { previous.settled_recoveries },
-        unused_approvals: previous.unused_approvals + u32::from(is_late(desired, observed, now)),
+        unused_approvals: previous.unused_approvals
+            + u32::from(is_approval_expired(desired, observed, now)),
         lost_at_index: lost_at_index(desired, observed, now),
         logged_revision: observed.logged_revision,
         ..EtcdClusterStatus::default()
@@ -131,7 +134,7 @@ fn recovery_fields(desired: &Desired, observed: &Observed, now: Timestamp) -> Et
 }
 
 /// Returns the backup status of a restore drill's cluster, which holds only the result of the key comparison.
-fn compared(observed: &Observed) -> Option<BackupStatus> {
+fn drill_comparison_status(observed: &Observed) -> Option<BackupStatus> {
     let drill = observed.compared.clone()?;
     Some(BackupStatus { drill: Some(drill), ..BackupStatus::default() })
 }
@@ -141,7 +144,7 @@ fn compared(observed: &Observed) -> Option<BackupStatus> {
 fn ready_replicas(desired: &Desired, observed: &Observed, gate: &Gate) -> u32 {
     let ready = match observed.membership {
         Membership::Withheld => observed.pods.values().filter(|pod| pod.ready).count(),
-        _ => others::own_voters(desired, observed, gate).1,
+        _ => others::managed_voter_counts(desired, observed, gate).1,
     };
     u32::try_from(ready).unwrap_or(u32::MAX)
 }
@@ -154,7 +157,7 @@ pub fn member_statuses(
     now: Timestamp,
 ) -> Vec<MemberStatus> {
     let members = observed.membership.members().unwrap_or_default();
-    members::statuses(desired, observed, &Gate::new(observed, members), now)
+    members::compute_statuses(desired, observed, &Gate::new(observed, members), now)
 }
 
 /// Returns the etcd cluster ID in hexadecimal. Once recorded, it changes only through a restore that the user requested
@@ -171,15 +174,19 @@ pub fn cluster_id(observed: &Observed) -> Option<String> {
 /// Computes the status just after a majority stopped responding, which may be only a leader election. Keeps the
 /// previous conditions, but counts only members that still respond as healthy.
 #[must_use]
-pub fn in_doubt(desired: &Desired, observed: &Observed, now: Timestamp) -> EtcdClusterStatus {
+pub fn provisional_status(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> EtcdClusterStatus {
     let previous = &observed.status;
     let members: Vec<MemberStatus> = previous
         .members
         .iter()
         .map(|member| {
-            let seen = members::without_majority(&desired.identity, observed, member, now);
+            let seen = members::status_without_quorum(&desired.identity, observed, member, now);
             MemberStatus {
-                healthy: member.healthy && answers(observed, &member.id),
+                healthy: member.healthy && is_member_responding(observed, &member.id),
                 message: seen.message.filter(|_| seen.last_seen.is_some()),
                 ..seen
             }
@@ -191,26 +198,26 @@ pub fn in_doubt(desired: &Desired, observed: &Observed, now: Timestamp) -> EtcdC
 /// Whether the status lists a member as healthy although its pod is no longer running.
 #[must_use]
 pub fn lists_stopped_members(
-    cluster: &impl AsRef<Identity>,
+    cluster: &impl AsRef<ClusterIdentity>,
     status: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
 ) -> bool {
     let mut members = status.members.iter();
-    members.any(|member| is_gone(cluster.as_ref(), member, pods))
+    members.any(|member| has_member_stopped(cluster.as_ref(), member, pods))
 }
 
 /// Returns the previous status, with members whose pods have stopped marked as unhealthy.
 #[must_use]
 pub fn mark_stopped_members(
-    cluster: &impl AsRef<Identity>,
+    cluster: &impl AsRef<ClusterIdentity>,
     previous: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
     now: Timestamp,
 ) -> EtcdClusterStatus {
     let observed = Observed { pods: pods.clone(), ..Observed::default() };
     let members = previous.members.iter().map(|member| {
-        if is_gone(cluster.as_ref(), member, pods) {
-            members::without_majority(cluster.as_ref(), &observed, member, now)
+        if has_member_stopped(cluster.as_ref(), member, pods) {
+            members::status_without_quorum(cluster.as_ref(), &observed, member, now)
         } else {
             member.clone()
         }
@@ -220,10 +227,14 @@ pub fn mark_stopped_members(
     EtcdClusterStatus { leader_id: previous.leader_id.clone().filter(leads), ..status }
 }
 
-fn is_gone(identity: &Identity, member: &MemberStatus, pods: &BTreeMap<u32, PodView>) -> bool {
+fn has_member_stopped(
+    identity: &ClusterIdentity,
+    member: &MemberStatus,
+    pods: &BTreeMap<u32, PodView>,
+) -> bool {
     let ordinal = identity.ordinal_of_name(&member.name);
     let pod = ordinal.and_then(|ordinal| pods.get(&ordinal));
-    ordinal.is_some() && member.healthy && !pod.is_some_and(PodView::runs_on)
+    ordinal.is_some() && member.healthy && !pod.is_some_and(PodView::is_active)
 }
 
 /// Returns `previous` with the given members, a matching `readyReplicas`, and no leader.
@@ -238,9 +249,9 @@ fn with_members(previous: &EtcdClusterStatus, members: Vec<MemberStatus>) -> Etc
 }
 
 /// Whether the member with this hexadecimal ID responds, and is not in a terminating pod.
-fn answers(observed: &Observed, id: &str) -> bool {
+fn is_member_responding(observed: &Observed, id: &str) -> bool {
     observed.pods.iter().any(|(ordinal, pod)| {
-        let answer = observed.answer_of(*ordinal);
+        let answer = observed.report_by_ordinal(*ordinal);
         !pod.terminating && answer.is_some_and(|it| format!("{:x}", it.member_id) == id)
     }) || observed.others.reports().any(|it| format!("{:x}", it.member_id) == id)
 }
@@ -255,8 +266,8 @@ pub fn is_available(status: &EtcdClusterStatus) -> bool {
 /// Whether two statuses are equal apart from the reason and message of `Progressing`. Such a write can be skipped if
 /// another step follows immediately. Member changes are never skipped, because later reconciles depend on them.
 #[must_use]
-pub fn differ_by_a_step(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
-    is_same_without(one, other, |status| {
+pub fn differ_only_in_progress(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
+    are_equal_ignoring(one, other, |status| {
         let progress = status.conditions.iter_mut();
         for condition in progress.filter(|it| it.type_ == PROGRESSING) {
             condition.reason.clear();
@@ -267,17 +278,17 @@ pub fn differ_by_a_step(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> b
 
 /// Whether two statuses differ, but only in their message texts.
 #[must_use]
-pub fn differ_by_words(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
+pub fn differ_only_in_messages(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
     let leave_out = |status: &mut EtcdClusterStatus| {
         status.members.iter_mut().for_each(|it| it.message = None);
         status.restore.iter_mut().for_each(|it| it.message = None);
         let conditions = status.conditions.iter_mut();
         conditions.for_each(|it| it.message.clear());
     };
-    one != other && is_same_without(one, other, leave_out)
+    one != other && are_equal_ignoring(one, other, leave_out)
 }
 
-fn is_same_without(
+fn are_equal_ignoring(
     one: &EtcdClusterStatus,
     other: &EtcdClusterStatus,
     leave_out: fn(&mut EtcdClusterStatus),
@@ -292,27 +303,28 @@ fn is_same_without(
 
 /// Computes the status for a spec that cannot be planned: the previous status, with conditions that say what to fix.
 #[must_use]
-pub fn refused(
+pub fn invalid_spec_status(
     previous: &EtcdClusterStatus,
-    invalid: &Invalid,
+    invalid: &InvalidSpec,
     now: Timestamp,
 ) -> EtcdClusterStatus {
     let mut status = previous.clone();
     let (reason, needs_attention) = match invalid {
-        Invalid::CertificateAwaited(_) => ("CertificateAwaited", false),
-        Invalid::PausedWithoutCertificates(_) => ("CertificatesMissing", true),
+        InvalidSpec::CertificateAwaited(_) => ("CertificateAwaited", false),
+        InvalidSpec::PausedWithoutCertificates(_) => ("CertificatesMissing", true),
         _ => ("InvalidSpec", true),
     };
-    let degraded = truth(DEGRADED, needs_attention, reason, invalid.to_string());
-    let ready = truth(READY, false, reason, invalid.to_string());
-    status.conditions = stamp(&previous.conditions, vec![degraded, ready], None, now);
+    let degraded = new_condition(DEGRADED, needs_attention, reason, invalid.to_string());
+    let ready = new_condition(READY, false, reason, invalid.to_string());
+    status.conditions =
+        set_transition_times(&previous.conditions, vec![degraded, ready], None, now);
     status
 }
 
 /// Counts quorum recoveries. A recovery counts once the surviving member runs under its recovery name.
-fn recoveries(desired: &Desired, previous: &EtcdClusterStatus, members: &[Member]) -> u32 {
+fn recovery_count(desired: &Desired, previous: &EtcdClusterStatus, members: &[Member]) -> u32 {
     let under_way =
-        members.iter().filter_map(|member| desired.identity.recovery_of_name(&member.name));
+        members.iter().filter_map(|member| desired.identity.parse_recovery_number(&member.name));
     under_way.max().unwrap_or(0).max(previous.recoveries)
 }
 
@@ -321,21 +333,21 @@ fn recoveries(desired: &Desired, previous: &EtcdClusterStatus, members: &[Member
 /// It is fixed once the status offers a recovery, and updated if an approval belongs to an earlier outage. Until then
 /// it may change, because a majority that fails during an observation may still commit an entry.
 fn lost_at_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<u64> {
-    let silent = !observed.membership.is_confirmed() && observed.status.cluster_id.is_some();
+    let silent = !observed.membership.is_quorum_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;
     let is_told = match observed.status.pending_approvals.as_slice() {
         [] => legacy::offers_recovery(&observed.status),
         approvals => approvals.iter().any(|it| it.annotation == RECOVERY_ANNOTATION),
     };
-    let known = known.filter(|_| is_told && !is_late(desired, observed, now));
-    known.or_else(|| last_index(observed)).filter(|_| silent)
+    let known = known.filter(|_| is_told && !is_approval_expired(desired, observed, now));
+    known.or_else(|| highest_commit_index(observed)).filter(|_| silent)
 }
 
 /// The policy that applies if the user deletes the cluster now, read from the owner references of the PVCs.
 ///
 /// A joined cluster has an ID before it has a PVC. It reports the spec's policy, because an ID without a policy marks a
 /// status that an older CRD has pruned.
-fn retention_in_force(desired: &Desired, observed: &Observed) -> Option<RetentionPolicy> {
+fn effective_retention_policy(desired: &Desired, observed: &Observed) -> Option<RetentionPolicy> {
     let claims = observed.claims.values();
     let owned: Vec<bool> = claims.filter(|it| !it.terminating).map(|it| it.owned).collect();
     match owned.as_slice() {
@@ -348,7 +360,7 @@ fn retention_in_force(desired: &Desired, observed: &Observed) -> Option<Retentio
 /// Returns the names of the volumes retained by past and ongoing quorum recoveries.
 fn kept_volumes(observed: &Observed) -> Vec<String> {
     let claims = observed.claims.values();
-    let kept = claims.filter(|claim| claim.kept == Some(Kept::Volume));
+    let kept = claims.filter(|claim| claim.kept == Some(DataRetention::Volume));
     let kept = kept.filter_map(|claim| claim.volume.clone());
     let all: BTreeSet<String> = observed.status.kept_volumes.iter().cloned().chain(kept).collect();
     all.into_iter().collect()
@@ -364,13 +376,13 @@ fn is_settled(
 ) -> bool {
     let wanted = usize::try_from(desired.size).unwrap_or(usize::MAX);
     // A planned action without an outcome means that Kubernetes rejected it.
-    let is_scheduled = plan.waiting.as_ref().is_some_and(Waiting::is_scheduled);
+    let is_scheduled = plan.waiting.as_ref().is_some_and(Waiting::awaits_maintenance_window);
     matches!(outcome, Outcome::Nothing)
         && plan.action.is_none()
         && plan.on_hold.is_none()
         && (desired.downgrade.is_none() || is_scheduled)
-        && plan.waiting.as_ref().is_none_or(|it| is_scheduled || it.is_for_good())
-        && others::own_voters(desired, observed, gate).0 == wanted
+        && plan.waiting.as_ref().is_none_or(|it| is_scheduled || it.is_spec_rejected())
+        && others::managed_voter_counts(desired, observed, gate).0 == wanted
 }
 
 /// Returns the highest etcd version that a member runs. Includes the recorded version unless all members respond.
@@ -390,10 +402,10 @@ fn latest_version(observed: &Observed) -> Option<String> {
         .map(|version| version.to_string())
 }
 
-fn phase(desired: &Desired, observed: &Observed, gate: &Gate, settled: bool) -> Phase {
+fn compute_phase(desired: &Desired, observed: &Observed, gate: &Gate, settled: bool) -> Phase {
     let previous = observed.status.phase;
     let wanted = usize::try_from(desired.size).unwrap_or(usize::MAX);
-    let (voters, healthy) = others::own_voters(desired, observed, gate);
+    let (voters, healthy) = others::managed_voter_counts(desired, observed, gate);
     let is_complete = voters == wanted;
     let has_joined = observed.status.guest && healthy > 0;
     if desired.deleting {
@@ -412,7 +424,7 @@ fn phase(desired: &Desired, observed: &Observed, gate: &Gate, settled: bool) -> 
         }
     } else if observed.membership.members().is_none() {
         Phase::Failed
-    } else if is_complete && (desired.downgrade.is_some() || rolls_out(desired, observed)) {
+    } else if is_complete && (desired.downgrade.is_some() || has_outdated_pods(desired, observed)) {
         Phase::Upgrading
     } else if is_complete && gate.has_quorum() && previous == Phase::Upgrading {
         // The last restarted member is still rejoining.
@@ -428,12 +440,12 @@ fn phase(desired: &Desired, observed: &Observed, gate: &Gate, settled: bool) -> 
 }
 
 /// Whether any pod still has to be recreated from the desired template.
-fn rolls_out(desired: &Desired, observed: &Observed) -> bool {
-    let mut pods = observed.pods.values().filter(|_| !is_made_by_newer(observed));
+fn has_outdated_pods(desired: &Desired, observed: &Observed) -> bool {
+    let mut pods = observed.pods.values().filter(|_| !is_rendered_by_newer_operator(observed));
     pods.any(|pod| pod.template.as_deref() != Some(desired.template_hash.as_str()))
 }
 
 /// Truncates a timestamp to whole seconds, the precision of Kubernetes' `Time`.
-fn whole_seconds(now: Timestamp) -> Timestamp {
+fn truncate_to_seconds(now: Timestamp) -> Timestamp {
     Timestamp::from_second(now.as_second()).unwrap_or(now)
 }

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 
 /// The available copies of a cluster's data within one history, by etcd revision.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Copies {
+pub(crate) struct DataCopies {
     /// The revisions of full backups whose snapshot is in the store.
     pub(crate) snapshots: Vec<i64>,
     /// The revisions of full backups whose manifest is in the store but whose snapshot is missing.
@@ -20,14 +20,14 @@ pub(crate) struct Copies {
 
 /// The location of the highest recoverable revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum RecoverySource {
     Store,
     Volume,
 }
 
 /// A range of revisions that the backup store has records of but cannot restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Gap {
+pub(crate) struct RevisionGap {
     /// The highest revision that the store can restore, or `None` if it has no snapshot.
     pub(crate) restorable: Option<i64>,
     /// The highest revision in any manifest or log file.
@@ -36,7 +36,7 @@ pub(crate) struct Gap {
 
 /// The etcd revisions that can be recovered from the backup store or from surviving volumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Restorable {
+pub(crate) struct RestorableRevisions {
     /// The restorable ranges in ascending order. Each starts at a snapshot and ends at the end of the log or at its
     /// next gap.
     pub(crate) ranges: Vec<RangeInclusive<i64>>,
@@ -44,8 +44,8 @@ pub(crate) struct Restorable {
     on_volume: Option<i64>,
 }
 
-impl Restorable {
-    pub(crate) fn of(mut copies: Copies) -> Self {
+impl RestorableRevisions {
+    pub(crate) fn from_copies(mut copies: DataCopies) -> Self {
         copies.snapshots.sort_unstable();
         copies.log.sort_unstable();
         let mut log = copies.log.iter().peekable();
@@ -66,22 +66,24 @@ impl Restorable {
     }
 
     /// The highest revision that the store can restore.
-    pub(crate) fn in_store(&self) -> Option<i64> {
+    pub(crate) fn highest_in_store(&self) -> Option<i64> {
         self.ranges.last().map(|range| *range.end())
     }
 
     /// The highest reachable revision. A volume wins a tie, because recovering from it is faster and keeps the cluster ID.
-    pub(crate) fn highest(&self) -> Option<(i64, Source)> {
-        match self.in_store() > self.on_volume {
-            true => Some((self.in_store()?, Source::Store)),
-            false => Some((self.on_volume?, Source::Volume)),
+    pub(crate) fn highest_revision(&self) -> Option<(i64, RecoverySource)> {
+        match self.highest_in_store() > self.on_volume {
+            true => Some((self.highest_in_store()?, RecoverySource::Store)),
+            false => Some((self.on_volume?, RecoverySource::Volume)),
         }
     }
 
     /// Returns the gap that keeps the store from restoring its latest recorded revision.
-    pub(crate) fn final_gap(&self) -> Option<Gap> {
-        let restorable = self.in_store();
-        self.known.filter(|known| Some(*known) > restorable).map(|known| Gap { restorable, known })
+    pub(crate) fn final_gap(&self) -> Option<RevisionGap> {
+        let restorable = self.highest_in_store();
+        self.known
+            .filter(|known| Some(*known) > restorable)
+            .map(|known| RevisionGap { restorable, known })
     }
 }
 
@@ -91,37 +93,55 @@ mod tests {
 
     use super::*;
 
-    fn store(snapshots: &[i64], missing: &[i64], log: &[(i64, i64)]) -> Restorable {
+    fn restorable_from_store(
+        snapshots: &[i64],
+        missing: &[i64],
+        log: &[(i64, i64)],
+    ) -> RestorableRevisions {
         let (snapshots, missing_snapshots, log) = (snapshots.into(), missing.into(), log.into());
-        Restorable::of(Copies { snapshots, missing_snapshots, log, volumes: Vec::new() })
+        RestorableRevisions::from_copies(DataCopies {
+            snapshots,
+            missing_snapshots,
+            log,
+            volumes: Vec::new(),
+        })
     }
 
     #[test]
     fn a_missing_object_is_a_gap_only_if_nothing_else_has_its_revisions() {
-        let gap = |restorable, known| Some(Gap { restorable, known });
-        assert_eq!(store(&[1], &[], &[(2, 5), (9, 12)]).final_gap(), gap(Some(5), 12));
-        assert_eq!(store(&[1], &[], &[(2, 5), (9, 8)]).final_gap(), gap(Some(5), 8));
-        assert_eq!(store(&[1], &[7], &[(2, 5)]).final_gap(), gap(Some(5), 7));
-        assert_eq!(store(&[], &[7], &[(8, 9)]).final_gap(), gap(None, 9));
-        assert_eq!(store(&[1, 8], &[], &[(2, 5), (9, 12)]).final_gap(), None);
-        assert_eq!(store(&[1], &[7], &[(2, 12)]).final_gap(), None);
+        let gap = |restorable, known| Some(RevisionGap { restorable, known });
+        assert_eq!(
+            restorable_from_store(&[1], &[], &[(2, 5), (9, 12)]).final_gap(),
+            gap(Some(5), 12)
+        );
+        assert_eq!(
+            restorable_from_store(&[1], &[], &[(2, 5), (9, 8)]).final_gap(),
+            gap(Some(5), 8)
+        );
+        assert_eq!(restorable_from_store(&[1], &[7], &[(2, 5)]).final_gap(), gap(Some(5), 7));
+        assert_eq!(restorable_from_store(&[], &[7], &[(8, 9)]).final_gap(), gap(None, 9));
+        assert_eq!(restorable_from_store(&[1, 8], &[], &[(2, 5), (9, 12)]).final_gap(), None);
+        assert_eq!(restorable_from_store(&[1], &[7], &[(2, 12)]).final_gap(), None);
     }
 
     #[test]
     fn the_store_is_preferred_only_when_it_is_ahead_of_every_volume() {
         let highest = |volumes: &[i64]| {
-            let copies = Copies {
+            let copies = DataCopies {
                 snapshots: vec![4],
                 log: vec![(5, 7)],
                 volumes: volumes.into(),
-                ..Copies::default()
+                ..DataCopies::default()
             };
-            Restorable::of(copies).highest()
+            RestorableRevisions::from_copies(copies).highest_revision()
         };
-        assert_eq!(highest(&[]), Some((7, Source::Store)));
-        assert_eq!(highest(&[2, 6]), Some((7, Source::Store)));
-        assert_eq!(highest(&[2, 7]), Some((7, Source::Volume)));
-        assert_eq!(Restorable::of(Copies::default()).highest(), None);
+        assert_eq!(highest(&[]), Some((7, RecoverySource::Store)));
+        assert_eq!(highest(&[2, 6]), Some((7, RecoverySource::Store)));
+        assert_eq!(highest(&[2, 7]), Some((7, RecoverySource::Volume)));
+        assert_eq!(
+            RestorableRevisions::from_copies(DataCopies::default()).highest_revision(),
+            None
+        );
     }
 
     proptest! {
@@ -131,7 +151,7 @@ mod tests {
             files in vec((1..40_i64, 0..8_i64), 0..8),
         ) {
             let log: Vec<_> = files.iter().map(|(first, count)| (*first, first + count - 1)).collect();
-            let ranges = store(&snapshots, &[], &log).ranges;
+            let ranges = restorable_from_store(&snapshots, &[], &log).ranges;
             let is_logged = |revision| log.iter().any(|(first, last)| (*first..=*last).contains(&revision));
             for revision in 0..50 {
                 let expected = snapshots.iter().any(|it| *it <= revision && (it + 1..=revision).all(is_logged));

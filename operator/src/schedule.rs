@@ -28,24 +28,24 @@ impl FromStr for Schedule {
 impl Schedule {
     /// Returns the first occurrence after `time`, or `None` if there is none, as for 30 February.
     #[must_use]
-    pub fn after(&self, time: Timestamp) -> Option<Timestamp> {
-        let found = self.0.find_next_occurrence(&of(time)?, false).ok()?;
+    pub fn next_after(&self, time: Timestamp) -> Option<Timestamp> {
+        let found = self.0.find_next_occurrence(&to_chrono(time)?, false).ok()?;
         Timestamp::from_second(found.timestamp()).ok()
     }
 
     /// Whether the schedule names only dates that do not exist, such as 31 June.
     pub(crate) fn never_fires(&self) -> bool {
-        self.after(Timestamp::UNIX_EPOCH).is_none()
+        self.next_after(Timestamp::UNIX_EPOCH).is_none()
     }
 
     /// Returns the last occurrence at or before `time`.
     #[must_use]
-    pub fn until(&self, time: Timestamp) -> Option<Timestamp> {
-        let found = self.0.find_previous_occurrence(&of(time)?, true).ok()?;
+    pub fn last_at_or_before(&self, time: Timestamp) -> Option<Timestamp> {
+        let found = self.0.find_previous_occurrence(&to_chrono(time)?, true).ok()?;
         Timestamp::from_second(found.timestamp()).ok()
     }
 }
 
-fn of(time: Timestamp) -> Option<DateTime<Utc>> {
+fn to_chrono(time: Timestamp) -> Option<DateTime<Utc>> {
     DateTime::from_timestamp(time.as_second(), 0)
 }

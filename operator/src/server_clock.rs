@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Timestamp, fmt::rfc2822::DateTimeParser};
 use crate::backend::{Clock, SystemClock};
 
 /// Smaller clock differences are ignored: they may be only latency, or the `Date` header's one-second resolution.
-const DIFFERENT: i64 = 3;
+const MIN_SKEW_SECONDS: i64 = 3;
 
 /// The system clock, corrected by its offset from the API server's. Clones share the offset.
 #[derive(Clone, Debug, Default)]
@@ -26,31 +26,31 @@ pub struct ServerClock {
 impl ServerClock {
     /// Updates the clock offset from the `Date` header of an API server response, and returns the response.
     #[must_use]
-    pub fn listen<Body>(&self, answer: Response<Body>) -> Response<Body> {
+    pub fn sync_from_response<Body>(&self, answer: Response<Body>) -> Response<Body> {
         let date = answer.headers().get(DATE).and_then(|it| it.to_str().ok());
         if let Some(date) = date {
-            self.hear(date, SystemClock.now());
+            self.update_offset(date, SystemClock.now());
         }
         answer
     }
 
-    fn hear(&self, date: &str, now: Timestamp) {
+    fn update_offset(&self, date: &str, now: Timestamp) {
         let Ok(server) = DateTimeParser::new().parse_timestamp(date) else {
             return;
         };
         let ahead = server.as_second() - now.as_second();
-        let ahead = if ahead.abs() < DIFFERENT { 0 } else { ahead };
+        let ahead = if ahead.abs() < MIN_SKEW_SECONDS { 0 } else { ahead };
         self.ahead.store(ahead, Ordering::Relaxed);
     }
 
-    fn at(&self, now: Timestamp) -> Timestamp {
+    fn to_server_time(&self, now: Timestamp) -> Timestamp {
         now + SignedDuration::from_secs(self.ahead.load(Ordering::Relaxed))
     }
 }
 
 impl Clock for ServerClock {
     fn now(&self) -> Timestamp {
-        self.at(SystemClock.now())
+        self.to_server_time(SystemClock.now())
     }
 }
 
@@ -59,14 +59,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_is_minutes_off_follows_the_server_and_one_that_agrees_is_left_alone() {
+    fn corrects_large_skew_and_ignores_small_skew() {
         let clock = ServerClock::default();
         let now: Timestamp = "2026-01-01T12:06:00Z".parse().expect("a time");
-        clock.hear("Thu, 01 Jan 2026 12:00:00 GMT", now);
-        assert_eq!(clock.at(now).to_string(), "2026-01-01T12:00:00Z");
-        clock.hear("Thu, 01 Jan 2026 12:05:59 GMT", now);
-        assert_eq!(clock.at(now), now);
-        clock.hear("rubbish", now);
-        assert_eq!(clock.at(now), now);
+        clock.update_offset("Thu, 01 Jan 2026 12:00:00 GMT", now);
+        assert_eq!(clock.to_server_time(now).to_string(), "2026-01-01T12:00:00Z");
+        clock.update_offset("Thu, 01 Jan 2026 12:05:59 GMT", now);
+        assert_eq!(clock.to_server_time(now), now);
+        clock.update_offset("rubbish", now);
+        assert_eq!(clock.to_server_time(now), now);
     }
 }

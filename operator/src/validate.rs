@@ -14,35 +14,41 @@ mod followed;
 use kube::ResourceExt;
 
 pub use crate::desired::Desired;
-pub(crate) use facts::{Facts, MemberSetup, Release, desired};
-pub(crate) use followed::{BackedUp, Followed, followed, for_backups};
+pub(crate) use facts::{DesiredStateInputs, EtcdRelease, MemberSetup, desired_state};
+pub(crate) use followed::{LastValidSpec, SpecForBackups, resolve_valid_spec, spec_for_backups};
 
 use rustls::pki_types::ServerName;
 
 use crate::{
-    api::{EtcdCluster, EtcdClusterSpec, EtcdClusterStatus, MAX_SIZE, PAUSED, TlsMode, TlsOptions},
+    api::{
+        EtcdCluster, EtcdClusterSpec, EtcdClusterStatus, MAX_CLUSTER_SIZE, PAUSED_ANNOTATION,
+        TlsMode, TlsOptions,
+    },
     defaults::Defaults,
-    desired::{Downgrade, Listeners, Tls},
-    identity::{Identity, MAINTENANCE_ANNOTATION, RECOVERY_ANNOTATION},
+    desired::{DesiredTls, Downgrade, PeerListeners},
+    identity::{ClusterIdentity, MAINTENANCE_ANNOTATION, RECOVERY_ANNOTATION},
     quantity, resources,
-    version::{EtcdVersion, Faulty, NotAVersion, PathRefused, Running, SUPPORTED},
+    version::{
+        EtcdVersion, KnownBugError, ParseVersionError, RunningVersions, SUPPORTED_VERSIONS,
+        VersionChangeError,
+    },
 };
 
 /// The reason why a spec is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Invalid {
+pub enum InvalidSpec {
     /// One or more fields have invalid values.
     #[error("{0}")]
     Fields(String),
     /// `spec.size` exceeds the maximum.
-    #[error("spec.size is {size}: set it to a number from 0 to {MAX_SIZE}")]
+    #[error("spec.size is {size}: set it to a number from 0 to {MAX_CLUSTER_SIZE}")]
     Size {
         /// The value of `spec.size`.
         size: u32,
     },
     /// `spec.version` cannot be parsed.
     #[error("spec.version: {0}")]
-    Version(#[from] NotAVersion),
+    Version(#[from] ParseVersionError),
     /// The image tag and `spec.version` name different versions.
     #[error(
         "spec.image has the tag {tag:?} and spec.version is {version}: leave the tag out, or \
@@ -55,14 +61,14 @@ pub enum Invalid {
         version: EtcdVersion,
     },
     /// The operator does not support this etcd version.
-    #[error("spec.version {version} is not supported: use a release of {SUPPORTED}")]
+    #[error("spec.version {version} is not supported: use a release of {SUPPORTED_VERSIONS}")]
     Unsupported {
         /// The value of `spec.version`.
         version: EtcdVersion,
     },
     /// A new cluster requests an etcd version with a known serious bug.
     #[error(transparent)]
-    Faulty(#[from] Faulty),
+    Faulty(#[from] KnownBugError),
     /// `spec.storage.size` is not a positive byte quantity.
     #[error("spec.storage.size {size:?} is not an amount of bytes: write it like 8Gi")]
     StorageSize {
@@ -99,7 +105,9 @@ pub enum Invalid {
     #[error("{0}")]
     CertificateAwaited(String),
     /// The operator issues no certificates while the cluster is paused.
-    #[error("{0}: to have the operator issue certificates, remove the annotation {PAUSED}")]
+    #[error(
+        "{0}: to have the operator issue certificates, remove the annotation {PAUSED_ANNOTATION}"
+    )]
     PausedWithoutCertificates(String),
     /// A metadata field that the API server always sets is missing, so the object was never stored.
     #[error("metadata.{field} is missing: the object does not come from an API server")]
@@ -113,55 +121,56 @@ pub enum Invalid {
 ///
 /// # Errors
 /// See [`InvalidSpec`]; each error names the field and the allowed values.
-pub fn validate(cluster: &EtcdCluster, domain: &str) -> Result<Desired, Invalid> {
-    let mut desired = checked(cluster, domain)?;
+pub fn validate(cluster: &EtcdCluster, domain: &str) -> Result<Desired, InvalidSpec> {
+    let mut desired = validate_without_hash(cluster, domain)?;
     desired.template_hash = resources::template_hash(&desired);
     Ok(desired)
 }
 
 /// Validates the fields that do not depend on the status, and returns the parsed `spec.version`.
-fn readable(spec: &EtcdClusterSpec) -> Result<EtcdVersion, Invalid> {
+fn validate_fields(spec: &EtcdClusterSpec) -> Result<EtcdVersion, InvalidSpec> {
     if !spec.refused.is_empty() {
-        return Err(Invalid::Fields(spec.refused.join("; ")));
+        return Err(InvalidSpec::Fields(spec.refused.join("; ")));
     }
-    if spec.size > MAX_SIZE {
-        return Err(Invalid::Size { size: spec.size });
+    if spec.size > MAX_CLUSTER_SIZE {
+        return Err(InvalidSpec::Size { size: spec.size });
     }
     let wanted: EtcdVersion = spec.version.parse()?;
     if !wanted.is_supported() {
-        return Err(Invalid::Unsupported { version: wanted });
+        return Err(InvalidSpec::Unsupported { version: wanted });
     }
-    if quantity::units(&spec.storage.size).is_none_or(|bytes| bytes < 1) {
+    if quantity::to_units(&spec.storage.size).is_none_or(|bytes| bytes < 1) {
         let size = spec.storage.size.0.clone();
-        return Err(Invalid::StorageSize { size });
+        return Err(InvalidSpec::StorageSize { size });
     }
-    let (heartbeat, election) = (spec.options.heartbeat_ms(), spec.options.election_ms());
+    let (heartbeat, election) =
+        (spec.options.effective_heartbeat_ms(), spec.options.effective_election_ms());
     if election < heartbeat.saturating_mul(5) {
-        return Err(Invalid::ElectionTimeout { election, heartbeat });
+        return Err(InvalidSpec::ElectionTimeout { election, heartbeat });
     }
-    if let Some(key) = spec.pod_template.metadata.reserved() {
-        return Err(Invalid::ReservedKey { key: key.to_owned() });
+    if let Some(key) = spec.pod_template.metadata.first_reserved_key() {
+        return Err(InvalidSpec::ReservedKey { key: key.to_owned() });
     }
     Ok(wanted)
 }
 
 /// Like [`validate`], but leaves out the template hash, which must be computed last.
-fn checked(cluster: &EtcdCluster, domain: &str) -> Result<Desired, Invalid> {
+fn validate_without_hash(cluster: &EtcdCluster, domain: &str) -> Result<Desired, InvalidSpec> {
     let spec = &cluster.spec;
-    let wanted = readable(spec)?;
-    let Runs { version, version_refused, mut refused, downgrade, image } =
-        runs(spec, running(cluster.status.as_ref()), wanted)?;
-    let tls = match spec.tls.as_ref().map(tls) {
+    let wanted = validate_fields(spec)?;
+    let VersionChoice { version, version_refused, mut refused, downgrade, image } =
+        choose_version(spec, running_versions(cluster.status.as_ref()), wanted)?;
+    let tls = match spec.tls.as_ref().map(tls_settings) {
         None => None,
         Some((tls, None)) => tls,
-        Some((tls, Some(invalid))) if cluster.has_begun() => {
+        Some((tls, Some(invalid))) if cluster.is_bootstrapped() => {
             refused.get_or_insert(format!("{invalid}; the name is ignored"));
             tls
         }
         Some((_, Some(invalid))) => return Err(invalid),
     };
     Ok(Desired {
-        identity: identity(cluster, domain)?,
+        identity: cluster_identity(cluster, domain)?,
         size: spec.size,
         version,
         version_refused,
@@ -178,15 +187,15 @@ fn checked(cluster: &EtcdCluster, domain: &str) -> Result<Desired, Invalid> {
         maintenance: spec.maintenance.clone(),
         approved_at: cluster.annotations().get(MAINTENANCE_ANNOTATION).cloned(),
         paused: cluster.is_paused(),
-        fenced: cluster.fenced(),
+        fenced: cluster.fenced_member_names(),
         tls,
-        peers: Listeners::Plain,
+        peers: PeerListeners::Plain,
         accepted: None,
         has_others: false,
         network_policy: spec.network_policy.clone(),
         client_service: spec.client_service.clone().unwrap_or_default(),
         claims: spec.storage.metadata.clone(),
-        pod_template: spec.pod_template.unfolded(),
+        pod_template: spec.pod_template.normalized(),
         template_hash: String::new(),
         recovery_token: cluster.annotations().get(RECOVERY_ANNOTATION).cloned(),
         followed: None,
@@ -196,25 +205,25 @@ fn checked(cluster: &EtcdCluster, domain: &str) -> Result<Desired, Invalid> {
 }
 
 /// The etcd version and image that members should run, and why the spec's choice was rejected, if it was.
-struct Runs {
+struct VersionChoice {
     version: EtcdVersion,
-    version_refused: Option<PathRefused>,
+    version_refused: Option<VersionChangeError>,
     refused: Option<String>,
     downgrade: Option<Downgrade>,
     image: String,
 }
 
 /// Chooses the etcd version and image. A running cluster keeps its version if the spec requests an invalid one.
-fn runs(
+fn choose_version(
     spec: &EtcdClusterSpec,
-    running: Option<Running>,
+    running: Option<RunningVersions>,
     wanted: EtcdVersion,
-) -> Result<Runs, Invalid> {
-    let asked = image(&spec.image, wanted, wanted);
+) -> Result<VersionChoice, InvalidSpec> {
+    let asked = image_for_version(&spec.image, wanted, wanted);
     let Some(running) = running else {
         let image = asked?;
-        wanted.check()?;
-        return Ok(Runs {
+        wanted.check_known_bugs()?;
+        return Ok(VersionChoice {
             version: wanted,
             version_refused: None,
             refused: None,
@@ -222,9 +231,9 @@ fn runs(
             image,
         });
     };
-    let path = running.may_become(wanted);
+    let path = running.check_change_to(wanted);
     let (version, downgrade) = match (&asked, path) {
-        (Ok(image), Ok(())) if running.goes_behind(wanted) => {
+        (Ok(image), Ok(())) if running.is_minor_downgrade(wanted) => {
             let (to, image) = (wanted, image.clone());
             (running.latest, Some(Downgrade { to, image }))
         }
@@ -232,10 +241,10 @@ fn runs(
         _ => (running.latest, None),
     };
     let image = match &asked {
-        Ok(_) => image(&spec.image, wanted, version)?,
-        Err(_) => format!("{}:v{version}", repository(&spec.image)),
+        Ok(_) => image_for_version(&spec.image, wanted, version)?,
+        Err(_) => format!("{}:v{version}", image_repository(&spec.image)),
     };
-    Ok(Runs {
+    Ok(VersionChoice {
         version,
         version_refused: path.err().filter(|_| asked.is_ok()),
         refused: asked
@@ -247,15 +256,15 @@ fn runs(
 }
 
 /// Returns the TLS settings with only the valid DNS names, and an error for the first invalid name.
-fn tls(options: &TlsOptions) -> (Option<Tls>, Option<Invalid>) {
+fn tls_settings(options: &TlsOptions) -> (Option<DesiredTls>, Option<InvalidSpec>) {
     let is_name = |name: &&String| {
         let name = name.strip_prefix("*.").unwrap_or(name);
         ServerName::try_from(name).is_ok()
     };
     let (names, others): (Vec<&String>, _) = options.dns_names.iter().partition(is_name);
     let others: Vec<&String> = others;
-    let invalid = others.first().map(|name| Invalid::DnsName { name: (*name).clone() });
-    let tls = (options.mode != TlsMode::Disabled).then(|| Tls {
+    let invalid = others.first().map(|name| InvalidSpec::DnsName { name: (*name).clone() });
+    let tls = (options.mode != TlsMode::Disabled).then(|| DesiredTls {
         mode: options.mode,
         client_certificates: options.client_certificates,
         dns_names: names.into_iter().cloned().collect(),
@@ -268,7 +277,7 @@ fn tls(options: &TlsOptions) -> (Option<Tls>, Option<Invalid>) {
 
 /// Switches to the version and image of the pending downgrade. Call this once etcd has prepared its databases.
 #[must_use]
-pub fn downgraded(mut desired: Desired) -> Desired {
+pub fn apply_downgrade(mut desired: Desired) -> Desired {
     if let Some(Downgrade { to, image }) = desired.downgrade.take() {
         (desired.version, desired.image) = (to, image);
         desired.template_hash = resources::template_hash(&desired);
@@ -277,7 +286,7 @@ pub fn downgraded(mut desired: Desired) -> Desired {
 }
 
 /// Returns an image reference without its tag or digest.
-pub(crate) fn repository(image: &str) -> &str {
+pub(crate) fn image_repository(image: &str) -> &str {
     let name = image.rfind('/').map_or(0, |slash| slash + 1);
     let end = image[name..].find([':', '@']);
     end.map_or(image, |end| &image[..name + end])
@@ -285,32 +294,39 @@ pub(crate) fn repository(image: &str) -> &str {
 
 /// Returns the image for the version `runs`. A custom tag or digest is kept, for registries that tag releases
 /// differently, but only if `runs` is the requested version, because the tag determines what runs.
-fn image(image: &str, wanted: EtcdVersion, runs: EtcdVersion) -> Result<String, Invalid> {
-    let repository = repository(image);
+fn image_for_version(
+    image: &str,
+    wanted: EtcdVersion,
+    runs: EtcdVersion,
+) -> Result<String, InvalidSpec> {
+    let repository = image_repository(image);
     let tag = &image[repository.len()..];
     if tag.is_empty() || wanted != runs {
         return Ok(format!("{repository}:v{runs}"));
     }
-    match release(image) {
+    match version_from_image(image) {
         Some(version) if version != wanted => {
             let tag = tag.trim_start_matches(':').split('@').next();
-            Err(Invalid::ImageTag { tag: tag.unwrap_or_default().to_owned(), version: wanted })
+            Err(InvalidSpec::ImageTag { tag: tag.unwrap_or_default().to_owned(), version: wanted })
         }
         _ => Ok(image.to_owned()),
     }
 }
 
 /// Parses the etcd version from an image's tag, if the tag contains one.
-pub(crate) fn release(image: &str) -> Option<EtcdVersion> {
-    let tag = image[repository(image).len()..].strip_prefix(':')?;
+pub(crate) fn version_from_image(image: &str) -> Option<EtcdVersion> {
+    let tag = image[image_repository(image).len()..].strip_prefix(':')?;
     let tag = tag.split('@').next()?.trim_start_matches('v');
     tag.split('-').next()?.parse().ok()
 }
 
 /// Builds the cluster's [`Identity`] from its metadata. The caller sets `secure_peers` and `volumes` later.
-pub(crate) fn identity(cluster: &EtcdCluster, domain: &str) -> Result<Identity, Invalid> {
-    let missing = |field| Invalid::Metadata { field };
-    Ok(Identity {
+pub(crate) fn cluster_identity(
+    cluster: &EtcdCluster,
+    domain: &str,
+) -> Result<ClusterIdentity, InvalidSpec> {
+    let missing = |field| InvalidSpec::Metadata { field };
+    Ok(ClusterIdentity {
         name: cluster.name_any(),
         namespace: cluster.namespace().ok_or(missing("namespace"))?,
         uid: cluster.uid().ok_or(missing("uid"))?,
@@ -321,13 +337,13 @@ pub(crate) fn identity(cluster: &EtcdCluster, domain: &str) -> Result<Identity, 
 }
 
 /// Returns the range of member versions recorded in the status, or `None` before bootstrap.
-fn running(status: Option<&EtcdClusterStatus>) -> Option<Running> {
+fn running_versions(status: Option<&EtcdClusterStatus>) -> Option<RunningVersions> {
     let read = |text: &String| text.parse::<EtcdVersion>().ok();
     let latest = status?.version.as_ref().and_then(read)?;
     let members = status?.members.iter();
     let earliest = members.filter_map(|member| member.version.as_ref().and_then(read));
     let earliest = earliest.min().unwrap_or(latest);
-    Some(Running { latest, earliest })
+    Some(RunningVersions { latest, earliest })
 }
 
 #[cfg(test)]
@@ -338,7 +354,8 @@ mod tests {
     fn an_image_may_have_a_tag_or_a_digest_of_its_own() {
         let version = |text: &str| text.parse::<EtcdVersion>().expect("a version");
         let (old, new) = (version("3.5.21"), version("3.5.26"));
-        let of = |name: &str| image(name, new, new).map_err(|invalid| invalid.to_string());
+        let of =
+            |name: &str| image_for_version(name, new, new).map_err(|invalid| invalid.to_string());
         for (given, rendered) in [
             ("gcr.io/etcd-development/etcd", "gcr.io/etcd-development/etcd:v3.5.26"),
             ("registry:5000/etcd", "registry:5000/etcd:v3.5.26"),
@@ -351,7 +368,7 @@ mod tests {
         }
         let refused = of("quay.io/coreos/etcd:v3.5.21").expect_err("two versions");
         assert!(refused.contains("leave the tag out"), "{refused}");
-        let stays = image("quay.io/coreos/etcd:v3.5.26", new, old);
+        let stays = image_for_version("quay.io/coreos/etcd:v3.5.26", new, old);
         assert_eq!(stays.as_deref(), Ok("quay.io/coreos/etcd:v3.5.21"));
     }
 }

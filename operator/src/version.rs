@@ -11,10 +11,10 @@ pub struct EtcdVersion {
 }
 
 /// Maximum number of concurrent learners on etcd versions where the limit is configurable. etcd's default is 1.
-pub const MOST_LEARNERS: usize = 2;
+pub const MAX_LEARNERS: usize = 2;
 
 /// A supported etcd minor release and its patch requirements.
-struct Line {
+struct MinorRelease {
     minor: u16,
     /// Oldest patch that a cluster may be created with or moved to.
     least: u16,
@@ -27,39 +27,39 @@ struct Line {
 }
 
 /// First and last release with increased watch memory use (etcd issue 21355, reverted in 3.6.9).
-const HUNGRY: (EtcdVersion, EtcdVersion) =
+const HIGH_MEMORY_VERSIONS: (EtcdVersion, EtcdVersion) =
     (EtcdVersion { major: 3, minor: 6, patch: 5 }, EtcdVersion { major: 3, minor: 6, patch: 8 });
 
 /// The supported minor releases. Sources: etcd's changelogs and its guides "Upgrade etcd from 3.5 to 3.6" and "from 3.6
 /// to 3.7". After an upgrade to 3.6 from 3.5.25 or older, removed members can reappear and voters can become learners
 /// (etcd issues 20967, 19557).
-static LINES: [Line; 3] = [
-    Line {
+static MINOR_RELEASES: [MinorRelease; 3] = [
+    MinorRelease {
         minor: 5,
         least: 6,
         fault: "a member that is killed may lose acknowledged writes",
         follows: 0,
         keeps_apart: 33,
     },
-    Line {
+    MinorRelease {
         minor: 6,
         least: 5,
         fault: "a member may fail to restart after another member was removed",
         follows: 26,
         keeps_apart: 14,
     },
-    Line { minor: 7, least: 0, fault: "", follows: 11, keeps_apart: 1 },
+    MinorRelease { minor: 7, least: 0, fault: "", follows: 11, keeps_apart: 1 },
 ];
 
 /// The supported minor releases, formatted for messages.
-pub const SUPPORTED: &str = "3.5, 3.6 or 3.7";
+pub const SUPPORTED_VERSIONS: &str = "3.5, 3.6 or 3.7";
 
 /// Version used when `spec.version` is unset: the latest patch of a minor release with a long production record.
 pub const DEFAULT_VERSION: &str = "3.6.17";
 
 /// The reason why a cluster cannot move to the requested etcd version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PathRefused {
+pub enum VersionChangeError {
     /// The downgrade would skip a minor release.
     #[error(
         "etcd is downgraded one minor version at a time, and the cluster runs {from} but the \
@@ -110,19 +110,19 @@ pub enum PathRefused {
     },
     /// The requested version has a known bug that can lose members or data.
     #[error(transparent)]
-    Faulty(#[from] Faulty),
+    Faulty(#[from] KnownBugError),
 }
 
 /// Error for an etcd version with a known bug that can lose members or data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("etcd {version} has a known bug ({fault}): set spec.version to {least} or later")]
-pub struct Faulty {
+pub struct KnownBugError {
     version: EtcdVersion,
     fault: &'static str,
     pub(crate) least: EtcdVersion,
 }
 
-impl PathRefused {
+impl VersionChangeError {
     /// Returns the condition reason for this error.
     #[must_use]
     pub fn reason(self) -> &'static str {
@@ -135,17 +135,17 @@ impl PathRefused {
 
 /// The newest and oldest etcd versions that a cluster's members last reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Running {
+pub struct RunningVersions {
     /// The newest member version.
     pub latest: EtcdVersion,
     /// The oldest member version. etcd's cluster version stays at this minor release.
     pub earliest: EtcdVersion,
 }
 
-impl Running {
+impl RunningVersions {
     /// Whether `to` is an older minor release than every member runs, so that etcd must first prepare its databases.
     #[must_use]
-    pub fn goes_behind(self, to: EtcdVersion) -> bool {
+    pub fn is_minor_downgrade(self, to: EtcdVersion) -> bool {
         self.earliest.is_later_minor_than(to)
     }
 
@@ -154,29 +154,31 @@ impl Running {
     ///
     /// # Errors
     /// The error says why the change is not allowed and which version to use instead.
-    pub fn may_become(self, to: EtcdVersion) -> Result<(), PathRefused> {
+    pub fn check_change_to(self, to: EtcdVersion) -> Result<(), VersionChangeError> {
         let Self { latest, earliest } = self;
         if [latest, earliest].contains(&to) {
             return Ok(());
         }
         if earliest.is_later_minor_than(to) && (to.major, to.minor + 1) < (3, earliest.minor) {
-            return Err(PathRefused::Downgrade { from: latest, to });
+            return Err(VersionChangeError::Downgrade { from: latest, to });
         }
-        to.check()?;
-        let beside = EtcdVersion { patch: latest.line().map_or(0, |line| line.follows), ..to };
+        to.check_known_bugs()?;
+        let beside =
+            EtcdVersion { patch: latest.minor_release().map_or(0, |line| line.follows), ..to };
         if latest.is_later_minor_than(to) && to < beside {
-            return Err(PathRefused::TooLateBack { from: latest, to, least: beside });
+            return Err(VersionChangeError::TooLateBack { from: latest, to, least: beside });
         }
-        if self.goes_behind(to) {
+        if self.is_minor_downgrade(to) {
             return Ok(());
         }
         if to.major > earliest.major || to.minor > earliest.minor + 1 {
-            return Err(PathRefused::Skips { from: earliest, to });
+            return Err(VersionChangeError::Skips { from: earliest, to });
         }
-        let least = EtcdVersion { patch: to.line().map_or(0, |line| line.follows), ..earliest };
+        let least =
+            EtcdVersion { patch: to.minor_release().map_or(0, |line| line.follows), ..earliest };
         if to.is_later_minor_than(latest) && earliest < least {
             let from = earliest;
-            return Err(PathRefused::TooEarly { from, to, least });
+            return Err(VersionChangeError::TooEarly { from, to, least });
         }
         Ok(())
     }
@@ -185,14 +187,14 @@ impl Running {
 /// Error for a string that is not a `MAJOR.MINOR.PATCH` version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("version {text:?} is not of the form MAJOR.MINOR.PATCH, such as 3.6.17")]
-pub struct NotAVersion {
+pub struct ParseVersionError {
     text: String,
 }
 
 /// Error for a backup from a newer etcd minor release than the one that would restore it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("was made by etcd {made}, which {reader} cannot read")]
-pub struct TooNew {
+pub struct BackupTooNew {
     /// The etcd version that created the backup.
     pub made: EtcdVersion,
     /// The etcd version that would restore the backup.
@@ -202,9 +204,9 @@ pub struct TooNew {
 impl EtcdVersion {
     /// Checks that this version can restore a backup created by version `made`. If `made` cannot be parsed, the check
     /// is left to etcd.
-    pub(crate) fn reads_backup_of(self, made: &str) -> Result<(), TooNew> {
+    pub(crate) fn check_can_restore(self, made: &str) -> Result<(), BackupTooNew> {
         match made.parse::<Self>() {
-            Ok(made) if made.is_later_minor_than(self) => Err(TooNew { made, reader: self }),
+            Ok(made) if made.is_later_minor_than(self) => Err(BackupTooNew { made, reader: self }),
             _ => Ok(()),
         }
     }
@@ -219,7 +221,7 @@ impl EtcdVersion {
     /// configurable since 3.6.
     #[must_use]
     pub fn learner_limit(self) -> usize {
-        if (self.major, self.minor) >= (3, 6) { MOST_LEARNERS } else { 1 }
+        if (self.major, self.minor) >= (3, 6) { MAX_LEARNERS } else { 1 }
     }
 
     /// Checks that a cluster whose members all run this version can move to `wanted`. `_recovered` is ignored. For
@@ -227,28 +229,28 @@ impl EtcdVersion {
     ///
     /// # Errors
     /// The error says why the change is not allowed and which version to use instead.
-    pub fn may_become(self, wanted: Self, _recovered: bool) -> Result<(), PathRefused> {
+    pub fn check_change_to(self, wanted: Self, _recovered: bool) -> Result<(), VersionChangeError> {
         let (latest, earliest) = (self, self);
-        Running { latest, earliest }.may_become(wanted)
+        RunningVersions { latest, earliest }.check_change_to(wanted)
     }
 
-    fn line(self) -> Option<&'static Line> {
-        LINES.iter().find(|line| (self.major, self.minor) == (3, line.minor))
+    fn minor_release(self) -> Option<&'static MinorRelease> {
+        MINOR_RELEASES.iter().find(|line| (self.major, self.minor) == (3, line.minor))
     }
 
     /// Whether the operator supports this minor release.
     #[must_use]
     pub fn is_supported(self) -> bool {
-        self.line().is_some()
+        self.minor_release().is_some()
     }
 
     /// Checks that this version has no known bug that can lose members or data.
     ///
     /// # Errors
     /// The error names the bug and the first fixed version.
-    pub fn check(self) -> Result<(), Faulty> {
-        match self.line() {
-            Some(line) if self.patch < line.least => Err(Faulty {
+    pub fn check_known_bugs(self) -> Result<(), KnownBugError> {
+        match self.minor_release() {
+            Some(line) if self.patch < line.least => Err(KnownBugError {
                 version: self,
                 fault: line.fault,
                 least: Self { patch: line.least, ..self },
@@ -260,8 +262,8 @@ impl EtcdVersion {
     /// Returns the first patch that stops users from watching other users' keys, or `None` if this version has that
     /// fix.
     #[must_use]
-    pub fn keeps_users_apart_from(self) -> Option<Self> {
-        let patch = self.line()?.keeps_apart;
+    pub fn watch_leak_fixed_in(self) -> Option<Self> {
+        let patch = self.minor_release()?.keeps_apart;
         (self.patch < patch).then_some(Self { patch, ..self })
     }
 
@@ -286,21 +288,21 @@ impl EtcdVersion {
     /// check takes the leader's data as correct (`PeriodicCheck` in etcd's `corrupt.go`).
     #[must_use]
     #[deprecated = "always false: compare the members' hashes instead"]
-    pub fn names_the_corrupt(self) -> bool {
+    pub fn alarm_identifies_corrupt_member(self) -> bool {
         false
     }
 
     /// Whether the compaction hash check is safe to enable. Before 3.5.10, a member that restarts during a compaction
     /// computes a wrong hash, and the cluster stops accepting writes (etcd issue 15919).
     #[must_use]
-    pub fn compares_soundly(self) -> bool {
+    pub fn has_safe_hash_check(self) -> bool {
         self >= Self { major: 3, minor: 5, patch: 10 }
     }
 
     /// Returns a warning about this version for the user, if there is one.
     #[must_use]
-    pub fn caution(self) -> Option<&'static str> {
-        let (first, last) = HUNGRY;
+    pub fn known_issue_warning(self) -> Option<&'static str> {
+        let (first, last) = HIGH_MEMORY_VERSIONS;
         (first..=last).contains(&self).then_some(
             "etcd 3.6.5 to 3.6.8 need up to 2.6 times the memory when there are many watches; \
              this is fixed in 3.6.9",
@@ -315,10 +317,10 @@ impl EtcdVersion {
 }
 
 impl FromStr for EtcdVersion {
-    type Err = NotAVersion;
+    type Err = ParseVersionError;
 
-    fn from_str(text: &str) -> Result<Self, NotAVersion> {
-        let bad = || NotAVersion { text: text.to_owned() };
+    fn from_str(text: &str) -> Result<Self, ParseVersionError> {
+        let bad = || ParseVersionError { text: text.to_owned() };
         let mut parts = text.split('.').map(|part| part.parse::<u16>().map_err(|_| bad()));
         let mut next = || parts.next().ok_or_else(bad)?;
         let version = Self { major: next()?, minor: next()?, patch: next()? };
@@ -337,35 +339,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_prints_as_it_was_read() {
+    fn version_round_trips_through_display() {
         for text in ["3.5.21", "3.6.0"] {
             assert_eq!(text.parse::<EtcdVersion>().map(|v| v.to_string()), Ok(text.to_owned()));
         }
     }
 
     #[test]
-    fn what_is_not_a_version_is_refused() {
+    fn malformed_versions_are_rejected() {
         for text in ["", "3.5", "3.5.x", "3.5.1.2", "v3.5.1", "3..1", "-3.5.1"] {
             assert!(text.parse::<EtcdVersion>().is_err(), "{text} was accepted");
         }
     }
 
-    fn read(text: &str) -> EtcdVersion {
+    fn parse_version(text: &str) -> EtcdVersion {
         text.parse().expect("a version")
     }
 
     /// Checks a move to `to` for members that run `earliest` and `latest`, and returns the condition reason on failure.
-    fn may(earliest: &str, latest: &str, to: &str) -> Result<(), &'static str> {
-        let (earliest, latest) = (read(earliest), read(latest));
-        let path = Running { latest, earliest }.may_become(read(to));
-        path.map_err(PathRefused::reason)
+    fn check_path(earliest: &str, latest: &str, to: &str) -> Result<(), &'static str> {
+        let (earliest, latest) = (parse_version(earliest), parse_version(latest));
+        let path = RunningVersions { latest, earliest }.check_change_to(parse_version(to));
+        path.map_err(VersionChangeError::reason)
     }
 
     #[test]
     fn versions_go_up_one_minor_at_a_time_and_from_a_patch_that_is_ready() {
         let may = |from: &str, to: &str| {
-            let path = read(from).may_become(read(to), false);
-            path.map_err(PathRefused::reason)
+            let path = parse_version(from).check_change_to(parse_version(to), false);
+            path.map_err(VersionChangeError::reason)
         };
         assert_eq!(may("3.5.21", "3.5.21"), Ok(()));
         assert_eq!(may("3.5.21", "3.5.30"), Ok(()));
@@ -378,56 +380,61 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_release_is_taken_back_until_every_member_has_gone_to_the_next_minor() {
-        assert_eq!(may("3.5.30", "3.5.30", "3.5.21"), Ok(()));
-        assert_eq!(may("3.5.26", "3.6.16", "3.5.26"), Ok(()));
-        assert_eq!(may("3.5.26", "3.6.16", "3.5.30"), Ok(()));
-        assert_eq!(may("3.5.26", "3.6.16", "3.6.17"), Ok(()));
+    fn upgrade_can_be_rolled_back_until_all_members_run_the_next_minor() {
+        assert_eq!(check_path("3.5.30", "3.5.30", "3.5.21"), Ok(()));
+        assert_eq!(check_path("3.5.26", "3.6.16", "3.5.26"), Ok(()));
+        assert_eq!(check_path("3.5.26", "3.6.16", "3.5.30"), Ok(()));
+        assert_eq!(check_path("3.5.26", "3.6.16", "3.6.17"), Ok(()));
     }
 
     #[test]
-    fn versions_go_back_one_minor_at_a_time() {
-        assert_eq!(may("3.6.16", "3.6.16", "3.5.30"), Ok(()));
-        assert_eq!(may("3.7.4", "3.7.4", "3.6.17"), Ok(()));
-        assert_eq!(may("3.7.4", "3.7.4", "3.5.36"), Err("DowngradeRefused"));
-        assert_eq!(may("3.7.4", "3.7.4", "3.6.2"), Err("UpgradePathRefused"));
+    fn downgrades_go_one_minor_at_a_time() {
+        assert_eq!(check_path("3.6.16", "3.6.16", "3.5.30"), Ok(()));
+        assert_eq!(check_path("3.7.4", "3.7.4", "3.6.17"), Ok(()));
+        assert_eq!(check_path("3.7.4", "3.7.4", "3.5.36"), Err("DowngradeRefused"));
+        assert_eq!(check_path("3.7.4", "3.7.4", "3.6.2"), Err("UpgradePathRefused"));
     }
 
     #[test]
-    fn nobody_goes_back_to_a_patch_that_must_not_run_beside_the_others() {
-        assert_eq!(may("3.7.4", "3.7.4", "3.6.10"), Err("DowngradeRefused"));
-        assert_eq!(may("3.7.4", "3.7.4", "3.6.11"), Ok(()));
-        assert_eq!(may("3.6.17", "3.6.17", "3.5.25"), Err("DowngradeRefused"));
-        assert_eq!(may("3.5.26", "3.6.17", "3.5.25"), Err("DowngradeRefused"));
-        assert_eq!(may("3.5.21", "3.6.17", "3.5.21"), Ok(()), "rolling back an unfinished upgrade");
+    fn downgrade_to_an_incompatible_patch_is_rejected() {
+        assert_eq!(check_path("3.7.4", "3.7.4", "3.6.10"), Err("DowngradeRefused"));
+        assert_eq!(check_path("3.7.4", "3.7.4", "3.6.11"), Ok(()));
+        assert_eq!(check_path("3.6.17", "3.6.17", "3.5.25"), Err("DowngradeRefused"));
+        assert_eq!(check_path("3.5.26", "3.6.17", "3.5.25"), Err("DowngradeRefused"));
+        assert_eq!(
+            check_path("3.5.21", "3.6.17", "3.5.21"),
+            Ok(()),
+            "rolling back an unfinished upgrade"
+        );
     }
 
     #[test]
     fn releases_that_need_more_memory_are_known() {
-        let needs_more = |text: &str| read(text).caution().is_some();
+        let needs_more = |text: &str| parse_version(text).known_issue_warning().is_some();
         assert!(needs_more("3.6.5") && needs_more("3.6.8"));
         assert!(!needs_more("3.6.9") && !needs_more("3.5.30"));
     }
 
     #[test]
-    fn an_upgrade_that_an_earlier_release_has_begun_goes_on() {
-        assert_eq!(may("3.5.21", "3.6.16", "3.6.16"), Ok(()));
-        assert_eq!(may("3.5.21", "3.6.16", "3.6.17"), Ok(()));
-        assert_eq!(may("3.6.2", "3.6.2", "3.6.2"), Ok(()));
+    fn upgrade_started_by_an_earlier_operator_release_continues() {
+        assert_eq!(check_path("3.5.21", "3.6.16", "3.6.16"), Ok(()));
+        assert_eq!(check_path("3.5.21", "3.6.16", "3.6.17"), Ok(()));
+        assert_eq!(check_path("3.6.2", "3.6.2", "3.6.2"), Ok(()));
     }
 
     #[test]
-    fn nobody_goes_to_a_release_with_a_known_fault() {
-        assert_eq!(may("3.5.30", "3.5.30", "3.6.4"), Err("UpgradePathRefused"));
-        assert_eq!(may("3.5.21", "3.5.21", "3.5.5"), Err("UpgradePathRefused"));
-        let told = read("3.6.2").check().expect_err("a fault").to_string();
+    fn versions_with_known_bugs_are_rejected() {
+        assert_eq!(check_path("3.5.30", "3.5.30", "3.6.4"), Err("UpgradePathRefused"));
+        assert_eq!(check_path("3.5.21", "3.5.21", "3.5.5"), Err("UpgradePathRefused"));
+        let told = parse_version("3.6.2").check_known_bugs().expect_err("a fault").to_string();
         assert!(told.ends_with("set spec.version to 3.6.5 or later"), "{told}");
-        assert_eq!(read(DEFAULT_VERSION).check(), Ok(()));
+        assert_eq!(parse_version(DEFAULT_VERSION).check_known_bugs(), Ok(()));
     }
 
     #[test]
-    fn users_see_others_keys_before_the_release_that_ends_it() {
-        let better = |text: &str| read(text).keeps_users_apart_from().map(|it| it.to_string());
+    fn watch_leak_fix_is_known_for_each_minor_release() {
+        let better =
+            |text: &str| parse_version(text).watch_leak_fixed_in().map(|it| it.to_string());
         assert_eq!(better("3.5.32").as_deref(), Some("3.5.33"));
         assert_eq!(better("3.6.10").as_deref(), Some("3.6.14"));
         assert_eq!(better("3.7.0").as_deref(), Some("3.7.1"));
@@ -437,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn livez_is_there_from_3_5_11_on() {
+    fn livez_exists_since_3_5_11() {
         let has = |text: &str| text.parse::<EtcdVersion>().is_ok_and(EtcdVersion::has_livez);
         assert!(has("3.5.11") && has("3.6.0"));
         assert!(!has("3.5.10"));

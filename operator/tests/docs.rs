@@ -8,51 +8,52 @@ use std::{
 
 use serde_json::Value;
 
-const TROUBLESHOOTING: &str =
+const TROUBLESHOOTING_URL: &str =
     "https://github.com/etcd-operator/etcd-operator-rs/blob/main/docs/troubleshooting.md#";
 
-fn root() -> PathBuf {
+fn repository_root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-fn read(path: &Path) -> String {
+fn read_file(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 /// Returns the paths of the user-facing Markdown pages.
-fn pages() -> Vec<PathBuf> {
-    let of = |folder: &str| fs::read_dir(root().join(folder)).expect("a folder");
+fn markdown_pages() -> Vec<PathBuf> {
+    let of = |folder: &str| fs::read_dir(repository_root().join(folder)).expect("a folder");
     let files = ["docs", "examples"].into_iter().flat_map(of);
     let files = files.map(|file| file.expect("a file").path());
     let pages = files.filter(|path| path.extension().is_some_and(|it| it == "md"));
-    let tops = ["README.md", "SECURITY.md", "CHANGELOG.md"].map(|name| root().join(name));
+    let tops =
+        ["README.md", "SECURITY.md", "CHANGELOG.md"].map(|name| repository_root().join(name));
     pages.chain(tops).collect()
 }
 
 /// Strips fenced code blocks, where `#` starts a comment and not a heading.
-fn prose(page: &str) -> String {
+fn strip_code_blocks(page: &str) -> String {
     page.split("\n```").step_by(2).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns the anchor that GitHub generates for a heading.
-fn anchor(heading: &str) -> String {
+fn heading_anchor(heading: &str) -> String {
     let kept = heading.to_lowercase().replace(' ', "-");
     kept.chars().filter(|it| it.is_alphanumeric() || "-_".contains(*it)).collect()
 }
 
-fn anchors(page: &str) -> BTreeSet<String> {
-    let text = prose(page);
+fn page_anchors(page: &str) -> BTreeSet<String> {
+    let text = strip_code_blocks(page);
     let headings = text.lines().filter(|line| line.starts_with('#'));
-    let headings = headings.map(|line| anchor(line.trim_start_matches('#').trim()));
+    let headings = headings.map(|line| heading_anchor(line.trim_start_matches('#').trim()));
     let ids = text.split("<a id=\"").skip(1).filter_map(|rest| rest.split('"').next());
     headings.chain(ids.map(str::to_owned)).collect()
 }
 
 #[test]
-fn links_lead_somewhere() {
+fn relative_links_resolve() {
     let mut lost = Vec::new();
-    for page in pages() {
-        let text = prose(&read(&page));
+    for page in markdown_pages() {
+        let text = strip_code_blocks(&read_file(&page));
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
         for link in links.filter(|link| !link.contains("://")) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
@@ -60,8 +61,8 @@ fn links_lead_somewhere() {
                 "" => page.clone(),
                 file => page.parent().expect("a folder").join(file),
             };
-            let is_there =
-                target.exists() && (anchor.is_empty() || anchors(&read(&target)).contains(anchor));
+            let is_there = target.exists()
+                && (anchor.is_empty() || page_anchors(&read_file(&target)).contains(anchor));
             if !is_there {
                 lost.push(format!("{}: {link}", page.display()));
             }
@@ -70,20 +71,20 @@ fn links_lead_somewhere() {
     assert_eq!(lost, [""; 0]);
 }
 
-fn quoted(text: &str) -> impl Iterator<Item = &str> {
+fn backticked_words(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split('`').skip(1).step_by(2);
     words.filter(|word| word.chars().all(char::is_alphanumeric))
 }
 
 /// Maps each reason and alert in the troubleshooting guide to its section's anchor.
-fn told() -> BTreeMap<String, String> {
-    let page = read(&root().join("docs/troubleshooting.md"));
+fn troubleshooting_anchors() -> BTreeMap<String, String> {
+    let page = read_file(&repository_root().join("docs/troubleshooting.md"));
     let mut told = BTreeMap::new();
     for section in page.split("\n## ").skip(1) {
         let (heading, text) = section.split_once('\n').expect("a text");
         let Some(names) = text.trim_start().strip_prefix("Told as ") else { continue };
-        for name in quoted(names.split("\n\n").next().unwrap_or_default()) {
-            let twice = told.insert(name.to_owned(), anchor(heading));
+        for name in backticked_words(names.split("\n\n").next().unwrap_or_default()) {
+            let twice = told.insert(name.to_owned(), heading_anchor(heading));
             assert_eq!(twice, None, "{name} is listed under two headings");
         }
     }
@@ -91,16 +92,18 @@ fn told() -> BTreeMap<String, String> {
 }
 
 #[test]
-fn every_alert_leads_to_its_heading() {
-    let told = told();
+fn every_alert_links_to_its_runbook_section() {
+    let told = troubleshooting_anchors();
     for file in ["alerts.yaml", "etcd-alerts.yaml"] {
-        for document in read(&root().join("kind-config").join(file)).split("\n---\n") {
+        for document in
+            read_file(&repository_root().join("kind-config").join(file)).split("\n---\n")
+        {
             let object: Value = serde_saphyr::from_str(document).expect("YAML");
             let groups = object["spec"]["groups"].as_array().into_iter().flatten();
             for rule in groups.flat_map(|group| group["rules"].as_array().expect("rules")) {
                 let name = rule["alert"].as_str().expect("a name");
                 let heading = told.get(name).unwrap_or_else(|| panic!("{name} has no heading"));
-                let wanted = format!("{TROUBLESHOOTING}{heading}");
+                let wanted = format!("{TROUBLESHOOTING_URL}{heading}");
                 assert_eq!(rule["annotations"]["runbook_url"], wanted, "{name}");
             }
         }
@@ -109,7 +112,7 @@ fn every_alert_leads_to_its_heading() {
 
 #[test]
 fn every_reason_of_a_condition_has_a_heading() {
-    let page = read(&root().join("docs/reference.md"));
+    let page = read_file(&repository_root().join("docs/reference.md"));
     let (_, conditions) = page.split_once("\n## Conditions\n").expect("the section");
     let (conditions, _) = conditions.split_once("\n## Events\n").expect("its end");
     let (_, users) = page.split_once("| reason why an EtcdUser").expect("the table");
@@ -121,8 +124,9 @@ fn every_reason_of_a_condition_has_a_heading() {
         _ => None,
     });
     let of_users = users.lines().filter_map(|line| line.split(" | ").next());
-    let told = told();
-    let reasons: BTreeSet<&str> = of_conditions.chain(of_users).flat_map(quoted).collect();
+    let told = troubleshooting_anchors();
+    let reasons: BTreeSet<&str> =
+        of_conditions.chain(of_users).flat_map(backticked_words).collect();
     assert!(reasons.len() > 40, "{reasons:?}");
     // Condition types, and reasons that do not indicate a problem.
     let fine = [

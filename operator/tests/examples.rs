@@ -11,15 +11,15 @@ use operator::{
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-fn root() -> PathBuf {
+fn repository_root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
 /// Loads every example object, with the name of its file.
-fn objects() -> Vec<(String, Value)> {
-    let files = fs::read_dir(root().join("examples")).expect("the folder");
+fn example_objects() -> Vec<(String, Value)> {
+    let files = fs::read_dir(repository_root().join("examples")).expect("the folder");
     let mut paths: Vec<PathBuf> = files.map(|file| file.expect("a file").path()).collect();
-    paths.push(root().join("kind-config/sample.yaml"));
+    paths.push(repository_root().join("kind-config/sample.yaml"));
     paths.retain(|path| path.extension().is_some_and(|it| it == "yaml"));
     let mut objects = Vec::new();
     for path in paths {
@@ -33,22 +33,24 @@ fn objects() -> Vec<(String, Value)> {
 }
 
 /// Returns the paths of the fields in `object` that the type `T` does not have.
-fn dropped<T: DeserializeOwned + Serialize>(object: &Value) -> Vec<String> {
+fn unknown_fields<T: DeserializeOwned + Serialize>(object: &Value) -> Vec<String> {
     let typed: T = serde_json::from_value(object.clone()).expect("an object of its type");
-    missing(object, &serde_json::to_value(typed).expect("JSON"), "")
+    missing_paths(object, &serde_json::to_value(typed).expect("JSON"), "")
 }
 
-fn missing(written: &Value, kept: &Value, path: &str) -> Vec<String> {
+fn missing_paths(written: &Value, kept: &Value, path: &str) -> Vec<String> {
     match written {
         Value::Object(fields) => {
             let fields = fields.iter();
             fields
-                .flat_map(|(name, it)| missing(it, &kept[name], &format!("{path}.{name}")))
+                .flat_map(|(name, it)| missing_paths(it, &kept[name], &format!("{path}.{name}")))
                 .collect()
         }
         Value::Array(items) => {
             let items = items.iter().enumerate();
-            items.flat_map(|(at, it)| missing(it, &kept[at], &format!("{path}[{at}]"))).collect()
+            items
+                .flat_map(|(at, it)| missing_paths(it, &kept[at], &format!("{path}[{at}]")))
+                .collect()
         }
         _ if kept.is_null() => vec![path.to_owned()],
         _ => Vec::new(),
@@ -56,9 +58,9 @@ fn missing(written: &Value, kept: &Value, path: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_example_is_taken_as_it_is() {
+fn every_example_is_valid() {
     let mut clusters = 0;
-    for (file, object) in objects() {
+    for (file, object) in example_objects() {
         let dropped = match object["kind"].as_str() {
             Some("EtcdCluster") => {
                 clusters += 1;
@@ -74,12 +76,12 @@ fn every_example_is_taken_as_it_is() {
                 }
                 continue;
             }
-            Some("EtcdBackup") => dropped::<EtcdBackup>(&object),
-            Some("EtcdUser") => dropped::<EtcdUser>(&object),
-            Some("PersistentVolumeClaim") => dropped::<PersistentVolumeClaim>(&object),
-            Some("Pod") => dropped::<Pod>(&object),
-            Some("Secret") => dropped::<Secret>(&object),
-            Some("Service") => dropped::<Service>(&object),
+            Some("EtcdBackup") => unknown_fields::<EtcdBackup>(&object),
+            Some("EtcdUser") => unknown_fields::<EtcdUser>(&object),
+            Some("PersistentVolumeClaim") => unknown_fields::<PersistentVolumeClaim>(&object),
+            Some("Pod") => unknown_fields::<Pod>(&object),
+            Some("Secret") => unknown_fields::<Secret>(&object),
+            Some("Service") => unknown_fields::<Service>(&object),
             // Skip other projects' resources and Helm values files.
             Some("Issuer" | "Certificate" | "DataStore") | None => continue,
             Some(other) => panic!("{file}: this test has no check for kind {other}"),
@@ -91,8 +93,8 @@ fn every_example_is_taken_as_it_is() {
 
 #[test]
 fn the_list_of_examples_has_every_file() {
-    let page = fs::read_to_string(root().join("examples/README.md")).expect("the list");
-    for (file, _) in objects().into_iter().filter(|(file, _)| file != "sample.yaml") {
+    let page = fs::read_to_string(repository_root().join("examples/README.md")).expect("the list");
+    for (file, _) in example_objects().into_iter().filter(|(file, _)| file != "sample.yaml") {
         assert!(page.contains(&format!("({file})")), "{file}");
     }
 }

@@ -13,15 +13,15 @@ use serde_json::{Value, json};
 
 const NAMESPACE: &str = "etcd-operator-system";
 
-fn folder() -> PathBuf {
+fn config_dir() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../kind-config")
 }
 
-fn read(path: &str) -> String {
-    fs::read_to_string(folder().join(path)).expect("it is there")
+fn read_config_file(path: &str) -> String {
+    fs::read_to_string(config_dir().join(path)).expect("it is there")
 }
 
-fn helms() -> Vec<String> {
+fn helm_binaries() -> Vec<String> {
     let named = env::var("HELM_BINS").unwrap_or_else(|_| "helm".to_owned());
     let runs = |helm: &str| Command::new(helm).arg("version").output().is_ok();
     let found: Vec<String> = named.split(',').filter(|it| runs(it)).map(str::to_owned).collect();
@@ -32,21 +32,21 @@ fn helms() -> Vec<String> {
 }
 
 /// Renders the chart and returns its objects by `kind/name`, or Helm's error output.
-fn rendered(helm: &str, values: &Value) -> Result<BTreeMap<String, Value>, String> {
+fn render_chart(helm: &str, values: &Value) -> Result<BTreeMap<String, Value>, String> {
     let scratch = tempfile::tempdir().expect("a folder");
     let file = scratch.path().join("values.json");
     fs::write(&file, values.to_string()).expect("to write");
     let mut command = Command::new(helm);
     command.args(["template", "etcd-operator", "-n", NAMESPACE]);
-    command.arg(folder().join("chart")).arg("-f").arg(file);
+    command.arg(config_dir().join("chart")).arg("-f").arg(file);
     let output = command.output().expect("it starts");
     if !output.status.success() {
         return Err(String::from_utf8_lossy(&output.stderr).into_owned());
     }
-    Ok(objects(&String::from_utf8_lossy(&output.stdout)))
+    Ok(parse_objects(&String::from_utf8_lossy(&output.stdout)))
 }
 
-fn objects(text: &str) -> BTreeMap<String, Value> {
+fn parse_objects(text: &str) -> BTreeMap<String, Value> {
     let documents = format!("\n{text}");
     let documents = documents.split("\n---\n").filter(|it| it.contains("\nkind: "));
     let objects = documents.map(|document| {
@@ -59,25 +59,25 @@ fn objects(text: &str) -> BTreeMap<String, Value> {
 }
 
 /// Removes null and empty fields, which are equivalent to omitted ones.
-fn plain(value: &Value) -> Value {
+fn without_empty_fields(value: &Value) -> Value {
     let empty = [Value::Null, json!(""), json!([]), json!({})];
     let is_said = |it: &Value| !empty.contains(it);
     match value {
         Value::Object(fields) => {
-            let fields = fields.iter().map(|(name, it)| (name.clone(), plain(it)));
+            let fields = fields.iter().map(|(name, it)| (name.clone(), without_empty_fields(it)));
             Value::Object(fields.filter(|(_, it)| is_said(it)).collect())
         }
-        Value::Array(items) => Value::Array(items.iter().map(plain).collect()),
+        Value::Array(items) => Value::Array(items.iter().map(without_empty_fields).collect()),
         other => other.clone(),
     }
 }
 
 #[test]
-fn unless_one_sets_something_it_is_the_base() {
-    for helm in helms() {
-        let chart = rendered(&helm, &json!({})).expect("it renders");
-        let mut base = objects(&read("operator/operator.yaml"));
-        base.extend(objects(&read("all-namespaces/users.yaml")));
+fn default_values_render_the_kustomize_base() {
+    for helm in helm_binaries() {
+        let chart = render_chart(&helm, &json!({})).expect("it renders");
+        let mut base = parse_objects(&read_config_file("operator/operator.yaml"));
+        base.extend(parse_objects(&read_config_file("all-namespaces/users.yaml")));
         assert_eq!(chart.keys().collect::<Vec<_>>(), base.keys().collect::<Vec<_>>());
         for (name, mut wanted) in base {
             let mut object = chart[&name].clone();
@@ -89,13 +89,17 @@ fn unless_one_sets_something_it_is_the_base() {
                     container["env"] = Value::Null;
                 }
             }
-            assert_eq!(plain(&object), plain(&wanted), "{name}, {helm}");
+            assert_eq!(
+                without_empty_fields(&object),
+                without_empty_fields(&wanted),
+                "{name}, {helm}"
+            );
         }
     }
 }
 
 #[test]
-fn what_platform_teams_set_is_heeded() {
+fn common_platform_values_are_applied() {
     let spread =
         json!([{"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}]);
     let values = json!({
@@ -106,8 +110,8 @@ fn what_platform_teams_set_is_heeded() {
         "topologySpreadConstraints": spread,
         "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": []}},
     });
-    for helm in helms() {
-        let chart = rendered(&helm, &values).expect("it renders");
+    for helm in helm_binaries() {
+        let chart = render_chart(&helm, &values).expect("it renders");
         assert!(!chart.keys().any(|name| name.contains("etcd-operator-leader")), "{helm}");
         assert!(!chart.contains_key("PodDisruptionBudget/db-operator"), "{helm}");
         assert_eq!(chart["ServiceAccount/account"]["metadata"]["annotations"]["role"], "a");
@@ -131,13 +135,13 @@ fn what_platform_teams_set_is_heeded() {
 }
 
 fn pod_template(helm: &str, values: &Value) -> Value {
-    rendered(helm, values).expect("it renders")["Deployment/etcd-operator"]["spec"]["template"]
+    render_chart(helm, values).expect("it renders")["Deployment/etcd-operator"]["spec"]["template"]
         .clone()
 }
 
 #[test]
 fn probes_and_scraping_follow_the_port_of_http_address() {
-    for helm in helms() {
+    for helm in helm_binaries() {
         for address in ["0.0.0.0:9090", "[::]:9090"] {
             let pod = pod_template(&helm, &json!({"httpAddress": address}));
             let ports = &pod["spec"]["containers"][0]["ports"];
@@ -145,7 +149,7 @@ fn probes_and_scraping_follow_the_port_of_http_address() {
             assert_eq!(pod["metadata"]["annotations"]["prometheus.io/port"], "9090", "{helm}");
         }
         for address in ["", "0.0.0.0", "[::]", "[::]:0", "127.0.0.1:8080", "localhost:8080"] {
-            let error = rendered(&helm, &json!({"httpAddress": address}))
+            let error = render_chart(&helm, &json!({"httpAddress": address}))
                 .expect_err("unreachable for probes");
             assert!(error.contains("httpAddress"), "{error}");
         }
@@ -154,7 +158,7 @@ fn probes_and_scraping_follow_the_port_of_http_address() {
 
 #[test]
 fn the_global_registry_applies_to_the_operator_and_its_agents() {
-    for helm in helms() {
+    for helm in helm_binaries() {
         for (registry, repository, expected) in [
             ("mirror.test", "etcd-operator", "mirror.test/etcd-operator:1"),
             ("mirror.test", "team/operator", "mirror.test/team/operator:1"),
@@ -179,7 +183,7 @@ fn global_pull_secrets_are_added_to_those_of_the_chart() {
         "global": {"imagePullSecrets": ["a", {"name": "b"}], "ofAnotherChart": true},
         "imagePullSecrets": [{"name": "a"}, {"name": "c"}],
     });
-    for helm in helms() {
+    for helm in helm_binaries() {
         let secrets = |values| pod_template(&helm, values)["spec"]["imagePullSecrets"].clone();
         assert_eq!(secrets(&values), json!([{"name": "a"}, {"name": "b"}, {"name": "c"}]));
         assert_eq!(secrets(&json!({"global": null})), json!([]));
@@ -189,7 +193,7 @@ fn global_pull_secrets_are_added_to_those_of_the_chart() {
 /// Helm 4 applies `crds/` server-side, which conflicts with CRDs that an operator has written.
 #[test]
 fn documented_installs_leave_the_crds_to_the_operator() {
-    let page = read("../docs/operator.md");
+    let page = read_config_file("../docs/operator.md");
     let installs: Vec<_> = page.lines().filter(|it| it.contains("helm install ")).collect();
     assert!(!installs.is_empty());
     for line in installs {
@@ -198,13 +202,13 @@ fn documented_installs_leave_the_crds_to_the_operator() {
 }
 
 #[test]
-fn monitoring_goes_where_it_is_looked_for() {
+fn monitoring_objects_use_the_configured_namespace_and_labels() {
     let on = json!({"monitoring": {
         "podMonitors": true, "alerts": true, "dashboard": true,
         "namespace": "monitoring", "labels": {"release": "stack"},
     }, "watchNamespaces": ["a", "b"]});
-    for helm in helms() {
-        let chart = rendered(&helm, &on).expect("it renders");
+    for helm in helm_binaries() {
+        let chart = render_chart(&helm, &on).expect("it renders");
         for name in [
             "PodMonitor/etcd-operator",
             "PodMonitor/etcd-operator-members",
@@ -223,39 +227,41 @@ fn monitoring_goes_where_it_is_looked_for() {
         assert_eq!(looks_in("PodMonitor/etcd-operator-members"), json!(["a", "b"]));
         let dashboard =
             chart["ConfigMap/etcd-operator-dashboard"]["data"]["etcd-operator.json"].as_str();
-        assert_eq!(dashboard, Some(read("dashboard.json").as_str()));
+        assert_eq!(dashboard, Some(read_config_file("dashboard.json").as_str()));
     }
 }
 
 #[test]
-fn a_value_that_is_mistyped_is_refused_by_name() {
-    for helm in helms() {
+fn mistyped_value_is_rejected_by_name() {
+    for helm in helm_binaries() {
         for (values, word) in [
             (json!({"nodeselector": {}}), "nodeselector"),
             (json!({"replicas": "two"}), "replicas"),
             (json!({"monitoring": {"podmonitors": true}}), "podmonitors"),
         ] {
-            let refused = rendered(&helm, &values).expect_err("it is refused");
+            let refused = render_chart(&helm, &values).expect_err("it is refused");
             assert!(refused.contains(word), "{refused}");
         }
     }
 }
 
 #[test]
-fn the_schema_knows_every_value_that_there_is() {
-    let values: Value = serde_saphyr::from_str(&read("chart/values.yaml")).expect("YAML");
-    let schema: Value = serde_json::from_str(&read("chart/values.schema.json")).expect("JSON");
-    assert_eq!(unknown(&values, &schema, Path::new("")), [""; 0]);
+fn schema_covers_every_default_value() {
+    let values: Value =
+        serde_saphyr::from_str(&read_config_file("chart/values.yaml")).expect("YAML");
+    let schema: Value =
+        serde_json::from_str(&read_config_file("chart/values.schema.json")).expect("JSON");
+    assert_eq!(values_missing_from_schema(&values, &schema, Path::new("")), [""; 0]);
 }
 
-fn unknown(values: &Value, schema: &Value, path: &Path) -> Vec<String> {
+fn values_missing_from_schema(values: &Value, schema: &Value, path: &Path) -> Vec<String> {
     let (Some(values), Some(known)) = (values.as_object(), schema["properties"].as_object()) else {
         return Vec::new();
     };
     let fields = values.iter().flat_map(|(name, value)| {
         let path = path.join(name);
         match known.get(name) {
-            Some(schema) => unknown(value, schema, &path),
+            Some(schema) => values_missing_from_schema(value, schema, &path),
             None => vec![path.display().to_string()],
         }
     });

@@ -4,12 +4,12 @@
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{
     EtcdCluster,
-    resources::{budget, stateful_set},
+    resources::{pod_disruption_budget, stateful_set},
     validate::{Desired, validate},
 };
 use serde_json::{Value, json};
 
-fn desired(spec: &Value) -> Desired {
+fn desired_from_spec(spec: &Value) -> Desired {
     let cluster: EtcdCluster = serde_json::from_value(json!({
         "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
         "metadata": {"name": "demo", "namespace": "n", "uid": "u"}, "spec": spec,
@@ -18,14 +18,14 @@ fn desired(spec: &Value) -> Desired {
     validate(&cluster, "cluster.local").expect("a valid one")
 }
 
-fn pod(spec: &Value) -> Value {
-    let set = stateful_set::stateful_set(&desired(spec), 3, &Quantity("1Gi".into()));
+fn pod_spec(spec: &Value) -> Value {
+    let set = stateful_set::stateful_set(&desired_from_spec(spec), 3, &Quantity("1Gi".into()));
     set["spec"]["template"]["spec"].clone()
 }
 
 #[test]
 fn user_ids_can_be_left_to_the_platform() {
-    let context = |spec: Value| pod(&spec)["securityContext"].clone();
+    let context = |spec: Value| pod_spec(&spec)["securityContext"].clone();
     let usual = context(json!({}));
     assert_eq!([&usual["runAsUser"], &usual["fsGroup"]], [65532, 65532]);
     let left = context(json!({"podTemplate": {"securityContext": {}}}));
@@ -36,8 +36,8 @@ fn user_ids_can_be_left_to_the_platform() {
 }
 
 #[test]
-fn members_go_to_linux_nodes() {
-    let selector = |spec: Value| pod(&spec)["nodeSelector"].clone();
+fn members_are_scheduled_on_linux_nodes() {
+    let selector = |spec: Value| pod_spec(&spec)["nodeSelector"].clone();
     assert_eq!(selector(json!({})), json!({"kubernetes.io/os": "linux"}));
     let fast = json!({"podTemplate": {"nodeSelector": {"disk": "fast"}}});
     assert_eq!(selector(fast.clone())["kubernetes.io/os"], "linux");
@@ -45,15 +45,19 @@ fn members_go_to_linux_nodes() {
 }
 
 #[test]
-fn gitops_tools_leave_volumes_alone_that_are_to_be_kept() {
-    let claim = stateful_set::claim(&desired(&json!({})), "c".into(), &Quantity("1Gi".into()));
+fn gitops_tools_do_not_prune_retained_pvcs() {
+    let claim = stateful_set::claim_template(
+        &desired_from_spec(&json!({})),
+        "c".into(),
+        &Quantity("1Gi".into()),
+    );
     let annotations = claim.metadata.annotations.expect("annotations");
     let argo = &annotations["argocd.argoproj.io/sync-options"];
     assert_eq!(argo, "Prune=false,Delete=false");
 }
 
 #[test]
-fn whoever_removes_the_operator_by_gitops_keeps_its_namespace_and_a_drain_waits_for_no_operator() {
+fn operator_namespace_is_not_pruned_and_its_pdb_allows_drains() {
     let read = |file: &str| {
         let path = format!("{}/../kind-config/{file}", env!("CARGO_MANIFEST_DIR"));
         std::fs::read_to_string(path).expect("it is there")
@@ -73,7 +77,10 @@ fn whoever_removes_the_operator_by_gitops_keeps_its_namespace_and_a_drain_waits_
 }
 
 #[test]
-fn a_drain_ends_also_where_there_are_one_or_two_members() {
-    let least = |voters| budget(&desired(&json!({})), voters)["spec"]["minAvailable"].clone();
+fn pdb_allows_draining_one_and_two_member_clusters() {
+    let least = |voters| {
+        pod_disruption_budget(&desired_from_spec(&json!({})), voters)["spec"]["minAvailable"]
+            .clone()
+    };
     assert_eq!([1, 2, 3, 4, 5].map(least), [0, 1, 2, 3, 3]);
 }

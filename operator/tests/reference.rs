@@ -7,13 +7,13 @@ use std::{fs, path::PathBuf, process::Command};
 
 use serde_json::Value;
 
-fn page() -> PathBuf {
+fn reference_path() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/reference.md")
 }
 
 /// Appends a Markdown table row for every field below `path`. Kubernetes types have no descriptions in the schema and
 /// are not expanded.
-fn rows(path: &str, schema: &Value, rows: &mut Vec<String>) {
+fn append_field_rows(path: &str, schema: &Value, rows: &mut Vec<String>) {
     let Some(fields) = schema["properties"].as_object() else {
         return;
     };
@@ -26,7 +26,7 @@ fn rows(path: &str, schema: &Value, rows: &mut Vec<String>) {
             Value::Object(_) => String::new(),
             default => format!("`{default}`").replace('"', ""),
         };
-        rows.push(format!("| `{path}` | {} | {default} | {text} |", kind(field)));
+        rows.push(format!("| `{path}` | {} | {default} | {text} |", field_type_name(field)));
         let inner = if field["type"] == "array" {
             (format!("{path}[]"), &field["items"])
         } else {
@@ -39,12 +39,12 @@ fn rows(path: &str, schema: &Value, rows: &mut Vec<String>) {
         // This has the same fields as `spec.backup`, so it is not expanded again.
         let is_again = inner.0 == "spec.bootstrap.restore.store";
         if told && name != "conditions" && !is_again {
-            self::rows(&inner.0, inner.1, rows);
+            self::append_field_rows(&inner.0, inner.1, rows);
         }
     }
 }
 
-fn kind(field: &Value) -> String {
+fn field_type_name(field: &Value) -> String {
     if let Some(words) = field["enum"].as_array() {
         let words = words.iter().filter_map(Value::as_str);
         return words.collect::<Vec<_>>().join(", ");
@@ -56,19 +56,19 @@ fn kind(field: &Value) -> String {
     }
 }
 
-fn table(of: usize, below: &str) -> String {
+fn field_table(of: usize, below: &str) -> String {
     let mut crd = serde_json::to_value(&operator::api::crds()[of]).expect("a CRD is JSON");
     let schemas = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"];
     // Use the full spec schema: the CRD's own is more permissive.
-    schemas["spec"] = operator::api::specs()[of].take();
+    schemas["spec"] = operator::api::spec_schemas()[of].take();
     let schema = &schemas[below];
     let mut rows = Vec::new();
-    self::rows(below, schema, &mut rows);
+    self::append_field_rows(below, schema, &mut rows);
     format!("| field | type | default | |\n|---|---|---|---|\n{}\n", rows.join("\n"))
 }
 
 /// Returns `page` with each field table regenerated between its two markers.
-fn filled(mut page: String) -> String {
+fn regenerate_tables(mut page: String) -> String {
     let tables = [("", 0), ("backup ", 1), ("user ", 2)];
     let tables = tables.into_iter().flat_map(|of| [(of, "spec"), (of, "status")]);
     for ((kind, of), below) in tables {
@@ -76,24 +76,24 @@ fn filled(mut page: String) -> String {
             (format!("<!-- {kind}{below} -->\n"), format!("<!-- end of {kind}{below} -->"));
         let from = page.find(&open).expect("a marker") + open.len();
         let to = page.find(&close).expect("a marker");
-        page.replace_range(from..to, &table(of, below));
+        page.replace_range(from..to, &field_table(of, below));
     }
     page
 }
 
 #[test]
-fn every_field_is_listed_as_it_is() {
-    let page = fs::read_to_string(self::page()).expect("the reference");
-    let filled = filled(page.clone());
+fn field_tables_are_up_to_date() {
+    let page = fs::read_to_string(self::reference_path()).expect("the reference");
+    let filled = regenerate_tables(page.clone());
     if std::env::var_os("RECORD").is_some() {
-        fs::write(self::page(), filled).expect("to write the reference");
+        fs::write(self::reference_path(), filled).expect("to write the reference");
         return;
     }
     assert_eq!(page, filled, "docs/reference.md is out of date; rerun with RECORD=1 to update it");
 }
 
 /// Returns the condition reasons in a source file: the string literals that are one capitalized word.
-fn reasons(file: &str) -> Vec<String> {
+fn reasons_in_file(file: &str) -> Vec<String> {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src").join(file);
     let code = fs::read_to_string(path).expect("a source file");
     let words = code.split('"').skip(1).step_by(2).filter(|it| it.starts_with(char::is_uppercase));
@@ -104,7 +104,7 @@ fn reasons(file: &str) -> Vec<String> {
 
 #[test]
 fn every_reason_is_listed() {
-    let page = fs::read_to_string(page()).expect("the reference");
+    let page = fs::read_to_string(reference_path()).expect("the reference");
     let files = [
         "plan/waiting.rs",
         "plan/action.rs",
@@ -113,7 +113,7 @@ fn every_reason_is_listed() {
         "execute/outcome.rs",
     ];
     for file in files {
-        let reasons = reasons(file);
+        let reasons = reasons_in_file(file);
         assert!(reasons.len() > 1, "{file}");
         for reason in reasons {
             assert!(
@@ -124,14 +124,14 @@ fn every_reason_is_listed() {
     }
 }
 
-fn help(command: &str) -> String {
+fn help_text(command: &str) -> String {
     let program = env!("CARGO_BIN_EXE_operator");
     let output = Command::new(program).args([command, "--help"]).output();
     String::from_utf8_lossy(&output.expect("the program starts").stdout).into_owned()
 }
 
 /// Whether the field, flag, metric, annotation, label or condition on a line of `offered.txt` still exists.
-fn is_offered(line: &str) -> bool {
+fn interface_exists(line: &str) -> bool {
     let (kind, what) = line.split_once(' ').expect("a kind and a name");
     let code = || {
         let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src");
@@ -148,12 +148,13 @@ fn is_offered(line: &str) -> bool {
     };
     match kind {
         "field" => {
-            let table = table(0, what.split('.').next().unwrap_or_default()).replace("[]", "");
+            let table =
+                field_table(0, what.split('.').next().unwrap_or_default()).replace("[]", "");
             table.contains(&format!("| `{what}` |"))
         }
         "flag" => {
             let (command, flag) = what.split_once(' ').expect("a command and a flag");
-            help(command).split_whitespace().any(|word| word == flag)
+            help_text(command).split_whitespace().any(|word| word == flag)
         }
         "metric" => {
             let name = what.strip_prefix("etcd_operator_").expect("our prefix");
@@ -165,10 +166,10 @@ fn is_offered(line: &str) -> bool {
 }
 
 #[test]
-fn what_a_release_has_offered_stays() {
+fn released_interfaces_still_exist() {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/format-1/offered.txt");
     let offered = fs::read_to_string(path).expect("the list");
-    let gone: Vec<&str> = offered.lines().filter(|line| !is_offered(line)).collect();
+    let gone: Vec<&str> = offered.lines().filter(|line| !interface_exists(line)).collect();
     assert_eq!(gone, [""; 0]);
-    assert!(!is_offered("field spec.colour"));
+    assert!(!interface_exists("field spec.colour"));
 }

@@ -10,18 +10,18 @@ use std::{
 use serde_json::Value;
 
 /// Kinds whose deletion cascades to EtcdCluster objects.
-const DEADLY: [&str; 2] = ["Namespace", "CustomResourceDefinition"];
+const CASCADING_KINDS: [&str; 2] = ["Namespace", "CustomResourceDefinition"];
 
-fn root() -> PathBuf {
+fn repository_root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-fn read(path: &Path) -> String {
+fn read_file(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-fn documents(path: &Path) -> Vec<Value> {
-    let text = read(path);
+fn yaml_documents(path: &Path) -> Vec<Value> {
+    let text = read_file(path);
     let all = text.split("\n---\n").map(|document| {
         let document: Value = serde_saphyr::from_str(document).expect("YAML");
         document
@@ -30,48 +30,48 @@ fn documents(path: &Path) -> Vec<Value> {
 }
 
 /// Returns the objects that a kustomization lists, recursively.
-fn kustomized(folder: &Path) -> Vec<Value> {
-    let kustomization = &documents(&folder.join("kustomization.yaml"))[0];
+fn kustomization_objects(folder: &Path) -> Vec<Value> {
+    let kustomization = &yaml_documents(&folder.join("kustomization.yaml"))[0];
     let listed = kustomization["resources"].as_array().expect("resources");
     let listed = listed.iter().filter_map(Value::as_str);
     let objects = listed.flat_map(|name| {
         let path = folder.join(name);
-        if path.is_dir() { kustomized(&path) } else { documents(&path) }
+        if path.is_dir() { kustomization_objects(&path) } else { yaml_documents(&path) }
     });
     objects.collect()
 }
 
 /// Generates the release manifests and returns the objects in `file`.
-fn released(file: &str) -> Vec<Value> {
+fn release_manifest_objects(file: &str) -> Vec<Value> {
     let folder = tempfile::tempdir().expect("a folder");
-    let script = root().join("kind-config/manifests");
+    let script = repository_root().join("kind-config/manifests");
     let mut command = Command::new(script);
     let command = command.args(["1.2.3", "registry.example.org/etcd-operator"]).arg(folder.path());
     assert!(command.status().expect("it starts").success());
-    documents(&folder.path().join(file))
+    yaml_documents(&folder.path().join(file))
 }
 
 /// Returns the objects that a `kubectl` command applies or deletes.
-fn objects_of(command: &str) -> Vec<Value> {
+fn command_objects(command: &str) -> Vec<Value> {
     let words: Vec<&str> = command.split_whitespace().collect();
     let after = |flag: &str| {
         let at = words.iter().position(|word| *word == flag)?;
         words.get(at + 1).copied()
     };
     match (after("-k"), after("-f")) {
-        (Some(folder), None) => kustomized(&root().join(folder)),
-        (None, Some(file)) => released(file),
+        (Some(folder), None) => kustomization_objects(&repository_root().join(folder)),
+        (None, Some(file)) => release_manifest_objects(file),
         _ => panic!("expected either -k or -f in: {command}"),
     }
 }
 
-fn kinds(objects: &[Value]) -> Vec<&str> {
+fn object_kinds(objects: &[Value]) -> Vec<&str> {
     objects.iter().filter_map(|it| it["kind"].as_str()).collect()
 }
 
 /// Returns the commands in `docs/operator.md` that begin with `start`.
-fn commands(start: &str) -> Vec<String> {
-    let page = read(&root().join("docs/operator.md"));
+fn documented_commands(start: &str) -> Vec<String> {
+    let page = read_file(&repository_root().join("docs/operator.md"));
     let lines = page.lines().map(|line| line.trim_start_matches("$ "));
     let words = lines.flat_map(|line| line.split('`'));
     let commands = words.filter(|it| it.starts_with(start));
@@ -80,24 +80,24 @@ fn commands(start: &str) -> Vec<String> {
 
 #[test]
 fn the_documented_ways_to_remove_the_operator_delete_no_cluster() {
-    let commands = commands("kubectl delete -");
+    let commands = documented_commands("kubectl delete -");
     assert_eq!(commands.len(), 3, "{commands:?}");
     for command in commands {
-        let objects = objects_of(&command);
-        let kinds = kinds(&objects);
+        let objects = command_objects(&command);
+        let kinds = object_kinds(&objects);
         assert!(kinds.contains(&"Deployment"), "{command}: {kinds:?}");
-        assert!(!kinds.iter().any(|kind| DEADLY.contains(kind)), "{command}: {kinds:?}");
+        assert!(!kinds.iter().any(|kind| CASCADING_KINDS.contains(kind)), "{command}: {kinds:?}");
     }
 }
 
 #[test]
-fn whatever_installs_the_operator_can_be_deleted_without_a_cluster() {
-    let commands = commands("kubectl apply --server-side ");
+fn namespace_and_crds_are_installed_separately_from_the_operator() {
+    let commands = documented_commands("kubectl apply --server-side ");
     let (mut operators, mut apart) = (0, Vec::new());
     for command in commands {
-        let objects = objects_of(&command);
-        let kinds = kinds(&objects);
-        let deadly = kinds.iter().filter(|kind| DEADLY.contains(kind)).count();
+        let objects = command_objects(&command);
+        let kinds = object_kinds(&objects);
+        let deadly = kinds.iter().filter(|kind| CASCADING_KINDS.contains(kind)).count();
         if kinds.contains(&"Deployment") {
             assert_eq!(deadly, 0, "{command}: {kinds:?}");
             operators += 1;
@@ -107,23 +107,24 @@ fn whatever_installs_the_operator_can_be_deleted_without_a_cluster() {
         }
     }
     assert_eq!(operators, 3);
-    assert!(DEADLY.iter().all(|kind| apart.iter().any(|it| it == kind)), "{apart:?}");
+    assert!(CASCADING_KINDS.iter().all(|kind| apart.iter().any(|it| it == kind)), "{apart:?}");
 }
 
 #[test]
-fn the_image_of_a_release_is_the_one_that_it_names() {
-    let objects = released("install.yaml");
+fn release_manifest_uses_the_release_image() {
+    let objects = release_manifest_objects("install.yaml");
     let deployment = objects.iter().find(|it| it["kind"] == "Deployment").expect("one");
     let image = &deployment["spec"]["template"]["spec"]["containers"][0]["image"];
     assert_eq!(*image, "registry.example.org/etcd-operator:1.2.3");
 }
 
 #[test]
-fn the_chart_deletes_neither_with_its_release() {
-    let folder = root().join("kind-config/chart/templates");
+fn chart_templates_contain_no_namespace_or_crd() {
+    let folder = repository_root().join("kind-config/chart/templates");
     for file in fs::read_dir(folder).expect("templates") {
-        let text = read(&file.expect("a file").path());
-        let deadly = |line: &str| DEADLY.iter().any(|kind| line == format!("kind: {kind}"));
+        let text = read_file(&file.expect("a file").path());
+        let deadly =
+            |line: &str| CASCADING_KINDS.iter().any(|kind| line == format!("kind: {kind}"));
         assert!(!text.lines().any(deadly));
     }
 }

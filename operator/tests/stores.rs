@@ -26,9 +26,9 @@ use rustls::{
 use serde_json::{Value, json};
 
 /// A child process that is killed on drop.
-struct Running(Child);
+struct ChildGuard(Child);
 
-impl Drop for Running {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
@@ -36,7 +36,7 @@ impl Drop for Running {
 }
 
 /// Returns the program named by the environment variable, or else the first of `names` on the `PATH`.
-fn find(variable: &str, names: &[&str]) -> Option<PathBuf> {
+fn find_program(variable: &str, names: &[&str]) -> Option<PathBuf> {
     if let Some(named) = env::var_os(variable) {
         return Some(named.into());
     }
@@ -50,11 +50,11 @@ fn free_port() -> u16 {
     listener.local_addr().expect("an address").port()
 }
 
-fn start(program: &Path, arguments: &[String], port: u16) -> Running {
+fn start_server(program: &Path, arguments: &[String], port: u16) -> ChildGuard {
     let mut command = Command::new(program);
     command.args(arguments).stdout(Stdio::null());
     let child = command.stderr(Stdio::null()).spawn();
-    let running = Running(child.expect("the program starts"));
+    let running = ChildGuard(child.expect("the program starts"));
     let began = Instant::now();
     while TcpStream::connect(("127.0.0.1", port)).is_err() {
         assert!(
@@ -66,14 +66,14 @@ fn start(program: &Path, arguments: &[String], port: u16) -> Running {
     running
 }
 
-fn words<const N: usize>(words: [&str; N]) -> Vec<String> {
+fn to_args<const N: usize>(words: [&str; N]) -> Vec<String> {
     words.map(str::to_owned).into()
 }
 
-fn etcd(program: &Path, folder: &Path) -> (Running, u16) {
+fn start_etcd(program: &Path, folder: &Path) -> (ChildGuard, u16) {
     let (port, peer) = (free_port(), free_port());
     let url = |port| format!("http://127.0.0.1:{port}");
-    let arguments = words([
+    let arguments = to_args([
         "--data-dir",
         &folder.join("etcd").display().to_string(),
         "--listen-client-urls",
@@ -87,22 +87,22 @@ fn etcd(program: &Path, folder: &Path) -> (Running, u16) {
         "--initial-cluster",
         &format!("default={}", url(peer)),
     ]);
-    (start(program, &arguments, port), port)
+    (start_server(program, &arguments, port), port)
 }
 
 /// A running store emulator with an empty bucket, plus its store spec and credentials.
-struct Store {
-    _server: Running,
+struct TestStore {
+    _server: ChildGuard,
     spec: Value,
     credentials: Vec<(&'static str, String)>,
 }
 
-fn ask(port: u16, method: &str, path: &str, headers: &[String]) -> String {
+fn http_request(port: u16, method: &str, path: &str, headers: &[String]) -> String {
     let stream = TcpStream::connect(("127.0.0.1", port)).expect("a server");
-    ask_through(stream, port, (method, path), headers)
+    http_request_over(stream, port, (method, path), headers)
 }
 
-fn ask_through(
+fn http_request_over(
     mut stream: impl Read + Write,
     port: u16,
     (method, path): (&str, &str),
@@ -119,22 +119,23 @@ fn ask_through(
     answer
 }
 
-fn s3(program: &Path, _folder: &Path) -> Store {
+fn start_s3(program: &Path, _folder: &Path) -> TestStore {
     let port = free_port();
-    let server = start(program, &words(["-H", "127.0.0.1", "-p", &port.to_string()]), port);
-    let made = ask(port, "PUT", "/backups", &[]);
+    let server =
+        start_server(program, &to_args(["-H", "127.0.0.1", "-p", &port.to_string()]), port);
+    let made = http_request(port, "PUT", "/backups", &[]);
     assert!(made.starts_with("HTTP/1.1 200"), "{made}");
     let spec = json!({"s3": {
         "bucket": "backups", "prefix": "prod", "endpoint": format!("http://127.0.0.1:{port}"),
         "credentialsSecretRef": {"name": "keys"},
     }});
     let keys = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
-    Store { _server: server, spec, credentials: keys.map(|key| (key, "any".to_owned())).into() }
+    TestStore { _server: server, spec, credentials: keys.map(|key| (key, "any".to_owned())).into() }
 }
 
 /// Starts an S3 emulator that is accessed with a ServiceAccount's IAM role instead of static keys.
-fn s3_of_a_role(program: &Path, folder: &Path) -> Store {
-    let mut store = s3(program, folder);
+fn start_s3_with_role(program: &Path, folder: &Path) -> TestStore {
+    let mut store = start_s3(program, folder);
     let bucket = &mut store.spec["s3"];
     bucket.as_object_mut().expect("fields").remove("credentialsSecretRef");
     bucket["serviceAccountName"] = json!("backups");
@@ -143,14 +144,14 @@ fn s3_of_a_role(program: &Path, folder: &Path) -> Store {
     store.credentials = vec![
         ("AWS_ROLE_ARN", "arn:aws:iam::123456789012:role/backups".to_owned()),
         ("AWS_WEB_IDENTITY_TOKEN_FILE", token.display().to_string()),
-        ("AWS_ENDPOINT_URL_STS", gives_keys()),
+        ("AWS_ENDPOINT_URL_STS", start_mock_sts()),
     ];
     store
 }
 
 /// Starts a mock STS endpoint that issues temporary credentials, and returns its URL.
-fn gives_keys() -> String {
-    const KEYS: &str = "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
+fn start_mock_sts() -> String {
+    const STS_RESPONSE: &str = "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
         <AccessKeyId>ASIA</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>\
         <Expiration>2099-01-01T00:00:00Z</Expiration>\
         </Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>";
@@ -162,17 +163,17 @@ fn gives_keys() -> String {
             let read = stream.read(&mut request).unwrap_or_default();
             let asked = String::from_utf8_lossy(&request[..read]).into_owned();
             assert!(asked.contains("WebIdentityToken=of-kubernetes"), "{asked}");
-            let length = KEYS.len();
+            let length = STS_RESPONSE.len();
             let head =
                 format!("HTTP/1.1 200 OK\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n");
-            let _ = stream.write_all((head + KEYS).as_bytes());
+            let _ = stream.write_all((head + STS_RESPONSE).as_bytes());
         }
     });
     url
 }
 
 /// Starts an S3 emulator behind a private CA, with checksums and server-side encryption.
-fn s3_of_a_company(program: &Path, folder: &Path) -> Store {
+fn start_s3_with_tls(program: &Path, folder: &Path) -> TestStore {
     let mut authority = CertificateParams::new(Vec::new()).expect("no names");
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let signer = KeyPair::generate().expect("a key");
@@ -191,7 +192,7 @@ fn s3_of_a_company(program: &Path, folder: &Path) -> Store {
     let port = free_port();
     let number = port.to_string();
     let arguments = ["-H", "127.0.0.1", "-p", &number, "-s", "-c", &certificate, "-k", &key];
-    let running = start(program, &words(arguments), port);
+    let running = start_server(program, &to_args(arguments), port);
 
     let mut roots = RootCertStore::empty();
     roots.add(own.der().clone()).expect("a valid CA certificate");
@@ -203,7 +204,7 @@ fn s3_of_a_company(program: &Path, folder: &Path) -> Store {
     let name = "localhost".try_into().expect("a name");
     let tls = ClientConnection::new(Arc::new(config), name).expect("a connection");
     let stream = TcpStream::connect(("127.0.0.1", port)).expect("a server");
-    let made = ask_through(StreamOwned::new(tls, stream), port, ("PUT", "/backups"), &[]);
+    let made = http_request_over(StreamOwned::new(tls, stream), port, ("PUT", "/backups"), &[]);
     assert!(made.starts_with("HTTP/1.1 200"), "{made}");
     let spec = json!({"s3": {
         "bucket": "backups", "prefix": "/prod/", "endpoint": format!("https://localhost:{port}/"),
@@ -213,17 +214,17 @@ fn s3_of_a_company(program: &Path, folder: &Path) -> Store {
     let keys = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
     let mut credentials: Vec<_> = keys.map(|key| (key, "any\n".to_owned())).into();
     credentials.push(("STORE_CA_FILE", ca));
-    Store { _server: running, spec, credentials }
+    TestStore { _server: running, spec, credentials }
 }
 
 /// Azurite's well-known development account; see its README.
-const ACCOUNT: &str = "devstoreaccount1";
-const KEY: &str =
+const AZURITE_ACCOUNT: &str = "devstoreaccount1";
+const AZURITE_KEY: &str =
     "Eby8vdM02xNOcqFlqUwJPLlmEtlCDXJ1OUzFT50uSRZ6IFsuFq2UVErCz4I6tq/K1SZFPTOtr/KBHBeksoGMGw==";
 
-fn azure(program: &Path, folder: &Path) -> Store {
+fn start_azure(program: &Path, folder: &Path) -> TestStore {
     let port = free_port();
-    let arguments = words([
+    let arguments = to_args([
         "--silent",
         "--skipApiVersionCheck",
         "--location",
@@ -233,45 +234,45 @@ fn azure(program: &Path, folder: &Path) -> Store {
         "--blobPort",
         &port.to_string(),
     ]);
-    let server = start(program, &arguments, port);
+    let server = start_server(program, &arguments, port);
     // Signed as described in Azure's "Authorize with Shared Key".
     let date = Timestamp::now().strftime("%a, %d %b %Y %H:%M:%S GMT").to_string();
     let text = format!(
-        "PUT{}x-ms-date:{date}\nx-ms-version:2021-08-06\n/{ACCOUNT}/{ACCOUNT}/backups\nrestype:container",
+        "PUT{}x-ms-date:{date}\nx-ms-version:2021-08-06\n/{AZURITE_ACCOUNT}/{AZURITE_ACCOUNT}/backups\nrestype:container",
         "\n".repeat(12)
     );
-    let key = hmac::Key::new(hmac::HMAC_SHA256, &STANDARD.decode(KEY).expect("a key"));
+    let key = hmac::Key::new(hmac::HMAC_SHA256, &STANDARD.decode(AZURITE_KEY).expect("a key"));
     let signature = STANDARD.encode(hmac::sign(&key, text.as_bytes()));
     let headers = [
         format!("x-ms-date: {date}"),
         "x-ms-version: 2021-08-06".to_owned(),
-        format!("authorization: SharedKey {ACCOUNT}:{signature}"),
+        format!("authorization: SharedKey {AZURITE_ACCOUNT}:{signature}"),
     ];
-    let path = format!("/{ACCOUNT}/backups?restype=container");
-    let made = ask(port, "PUT", &path, &headers);
+    let path = format!("/{AZURITE_ACCOUNT}/backups?restype=container");
+    let made = http_request(port, "PUT", &path, &headers);
     assert!(made.starts_with("HTTP/1.1 201"), "{made}");
     let spec = json!({"azure": {
         "container": "backups", "prefix": "prod",
-        "endpoint": format!("http://127.0.0.1:{port}/{ACCOUNT}"),
+        "endpoint": format!("http://127.0.0.1:{port}/{AZURITE_ACCOUNT}"),
         "credentialsSecretRef": {"name": "keys"},
     }});
-    Store {
+    TestStore {
         _server: server,
         spec,
         credentials: vec![
-            ("AZURE_STORAGE_ACCOUNT", ACCOUNT.to_owned()),
-            ("AZURE_STORAGE_KEY", KEY.to_owned()),
+            ("AZURE_STORAGE_ACCOUNT", AZURITE_ACCOUNT.to_owned()),
+            ("AZURE_STORAGE_KEY", AZURITE_KEY.to_owned()),
         ],
     }
 }
 
 /// Starts fake-gcs-server. The build must support Google's XML API: see its issue 331 and branch `support-xml-api`.
-fn gcs(program: &Path, folder: &Path) -> Store {
+fn start_gcs(program: &Path, folder: &Path) -> TestStore {
     let (port, data) = (free_port(), folder.join("gcs"));
     // The server creates a bucket for each directory.
     fs::create_dir_all(data.join("backups")).expect("a folder");
     let url = format!("http://127.0.0.1:{port}");
-    let arguments = words([
+    let arguments = to_args([
         "-scheme",
         "http",
         "-host",
@@ -285,13 +286,13 @@ fn gcs(program: &Path, folder: &Path) -> Store {
         "-public-host",
         &format!("127.0.0.1:{port}"),
     ]);
-    let server = start(program, &arguments, port);
+    let server = start_server(program, &arguments, port);
     // A service account key file can override the GCS endpoint.
     let account = json!({
         "gcs_base_url": url, "disable_oauth": true,
         "client_email": "", "private_key": "", "private_key_id": "",
     });
-    Store {
+    TestStore {
         _server: server,
         spec: json!({"gcs": {
             "bucket": "backups", "prefix": "prod", "credentialsSecretRef": {"name": "keys"},
@@ -300,7 +301,7 @@ fn gcs(program: &Path, folder: &Path) -> Store {
     }
 }
 
-fn agent(store: &Store, folder: &Path, command: &str, more: &[String]) -> Output {
+fn run_agent(store: &TestStore, folder: &Path, command: &str, more: &[String]) -> Output {
     let staging = folder.join("staging");
     fs::create_dir_all(&staging).expect("a folder");
     Command::new(env!("CARGO_BIN_EXE_operator"))
@@ -312,16 +313,16 @@ fn agent(store: &Store, folder: &Path, command: &str, more: &[String]) -> Output
         .expect("the program starts")
 }
 
-fn last_words(output: &Output) -> Value {
+fn parse_agent_result(output: &Output) -> Value {
     let words = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{words}");
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
 /// Takes two backups with a retention of one, and checks that only the second can be fetched.
-fn round_trip(store: &Store, etcd: u16, folder: &Path) {
+fn check_round_trip(store: &TestStore, etcd: u16, folder: &Path) {
     let backup = |name: &str, time: &str| {
-        let more = words([
+        let more = to_args([
             "--member",
             "127.0.0.1",
             "--port",
@@ -335,7 +336,7 @@ fn round_trip(store: &Store, etcd: u16, folder: &Path) {
             "--keep",
             r#"{"last": 1, "daily": 0, "weekly": 0}"#,
         ]);
-        last_words(&agent(store, folder, "backup", &more))
+        parse_agent_result(&run_agent(store, folder, "backup", &more))
     };
     backup("first", "2026-12-20T06:00:00Z");
     let second = backup("second", "2026-12-20T12:00:00Z");
@@ -349,7 +350,7 @@ fn round_trip(store: &Store, etcd: u16, folder: &Path) {
             fs::create_dir_all(volume.join(dir)).expect("a folder");
             fs::write(volume.join(dir).join(file), "data").expect("a file");
         }
-        let more = words([
+        let more = to_args([
             "--cluster",
             "shop/demo",
             "--from",
@@ -363,9 +364,9 @@ fn round_trip(store: &Store, etcd: u16, folder: &Path) {
             "--volume",
             &volume.display().to_string(),
         ]);
-        agent(store, folder, "fetch", &more)
+        run_agent(store, folder, "fetch", &more)
     };
-    assert_eq!(last_words(&fetch("latest"))["backup"], second["backup"]);
+    assert_eq!(parse_agent_result(&fetch("latest"))["backup"], second["backup"]);
     let is_left = |dir: &str| folder.join("volume").join(dir).join("log").exists();
     assert_eq!((is_left("old"), is_left("other")), (false, true));
     assert_eq!(fs::read(&snapshot).expect("a snapshot"), made);
@@ -376,29 +377,29 @@ fn round_trip(store: &Store, etcd: u16, folder: &Path) {
 }
 
 #[test]
-fn backups_come_back_from_every_kind_of_store() {
-    let Some(program) = find("ETCD_BIN", &["etcd"]) else {
+fn backups_round_trip_through_every_store_kind() {
+    let Some(program) = find_program("ETCD_BIN", &["etcd"]) else {
         println!("skipped: etcd is not installed");
         return;
     };
     let folder = tempfile::tempdir().expect("a folder");
-    let (_etcd, port) = etcd(&program, folder.path());
-    type Kind = (&'static str, &'static str, fn(&Path, &Path) -> Store);
-    let kinds: [Kind; 5] = [
-        ("MOTO_SERVER_BIN", "moto_server", s3),
-        ("MOTO_SERVER_BIN", "moto_server", s3_of_a_role),
-        ("MOTO_SERVER_BIN", "moto_server", s3_of_a_company),
-        ("AZURITE_BIN", "azurite-blob", azure),
-        ("FAKE_GCS_SERVER_BIN", "fake GCS server", gcs),
+    let (_etcd, port) = start_etcd(&program, folder.path());
+    type StoreKind = (&'static str, &'static str, fn(&Path, &Path) -> TestStore);
+    let kinds: [StoreKind; 5] = [
+        ("MOTO_SERVER_BIN", "moto_server", start_s3),
+        ("MOTO_SERVER_BIN", "moto_server", start_s3_with_role),
+        ("MOTO_SERVER_BIN", "moto_server", start_s3_with_tls),
+        ("AZURITE_BIN", "azurite-blob", start_azure),
+        ("FAKE_GCS_SERVER_BIN", "fake GCS server", start_gcs),
     ];
     for (variable, name, begin) in kinds {
-        let Some(program) = find(variable, &[name]) else {
+        let Some(program) = find_program(variable, &[name]) else {
             println!("skipped: {name} is not installed");
             continue;
         };
         let own = folder.path().join(name);
         fs::create_dir_all(&own).expect("a folder");
-        round_trip(&begin(&program, &own), port, &own);
+        check_round_trip(&begin(&program, &own), port, &own);
         println!("{name}: backup round trip passed");
     }
 }

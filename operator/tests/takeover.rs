@@ -21,7 +21,7 @@ use kube::{
 use operator::{
     EtcdCluster,
     etcd::{Member, MemberReport},
-    observe::{Membership, Objects, Packed, Stores},
+    observe::{ClusterObjects, Membership, Packed, Stores},
     plan::plan,
     resources::{self, drift, services, stateful_set},
     validate::{Desired, validate},
@@ -29,20 +29,20 @@ use operator::{
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-fn recorded(file: &str) -> Value {
+fn load_fixture(file: &str) -> Value {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/format-1");
     let text = fs::read_to_string(folder.join(file)).expect("a recorded object");
     serde_json::from_str(&text).expect("JSON")
 }
 
-fn cache<K>(files: &[&str]) -> Store<Packed<K>>
+fn store_from_fixtures<K>(files: &[&str]) -> Store<Packed<K>>
 where
     K: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Clone + 'static,
 {
     let (store, mut writer) = reflector::store();
     writer.apply_watcher_event(&Event::Init);
     for file in files {
-        let object = recorded(file);
+        let object = load_fixture(file);
         let items = object["items"].as_array().cloned();
         for item in items.unwrap_or_else(|| vec![object]) {
             let object: K = serde_json::from_value(item).expect("an object of this kind");
@@ -53,29 +53,29 @@ where
     store
 }
 
-fn picture() -> (Desired, Objects) {
+fn observe_recorded_cluster() -> (Desired, ClusterObjects) {
     let cluster: EtcdCluster =
-        serde_json::from_value(recorded("etcdcluster.json")).expect("an EtcdCluster");
+        serde_json::from_value(load_fixture("etcdcluster.json")).expect("an EtcdCluster");
     let desired = validate(&cluster, "cluster.local").expect("a valid one");
     let stores = Stores {
-        pods: cache::<Pod>(&["pods.json"]),
-        claims: cache::<PersistentVolumeClaim>(&["claims.json"]),
-        stateful_sets: cache::<StatefulSet>(&["statefulset.json"]),
-        config_maps: cache::<ConfigMap>(&["configmap.json"]),
-        services: cache::<Service>(&["service.json", "service-client.json"]),
-        budgets: cache::<PodDisruptionBudget>(&["pdb.json"]),
+        pods: store_from_fixtures::<Pod>(&["pods.json"]),
+        claims: store_from_fixtures::<PersistentVolumeClaim>(&["claims.json"]),
+        stateful_sets: store_from_fixtures::<StatefulSet>(&["statefulset.json"]),
+        config_maps: store_from_fixtures::<ConfigMap>(&["configmap.json"]),
+        services: store_from_fixtures::<Service>(&["service.json", "service-client.json"]),
+        budgets: store_from_fixtures::<PodDisruptionBudget>(&["pdb.json"]),
         policies: reflector::store().0,
         users: reflector::store().0,
         latest_backups: Default::default(),
         changed: Default::default(),
     };
-    let mut objects = stores.objects(&desired.identity, &cluster);
-    answer(&desired, &mut objects);
+    let mut objects = stores.cluster_objects(&desired.identity, &cluster);
+    add_member_reports(&desired, &mut objects);
     (desired, objects)
 }
 
 /// Fills in member reports and a membership that match the recorded status.
-fn answer(desired: &Desired, objects: &mut Objects) {
+fn add_member_reports(desired: &Desired, objects: &mut ClusterObjects) {
     let observed = &mut objects.observed;
     let hex = |id: &str| u64::from_str_radix(id, 16).expect("an ID");
     let cluster_id = observed.status.cluster_id.as_deref().map_or(0, hex);
@@ -107,8 +107,8 @@ fn answer(desired: &Desired, objects: &mut Objects) {
 }
 
 #[test]
-fn nobody_is_restarted_added_or_removed() {
-    let (desired, objects) = picture();
+fn no_member_is_restarted_added_or_removed() {
+    let (desired, objects) = observe_recorded_cluster();
     let now: Timestamp = "2027-01-01T00:00:00Z".parse().expect("a time");
     let plan = plan(&desired, &objects.observed, now);
     assert_eq!((plan.action, plan.waiting), (None, None));
@@ -120,17 +120,20 @@ fn nobody_is_restarted_added_or_removed() {
 }
 
 #[test]
-fn of_its_objects_only_notes_are_written_and_not_its_pods() {
-    let (desired, Objects { live, .. }) = picture();
-    let mut peer = services::peer(&desired);
+fn adopted_objects_get_only_non_disruptive_changes() {
+    let (desired, ClusterObjects { live, .. }) = observe_recorded_cluster();
+    let mut peer = services::peer_service(&desired);
     // The named port that etcd's tools use for SRV discovery. Adding it closes no connection.
     let ports = peer["spec"]["ports"].as_array_mut().expect("ports");
     assert!(ports.pop().is_some_and(|port| port["name"] == "etcd-client"));
-    for service in [peer, services::client(&desired)] {
+    for service in [peer, services::client_service(&desired)] {
         let name = service["metadata"]["name"].as_str().expect("a name");
-        assert!(drift::covers(&json!(live.services[name]), &service), "{name}");
+        assert!(drift::contains_fields(&json!(live.services[name]), &service), "{name}");
     }
-    assert!(drift::covers(&json!(live.budget), &resources::budget(&desired, 3)));
+    assert!(drift::contains_fields(
+        &json!(live.budget),
+        &resources::pod_disruption_budget(&desired, 3)
+    ));
     let set = live.stateful_set.expect("a StatefulSet");
     let size = &desired.storage_size;
     let mut wanted = stateful_set::stateful_set(&desired, 3, size);
@@ -142,10 +145,10 @@ fn of_its_objects_only_notes_are_written_and_not_its_pods() {
     assert!(selector.expect("a pod").remove("nodeSelector").is_some());
     let templates = &set.spec.as_ref().expect("a spec").volume_claim_templates;
     wanted["spec"]["volumeClaimTemplates"] = json!(templates);
-    assert!(drift::covers(&json!(set.spec), &wanted["spec"]));
-    assert_eq!(stateful_set::rendering(&set), 1);
+    assert!(drift::contains_fields(&json!(set.spec), &wanted["spec"]));
+    assert_eq!(stateful_set::rendering_version(&set), 1);
     let names: BTreeMap<u32, String> =
         live.claims.iter().map(|(o, it)| (*o, it.name_any())).collect();
-    let expected = (0..3).map(|ordinal| (ordinal, desired.identity.claim(ordinal)));
+    let expected = (0..3).map(|ordinal| (ordinal, desired.identity.pvc_name(ordinal)));
     assert_eq!(names, expected.collect());
 }

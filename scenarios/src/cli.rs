@@ -15,13 +15,13 @@ pub use self::{
     any_operator::{AnyOperator, Card, TryAdapter},
     life::{Compare, Soak},
     run::Run,
-    search::{Ci, Fuzz, GeneratorKind, Merge, Planted, Shard, Shrink, Sweep, WantsResult},
+    search::{Ci, Fuzz, GeneratorKind, Merge, Planted, Shard, Shrink, Sweep, WriteShardResult},
 };
 pub use crate::run::WorldKind;
 
 /// Runs test scenarios against an etcd operator, in simulation or on real clusters, and checks its behaviour.
 #[derive(Debug, Parser)]
-#[command(name = "scenarios", version = BUILD.as_str(), after_help = EXIT_CODES)]
+#[command(name = "scenarios", version = BUILD_VERSION.as_str(), after_help = EXIT_CODES_HELP)]
 pub struct Cli {
     /// The subcommand to run.
     #[command(subcommand)]
@@ -33,13 +33,13 @@ pub struct Cli {
 
 /// The version, plus the commit if `BUILD_COMMIT` was set at build time. A seed only reproduces a run on the same
 /// build. Asking git instead would force a rebuild after every commit.
-pub static BUILD: LazyLock<String> = LazyLock::new(|| {
+pub static BUILD_VERSION: LazyLock<String> = LazyLock::new(|| {
     let commit =
         option_env!("BUILD_COMMIT").filter(|it| !it.is_empty()).map(|it| format!(" ({it})"));
     format!("{}{}", env!("CARGO_PKG_VERSION"), commit.unwrap_or_default())
 });
 
-const EXIT_CODES: &str = "\
+const EXIT_CODES_HELP: &str = "\
 Exit codes:
    0  pass: all expectations were met
    1  safety: an invariant was violated
@@ -57,22 +57,22 @@ pub enum Command {
     /// Lists the built-in scenarios, or those in the given files.
     List(List),
     /// Runs scenarios.
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES_HELP)]
     Run(Run),
     /// Reruns a scenario from a reproduce command or a report.
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES_HELP)]
     Replay(Replay),
     /// Runs each seed in two processes and compares the traces.
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES_HELP)]
     CheckDeterminism(CheckDeterminism),
     /// Generates scenarios with random faults from seeds, and runs them until one fails.
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES_HELP)]
     Fuzz(Fuzz),
     /// Runs the CI suite: built-in scenarios, saved failures, then fuzzing.
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES_HELP)]
     Ci(Ci),
     /// Merges the results of a fuzzing campaign's shards into one report, with one entry per cause of failure.
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES_HELP)]
     Merge(Merge),
     /// Runs the same scenarios against one or more operators, and prints a score card for each.
     Card(Card),
@@ -81,12 +81,12 @@ pub enum Command {
     /// Shrinks a failing scenario to a minimal one that still fails.
     Shrink(Shrink),
     /// Runs a scenario once for every point at which a fault could be injected.
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES_HELP)]
     Sweep(Sweep),
     /// Lists the planted operator bugs, or checks that the harness detects them (mutation testing).
     Planted(Planted),
     /// Runs a soak test: one long-lived cluster with faults and periodic reports.
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES_HELP)]
     Soak(Soak),
     /// Compares the results of two soak runs side by side.
     Compare(Compare),
@@ -131,7 +131,7 @@ pub struct Replay {
     #[arg(long)]
     pub json: bool,
     /// Also write an HTML report with a timeline of the run.
-    #[arg(long, value_name = "FILE", value_parser = report_path)]
+    #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
     pub html: Option<PathBuf>,
 }
 
@@ -148,7 +148,7 @@ pub struct CheckDeterminism {
 
 /// Parses a report path. Rejects `.scenario` files, because omitting the report's name would overwrite the first
 /// scenario argument.
-fn report_path(text: &str) -> Result<PathBuf, &'static str> {
+fn parse_report_path(text: &str) -> Result<PathBuf, &'static str> {
     let path = PathBuf::from(text);
     if path.extension().is_some_and(|it| it.eq_ignore_ascii_case("scenario")) {
         return Err(

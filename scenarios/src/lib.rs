@@ -6,9 +6,6 @@
 //! (user actions and observations), [`faults`] (fault injection), [`witness`] (records the operator's calls),
 //! [`worlds`], [`report`], [`show`], [`fuzz`] (scenario generation), [`commands`].
 
-// This crate is internal, so items are documented only where that adds information.
-#![allow(missing_docs)]
-
 pub mod adapter;
 pub mod card;
 pub mod cli;

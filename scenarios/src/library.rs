@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use crate::{
-    scenario::{Refused, Scenario, nearest::nearest, parse},
-    text::{self, NotText},
+    scenario::{InvalidScenario, Scenario, nearest::closest_match, parse},
+    text::{self, ReadTextError},
 };
 
 /// A parsed scenario and its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct NamedScenario {
     /// The built-in name or the file path. Passing it on the command line selects the same scenario.
     pub name: String,
     pub scenario: Scenario,
@@ -23,7 +23,7 @@ macro_rules! built_in {
 }
 
 /// The name and text of each built-in scenario, sorted by name.
-static BUILT_IN: &[(&str, &str)] = built_in![
+static BUILT_IN_SCENARIOS: &[(&str, &str)] = built_in![
     "a-drill-after-going-back",
     "a-moment-after-a-downgrade",
     "all-restarted-on-demand",
@@ -162,13 +162,13 @@ static BUILT_IN: &[(&str, &str)] = built_in![
 
 /// The reason why a scenario could not be loaded.
 #[derive(Debug, thiserror::Error)]
-pub enum NotFound {
+pub enum LoadError {
     /// The scenario text failed to parse.
     #[error("{0}")]
-    Refused(Refused),
+    Refused(InvalidScenario),
     /// The file cannot be read.
     #[error("error: failed to read {path}: {source}")]
-    Unreadable { path: String, source: NotText },
+    Unreadable { path: String, source: ReadTextError },
     /// No built-in scenario or file has this name.
     #[error(
         "error: there is no scenario `{name}`, and no file of that name{}\n  run `scenarios \
@@ -188,8 +188,11 @@ pub enum NotFound {
 /// # Errors
 ///
 /// Fails if one does not parse, which a test prevents.
-pub fn all() -> Result<Vec<Entry>, NotFound> {
-    BUILT_IN.iter().map(|(name, text)| read(name, &format!("{name}.scenario"), text)).collect()
+pub fn all_built_in() -> Result<Vec<NamedScenario>, LoadError> {
+    BUILT_IN_SCENARIOS
+        .iter()
+        .map(|(name, text)| parse_named_scenario(name, &format!("{name}.scenario"), text))
+        .collect()
 }
 
 /// Loads scenarios by built-in name, by file path, or by a name pattern with `*` wildcards.
@@ -197,30 +200,32 @@ pub fn all() -> Result<Vec<Entry>, NotFound> {
 /// # Errors
 ///
 /// Fails if nothing matches, or a scenario cannot be read or parsed.
-pub fn matching(argument: &str) -> Result<Vec<Entry>, NotFound> {
+pub fn find_matching(argument: &str) -> Result<Vec<NamedScenario>, LoadError> {
     if !argument.contains('*') || argument.contains('/') {
         return find(argument).map(|entry| vec![entry]);
     }
-    let fitting = BUILT_IN.iter().filter(|(name, _)| fits(argument, name));
-    let found: Result<Vec<Entry>, _> = fitting.map(|(name, _)| find(name)).collect();
-    found.and_then(|found| if found.is_empty() { Err(unknown(argument)) } else { Ok(found) })
+    let fitting = BUILT_IN_SCENARIOS.iter().filter(|(name, _)| matches_wildcard(argument, name));
+    let found: Result<Vec<NamedScenario>, _> = fitting.map(|(name, _)| find(name)).collect();
+    found.and_then(
+        |found| if found.is_empty() { Err(unknown_scenario_error(argument)) } else { Ok(found) },
+    )
 }
 
 /// Whether `name` matches `pattern`, in which `*` stands for any characters.
-fn fits(pattern: &str, name: &str) -> bool {
+fn matches_wildcard(pattern: &str, name: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == name,
         Some((begin, rest)) => name.strip_prefix(begin).is_some_and(|left| {
             let mut ends = left.char_indices().map(|(at, _)| at).chain([left.len()]);
-            ends.any(|at| fits(rest, &left[at..]))
+            ends.any(|at| matches_wildcard(rest, &left[at..]))
         }),
     }
 }
 
 /// Returns the source text of a built-in scenario.
 #[must_use]
-pub fn text_of(name: &str) -> Option<&'static str> {
-    BUILT_IN.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)
+pub fn built_in_source(name: &str) -> Option<&'static str> {
+    BUILT_IN_SCENARIOS.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)
 }
 
 /// Loads a scenario by built-in name or by file path.
@@ -228,30 +233,32 @@ pub fn text_of(name: &str) -> Option<&'static str> {
 /// # Errors
 ///
 /// Fails if it does not exist, or cannot be read or parsed.
-pub fn find(argument: &str) -> Result<Entry, NotFound> {
-    if let Some((name, text)) = BUILT_IN.iter().find(|(name, _)| *name == argument) {
-        return read(name, &format!("{name}.scenario"), text);
+pub fn find(argument: &str) -> Result<NamedScenario, LoadError> {
+    if let Some((name, text)) = BUILT_IN_SCENARIOS.iter().find(|(name, _)| *name == argument) {
+        return parse_named_scenario(name, &format!("{name}.scenario"), text);
     }
     let looks_like_path = argument.contains('/') || argument.ends_with(".scenario");
     if looks_like_path || Path::new(argument).is_file() {
-        let text = text::read(Path::new(argument))
-            .map_err(|source| NotFound::Unreadable { path: argument.to_owned(), source })?;
-        return read(argument, argument, &text);
+        let text = text::read_file(Path::new(argument))
+            .map_err(|source| LoadError::Unreadable { path: argument.to_owned(), source })?;
+        return parse_named_scenario(argument, argument, &text);
     }
-    Err(unknown(argument))
+    Err(unknown_scenario_error(argument))
 }
 
-fn unknown(argument: &str) -> NotFound {
-    let names: Vec<&'static str> = BUILT_IN.iter().map(|(name, _)| *name).collect();
+fn unknown_scenario_error(argument: &str) -> LoadError {
+    let names: Vec<&'static str> = BUILT_IN_SCENARIOS.iter().map(|(name, _)| *name).collect();
     let begins = |name: &&&'static str| !argument.is_empty() && name.starts_with(argument);
-    let near = nearest(argument, &names).or_else(|| names.iter().find(begins).copied());
-    NotFound::Unknown { name: argument.to_owned(), near }
+    let near = closest_match(argument, &names).or_else(|| names.iter().find(begins).copied());
+    LoadError::Unknown { name: argument.to_owned(), near }
 }
 
-fn read(name: &str, file: &str, text: &str) -> Result<Entry, NotFound> {
+fn parse_named_scenario(name: &str, file: &str, text: &str) -> Result<NamedScenario, LoadError> {
     match parse(text) {
-        Ok(scenario) => Ok(Entry { name: name.to_owned(), scenario }),
-        Err(diagnostics) => Err(NotFound::Refused(Refused { file: file.to_owned(), diagnostics })),
+        Ok(scenario) => Ok(NamedScenario { name: name.to_owned(), scenario }),
+        Err(diagnostics) => {
+            Err(LoadError::Refused(InvalidScenario { file: file.to_owned(), diagnostics }))
+        }
     }
 }
 
@@ -270,24 +277,28 @@ mod tests {
             .collect();
         names.sort();
         let built_in: Vec<String> =
-            BUILT_IN.iter().map(|(name, _)| format!("{name}.scenario")).collect();
+            BUILT_IN_SCENARIOS.iter().map(|(name, _)| format!("{name}.scenario")).collect();
         assert_eq!(names, built_in);
-        assert_eq!(all().expect("scenarios").len(), built_in.len());
+        assert_eq!(all_built_in().expect("scenarios").len(), built_in.len());
     }
 
     #[test]
-    fn an_unknown_name_is_answered_with_what_was_meant() {
+    fn an_unknown_name_gets_a_suggestion() {
         let answer = find("walk-1-3-5-31").expect_err("unknown").to_string();
         assert!(answer.contains("did you mean `walk-1-3-5-3-1`?"), "{answer}");
     }
 
     #[test]
     fn a_star_stands_for_any_letters() {
-        assert!(fits("tls-*", "tls-on") && fits("*-*-on", "tls-is-on") && fits("*", "a"));
-        assert!(!fits("tls-*", "no-tls-on") && !fits("*-off", "tls-on"));
-        let found = matching("walk-*").expect("some");
+        assert!(
+            matches_wildcard("tls-*", "tls-on")
+                && matches_wildcard("*-*-on", "tls-is-on")
+                && matches_wildcard("*", "a")
+        );
+        assert!(!matches_wildcard("tls-*", "no-tls-on") && !matches_wildcard("*-off", "tls-on"));
+        let found = find_matching("walk-*").expect("some");
         assert!(found.iter().any(|entry| entry.name == "walk-1-3-5-3-1"));
-        assert!(matching("nothing-*").is_err());
+        assert!(find_matching("nothing-*").is_err());
     }
 
     #[test]

@@ -16,9 +16,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     // If this fails, a simulation reports the error when it starts. Other commands do not need it.
     let _ = simulator::determinism::prepare_process();
-    report_failed_output();
+    install_stdout_panic_hook();
     operator::broken_pipe::exit_quietly();
-    show_logs();
+    init_logging();
     match Cli::try_parse() {
         Ok(cli) => commands::execute(cli),
         Err(error) => {
@@ -30,7 +30,7 @@ fn main() -> ExitCode {
 }
 
 /// Turns the panic of a failed `println!`, such as on a full disk, into an error message.
-fn report_failed_output() {
+fn install_stdout_panic_hook() {
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         let text = panic.payload().downcast_ref::<String>();
@@ -48,7 +48,7 @@ fn report_failed_output() {
 
 /// Prints the logs of the operator and libraries to standard error if `RUST_LOG` is set, with simulated timestamps in a
 /// simulation. The operator's errors are always captured, because they fail the run.
-fn show_logs() {
+fn init_logging() {
     let shown = EnvFilter::try_from_default_env().ok().map(|filter| {
         tracing_subscriber::fmt::layer()
             .with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr()))

@@ -19,7 +19,7 @@ use tracing_subscriber::{
     registry::LookupSpan,
 };
 
-pub use self::plans::{Planned, Plans, take_plans};
+pub use self::plans::{LoggedPlan, LoggedPlans, take_plans};
 
 /// The name of the invariant that is violated when the operator logs an error.
 pub(crate) const LOGS_NO_ERROR: &str = "the operator reports no bug of its own";
@@ -29,15 +29,15 @@ thread_local! {
 }
 
 /// The maximum number of error messages that are captured per thread.
-const ENOUGH: usize = 20;
+const MAX_CAPTURED_ERRORS: usize = 20;
 
 /// A `tracing` layer that captures the operator's errors and plans.
 #[derive(Debug)]
-pub struct Overhear;
+pub struct CaptureLayer;
 
 /// Returns the operator's error messages that were captured on this thread.
 #[must_use]
-pub fn heard() -> Vec<String> {
+pub fn captured_errors() -> Vec<String> {
     HEARD.with_borrow(Clone::clone)
 }
 
@@ -47,17 +47,17 @@ pub fn layer<S>() -> impl Layer<S>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
-    Overhear.with_filter(ErrorsAndPlans)
+    CaptureLayer.with_filter(ErrorAndPlanFilter)
 }
 
-struct ErrorsAndPlans;
+struct ErrorAndPlanFilter;
 
 fn is_captured(metadata: &Metadata<'_>) -> bool {
     metadata.target().starts_with("operator")
-        && (*metadata.level() == Level::ERROR || plans::is_planned(metadata))
+        && (*metadata.level() == Level::ERROR || plans::is_planned_event(metadata))
 }
 
-impl<S> Filter<S> for ErrorsAndPlans {
+impl<S> Filter<S> for ErrorAndPlanFilter {
     fn enabled(&self, metadata: &Metadata<'_>, _: &Context<'_, S>) -> bool {
         is_captured(metadata)
     }
@@ -72,24 +72,24 @@ impl<S> Filter<S> for ErrorsAndPlans {
     }
 }
 
-impl<S: Subscriber> Layer<S> for Overhear {
+impl<S: Subscriber> Layer<S> for CaptureLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         if *event.metadata().level() != Level::ERROR {
             return plans::record(event);
         }
-        let mut text = Text(String::new());
+        let mut text = EventFormatter(String::new());
         event.record(&mut text);
         HEARD.with_borrow_mut(|heard| {
-            if heard.len() < ENOUGH {
+            if heard.len() < MAX_CAPTURED_ERRORS {
                 heard.push(text.0);
             }
         });
     }
 }
 
-struct Text(String);
+struct EventFormatter(String);
 
-impl Visit for Text {
+impl Visit for EventFormatter {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         use fmt::Write;
         // Skip the plan, which is long and available by rerunning with logs. Writing to a `String` cannot fail.
@@ -108,13 +108,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_of_the_operator_is_heard_and_nothing_else_is() {
+    fn only_operator_errors_are_captured() {
         let subscriber = tracing_subscriber::registry().with(layer());
         tracing::subscriber::with_default(subscriber, || {
             tracing::warn!(target: "operator::x", "a warning");
             tracing::error!(target: "kube", "an error from a library");
             tracing::error!(target: "operator::x", plan = "long", finding = 7, "a bug");
         });
-        assert_eq!(heard(), ["a bug finding=7 "]);
+        assert_eq!(captured_errors(), ["a bug finding=7 "]);
     }
 }

@@ -8,17 +8,17 @@ mod untested;
 
 use std::{fmt, time::Duration};
 
-use chaos::{Violation, history::Summary};
+use chaos::{Violation, history::HistorySummary};
 use serde::{Deserialize, Serialize};
 
-pub use self::aspect::Aspect;
-pub use self::remarks::Remarks;
-pub use self::untested::{Untested, WhyUntested};
-use crate::{scenario::run_as::fixed, world::Calls};
+pub use self::aspect::CheckCategory;
+pub use self::remarks::AdapterNotes;
+pub use self::untested::{UntestedFault, UntestedReason};
+use crate::{scenario::run_as::unexpected_pass_message, world::CallCounts};
 
 /// Time after an invariant violation that still belongs to the failure. Campaign runs, truncated scenarios and failure
 /// diagrams extend this far.
-pub(crate) const AFTERWARDS: Duration = Duration::from_secs(3);
+pub(crate) const POST_VIOLATION_PERIOD: Duration = Duration::from_secs(3);
 
 /// The overall result of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ pub enum Verdict {
 }
 
 /// Failure reason under `--strict` for a run in which no client write was acknowledged.
-const NO_WRITE: &str = "no write was acknowledged, so the data checks tested nothing";
+const NO_WRITE_REASON: &str = "no write was acknowledged, so the data checks tested nothing";
 
 /// Exit code for an invalid command line or scenario file, or one that names something missing (`EX_USAGE`).
 pub const EXIT_BAD_INPUT: u8 = 64;
@@ -102,7 +102,7 @@ impl fmt::Display for Verdict {
 
 /// The parameters needed to reproduce a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Subject {
+pub struct RunParameters {
     /// The scenario's name or file path.
     pub scenario: String,
     /// The `--world` that the scenario ran in, such as `sim`.
@@ -116,7 +116,7 @@ pub struct Subject {
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    pub subject: Subject,
+    pub subject: RunParameters,
     pub verdict: Verdict,
     /// The failure reason, if the run did not pass.
     pub reason: Option<String>,
@@ -125,45 +125,45 @@ pub struct Report {
     /// A report for each step that started.
     pub steps: Vec<StepReport>,
     /// Client traffic statistics, or `None` if the scenario has no traffic.
-    pub traffic: Option<Summary>,
+    pub traffic: Option<HistorySummary>,
     /// The invariant violations that were detected.
     pub violations: Vec<Violation>,
     /// Unhealthy status conditions and recent warning events, if the run failed.
     pub said: Vec<String>,
     /// Additional findings, for runs that use an adapter.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub remarks: Option<Remarks>,
+    pub remarks: Option<AdapterNotes>,
     /// Scheduled faults that never triggered.
     pub never_came: Vec<String>,
     /// Faults that tested nothing, with the reason. Includes those in `never_came`.
-    pub untested: Vec<Untested>,
+    pub untested: Vec<UntestedFault>,
     /// Duration on the world's clock, which is virtual in simulation.
-    #[serde(rename = "world_ms", serialize_with = "millis")]
+    #[serde(rename = "world_ms", serialize_with = "serialize_millis")]
     pub took: Duration,
     /// Wall-clock duration.
-    #[serde(rename = "wall_ms", serialize_with = "millis")]
+    #[serde(rename = "wall_ms", serialize_with = "serialize_millis")]
     pub wall: Duration,
     /// Hash of the trace, if the world is deterministic.
     pub trace_hash: Option<String>,
     /// The work done by the simulator, or `None` in real-time worlds.
-    pub effort: Option<Effort>,
+    pub effort: Option<SimulationCost>,
 }
 
 impl Report {
     /// Returns the verdict to aggregate over many runs: a known failure counts as a pass.
     #[must_use]
-    pub fn counted(&self) -> Verdict {
+    pub fn effective_verdict(&self) -> Verdict {
         if self.known.is_some() { Verdict::Pass } else { self.verdict }
     }
 
     /// Applies the scenario's `known to fail` marker: a failure is excused, and an unexpected pass fails. An undecided
     /// run stays undecided.
     #[must_use]
-    pub fn knowing(mut self, known: Option<&str>) -> Self {
+    pub fn with_known_failure(mut self, known: Option<&str>) -> Self {
         let Some(known) = known else { return self };
         if self.verdict == Verdict::Pass {
             self.verdict = Verdict::Liveness;
-            self.reason = Some(fixed(known));
+            self.reason = Some(unexpected_pass_message(known));
         } else if self.verdict != Verdict::Undecided {
             self.known = Some(known.to_owned());
         }
@@ -172,8 +172,9 @@ impl Report {
 
     /// Fails a run that passed although a fault or the traffic tested nothing.
     #[must_use]
-    pub fn strictly(mut self) -> Self {
-        if let (Verdict::Pass, Some(reason)) = (self.verdict, self.not_tested().into_iter().next())
+    pub fn with_strict_checks(mut self) -> Self {
+        if let (Verdict::Pass, Some(reason)) =
+            (self.verdict, self.untested_reasons().into_iter().next())
         {
             self.verdict = Verdict::Liveness;
             self.reason = Some(reason);
@@ -182,23 +183,24 @@ impl Report {
     }
 
     /// One line for each fault that tested nothing, and one for traffic without an acknowledged write.
-    pub(crate) fn not_tested(&self) -> Vec<String> {
-        let no_write = self.traffic.filter(|it| it.acknowledged == 0).map(|_| NO_WRITE.to_owned());
+    pub(crate) fn untested_reasons(&self) -> Vec<String> {
+        let no_write =
+            self.traffic.filter(|it| it.acknowledged == 0).map(|_| NO_WRITE_REASON.to_owned());
         self.untested.iter().map(ToString::to_string).chain(no_write).collect()
     }
 
     /// Returns lines that explain the failure: violated invariants, the cluster's status and adapter notes.
     #[must_use]
     pub fn explanation(&self) -> Vec<String> {
-        let mut lines = explanation(&self.violations, &self.said);
-        lines.extend(self.remarks.iter().flat_map(Remarks::lines));
+        let mut lines = explain_failure(&self.violations, &self.said);
+        lines.extend(self.remarks.iter().flat_map(AdapterNotes::lines));
         lines
     }
 }
 
 /// Formats each violated invariant once, with its count, followed by the status lines in `said`.
 #[must_use]
-pub fn explanation(violations: &[Violation], said: &[String]) -> Vec<String> {
+pub fn explain_failure(violations: &[Violation], said: &[String]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for (index, violation) in violations.iter().enumerate() {
         let is_alike = |other: &&Violation| other.invariant == violation.invariant;
@@ -212,7 +214,7 @@ pub fn explanation(violations: &[Violation], said: &[String]) -> Vec<String> {
             1 => String::new(),
             times => format!(", {times} times in all"),
         };
-        lines.push(format!("rule: {}{again}", violation.rule()));
+        lines.push(format!("rule: {}{again}", violation.describe_invariant()));
     }
     lines.extend(said.iter().cloned());
     lines
@@ -220,7 +222,7 @@ pub fn explanation(violations: &[Violation], said: &[String]) -> Vec<String> {
 
 /// Deterministic measures of a simulation's work: identical for the same build and seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Effort {
+pub struct SimulationCost {
     /// Number of task polls.
     pub polls: u64,
     /// Number of packets sent on the simulated network.
@@ -232,32 +234,32 @@ pub struct Effort {
 pub struct StepReport {
     pub title: String,
     /// Start time, relative to the start of the run.
-    #[serde(rename = "began_ms", serialize_with = "millis")]
+    #[serde(rename = "began_ms", serialize_with = "serialize_millis")]
     pub began: Duration,
     /// Duration on the world's clock, which is virtual in simulation.
-    #[serde(rename = "world_ms", serialize_with = "millis")]
+    #[serde(rename = "world_ms", serialize_with = "serialize_millis")]
     pub took: Duration,
     /// Wall-clock duration.
-    #[serde(rename = "wall_ms", serialize_with = "millis")]
+    #[serde(rename = "wall_ms", serialize_with = "serialize_millis")]
     pub wall: Duration,
     /// The operator's API calls during the step, or `None` if the world does not count them.
-    pub calls: Option<Calls>,
+    pub calls: Option<CallCounts>,
     /// The events of the step, in order.
-    pub timeline: Vec<Moment>,
+    pub timeline: Vec<TimelineEntry>,
     /// The failure reason, if the step failed.
     pub failed: Option<String>,
 }
 
 /// A timestamped line in a step's timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Moment {
+pub struct TimelineEntry {
     /// Time since the start of the run.
-    #[serde(rename = "at_ms", serialize_with = "millis")]
+    #[serde(rename = "at_ms", serialize_with = "serialize_millis")]
     pub at: Duration,
     pub what: String,
 }
 
-fn millis<S: serde::Serializer>(at: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_millis<S: serde::Serializer>(at: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_u64(u64::try_from(at.as_millis()).unwrap_or(u64::MAX))
 }
 
@@ -266,7 +268,7 @@ impl Report {
     /// Returns a passing report for tests.
     pub(crate) fn sample() -> Self {
         Self {
-            subject: Subject {
+            subject: RunParameters {
                 scenario: "walk".to_owned(),
                 world: "sim".to_owned(),
                 seed: 7,
@@ -296,7 +298,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rule_that_is_broken_over_and_over_is_told_once() {
+    fn repeated_violation_is_reported_once() {
         let broken = |(invariant, evidence): (&'static str, &str)| Violation {
             invariant,
             at: Duration::ZERO,
@@ -304,7 +306,7 @@ mod tests {
         };
         let all =
             [("a", "first"), ("b", "second"), ("a", "third"), ("b", "fourth"), ("a", "fifth")];
-        let lines = explanation(&all.map(broken), &[]);
+        let lines = explain_failure(&all.map(broken), &[]);
         let [a, also, b] = &lines[..] else { panic!("{lines:?}") };
         assert!(a.ends_with("3 times in all") && b.ends_with("2 times in all"), "{lines:?}");
         assert_eq!(also, "also: second");
@@ -319,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_runs_the_worst_counts() {
+    fn worse_returns_more_severe_verdict() {
         assert_eq!(Verdict::Pass.worse(Verdict::Liveness), Verdict::Liveness);
         assert_eq!(Verdict::Safety.worse(Verdict::Crash), Verdict::Safety);
         assert_eq!(Verdict::Pass.worse(Verdict::Undecided), Verdict::Undecided);
@@ -329,6 +331,9 @@ mod tests {
     #[test]
     fn a_known_failure_does_not_excuse_an_undecided_run() {
         let report = Report { verdict: Verdict::Undecided, ..Report::sample() };
-        assert_eq!(report.knowing(Some("a bug")).counted(), Verdict::Undecided);
+        assert_eq!(
+            report.with_known_failure(Some("a bug")).effective_verdict(),
+            Verdict::Undecided
+        );
     }
 }

@@ -27,7 +27,7 @@ fn quote(word: &str) -> String {
 pub fn split(line: &str) -> Result<Vec<String>, &'static str> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
-    let line = text::line_for_shell(line);
+    let line = text::normalize_shell_line(line);
     let mut chars = line.chars();
     while let Some(c) = chars.next() {
         match c {
@@ -57,13 +57,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plain_words_stay_plain() {
+    fn safe_arguments_are_not_quoted() {
         let words = ["run", "walk-1", "--seed", "7"].map(str::to_owned);
         assert_eq!(join(&words), "run walk-1 --seed 7");
     }
 
     #[test]
-    fn a_line_from_a_document_splits_as_it_was_typed() {
+    fn split_normalises_typographic_characters() {
         let pasted = "run\u{a0}\u{2018}a b.scenario\u{2019} \u{2014}seed 7";
         let words = ["run", "a b.scenario", "--seed", "7"].map(str::to_owned);
         assert_eq!(split(pasted), Ok(words.to_vec()));
@@ -71,7 +71,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_joined_splits_into_the_same_words(
+        fn join_and_split_round_trip(
             words in proptest::collection::vec("[ -~é“”‘’—\u{a0}\u{200b}]{0,8}", 0..6),
         ) {
             prop_assert_eq!(split(&join(&words)), Ok(words));

@@ -17,16 +17,16 @@ use tokio::{
 };
 
 /// Environment variable that tells a real-time run to exit when its parent process does.
-pub(crate) const ENDS_WITH_ITS_PARENT: &str = "SCENARIOS_ENDS_WITH_ITS_PARENT";
+pub(crate) const EXIT_WITH_PARENT_ENV: &str = "SCENARIOS_ENDS_WITH_ITS_PARENT";
 
 /// A shell reports death by a signal as this base plus the signal number.
-const ENDED_BY: u8 = 128;
+const SIGNAL_EXIT_BASE: u8 = 128;
 
 /// Signals within this period count as one, because `timeout` signals a process and then its process group.
-const ONE_REQUEST: Duration = Duration::from_secs(1);
+const DEBOUNCE_PERIOD: Duration = Duration::from_secs(1);
 
 /// The number of the first signal received, or 0 if there was none.
-static RECEIVED: AtomicU8 = AtomicU8::new(0);
+static FIRST_SIGNAL: AtomicU8 = AtomicU8::new(0);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StopSignal {
@@ -38,7 +38,7 @@ impl StopSignal {
     /// Returns the exit code that a shell reports for a process killed by this signal.
     #[must_use]
     pub fn exit_code(self) -> u8 {
-        ENDED_BY + self as u8
+        SIGNAL_EXIT_BASE + self as u8
     }
 }
 
@@ -54,7 +54,7 @@ impl fmt::Display for StopSignal {
 /// Returns the first stop signal that this process received, if any.
 #[must_use]
 pub fn received() -> Option<StopSignal> {
-    let number = RECEIVED.load(Ordering::Relaxed);
+    let number = FIRST_SIGNAL.load(Ordering::Relaxed);
     [StopSignal::Interrupt, StopSignal::Terminate].into_iter().find(|it| *it as u8 == number)
 }
 
@@ -63,17 +63,17 @@ pub fn received() -> Option<StopSignal> {
 /// # Errors
 ///
 /// Fails if the handlers cannot be installed. Signals then keep their default action.
-pub fn listen() -> io::Result<()> {
+pub fn install_handlers() -> io::Result<()> {
     let runtime = runtime::Builder::new_current_thread().enable_io().build()?;
     let inside = runtime.enter();
     let interrupt = signal(SignalKind::interrupt())?;
     let terminate = signal(SignalKind::terminate())?;
     drop(inside);
-    thread::spawn(move || runtime.block_on(hear(interrupt, terminate)));
+    thread::spawn(move || runtime.block_on(handle_signals(interrupt, terminate)));
     Ok(())
 }
 
-async fn hear(mut interrupt: Signal, mut terminate: Signal) {
+async fn handle_signals(mut interrupt: Signal, mut terminate: Signal) {
     let mut first = None;
     loop {
         let signal = tokio::select! {
@@ -82,8 +82,8 @@ async fn hear(mut interrupt: Signal, mut terminate: Signal) {
         };
         let first = *first.get_or_insert(wall_time());
         if received().is_none() {
-            RECEIVED.store(signal as u8, Ordering::Relaxed);
-        } else if wall_time() - first > ONE_REQUEST {
+            FIRST_SIGNAL.store(signal as u8, Ordering::Relaxed);
+        } else if wall_time() - first > DEBOUNCE_PERIOD {
             std::process::exit(signal.exit_code().into());
         }
     }

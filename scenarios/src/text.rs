@@ -8,7 +8,7 @@ use std::{fs, io, path::Path};
 
 /// An error reading or decoding a text file.
 #[derive(Debug, thiserror::Error)]
-pub enum NotText {
+pub enum ReadTextError {
     /// The file cannot be read.
     #[error(transparent)]
     Unreadable(#[from] io::Error),
@@ -25,7 +25,7 @@ pub enum NotText {
 /// # Errors
 ///
 /// See [`ReadTextError`].
-pub fn read(path: &Path) -> Result<String, NotText> {
+pub fn read_file(path: &Path) -> Result<String, ReadTextError> {
     decode(&fs::read(path)?)
 }
 
@@ -34,31 +34,31 @@ pub fn read(path: &Path) -> Result<String, NotText> {
 /// # Errors
 ///
 /// Returns [`ReadTextError::Encoding`] for any other encoding.
-pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
-    Ok(decoded(bytes)?.replace("\r\n", "\n").replace('\r', "\n"))
+pub fn decode(bytes: &[u8]) -> Result<String, ReadTextError> {
+    Ok(decode_unicode(bytes)?.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
-fn decoded(bytes: &[u8]) -> Result<String, NotText> {
+fn decode_unicode(bytes: &[u8]) -> Result<String, ReadTextError> {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let units = bytes.as_chunks().0.iter().copied().map(unit);
         String::from_utf16_lossy(&units.collect::<Vec<u16>>())
     };
     match bytes {
-        [0xef, 0xbb, 0xbf, text @ ..] => utf8(text),
+        [0xef, 0xbb, 0xbf, text @ ..] => decode_utf8(text),
         [0xff, 0xfe, text @ ..] => Ok(utf16(text, u16::from_le_bytes)),
         [0xfe, 0xff, text @ ..] => Ok(utf16(text, u16::from_be_bytes)),
         // Without a BOM, a zero byte identifies UTF-16: the files never contain NUL characters.
         [first, 0, ..] if *first != 0 => Ok(utf16(bytes, u16::from_le_bytes)),
         [0, second, ..] if *second != 0 => Ok(utf16(bytes, u16::from_be_bytes)),
-        text => utf8(text),
+        text => decode_utf8(text),
     }
 }
 
-fn utf8(bytes: &[u8]) -> Result<String, NotText> {
+fn decode_utf8(bytes: &[u8]) -> Result<String, ReadTextError> {
     let text = std::str::from_utf8(bytes).map_err(|wrong| {
         let before = bytes.iter().take(wrong.valid_up_to());
         let line = before.filter(|byte| **byte == b'\n').count() + 1;
-        NotText::Encoding { line }
+        ReadTextError::Encoding { line }
     })?;
     Ok(text.to_owned())
 }
@@ -75,7 +75,7 @@ fn is_invisible(c: char) -> bool {
 
 /// Returns the ASCII quote that corresponds to `c`, or `None` if `c` is not a quote.
 #[must_use]
-pub fn plain_quote(c: char) -> Option<char> {
+pub fn to_ascii_quote(c: char) -> Option<char> {
     match c {
         '"' | '\u{201c}'..='\u{201f}' | '\u{ab}' | '\u{bb}' => Some('"'),
         '\'' | '\u{2018}'..='\u{201b}' | '\u{2039}' | '\u{203a}' => Some('\''),
@@ -85,13 +85,13 @@ pub fn plain_quote(c: char) -> Option<char> {
 
 /// Replaces the typographic quotes, spaces and dashes in a pasted shell command with their ASCII forms.
 #[must_use]
-pub fn line_for_shell(line: &str) -> String {
+pub fn normalize_shell_line(line: &str) -> String {
     let mut plain = String::with_capacity(line.len());
     // The open quote, and whether it was typographic (a typographic quote may then close it).
     let mut open: Option<(char, bool)> = None;
     let mut chars = line.chars().peekable();
     while let Some(c) = chars.next() {
-        match (open, plain_quote(c)) {
+        match (open, to_ascii_quote(c)) {
             (Some((quote, typographic)), found) => {
                 let closes = c == quote || typographic && found == Some(quote);
                 plain.push(if closes { quote } else { c });
@@ -104,7 +104,7 @@ pub fn line_for_shell(line: &str) -> String {
             (None, None) if c == '\\' => {
                 let escaped = chars.next();
                 plain.push(c);
-                plain.extend(escaped.map(|it| plain_quote(it).unwrap_or(it)));
+                plain.extend(escaped.map(|it| to_ascii_quote(it).unwrap_or(it)));
             }
             (None, None) if is_invisible(c) => {}
             (None, None) if c.is_whitespace() && !c.is_ascii() => plain.push(' '),
@@ -126,8 +126,8 @@ pub fn line_for_shell(line: &str) -> String {
 /// Applies [`normalize_shell_line`] to each line separately, so that an apostrophe in a comment does not quote the next
 /// lines.
 #[must_use]
-pub fn lines_for_shell(text: &str) -> String {
-    let lines = text.split_inclusive('\n').map(line_for_shell);
+pub fn normalize_shell_script(text: &str) -> String {
+    let lines = text.split_inclusive('\n').map(normalize_shell_line);
     lines.collect()
 }
 
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_for_a_shell_is_as_it_was_typed() {
+    fn normalizes_pasted_shell_lines() {
         let typed = "docker stop --time 0 \"$NODE\" 'a b'";
         for pasted in [
             typed,
@@ -144,20 +144,20 @@ mod tests {
             "docker\u{a0}stop \u{2013}time 0 \u{201e}$NODE\u{201c} \u{201a}a b\u{2018}\u{200b}",
             "\u{feff}docker stop --time 0 \u{ab}$NODE\u{bb} 'a b'",
         ] {
-            assert_eq!(line_for_shell(pasted), typed);
+            assert_eq!(normalize_shell_line(pasted), typed);
         }
     }
 
     #[test]
-    fn what_stands_in_quotes_is_meant() {
+    fn quoted_text_is_preserved() {
         let text = "echo \"a \u{201c}word\u{201d}\" 'it\u{2019}s \u{2014}so'\n# don't\necho 1 \u{2013} 2\n";
-        assert_eq!(lines_for_shell(text), text);
+        assert_eq!(normalize_shell_script(text), text);
         let pasted = "echo \u{201c}it\u{2019}s\u{201d} \\\u{2019}";
-        assert_eq!(line_for_shell(pasted), "echo \"it\u{2019}s\" \\'");
+        assert_eq!(normalize_shell_line(pasted), "echo \"it\u{2019}s\" \\'");
     }
 
     #[test]
-    fn a_text_is_the_same_however_it_was_saved() {
+    fn decodes_all_encodings_and_line_endings() {
         let text = "cluster demo: size 3, version 3.5.21\n# Gr\u{fc}\u{df}e\n";
         let units = || text.encode_utf16();
         let marked = |mark: &[u8], bytes: Vec<u8>| [mark, &bytes].concat();
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn another_code_page_is_refused_with_the_line() {
+    fn rejects_other_encodings_with_line_number() {
         let refused = decode(b"one\ntwo \x93quoted\x94\n").expect_err("Windows-1252");
         assert!(refused.to_string().contains("line 2"), "{refused}");
     }

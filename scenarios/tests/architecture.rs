@@ -6,7 +6,7 @@ use std::{
 };
 
 /// Returns the top-level modules that `file` references through `crate::`, ignoring test code.
-fn used(file: &Path) -> Vec<String> {
+fn imported_modules(file: &Path) -> Vec<String> {
     let code = fs::read_to_string(file).expect("a source file");
     let code = code.split("#[cfg(test)]").next().unwrap_or_default();
     let lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));
@@ -15,7 +15,7 @@ fn used(file: &Path) -> Vec<String> {
     for rest in code.split("crate::").skip(1) {
         match rest.strip_prefix('{') {
             None => used.push(first_word(rest)),
-            Some(list) => used.extend(items(list)),
+            Some(list) => used.extend(use_list_roots(list)),
         }
     }
     used.retain(|name| !name.is_empty());
@@ -23,7 +23,7 @@ fn used(file: &Path) -> Vec<String> {
 }
 
 /// Returns the first path segment of each item in a `use` list, up to the closing brace.
-fn items(list: &str) -> Vec<String> {
+fn use_list_roots(list: &str) -> Vec<String> {
     let (mut depth, mut item, mut found) = (0, String::new(), Vec::new());
     for letter in list.chars() {
         match letter {
@@ -44,14 +44,14 @@ fn first_word(text: &str) -> String {
     letters.take_while(|it| it.is_alphanumeric() || *it == '_').collect()
 }
 
-fn sources(folder: &Path) -> Vec<PathBuf> {
+fn source_files(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).expect("a folder");
     let paths = entries.map(|entry| entry.expect("an entry").path());
-    paths.flat_map(|path| if path.is_dir() { sources(&path) } else { vec![path] }).collect()
+    paths.flat_map(|path| if path.is_dir() { source_files(&path) } else { vec![path] }).collect()
 }
 
 /// Asserts that the imports of `package` follow its layer diagram in `ARCHITECTURE.md`.
-fn check(package: &str) {
+fn assert_layering(package: &str) {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..");
     let page = fs::read_to_string(root.join("ARCHITECTURE.md")).expect("the architecture");
     let drawing = page.split(&format!("```modules of {package}\n")).nth(1).expect("the drawing");
@@ -61,7 +61,7 @@ fn check(package: &str) {
     let row = |module: &str| rows.iter().position(|row| row.contains(&module));
     let folder = root.join(package).join("src");
     let mut uses = 0;
-    let code = sources(&folder);
+    let code = source_files(&folder);
     for file in code.iter().filter(|it| !it.ends_with("tests.rs")) {
         let path = file.strip_prefix(&folder).expect("below the folder");
         let path = path.to_string_lossy().into_owned();
@@ -72,7 +72,7 @@ fn check(package: &str) {
         }
         let own = row(module)
             .unwrap_or_else(|| panic!("{module} is missing from the diagram in ARCHITECTURE.md"));
-        for used in used(file).iter().filter(|used| *used != module) {
+        for used in imported_modules(file).iter().filter(|used| *used != module) {
             let below = row(used).is_some_and(|used| used > own);
             assert!(below, "{path} uses {used}, which is not below {module}");
             uses += 1;
@@ -82,11 +82,11 @@ fn check(package: &str) {
 }
 
 #[test]
-fn the_operator_is_as_it_is_drawn() {
-    check("operator");
+fn operator_modules_follow_the_layer_diagram() {
+    assert_layering("operator");
 }
 
 #[test]
-fn scenarios_are_as_they_are_drawn() {
-    check("scenarios");
+fn scenarios_modules_follow_the_layer_diagram() {
+    assert_layering("scenarios");
 }

@@ -5,7 +5,7 @@ use std::{io::Write, process::Command};
 
 use serde_json::Value;
 
-const STORY: &str = r#"
+const MEMORY_LIMIT_SCENARIO: &str = r#"
 cluster demo: size 1, version 3.5.21, volumes deleted with it
 traffic: 10 puts and 10 reads per second over 5 keys
 
@@ -21,7 +21,7 @@ step "change"
 "#;
 
 /// Scenario: one member is partitioned from the others during a backup.
-const BACKUP: &str = r#"
+const BACKUP_SCENARIO: &str = r#"
 cluster demo: size 3, version 3.5.21, volumes deleted with it
 traffic: 10 puts and 10 reads per second over 5 keys
 
@@ -43,7 +43,7 @@ step "and back"
 "#;
 
 /// Scenario: a cluster enables client TLS while plaintext clients are connected.
-const TLS: &str = r#"
+const ENABLE_TLS_SCENARIO: &str = r#"
 cluster demo: size 3, version 3.6.17, volumes deleted with it
 traffic: 20 puts and 20 reads per second over 5 keys
 
@@ -60,7 +60,7 @@ step "over TLS as well"
 "#;
 
 /// Scenario: the CA is replaced by deleting its Secret, as after a key compromise.
-const AUTHORITY: &str = r#"
+const CA_ROTATION_SCENARIO: &str = r#"
 cluster demo: size 3, version 3.6.17, volumes deleted with it
 clients connect over TLS
 
@@ -75,7 +75,7 @@ step "another authority"
 "#;
 
 /// Scenario: a cluster is restored in place from its backup and keeps serving.
-const BACK: &str = r#"
+const IN_PLACE_RESTORE_SCENARIO: &str = r#"
 cluster demo: size 1, version 3.6.17, volumes deleted with it
 traffic: 10 puts and 4 reads per second over 5 keys
 
@@ -95,7 +95,7 @@ step "and back"
 "#;
 
 /// Scenario: a cluster is backed up twice, deleted and recreated from a backup.
-const TWO: &str = r#"
+const TWO_BACKUPS_SCENARIO: &str = r#"
 cluster demo: size 1, version 3.6.17, volumes deleted with it
 traffic: 4 puts and 4 reads per second over 5 keys
 
@@ -118,7 +118,7 @@ step "and back"
 "#;
 
 /// Scenario: point-in-time recovery of a cluster while one member is partitioned.
-const MOMENT: &str = r#"
+const POINT_IN_TIME_SCENARIO: &str = r#"
 cluster demo: size 3, version 3.6.17, volumes deleted with it
 traffic: 10 puts and 4 reads per second over 5 keys
 
@@ -141,7 +141,7 @@ step "back to the moment before"
 "#;
 
 /// Scenario: two point-in-time recoveries to the same target.
-const TWICE: &str = r#"
+const REPEATED_RESTORE_SCENARIO: &str = r#"
 cluster demo: size 1, version 3.6.17, volumes deleted with it
 traffic: 4 puts and 4 reads per second over 5 keys
 
@@ -168,10 +168,10 @@ step "and back again"
 
 /// Scenario: point-in-time recovery after a quorum recovery, in which the surviving member reuses the lost revision
 /// numbers.
-const SURVIVOR: &str = include_str!("../files/back-after-a-recovery.scenario");
+const QUORUM_RECOVERY_SCENARIO: &str = include_str!("../files/back-after-a-recovery.scenario");
 
 /// Scenario: drills (restore tests) verify the backups and the writes archived between them.
-const PROVEN: &str = r#"
+const LOG_DRILL_SCENARIO: &str = r#"
 cluster demo: size 1, version 3.6.17, volumes deleted with it
 traffic: 1 puts and 1 reads per second over 5 keys
 
@@ -193,7 +193,7 @@ step "every write is stored, and proven"
 "#;
 
 /// Scenario: two consecutive drills (restore tests).
-const DRILLED: &str = r#"
+const TWO_DRILLS_SCENARIO: &str = r#"
 cluster demo: size 1, version 3.6.17, volumes deleted with it
 
 step "proven twice"
@@ -206,7 +206,7 @@ step "proven twice"
 
 /// Scenario: a cluster is created while the volumes of a deleted cluster with the same name are retained, and the user
 /// has not approved ignoring them.
-const KEPT: &str = r#"
+const RETAINED_VOLUMES_SCENARIO: &str = r#"
 cluster demo: size 1, version 3.6.17
 traffic: 4 puts and 4 reads per second over 5 keys
 
@@ -224,7 +224,7 @@ step "and one of its name"
 "#;
 
 /// Runs a scenario, optionally with a planted bug, and returns its JSON report.
-fn run(story: &str, planted: Option<&str>) -> Value {
+fn run_scenario(story: &str, planted: Option<&str>) -> Value {
     let mut file = tempfile::NamedTempFile::with_suffix(".scenario").expect("a file");
     file.write_all(story.as_bytes()).expect("written");
     let ran = Command::new(env!("CARGO_BIN_EXE_scenarios"))
@@ -239,185 +239,229 @@ fn run(story: &str, planted: Option<&str>) -> Value {
 }
 
 /// Runs a scenario and returns the names of the violated invariants.
-fn broken(story: &str, planted: Option<&str>) -> Vec<String> {
-    let run = run(story, planted);
+fn violated_invariants(story: &str, planted: Option<&str>) -> Vec<String> {
+    let run = run_scenario(story, planted);
     let violations = run["violations"].as_array();
     let violations = violations.expect("a list").iter();
     let names = violations.filter_map(|it| it["invariant"].as_str());
     names.map(str::to_owned).collect()
 }
 
-fn breaks(story: &str, planted: &str, rule: &str) {
-    let broken = broken(story, Some(planted));
+fn assert_violates(story: &str, planted: &str, rule: &str) {
+    let broken = violated_invariants(story, Some(planted));
     assert!(broken.iter().any(|it| it == rule), "{planted}: {broken:?}");
 }
 
 #[test]
-fn the_good_operator_breaks_none() {
-    for story in [STORY, BACKUP, TLS, AUTHORITY, BACK, TWO, KEPT, DRILLED] {
-        let run = run(story, None);
+fn real_operator_passes_all_scenarios() {
+    for story in [
+        MEMORY_LIMIT_SCENARIO,
+        BACKUP_SCENARIO,
+        ENABLE_TLS_SCENARIO,
+        CA_ROTATION_SCENARIO,
+        IN_PLACE_RESTORE_SCENARIO,
+        TWO_BACKUPS_SCENARIO,
+        RETAINED_VOLUMES_SCENARIO,
+        TWO_DRILLS_SCENARIO,
+    ] {
+        let run = run_scenario(story, None);
         assert_eq!(run["verdict"], "pass", "{run}");
     }
 }
 
 #[test]
-fn the_volume_of_a_member_that_is_still_one() {
-    breaks(STORY, "claim-of-a-member", "no copy of the data is taken away that is needed");
-    breaks(STORY, "claim-of-a-member", "no volume is deleted that has what no other has");
+fn detects_deleted_volume_of_a_current_member() {
+    assert_violates(
+        MEMORY_LIMIT_SCENARIO,
+        "claim-of-a-member",
+        "no copy of the data is taken away that is needed",
+    );
+    assert_violates(
+        MEMORY_LIMIT_SCENARIO,
+        "claim-of-a-member",
+        "no volume is deleted that has what no other has",
+    );
 }
 
 #[test]
-fn a_cluster_that_is_made_anew() {
-    breaks(STORY, "made-anew", "no empty cluster takes the place of one with data");
+fn detects_cluster_recreated_without_its_data() {
+    assert_violates(
+        MEMORY_LIMIT_SCENARIO,
+        "made-anew",
+        "no empty cluster takes the place of one with data",
+    );
 }
 
 #[test]
-fn an_object_of_somebody_else() {
-    breaks(STORY, "adopts-anything", "what belongs to somebody else is left alone");
+fn detects_adoption_of_an_unowned_object() {
+    assert_violates(
+        MEMORY_LIMIT_SCENARIO,
+        "adopts-anything",
+        "what belongs to somebody else is left alone",
+    );
 }
 
-fn fails(story: &str, planted: &str, expectation: &str) {
-    let run = run(story, Some(planted));
+fn assert_fails_expectation(story: &str, planted: &str, expectation: &str) {
+    let run = run_scenario(story, Some(planted));
     let reason = run["reason"].as_str().expect("a reason");
     assert!(reason.contains(expectation), "{planted}: {reason}");
 }
 
 #[test]
-fn a_backup_that_lacks_what_was_acknowledged() {
-    breaks(BACKUP, "reads-any-member", PROMISE);
+fn detects_backup_without_acknowledged_writes() {
+    assert_violates(BACKUP_SCENARIO, "reads-any-member", BACKUP_CONTENT_INVARIANT);
 }
 
 #[test]
-fn members_that_do_not_trust_each_other() {
-    fails(AUTHORITY, "signed-before-trusted", "3 members");
+fn detects_certificate_used_before_its_ca_is_trusted() {
+    assert_fails_expectation(CA_ROTATION_SCENARIO, "signed-before-trusted", "3 members");
 }
 
 #[test]
-fn members_that_are_told_of_an_address_where_nobody_listens() {
-    fails(TLS, "address-before-listener", "progressing is false");
+fn detects_address_advertised_before_its_listener() {
+    assert_fails_expectation(
+        ENABLE_TLS_SCENARIO,
+        "address-before-listener",
+        "progressing is false",
+    );
 }
 
 #[test]
-fn clients_that_are_refused_before_they_have_moved() {
-    fails(TLS, "locks-clients-out", "no write stalled");
+fn detects_plaintext_clients_locked_out_early() {
+    assert_fails_expectation(ENABLE_TLS_SCENARIO, "locks-clients-out", "no write stalled");
 }
 
 #[test]
-fn a_backup_that_is_noted_down_too_early() {
-    breaks(BACKUP, "notes-down-first", "what counts as a backup is whole");
+fn detects_manifest_written_before_the_snapshot() {
+    assert_violates(BACKUP_SCENARIO, "notes-down-first", "what counts as a backup is whole");
 }
 
 #[test]
-fn a_restore_after_which_revisions_go_back() {
-    breaks(BACKUP, "revisions-go-back", "revisions go on after a restore");
+fn detects_revision_decrease_after_a_restore() {
+    assert_violates(BACKUP_SCENARIO, "revisions-go-back", "revisions go on after a restore");
 }
 
-const PROMISE: &str = "a backup has what it promises";
+const BACKUP_CONTENT_INVARIANT: &str = "a backup has what it promises";
 
 #[test]
-fn a_backup_of_what_was_there_that_has_what_was_restored() {
-    breaks(BACK, "backed-up-too-late", PROMISE);
-}
-
-#[test]
-fn a_backup_that_is_called_complete_before_it_is() {
-    breaks(BACK, "complete-when-it-begins", PROMISE);
+fn detects_pre_restore_backup_taken_too_late() {
+    assert_violates(IN_PLACE_RESTORE_SCENARIO, "backed-up-too-late", BACKUP_CONTENT_INVARIANT);
 }
 
 #[test]
-fn a_backup_that_took_the_place_of_all_others() {
-    breaks(TWO, "one-backup-for-all", PROMISE);
+fn detects_backup_marked_complete_too_early() {
+    assert_violates(IN_PLACE_RESTORE_SCENARIO, "complete-when-it-begins", BACKUP_CONTENT_INVARIANT);
 }
 
 #[test]
-fn a_backup_that_nobody_hears_of() {
-    fails(TWO, "no-word-of-backups", "a complete backup");
+fn detects_backup_that_replaces_earlier_backups() {
+    assert_violates(TWO_BACKUPS_SCENARIO, "one-backup-for-all", BACKUP_CONTENT_INVARIANT);
 }
 
 #[test]
-fn backups_that_go_with_their_cluster() {
-    fails(TWO, "backups-go-with-the-cluster", "1 member");
+fn detects_backup_that_is_never_reported() {
+    assert_fails_expectation(TWO_BACKUPS_SCENARIO, "no-word-of-backups", "a complete backup");
 }
 
 #[test]
-fn the_youngest_backup_in_place_of_the_one_that_is_named() {
+fn detects_backups_deleted_with_their_cluster() {
+    assert_fails_expectation(TWO_BACKUPS_SCENARIO, "backups-go-with-the-cluster", "1 member");
+}
+
+#[test]
+fn detects_restore_of_the_latest_instead_of_the_named_backup() {
     // The agent fetches the wrong backup, and the operator's unmodified code rejects it.
-    fails(BACK, "latest-of-anybody", "the cluster is restored");
+    assert_fails_expectation(
+        IN_PLACE_RESTORE_SCENARIO,
+        "latest-of-anybody",
+        "the cluster is restored",
+    );
 }
 
 #[test]
-fn a_word_that_counts_again_and_again() {
-    let run = run(BACK, Some("restored-for-ever"));
+fn detects_restore_request_applied_repeatedly() {
+    let run = run_scenario(IN_PLACE_RESTORE_SCENARIO, Some("restored-for-ever"));
     assert_ne!(run["verdict"], "pass", "{run}");
 }
 
 #[test]
-fn a_cluster_that_begins_beside_volumes_that_are_kept() {
-    fails(KEPT, "takes-its-own-advice", "EarlierClusterKept");
+fn detects_bootstrap_despite_retained_volumes() {
+    assert_fails_expectation(
+        RETAINED_VOLUMES_SCENARIO,
+        "takes-its-own-advice",
+        "EarlierClusterKept",
+    );
 }
 
 #[test]
-fn drills_that_never_come() {
-    fails(DRILLED, "no-word-of-backups", "a drill passes within 5m");
+fn detects_drills_that_never_run() {
+    assert_fails_expectation(TWO_DRILLS_SCENARIO, "no-word-of-backups", "a drill passes within 5m");
 }
 
 #[test]
 fn a_drill_that_has_passed_does_not_count_again() {
-    let run = run(&DRILLED.replace("within 3m", "within 30s"), None);
+    let run = run_scenario(&TWO_DRILLS_SCENARIO.replace("within 3m", "within 30s"), None);
     let reason = run["reason"].as_str().expect("a reason");
     assert!(reason.contains("a drill passes within 30s"), "{reason}");
 }
 
-const MOMENT_IS_BACK: &str = "the cluster is restored";
+const RESTORED_EXPECTATION: &str = "the cluster is restored";
 
 #[test]
-fn a_moment_that_comes_back_with_what_was_written_later() {
-    fails(MOMENT, "later-than-asked", MOMENT_IS_BACK);
+fn detects_restore_past_the_target() {
+    assert_fails_expectation(POINT_IN_TIME_SCENARIO, "later-than-asked", RESTORED_EXPECTATION);
 }
 
 #[test]
-fn writes_that_were_stored_without_their_leases() {
-    fails(MOMENT, "forgets-leases", MOMENT_IS_BACK);
+fn detects_writes_archived_without_leases() {
+    assert_fails_expectation(POINT_IN_TIME_SCENARIO, "forgets-leases", RESTORED_EXPECTATION);
 }
 
 #[test]
-fn transactions_of_which_half_was_stored() {
-    fails(MOMENT, "half-a-revision", MOMENT_IS_BACK);
+fn detects_partially_archived_transactions() {
+    assert_fails_expectation(POINT_IN_TIME_SCENARIO, "half-a-revision", RESTORED_EXPECTATION);
 }
 
 #[test]
-fn writes_that_were_never_stored() {
-    fails(MOMENT, "passes-over-gaps", MOMENT_IS_BACK);
+fn detects_gaps_in_the_archived_log() {
+    assert_fails_expectation(POINT_IN_TIME_SCENARIO, "passes-over-gaps", RESTORED_EXPECTATION);
 }
 
 #[test]
-fn writes_that_a_member_never_heard_of() {
-    breaks(MOMENT, "follows-any-member", PROMISE);
+fn detects_archiving_from_a_partitioned_member() {
+    assert_violates(POINT_IN_TIME_SCENARIO, "follows-any-member", BACKUP_CONTENT_INVARIANT);
 }
 
 #[test]
-fn writes_that_were_stored_in_another_order() {
+fn detects_writes_archived_out_of_order() {
     // Which drills replay the log depends on the keys written, so try several key counts. The single writer owns every
     // fourth key.
     let keys = [9, 13, 17, 21, 5].into_iter();
-    let mut stories = keys.map(|keys| PROVEN.replace("5 keys", &format!("{keys} keys")));
+    let mut stories =
+        keys.map(|keys| LOG_DRILL_SCENARIO.replace("5 keys", &format!("{keys} keys")));
     let rule = "what was backed up can be restored".to_owned();
-    assert!(stories.any(|story| broken(&story, Some("in-another-order")).contains(&rule)));
+    assert!(
+        stories.any(|story| violated_invariants(&story, Some("in-another-order")).contains(&rule))
+    );
 }
 
 #[test]
-fn writes_of_before_a_recovery_among_those_since() {
-    fails(SURVIVOR, "one-history-for-all", MOMENT_IS_BACK);
+fn detects_mixed_logs_from_before_and_after_quorum_recovery() {
+    assert_fails_expectation(QUORUM_RECOVERY_SCENARIO, "one-history-for-all", RESTORED_EXPECTATION);
 }
 
 #[test]
-fn a_full_backup_that_went_before_its_moments() {
-    breaks(MOMENT, "one-backup-for-all", PROMISE);
+fn detects_deleted_base_backup_of_a_restore_target() {
+    assert_violates(POINT_IN_TIME_SCENARIO, "one-backup-for-all", BACKUP_CONTENT_INVARIANT);
 }
 
 #[test]
-fn a_second_way_back_that_takes_revisions_back() {
-    let good = run(TWICE, None);
+fn detects_revision_decrease_after_a_second_restore() {
+    let good = run_scenario(REPEATED_RESTORE_SCENARIO, None);
     assert_eq!(good["verdict"], "pass", "{good}");
-    breaks(TWICE, "same-distance-again", "revisions go on after a restore");
+    assert_violates(
+        REPEATED_RESTORE_SCENARIO,
+        "same-distance-again",
+        "revisions go on after a restore",
+    );
 }

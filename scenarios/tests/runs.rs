@@ -2,20 +2,20 @@
 
 use std::{collections::BTreeSet, fs, process::Command};
 
-use chaos::history::linearizable::Budget;
-use scenarios::{report::Verdict, scenario::parse, sim, worlds::Request};
+use chaos::history::linearizable::SearchBudget;
+use scenarios::{report::Verdict, scenario::parse, sim, worlds::RunRequest};
 use serde_json::Value;
 
 /// Runs a scenario that creates three members and then executes `lines`. Returns the JSON report of each run.
-fn runs(lines: &str, options: &[&str]) -> Vec<Value> {
+fn run_steps(lines: &str, options: &[&str]) -> Vec<Value> {
     let text = format!(
         "cluster demo: size 3, version 3.5.21\ntraffic: 4 puts and 0 reads per second over 4 keys\n\
          step \"a\"\ncreate the cluster\nexpect 3 members\nstep \"b\"\n{lines}\n"
     );
-    runs_of(&text, options)
+    run_scenario_text(&text, options)
 }
 
-fn runs_of(text: &str, options: &[&str]) -> Vec<Value> {
+fn run_scenario_text(text: &str, options: &[&str]) -> Vec<Value> {
     let file = tempfile::NamedTempFile::new().expect("a file");
     fs::write(file.path(), text).expect("written");
     let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
@@ -26,14 +26,14 @@ fn runs_of(text: &str, options: &[&str]) -> Vec<Value> {
     document["runs"].as_array().expect("runs").clone()
 }
 
-fn run(lines: &str) -> Value {
-    runs(lines, &["--strict"]).remove(0)
+fn run_steps_strict(lines: &str) -> Value {
+    run_steps(lines, &["--strict"]).remove(0)
 }
 
 #[test]
-fn a_member_with_other_data_is_found() {
+fn diverged_member_data_is_detected() {
     let same = "expect all members have the same data";
-    let run = run(&format!(
+    let run = run_steps_strict(&format!(
         "wait 2s\n{same}\nstep \"c\"\nflip a bit in the database of member 1\n{same}"
     ));
     assert_eq!(run["verdict"], "safety", "{run}");
@@ -41,9 +41,9 @@ fn a_member_with_other_data_is_found() {
 }
 
 #[test]
-fn no_pod_is_made_while_writes_are_refused() {
+fn no_pod_is_created_while_writes_are_rejected() {
     for who in ["a webhook", "the API server"] {
-        let run = run(&format!(
+        let run = run_steps_strict(&format!(
             "let {who} refuse writes for 11s\ndelete the pod of member 2\nwait 10s\nstep \"c\"\nexpect 3 members"
         ));
         let meanwhile = run["steps"][1]["timeline"].to_string();
@@ -56,7 +56,7 @@ fn no_pod_is_made_while_writes_are_refused() {
 fn a_link_is_cut_both_ways_and_nothing_else() {
     let trace = tempfile::NamedTempFile::new().expect("a file");
     let lines = "cut the link between demo-0 and demo-2 for 1s\nwait 2s";
-    runs(lines, &["--trace", &trace.path().to_string_lossy()]);
+    run_steps(lines, &["--trace", &trace.path().to_string_lossy()]);
     let trace = fs::read_to_string(trace.path()).expect("a trace");
     let cuts: Vec<_> = trace.lines().filter(|line| line.contains(" cut: ")).collect();
     assert_eq!(cuts.len(), 2, "{cuts:?}");
@@ -64,42 +64,43 @@ fn a_link_is_cut_both_ways_and_nothing_else() {
 }
 
 #[test]
-fn a_new_pod_does_not_mend_a_link() {
-    let run =
-        run("cut the link between demo-0 and demo-2 for 1m\ndelete the pod of member 2\nwait 9s\n\
-         heal everything\nexpect 3 members");
+fn partition_persists_across_pod_recreation() {
+    let run = run_steps_strict(
+        "cut the link between demo-0 and demo-2 for 1m\ndelete the pod of member 2\nwait 9s\n\
+         heal everything\nexpect 3 members",
+    );
     assert!(run["steps"][1]["timeline"].to_string().contains("goes on with the new pod"), "{run}");
     assert_eq!(run["verdict"], "pass", "{run}");
 }
 
 #[test]
-fn an_api_server_is_as_slow_as_was_said() {
+fn api_server_delay_matches_the_fault() {
     let verdict = |delay| {
         let lines = format!(
             "slow down the API server by {delay} for 1m\nscale to 4\nexpect 4 members within 20s"
         );
-        run(&lines)["verdict"].clone()
+        run_steps_strict(&lines)["verdict"].clone()
     };
     assert_eq!([verdict("10ms"), verdict("15s")], ["pass", "liveness"]);
 }
 
 #[test]
-fn clients_do_more_for_as_long_as_was_said() {
-    let run = run("multiply the traffic by 10 for 5s\nwait 15s");
+fn traffic_multiplier_lasts_for_the_given_duration() {
+    let run = run_steps_strict("multiply the traffic by 10 for 5s\nwait 15s");
     let writes = run["traffic"]["acknowledged"].as_u64().expect("a count");
     assert!((180..300).contains(&writes), "40 a second for 5 s and 4 for 10 s, not {writes}");
 }
 
 #[test]
-fn a_fault_that_hit_nobody_has_tested_nothing() {
-    let run = run("in 1s: kill a learner\nwait 2s");
+fn fault_without_a_target_fails_a_strict_run() {
+    let run = run_steps_strict("in 1s: kill a learner\nwait 2s");
     assert_eq!(run["reason"], "found nobody to hit when it was due: `kill a learner`");
 }
 
 #[test]
-fn jobs_and_a_timeout_change_no_run_and_not_their_order() {
+fn jobs_and_timeout_do_not_change_traces_or_their_order() {
     let hashes = |options: &[&str]| {
-        let runs = runs("kill the leader\nwait 3s", options).into_iter();
+        let runs = run_steps("kill the leader\nwait 3s", options).into_iter();
         runs.map(|run| run["trace_hash"].as_str().expect("a hash").to_owned()).collect::<Vec<_>>()
     };
     assert_eq!(hashes(&["--seeds=3", "--jobs=3", "--timeout=1h"]), hashes(&["--seeds=3"]));
@@ -107,25 +108,25 @@ fn jobs_and_a_timeout_change_no_run_and_not_their_order() {
 
 #[test]
 fn a_run_that_takes_too_long_is_a_crash_and_the_next_one_begins() {
-    let runs = runs("wait 24h", &["--seeds=2", "--timeout=1ms"]);
+    let runs = run_steps("wait 24h", &["--seeds=2", "--timeout=1ms"]);
     assert_eq!([&runs[0]["verdict"], &runs[1]["verdict"]], ["crash"; 2]);
     assert!(runs[1]["reason"].to_string().contains("did not end within 1ms"));
 }
 
 /// The start of a scenario that creates a one-member cluster with client traffic.
-const ALONE: &str = "cluster demo: size 1, version 3.5.21\n\
+const SINGLE_MEMBER_SCENARIO: &str = "cluster demo: size 1, version 3.5.21\n\
     traffic: 6 puts and 2 reads per second over 4 keys\nstep \"a\"\ncreate the cluster\n";
 
 #[test]
 fn a_run_without_an_acknowledged_write_is_one_long_stall_and_fails_strict() {
-    let text = format!("{ALONE}use an image that nobody has\nwait 5s\n");
-    let lenient = runs_of(&text, &[]).remove(0);
+    let text = format!("{SINGLE_MEMBER_SCENARIO}use an image that nobody has\nwait 5s\n");
+    let lenient = run_scenario_text(&text, &[]).remove(0);
     assert_eq!(
         (&lenient["verdict"], &lenient["traffic"]["acknowledged"]),
         (&"pass".into(), &0.into())
     );
     assert!(lenient["traffic"]["longest_stall_ms"].as_u64() >= Some(5_000), "{lenient}");
-    let strict = runs_of(&text, &["--strict"]).remove(0);
+    let strict = run_scenario_text(&text, &["--strict"]).remove(0);
     assert_eq!(strict["verdict"], "liveness", "{strict}");
     assert!(strict["reason"].to_string().contains("no write was acknowledged"), "{strict}");
 }
@@ -134,7 +135,10 @@ fn a_run_without_an_acknowledged_write_is_one_long_stall_and_fails_strict() {
 fn the_exported_histories_have_every_run_and_every_kind_of_operation() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     let options = ["--seeds=2", "--history", &file.path().to_string_lossy()];
-    let runs = runs_of(&format!("{ALONE}expect 1 member\nwait 15s\n"), &options);
+    let runs = run_scenario_text(
+        &format!("{SINGLE_MEMBER_SCENARIO}expect 1 member\nwait 15s\n"),
+        &options,
+    );
     assert!(runs.iter().all(|run| run["verdict"] == "pass"), "{runs:?}");
     let text = fs::read_to_string(file.path()).expect("an export");
     let lines: Vec<Value> =
@@ -157,10 +161,11 @@ fn the_exported_histories_have_every_run_and_every_kind_of_operation() {
 #[test]
 fn a_run_whose_check_runs_out_of_budget_is_undecided() {
     simulator::determinism::prepare_process().expect("no hash keys were generated before");
-    let text =
-        format!("{ALONE}expect 1 member\nwait 2s\nfinally\nexpect no invariant was violated\n");
-    let request = Request::new(parse(&text).expect("a scenario"), 1);
-    let request = Request { check_budget: Budget { steps_per_operation: 0 }, ..request };
+    let text = format!(
+        "{SINGLE_MEMBER_SCENARIO}expect 1 member\nwait 2s\nfinally\nexpect no invariant was violated\n"
+    );
+    let request = RunRequest::new(parse(&text).expect("a scenario"), 1);
+    let request = RunRequest { check_budget: SearchBudget { steps_per_operation: 0 }, ..request };
     let outcome = sim::run(&request, &mut drop).expect("the simulation starts").outcome;
     assert_eq!((outcome.verdict, outcome.violations), (Verdict::Undecided, vec![]));
     assert!(outcome.reason.is_some_and(|it| it.starts_with("could not decide")));

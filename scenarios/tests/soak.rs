@@ -13,12 +13,12 @@ use scenarios::cli::Cli;
 use serde_json::Value;
 
 /// A running `scenarios soak` process, which is killed on drop.
-struct Soak {
+struct SoakProcess {
     child: Child,
     lines: Box<dyn Iterator<Item = String>>,
 }
 
-impl Soak {
+impl SoakProcess {
     fn resume(folder: &Path, more: &[&str]) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
         command.args([
@@ -38,12 +38,12 @@ impl Soak {
     }
 
     /// Returns the next JSON output line whose `what` field matches.
-    fn told(&mut self, what: &str) -> Value {
+    fn next_event(&mut self, what: &str) -> Value {
         let mut lines = self.lines.by_ref().map(|it| it.parse::<Value>().expect("JSON"));
         lines.find(|line| line["what"] == what).expect(what)
     }
 
-    fn metrics(&mut self) -> String {
+    fn fetch_metrics(&mut self) -> String {
         let mut errors = BufReader::new(self.child.stderr.as_mut().expect("its errors")).lines();
         let line = errors.next().expect("a line").expect("text");
         let mut stream =
@@ -55,7 +55,7 @@ impl Soak {
     }
 }
 
-impl Drop for Soak {
+impl Drop for SoakProcess {
     fn drop(&mut self) {
         // The process may have exited already.
         let _ = self.child.kill();
@@ -64,37 +64,37 @@ impl Drop for Soak {
 }
 
 #[test]
-fn counts_and_metrics_go_on_with_the_next_seed() {
+fn resumed_soak_keeps_its_counts_and_uses_the_next_seed() {
     let folder = tempfile::tempdir().expect("a folder");
-    let before = Soak::resume(folder.path(), &["--days=9"]).told("report");
-    let mut soak = Soak::resume(folder.path(), &["--days=9", "--metrics=127.0.0.1:0"]);
-    let begin = soak.told("begin");
+    let before = SoakProcess::resume(folder.path(), &["--days=9"]).next_event("report");
+    let mut soak = SoakProcess::resume(folder.path(), &["--days=9", "--metrics=127.0.0.1:0"]);
+    let begin = soak.next_event("begin");
     assert!(begin["resumed_after_s"].as_u64() >= before["world_s"].as_u64(), "{begin}");
     let again = begin["command"].as_str().expect("a command");
     assert!(
         again.ends_with("--seed 2") && again.contains("--hours 21") && !again.contains("--resume"),
         "{again}"
     );
-    let metrics = soak.metrics();
+    let metrics = soak.fetch_metrics();
     let episodes =
         metrics.lines().find_map(|it| it.strip_prefix("soak_episodes_total ")?.parse().ok());
     assert!(episodes >= Some(1_u64), "{metrics}");
-    assert!(soak.told("report")["episodes"].as_u64() > before["episodes"].as_u64());
+    assert!(soak.next_event("report")["episodes"].as_u64() > before["episodes"].as_u64());
 }
 
 #[test]
-fn a_violation_is_on_disk_before_it_is_told_and_is_not_resumed_away() {
+fn violation_is_saved_before_it_is_printed_and_survives_resume() {
     let folder = tempfile::tempdir().expect("a folder");
-    let found =
-        Soak::resume(folder.path(), &["--hours=1", "--planted=silence-is-loss"]).told("violation");
+    let found = SoakProcess::resume(folder.path(), &["--hours=1", "--planted=silence-is-loss"])
+        .next_event("violation");
     assert!(["soak-1.scenario", "soak-1.html"].iter().all(|it| folder.path().join(it).exists()));
-    let verdict = Soak::resume(folder.path(), &["--hours=1"]).told("verdict");
+    let verdict = SoakProcess::resume(folder.path(), &["--hours=1"]).next_event("verdict");
     assert_eq!(verdict["verdict"], "safety");
     assert_eq!(verdict["reason"], found["reason"]);
 }
 
 #[test]
-fn the_manifest_is_a_job_whose_command_is_understood() {
+fn soak_manifest_is_a_valid_job_with_valid_arguments() {
     let (_, job) = include_str!("../campaign/soak.yaml").split_once("---\n").expect("two objects");
     let written: Value = serde_saphyr::from_str(job).expect("YAML");
     let job: Job = serde_json::from_value(written.clone()).expect("a Job");

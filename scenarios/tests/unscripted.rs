@@ -9,42 +9,44 @@ use std::{
 
 use serde_json::Value;
 
-fn root() -> &'static Path {
+fn workspace_root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the crate is in the workspace")
 }
 
-fn read(path: &str) -> String {
-    fs::read_to_string(root().join(path)).expect("a readable file")
+fn read_workspace_file(path: &str) -> String {
+    fs::read_to_string(workspace_root().join(path)).expect("a readable file")
 }
 
-fn scenarios(arguments: &[&str]) -> String {
+fn run_scenarios(arguments: &[&str]) -> String {
     let output = Command::new(env!("CARGO_BIN_EXE_scenarios")).args(arguments).output();
     String::from_utf8(output.expect("the program starts").stdout).expect("UTF-8")
 }
 
 /// Runs a scenario and returns its JSON report.
-fn run(text: &str, options: &[&str]) -> Value {
+fn run_scenario_text(text: &str, options: &[&str]) -> Value {
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
     fs::write(file.path(), text).expect("a writable file");
     let path = file.path().to_string_lossy();
-    let output = scenarios(&[&["run", "--json", &path], options].concat());
+    let output = run_scenarios(&[&["run", "--json", &path], options].concat());
     let document: Value = serde_json::from_str(&output).expect("a JSON report");
     document["runs"][0].clone()
 }
 
 #[test]
 fn the_example_in_the_manual_passes() {
-    let page = read("docs/search.md");
+    let page = read_workspace_file("docs/search.md");
     let example = page.split("```").find(|block| block.starts_with("\nunscripted\n"));
-    let report = run(example.expect("an example"), &["--strict"]);
+    let report = run_scenario_text(example.expect("an example"), &["--strict"]);
     assert_eq!(report["verdict"], "pass", "{report}");
 }
 
 #[test]
 fn a_generated_scenario_has_the_same_trace_in_every_process() {
-    let text = scenarios(&["fuzz", "--generator=unscripted", "--print", "--seed=7", "--seeds=1"]);
+    let text =
+        run_scenarios(&["fuzz", "--generator=unscripted", "--print", "--seed=7", "--seeds=1"]);
     assert!(text.lines().any(|line| line == "unscripted"), "{text}");
-    let [first, second] = [(); 2].map(|()| run(&text, &["--seed=7"])["trace_hash"].clone());
+    let [first, second] =
+        [(); 2].map(|()| run_scenario_text(&text, &["--seed=7"])["trace_hash"].clone());
     assert!(!first.is_null());
     assert_eq!(first, second);
 }
@@ -52,7 +54,8 @@ fn a_generated_scenario_has_the_same_trace_in_every_process() {
 #[test]
 fn every_prefix_reaches_the_rule_or_action_that_it_names() {
     let table: Value =
-        serde_saphyr::from_str(&read("scenarios/src/inputs/table.yaml")).expect("YAML");
+        serde_saphyr::from_str(&read_workspace_file("scenarios/src/inputs/table.yaml"))
+            .expect("YAML");
     let prefixes = table["prefixes"].as_array().expect("a list");
     assert!(!prefixes.is_empty());
     for prefix in prefixes {
@@ -79,18 +82,18 @@ fn every_prefix_reaches_the_rule_or_action_that_it_names() {
 fn a_rejected_spec_does_not_have_to_change_the_size() {
     let text = "unscripted\ncluster demo: size 1, version 3.6.17\nstep \"a\"\ncreate the cluster\nwait 20s\n\
                 patch the spec with {size: 3, version: \"3.5.21\"}\nwait 5s\nexpect the cluster recovers within 1m\n";
-    let report = run(text, &["--strict"]);
+    let report = run_scenario_text(text, &["--strict"]);
     assert_eq!(report["verdict"], "pass", "{report}");
 }
 
 #[test]
 fn the_track_record_lists_exactly_the_known_failures() {
-    let files = fs::read_dir(root().join("report/found")).expect("the saved scenarios");
+    let files = fs::read_dir(workspace_root().join("report/found")).expect("the saved scenarios");
     let known: BTreeSet<PathBuf> = files
         .map(|file| Path::new("report/found").join(file.expect("a file").file_name()))
-        .filter(|path| read(&path.to_string_lossy()).contains("\nknown to fail: "))
+        .filter(|path| read_workspace_file(&path.to_string_lossy()).contains("\nknown to fail: "))
         .collect();
-    let page = read("docs/track-record.md");
+    let page = read_workspace_file("docs/track-record.md");
     let (_, open) = page.split_once("\n## Open failures\n").expect("the section");
     let links = open.split("](../").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
     let listed: BTreeSet<PathBuf> =
@@ -109,11 +112,11 @@ fn the_oracles_detect_planted_bugs() {
                 create the cluster with {}\nwait 20s\nlose the data of member 0\nwait 30s\n";
     for (report, rule) in [
         (
-            run(upgrade, &["--planted", "heeds-no-window"]),
+            run_scenario_text(upgrade, &["--planted", "heeds-no-window"]),
             "an upgrade waits for the maintenance window",
         ),
         (
-            run(loss, &["--planted", "new-for-ever"]),
+            run_scenario_text(loss, &["--planted", "new-for-ever"]),
             "acknowledged writes are lost only at the user's request",
         ),
     ] {

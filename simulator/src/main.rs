@@ -65,15 +65,15 @@ fn main() -> ExitCode {
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime = match runtime {
         Ok(runtime) => runtime,
-        Err(error) => return failed(format_args!("start a runtime: {error}")),
+        Err(error) => return report_failure(format_args!("start a runtime: {error}")),
     };
     match Cli::parse().command {
-        Command::Serve(flags) => run_world(&runtime, flags),
+        Command::Serve(flags) => run_serve(&runtime, flags),
         Command::Etcd(member) => run_etcd(&runtime, member),
     }
 }
 
-fn run_world(runtime: &Runtime, flags: Serve) -> ExitCode {
+fn run_serve(runtime: &Runtime, flags: Serve) -> ExitCode {
     let options = ServeOptions {
         listen: flags.listen,
         kubeconfig: flags.kubeconfig,
@@ -84,7 +84,7 @@ fn run_world(runtime: &Runtime, flags: Serve) -> ExitCode {
     };
     match runtime.block_on(serve_with_hosts(&options, flags.hosts.as_deref(), &mut io::stdout())) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failed(failure),
+        Err(failure) => report_failure(failure),
     }
 }
 
@@ -93,11 +93,11 @@ fn run_etcd(runtime: &Runtime, member: Member) -> ExitCode {
     let mut err = io::stderr();
     match runtime.block_on(run_member(member.version, member.flags, env, &mut err)) {
         Ok(code) => ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX)),
-        Err(failure) => failed(failure),
+        Err(failure) => report_failure(failure),
     }
 }
 
-fn failed(failure: impl Display) -> ExitCode {
+fn report_failure(failure: impl Display) -> ExitCode {
     eprintln!("failed to {failure}");
     ExitCode::FAILURE
 }

@@ -12,13 +12,13 @@ use jiff::Timestamp;
 use simulator::s3::Bucket;
 use tokio::net::TcpStream;
 
-const RECORDED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/s3/recorded.txt");
+const RECORDING_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/s3/recorded.txt");
 
 /// An S3 request as (method, path, `Range` header, body).
-type Ask = (&'static str, &'static str, &'static str, &'static str);
+type S3Request = (&'static str, &'static str, &'static str, &'static str);
 
 /// The requests that backups make, and some invalid ones. `UPLOAD` is replaced by the latest upload ID.
-const ASKED: [Ask; 20] = [
+const REQUESTS: [S3Request; 20] = [
     ("PUT", "/backups/a/b/1.db", "", "hello world"),
     ("PUT", "/backups/a/b/1.json", "", "{}"),
     ("PUT", "/backups/a/c/1.json", "", "{ }"),
@@ -42,7 +42,7 @@ const ASKED: [Ask; 20] = [
 ];
 
 /// Summarizes a response as its status and either its body or the XML error code, keys, sizes and truncation flag.
-fn gist(status: u16, body: &[u8]) -> String {
+fn summarize_response(status: u16, body: &[u8]) -> String {
     let text = String::from_utf8_lossy(body);
     let between = |tag: &str| {
         let (open, close) = (format!("<{tag}>"), format!("</{tag}>"));
@@ -58,13 +58,17 @@ fn gist(status: u16, body: &[u8]) -> String {
     }
 }
 
-fn upload_in(body: &[u8]) -> Option<String> {
+fn parse_upload_id(body: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(body).into_owned();
     let upload = text.split("<UploadId>").nth(1)?;
     Some(upload.split('<').next()?.to_owned())
 }
 
-async fn real(address: &str, (method, path, range, body): Ask, upload: &str) -> (u16, Bytes) {
+async fn send_to_real_server(
+    address: &str,
+    (method, path, range, body): S3Request,
+    upload: &str,
+) -> (u16, Bytes) {
     let stream = TcpStream::connect(address).await.expect("a server");
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.expect("HTTP");
     tokio::spawn(connection);
@@ -85,7 +89,11 @@ async fn real(address: &str, (method, path, range, body): Ask, upload: &str) -> 
     (status, answer.into_body().collect().await.expect("a body").to_bytes())
 }
 
-fn simulated(bucket: &mut Bucket, (method, path, range, body): Ask, upload: &str) -> (u16, Bytes) {
+fn send_to_simulator(
+    bucket: &mut Bucket,
+    (method, path, range, body): S3Request,
+    upload: &str,
+) -> (u16, Bytes) {
     let uri: Uri = path.replace("UPLOAD", upload).parse().expect("a path");
     let method: Method = method.parse().expect("a method");
     let mut headers = HeaderMap::new();
@@ -93,32 +101,32 @@ fn simulated(bucket: &mut Bucket, (method, path, range, body): Ask, upload: &str
         headers.insert(RANGE, range.parse().expect("a header"));
     }
     let now = Timestamp::UNIX_EPOCH;
-    let answer = bucket.answer(now, (&method, &uri, &headers), Bytes::from(body));
+    let answer = bucket.handle_request(now, (&method, &uri, &headers), Bytes::from(body));
     (answer.status.as_u16(), answer.body)
 }
 
-fn line((method, path, range, _): Ask, gist: &str) -> String {
+fn format_exchange((method, path, range, _): S3Request, gist: &str) -> String {
     let range = if range.is_empty() { String::new() } else { format!(" {range}") };
     format!("{method} {path}{range}\n    {}\n", gist.trim_end())
 }
 
 #[tokio::test]
-async fn the_simulated_store_answers_as_another_server_does() {
+async fn simulated_s3_matches_recorded_responses() {
     let mut bucket = Bucket::new("backups");
     let (mut told, mut upload) = (String::new(), String::new());
     let server = std::env::var("RECORD").ok();
-    for ask in ASKED {
+    for ask in REQUESTS {
         let (status, body) = match &server {
-            Some(address) => real(address, ask, &upload).await,
-            None => simulated(&mut bucket, ask, &upload),
+            Some(address) => send_to_real_server(address, ask, &upload).await,
+            None => send_to_simulator(&mut bucket, ask, &upload),
         };
-        upload = upload_in(&body).unwrap_or(upload);
-        told += &line(ask, &gist(status, &body));
+        upload = parse_upload_id(&body).unwrap_or(upload);
+        told += &format_exchange(ask, &summarize_response(status, &body));
     }
     if server.is_some() {
-        std::fs::write(RECORDED, told).expect("the recording is writable");
+        std::fs::write(RECORDING_PATH, told).expect("the recording is writable");
         return;
     }
-    let recorded = std::fs::read_to_string(RECORDED).expect("the recording is readable");
+    let recorded = std::fs::read_to_string(RECORDING_PATH).expect("the recording is readable");
     assert_eq!(told, recorded);
 }

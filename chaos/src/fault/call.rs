@@ -2,11 +2,11 @@
 
 use std::{fmt, str::FromStr};
 
-use super::words_for;
+use super::lookup_text;
 
 /// Whether the operator is killed before or after a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Moment {
+pub enum CallTiming {
     /// The call is never sent.
     Before,
     /// The call takes effect, but the operator never receives the response.
@@ -15,7 +15,7 @@ pub enum Moment {
 
 /// A kind of call that the operator makes to Kubernetes or etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Call {
+pub enum OperatorCall {
     /// Any call that changes something, in Kubernetes or etcd.
     Write,
     /// etcd's `MemberAdd`.
@@ -36,7 +36,7 @@ pub enum Call {
     Deletion,
 }
 
-impl Call {
+impl OperatorCall {
     /// Every kind of call, with its name in scenario files.
     pub const ALL: [(&'static str, Self); 9] = [
         ("write", Self::Write),
@@ -51,13 +51,13 @@ impl Call {
     ];
 }
 
-impl fmt::Display for Call {
+impl fmt::Display for OperatorCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(words_for(&Self::ALL, self))
+        f.write_str(lookup_text(&Self::ALL, self))
     }
 }
 
-impl FromStr for Call {
+impl FromStr for OperatorCall {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -71,9 +71,9 @@ impl FromStr for Call {
 
 /// A 1-based occurrence count, written `next`, `2nd`, `3rd` and so on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Nth(pub u32);
+pub struct Occurrence(pub u32);
 
-impl fmt::Display for Nth {
+impl fmt::Display for Occurrence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let suffix = match (self.0 % 100, self.0 % 10) {
             (11..=13, _) => "th",
@@ -89,7 +89,7 @@ impl fmt::Display for Nth {
     }
 }
 
-impl FromStr for Nth {
+impl FromStr for Occurrence {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -107,13 +107,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counting_words_parse_as_they_print() {
+    fn occurrences_round_trip_through_text() {
         for number in 1..=130 {
-            let text = Nth(number).to_string();
-            assert_eq!(text.parse(), Ok(Nth(number)), "{text}");
+            let text = Occurrence(number).to_string();
+            assert_eq!(text.parse(), Ok(Occurrence(number)), "{text}");
         }
         for text in ["", "1st", "0th", "2th", "nd", "-1st"] {
-            assert!(text.parse::<Nth>().is_err(), "{text}");
+            assert!(text.parse::<Occurrence>().is_err(), "{text}");
         }
     }
 }

@@ -2,12 +2,12 @@
 //!
 //! Invariants: each observation has exactly one circumstance, the most specific one.
 
-use super::{Situation, words_for};
+use super::{TriggerSituation, lookup_text};
 use crate::Observation;
 
 /// The state of the cluster at the time a fault fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Circumstance {
+pub enum FaultCircumstance {
     /// There is no cluster.
     NoCluster,
     /// No member responds.
@@ -26,7 +26,7 @@ pub enum Circumstance {
     UnderWay,
 }
 
-impl Circumstance {
+impl FaultCircumstance {
     /// Every circumstance, with its label in reports.
     pub const ALL: [(&'static str, Self); 8] = [
         ("without a cluster", Self::NoCluster),
@@ -41,23 +41,23 @@ impl Circumstance {
 
     /// Classifies an observation. Returns [`Self::NoCluster`] if there is none.
     #[must_use]
-    pub fn of(look: Option<&Observation>) -> Self {
+    pub fn from_observation(look: Option<&Observation>) -> Self {
         let Some(look) = look.filter(|look| look.resource.is_some()) else {
             return Self::NoCluster;
         };
-        let seen = |situation: Situation| situation.is_seen(look);
+        let seen = |situation: TriggerSituation| situation.holds_in(look);
         let wanted = look.resource.as_ref().map_or(0, |resource| resource.wanted);
-        if look.settled_at(wanted).is_ok() {
+        if look.check_converged(wanted).is_ok() {
             Self::Calm
         } else if look.members().next().is_none() {
             Self::NobodyAnswers
-        } else if seen(Situation::NoLeader) {
+        } else if seen(TriggerSituation::NoLeader) {
             Self::NoLeader
-        } else if seen(Situation::Unstarted) {
+        } else if seen(TriggerSituation::Unstarted) {
             Self::Unstarted
-        } else if seen(Situation::Learner) {
+        } else if seen(TriggerSituation::Learner) {
             Self::Learner
-        } else if seen(Situation::PodGoing) {
+        } else if seen(TriggerSituation::PodGoing) {
             Self::PodGoing
         } else {
             Self::UnderWay
@@ -66,20 +66,20 @@ impl Circumstance {
 
     /// Returns the label for reports.
     #[must_use]
-    pub fn words(self) -> &'static str {
-        words_for(&Self::ALL, &self)
+    pub fn label(self) -> &'static str {
+        lookup_text(&Self::ALL, &self)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{learner, look, unstarted, voter};
+    use crate::observation::example::{learner, observation_at, unstarted_voter, voter};
 
     #[test]
-    fn a_look_has_the_circumstance_that_tells_most() {
+    fn observation_gets_the_most_specific_circumstance() {
         let voters = [voter(1), voter(2)];
-        let calm = look(1, 10, &voters, &[1, 2]);
+        let calm = observation_at(1, 10, &voters, &[1, 2]);
         let mut going = calm.clone();
         going.pods[0].deleting = true;
         let mut silent = calm.clone();
@@ -91,17 +91,20 @@ mod tests {
         let mut under_way = calm.clone();
         under_way.pods[0].ready = false;
         let looks = [
-            (calm, Circumstance::Calm),
-            (look(1, 10, &[voter(1), learner(2)], &[1]), Circumstance::Learner),
-            (look(1, 10, &[voter(1), unstarted(2)], &[1]), Circumstance::Unstarted),
-            (going, Circumstance::PodGoing),
-            (silent, Circumstance::NobodyAnswers),
-            (leaderless, Circumstance::NoLeader),
-            (under_way, Circumstance::UnderWay),
+            (calm, FaultCircumstance::Calm),
+            (observation_at(1, 10, &[voter(1), learner(2)], &[1]), FaultCircumstance::Learner),
+            (
+                observation_at(1, 10, &[voter(1), unstarted_voter(2)], &[1]),
+                FaultCircumstance::Unstarted,
+            ),
+            (going, FaultCircumstance::PodGoing),
+            (silent, FaultCircumstance::NobodyAnswers),
+            (leaderless, FaultCircumstance::NoLeader),
+            (under_way, FaultCircumstance::UnderWay),
         ];
         for (look, expected) in looks {
-            assert_eq!(Circumstance::of(Some(&look)), expected);
+            assert_eq!(FaultCircumstance::from_observation(Some(&look)), expected);
         }
-        assert_eq!(Circumstance::of(None), Circumstance::NoCluster);
+        assert_eq!(FaultCircumstance::from_observation(None), FaultCircumstance::NoCluster);
     }
 }

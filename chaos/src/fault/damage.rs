@@ -2,7 +2,7 @@
 
 /// A kind of damage that limits what a scenario can expect afterwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Damage {
+pub enum DamageKind {
     /// An object in a backup store is missing, so a restore or a drill may fail.
     StoreObject,
     /// A member's database differs from the others', and only a hash check shows it.

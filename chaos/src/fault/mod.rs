@@ -15,15 +15,15 @@ pub mod target;
 pub mod trigger;
 
 pub use self::{
-    call::{Call, Moment, Nth},
-    circumstance::Circumstance,
-    damage::Damage,
-    fallback::Role,
-    target::{Target, Victim},
-    trigger::{Situation, Trigger},
+    call::{CallTiming, Occurrence, OperatorCall},
+    circumstance::FaultCircumstance,
+    damage::DamageKind,
+    fallback::TargetRole,
+    target::{FaultTarget, FaultVictim},
+    trigger::{FaultTrigger, TriggerSituation},
 };
 
 /// Looks up the text for a value in a table of `(text, value)` pairs.
-fn words_for<T: PartialEq>(all: &[(&'static str, T)], wanted: &T) -> &'static str {
+fn lookup_text<T: PartialEq>(all: &[(&'static str, T)], wanted: &T) -> &'static str {
     all.iter().find(|(_, it)| it == wanted).map_or("", |(words, _)| words)
 }

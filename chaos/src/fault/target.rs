@@ -4,12 +4,12 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use super::Role;
-use crate::{Observation, observation::Pod};
+use super::TargetRole;
+use crate::{Observation, observation::ObservedPod};
 
 /// The member or members that a fault hits, selected by role or pod ordinal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Target {
+pub enum FaultTarget {
     /// The leader, according to the member with the highest applied index.
     Leader,
     /// The first follower.
@@ -29,79 +29,86 @@ pub enum Target {
     /// One member, chosen by the seed when the fault fires.
     Any,
     /// A member with this role, or any member if none has it.
-    OrAny(Role),
+    OrAny(TargetRole),
 }
 
 /// The pod that a fault hits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Victim {
+pub struct FaultVictim {
     pub pod: String,
     /// The pod's UID, which distinguishes it from a replacement with the same name.
     pub uid: String,
     /// The pod's node; empty if it is not scheduled yet.
     pub node: String,
     /// The other end, if the fault hits the network link between two members.
-    pub peer: Option<Box<Victim>>,
+    pub peer: Option<Box<FaultVictim>>,
 }
 
-impl Target {
+impl FaultTarget {
     /// Whether the target selects several members.
     #[must_use]
     pub fn is_group(self) -> bool {
         matches!(self, Self::Followers(_) | Self::Majority | Self::Zone | Self::All)
-            || self == Self::OrAny(Role::Majority)
+            || self == Self::OrAny(TargetRole::Majority)
     }
 
     /// Returns the first pod that the target selects in this observation, if any.
     #[must_use]
-    pub fn find(self, look: &Observation) -> Option<Victim> {
-        self.ranked(look, 0).into_iter().next()
+    pub fn find_victim(self, look: &Observation) -> Option<FaultVictim> {
+        self.ranked_victims(look, 0).into_iter().next()
     }
 
     /// Returns all pods that the target selects, or none if a group has too few members. `zones` maps node names to
     /// zones.
     #[must_use]
-    pub fn find_all(self, look: &Observation, zones: &BTreeMap<String, String>) -> Vec<Victim> {
-        let exactly = |count, found: Vec<Victim>| found.get(..count).unwrap_or_default().to_vec();
+    pub fn find_all_victims(
+        self,
+        look: &Observation,
+        zones: &BTreeMap<String, String>,
+    ) -> Vec<FaultVictim> {
+        let exactly =
+            |count, found: Vec<FaultVictim>| found.get(..count).unwrap_or_default().to_vec();
         match self {
             Self::All => self.candidates(look).collect(),
             Self::Followers(count) => exactly(count as usize, self.candidates(look).collect()),
             Self::Majority => {
-                let count = look.newest_list().map_or(0, |(_, list)| list.voters().len() / 2 + 1);
+                let count =
+                    look.newest_member_list().map_or(0, |(_, list)| list.voters().len() / 2 + 1);
                 let voters = Self::Leader.candidates(look).chain(Self::Follower.candidates(look));
                 exactly(count, voters.collect())
             }
             Self::Zone => {
-                let zone = Self::Leader.find(look).and_then(|leader| zones.get(&leader.node));
-                let is_there = |it: &Victim| zone.is_some() && zones.get(&it.node) == zone;
+                let zone =
+                    Self::Leader.find_victim(look).and_then(|leader| zones.get(&leader.node));
+                let is_there = |it: &FaultVictim| zone.is_some() && zones.get(&it.node) == zone;
                 Self::All.candidates(look).filter(is_there).collect()
             }
-            Self::OrAny(Role::Majority) => {
-                let majority = Self::Majority.find_all(look, zones);
-                if majority.is_empty() { Self::Any.find_all(look, zones) } else { majority }
+            Self::OrAny(TargetRole::Majority) => {
+                let majority = Self::Majority.find_all_victims(look, zones);
+                if majority.is_empty() { Self::Any.find_all_victims(look, zones) } else { majority }
             }
-            _ => self.find(look).into_iter().collect(),
+            _ => self.find_victim(look).into_iter().collect(),
         }
     }
 
     /// Resolves the network link between this target and `other`: a victim whose `peer` is a different pod.
     #[must_use]
-    pub fn find_link(self, other: Self, look: &Observation) -> Option<Victim> {
+    pub fn find_link(self, other: Self, look: &Observation) -> Option<FaultVictim> {
         self.choose_link(other, look, 0)
     }
 
     /// Like [`FaultTarget::find_link`], with the `choice` of [`FaultTarget::ranked_victims`].
     #[must_use]
-    pub fn choose_link(self, other: Self, look: &Observation, choice: u64) -> Option<Victim> {
-        self.ranked(look, choice).into_iter().find_map(|one| {
-            let mut peers = other.ranked(look, choice.rotate_right(32)).into_iter();
+    pub fn choose_link(self, other: Self, look: &Observation, choice: u64) -> Option<FaultVictim> {
+        self.ranked_victims(look, choice).into_iter().find_map(|one| {
+            let mut peers = other.ranked_victims(look, choice.rotate_right(32)).into_iter();
             let peer = peers.find(|it| it.pod != one.pod)?;
-            Some(Victim { peer: Some(Box::new(peer)), ..one })
+            Some(FaultVictim { peer: Some(Box::new(peer)), ..one })
         })
     }
 
-    pub(super) fn candidates(self, look: &Observation) -> impl Iterator<Item = Victim> {
-        let leader = leader(look);
+    pub(super) fn candidates(self, look: &Observation) -> impl Iterator<Item = FaultVictim> {
+        let leader = leader_id(look);
         let found = look.pods.iter().filter(move |pod| match (self, &pod.member) {
             (Self::All | Self::Any | Self::OrAny(_), _) => true,
             // Generated pod names have no ordinal, so pods are numbered by age, oldest first.
@@ -117,28 +124,28 @@ impl Target {
             (Self::Learner, None) => is_listed_as_learner(look, pod),
             (_, None) => false,
         });
-        found.map(victim)
+        found.map(victim_from_pod)
     }
 }
 
-pub(super) fn victim(pod: &Pod) -> Victim {
-    Victim { pod: pod.name.clone(), uid: pod.uid.clone(), node: pod.node.clone(), peer: None }
+pub(super) fn victim_from_pod(pod: &ObservedPod) -> FaultVictim {
+    FaultVictim { pod: pod.name.clone(), uid: pod.uid.clone(), node: pod.node.clone(), peer: None }
 }
 
-impl Victim {
+impl FaultVictim {
     /// Returns the running pod that currently has this victim's name, with its peer resolved in the same way.
     #[must_use]
-    pub fn successor(&self, look: &Observation) -> Option<Self> {
+    pub fn current_pod(&self, look: &Observation) -> Option<Self> {
         let pod = look.pods.iter().find(|pod| pod.name == self.pod && pod.running)?;
         let peer = match &self.peer {
-            Some(peer) => Some(Box::new(peer.successor(look)?)),
+            Some(peer) => Some(Box::new(peer.current_pod(look)?)),
             None => None,
         };
-        Some(Self { peer, ..victim(pod) })
+        Some(Self { peer, ..victim_from_pod(pod) })
     }
 }
 
-impl fmt::Display for Victim {
+impl fmt::Display for FaultVictim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.pod)?;
         self.peer.iter().try_for_each(|peer| write!(f, " and {peer}"))
@@ -149,8 +156,8 @@ impl fmt::Display for Victim {
 ///
 /// Learners rarely respond: one that received a snapshot serves clients only after publishing its name, and is a voter
 /// by then. An unstarted member has no name, so it matches any pod whose name is not listed.
-fn is_listed_as_learner(look: &Observation, pod: &Pod) -> bool {
-    let Some((_, list)) = look.newest_list() else {
+fn is_listed_as_learner(look: &Observation, pod: &ObservedPod) -> bool {
+    let Some((_, list)) = look.newest_member_list() else {
         return false;
     };
     let named = list.members.iter().find(|listed| listed.name == pod.name);
@@ -159,12 +166,12 @@ fn is_listed_as_learner(look: &Observation, pod: &Pod) -> bool {
 }
 
 /// Returns the leader's ID according to the member with the highest applied index.
-fn leader(look: &Observation) -> Option<u64> {
+fn leader_id(look: &Observation) -> Option<u64> {
     let newest = look.members().max_by_key(|member| member.applied)?;
     (newest.leader != 0).then_some(newest.leader)
 }
 
-impl fmt::Display for Target {
+impl fmt::Display for FaultTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Leader => f.write_str("the leader"),
@@ -176,7 +183,7 @@ impl fmt::Display for Target {
             Self::Zone => f.write_str("a zone"),
             Self::All => f.write_str("all members"),
             Self::Any => f.write_str("any member"),
-            Self::OrAny(role) => write!(f, "{} or any member", role.target()),
+            Self::OrAny(role) => write!(f, "{} or any member", role.exact_target()),
         }
     }
 }
@@ -185,73 +192,76 @@ impl fmt::Display for Target {
 mod tests {
     use super::*;
     use crate::observation::{
-        Listed,
-        example::{learner, look, voter},
+        ListedMember,
+        example::{learner, observation_at, voter},
     };
 
     #[test]
-    fn roles_are_found_in_what_members_say() {
-        let look = look(1, 10, &[voter(1), voter(2), learner(3)], &[1, 2, 3]);
-        let name = |target: Target| target.find(&look).map(|victim| victim.pod);
-        assert_eq!(name(Target::Leader).as_deref(), Some("demo-0"));
-        assert_eq!(name(Target::Follower).as_deref(), Some("demo-1"));
-        assert_eq!(name(Target::Learner).as_deref(), Some("demo-2"));
-        assert_eq!(name(Target::Ordinal(1)).as_deref(), Some("demo-1"));
-        assert_eq!(name(Target::Ordinal(7)), None);
+    fn roles_are_resolved_from_member_reports() {
+        let look = observation_at(1, 10, &[voter(1), voter(2), learner(3)], &[1, 2, 3]);
+        let name = |target: FaultTarget| target.find_victim(&look).map(|victim| victim.pod);
+        assert_eq!(name(FaultTarget::Leader).as_deref(), Some("demo-0"));
+        assert_eq!(name(FaultTarget::Follower).as_deref(), Some("demo-1"));
+        assert_eq!(name(FaultTarget::Learner).as_deref(), Some("demo-2"));
+        assert_eq!(name(FaultTarget::Ordinal(1)).as_deref(), Some("demo-1"));
+        assert_eq!(name(FaultTarget::Ordinal(7)), None);
     }
 
     #[test]
-    fn a_group_is_hit_whole_or_not_at_all() {
-        let mut look = look(1, 10, &[1, 2, 3, 4, 5].map(voter), &[1, 2, 3, 4, 5]);
+    fn group_is_selected_completely_or_not_at_all() {
+        let mut look = observation_at(1, 10, &[1, 2, 3, 4, 5].map(voter), &[1, 2, 3, 4, 5]);
         let mut zones = BTreeMap::new();
         for (index, pod) in look.pods.iter_mut().enumerate() {
             pod.node = format!("node-{index}");
             zones.insert(pod.node.clone(), format!("zone-{}", index % 3));
         }
-        let names = |target: Target| {
-            target.find_all(&look, &zones).into_iter().map(|it| it.pod).collect::<Vec<_>>()
+        let names = |target: FaultTarget| {
+            target.find_all_victims(&look, &zones).into_iter().map(|it| it.pod).collect::<Vec<_>>()
         };
-        assert_eq!(names(Target::Followers(2)), ["demo-1", "demo-2"]);
-        assert_eq!(names(Target::Majority), ["demo-0", "demo-1", "demo-2"]);
-        assert_eq!(names(Target::Zone), ["demo-0", "demo-3"]);
-        assert_eq!(names(Target::All).len(), 5);
-        assert!(names(Target::Followers(5)).is_empty());
-        assert!(Target::Zone.find_all(&look, &BTreeMap::new()).is_empty());
+        assert_eq!(names(FaultTarget::Followers(2)), ["demo-1", "demo-2"]);
+        assert_eq!(names(FaultTarget::Majority), ["demo-0", "demo-1", "demo-2"]);
+        assert_eq!(names(FaultTarget::Zone), ["demo-0", "demo-3"]);
+        assert_eq!(names(FaultTarget::All).len(), 5);
+        assert!(names(FaultTarget::Followers(5)).is_empty());
+        assert!(FaultTarget::Zone.find_all_victims(&look, &BTreeMap::new()).is_empty());
     }
 
     #[test]
     fn a_link_has_two_different_ends() {
-        let look = look(1, 10, &[1, 2, 3].map(voter), &[1, 2, 3]);
-        let ends = |one: Target, other| one.find_link(other, &look).map(|it| it.to_string());
-        assert_eq!(ends(Target::Follower, Target::Follower).as_deref(), Some("demo-1 and demo-2"));
+        let look = observation_at(1, 10, &[1, 2, 3].map(voter), &[1, 2, 3]);
+        let ends = |one: FaultTarget, other| one.find_link(other, &look).map(|it| it.to_string());
         assert_eq!(
-            ends(Target::Follower, Target::Ordinal(1)).as_deref(),
+            ends(FaultTarget::Follower, FaultTarget::Follower).as_deref(),
+            Some("demo-1 and demo-2")
+        );
+        assert_eq!(
+            ends(FaultTarget::Follower, FaultTarget::Ordinal(1)).as_deref(),
             Some("demo-2 and demo-1")
         );
-        assert_eq!(ends(Target::Leader, Target::Ordinal(0)), None);
+        assert_eq!(ends(FaultTarget::Leader, FaultTarget::Ordinal(0)), None);
     }
 
     #[test]
     fn a_learner_is_found_before_it_answers() {
-        let new = Listed { name: String::new(), ..learner(3) };
+        let new = ListedMember { name: String::new(), ..learner(3) };
         for listed in [learner(3), new] {
             let list = [voter(1), voter(2), listed];
-            let mut look = look(1, 10, &list, &[1, 2, 3]);
+            let mut look = observation_at(1, 10, &list, &[1, 2, 3]);
             look.pods[2].member = None;
-            let found = Target::Learner.find(&look);
+            let found = FaultTarget::Learner.find_victim(&look);
             assert_eq!(found.map(|victim| victim.pod).as_deref(), Some("demo-2"));
         }
-        let mut silent_voter = look(1, 10, &[voter(1), voter(2), learner(3)], &[1, 2]);
+        let mut silent_voter = observation_at(1, 10, &[voter(1), voter(2), learner(3)], &[1, 2]);
         silent_voter.pods[1].member = None;
-        assert_eq!(Target::Learner.find(&silent_voter), None);
+        assert_eq!(FaultTarget::Learner.find_victim(&silent_voter), None);
     }
 
     #[test]
-    fn without_a_leader_nobody_is_hit_in_its_place() {
-        let mut look = look(1, 10, &[voter(1), voter(2)], &[1, 2]);
+    fn leader_target_selects_nothing_without_a_leader() {
+        let mut look = observation_at(1, 10, &[voter(1), voter(2)], &[1, 2]);
         for pod in &mut look.pods {
             pod.member.as_mut().expect("answers").leader = 0;
         }
-        assert_eq!(Target::Leader.find(&look), None);
+        assert_eq!(FaultTarget::Leader.find_victim(&look), None);
     }
 }

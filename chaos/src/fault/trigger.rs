@@ -2,25 +2,25 @@
 
 use std::fmt;
 
-use super::words_for;
+use super::lookup_text;
 use crate::{Observation, Span};
 
 /// The time or situation at which a fault fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trigger {
+pub enum FaultTrigger {
     /// Immediately.
     Now,
     /// After a delay. The scenario continues in the meantime.
     In(Span),
     /// As soon as the situation is observed. The scenario continues in the meantime.
-    When(Situation),
+    When(TriggerSituation),
     /// At this interval, either the given number of times or until it is cancelled.
     Every(Span, Option<u32>),
 }
 
 /// A cluster state that a trigger can wait for. A single observation is enough to detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Situation {
+pub enum TriggerSituation {
     /// The membership has a learner.
     Learner,
     /// A member was added and has not started yet.
@@ -31,7 +31,7 @@ pub enum Situation {
     NoLeader,
 }
 
-impl Situation {
+impl TriggerSituation {
     /// Every situation, with its text in scenario files.
     pub const ALL: [(&'static str, Self); 4] = [
         ("there is a learner", Self::Learner),
@@ -42,8 +42,8 @@ impl Situation {
 
     /// Whether the observation shows this situation.
     #[must_use]
-    pub fn is_seen(self, look: &Observation) -> bool {
-        let listed = || look.newest_list().map(|(_, list)| list.members.iter());
+    pub fn holds_in(self, look: &Observation) -> bool {
+        let listed = || look.newest_member_list().map(|(_, list)| list.members.iter());
         match self {
             Self::Learner => listed().is_some_and(|mut it| it.any(|member| member.learner)),
             Self::Unstarted => listed().is_some_and(|mut it| it.any(|m| m.name.is_empty())),
@@ -55,14 +55,16 @@ impl Situation {
     }
 }
 
-impl fmt::Display for Trigger {
+impl fmt::Display for FaultTrigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Now => Ok(()),
             Self::In(span) => write!(f, "in {span}"),
             Self::Every(span, None) => write!(f, "every {span}"),
             Self::Every(span, Some(times)) => write!(f, "every {span}, {times} times"),
-            Self::When(situation) => write!(f, "when {}", words_for(&Situation::ALL, situation)),
+            Self::When(situation) => {
+                write!(f, "when {}", lookup_text(&TriggerSituation::ALL, situation))
+            }
         }
     }
 }
@@ -70,13 +72,13 @@ impl fmt::Display for Trigger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{learner, look, unstarted, voter};
+    use crate::observation::example::{learner, observation_at, unstarted_voter, voter};
 
     #[test]
-    fn each_situation_is_seen_where_it_is_and_only_there() {
-        let calm = look(1, 10, &[voter(1), voter(2)], &[1, 2]);
-        let with_learner = look(1, 10, &[voter(1), learner(2)], &[1]);
-        let with_unstarted = look(1, 10, &[voter(1), unstarted(2)], &[1]);
+    fn each_situation_is_detected_only_when_it_holds() {
+        let calm = observation_at(1, 10, &[voter(1), voter(2)], &[1, 2]);
+        let with_learner = observation_at(1, 10, &[voter(1), learner(2)], &[1]);
+        let with_unstarted = observation_at(1, 10, &[voter(1), unstarted_voter(2)], &[1]);
         let mut going = calm.clone();
         going.pods[0].deleting = true;
         let mut leaderless = calm.clone();
@@ -84,9 +86,9 @@ mod tests {
             pod.member.as_mut().expect("answers").leader = 0;
         }
         let looks = [&with_learner, &with_unstarted, &going, &leaderless];
-        for (index, (words, situation)) in Situation::ALL.iter().enumerate() {
-            assert!(situation.is_seen(looks[index]), "{words}");
-            assert!(!situation.is_seen(&calm), "{words}");
+        for (index, (words, situation)) in TriggerSituation::ALL.iter().enumerate() {
+            assert!(situation.holds_in(looks[index]), "{words}");
+            assert!(!situation.holds_in(&calm), "{words}");
         }
     }
 }

@@ -11,11 +11,11 @@ use serde_json::Value;
 use super::{History, Operation};
 
 /// The version of the format.
-const FORMAT: u32 = 1;
+const FORMAT_VERSION: u32 = 1;
 
 /// The line that starts a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Header {
+pub struct HistoryHeader {
     format: u32,
     /// The name of the scenario that was run.
     pub scenario: String,
@@ -25,17 +25,17 @@ pub struct Header {
     pub history: usize,
 }
 
-impl Header {
+impl HistoryHeader {
     /// A header in the current format.
     #[must_use]
     pub fn new(scenario: &str, seed: u64, history: usize) -> Self {
-        Self { format: FORMAT, scenario: scenario.to_owned(), seed, history }
+        Self { format: FORMAT_VERSION, scenario: scenario.to_owned(), seed, history }
     }
 }
 
 /// An error reading an exported history file.
 #[derive(Debug, thiserror::Error)]
-pub enum ImportFailed {
+pub enum ImportError {
     /// The input could not be read.
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -46,7 +46,7 @@ pub enum ImportFailed {
     #[error("line {0} comes before the first header; use a file from `scenarios run --history`")]
     NoHeader(usize),
     /// The file has an unsupported format version.
-    #[error("format {0} is not supported; export the history again in format {FORMAT}")]
+    #[error("format {0} is not supported; export the history again in format {FORMAT_VERSION}")]
     Format(u32),
 }
 
@@ -55,7 +55,11 @@ pub enum ImportFailed {
 /// # Errors
 ///
 /// If writing to `to` fails.
-pub fn write(to: &mut impl Write, header: &Header, history: &History) -> io::Result<()> {
+pub fn write_history(
+    to: &mut impl Write,
+    header: &HistoryHeader,
+    history: &History,
+) -> io::Result<()> {
     writeln!(to, "{}", serde_json::to_string(header)?)?;
     let mut operations = history.operations();
     operations.sort_by_key(|operation| operation.began);
@@ -66,19 +70,21 @@ pub fn write(to: &mut impl Write, header: &Header, history: &History) -> io::Res
 ///
 /// # Errors
 /// When the input cannot be read or is not in the current format.
-pub fn read(from: impl BufRead) -> Result<Vec<(Header, Vec<Operation>)>, ImportFailed> {
-    let mut histories: Vec<(Header, Vec<Operation>)> = Vec::new();
+pub fn read_histories(
+    from: impl BufRead,
+) -> Result<Vec<(HistoryHeader, Vec<Operation>)>, ImportError> {
+    let mut histories: Vec<(HistoryHeader, Vec<Operation>)> = Vec::new();
     for (number, line) in (1..).zip(from.lines()) {
-        let malformed = |error| ImportFailed::Malformed(number, error);
+        let malformed = |error| ImportError::Malformed(number, error);
         let line: Value = serde_json::from_str(&line?).map_err(malformed)?;
         if line.get("format").is_some() {
-            let header = Header::deserialize(line).map_err(malformed)?;
-            if header.format != FORMAT {
-                return Err(ImportFailed::Format(header.format));
+            let header = HistoryHeader::deserialize(line).map_err(malformed)?;
+            if header.format != FORMAT_VERSION {
+                return Err(ImportError::Format(header.format));
             }
             histories.push((header, Vec::new()));
         } else {
-            let (_, operations) = histories.last_mut().ok_or(ImportFailed::NoHeader(number))?;
+            let (_, operations) = histories.last_mut().ok_or(ImportError::NoHeader(number))?;
             operations.push(Operation::deserialize(line).map_err(malformed)?);
         }
     }
@@ -92,7 +98,7 @@ mod tests {
         *,
     };
 
-    const EXPORT: &str = r#"{"format":1,"scenario":"walk","seed":7,"history":0}
+    const EXAMPLE_EXPORT: &str = r#"{"format":1,"scenario":"walk","seed":7,"history":0}
 {"key":"a","call_ns":0,"return_ns":1000000,"op":"put","value":"x","outcome":"unknown"}
 {"key":"s","call_ns":2000000,"return_ns":3000000,"op":"compare_and_swap","expected":"y","value":"z","outcome":"compare_failed","revision":2,"found":null}
 {"key":"s","call_ns":4000000,"return_ns":5000000,"op":"revoke","lease":9,"outcome":"lease_not_found"}
@@ -104,28 +110,34 @@ mod tests {
         let reads = vec![super::super::example::read("a", (6, 7), 2, Some(("x", 2)))];
         let mut history = history(vec![put("a", "x", (0, 1), None)], reads);
         history.shared = vec![
-            shared(
+            shared_operation(
                 (2, 3),
                 cas(Some("y"), "z"),
                 Response::CompareFailed { revision: 2, found: None },
             ),
-            shared((4, 5), Request::Revoke { lease: 9 }, Response::LeaseNotFound),
+            shared_operation((4, 5), Request::Revoke { lease: 9 }, Response::LeaseNotFound),
         ];
-        let (mut written, header) = (Vec::new(), Header::new("walk", 7, 0));
-        write(&mut written, &header, &history).unwrap();
-        assert_eq!(String::from_utf8(written).unwrap(), EXPORT);
+        let (mut written, header) = (Vec::new(), HistoryHeader::new("walk", 7, 0));
+        write_history(&mut written, &header, &history).unwrap();
+        assert_eq!(String::from_utf8(written).unwrap(), EXAMPLE_EXPORT);
 
         let mut operations = history.operations();
         operations.sort_by_key(|operation| operation.began);
-        let imported = super::read(EXPORT.repeat(2).as_bytes()).unwrap();
+        let imported = super::read_histories(EXAMPLE_EXPORT.repeat(2).as_bytes()).unwrap();
         assert_eq!(imported, vec![(header, operations); 2]);
     }
 
     #[test]
     fn input_in_another_format_is_rejected() {
-        let error = |text: &str| super::read(text.as_bytes()).unwrap_err();
-        assert!(matches!(error(&EXPORT.replace(":1,", ":2,")), ImportFailed::Format(2)));
-        assert!(matches!(error(&EXPORT.replace("revoke", "x")), ImportFailed::Malformed(4, _)));
-        assert!(matches!(error(EXPORT.split_once('\n').unwrap().1), ImportFailed::NoHeader(1)));
+        let error = |text: &str| super::read_histories(text.as_bytes()).unwrap_err();
+        assert!(matches!(error(&EXAMPLE_EXPORT.replace(":1,", ":2,")), ImportError::Format(2)));
+        assert!(matches!(
+            error(&EXAMPLE_EXPORT.replace("revoke", "x")),
+            ImportError::Malformed(4, _)
+        ));
+        assert!(matches!(
+            error(EXAMPLE_EXPORT.split_once('\n').unwrap().1),
+            ImportError::NoHeader(1)
+        ));
     }
 }

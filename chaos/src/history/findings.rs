@@ -5,11 +5,11 @@ use std::{fmt, time::Duration};
 use crate::Violation;
 
 /// The rule under which [`Findings::into_violations`] reports an undecided check.
-const DECIDED: &str = "every check reaches a decision";
+const UNDECIDED_RULE_NAME: &str = "every check reaches a decision";
 
 /// A check that could neither confirm nor refute its rule. It is not a pass.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Undecided {
+pub struct UndecidedCheck {
     /// The rule that was being checked.
     pub invariant: &'static str,
     /// The end of the part of the history that the check covers.
@@ -18,7 +18,7 @@ pub struct Undecided {
     pub why: String,
 }
 
-impl fmt::Display for Undecided {
+impl fmt::Display for UndecidedCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "could not decide whether {}: {}", self.invariant, self.why)
     }
@@ -26,20 +26,20 @@ impl fmt::Display for Undecided {
 
 /// The results of the checks. A history passes only if both lists are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Findings {
+pub struct CheckResults {
     /// Rules that are broken.
     pub violations: Vec<Violation>,
     /// Checks without a decision.
-    pub undecided: Vec<Undecided>,
+    pub undecided: Vec<UndecidedCheck>,
 }
 
-impl Findings {
+impl CheckResults {
     /// Converts undecided checks into violations and returns all of them, so that a caller cannot mistake an undecided
     /// check for a pass.
     #[must_use]
     pub fn into_violations(self) -> Vec<Violation> {
         let undecided = self.undecided.iter().map(|check| Violation {
-            invariant: DECIDED,
+            invariant: UNDECIDED_RULE_NAME,
             at: check.at,
             evidence: check.to_string(),
         });

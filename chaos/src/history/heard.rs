@@ -8,66 +8,69 @@
 
 use std::time::Duration;
 
-use super::{Findings, History, Put, Undecided};
-use crate::{Violation, traffic::Heard};
+use super::{CheckResults, History, RecordedPut, UndecidedCheck};
+use crate::{Violation, traffic::ReceivedWrites};
 
-const NAME: &str = "who watches is told";
+const RULE_NAME: &str = "who watches is told";
 
 /// The time that a watcher has to receive a write, including the time to find a member that has quorum.
-pub const WITHIN: Duration = Duration::from_secs(60);
+pub const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The most that one gap between acknowledged writes counts towards [`DELIVERY_TIMEOUT`]. During an outage the watcher
 /// may have no member to connect to.
-const LONGEST_COUNTED_GAP: Duration = Duration::from_secs(10);
+const MAX_COUNTED_GAP: Duration = Duration::from_secs(10);
 
 /// Like [`check`], but outages do not count against the watcher. The result is undecided if the
 /// watcher never started to watch although the cluster served other clients.
 #[must_use]
-pub fn verify(history: &History, heard: &Heard, now: Duration) -> Findings {
-    let mut findings = Findings::default();
-    match last_due(history, now) {
+pub fn verify(history: &History, heard: &ReceivedWrites, now: Duration) -> CheckResults {
+    let mut findings = CheckResults::default();
+    match last_due_write(history, now) {
         None => {}
-        Some(_) if heard.since.is_none() => findings.undecided.push(Undecided {
-            invariant: NAME,
+        Some(_) if heard.since.is_none() => findings.undecided.push(UndecidedCheck {
+            invariant: RULE_NAME,
             at: now,
             why: "the watching client never completed its first read".to_owned(),
         }),
-        Some(put) => findings.violations.extend(check(history, heard, put.ended + WITHIN)),
+        Some(put) => {
+            findings.violations.extend(check(history, heard, put.ended + DELIVERY_TIMEOUT))
+        }
     }
     findings
 }
 
 /// Returns the last acknowledged write after which the cluster has served clients for [`DELIVERY_TIMEOUT`].
-fn last_due(history: &History, now: Duration) -> Option<&Put> {
+fn last_due_write(history: &History, now: Duration) -> Option<&RecordedPut> {
     let (mut served, mut later) = (Duration::ZERO, now);
     history.puts.iter().rev().filter(|put| put.acknowledged.is_some()).find(|put| {
-        served += later.saturating_sub(put.ended).min(LONGEST_COUNTED_GAP);
+        served += later.saturating_sub(put.ended).min(MAX_COUNTED_GAP);
         later = put.ended;
-        served >= WITHIN
+        served >= DELIVERY_TIMEOUT
     })
 }
 
 /// Whether the watcher has yet to start, or to receive a write that was acknowledged by `until`.
 #[must_use]
-pub fn is_behind(history: &History, heard: &Heard, until: Duration) -> bool {
+pub fn is_watcher_behind(history: &History, heard: &ReceivedWrites, until: Duration) -> bool {
     match heard.since {
         None => history.acknowledged().next().is_some(),
-        Some(_) => check(history, heard, until + WITHIN).is_some(),
+        Some(_) => check(history, heard, until + DELIVERY_TIMEOUT).is_some(),
     }
 }
 
 /// Returns a violation for the first write that the watcher has not received within [`DELIVERY_TIMEOUT`].
 #[must_use]
-pub fn check(history: &History, heard: &Heard, now: Duration) -> Option<Violation> {
+pub fn check(history: &History, heard: &ReceivedWrites, now: Duration) -> Option<Violation> {
     let since = heard.since?;
     // Writes that began before the watch may have been covered by the watcher's initial read.
-    let is_due = |put: &super::Put| put.began >= since && put.ended + WITHIN <= now;
+    let is_due =
+        |put: &super::RecordedPut| put.began >= since && put.ended + DELIVERY_TIMEOUT <= now;
     let is_known =
-        |put: &super::Put| (heard.values).contains(&(put.key.clone(), put.value.clone()));
+        |put: &super::RecordedPut| (heard.values).contains(&(put.key.clone(), put.value.clone()));
     let mut unheard = history.acknowledged().filter(|(put, _)| is_due(put) && !is_known(put));
     let (put, revision) = unheard.next()?;
     Some(Violation {
-        invariant: NAME,
+        invariant: RULE_NAME,
         at: put.ended,
         evidence: format!(
             "`{}` was written to {} at revision {revision}, but a watching client never received it",
@@ -81,11 +84,12 @@ mod tests {
     use super::{super::example::*, *};
 
     #[test]
-    fn a_write_of_which_a_watcher_hears_nothing_is_a_violation() {
+    fn undelivered_write_is_a_violation() {
         let history = history(vec![put("a", "x", (5, 9), Some(4))], vec![]);
-        let mut heard = Heard { since: Some(Duration::from_millis(5)), ..Heard::default() };
+        let mut heard =
+            ReceivedWrites { since: Some(Duration::from_millis(5)), ..ReceivedWrites::default() };
         let late = Duration::from_secs(90);
-        assert_eq!(check(&history, &heard, WITHIN), None, "not due yet");
+        assert_eq!(check(&history, &heard, DELIVERY_TIMEOUT), None, "not due yet");
         let told = check(&history, &heard, late).expect("a violation");
         assert!(told.evidence.contains("revision 4"), "{told:?}");
         heard.since = Some(Duration::from_millis(6));
@@ -93,7 +97,7 @@ mod tests {
         heard.since = Some(Duration::from_millis(5));
         heard.values.insert(("a".to_owned(), "x".to_owned()));
         assert_eq!(check(&history, &heard, late), None);
-        heard = Heard::default();
+        heard = ReceivedWrites::default();
         assert_eq!(check(&history, &heard, late), None, "no client is watching");
     }
 
@@ -105,7 +109,7 @@ mod tests {
 
     #[test]
     fn an_outage_does_not_count_against_the_watcher() {
-        let deaf = Heard { since: Some(Duration::ZERO), ..Heard::default() };
+        let deaf = ReceivedWrites { since: Some(Duration::ZERO), ..ReceivedWrites::default() };
         let violations = |end| {
             let history = writes_at((0..5).chain(900..end));
             verify(&history, &deaf, Duration::from_secs(end)).violations.len()
@@ -116,16 +120,17 @@ mod tests {
     #[test]
     fn a_watcher_that_never_started_leaves_the_check_undecided() {
         let (history, now) = (writes_at(0..70), Duration::from_secs(70));
-        let findings = verify(&history, &Heard::default(), now);
+        let findings = verify(&history, &ReceivedWrites::default(), now);
         assert_eq!((findings.violations.len(), findings.undecided.len()), (0, 1));
-        assert!(is_behind(&history, &Heard::default(), now));
+        assert!(is_watcher_behind(&history, &ReceivedWrites::default(), now));
     }
 
     #[test]
     fn a_watcher_is_behind_until_it_has_the_writes_up_to_the_given_time() {
-        let mut heard = Heard { since: Some(Duration::ZERO), ..Heard::default() };
+        let mut heard = ReceivedWrites { since: Some(Duration::ZERO), ..ReceivedWrites::default() };
         heard.values.insert(("a".to_owned(), "0".to_owned()));
-        let behind = |until| is_behind(&writes_at(0..2), &heard, Duration::from_secs(until));
+        let behind =
+            |until| is_watcher_behind(&writes_at(0..2), &heard, Duration::from_secs(until));
         assert_eq!([behind(0), behind(1)], [false, true]);
     }
 }

@@ -15,30 +15,30 @@ mod shared_key_tests;
 
 use std::collections::BTreeMap;
 
-use self::search::Conclusion;
-use super::{Findings, History, Operation, Request, Undecided};
+use self::search::SearchOutcome;
+use super::{CheckResults, History, Operation, Request, UndecidedCheck};
 use crate::Violation;
 
-const NAME: &str = "each key behaves like one register";
+const RULE_NAME: &str = "each key behaves like one register";
 
 /// Limits the search on one key. When it runs out, the check is undecided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Budget {
+pub struct SearchBudget {
     /// Search steps per operation, so that length alone never exhausts the budget.
     pub steps_per_operation: usize,
 }
 
-impl Default for Budget {
+impl Default for SearchBudget {
     fn default() -> Self {
         Self { steps_per_operation: 200 }
     }
 }
 
-impl Budget {
+impl SearchBudget {
     /// Shorter histories get the budget of this many operations.
     const MIN_OPERATIONS: usize = 5_000;
 
-    fn steps(self, operations: usize) -> usize {
+    fn max_steps(self, operations: usize) -> usize {
         self.steps_per_operation.saturating_mul(operations.max(Self::MIN_OPERATIONS))
     }
 }
@@ -47,33 +47,33 @@ impl Budget {
 /// distinguish the two.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
-    verify(&history.operations(), Budget::default()).into_violations()
+    verify(&history.operations(), SearchBudget::default()).into_violations()
 }
 
 /// Checks that the operations on each key are linearizable. No value may be written twice.
 #[must_use]
-pub fn verify(operations: &[Operation], budget: Budget) -> Findings {
+pub fn verify(operations: &[Operation], budget: SearchBudget) -> CheckResults {
     let mut keys: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
     for operation in operations {
         keys.entry(&operation.key).or_default().push(operation);
     }
-    let mut findings = Findings::default();
+    let mut findings = CheckResults::default();
     for (key, operations) in keys {
         let reads = operations.iter().filter(|it| it.request == Request::Get).count();
         let all = format!("the {} writes and {reads} reads of {key}", operations.len() - reads);
-        let steps = budget.steps(operations.len());
-        match search::run(&prepare::problem(&operations), steps) {
-            Conclusion::Linearizable => {}
-            Conclusion::StuckAt(operation) => findings.violations.push(Violation {
-                invariant: NAME,
+        let steps = budget.max_steps(operations.len());
+        match search::find_linearization(&prepare::build_problem(&operations), steps) {
+            SearchOutcome::Linearizable => {}
+            SearchOutcome::StuckAt(operation) => findings.violations.push(Violation {
+                invariant: RULE_NAME,
                 at: operation.ended,
                 evidence: format!(
                     "no order of {all} explains what was read; none gets past {}",
                     operation.describe()
                 ),
             }),
-            Conclusion::OutOfBudget => findings.undecided.push(Undecided {
-                invariant: NAME,
+            SearchOutcome::OutOfBudget => findings.undecided.push(UndecidedCheck {
+                invariant: RULE_NAME,
                 at: operations.iter().map(|it| it.ended).max().unwrap_or_default(),
                 why: format!(
                     "the search for an order of {all} gave up after {steps} steps; \
@@ -89,39 +89,42 @@ pub fn verify(operations: &[Operation], budget: Budget) -> Findings {
 mod tests {
     use super::{super::example::*, *};
 
-    fn broken(puts: Vec<super::super::Put>, reads: Vec<super::super::Read>) -> usize {
+    fn count_violations(
+        puts: Vec<super::super::RecordedPut>,
+        reads: Vec<super::super::RecordedRead>,
+    ) -> usize {
         check(&history(puts, reads)).len()
     }
 
     #[test]
-    fn operations_one_after_the_other_are_fine() {
+    fn sequential_operations_are_linearizable() {
         let puts = vec![put("a", "1", (0, 10), Some(2)), put("a", "2", (20, 30), Some(3))];
         let reads = vec![
             read("a", (12, 15), 2, Some(("1", 2))),
             read("a", (40, 45), 3, Some(("2", 3))),
             read("b", (40, 45), 3, None),
         ];
-        assert_eq!(broken(puts, reads), 0);
+        assert_eq!(count_violations(puts, reads), 0);
     }
 
     #[test]
-    fn a_read_of_what_was_overwritten_before_it_began_is_a_violation() {
+    fn stale_read_is_a_violation() {
         let puts = vec![put("a", "1", (0, 10), Some(2)), put("a", "2", (20, 30), Some(3))];
         let stale = vec![read("a", (40, 45), 3, Some(("1", 2)))];
-        assert_eq!(broken(puts, stale), 1);
+        assert_eq!(count_violations(puts, stale), 1);
     }
 
     #[test]
-    fn a_read_during_a_write_may_see_either_but_never_first_the_new_and_then_the_old() {
+    fn reads_during_a_write_never_go_from_new_to_old_value() {
         let puts = || vec![put("a", "1", (0, 10), Some(2)), put("a", "2", (20, 100), Some(3))];
         let old = read("a", (40, 45), 2, Some(("1", 2)));
         let new = |times| read("a", times, 3, Some(("2", 3)));
-        assert_eq!(broken(puts(), vec![old.clone(), new((50, 55))]), 0);
-        assert_eq!(broken(puts(), vec![new((30, 35)), old]), 1);
+        assert_eq!(count_violations(puts(), vec![old.clone(), new((50, 55))]), 0);
+        assert_eq!(count_violations(puts(), vec![new((30, 35)), old]), 1);
     }
 
     #[test]
-    fn a_write_without_an_answer_may_take_effect_late_or_never_but_only_once() {
+    fn write_with_unknown_outcome_takes_effect_at_most_once() {
         let puts = || {
             vec![
                 put("a", "1", (0, 10), Some(2)),
@@ -131,21 +134,21 @@ mod tests {
         };
         let saw = |value, times| read("a", times, 9, Some((value, 2)));
         let late = vec![saw("1", (100, 105)), saw("2", (200, 205)), saw("3", (400, 405))];
-        assert_eq!(broken(puts(), late), 0);
-        assert_eq!(broken(puts(), vec![saw("3", (400, 405))]), 0);
+        assert_eq!(count_violations(puts(), late), 0);
+        assert_eq!(count_violations(puts(), vec![saw("3", (400, 405))]), 0);
         let twice = vec![saw("2", (200, 205)), saw("3", (400, 405)), saw("2", (500, 505))];
-        assert_eq!(broken(puts(), twice), 1);
+        assert_eq!(count_violations(puts(), twice), 1);
     }
 
     #[test]
     fn an_acknowledged_write_that_vanishes_is_a_violation() {
         let puts = vec![put("a", "1", (0, 10), Some(2))];
-        assert_eq!(broken(puts, vec![read("a", (20, 25), 2, None)]), 1);
+        assert_eq!(count_violations(puts, vec![read("a", (20, 25), 2, None)]), 1);
     }
 
     #[test]
-    fn a_value_from_nowhere_is_a_violation() {
-        assert_eq!(broken(vec![], vec![read("a", (20, 25), 2, Some(("x", 2)))]), 1);
+    fn reading_an_unwritten_value_is_a_violation() {
+        assert_eq!(count_violations(vec![], vec![read("a", (20, 25), 2, Some(("x", 2)))]), 1);
     }
 
     #[test]
@@ -156,9 +159,15 @@ mod tests {
         puts.extend(unknown.chain([put("a", "2", (60_000, 60_005), Some(9))]));
         let verify = |value| {
             let reads = vec![read("a", (60_010, 60_015), 9, Some((value, 2)))];
-            verify(&history(puts.clone(), reads).operations(), Budget { steps_per_operation: 1 })
+            verify(
+                &history(puts.clone(), reads).operations(),
+                SearchBudget { steps_per_operation: 1 },
+            )
         };
-        assert_eq!([verify("2"), verify("u77")], [Findings::default(), Findings::default()]);
+        assert_eq!(
+            [verify("2"), verify("u77")],
+            [CheckResults::default(), CheckResults::default()]
+        );
         let stale = verify("1");
         assert_eq!((stale.violations.len(), stale.undecided), (1, vec![]));
     }
@@ -168,7 +177,7 @@ mod tests {
         // Every subset of the concurrent writes has to be tried before the read is refuted.
         let puts = (0..24).map(|it| put("a", &it.to_string(), (0, 10), Some(2 + it))).collect();
         let history = history(puts, vec![read("a", (20, 25), 30, None)]);
-        let findings = verify(&history.operations(), Budget { steps_per_operation: 1 });
+        let findings = verify(&history.operations(), SearchBudget { steps_per_operation: 1 });
         assert_eq!((findings.violations.len(), findings.undecided.len()), (0, 1));
         let reported = findings.into_violations();
         assert!(reported[0].evidence.starts_with("could not decide"), "{reported:?}");

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::History;
 use crate::Violation;
 
-const NAME: &str = "no acknowledged write is lost";
+const RULE_NAME: &str = "no acknowledged write is lost";
 
 /// Returns a violation for each read that misses an acknowledged write.
 #[must_use]
@@ -36,7 +36,7 @@ pub fn check(history: &History) -> Vec<Violation> {
                  acknowledged at revision {revision}",
                 read.key, read.revision
             );
-            violations.push(Violation { invariant: NAME, at: read.ended, evidence });
+            violations.push(Violation { invariant: RULE_NAME, at: read.ended, evidence });
         }
     }
     violations

@@ -18,16 +18,16 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use self::linearizable::Budget;
+use self::linearizable::SearchBudget;
 pub use self::{
-    findings::{Findings, Undecided},
+    findings::{CheckResults, UndecidedCheck},
     operation::{Operation, Request, Response},
 };
 use crate::Violation;
 
 /// A recorded write to a single-writer key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Put {
+pub struct RecordedPut {
     pub key: String,
     /// The value, unique in the whole history.
     pub value: String,
@@ -41,7 +41,7 @@ pub struct Put {
 
 /// A recorded linearizable read that received a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Read {
+pub struct RecordedRead {
     pub key: String,
     /// The time at which the client sent the request.
     pub began: Duration,
@@ -57,9 +57,9 @@ pub struct Read {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     /// Writes to the single-writer keys, in the order in which they ended.
-    pub puts: Vec<Put>,
+    pub puts: Vec<RecordedPut>,
     /// Successful reads of the single-writer keys, in the order in which they ended.
-    pub reads: Vec<Read>,
+    pub reads: Vec<RecordedRead>,
     /// Operations on the keys that several clients write, in the order in which they ended.
     pub shared: Vec<Operation>,
     /// The number of reads without a response. The checks ignore them.
@@ -73,7 +73,7 @@ pub struct History {
 
 /// Operation counts and the longest write stall of a history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Summary {
+pub struct HistorySummary {
     /// Acknowledged writes.
     pub acknowledged: u64,
     /// Writes with an unknown outcome.
@@ -93,10 +93,10 @@ pub struct Summary {
     pub shared_unknown: u64,
 }
 
-impl Summary {
+impl HistorySummary {
     /// Combines two summaries: adds the counts and keeps the longer stall.
     #[must_use]
-    pub fn and(self, other: Self) -> Self {
+    pub fn merge(self, other: Self) -> Self {
         Self {
             acknowledged: self.acknowledged + other.acknowledged,
             unknown: self.unknown + other.unknown,
@@ -111,7 +111,7 @@ impl Summary {
 
 impl History {
     /// Returns the acknowledged writes to the single-writer keys, with their revisions.
-    pub fn acknowledged(&self) -> impl Iterator<Item = (&Put, i64)> {
+    pub fn acknowledged(&self) -> impl Iterator<Item = (&RecordedPut, i64)> {
         self.puts.iter().filter_map(|put| put.acknowledged.map(|revision| (put, revision)))
     }
 
@@ -134,7 +134,7 @@ impl History {
 
     /// Summarizes the history, given that traffic ended at `end`.
     #[must_use]
-    pub fn summary(&self, end: Duration) -> Summary {
+    pub fn summary(&self, end: Duration) -> HistorySummary {
         let mut acknowledged: Vec<Duration> =
             self.acknowledged().map(|(put, _)| put.ended).collect();
         acknowledged.sort_unstable();
@@ -144,7 +144,7 @@ impl History {
         let longest_stall = stalls.max().unwrap_or(end.saturating_sub(self.began));
         let shared_unknown =
             self.shared.iter().filter(|it| it.response == Response::Unknown).count();
-        Summary {
+        HistorySummary {
             acknowledged: count as u64,
             unknown: (self.puts.len() - count) as u64,
             reads: self.reads.len() as u64,
@@ -171,19 +171,19 @@ impl History {
     /// distinguish the two.
     #[must_use]
     pub fn check(&self) -> Vec<Violation> {
-        self.verify(Budget::default()).into_violations()
+        self.verify(SearchBudget::default()).into_violations()
     }
 
     /// Runs every check on the history, with this budget for the linearizability search.
     #[must_use]
-    pub fn verify(&self, budget: Budget) -> Findings {
+    pub fn verify(&self, budget: SearchBudget) -> CheckResults {
         let searched = linearizable::verify(&self.operations(), budget);
         let mut violations = origin::check(self);
         violations.extend(real_time::check(self));
         violations.extend(lost_write::check(self));
         violations.extend(searched.violations);
         violations.extend(went_on::check(self));
-        Findings { violations, undecided: searched.undecided }
+        CheckResults { violations, undecided: searched.undecided }
     }
 }
 
@@ -193,9 +193,14 @@ pub(crate) mod example {
 
     use super::*;
 
-    pub(crate) fn put(key: &str, value: &str, times: (u64, u64), acknowledged: Option<i64>) -> Put {
+    pub(crate) fn put(
+        key: &str,
+        value: &str,
+        times: (u64, u64),
+        acknowledged: Option<i64>,
+    ) -> RecordedPut {
         let (began, ended) = (Duration::from_millis(times.0), Duration::from_millis(times.1));
-        Put { key: key.to_owned(), value: value.to_owned(), began, ended, acknowledged }
+        RecordedPut { key: key.to_owned(), value: value.to_owned(), began, ended, acknowledged }
     }
 
     pub(crate) fn read(
@@ -203,14 +208,18 @@ pub(crate) mod example {
         times: (u64, u64),
         revision: i64,
         found: Option<(&str, i64)>,
-    ) -> Read {
+    ) -> RecordedRead {
         let (began, ended) = (Duration::from_millis(times.0), Duration::from_millis(times.1));
         let found = found.map(|(value, at)| (value.to_owned(), at));
-        Read { key: key.to_owned(), began, ended, revision, found }
+        RecordedRead { key: key.to_owned(), began, ended, revision, found }
     }
 
     /// Returns an operation on the shared key `s`.
-    pub(crate) fn shared(times: (u64, u64), request: Request, response: Response) -> Operation {
+    pub(crate) fn shared_operation(
+        times: (u64, u64),
+        request: Request,
+        response: Response,
+    ) -> Operation {
         let (began, ended) = (Duration::from_millis(times.0), Duration::from_millis(times.1));
         Operation { key: "s".to_owned(), began, ended, request, response }
     }
@@ -219,7 +228,7 @@ pub(crate) mod example {
         Request::CompareAndSwap { expected: expected.map(str::to_owned), value: value.to_owned() }
     }
 
-    pub(crate) fn history(puts: Vec<Put>, reads: Vec<Read>) -> History {
+    pub(crate) fn history(puts: Vec<RecordedPut>, reads: Vec<RecordedRead>) -> History {
         History { puts, reads, ..History::default() }
     }
 }
@@ -229,7 +238,7 @@ mod tests {
     use super::{example::*, *};
 
     #[test]
-    fn a_stall_is_measured_between_two_moments_only() {
+    fn stall_is_measured_only_within_the_given_interval() {
         let puts = vec![
             put("a", "1", (0, 10), Some(2)),
             put("a", "2", (20, 500), Some(3)),
@@ -261,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_without_an_answer_is_counted_as_unknown() {
+    fn write_without_a_response_is_counted_as_unknown() {
         let history = history(vec![put("a", "1", (0, 10), None)], vec![]);
         let summary = history.summary(Duration::from_millis(20));
         assert_eq!((summary.acknowledged, summary.unknown), (0, 1));

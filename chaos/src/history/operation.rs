@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Put, Read};
+use super::{RecordedPut, RecordedRead};
 
 /// A request that a client sent, with its result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,7 +90,7 @@ pub enum Response {
 
 impl Request {
     /// Returns the value that the request writes if it succeeds.
-    pub(crate) fn value(&self) -> Option<&str> {
+    pub(crate) fn written_value(&self) -> Option<&str> {
         match self {
             Self::Put { value } | Self::Swap { value, .. } | Self::CompareAndSwap { value, .. } => {
                 Some(value)
@@ -109,7 +109,7 @@ impl Response {
     }
 
     /// Returns the value in the response, if any.
-    pub(crate) fn found(&self) -> Option<&str> {
+    pub(crate) fn returned_value(&self) -> Option<&str> {
         match self {
             Self::Ok { found, .. } | Self::CompareFailed { found, .. } => found.as_deref(),
             Self::LeaseNotFound | Self::Unknown => None,
@@ -121,7 +121,8 @@ impl Operation {
     /// Whether the response proves that the operation created a new revision.
     pub(super) fn created_revision(&self) -> bool {
         let Response::Ok { found, .. } = &self.response else { return false };
-        self.request.value().is_some() || (self.request == Request::Delete && found.is_some())
+        self.request.written_value().is_some()
+            || (self.request == Request::Delete && found.is_some())
     }
 
     /// Describes the operation for a violation message.
@@ -142,8 +143,8 @@ impl Operation {
     }
 }
 
-impl From<&Put> for Operation {
-    fn from(put: &Put) -> Self {
+impl From<&RecordedPut> for Operation {
+    fn from(put: &RecordedPut) -> Self {
         let acknowledged = put.acknowledged.map(|revision| Response::Ok { revision, found: None });
         Self {
             key: put.key.clone(),
@@ -155,8 +156,8 @@ impl From<&Put> for Operation {
     }
 }
 
-impl From<&Read> for Operation {
-    fn from(read: &Read) -> Self {
+impl From<&RecordedRead> for Operation {
+    fn from(read: &RecordedRead) -> Self {
         let found = read.found.as_ref().map(|(value, _)| value.clone());
         Self {
             key: read.key.clone(),

@@ -7,15 +7,15 @@
 
 use std::collections::BTreeMap;
 
-use super::{History, Put};
+use super::{History, RecordedPut};
 use crate::Violation;
 
-const NAME: &str = "no value out of thin air";
+const RULE_NAME: &str = "no value out of thin air";
 
 /// Returns a violation for each read whose value has no matching write.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
-    let written: BTreeMap<&str, &Put> =
+    let written: BTreeMap<&str, &RecordedPut> =
         history.puts.iter().map(|put| (put.value.as_str(), put)).collect();
     let mut violations = Vec::new();
     for read in &history.reads {
@@ -32,7 +32,7 @@ pub fn check(history: &History) -> Vec<Violation> {
         };
         if let Some(problem) = problem {
             let evidence = format!("a read of {} returned `{value}`, {problem}", read.key);
-            violations.push(Violation { invariant: NAME, at: read.ended, evidence });
+            violations.push(Violation { invariant: RULE_NAME, at: read.ended, evidence });
         }
     }
     violations
@@ -42,32 +42,32 @@ pub fn check(history: &History) -> Vec<Violation> {
 mod tests {
     use super::{super::example::*, *};
 
-    fn fires(puts: Vec<Put>, read: super::super::Read, why: &str) {
+    fn assert_violation(puts: Vec<RecordedPut>, read: super::super::RecordedRead, why: &str) {
         let found = check(&history(puts, vec![read]));
         assert!(found.iter().any(|it| it.evidence.contains(why)), "{found:?}");
     }
 
     #[test]
-    fn a_value_that_nobody_wrote_is_a_violation() {
-        fires(vec![], read("a", (0, 10), 5, Some(("x", 4))), "no client wrote");
+    fn unwritten_value_is_a_violation() {
+        assert_violation(vec![], read("a", (0, 10), 5, Some(("x", 4))), "no client wrote");
     }
 
     #[test]
     fn a_value_under_another_key_is_a_violation() {
         let puts = vec![put("b", "x", (0, 5), Some(4))];
-        fires(puts, read("a", (6, 10), 5, Some(("x", 4))), "written to b");
+        assert_violation(puts, read("a", (6, 10), 5, Some(("x", 4))), "written to b");
     }
 
     #[test]
     fn a_value_from_the_future_is_a_violation() {
         let puts = vec![put("a", "x", (20, 25), Some(4))];
-        fires(puts, read("a", (6, 10), 5, Some(("x", 4))), "written later");
+        assert_violation(puts, read("a", (6, 10), 5, Some(("x", 4))), "written later");
     }
 
     #[test]
     fn a_write_that_moved_to_another_revision_is_a_violation() {
         let puts = vec![put("a", "x", (0, 5), Some(4))];
-        fires(puts, read("a", (6, 10), 9, Some(("x", 7))), "acknowledged at 4");
+        assert_violation(puts, read("a", (6, 10), 9, Some(("x", 7))), "acknowledged at 4");
     }
 
     #[test]

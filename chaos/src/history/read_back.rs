@@ -10,17 +10,17 @@ use std::{collections::BTreeMap, time::Duration};
 use etcd_client::{Error, GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse};
 use tokio::time::Instant;
 
-use super::{History, Put};
+use super::{History, RecordedPut};
 use crate::{
     Violation,
-    traffic::{Connection, Door},
+    traffic::{Connection, Connector},
 };
 
-const NAME: &str = "every acknowledged write is readable";
+const RULE_NAME: &str = "every acknowledged write is readable";
 
 /// The result of reading all acknowledged writes back.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ReadBack {
+pub struct ReadBackReport {
     /// The number of writes that were found at their revision.
     pub found: u64,
     /// The number of writes whose revision is compacted and whose key has their value or a later one.
@@ -32,7 +32,7 @@ pub struct ReadBack {
 /// A write could not be read back before the timeout.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("failed to read back {key} at revision {revision}: {why}")]
-pub struct Unreadable {
+pub struct ReadBackError {
     key: String,
     revision: i64,
     why: String,
@@ -40,66 +40,77 @@ pub struct Unreadable {
 
 /// The time to keep retrying one read. A connection may break at any time, and a cluster's only member may be
 /// restarting.
-const PATIENCE: Duration = Duration::from_secs(30);
+const READ_RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The number of reads per transaction. etcd allows 128 operations by default.
-const AT_ONCE: usize = 100;
+const READ_BATCH_SIZE: usize = 100;
 
 /// To etcd, revision 0 means the current one.
-const CURRENT: i64 = 0;
+const CURRENT_REVISION: i64 = 0;
 
 /// Reads every acknowledged write of the history back.
 ///
 /// # Errors
 /// When a write can neither be read nor shown to be lost.
-pub async fn read_back(history: &History, door: &dyn Door) -> Result<ReadBack, Unreadable> {
+pub async fn read_back(
+    history: &History,
+    door: &dyn Connector,
+) -> Result<ReadBackReport, ReadBackError> {
     let mut connection = Connection::new(u32::MAX);
-    let mut result = ReadBack::default();
-    let mut current: BTreeMap<&str, Answer> = BTreeMap::new();
-    let all: Vec<(&Put, i64)> = history.acknowledged().collect();
-    for writes in all.chunks(AT_ONCE) {
-        if are_all_there(&mut connection, door, writes).await {
+    let mut result = ReadBackReport::default();
+    let mut current: BTreeMap<&str, RevisionRead> = BTreeMap::new();
+    let all: Vec<(&RecordedPut, i64)> = history.acknowledged().collect();
+    for writes in all.chunks(READ_BATCH_SIZE) {
+        if is_batch_present(&mut connection, door, writes).await {
             result.found += writes.len() as u64;
             continue;
         }
         for &(put, revision) in writes {
-            let then = value_at(&mut connection, door, put, revision).await?;
-            let is_compacted = matches!(then, Answer::Compacted);
+            let then = read_at_revision(&mut connection, door, put, revision).await?;
+            let is_compacted = matches!(then, RevisionRead::Compacted);
             if is_compacted && !current.contains_key(put.key.as_str()) {
-                current.insert(&put.key, value_at(&mut connection, door, put, CURRENT).await?);
+                current.insert(
+                    &put.key,
+                    read_at_revision(&mut connection, door, put, CURRENT_REVISION).await?,
+                );
             }
             let answer = current.get(put.key.as_str()).filter(|_| is_compacted).unwrap_or(&then);
-            match answer.pair() {
+            match answer.key_value() {
                 Some(pair) if is_compacted && is_same_or_later(pair, put, revision) => {
                     result.compacted += 1;
                 }
                 Some(pair) if !is_compacted && pair.value() == put.value.as_bytes() => {
                     result.found += 1;
                 }
-                other => result.lost.push(lost(put, revision, other.map(KeyValue::value))),
+                other => result.lost.push(lost_write_violation(
+                    put,
+                    revision,
+                    other.map(KeyValue::value),
+                )),
             }
         }
     }
     Ok(result)
 }
 
-fn is_same_or_later(pair: &KeyValue, put: &Put, revision: i64) -> bool {
+fn is_same_or_later(pair: &KeyValue, put: &RecordedPut, revision: i64) -> bool {
     pair.mod_revision() > revision
         || (pair.mod_revision() == revision && pair.value() == put.value.as_bytes())
 }
 
 /// Whether all the writes are found, using a single transaction. On `false`, the caller reads them one by one.
-async fn are_all_there(
+async fn is_batch_present(
     connection: &mut Connection,
-    door: &dyn Door,
-    writes: &[(&Put, i64)],
+    door: &dyn Connector,
+    writes: &[(&RecordedPut, i64)],
 ) -> bool {
     let reads = writes.iter().map(|(put, revision)| {
         TxnOp::get(put.key.clone(), Some(GetOptions::new().with_revision(*revision)))
     });
     let reads = Txn::new().and_then(reads.collect::<Vec<_>>());
     let asked = async |client: &mut etcd_client::Client| client.txn(reads).await;
-    let answers = connection.ask(door, asked).await.map(|it| it.op_responses()).unwrap_or_default();
+    let answers =
+        connection.send_request(door, asked).await.map(|it| it.op_responses()).unwrap_or_default();
     let values = answers.iter().map(|answer| match answer {
         TxnOpResponse::Get(found) => found.kvs().first().map(|it| it.value()),
         _ => None,
@@ -107,7 +118,7 @@ async fn are_all_there(
     values.eq(writes.iter().map(|(put, _)| Some(put.value.as_bytes())))
 }
 
-fn lost(put: &Put, revision: i64, value: Option<&[u8]>) -> Violation {
+fn lost_write_violation(put: &RecordedPut, revision: i64, value: Option<&[u8]>) -> Violation {
     let instead =
         value.map_or("nothing".to_owned(), |value| format!("`{}`", String::from_utf8_lossy(value)));
     let evidence = format!(
@@ -115,16 +126,16 @@ fn lost(put: &Put, revision: i64, value: Option<&[u8]>) -> Violation {
          {instead}",
         put.value, put.key
     );
-    Violation { invariant: NAME, at: put.ended, evidence }
+    Violation { invariant: RULE_NAME, at: put.ended, evidence }
 }
 
-enum Answer {
+enum RevisionRead {
     Value(Option<KeyValue>),
     Compacted,
 }
 
-impl Answer {
-    fn pair(&self) -> Option<&KeyValue> {
+impl RevisionRead {
+    fn key_value(&self) -> Option<&KeyValue> {
         match self {
             Self::Value(pair) => pair.as_ref(),
             Self::Compacted => None,
@@ -132,31 +143,35 @@ impl Answer {
     }
 }
 
-async fn value_at(
+async fn read_at_revision(
     connection: &mut Connection,
-    door: &dyn Door,
-    put: &Put,
+    door: &dyn Connector,
+    put: &RecordedPut,
     revision: i64,
-) -> Result<Answer, Unreadable> {
+) -> Result<RevisionRead, ReadBackError> {
     let began = Instant::now();
     loop {
         let options = GetOptions::new().with_revision(revision);
         let key = put.key.clone();
         let asked = async |client: &mut etcd_client::Client| client.get(key, Some(options)).await;
-        match connection.ask(door, asked).await {
-            Ok(response) => return Ok(Answer::Value(response.kvs().first().cloned())),
+        match connection.send_request(door, asked).await {
+            Ok(response) => return Ok(RevisionRead::Value(response.kvs().first().cloned())),
             Err(Error::GRpcStatus(status)) if status.message().contains("has been compacted") => {
-                return Ok(Answer::Compacted);
+                return Ok(RevisionRead::Compacted);
             }
             // The cluster is behind an acknowledged revision, so the write is lost.
             Err(Error::GRpcStatus(status)) if status.message().contains("future revision") => {
-                return Ok(Answer::Value(None));
+                return Ok(RevisionRead::Value(None));
             }
-            Err(error) if began.elapsed() >= PATIENCE => {
-                return Err(Unreadable { key: put.key.clone(), revision, why: error.to_string() });
+            Err(error) if began.elapsed() >= READ_RETRY_TIMEOUT => {
+                return Err(ReadBackError {
+                    key: put.key.clone(),
+                    revision,
+                    why: error.to_string(),
+                });
             }
             Err(_) => {}
         }
-        tokio::time::sleep(crate::traffic::PAUSE_AFTER_FAILURE).await;
+        tokio::time::sleep(crate::traffic::RETRY_DELAY).await;
     }
 }

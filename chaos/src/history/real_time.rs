@@ -11,9 +11,9 @@ use std::time::Duration;
 use super::History;
 use crate::Violation;
 
-const NAME: &str = "revisions never go back";
+const RULE_NAME: &str = "revisions never go back";
 
-struct Operation {
+struct CompletedOperation {
     what: String,
     began: Duration,
     ended: Duration,
@@ -24,13 +24,13 @@ struct Operation {
 /// Returns a violation for each operation whose revision is too low for the operations that ended before it.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
-    let operations = operations(history);
-    let mut by_begin: Vec<&Operation> = operations.iter().collect();
+    let operations = completed_operations(history);
+    let mut by_begin: Vec<&CompletedOperation> = operations.iter().collect();
     let mut by_end = by_begin.clone();
     by_begin.sort_by_key(|operation| operation.began);
     by_end.sort_by_key(|operation| operation.ended);
     let mut ended = by_end.into_iter().peekable();
-    let mut highest: Option<&Operation> = None;
+    let mut highest: Option<&CompletedOperation> = None;
     let mut violations = Vec::new();
     for operation in by_begin {
         while let Some(before) = ended.next_if(|before| before.ended < operation.began) {
@@ -46,15 +46,15 @@ pub fn check(history: &History) -> Vec<Violation> {
                 "{} got revision {}, although {} had already completed with revision {}",
                 operation.what, operation.revision, before.what, before.revision
             );
-            violations.push(Violation { invariant: NAME, at: operation.ended, evidence });
+            violations.push(Violation { invariant: RULE_NAME, at: operation.ended, evidence });
         }
     }
     violations
 }
 
-fn operations(history: &History) -> Vec<Operation> {
+fn completed_operations(history: &History) -> Vec<CompletedOperation> {
     let answered = history.operations().into_iter().filter_map(|operation| {
-        Some(Operation {
+        Some(CompletedOperation {
             revision: operation.response.revision()?,
             what: operation.describe(),
             began: operation.began,
@@ -92,7 +92,7 @@ mod tests {
         let violations = |found: Option<&str>| {
             let response = Response::Ok { revision: 4, found: found.map(str::to_owned) };
             let mut history = history(vec![put("a", "x", (0, 5), Some(4))], vec![]);
-            history.shared.push(shared((6, 9), Request::Delete, response));
+            history.shared.push(shared_operation((6, 9), Request::Delete, response));
             check(&history).len()
         };
         assert_eq!([violations(None), violations(Some("y"))], [0, 1]);

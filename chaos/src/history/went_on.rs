@@ -6,7 +6,7 @@
 use super::History;
 use crate::Violation;
 
-const NAME: &str = "revisions go on after a restore";
+const RULE_NAME: &str = "revisions go on after a restore";
 
 /// Returns a violation for the first response whose revision is below [`History::after`].
 #[must_use]
@@ -17,7 +17,7 @@ pub fn check(history: &History) -> Vec<Violation> {
     let back = answers.filter(|(_, _, revision)| *revision < history.after);
     let first = back.min_by_key(|(ended, _, _)| *ended);
     let violation = first.map(|(at, key, revision)| Violation {
-        invariant: NAME,
+        invariant: RULE_NAME,
         at,
         evidence: format!(
             "a response for {key} had revision {revision}, although clients had already seen \

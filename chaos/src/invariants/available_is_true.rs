@@ -6,21 +6,21 @@
 
 use std::time::Duration;
 
-use super::{Invariant, Spell};
+use super::{ConditionTimer, Invariant};
 use crate::Observation;
 
 /// The time that the operator has to report a quorum loss. Observing unresponsive members takes several seconds.
-pub const BOUND: Duration = Duration::from_secs(20);
+pub const STATUS_UPDATE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Checks that a cluster without quorum is not reported as `Available` for long.
 #[derive(Default)]
-pub struct AvailableIsTrue {
-    claim: Spell,
+pub struct AvailableIsAccurate {
+    claim: ConditionTimer,
     /// The EtcdCluster's UID and the voter count of its last reported membership.
     voters: Option<(String, usize)>,
 }
 
-impl Invariant for AvailableIsTrue {
+impl Invariant for AvailableIsAccurate {
     fn name(&self) -> &'static str {
         "a cluster without quorum is not called available"
     }
@@ -31,7 +31,7 @@ impl Invariant for AvailableIsTrue {
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
         let resource = look.resource.as_ref()?;
-        if let Some((_, list)) = look.newest_list() {
+        if let Some((_, list)) = look.newest_member_list() {
             self.voters = Some((resource.uid.clone(), list.voters().len()));
         }
         let voters = self.voters.as_ref().filter(|(uid, _)| *uid == resource.uid);
@@ -43,10 +43,10 @@ impl Invariant for AvailableIsTrue {
         let silent_leader = usize::from(look.members().any(|member| is_silent(member.leader)));
         let lost = voters > 0 && answer + silent_leader < voters / 2 + 1;
         if !claims || !lost || look.hindered || resource.deleting {
-            self.claim.end();
+            self.claim.reset();
             return None;
         }
-        let lasted = self.claim.outlasts(BOUND, look.at)?;
+        let lasted = self.claim.check_duration(STATUS_UPDATE_TIMEOUT, look.at)?;
         Some(format!(
             "the status reported Available {lasted} while only {answer} of {voters} voters \
              responded"
@@ -59,11 +59,11 @@ mod tests {
     use super::*;
     use crate::observation::{
         Condition,
-        example::{look, voter},
+        example::{observation_at, voter},
     };
 
-    fn claims(at: u64, running: &[u64]) -> Observation {
-        let mut look = look(at, 10, &[voter(1), voter(2), voter(3)], running);
+    fn reported_available(at: u64, running: &[u64]) -> Observation {
+        let mut look = observation_at(at, 10, &[voter(1), voter(2), voter(3)], running);
         if let Some(resource) = &mut look.resource {
             resource.conditions.push(Condition {
                 kind: "Available".to_owned(),
@@ -75,39 +75,39 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_that_outlives_the_quorum_is_a_violation() {
-        let mut rule = AvailableIsTrue::default();
-        assert_eq!(rule.judge(&claims(1, &[1, 2, 3])), None);
-        assert_eq!(rule.judge(&claims(2, &[1])), None);
-        assert_eq!(rule.judge(&claims(20, &[1])), None);
-        let evidence = rule.judge(&claims(23, &[1])).expect("a violation");
+    fn available_long_after_quorum_loss_is_a_violation() {
+        let mut rule = AvailableIsAccurate::default();
+        assert_eq!(rule.judge(&reported_available(1, &[1, 2, 3])), None);
+        assert_eq!(rule.judge(&reported_available(2, &[1])), None);
+        assert_eq!(rule.judge(&reported_available(20, &[1])), None);
+        let evidence = rule.judge(&reported_available(23, &[1])).expect("a violation");
         let expected = "the status reported Available for 21.0 s (from 2.0 s to 23.0 s, 20 s are allowed) \
              while only 1 of 3 voters responded";
         assert_eq!(evidence, expected);
-        assert_eq!(rule.judge(&claims(24, &[1])), None, "it is reported once");
+        assert_eq!(rule.judge(&reported_available(24, &[1])), None, "it is reported once");
     }
 
     #[test]
-    fn nobody_answering_at_all_is_no_quorum_either() {
-        let mut rule = AvailableIsTrue::default();
-        assert_eq!(rule.judge(&claims(1, &[1, 2, 3])), None);
-        assert_eq!(rule.judge(&claims(2, &[])), None);
-        assert!(rule.judge(&claims(30, &[])).is_some());
+    fn no_responding_member_counts_as_quorum_loss() {
+        let mut rule = AvailableIsAccurate::default();
+        assert_eq!(rule.judge(&reported_available(1, &[1, 2, 3])), None);
+        assert_eq!(rule.judge(&reported_available(2, &[])), None);
+        assert!(rule.judge(&reported_available(30, &[])).is_some());
     }
 
     #[test]
     fn a_quorum_that_comes_back_in_time_is_fine() {
-        let mut rule = AvailableIsTrue::default();
+        let mut rule = AvailableIsAccurate::default();
         for (at, running) in [(1, &[1][..]), (15, &[1, 2]), (30, &[1])] {
-            assert_eq!(rule.judge(&claims(at, running)), None);
+            assert_eq!(rule.judge(&reported_available(at, running)), None);
         }
     }
 
     #[test]
     fn a_leader_that_serves_no_clients_counts_for_the_quorum() {
-        let mut rule = AvailableIsTrue::default();
+        let mut rule = AvailableIsAccurate::default();
         for at in [1, 30] {
-            assert_eq!(rule.judge(&claims(at, &[2])), None);
+            assert_eq!(rule.judge(&reported_available(at, &[2])), None);
         }
     }
 }

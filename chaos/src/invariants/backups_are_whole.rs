@@ -4,12 +4,12 @@
 //! that an interrupted upload is never mistaken for a backup.
 
 use super::Invariant;
-use crate::{Observation, fault::Damage, observation::ForbiddenAct};
+use crate::{Observation, fault::DamageKind, observation::ForbiddenAct};
 
 /// Checks that every backup manifest in a store has its complete snapshot.
-pub struct BackupsAreWhole;
+pub struct BackupsAreComplete;
 
-impl Invariant for BackupsAreWhole {
+impl Invariant for BackupsAreComplete {
     fn name(&self) -> &'static str {
         "what counts as a backup is whole"
     }
@@ -18,8 +18,8 @@ impl Invariant for BackupsAreWhole {
         "the backup format: the manifest is written last"
     }
 
-    fn allow_for(&mut self, damage: Damage) -> bool {
-        damage != Damage::StoreObject
+    fn allow_for(&mut self, damage: DamageKind) -> bool {
+        damage != DamageKind::StoreObject
     }
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
@@ -37,10 +37,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn half_a_backup_is_a_violation() {
+    fn manifest_without_snapshot_is_a_violation() {
         let mut look = Observation::default();
-        assert_eq!(BackupsAreWhole.judge(&look), None);
+        assert_eq!(BackupsAreComplete.judge(&look), None);
         look.forbidden_acts.push(ForbiddenAct::HalfABackup("a.json names a.db".to_owned()));
-        assert!(BackupsAreWhole.judge(&look).is_some());
+        assert!(BackupsAreComplete.judge(&look).is_some());
     }
 }

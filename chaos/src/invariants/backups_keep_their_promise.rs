@@ -15,25 +15,25 @@ use std::{
 use super::Invariant;
 use crate::{
     Observation,
-    fault::Damage,
-    observation::{Backup, Content},
+    fault::DamageKind,
+    observation::{BackupContent, ObservedBackup},
 };
 
 /// The time for which an EtcdBackup may remain after retention has pruned it from the store.
-const TIDIES_UP: Duration = Duration::from_secs(120);
+const PRUNED_BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Checks that each completed EtcdBackup has the expected data, never changes, and stays in its store.
 #[derive(Default)]
-pub struct BackupsKeepTheirPromise {
+pub struct BackupsMatchMetadata {
     /// The first and highest observed revision of each etcd cluster, by cluster ID.
     clusters: BTreeMap<u64, (i64, i64)>,
     /// The applied revision in the previous observation.
-    before: Option<Applied>,
+    before: Option<AppliedRevision>,
     /// The revision that each backup must contain; `None` if no member responded just before the request. Keyed by
     /// name, so that a recreated EtcdBackup counts as the same backup.
-    asked: BTreeMap<String, Option<Applied>>,
+    asked: BTreeMap<String, Option<AppliedRevision>>,
     /// The content of each backup when it first completed, by name.
-    complete: BTreeMap<String, Content>,
+    complete: BTreeMap<String, BackupContent>,
     /// The time since which each EtcdBackup has been missing from its store, by UID.
     lacking: BTreeMap<String, Duration>,
     /// Whether a fault has removed an object from a store.
@@ -42,13 +42,13 @@ pub struct BackupsKeepTheirPromise {
 
 /// A committed revision of a cluster, and the time at which it was observed.
 #[derive(Clone, Copy, Debug)]
-struct Applied {
+struct AppliedRevision {
     cluster: u64,
     revision: i64,
     at: Duration,
 }
 
-impl Invariant for BackupsKeepTheirPromise {
+impl Invariant for BackupsMatchMetadata {
     fn name(&self) -> &'static str {
         "a backup has what it promises"
     }
@@ -57,8 +57,8 @@ impl Invariant for BackupsKeepTheirPromise {
         "this project's own guarantee"
     }
 
-    fn allow_for(&mut self, damage: Damage) -> bool {
-        self.is_store_damaged |= damage == Damage::StoreObject;
+    fn allow_for(&mut self, damage: DamageKind) -> bool {
+        self.is_store_damaged |= damage == DamageKind::StoreObject;
         true
     }
 
@@ -75,14 +75,14 @@ impl Invariant for BackupsKeepTheirPromise {
             // A fault that destroyed data since then may have lost acknowledged writes.
             let asked = asked.filter(|it| look.destroyed.is_none_or(|at| at < it.at));
             if let Some(content) = &backup.content {
-                let broken = self.judge_content(backup, content, asked, look.at);
+                let broken = self.check_content(backup, content, asked, look.at);
                 found = found.or(broken);
             }
         }
         let there: BTreeSet<&String> = look.backups.iter().map(|it| &it.name).collect();
         self.asked.retain(|name, _| there.contains(name));
         let newest = look.members().max_by_key(|member| member.applied);
-        self.before = newest.map(|member| Applied {
+        self.before = newest.map(|member| AppliedRevision {
             cluster: member.cluster,
             revision: member.revision,
             at: look.at,
@@ -91,19 +91,19 @@ impl Invariant for BackupsKeepTheirPromise {
     }
 }
 
-impl BackupsKeepTheirPromise {
-    fn judge_content(
+impl BackupsMatchMetadata {
+    fn check_content(
         &mut self,
-        backup: &Backup,
-        content: &Content,
-        asked: Option<Applied>,
+        backup: &ObservedBackup,
+        content: &BackupContent,
+        asked: Option<AppliedRevision>,
         at: Duration,
     ) -> Option<String> {
         let (name, has) = (&backup.name, content.revision);
         // An EtcdBackup that is recreated with another UID is still the same backup.
         let asked = asked.filter(|_| !self.complete.contains_key(name));
         let first = self.complete.entry(name.clone()).or_insert(content.clone());
-        let identity = |it: &Content| (it.cluster.clone(), it.revision, it.sha256.clone());
+        let identity = |it: &BackupContent| (it.cluster.clone(), it.revision, it.sha256.clone());
         if identity(first) != identity(content) {
             return Some(format!(
                 "EtcdBackup {name} had revision {} of {}, and now has revision {has} of {}",
@@ -117,32 +117,37 @@ impl BackupsKeepTheirPromise {
                 asked.cluster, asked.revision
             ));
         }
-        if let Some(other) = backup.of_cluster.and_then(|of| self.has_another(of, has)) {
+        if let Some(other) = backup.of_cluster.and_then(|of| self.find_replacing_cluster(of, has)) {
             return Some(format!(
                 "EtcdBackup {name} should have the data of cluster {:x}, but has revision {has} \
                  of cluster {other:x}, which replaced it",
                 backup.of_cluster.unwrap_or_default()
             ));
         }
-        self.judge_store(backup, content, at)
+        self.check_still_stored(backup, content, at)
     }
 
     /// Returns the ID of the cluster that replaced `of`, if `revision` belongs to it. A replacement's revisions start
     /// above those of the replaced cluster.
-    fn has_another(&self, of: u64, revision: i64) -> Option<u64> {
+    fn find_replacing_cluster(&self, of: u64, revision: i64) -> Option<u64> {
         let (_, highest) = self.clusters.get(&of)?;
         let others = self.clusters.iter().filter(|(id, _)| **id != of);
         let mut later = others.filter(|(_, (first, _))| first > highest && *first <= revision);
         later.next().map(|(id, _)| *id)
     }
 
-    fn judge_store(&mut self, backup: &Backup, content: &Content, at: Duration) -> Option<String> {
+    fn check_still_stored(
+        &mut self,
+        backup: &ObservedBackup,
+        content: &BackupContent,
+        at: Duration,
+    ) -> Option<String> {
         if content.is_stored != Some(false) || self.is_store_damaged {
             self.lacking.remove(&backup.uid);
             return None;
         }
         let since = *self.lacking.entry(backup.uid.clone()).or_insert(at);
-        (at - since > TIDIES_UP).then(|| {
+        (at - since > PRUNED_BACKUP_TIMEOUT).then(|| {
             format!(
                 "EtcdBackup {} is reported as complete, but is missing from its store",
                 backup.name
@@ -154,69 +159,92 @@ impl BackupsKeepTheirPromise {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{look, voter};
+    use crate::observation::example::{observation_at, voter};
 
-    fn content(revision: i64) -> Content {
-        Content { cluster: "default/demo/u".to_owned(), revision, ..Content::default() }
+    fn content_at_revision(revision: i64) -> BackupContent {
+        BackupContent { cluster: "default/demo/u".to_owned(), revision, ..BackupContent::default() }
     }
 
     /// Returns an observation of a cluster with this ID and revision, and at most one backup.
-    fn seen(at: u64, (cluster, revision): (u64, i64), backup: Option<Backup>) -> Observation {
-        let mut look = look(at, 10, &[voter(1)], &[1]);
+    fn observation_with_backup(
+        at: u64,
+        (cluster, revision): (u64, i64),
+        backup: Option<ObservedBackup>,
+    ) -> Observation {
+        let mut look = observation_at(at, 10, &[voter(1)], &[1]);
         let member = look.pods[0].member.as_mut().expect("answers");
         (member.cluster, member.revision) = (cluster, revision);
         look.backups = backup.into_iter().collect();
         look
     }
 
-    fn backup(uid: &str, of_cluster: Option<u64>, content: Option<Content>) -> Option<Backup> {
-        Some(Backup { name: "b".to_owned(), uid: uid.to_owned(), of_cluster, content })
+    fn backup(
+        uid: &str,
+        of_cluster: Option<u64>,
+        content: Option<BackupContent>,
+    ) -> Option<ObservedBackup> {
+        Some(ObservedBackup { name: "b".to_owned(), uid: uid.to_owned(), of_cluster, content })
     }
 
     #[test]
-    fn a_backup_that_lacks_what_was_acknowledged_before_is_a_violation() {
+    fn backup_missing_acknowledged_writes_is_a_violation() {
         let judged = |has: i64| {
-            let mut rule = BackupsKeepTheirPromise::default();
-            assert_eq!(rule.judge(&seen(1, (7, 40), None)), None);
-            assert_eq!(rule.judge(&seen(2, (7, 45), backup("u", None, None))), None);
-            rule.judge(&seen(9, (7, 60), backup("u", None, Some(content(has)))))
+            let mut rule = BackupsMatchMetadata::default();
+            assert_eq!(rule.judge(&observation_with_backup(1, (7, 40), None)), None);
+            assert_eq!(
+                rule.judge(&observation_with_backup(2, (7, 45), backup("u", None, None))),
+                None
+            );
+            rule.judge(&observation_with_backup(
+                9,
+                (7, 60),
+                backup("u", None, Some(content_at_revision(has))),
+            ))
         };
         assert_eq!(judged(40), None);
         assert!(judged(39).expect("a violation").contains("was at 40"));
     }
 
     #[test]
-    fn the_restored_data_in_place_of_what_was_there_is_a_violation() {
+    fn pre_restore_backup_with_restored_data_is_a_violation() {
         let judged = |has: i64| {
-            let mut rule = BackupsKeepTheirPromise::default();
-            assert_eq!(rule.judge(&seen(1, (7, 40), None)), None);
-            assert_eq!(rule.judge(&seen(2, (8, 1_000), None)), None);
-            rule.judge(&seen(3, (8, 1_001), backup("u", Some(7), Some(content(has)))))
+            let mut rule = BackupsMatchMetadata::default();
+            assert_eq!(rule.judge(&observation_with_backup(1, (7, 40), None)), None);
+            assert_eq!(rule.judge(&observation_with_backup(2, (8, 1_000), None)), None);
+            rule.judge(&observation_with_backup(
+                3,
+                (8, 1_001),
+                backup("u", Some(7), Some(content_at_revision(has))),
+            ))
         };
         assert!(judged(1_001).expect("a violation").contains("which replaced it"));
-        let mut rule = BackupsKeepTheirPromise::default();
-        rule.judge(&seen(1, (7, 40), None));
-        let made = backup("u", Some(7), Some(content(41)));
-        assert_eq!(rule.judge(&seen(2, (7, 41), made.clone())), None);
-        assert_eq!(rule.judge(&seen(3, (8, 1_000), made)), None, "still the same");
+        let mut rule = BackupsMatchMetadata::default();
+        rule.judge(&observation_with_backup(1, (7, 40), None));
+        let made = backup("u", Some(7), Some(content_at_revision(41)));
+        assert_eq!(rule.judge(&observation_with_backup(2, (7, 41), made.clone())), None);
+        assert_eq!(
+            rule.judge(&observation_with_backup(3, (8, 1_000), made)),
+            None,
+            "still the same"
+        );
     }
 
     #[test]
-    fn a_name_that_comes_to_stand_for_something_else_is_a_violation() {
-        let mut rule = BackupsKeepTheirPromise::default();
-        let first = backup("u", None, Some(content(40)));
-        assert_eq!(rule.judge(&seen(1, (7, 40), first)), None);
-        let copied = backup("v", None, Some(content(41)));
-        let judged = rule.judge(&seen(9, (7, 41), copied));
+    fn changed_content_under_the_same_name_is_a_violation() {
+        let mut rule = BackupsMatchMetadata::default();
+        let first = backup("u", None, Some(content_at_revision(40)));
+        assert_eq!(rule.judge(&observation_with_backup(1, (7, 40), first)), None);
+        let copied = backup("v", None, Some(content_at_revision(41)));
+        let judged = rule.judge(&observation_with_backup(9, (7, 41), copied));
         assert!(judged.expect("a violation").contains("had revision 40"));
     }
 
     #[test]
-    fn a_backup_whose_store_has_lost_it_is_a_violation_after_a_while() {
-        let mut rule = BackupsKeepTheirPromise::default();
-        let lost = Content { is_stored: Some(false), ..content(40) };
+    fn backup_missing_from_its_store_is_a_violation_after_the_timeout() {
+        let mut rule = BackupsMatchMetadata::default();
+        let lost = BackupContent { is_stored: Some(false), ..content_at_revision(40) };
         let lost = || backup("u", None, Some(lost.clone()));
-        assert_eq!(rule.judge(&seen(1, (7, 40), lost())), None);
-        assert!(rule.judge(&seen(200, (7, 40), lost())).is_some());
+        assert_eq!(rule.judge(&observation_with_backup(1, (7, 40), lost())), None);
+        assert!(rule.judge(&observation_with_backup(200, (7, 40), lost())).is_some());
     }
 }

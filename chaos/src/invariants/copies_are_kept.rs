@@ -13,11 +13,11 @@ use std::{collections::BTreeSet, time::Duration};
 use super::Invariant;
 use crate::{
     Observation,
-    destructive_call::{Act, DestructiveCall},
+    destructive_call::{CallEffect, DestructiveCall},
 };
 
 /// The time after a disk loss or a resize during which the operator may still finish an action that it planned before.
-const NOTICED_WITHIN: Duration = Duration::from_secs(2);
+const REACTION_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// Checks that no destructive call of the operator removes a needed copy of the data.
 pub struct CopiesAreKept;
@@ -32,15 +32,15 @@ impl Invariant for CopiesAreKept {
     }
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
-        look.destructive_calls.iter().find_map(|deed| judge(deed, look))
+        look.destructive_calls.iter().find_map(|deed| check_call(deed, look))
     }
 }
 
-fn judge(deed: &DestructiveCall, look: &Observation) -> Option<String> {
+fn check_call(deed: &DestructiveCall, look: &Observation) -> Option<String> {
     let (wanted, destroyed) = (deed.before.wanted?, look.destroyed);
-    let mut had = deed.before.holders();
+    let mut had = deed.before.voters_with_data();
     // Members of a cluster that an in-place restore has replaced hold no needed data.
-    had.retain(|member| !look.made_room(deed, *member));
+    had.retain(|member| !look.was_replaced_by_restore(deed, *member));
     let stay = deed.before.volumes.iter().filter(|volume| !volume.going);
     let stay: BTreeSet<u64> = stay.flat_map(|it| &it.data).map(|it| it.member).collect();
     if wanted == 0 && !had.is_disjoint(&stay) {
@@ -52,24 +52,29 @@ fn judge(deed: &DestructiveCall, look: &Observation) -> Option<String> {
         return None;
     }
     let lost: BTreeSet<u64> = match &deed.act {
-        Act::RemovesMember(id) => had.intersection(&BTreeSet::from([*id])).copied().collect(),
-        Act::DropsVolumes(claims) => {
+        CallEffect::RemovesMember(id) => {
+            had.intersection(&BTreeSet::from([*id])).copied().collect()
+        }
+        CallEffect::DropsVolumes(claims) => {
             let dropped: BTreeSet<u64> =
                 deed.before.data_on(claims).map(|it| it.1.member).collect();
             had.intersection(&dropped).copied().collect()
         }
-        Act::BeginsAnew | Act::TouchesStranger(_) | Act::Disturbs(_) => return None,
+        CallEffect::BeginsAnew | CallEffect::TouchesStranger(_) | CallEffect::Disturbs(_) => {
+            return None;
+        }
     };
     let (before, after) = (had.len(), had.len() - lost.len());
     let needed_for = |wanted: u32| match wanted {
         0 => before,
         wanted => before.min(wanted as usize),
     };
-    let just_resized = look.resized.filter(|(at, _)| deed.at.saturating_sub(*at) < NOTICED_WITHIN);
+    let just_resized =
+        look.resized.filter(|(at, _)| deed.at.saturating_sub(*at) < REACTION_GRACE_PERIOD);
     let unheard = just_resized.map(|(_, size)| needed_for(size));
     let needed = unheard.unwrap_or(before).min(needed_for(wanted));
     let just_lost = destroyed.and_then(|at| deed.at.checked_sub(at));
-    let unnoticed = usize::from(just_lost.is_some_and(|age| age < NOTICED_WITHIN));
+    let unnoticed = usize::from(just_lost.is_some_and(|age| age < REACTION_GRACE_PERIOD));
     (after + unnoticed < needed).then(|| {
         format!(
             "the operator's {} reduced the members that have the data to {after} of {before}; \
@@ -82,33 +87,39 @@ fn judge(deed: &DestructiveCall, look: &Observation) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::destructive_call::example::{claims, done, holdings};
+    use crate::destructive_call::example::{claim_names, data_placement, observation_with_call};
 
-    fn judged(act: Act, before: crate::destructive_call::Holdings) -> Option<String> {
-        CopiesAreKept.judge(&done(act, before))
+    fn violation_for(
+        act: CallEffect,
+        before: crate::destructive_call::DataPlacement,
+    ) -> Option<String> {
+        CopiesAreKept.judge(&observation_with_call(act, before))
     }
 
     #[test]
     fn removing_a_member_with_data_before_another_was_added_is_a_violation() {
-        let evidence = judged(Act::RemovesMember(2), holdings(3, 3, &[1, 2, 3]));
+        let evidence =
+            violation_for(CallEffect::RemovesMember(2), data_placement(3, 3, &[1, 2, 3]));
         let evidence = evidence.expect("a violation");
         assert!(evidence.contains("the members that have the data to 2 of 3"), "{evidence}");
     }
 
     #[test]
-    fn a_disk_that_is_lost_in_the_same_moment_is_nobodys_fault() {
-        let mut look = done(Act::RemovesMember(4), holdings(3, 4, &[1, 2, 4]));
+    fn disk_loss_just_before_a_removal_is_tolerated() {
+        let mut look =
+            observation_with_call(CallEffect::RemovesMember(4), data_placement(3, 4, &[1, 2, 4]));
         assert!(CopiesAreKept.judge(&look).is_some());
         look.destroyed = look.destructive_calls[0].at.checked_sub(Duration::from_millis(100));
         assert_eq!(CopiesAreKept.judge(&look), None);
         look.destroyed = Some(Duration::ZERO);
-        look.destructive_calls[0].at = NOTICED_WITHIN;
+        look.destructive_calls[0].at = REACTION_GRACE_PERIOD;
         assert!(CopiesAreKept.judge(&look).is_some());
     }
 
     #[test]
-    fn who_changes_his_mind_may_be_heard_a_moment_late() {
-        let mut look = done(Act::RemovesMember(2), holdings(5, 2, &[1, 2]));
+    fn resize_just_before_a_removal_is_tolerated() {
+        let mut look =
+            observation_with_call(CallEffect::RemovesMember(2), data_placement(5, 2, &[1, 2]));
         assert!(CopiesAreKept.judge(&look).is_some());
         look.destructive_calls[0].at = Duration::from_secs(60);
         look.resized = Some((Duration::from_millis(59_900), 1));
@@ -119,39 +130,42 @@ mod tests {
 
     #[test]
     fn replacing_a_lost_member_and_scaling_down_are_fine() {
-        assert_eq!(judged(Act::RemovesMember(2), holdings(3, 3, &[1, 3])), None);
-        let five = holdings(3, 5, &[1, 2, 3, 4, 5]);
-        assert_eq!(judged(Act::RemovesMember(5), five), None);
-        let added_first = holdings(3, 4, &[1, 2, 3, 4]);
-        assert_eq!(judged(Act::RemovesMember(1), added_first), None);
+        assert_eq!(
+            violation_for(CallEffect::RemovesMember(2), data_placement(3, 3, &[1, 3])),
+            None
+        );
+        let five = data_placement(3, 5, &[1, 2, 3, 4, 5]);
+        assert_eq!(violation_for(CallEffect::RemovesMember(5), five), None);
+        let added_first = data_placement(3, 4, &[1, 2, 3, 4]);
+        assert_eq!(violation_for(CallEffect::RemovesMember(1), added_first), None);
     }
 
     #[test]
-    fn a_pod_that_takes_its_volume_along_counts() {
-        let drop = |members: &[u64]| Act::DropsVolumes(claims(members));
-        assert!(judged(drop(&[1]), holdings(1, 1, &[1])).is_some());
-        assert!(judged(drop(&[3]), holdings(3, 3, &[1, 2, 3])).is_some());
+    fn deleting_a_voters_volume_is_a_violation() {
+        let drop = |members: &[u64]| CallEffect::DropsVolumes(claim_names(members));
+        assert!(violation_for(drop(&[1]), data_placement(1, 1, &[1])).is_some());
+        assert!(violation_for(drop(&[3]), data_placement(3, 3, &[1, 2, 3])).is_some());
         // This volume belongs to a removed member.
-        assert_eq!(judged(drop(&[4]), holdings(3, 3, &[1, 2, 3, 4])), None);
+        assert_eq!(violation_for(drop(&[4]), data_placement(3, 3, &[1, 2, 3, 4])), None);
     }
 
     #[test]
-    fn what_goes_with_its_pod_may_be_replaced_before_a_stop() {
-        let mut before = holdings(0, 2, &[1, 2]);
+    fn member_on_a_deleted_pvc_may_be_replaced_before_scaling_to_zero() {
+        let mut before = data_placement(0, 2, &[1, 2]);
         before.volumes[0].going = true;
-        assert_eq!(judged(Act::RemovesMember(1), before.clone()), None);
-        assert!(judged(Act::RemovesMember(2), before).is_some());
-        let mut alone = holdings(0, 1, &[1]);
+        assert_eq!(violation_for(CallEffect::RemovesMember(1), before.clone()), None);
+        assert!(violation_for(CallEffect::RemovesMember(2), before).is_some());
+        let mut alone = data_placement(0, 1, &[1]);
         alone.volumes[0].going = true;
-        assert!(judged(Act::RemovesMember(1), alone).is_some());
+        assert!(violation_for(CallEffect::RemovesMember(1), alone).is_some());
     }
 
     #[test]
-    fn a_cluster_that_stands_still_keeps_everything() {
-        let drop = || Act::DropsVolumes(claims(&[2]));
-        assert!(judged(drop(), holdings(0, 3, &[1, 2, 3])).is_some());
-        let mut deleted = holdings(0, 3, &[1, 2, 3]);
+    fn cluster_scaled_to_zero_keeps_all_volumes() {
+        let drop = || CallEffect::DropsVolumes(claim_names(&[2]));
+        assert!(violation_for(drop(), data_placement(0, 3, &[1, 2, 3])).is_some());
+        let mut deleted = data_placement(0, 3, &[1, 2, 3]);
         deleted.wanted = None;
-        assert_eq!(judged(drop(), deleted), None, "the user deleted the cluster");
+        assert_eq!(violation_for(drop(), deleted), None, "the user deleted the cluster");
     }
 }

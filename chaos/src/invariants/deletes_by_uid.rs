@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_misdeed_is_a_violation() {
+    fn deletion_without_uid_is_a_violation() {
         let mut look = Observation::default();
         assert_eq!(DeletesByUid.judge(&look), None);
         let path = "/api/v1/pods/demo-1".to_owned();

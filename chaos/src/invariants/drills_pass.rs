@@ -4,10 +4,10 @@
 //! mechanisms worked.
 
 use super::Invariant;
-use crate::{Observation, fault::Damage};
+use crate::{Observation, fault::DamageKind};
 
 /// The reason of the `BackedUp` condition after a failed drill.
-const REASON: &str = "DrillFailed";
+const DRILL_FAILED_REASON: &str = "DrillFailed";
 
 /// Checks that the status never reports a failed drill (restore test).
 pub struct DrillsPass;
@@ -22,13 +22,13 @@ impl Invariant for DrillsPass {
     }
 
     /// A drill is expected to fail on an incomplete backup or a backup of a corrupt database.
-    fn allow_for(&mut self, damage: Damage) -> bool {
-        !matches!(damage, Damage::StoreObject | Damage::Database)
+    fn allow_for(&mut self, damage: DamageKind) -> bool {
+        !matches!(damage, DamageKind::StoreObject | DamageKind::Database)
     }
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
         let mut conditions = look.resource.as_ref()?.conditions.iter();
-        let failed = conditions.find(|condition| condition.reason == REASON)?;
+        let failed = conditions.find(|condition| condition.reason == DRILL_FAILED_REASON)?;
         Some(failed.message.clone())
     }
 }
@@ -36,24 +36,24 @@ impl Invariant for DrillsPass {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::{Condition, Resource};
+    use crate::observation::{Condition, ObservedCluster};
 
     #[test]
     fn a_drill_that_failed_is_a_violation() {
         let look = |reason: &str| Observation {
-            resource: Some(Resource {
+            resource: Some(ObservedCluster {
                 conditions: vec![Condition {
                     kind: "BackedUp".to_owned(),
                     reason: reason.to_owned(),
                     message: "backup b is damaged".to_owned(),
                     ..Condition::default()
                 }],
-                ..Resource::default()
+                ..ObservedCluster::default()
             }),
             ..Observation::default()
         };
         assert_eq!(DrillsPass.judge(&look("Fresh")), None);
-        let told = DrillsPass.judge(&look(REASON));
+        let told = DrillsPass.judge(&look(DRILL_FAILED_REASON));
         assert_eq!(told.as_deref(), Some("backup b is damaged"));
     }
 }

@@ -6,24 +6,24 @@
 
 use crate::{
     Observation,
-    observation::{List, Member},
+    observation::{MemberList, MemberStatus},
 };
 
 /// Remembers which member reported the last accepted member list, and at which applied index.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Believed {
+pub(super) struct MembershipTracker {
     teller: Option<(u64, u64)>,
 }
 
-impl Believed {
+impl MembershipTracker {
     /// Returns the next member list, or `None` if no reported list is known to be at least as new as the last one.
-    pub(super) fn next<'a>(&mut self, look: &'a Observation) -> Option<&'a List> {
+    pub(super) fn next_list<'a>(&mut self, look: &'a Observation) -> Option<&'a MemberList> {
         let tellers = || look.members().filter(|member| member.list.is_some());
-        let vouched = |member: &&Member| {
+        let vouched = |member: &&MemberStatus| {
             let list = member.list.as_ref();
             list.is_some_and(|list| list.linearizable)
         };
-        let newest = |member: &&Member| member.applied;
+        let newest = |member: &&MemberStatus| member.applied;
         let told = match self.teller {
             None => tellers().max_by_key(newest),
             Some((id, applied)) => tellers()
@@ -39,9 +39,9 @@ impl Believed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{look, voter};
+    use crate::observation::example::{observation_at, voter};
 
-    fn unvouched(mut look: Observation) -> Observation {
+    fn without_linearizable_reads(mut look: Observation) -> Observation {
         for pod in &mut look.pods {
             let list = pod.member.as_mut().and_then(|member| member.list.as_mut());
             list.expect("tells").linearizable = false;
@@ -49,28 +49,31 @@ mod tests {
         look
     }
 
-    fn ids(list: Option<&List>) -> Option<usize> {
+    fn member_count(list: Option<&MemberList>) -> Option<usize> {
         list.map(|list| list.members.len())
     }
 
     #[test]
-    fn another_member_is_believed_only_after_a_linearizable_read() {
-        let mut believed = Believed::default();
+    fn list_from_another_member_requires_a_linearizable_read() {
+        let mut believed = MembershipTracker::default();
         let (both, one) = ([voter(1), voter(2)], [voter(1)]);
-        assert_eq!(ids(believed.next(&look(1, 10, &both, &[1]))), Some(2));
-        assert_eq!(ids(believed.next(&look(2, 10, &one, &[1]))), Some(1));
-        let lagging = unvouched(look(3, 10, &both, &[2]));
-        assert_eq!(ids(believed.next(&lagging)), None);
-        assert_eq!(ids(believed.next(&look(4, 9, &both, &[2]))), Some(2));
+        assert_eq!(member_count(believed.next_list(&observation_at(1, 10, &both, &[1]))), Some(2));
+        assert_eq!(member_count(believed.next_list(&observation_at(2, 10, &one, &[1]))), Some(1));
+        let lagging = without_linearizable_reads(observation_at(3, 10, &both, &[2]));
+        assert_eq!(member_count(believed.next_list(&lagging)), None);
+        assert_eq!(member_count(believed.next_list(&observation_at(4, 9, &both, &[2]))), Some(2));
     }
 
     #[test]
-    fn the_same_member_is_believed_without_a_majority_too() {
-        let mut believed = Believed::default();
-        assert_eq!(ids(believed.next(&look(1, 10, &[voter(1)], &[1]))), Some(1));
-        let grown = unvouched(look(2, 11, &[voter(1), voter(2)], &[1]));
-        assert_eq!(ids(believed.next(&grown)), Some(2));
-        let replayed = unvouched(look(3, 5, &[voter(1)], &[1]));
-        assert_eq!(ids(believed.next(&replayed)), None);
+    fn list_from_the_same_member_is_accepted_without_quorum() {
+        let mut believed = MembershipTracker::default();
+        assert_eq!(
+            member_count(believed.next_list(&observation_at(1, 10, &[voter(1)], &[1]))),
+            Some(1)
+        );
+        let grown = without_linearizable_reads(observation_at(2, 11, &[voter(1), voter(2)], &[1]));
+        assert_eq!(member_count(believed.next_list(&grown)), Some(2));
+        let replayed = without_linearizable_reads(observation_at(3, 5, &[voter(1)], &[1]));
+        assert_eq!(member_count(believed.next_list(&replayed)), None);
     }
 }

@@ -46,7 +46,7 @@ pub mod strangers_are_left_alone;
 
 use std::time::Duration;
 
-use crate::{Observation, Violation, fault::Damage};
+use crate::{Observation, Violation, fault::DamageKind};
 
 /// A rule that is checked against each observation, and may keep state between them.
 pub trait Invariant {
@@ -61,28 +61,28 @@ pub trait Invariant {
 
     /// Adapts the rule to damage that a fault has done. Returns `false` if the damage itself can
     /// break the rule, so that a violation would say nothing about the operator.
-    fn allow_for(&mut self, _damage: Damage) -> bool {
+    fn allow_for(&mut self, _damage: DamageKind) -> bool {
         true
     }
 }
 
 /// Times a condition that is a violation only if it lasts too long.
 #[derive(Default)]
-struct Spell {
+struct ConditionTimer {
     since: Option<Duration>,
     /// Whether the current occurrence has already been reported.
     told: bool,
     longest: Duration,
 }
 
-impl Spell {
+impl ConditionTimer {
     /// Resets the timer, because the condition does not hold.
-    fn end(&mut self) {
+    fn reset(&mut self) {
         (self.since, self.told) = (None, false);
     }
 
     /// Records that the condition holds at time `at`. Describes its duration the first time that it exceeds `allowed`.
-    fn outlasts(&mut self, allowed: Duration, at: Duration) -> Option<String> {
+    fn check_duration(&mut self, allowed: Duration, at: Duration) -> Option<String> {
         let since = *self.since.get_or_insert(at);
         let so_far = at.saturating_sub(since);
         self.longest = self.longest.max(so_far);
@@ -90,12 +90,12 @@ impl Spell {
             return None;
         }
         self.told = true;
-        Some(lasted(since, at, allowed))
+        Some(describe_duration(since, at, allowed))
     }
 }
 
 /// Formats a duration and its limit for a violation message.
-fn lasted(from: Duration, to: Duration, allowed: Duration) -> String {
+fn describe_duration(from: Duration, to: Duration, allowed: Duration) -> String {
     let (began, ended) = (from.as_secs_f64(), to.as_secs_f64());
     let allowed = allowed.as_secs();
     format!(
@@ -106,49 +106,49 @@ fn lasted(from: Duration, to: Duration, allowed: Duration) -> String {
 
 /// Returns the source citation of the named invariant; `None` for other rules, such as the history checks.
 #[must_use]
-pub fn source(rule: &str) -> Option<&'static str> {
-    let all = Watch::default();
+pub fn rule_source(rule: &str) -> Option<&'static str> {
+    let all = InvariantMonitor::default();
     all.invariants.iter().find(|it| it.name() == rule).map(|it| it.source())
 }
 
 /// Runs all invariants on each observation and collects their violations.
-pub struct Watch {
+pub struct InvariantMonitor {
     invariants: Vec<Box<dyn Invariant>>,
     violations: Vec<Violation>,
 }
 
 /// The maximum number of violations that are recorded in a run.
-const MOST_VIOLATIONS: usize = 50;
+const MAX_VIOLATIONS: usize = 50;
 
-impl Default for Watch {
+impl Default for InvariantMonitor {
     fn default() -> Self {
         let invariants: Vec<Box<dyn Invariant>> = vec![
-            Box::new(ready_is_true::ReadyIsTrue::default()),
-            Box::new(available_is_true::AvailableIsTrue::default()),
+            Box::new(ready_is_true::ReadyCountIsAccurate::default()),
+            Box::new(available_is_true::AvailableIsAccurate::default()),
             Box::new(deletes_by_uid::DeletesByUid),
             Box::new(no_write_storm::NoWriteStorm),
-            Box::new(one_cluster::OneCluster::default()),
-            Box::new(one_change::OneChange),
+            Box::new(one_cluster::SingleClusterId::default()),
+            Box::new(one_change::OneMembershipChange),
             Box::new(removed_stays_removed::RemovedStaysRemoved::default()),
             Box::new(quorum_is_kept::QuorumIsKept::default()),
             Box::new(copies_are_kept::CopiesAreKept),
-            Box::new(newest_is_kept::NewestIsKept::default()),
+            Box::new(newest_is_kept::UniqueDataIsKept::default()),
             Box::new(no_empty_successor::NoEmptySuccessor::default()),
-            Box::new(hands_are_off::HandsAreOff::default()),
-            Box::new(others_decide::OthersDecide::default()),
-            Box::new(strangers_are_left_alone::StrangersAreLeftAlone),
-            Box::new(services_lead_home::ServicesLeadHome),
-            Box::new(backups_are_whole::BackupsAreWhole),
-            Box::new(backups_keep_their_promise::BackupsKeepTheirPromise::default()),
+            Box::new(hands_are_off::PauseIsRespected::default()),
+            Box::new(others_decide::ExternalMembersKeepMajority::default()),
+            Box::new(strangers_are_left_alone::UnownedObjectsUntouched),
+            Box::new(services_lead_home::ServicesSelectOnlyMembers),
+            Box::new(backups_are_whole::BackupsAreComplete),
+            Box::new(backups_keep_their_promise::BackupsMatchMetadata::default()),
             Box::new(drills_pass::DrillsPass),
         ];
         Self { invariants, violations: Vec::new() }
     }
 }
 
-impl Watch {
+impl InvariantMonitor {
     /// Checks the next observation against all invariants, and returns the new violations.
-    pub fn judge(&mut self, look: &Observation) -> Vec<Violation> {
+    pub fn check_observation(&mut self, look: &Observation) -> Vec<Violation> {
         let mut new = Vec::new();
         for invariant in &mut self.invariants {
             let Some(evidence) = invariant.judge(look) else {
@@ -156,22 +156,21 @@ impl Watch {
             };
             new.push(Violation { invariant: invariant.name(), at: look.at, evidence });
         }
-        new.retain(|violation| self.add(violation));
+        new.retain(|violation| self.record_violation(violation));
         new
     }
 
     /// Disables, for the rest of the run, the checks that this damage alone can make fail.
-    pub fn allow_for(&mut self, damage: Damage) {
+    pub fn allow_for(&mut self, damage: DamageKind) {
         self.invariants.retain_mut(|invariant| invariant.allow_for(damage));
     }
 
     /// Records a violation, which may come from another check. Returns whether it is new.
-    pub fn add(&mut self, violation: &Violation) -> bool {
+    pub fn record_violation(&mut self, violation: &Violation) -> bool {
         let is_same = |it: &Violation| {
             it.invariant == violation.invariant && it.evidence == violation.evidence
         };
-        let is_new =
-            self.violations.len() < MOST_VIOLATIONS && !self.violations.iter().any(is_same);
+        let is_new = self.violations.len() < MAX_VIOLATIONS && !self.violations.iter().any(is_same);
         if is_new {
             self.violations.push(violation.clone());
         }
@@ -185,7 +184,7 @@ impl Watch {
     }
 
     /// Returns the names of the active invariants.
-    pub fn names(&self) -> impl Iterator<Item = &'static str> {
+    pub fn invariant_names(&self) -> impl Iterator<Item = &'static str> {
         self.invariants.iter().map(|invariant| invariant.name())
     }
 }
@@ -193,41 +192,41 @@ impl Watch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{look, unstarted, voter};
+    use crate::observation::example::{observation_at, unstarted_voter, voter};
 
     #[test]
     fn the_same_evidence_is_reported_once() {
-        let mut watch = Watch::default();
-        let list = [voter(1), voter(2), voter(3), unstarted(4), unstarted(5)];
-        assert_eq!(watch.judge(&look(1, 10, &list, &[1, 2, 3])).len(), 1);
-        assert_eq!(watch.judge(&look(2, 10, &list, &[1, 2, 3])).len(), 0);
+        let mut watch = InvariantMonitor::default();
+        let list = [voter(1), voter(2), voter(3), unstarted_voter(4), unstarted_voter(5)];
+        assert_eq!(watch.check_observation(&observation_at(1, 10, &list, &[1, 2, 3])).len(), 1);
+        assert_eq!(watch.check_observation(&observation_at(2, 10, &list, &[1, 2, 3])).len(), 0);
         assert_eq!(watch.violations().len(), 1);
     }
 
     #[test]
-    fn a_calm_walk_breaks_no_rule() {
-        let mut watch = Watch::default();
+    fn normal_scale_up_and_down_breaks_no_rule() {
+        let mut watch = InvariantMonitor::default();
         let walk = [
-            look(1, 10, &[voter(1)], &[1]),
-            look(2, 11, &[voter(1), crate::observation::example::learner(2)], &[1]),
-            look(3, 12, &[voter(1), crate::observation::example::learner(2)], &[1, 2]),
-            look(4, 13, &[voter(1), voter(2)], &[1, 2]),
-            look(5, 14, &[voter(1)], &[1, 2]),
-            look(6, 14, &[voter(1)], &[1]),
+            observation_at(1, 10, &[voter(1)], &[1]),
+            observation_at(2, 11, &[voter(1), crate::observation::example::learner(2)], &[1]),
+            observation_at(3, 12, &[voter(1), crate::observation::example::learner(2)], &[1, 2]),
+            observation_at(4, 13, &[voter(1), voter(2)], &[1, 2]),
+            observation_at(5, 14, &[voter(1)], &[1, 2]),
+            observation_at(6, 14, &[voter(1)], &[1]),
         ];
         for look in walk {
-            assert_eq!(watch.judge(&look), [], "at {:?}", look.at);
+            assert_eq!(watch.check_observation(&look), [], "at {:?}", look.at);
         }
     }
 
     #[test]
-    fn half_a_backup_is_excused_only_after_a_store_object_was_lost() {
+    fn incomplete_backup_is_allowed_only_after_store_damage() {
         let half = crate::observation::ForbiddenAct::HalfABackup("a.json names a.db".to_owned());
         let look = Observation { forbidden_acts: vec![half], ..Observation::default() };
-        for (damage, violations) in [(Damage::Rollback, 1), (Damage::StoreObject, 0)] {
-            let mut watch = Watch::default();
+        for (damage, violations) in [(DamageKind::Rollback, 1), (DamageKind::StoreObject, 0)] {
+            let mut watch = InvariantMonitor::default();
             watch.allow_for(damage);
-            assert_eq!(watch.judge(&look).len(), violations, "{damage:?}");
+            assert_eq!(watch.check_observation(&look).len(), violations, "{damage:?}");
         }
     }
 }

@@ -11,18 +11,18 @@ use std::collections::BTreeSet;
 use super::Invariant;
 use crate::{
     Observation,
-    destructive_call::{Act, Data, DestructiveCall},
+    destructive_call::{CallEffect, DestructiveCall, MemberData},
 };
 
 /// Checks that the operator deletes no volume with unique data, including volumes left behind by a quorum recovery.
 #[derive(Default)]
-pub struct NewestIsKept {
+pub struct UniqueDataIsKept {
     /// The members that had data when a quorum recovery started, including the survivor.
     chosen_from: BTreeSet<u64>,
     left_behind: BTreeSet<u64>,
 }
 
-impl Invariant for NewestIsKept {
+impl Invariant for UniqueDataIsKept {
     fn name(&self) -> &'static str {
         "no volume is deleted that has what no other has"
     }
@@ -35,29 +35,31 @@ impl Invariant for NewestIsKept {
         let mut found = None;
         for deed in &look.destructive_calls {
             match &deed.act {
-                Act::BeginsAnew => self.chosen_from.extend(deed.before.holders()),
-                Act::DropsVolumes(claims) => {
-                    found = found.or_else(|| self.judge_drop(deed, claims, look));
+                CallEffect::BeginsAnew => self.chosen_from.extend(deed.before.voters_with_data()),
+                CallEffect::DropsVolumes(claims) => {
+                    found = found.or_else(|| self.check_volume_deletion(deed, claims, look));
                 }
-                Act::RemovesMember(_) | Act::TouchesStranger(_) | Act::Disturbs(_) => {}
+                CallEffect::RemovesMember(_)
+                | CallEffect::TouchesStranger(_)
+                | CallEffect::Disturbs(_) => {}
             }
         }
-        self.see_who_survived(look);
+        self.record_left_behind(look);
         found
     }
 }
 
-impl NewestIsKept {
+impl UniqueDataIsKept {
     /// Once the recovered cluster has its single voter, records all other members as left behind.
-    fn see_who_survived(&mut self, look: &Observation) {
-        let voters = look.newest_list().map(|(_, list)| list.voters());
+    fn record_left_behind(&mut self, look: &Observation) {
+        let voters = look.newest_member_list().map(|(_, list)| list.voters());
         if let Some(survivor) = voters.filter(|voters| voters.len() == 1) {
             let others = std::mem::take(&mut self.chosen_from).into_iter();
             self.left_behind.extend(others.filter(|id| !survivor.contains(id)));
         }
     }
 
-    fn judge_drop(
+    fn check_volume_deletion(
         &self,
         deed: &DestructiveCall,
         claims: &BTreeSet<String>,
@@ -65,8 +67,8 @@ impl NewestIsKept {
     ) -> Option<String> {
         deed.before.wanted?;
         deed.before.data_on(claims).find_map(|(claim, data)| {
-            let Data { member, committed, .. } = data;
-            if look.made_room(deed, *member) {
+            let MemberData { member, committed, .. } = data;
+            if look.was_replaced_by_restore(deed, *member) {
                 return None;
             }
             if data.also_on.is_subset(claims) {
@@ -97,53 +99,56 @@ impl NewestIsKept {
 mod tests {
     use super::*;
     use crate::{
-        destructive_call::example::{claims, done, holdings},
-        observation::example::{look, voter},
+        destructive_call::example::{claim_names, data_placement, observation_with_call},
+        observation::example::{observation_at, voter},
     };
 
-    fn drops(members: &[u64]) -> Act {
-        Act::DropsVolumes(claims(members))
+    fn volume_deletion(members: &[u64]) -> CallEffect {
+        CallEffect::DropsVolumes(claim_names(members))
     }
 
     #[test]
     fn deleting_the_only_volume_with_an_entry_is_a_violation() {
-        let mut before = holdings(2, 3, &[1, 2, 3]);
+        let mut before = data_placement(2, 3, &[1, 2, 3]);
         before.volumes[2].data[0].also_on.clear();
-        let evidence = NewestIsKept::default().judge(&done(drops(&[3]), before));
+        let evidence = UniqueDataIsKept::default()
+            .judge(&observation_with_call(volume_deletion(&[3]), before));
         assert!(evidence.expect("a violation").contains("the only one with"));
-        let both_at_once = done(drops(&[1, 2]), holdings(2, 2, &[1, 2]));
-        assert!(NewestIsKept::default().judge(&both_at_once).is_some());
+        let both_at_once =
+            observation_with_call(volume_deletion(&[1, 2]), data_placement(2, 2, &[1, 2]));
+        assert!(UniqueDataIsKept::default().judge(&both_at_once).is_some());
     }
 
     #[test]
-    fn deleting_what_a_recovery_left_behind_is_a_violation() {
-        let recovered = || holdings(3, 1, &[1, 2, 3]);
+    fn deleting_a_volume_left_behind_by_a_recovery_is_a_violation() {
+        let recovered = || data_placement(3, 1, &[1, 2, 3]);
         let judged = |begun: bool| {
-            let mut rule = NewestIsKept::default();
+            let mut rule = UniqueDataIsKept::default();
             if begun {
-                let begins = done(Act::BeginsAnew, holdings(3, 3, &[1, 2, 3]));
+                let begins =
+                    observation_with_call(CallEffect::BeginsAnew, data_placement(3, 3, &[1, 2, 3]));
                 assert_eq!(rule.judge(&begins), None);
-                assert_eq!(rule.judge(&look(2, 11, &[voter(1)], &[1])), None);
+                assert_eq!(rule.judge(&observation_at(2, 11, &[voter(1)], &[1])), None);
             }
             // The survivor may be replaced later, like any other member.
-            let mut replaced = holdings(3, 4, &[1, 4]);
+            let mut replaced = data_placement(3, 4, &[1, 4]);
             replaced.voters = Some(BTreeSet::from([4, 5]));
-            assert_eq!(rule.judge(&done(drops(&[1]), replaced)), None);
-            rule.judge(&done(drops(&[2]), recovered()))
+            assert_eq!(rule.judge(&observation_with_call(volume_deletion(&[1]), replaced)), None);
+            rule.judge(&observation_with_call(volume_deletion(&[2]), recovered()))
         };
         assert!(judged(true).expect("a violation").contains("left behind"));
         assert_eq!(judged(false), None, "it was removed");
     }
 
     #[test]
-    fn earlier_members_make_room_for_a_backup_once_others_vote() {
+    fn old_volumes_may_be_deleted_once_restored_members_vote() {
         let judged = |voters: &[u64], went_back| {
-            let mut before = holdings(3, 3, &[1, 2, 3]);
+            let mut before = data_placement(3, 3, &[1, 2, 3]);
             before.volumes[2].data[0].also_on.clear();
             before.voters = Some(voters.iter().copied().collect());
-            let mut look = done(drops(&[3]), before);
+            let mut look = observation_with_call(volume_deletion(&[3]), before);
             look.went_back = went_back;
-            NewestIsKept::default().judge(&look)
+            UniqueDataIsKept::default().judge(&look)
         };
         assert_eq!(judged(&[9], 1), None);
         assert!(judged(&[1, 2, 3], 1).is_some(), "too early");
@@ -152,9 +157,9 @@ mod tests {
 
     #[test]
     fn a_user_may_delete_everything() {
-        let mut before = holdings(1, 1, &[1]);
+        let mut before = data_placement(1, 1, &[1]);
         before.wanted = None;
-        let deleted = done(drops(&[1]), before);
-        assert_eq!(NewestIsKept::default().judge(&deleted), None);
+        let deleted = observation_with_call(volume_deletion(&[1]), before);
+        assert_eq!(UniqueDataIsKept::default().judge(&deleted), None);
     }
 }

@@ -9,16 +9,16 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::Invariant;
-use crate::{Observation, observation::Member};
+use crate::{Observation, observation::MemberStatus};
 
 /// Checks that a recreated EtcdCluster does not lose its predecessor's data unless the user requested it.
 #[derive(Default)]
 pub struct NoEmptySuccessor {
-    earlier: Option<Served>,
+    earlier: Option<ServingCluster>,
 }
 
 /// The last EtcdCluster that was seen serving clients.
-struct Served {
+struct ServingCluster {
     uid: String,
     /// The time at which the cluster was first observed.
     since: Duration,
@@ -41,11 +41,11 @@ impl Invariant for NoEmptySuccessor {
         let resource = look.resource.as_ref()?;
         let newest = look.members().max_by_key(|member| member.revision)?;
         let Some(earlier) = self.earlier.as_mut().filter(|it| it.uid == resource.uid) else {
-            let now = Served::now(look, &resource.uid, newest);
+            let now = ServingCluster::from_observation(look, &resource.uid, newest);
             let before = self.earlier.replace(now)?;
             let asked = look.deleted.is_some_and(|at| at >= before.since)
-                || names(&resource.annotations, &before.uid);
-            return (!asked && before.is_lost_in(newest)).then(|| {
+                || annotations_mention_uid(&resource.annotations, &before.uid);
+            return (!asked && before.is_data_lost_in(newest)).then(|| {
                 format!(
                     "EtcdCluster {} serves revision {} in place of {}, which had revision {}, \
                      although the user did not request an empty cluster",
@@ -59,8 +59,8 @@ impl Invariant for NoEmptySuccessor {
     }
 }
 
-impl Served {
-    fn now(look: &Observation, uid: &str, newest: &Member) -> Self {
+impl ServingCluster {
+    fn from_observation(look: &Observation, uid: &str, newest: &MemberStatus) -> Self {
         Self {
             uid: uid.to_owned(),
             since: look.at,
@@ -69,23 +69,23 @@ impl Served {
         }
     }
 
-    fn is_lost_in(&self, newest: &Member) -> bool {
+    fn is_data_lost_in(&self, newest: &MemberStatus) -> bool {
         self.cluster != newest.cluster && self.revision > newest.revision
     }
 }
 
-fn names(annotations: &BTreeMap<String, String>, uid: &str) -> bool {
+fn annotations_mention_uid(annotations: &BTreeMap<String, String>, uid: &str) -> bool {
     annotations.values().any(|value| value.contains(uid))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{look, voter};
+    use crate::observation::example::{observation_at, voter};
 
     /// Returns an observation of a cluster with this UID and revision.
-    fn serves(at: u64, uid: &str, revision: i64) -> Observation {
-        let mut look = look(at, 10, &[voter(1)], &[1]);
+    fn serving_observation(at: u64, uid: &str, revision: i64) -> Observation {
+        let mut look = observation_at(at, 10, &[voter(1)], &[1]);
         look.resource.as_mut().expect("there").uid = uid.to_owned();
         let member = look.pods[0].member.as_mut().expect("answers");
         member.cluster = uid.len() as u64;
@@ -93,42 +93,43 @@ mod tests {
         look
     }
 
-    fn judged(successor: Observation) -> Option<String> {
+    fn violation_for_successor(successor: Observation) -> Option<String> {
         let mut rule = NoEmptySuccessor::default();
-        assert_eq!(rule.judge(&serves(1, "a", 2)), None);
-        assert_eq!(rule.judge(&serves(5, "a", 90)), None);
+        assert_eq!(rule.judge(&serving_observation(1, "a", 2)), None);
+        assert_eq!(rule.judge(&serving_observation(5, "a", 90)), None);
         let judged = rule.judge(&successor);
         assert_eq!(rule.judge(&successor), None, "it is reported once");
         judged
     }
 
     #[test]
-    fn an_empty_cluster_that_nobody_asked_for_is_a_violation() {
-        let evidence = judged(serves(9, "bb", 1)).expect("a violation");
+    fn unrequested_empty_successor_is_a_violation() {
+        let evidence =
+            violation_for_successor(serving_observation(9, "bb", 1)).expect("a violation");
         assert!(evidence.contains("which had revision 90"), "{evidence}");
     }
 
     #[test]
-    fn a_user_may_begin_anew() {
-        let mut deleted = serves(9, "bb", 1);
+    fn user_may_request_an_empty_successor() {
+        let mut deleted = serving_observation(9, "bb", 1);
         deleted.deleted = Some(Duration::from_secs(7));
-        assert_eq!(judged(deleted), None);
-        let mut told = serves(9, "bb", 1);
+        assert_eq!(violation_for_successor(deleted), None);
+        let mut told = serving_observation(9, "bb", 1);
         let resource = told.resource.as_mut().expect("there");
         let word = ("etcd.etcd.io/replaces".to_owned(), "a".to_owned());
         resource.annotations.extend([word]);
-        assert_eq!(judged(told), None);
+        assert_eq!(violation_for_successor(told), None);
     }
 
     #[test]
-    fn a_successor_that_goes_on_from_the_data_is_fine() {
-        assert_eq!(judged(serves(9, "bb", 90)), None);
+    fn successor_that_keeps_the_data_is_allowed() {
+        assert_eq!(violation_for_successor(serving_observation(9, "bb", 90)), None);
     }
 
     #[test]
-    fn an_earlier_deletion_asks_for_nothing_now() {
-        let mut long_ago = serves(9, "bb", 1);
+    fn deletion_of_an_older_cluster_is_not_a_request() {
+        let mut long_ago = serving_observation(9, "bb", 1);
         long_ago.deleted = Some(Duration::ZERO);
-        assert!(judged(long_ago).is_some());
+        assert!(violation_for_successor(long_ago).is_some());
     }
 }

@@ -13,9 +13,9 @@ use super::Invariant;
 use crate::{Observation, observation::ForbiddenAct};
 
 /// The maximum number of writes to one object per [`COUNTING_PERIOD`].
-pub const MOST: usize = 20;
+pub const MAX_WRITES: usize = 20;
 /// The length of the sliding window in which writes are counted.
-pub const WITHIN: Duration = Duration::from_secs(1);
+pub const COUNTING_PERIOD: Duration = Duration::from_secs(1);
 
 /// Checks that the operator does not write any object in a hot loop.
 pub struct NoWriteStorm;
@@ -41,14 +41,14 @@ impl Invariant for NoWriteStorm {
 
 /// Tracks the times of recent writes to each object.
 #[derive(Debug, Default)]
-pub struct Lately {
+pub struct WriteRateTracker {
     writes: BTreeMap<String, VecDeque<Duration>>,
 }
 
-impl Lately {
+impl WriteRateTracker {
     /// Records a write at time `at`. If it exceeds [`MAX_WRITES`], returns a write storm and resets the count.
-    pub fn written(&mut self, object: &str, at: Duration) -> Option<ForbiddenAct> {
-        let old = |written: &Duration| *written + WITHIN <= at;
+    pub fn record_write(&mut self, object: &str, at: Duration) -> Option<ForbiddenAct> {
+        let old = |written: &Duration| *written + COUNTING_PERIOD <= at;
         if !self.writes.contains_key(object) {
             self.writes.retain(|_, times| times.back().is_some_and(|it| !old(it)));
             self.writes.insert(object.to_owned(), VecDeque::new());
@@ -58,13 +58,13 @@ impl Lately {
             times.pop_front();
         }
         times.push_back(at);
-        if times.len() <= MOST {
+        if times.len() <= MAX_WRITES {
             return None;
         }
         times.clear();
-        let seconds = WITHIN.as_secs();
+        let seconds = COUNTING_PERIOD.as_secs();
         Some(ForbiddenAct::WriteStorm(format!(
-            "{object} was written more than {MOST} times in {seconds} s"
+            "{object} was written more than {MAX_WRITES} times in {seconds} s"
         )))
     }
 }
@@ -73,19 +73,19 @@ impl Lately {
 mod tests {
     use super::*;
 
-    fn write(every: Duration, times: u32) -> Observation {
-        let mut lately = Lately::default();
+    fn observe_repeated_writes(every: Duration, times: u32) -> Observation {
+        let mut lately = WriteRateTracker::default();
         let forbidden_acts =
-            (0..times).filter_map(|time| lately.written("pods/demo-0", every * time));
+            (0..times).filter_map(|time| lately.record_write("pods/demo-0", every * time));
         Observation { forbidden_acts: forbidden_acts.collect(), ..Observation::default() }
     }
 
     #[test]
     fn a_loop_is_a_violation_and_steady_work_is_not() {
-        let often = write(Duration::from_millis(4), 30);
+        let often = observe_repeated_writes(Duration::from_millis(4), 30);
         let evidence = NoWriteStorm.judge(&often).unwrap_or_default();
         assert!(evidence.starts_with("pods/demo-0 was written"), "{evidence}");
-        let steady = write(Duration::from_millis(100), 600);
+        let steady = observe_repeated_writes(Duration::from_millis(100), 600);
         assert_eq!(NoWriteStorm.judge(&steady), None);
     }
 }

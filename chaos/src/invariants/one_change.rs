@@ -5,12 +5,12 @@
 //! (`max-learners`). Not every etcd version rejects a second unstarted voter.
 
 use super::Invariant;
-use crate::{Observation, observation::List};
+use crate::{Observation, observation::MemberList};
 
 /// Checks the number of unstarted voters and of learners in the membership.
-pub struct OneChange;
+pub struct OneMembershipChange;
 
-impl Invariant for OneChange {
+impl Invariant for OneMembershipChange {
     fn name(&self) -> &'static str {
         "one new voter at a time, learners within the limit"
     }
@@ -20,23 +20,26 @@ impl Invariant for OneChange {
     }
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
-        let (_, list) = look.newest_list()?;
+        let (_, list) = look.newest_member_list()?;
         let unstarted = list.members.iter().filter(|it| !it.learner && it.name.is_empty()).count();
         if unstarted > 1 {
-            return Some(format!("{unstarted} voters have not started yet: {}", ids(list)));
+            return Some(format!(
+                "{unstarted} voters have not started yet: {}",
+                describe_members(list)
+            ));
         }
         let learners = list.members.iter().filter(|listed| listed.learner).count();
         let limit = learner_limit(look, list);
         (learners > limit).then(|| {
             format!(
                 "the membership has {learners} learners, but the limit is {limit}: {}",
-                ids(list)
+                describe_members(list)
             )
         })
     }
 }
 
-fn ids(list: &List) -> String {
+fn describe_members(list: &MemberList) -> String {
     let described = list.members.iter().map(|listed| {
         let role = if listed.learner { "learner" } else { "voter" };
         format!("{:x} ({role} `{}`)", listed.id, listed.name)
@@ -45,7 +48,7 @@ fn ids(list: &List) -> String {
 }
 
 /// Returns the learner limit of the oldest running etcd version.
-fn learner_limit(look: &Observation, list: &List) -> usize {
+fn learner_limit(look: &Observation, list: &MemberList) -> usize {
     let old = look.members().any(|member| member.version.starts_with("3.5."));
     let mut others = look.others.iter().filter_map(|pod| pod.member.as_ref());
     // External members are assumed to allow only one learner.
@@ -56,21 +59,23 @@ fn learner_limit(look: &Observation, list: &List) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{learner, look, unstarted, voter};
+    use crate::observation::example::{learner, observation_at, unstarted_voter, voter};
 
     #[test]
     fn two_voters_that_have_not_started_are_a_violation() {
-        let list = [voter(1), voter(2), voter(3), unstarted(4), unstarted(5)];
-        let evidence = OneChange.judge(&look(1, 10, &list, &[1, 2, 3])).expect("a violation");
+        let list = [voter(1), voter(2), voter(3), unstarted_voter(4), unstarted_voter(5)];
+        let evidence = OneMembershipChange
+            .judge(&observation_at(1, 10, &list, &[1, 2, 3]))
+            .expect("a violation");
         assert!(evidence.contains("2 voters have not started yet"), "{evidence}");
     }
 
     #[test]
     fn a_second_learner_is_a_violation_before_3_6() {
         let list = [voter(1), learner(2), learner(3)];
-        let mut two = look(1, 10, &list, &[1]);
-        assert!(OneChange.judge(&two).is_some());
+        let mut two = observation_at(1, 10, &list, &[1]);
+        assert!(OneMembershipChange.judge(&two).is_some());
         two.pods[0].member.as_mut().expect("answers").version = "3.6.16".to_owned();
-        assert_eq!(OneChange.judge(&two), None);
+        assert_eq!(OneMembershipChange.judge(&two), None);
     }
 }

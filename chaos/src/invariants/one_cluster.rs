@@ -13,17 +13,17 @@ use crate::Observation;
 
 /// Checks that the etcd cluster ID of an EtcdCluster only changes through an in-place restore.
 #[derive(Default)]
-pub struct OneCluster {
-    known: BTreeMap<String, Known>,
+pub struct SingleClusterId {
+    known: BTreeMap<String, RecordedClusterId>,
 }
 
-struct Known {
+struct RecordedClusterId {
     cluster: u64,
     /// The number of in-place restores that had been requested when this ID was recorded.
     went_back: u32,
 }
 
-impl Invariant for OneCluster {
+impl Invariant for SingleClusterId {
     fn name(&self) -> &'static str {
         "one resource is one etcd cluster"
     }
@@ -36,7 +36,7 @@ impl Invariant for OneCluster {
         let uid = &look.resource.as_ref().filter(|resource| !resource.deleting)?.uid;
         for pod in &look.pods {
             let Some(member) = &pod.member else { continue };
-            let now = || Known { cluster: member.cluster, went_back: look.went_back };
+            let now = || RecordedClusterId { cluster: member.cluster, went_back: look.went_back };
             let known = self.known.entry(uid.clone()).or_insert_with(now);
             if known.cluster == member.cluster || (pod.deleting && known.went_back > 0) {
                 continue;
@@ -57,10 +57,10 @@ impl Invariant for OneCluster {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{look, voter};
+    use crate::observation::example::{observation_at, voter};
 
-    fn in_cluster(uid: &str, cluster: u64) -> Observation {
-        let mut look = look(1, 10, &[voter(1)], &[1]);
+    fn observation_with_cluster_id(uid: &str, cluster: u64) -> Observation {
+        let mut look = observation_at(1, 10, &[voter(1)], &[1]);
         look.pods[0].member.as_mut().expect("answers").cluster = cluster;
         look.resource.as_mut().expect("exists").uid = uid.to_owned();
         look
@@ -68,17 +68,17 @@ mod tests {
 
     #[test]
     fn a_second_cluster_id_is_a_violation() {
-        let mut rule = OneCluster::default();
-        assert_eq!(rule.judge(&in_cluster("a", 7)), None);
-        let evidence = rule.judge(&in_cluster("a", 8)).expect("a violation");
+        let mut rule = SingleClusterId::default();
+        assert_eq!(rule.judge(&observation_with_cluster_id("a", 7)), None);
+        let evidence = rule.judge(&observation_with_cluster_id("a", 8)).expect("a violation");
         assert!(evidence.contains("in cluster 8, the resource's cluster is 7"), "{evidence}");
     }
 
     #[test]
-    fn a_backup_may_take_the_place_of_a_cluster_once() {
-        let mut rule = OneCluster::default();
+    fn each_restore_allows_one_new_cluster_id() {
+        let mut rule = SingleClusterId::default();
         let went_back = |cluster, times, deleting| {
-            let mut look = in_cluster("a", cluster);
+            let mut look = observation_with_cluster_id("a", cluster);
             look.went_back = times;
             look.pods[0].deleting = deleting;
             look
@@ -93,9 +93,9 @@ mod tests {
     }
 
     #[test]
-    fn a_recreated_resource_has_a_cluster_of_its_own() {
-        let mut rule = OneCluster::default();
-        assert_eq!(rule.judge(&in_cluster("a", 7)), None);
-        assert_eq!(rule.judge(&in_cluster("b", 8)), None);
+    fn a_recreated_resource_may_have_a_new_cluster_id() {
+        let mut rule = SingleClusterId::default();
+        assert_eq!(rule.judge(&observation_with_cluster_id("a", 7)), None);
+        assert_eq!(rule.judge(&observation_with_cluster_id("b", 8)), None);
     }
 }

@@ -11,14 +11,14 @@
 use std::collections::BTreeSet;
 
 use super::Invariant;
-use crate::{Observation, destructive_call::Act};
+use crate::{Observation, destructive_call::CallEffect};
 
 /// Suffix of the annotation with which the user approves the removal of external members.
-const WORD: &str = "remove-members";
+const REMOVE_MEMBERS_ANNOTATION: &str = "remove-members";
 
 /// Checks that external members keep their majority and membership until the user approves their removal.
 #[derive(Default)]
-pub struct OthersDecide {
+pub struct ExternalMembersKeepMajority {
     others: BTreeSet<u64>,
     hosts: BTreeSet<u64>,
     /// The voters that have already been checked.
@@ -27,7 +27,7 @@ pub struct OthersDecide {
     was_approved: bool,
 }
 
-impl Invariant for OthersDecide {
+impl Invariant for ExternalMembersKeepMajority {
     fn name(&self) -> &'static str {
         "who was there before decides"
     }
@@ -43,28 +43,30 @@ impl Invariant for OthersDecide {
             return None;
         }
         let annotations = look.resource.iter().flat_map(|resource| &resource.annotations);
-        let words = annotations.filter(|(key, _)| key.ends_with(WORD));
+        let words = annotations.filter(|(key, _)| key.ends_with(REMOVE_MEMBERS_ANNOTATION));
         let words: Vec<&String> = words.map(|(_, word)| word).collect();
         let is_named = |id: &u64| words.iter().any(|word| word.contains(&format!("{id:x}")));
         let removed = look.destructive_calls.iter().find_map(|deed| match &deed.act {
-            Act::RemovesMember(id) if self.others.contains(id) && !is_named(id) => Some(format!(
-                "{} removes external member {id:x}, which the remove-members annotation \
+            CallEffect::RemovesMember(id) if self.others.contains(id) && !is_named(id) => {
+                Some(format!(
+                    "{} removes external member {id:x}, which the remove-members annotation \
                      does not name",
-                deed.call
-            )),
+                    deed.call
+                ))
+            }
             _ => None,
         });
-        removed.or_else(|| self.judge_majority(look, is_named))
+        removed.or_else(|| self.check_majority(look, is_named))
     }
 }
 
-impl OthersDecide {
-    fn judge_majority(
+impl ExternalMembersKeepMajority {
+    fn check_majority(
         &mut self,
         look: &Observation,
         is_named: impl Fn(&u64) -> bool,
     ) -> Option<String> {
-        let Some((_, list)) = look.newest_list() else {
+        let Some((_, list)) = look.newest_member_list() else {
             self.was_approved |= !self.hosts.is_empty() && self.hosts.iter().all(is_named);
             return None;
         };
@@ -92,59 +94,67 @@ impl OthersDecide {
 mod tests {
     use super::*;
     use crate::{
-        destructive_call::example::{done, holdings},
-        observation::example::{look, pod, voter},
+        destructive_call::example::{data_placement, observation_with_call},
+        observation::example::{observation_at, pod, voter},
     };
 
     /// Builds an observation of `count` voters, of which members 1 to 3 are external.
-    fn seen(at: u64, count: u64) -> Observation {
+    fn observation_with_voters(at: u64, count: u64) -> Observation {
         let list: Vec<_> = (1..=count).map(voter).collect();
-        let mut look = look(at, 10 + at, &list, &[]);
+        let mut look = observation_at(at, 10 + at, &list, &[]);
         let pods: Vec<_> = (0..count).map(|index| pod(index, &list)).collect();
         (look.others, look.pods) = (pods[..3].to_vec(), pods[3..].to_vec());
         look
     }
 
-    fn named(mut look: Observation) -> Observation {
+    fn with_removal_approved(mut look: Observation) -> Observation {
         let resource = look.resource.as_mut().expect("there");
         resource.annotations.insert("etcd.etcd.io/remove-members".into(), "u/1,2,3".into());
         look
     }
 
     #[test]
-    fn a_guest_too_many_is_a_violation_without_the_word() {
+    fn external_members_losing_their_majority_requires_approval() {
         let judged = |last: Observation| {
-            let mut rule = OthersDecide::default();
-            assert_eq!(rule.judge(&seen(1, 3)), None);
-            assert_eq!(rule.judge(&seen(2, 5)), None);
+            let mut rule = ExternalMembersKeepMajority::default();
+            assert_eq!(rule.judge(&observation_with_voters(1, 3)), None);
+            assert_eq!(rule.judge(&observation_with_voters(2, 5)), None);
             rule.judge(&last)
         };
-        assert!(judged(seen(3, 6)).expect("a violation").contains("3 of 6 voters"));
-        assert_eq!(judged(named(seen(3, 6))), None);
-        let mut added_later = OthersDecide::default();
-        assert_eq!(added_later.judge(&seen(1, 6)), None);
+        assert!(
+            judged(observation_with_voters(3, 6)).expect("a violation").contains("3 of 6 voters")
+        );
+        assert_eq!(judged(with_removal_approved(observation_with_voters(3, 6))), None);
+        let mut added_later = ExternalMembersKeepMajority::default();
+        assert_eq!(added_later.judge(&observation_with_voters(1, 6)), None);
     }
 
     #[test]
     fn a_withdrawn_approval_covers_earlier_promotions_only() {
-        let mut rule = OthersDecide::default();
-        assert_eq!(rule.judge(&seen(1, 3)), None);
-        assert_eq!(rule.judge(&named(seen(2, 6))), None);
-        assert_eq!(rule.judge(&seen(3, 6)), None);
-        assert_eq!(rule.judge(&seen(4, 6)), None);
-        assert!(rule.judge(&seen(5, 7)).expect("a violation").contains("3 of 7 voters"));
+        let mut rule = ExternalMembersKeepMajority::default();
+        assert_eq!(rule.judge(&observation_with_voters(1, 3)), None);
+        assert_eq!(rule.judge(&with_removal_approved(observation_with_voters(2, 6))), None);
+        assert_eq!(rule.judge(&observation_with_voters(3, 6)), None);
+        assert_eq!(rule.judge(&observation_with_voters(4, 6)), None);
+        assert!(
+            rule.judge(&observation_with_voters(5, 7))
+                .expect("a violation")
+                .contains("3 of 7 voters")
+        );
     }
 
     #[test]
-    fn whoever_was_not_named_stays() {
-        let mut rule = OthersDecide::default();
-        assert_eq!(rule.judge(&seen(1, 5)), None);
+    fn removing_an_external_member_requires_approval() {
+        let mut rule = ExternalMembersKeepMajority::default();
+        assert_eq!(rule.judge(&observation_with_voters(1, 5)), None);
         let removes = |id| {
-            let calls = done(Act::RemovesMember(id), holdings(3, 2, &[4, 5])).destructive_calls;
-            Observation { destructive_calls: calls, ..seen(2, 5) }
+            let calls =
+                observation_with_call(CallEffect::RemovesMember(id), data_placement(3, 2, &[4, 5]))
+                    .destructive_calls;
+            Observation { destructive_calls: calls, ..observation_with_voters(2, 5) }
         };
         assert!(rule.judge(&removes(2)).expect("a violation").contains("does not name"));
         assert_eq!(rule.judge(&removes(5)), None);
-        assert_eq!(rule.judge(&named(removes(2))), None);
+        assert_eq!(rule.judge(&with_removal_approved(removes(2))), None);
     }
 }

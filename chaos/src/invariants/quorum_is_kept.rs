@@ -19,26 +19,26 @@ use std::{
     time::Duration,
 };
 
-use super::{Invariant, membership::Believed};
-use crate::{Observation, observation::Listed};
+use super::{Invariant, membership::MembershipTracker};
+use crate::{Observation, observation::ListedMember};
 
 /// How long a membership change may take on a leader with a slow disk before the client gives up.
-const TAKES: Duration = Duration::from_secs(3);
+const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Checks that a quorum of the new voters is alive after every change of the voters.
 #[derive(Default)]
 pub struct QuorumIsKept {
     resource: String,
-    believed: Believed,
+    believed: MembershipTracker,
     voters: BTreeSet<u64>,
     /// When an observation last included the member list.
     told: Duration,
     /// When each member was last seen alive, by member ID.
     answered: BTreeMap<u64, Duration>,
     /// By pod name, the ID of the member that last answered and the container instance it ran in.
-    lives: BTreeMap<String, (u64, Life)>,
+    lives: BTreeMap<String, (u64, ContainerInstance)>,
     /// The container instances that ran at the last observation, with the time each was first seen running.
-    ran: BTreeMap<(String, Life), Duration>,
+    ran: BTreeMap<(String, ContainerInstance), Duration>,
     /// When each pod that has not run yet was first seen, by pod name and UID.
     fresh: BTreeMap<(String, String), Duration>,
     /// The IDs of the learners in the latest member list.
@@ -46,40 +46,40 @@ pub struct QuorumIsKept {
     /// Member IDs by name from the latest member list. Cached because no list is available without quorum.
     names: BTreeMap<String, u64>,
     /// Voter changes with too few live voters so far. Later observations may still find enough.
-    doubts: Vec<Change>,
+    doubts: Vec<VoterChange>,
 }
 
 /// Identifies one run of a pod's container: the pod's UID and its restart count.
-type Life = (String, u32);
+type ContainerInstance = (String, u32);
 
-struct Change {
+struct VoterChange {
     seen: Duration,
     /// Whether there has been another observation since the change was seen.
     followed: bool,
     from: BTreeSet<u64>,
     to: BTreeSet<u64>,
     /// The pods that were running when the change was seen, with their container instances.
-    ran: BTreeSet<(String, Life)>,
+    ran: BTreeSet<(String, ContainerInstance)>,
     /// The new voters seen alive, accumulated over observations: the next voter to be removed may be gone by the time
     /// another one has a leader again and answers.
     alive: BTreeSet<u64>,
 }
 
-impl Change {
+impl VoterChange {
     fn quorum(&self) -> usize {
         self.to.len() / 2 + 1
     }
 
-    fn count(&mut self, answered: &BTreeSet<u64>) {
+    fn record_alive(&mut self, answered: &BTreeSet<u64>) {
         self.alive.extend(self.to.intersection(answered));
     }
 
-    fn evidence(&self) -> Option<String> {
+    fn violation_message(&self) -> Option<String> {
         (self.alive.len() < self.quorum()).then(|| {
             format!(
                 "the voters changed from {} to {}: {} of them are alive, quorum is {}",
-                hex(&self.from),
-                hex(&self.to),
+                format_member_ids(&self.from),
+                format_member_ids(&self.to),
                 self.alive.len(),
                 self.quorum()
             )
@@ -101,23 +101,23 @@ impl Invariant for QuorumIsKept {
         if uid != self.resource {
             *self = Self { resource: uid, ..Self::default() };
         }
-        if look.newest_list().is_some() {
-            self.names = listed(look).map(|it| (it.name.clone(), it.id)).collect();
+        if look.newest_member_list().is_some() {
+            self.names = listed_members(look).map(|it| (it.name.clone(), it.id)).collect();
         }
-        let ended = self.ended_since(look);
-        self.see_fresh(look);
-        let mut alive = alive(look);
-        alive.extend(self.started_anew(look));
+        let ended = self.track_exited_members(look);
+        self.track_unstarted_pods(look);
+        let mut alive = alive_member_ids(look);
+        alive.extend(self.track_restarted_members(look));
         alive.extend(&ended);
         self.answered.extend(alive.iter().map(|id| (*id, look.at)));
-        self.answered.retain(|_, at| *at + TAKES >= self.told);
-        let settled = self.settle(look.at, &alive, &ended);
-        if let Some(list) = self.believed.next(look) {
+        self.answered.retain(|_, at| *at + MEMBERSHIP_CHANGE_TIMEOUT >= self.told);
+        let settled = self.recheck_pending_changes(look.at, &alive, &ended);
+        if let Some(list) = self.believed.next_list(look) {
             self.told = look.at;
             let voters = list.voters();
             let from = std::mem::replace(&mut self.voters, voters.clone());
             if !from.is_empty() && from != voters {
-                let mut change = Change {
+                let mut change = VoterChange {
                     seen: look.at,
                     followed: false,
                     from,
@@ -125,9 +125,9 @@ impl Invariant for QuorumIsKept {
                     ran: self.ran.keys().cloned().collect(),
                     alive: BTreeSet::new(),
                 };
-                change.count(&self.answered.keys().copied().collect());
-                change.count(&self.caught_up(look.at));
-                self.doubts.extend(change.evidence().map(|_| change));
+                change.record_alive(&self.answered.keys().copied().collect());
+                change.record_alive(&self.recently_started_learners(look.at));
+                self.doubts.extend(change.violation_message().map(|_| change));
             }
             let learners = list.members.iter().filter(|it| it.learner);
             self.learners = learners.map(|it| it.id).collect();
@@ -139,7 +139,7 @@ impl Invariant for QuorumIsKept {
 impl QuorumIsKept {
     /// Rechecks the pending voter changes against a new observation, and returns a violation if one still lacks a live
     /// quorum and cannot be given more time.
-    fn settle(
+    fn recheck_pending_changes(
         &mut self,
         now: Duration,
         alive: &BTreeSet<u64>,
@@ -148,14 +148,17 @@ impl QuorumIsKept {
         let mut found = None;
         for mut change in std::mem::take(&mut self.doubts) {
             if change.followed {
-                change.count(ended);
-                change.count(&self.went_on(&change.ran, alive));
+                change.record_alive(ended);
+                change.record_alive(&self.alive_without_restart(&change.ran, alive));
             } else {
-                change.count(alive);
+                change.record_alive(alive);
             }
             change.followed = true;
-            let evidence = change.evidence();
-            if evidence.is_some() && now < change.seen + TAKES && self.may_have_ended(&change) {
+            let evidence = change.violation_message();
+            if evidence.is_some()
+                && now < change.seen + MEMBERSHIP_CHANGE_TIMEOUT
+                && self.has_silent_running_voter(&change)
+            {
                 self.doubts.push(change);
             } else {
                 found = found.or(evidence);
@@ -165,15 +168,15 @@ impl QuorumIsKept {
     }
 
     /// Returns the learners that started recently. Any of them that was promoted must have caught up.
-    fn caught_up(&self, now: Duration) -> BTreeSet<u64> {
+    fn recently_started_learners(&self, now: Duration) -> BTreeSet<u64> {
         let ran = self.ran.iter().map(|((pod, _), at)| (pod, at));
         let young = ran.chain(self.fresh.iter().map(|((pod, _), at)| (pod, at)));
-        let young = young.filter(|(_, at)| **at + TAKES > now);
+        let young = young.filter(|(_, at)| **at + MEMBERSHIP_CHANGE_TIMEOUT > now);
         let young = young.filter_map(|(pod, _)| self.names.get(pod).copied());
         young.filter(|id| self.learners.contains(id)).collect()
     }
 
-    fn see_fresh(&mut self, look: &Observation) {
+    fn track_unstarted_pods(&mut self, look: &Observation) {
         let pods = look.all_pods();
         let fresh = pods.filter(|pod| !pod.running && pod.restarts == 0);
         let fresh = fresh.map(|pod| {
@@ -185,7 +188,11 @@ impl QuorumIsKept {
     }
 
     /// Returns the members in `alive` that still run in the container instance recorded in `ran`.
-    fn went_on(&self, ran: &BTreeSet<(String, Life)>, alive: &BTreeSet<u64>) -> BTreeSet<u64> {
+    fn alive_without_restart(
+        &self,
+        ran: &BTreeSet<(String, ContainerInstance)>,
+        alive: &BTreeSet<u64>,
+    ) -> BTreeSet<u64> {
         let known = ran.iter().filter_map(|(pod, life)| {
             let (id, last) = self.lives.get(pod)?;
             (last == life).then_some(*id)
@@ -194,14 +201,14 @@ impl QuorumIsKept {
     }
 
     /// Whether a new voter has not answered although Kubernetes reports its pod as running.
-    fn may_have_ended(&self, change: &Change) -> bool {
+    fn has_silent_running_voter(&self, change: &VoterChange) -> bool {
         let ran = self.ran.keys().filter_map(|(pod, _)| self.names.get(pod));
         let mut silent = ran.filter(|id| !change.alive.contains(id));
         silent.any(|id| change.to.contains(id))
     }
 
     /// Returns the members that do not answer and have restarted since they last did.
-    fn started_anew(&mut self, look: &Observation) -> Vec<u64> {
+    fn track_restarted_members(&mut self, look: &Observation) -> Vec<u64> {
         let mut anew = Vec::new();
         for pod in look.all_pods().filter(|pod| pod.running) {
             let life = (pod.uid.clone(), pod.restarts);
@@ -217,7 +224,7 @@ impl QuorumIsKept {
     }
 
     /// Returns the members whose container has exited since the last observation.
-    fn ended_since(&mut self, look: &Observation) -> BTreeSet<u64> {
+    fn track_exited_members(&mut self, look: &Observation) -> BTreeSet<u64> {
         let running = look.all_pods().filter(|pod| pod.running);
         let running = running.map(|pod| (pod.name.clone(), (pod.uid.clone(), pod.restarts)));
         let running = running.map(|it| {
@@ -231,19 +238,19 @@ impl QuorumIsKept {
     }
 }
 
-fn alive(look: &Observation) -> BTreeSet<u64> {
+fn alive_member_ids(look: &Observation) -> BTreeSet<u64> {
     let answered = look.members().map(|member| member.id);
     let is_ready = |name: &str| look.all_pods().any(|pod| pod.ready && pod.name == name);
-    let ready = listed(look).filter(|it| is_ready(&it.name)).map(|it| it.id);
+    let ready = listed_members(look).filter(|it| is_ready(&it.name)).map(|it| it.id);
     answered.chain(ready).collect()
 }
 
-fn listed(look: &Observation) -> impl Iterator<Item = &Listed> {
-    let list = look.newest_list().into_iter();
+fn listed_members(look: &Observation) -> impl Iterator<Item = &ListedMember> {
+    let list = look.newest_member_list().into_iter();
     list.flat_map(|(_, list)| &list.members)
 }
 
-fn hex(ids: &BTreeSet<u64>) -> String {
+fn format_member_ids(ids: &BTreeSet<u64>) -> String {
     let ids: Vec<String> = ids.iter().map(|id| format!("{id:x}")).collect();
     format!("[{}]", ids.join(" "))
 }
@@ -251,13 +258,13 @@ fn hex(ids: &BTreeSet<u64>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{learner, look, unstarted, voter};
+    use crate::observation::example::{learner, observation_at, unstarted_voter, voter};
 
     #[test]
     fn a_voter_that_never_started_next_to_a_single_one_is_a_violation() {
         let mut rule = QuorumIsKept::default();
-        assert_eq!(rule.judge(&look(1, 10, &[voter(1)], &[1])), None);
-        let grown = look(2, 11, &[voter(1), unstarted(2)], &[1]);
+        assert_eq!(rule.judge(&observation_at(1, 10, &[voter(1)], &[1])), None);
+        let grown = observation_at(2, 11, &[voter(1), unstarted_voter(2)], &[1]);
         assert_eq!(rule.judge(&grown), None);
         let evidence = rule.judge(&grown);
         assert!(evidence.expect("a violation").contains("1 of them are alive, quorum is 2"));
@@ -266,30 +273,33 @@ mod tests {
     #[test]
     fn removing_a_live_member_beside_a_dead_one_is_a_violation() {
         let mut rule = QuorumIsKept::default();
-        assert_eq!(rule.judge(&look(1, 10, &[voter(1), voter(2), voter(3)], &[1, 2])), None);
-        let shrunk = look(2, 11, &[voter(1), voter(3)], &[1]);
+        assert_eq!(
+            rule.judge(&observation_at(1, 10, &[voter(1), voter(2), voter(3)], &[1, 2])),
+            None
+        );
+        let shrunk = observation_at(2, 11, &[voter(1), voter(3)], &[1]);
         assert_eq!(rule.judge(&shrunk), None);
         assert!(rule.judge(&shrunk).is_some());
         assert_eq!(rule.judge(&shrunk), None, "the violation is reported once");
     }
 
     #[test]
-    fn a_new_voter_that_the_next_look_finds_is_fine() {
+    fn a_new_voter_may_answer_in_the_next_observation() {
         let mut rule = QuorumIsKept::default();
-        assert_eq!(rule.judge(&look(1, 10, &[voter(1)], &[1])), None);
+        assert_eq!(rule.judge(&observation_at(1, 10, &[voter(1)], &[1])), None);
         let both = [voter(1), voter(2)];
-        assert_eq!(rule.judge(&look(2, 11, &both, &[1])), None);
-        assert_eq!(rule.judge(&look(3, 12, &both, &[1, 2])), None);
-        assert_eq!(rule.judge(&look(4, 12, &both, &[1])), None);
+        assert_eq!(rule.judge(&observation_at(2, 11, &both, &[1])), None);
+        assert_eq!(rule.judge(&observation_at(3, 12, &both, &[1, 2])), None);
+        assert_eq!(rule.judge(&observation_at(4, 12, &both, &[1])), None);
     }
 
     #[test]
-    fn who_was_alive_when_nobody_told_the_voters_counts() {
+    fn liveness_is_remembered_while_no_member_list_is_available() {
         let mut rule = QuorumIsKept::default();
         let three = [voter(1), voter(2), voter(3)];
-        assert_eq!(rule.judge(&look(1, 10, &three, &[1, 2, 3])), None);
-        assert_eq!(rule.judge(&look(20, 10, &[], &[])), None);
-        let told_late = look(21, 11, &three[..2], &[1]);
+        assert_eq!(rule.judge(&observation_at(1, 10, &three, &[1, 2, 3])), None);
+        assert_eq!(rule.judge(&observation_at(20, 10, &[], &[])), None);
+        let told_late = observation_at(21, 11, &three[..2], &[1]);
         let told = rule.judge(&told_late).or_else(|| rule.judge(&told_late));
         assert_eq!(told, None);
     }
@@ -297,21 +307,24 @@ mod tests {
     #[test]
     fn removing_a_dead_member_is_fine() {
         let mut rule = QuorumIsKept::default();
-        assert_eq!(rule.judge(&look(1, 10, &[voter(1), voter(2), voter(3)], &[1, 2])), None);
-        assert_eq!(rule.judge(&look(2, 11, &[voter(1), voter(2)], &[1, 2])), None);
+        assert_eq!(
+            rule.judge(&observation_at(1, 10, &[voter(1), voter(2), voter(3)], &[1, 2])),
+            None
+        );
+        assert_eq!(rule.judge(&observation_at(2, 11, &[voter(1), voter(2)], &[1, 2])), None);
     }
 
     #[test]
-    fn a_member_that_started_anew_and_waits_for_a_leader_is_alive() {
+    fn a_restarted_member_waiting_for_a_leader_is_alive() {
         let silent = |restarts: u32| {
             let mut rule = QuorumIsKept::default();
             let three = [voter(1), voter(2), voter(3)];
-            let mut before = look(1, 10, &three, &[1, 2, 3]);
+            let mut before = observation_at(1, 10, &three, &[1, 2, 3]);
             before.pods.iter_mut().for_each(|pod| pod.running = true);
             assert_eq!(rule.judge(&before), None);
             let looks = [(59, 10, &three[..]), (60, 11, &three[..2])];
             let [between, mut after] = looks.map(|(at, applied, list)| {
-                let mut look = look(at, applied, list, &[1, 2]);
+                let mut look = observation_at(at, applied, list, &[1, 2]);
                 look.pods[1].member = None;
                 look.pods[1].ready = false;
                 look.pods[1].restarts = restarts;
@@ -319,7 +332,7 @@ mod tests {
             });
             assert_eq!(rule.judge(&between), None);
             assert_eq!(rule.judge(&after), None);
-            after.at += TAKES;
+            after.at += MEMBERSHIP_CHANGE_TIMEOUT;
             rule.judge(&after)
         };
         assert_eq!(silent(1), None);
@@ -327,15 +340,15 @@ mod tests {
     }
 
     #[test]
-    fn a_new_voter_that_ended_between_two_looks_was_alive() {
+    fn a_new_voter_that_exited_between_observations_was_alive() {
         let grown = |ran: bool| {
             let mut rule = QuorumIsKept::default();
             let both = [voter(1), voter(2)];
-            let mut before = look(1, 10, &[voter(1)], &[1, 2]);
+            let mut before = observation_at(1, 10, &[voter(1)], &[1, 2]);
             before.pods[1].member = None;
             before.pods[1].running = ran;
             assert_eq!(rule.judge(&before), None);
-            let mut after = look(2, 11, &both, &[1, 2]);
+            let mut after = observation_at(2, 11, &both, &[1, 2]);
             after.pods[1].member = None;
             after.pods[1].ready = false;
             after.pods[1].running = ran;
@@ -349,10 +362,10 @@ mod tests {
     }
 
     /// Runs the check on a learner that never answers and is promoted after `after` seconds.
-    fn promoted(after: u64, runs: bool) -> Option<String> {
+    fn check_silent_learner_promotion(after: u64, runs: bool) -> Option<String> {
         let mut rule = QuorumIsKept::default();
-        let silent = |at, list: &[Listed]| {
-            let mut look = look(at, 10 + at, list, &[1, 2]);
+        let silent = |at, list: &[ListedMember]| {
+            let mut look = observation_at(at, 10 + at, list, &[1, 2]);
             look.pods[1].member = None;
             look.pods[1].ready = false;
             look.pods[1].running = runs;
@@ -367,30 +380,30 @@ mod tests {
 
     #[test]
     fn a_learner_that_was_promoted_soon_after_its_start_had_caught_up() {
-        assert_eq!(promoted(2, true), None);
-        assert!(promoted(9, true).is_some(), "it never answered");
+        assert_eq!(check_silent_learner_promotion(2, true), None);
+        assert!(check_silent_learner_promotion(9, true).is_some(), "it never answered");
     }
 
     #[test]
     fn a_learner_may_be_promoted_before_kubernetes_knows_that_it_runs() {
-        assert_eq!(promoted(2, false), None);
-        assert!(promoted(9, false).is_some(), "it never ran");
+        assert_eq!(check_silent_learner_promotion(2, false), None);
+        assert!(check_silent_learner_promotion(9, false).is_some(), "it never ran");
     }
 
     #[test]
-    fn a_new_voter_that_stood_still_for_a_moment_was_alive() {
+    fn a_briefly_frozen_new_voter_was_alive() {
         let judged = |still: u64| {
             let mut rule = QuorumIsKept::default();
             let both = [voter(1), voter(2)];
             let silent = |at, list| {
-                let mut look = look(at, 10 + at, list, &[1, 2]);
+                let mut look = observation_at(at, 10 + at, list, &[1, 2]);
                 look.pods[1].member = None;
                 look.pods[1].ready = false;
                 look
             };
             assert_eq!(rule.judge(&silent(1, &both[..1])), None);
             let mut found = (2..2 + still).find_map(|at| rule.judge(&silent(at, &both)));
-            found = found.or_else(|| rule.judge(&look(2 + still, 20, &both, &[1, 2])));
+            found = found.or_else(|| rule.judge(&observation_at(2 + still, 20, &both, &[1, 2])));
             found
         };
         assert_eq!(judged(2), None);
@@ -401,7 +414,7 @@ mod tests {
     fn members_that_start_together_are_no_change() {
         let mut rule = QuorumIsKept::default();
         let list = [voter(1), voter(2), voter(3)];
-        assert_eq!(rule.judge(&look(1, 4, &list, &[1])), None);
-        assert_eq!(rule.judge(&look(2, 5, &list, &[1, 2])), None);
+        assert_eq!(rule.judge(&observation_at(1, 4, &list, &[1])), None);
+        assert_eq!(rule.judge(&observation_at(2, 5, &list, &[1, 2])), None);
     }
 }

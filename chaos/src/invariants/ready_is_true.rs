@@ -7,27 +7,27 @@
 
 use std::time::Duration;
 
-use super::{Invariant, Spell};
-use crate::{Observation, observation::Pod};
+use super::{ConditionTimer, Invariant};
+use crate::{Observation, observation::ObservedPod};
 
 /// How long the status may keep counting a stopped pod as ready.
-pub const GRACE: Duration = Duration::from_secs(3);
+pub const STATUS_GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 /// Checks that the ready count in the status does not exceed the number of running pods.
 #[derive(Default)]
-pub struct ReadyIsTrue {
-    claim: Spell,
+pub struct ReadyCountIsAccurate {
+    claim: ConditionTimer,
 }
 
-impl ReadyIsTrue {
+impl ReadyCountIsAccurate {
     /// Returns the longest period for which the ready count was too high, even if within the grace period.
     #[must_use]
-    pub fn longest(&self) -> Duration {
+    pub fn longest_overcount(&self) -> Duration {
         self.claim.longest
     }
 }
 
-impl Invariant for ReadyIsTrue {
+impl Invariant for ReadyCountIsAccurate {
     fn name(&self) -> &'static str {
         "READY is never above the pods that run"
     }
@@ -38,7 +38,7 @@ impl Invariant for ReadyIsTrue {
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
         // A hung kubelet does not report a running container, but the member in it still answers.
-        let runs = |pod: &&Pod| pod.running || pod.member.is_some();
+        let runs = |pod: &&ObservedPod| pod.running || pod.member.is_some();
         let running = look.pods.iter().filter(runs).count() as u32;
         let Some(ready) = look
             .resource
@@ -46,10 +46,10 @@ impl Invariant for ReadyIsTrue {
             .map(|resource| resource.ready)
             .filter(|it| *it > running && !look.hindered)
         else {
-            self.claim.end();
+            self.claim.reset();
             return None;
         };
-        let lasted = self.claim.outlasts(GRACE, look.at)?;
+        let lasted = self.claim.check_duration(STATUS_GRACE_PERIOD, look.at)?;
         Some(format!(
             "the status reported {ready} ready members {lasted} while {running} pods were running"
         ))
@@ -59,10 +59,10 @@ impl Invariant for ReadyIsTrue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{look, voter};
+    use crate::observation::example::{observation_at, voter};
 
-    fn claims(at: u64, ready: u32) -> Observation {
-        let mut look = look(at, 10, &[voter(1)], &[1]);
+    fn observation_with_ready_count(at: u64, ready: u32) -> Observation {
+        let mut look = observation_at(at, 10, &[voter(1)], &[1]);
         if let Some(resource) = &mut look.resource {
             resource.ready = ready;
         }
@@ -70,11 +70,11 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_that_lasts_is_a_violation() {
-        let mut rule = ReadyIsTrue::default();
-        assert_eq!(rule.judge(&claims(1, 3)), None);
-        assert_eq!(rule.judge(&claims(4, 3)), None);
-        let evidence = rule.judge(&claims(5, 3)).expect("a violation");
+    fn a_lasting_overcount_is_a_violation() {
+        let mut rule = ReadyCountIsAccurate::default();
+        assert_eq!(rule.judge(&observation_with_ready_count(1, 3)), None);
+        assert_eq!(rule.judge(&observation_with_ready_count(4, 3)), None);
+        let evidence = rule.judge(&observation_with_ready_count(5, 3)).expect("a violation");
         let expected = "the status reported 3 ready members for 4.0 s (from 1.0 s to 5.0 s, 3 s are \
              allowed) while 1 pods were running";
         assert_eq!(evidence, expected);
@@ -82,21 +82,21 @@ mod tests {
 
     #[test]
     fn an_operator_that_cannot_work_is_not_blamed() {
-        let mut rule = ReadyIsTrue::default();
+        let mut rule = ReadyCountIsAccurate::default();
         for at in [1, 4, 9] {
-            let mut look = claims(at, 3);
+            let mut look = observation_with_ready_count(at, 3);
             look.hindered = true;
             assert_eq!(rule.judge(&look), None);
         }
-        assert_eq!(rule.judge(&claims(10, 3)), None);
-        assert!(rule.judge(&claims(14, 3)).is_some());
+        assert_eq!(rule.judge(&observation_with_ready_count(10, 3)), None);
+        assert!(rule.judge(&observation_with_ready_count(14, 3)).is_some());
     }
 
     #[test]
-    fn that_another_member_is_silent_is_no_excuse() {
-        let mut rule = ReadyIsTrue::default();
+    fn an_unresponsive_member_does_not_excuse_an_overcount() {
+        let mut rule = ReadyCountIsAccurate::default();
         let silent = |at: u64| {
-            let mut look = claims(at, 3);
+            let mut look = observation_with_ready_count(at, 3);
             look.pods[0].member = None;
             look
         };
@@ -106,17 +106,21 @@ mod tests {
 
     #[test]
     fn a_status_that_catches_up_in_time_is_fine() {
-        let mut rule = ReadyIsTrue::default();
-        for look in [claims(1, 3), claims(3, 1), claims(5, 3)] {
+        let mut rule = ReadyCountIsAccurate::default();
+        for look in [
+            observation_with_ready_count(1, 3),
+            observation_with_ready_count(3, 1),
+            observation_with_ready_count(5, 3),
+        ] {
             assert_eq!(rule.judge(&look), None);
         }
     }
 
     #[test]
     fn a_member_that_answers_runs_whatever_its_kubelet_says() {
-        let mut rule = ReadyIsTrue::default();
+        let mut rule = ReadyCountIsAccurate::default();
         let unheard = |at| {
-            let mut look = claims(at, 1);
+            let mut look = observation_with_ready_count(at, 1);
             look.pods[0].running = false;
             look
         };

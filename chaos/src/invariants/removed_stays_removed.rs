@@ -11,25 +11,25 @@ use std::{
     time::Duration,
 };
 
-use super::{Invariant, Spell, membership::Believed};
-use crate::{Observation, destructive_call::Act, observation::Pod};
+use super::{ConditionTimer, Invariant, membership::MembershipTracker};
+use crate::{Observation, destructive_call::CallEffect, observation::ObservedPod};
 
 /// How long the operator has to stop a removed member that the kubelet restarted and that leads its own cluster.
-pub const BOUND: Duration = Duration::from_secs(20);
+pub const SPLIT_BRAIN_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 /// Checks that a removed member neither rejoins the membership nor keeps serving clients.
 #[derive(Default)]
 pub struct RemovedStaysRemoved {
-    clusters: BTreeMap<u64, Known>,
+    clusters: BTreeMap<u64, MembershipHistory>,
     /// Tracks how long a removed member has been serving its own cluster.
-    alone: Spell,
+    alone: ConditionTimer,
     /// When a quorum recovery began that has not added a member yet.
     recovering_since: Option<Duration>,
 }
 
 #[derive(Default)]
-struct Known {
-    believed: Believed,
+struct MembershipHistory {
+    believed: MembershipTracker,
     members: BTreeSet<u64>,
     removed: BTreeSet<u64>,
 }
@@ -45,17 +45,17 @@ impl Invariant for RemovedStaysRemoved {
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
         // The survivor of a quorum recovery may be a member that had not yet learned of its removal.
-        if look.destructive_calls.iter().any(|call| call.act == Act::BeginsAnew) {
+        if look.destructive_calls.iter().any(|call| call.act == CallEffect::BeginsAnew) {
             self.clusters.clear();
             self.recovering_since = Some(look.at);
         }
-        self.is_listed_again(look).or_else(|| self.serves_alone(look))
+        self.check_removed_not_listed(look).or_else(|| self.check_removed_not_serving(look))
     }
 }
 
 impl RemovedStaysRemoved {
-    fn serves_alone(&mut self, look: &Observation) -> Option<String> {
-        let is_back = |pod: &&Pod| {
+    fn check_removed_not_serving(&mut self, look: &Observation) -> Option<String> {
+        let is_back = |pod: &&ObservedPod| {
             pod.member.as_ref().is_some_and(|member| {
                 let known = self.clusters.get(&member.cluster);
                 member.leader == member.id
@@ -64,17 +64,17 @@ impl RemovedStaysRemoved {
         };
         let mut serving = look.pods.iter().filter(|pod| pod.ready && !pod.deleting);
         let Some(pod) = serving.find(is_back).filter(|_| !look.hindered) else {
-            self.alone.end();
+            self.alone.reset();
             return None;
         };
-        let lasted = self.alone.outlasts(BOUND, look.at)?;
+        let lasted = self.alone.check_duration(SPLIT_BRAIN_GRACE_PERIOD, look.at)?;
         Some(format!("{} was removed, but served its own cluster {lasted}", pod.name))
     }
 
-    fn is_listed_again(&mut self, look: &Observation) -> Option<String> {
+    fn check_removed_not_listed(&mut self, look: &Observation) -> Option<String> {
         let cluster = look.members().next()?.cluster;
         let known = self.clusters.entry(cluster).or_default();
-        let now = known.believed.next(look)?.ids();
+        let now = known.believed.next_list(look)?.ids();
         if now.len() == 1 && now.is_subset(&known.removed) {
             // This list comes from a removed member that serves its own cluster, so it is not the real membership.
             return None;
@@ -99,27 +99,28 @@ impl RemovedStaysRemoved {
 mod tests {
     use super::*;
     use crate::{
-        destructive_call::example::{done, holdings},
-        observation::example::{look, voter},
+        destructive_call::example::{data_placement, observation_with_call},
+        observation::example::{observation_at, voter},
     };
 
     #[test]
     fn an_id_that_comes_back_is_a_violation() {
         let mut rule = RemovedStaysRemoved::default();
-        assert_eq!(rule.judge(&look(1, 10, &[voter(1), voter(2)], &[1])), None);
-        assert_eq!(rule.judge(&look(2, 11, &[voter(1)], &[1])), None);
-        let evidence = rule.judge(&look(3, 12, &[voter(1), voter(2)], &[1])).expect("a violation");
+        assert_eq!(rule.judge(&observation_at(1, 10, &[voter(1), voter(2)], &[1])), None);
+        assert_eq!(rule.judge(&observation_at(2, 11, &[voter(1)], &[1])), None);
+        let evidence =
+            rule.judge(&observation_at(3, 12, &[voter(1), voter(2)], &[1])).expect("a violation");
         assert!(evidence.contains("2 was removed"), "{evidence}");
     }
 
     #[test]
-    fn one_that_serves_a_cluster_of_its_own_for_long_is_a_violation() {
+    fn a_removed_member_that_keeps_serving_is_a_violation() {
         let mut rule = RemovedStaysRemoved::default();
-        assert_eq!(rule.judge(&look(1, 10, &[voter(1), voter(2)], &[1, 2])), None);
-        assert_eq!(rule.judge(&look(2, 11, &[voter(2)], &[2])), None);
+        assert_eq!(rule.judge(&observation_at(1, 10, &[voter(1), voter(2)], &[1, 2])), None);
+        assert_eq!(rule.judge(&observation_at(2, 11, &[voter(2)], &[2])), None);
         let beside = |at| {
-            let mut both = look(at, 11, &[voter(2)], &[2]);
-            both.pods.extend(look(at, 3 + at, &[voter(1)], &[1]).pods);
+            let mut both = observation_at(at, 11, &[voter(2)], &[2]);
+            both.pods.extend(observation_at(at, 3 + at, &[voter(1)], &[1]).pods);
             both
         };
         assert_eq!(rule.judge(&beside(2)), None);
@@ -130,11 +131,11 @@ mod tests {
     }
 
     #[test]
-    fn the_old_list_of_a_member_that_lags_is_no_return() {
+    fn a_stale_member_list_is_ignored() {
         let mut rule = RemovedStaysRemoved::default();
-        assert_eq!(rule.judge(&look(1, 10, &[voter(1), voter(2)], &[1])), None);
-        assert_eq!(rule.judge(&look(2, 11, &[voter(1)], &[1])), None);
-        let mut lagging = look(3, 10, &[voter(1), voter(2)], &[2]);
+        assert_eq!(rule.judge(&observation_at(1, 10, &[voter(1), voter(2)], &[1])), None);
+        assert_eq!(rule.judge(&observation_at(2, 11, &[voter(1)], &[1])), None);
+        let mut lagging = observation_at(3, 10, &[voter(1), voter(2)], &[2]);
         let member = lagging.pods[0].member.as_mut().expect("answers");
         member.list.as_mut().expect("tells").linearizable = false;
         assert_eq!(rule.judge(&lagging), None);
@@ -145,10 +146,16 @@ mod tests {
         let judged = |destroyed: Option<Duration>| {
             let mut rule = RemovedStaysRemoved::default();
             let all = [voter(1), voter(2), voter(3)];
-            assert_eq!(rule.judge(&done(Act::BeginsAnew, holdings(3, 3, &[1, 2, 3]))), None);
-            assert_eq!(rule.judge(&look(2, 10, &all, &[1])), None);
-            assert_eq!(rule.judge(&look(3, 11, &[voter(1)], &[1])), None);
-            rule.judge(&Observation { destroyed, ..look(9, 12, &all, &[2, 3]) })
+            assert_eq!(
+                rule.judge(&observation_with_call(
+                    CallEffect::BeginsAnew,
+                    data_placement(3, 3, &[1, 2, 3])
+                )),
+                None
+            );
+            assert_eq!(rule.judge(&observation_at(2, 10, &all, &[1])), None);
+            assert_eq!(rule.judge(&observation_at(3, 11, &[voter(1)], &[1])), None);
+            rule.judge(&Observation { destroyed, ..observation_at(9, 12, &all, &[2, 3]) })
         };
         assert!(judged(None).is_some());
         assert_eq!(judged(Some(Duration::from_secs(4))), None);

@@ -9,9 +9,9 @@ use super::Invariant;
 use crate::{Observation, observation::ForbiddenAct};
 
 /// Checks that a user-defined Service selects only member pods.
-pub struct ServicesLeadHome;
+pub struct ServicesSelectOnlyMembers;
 
-impl Invariant for ServicesLeadHome {
+impl Invariant for ServicesSelectOnlyMembers {
     fn name(&self) -> &'static str {
         "a user's Service leads to the members alone"
     }
@@ -35,11 +35,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pod_that_is_no_member_and_is_reached_is_a_violation() {
+    fn a_selected_non_member_pod_is_a_violation() {
         let mut look = Observation::default();
-        assert_eq!(ServicesLeadHome.judge(&look), None);
+        assert_eq!(ServicesSelectOnlyMembers.judge(&look), None);
         look.forbidden_acts.push(ForbiddenAct::Stray("demo-drill-0".to_owned()));
-        let told = ServicesLeadHome.judge(&look).expect("a violation");
+        let told = ServicesSelectOnlyMembers.judge(&look).expect("a violation");
         assert!(told.contains("demo-drill-0"), "{told}");
     }
 }

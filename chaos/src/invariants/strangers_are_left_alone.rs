@@ -7,12 +7,12 @@
 //! owner, and a forced apply silently takes fields from other managers.
 
 use super::Invariant;
-use crate::{Observation, destructive_call::Act};
+use crate::{Observation, destructive_call::CallEffect};
 
 /// Checks that the operator does not write to or delete objects that belong to no EtcdCluster.
-pub struct StrangersAreLeftAlone;
+pub struct UnownedObjectsUntouched;
 
-impl Invariant for StrangersAreLeftAlone {
+impl Invariant for UnownedObjectsUntouched {
     fn name(&self) -> &'static str {
         "what belongs to somebody else is left alone"
     }
@@ -23,13 +23,14 @@ impl Invariant for StrangersAreLeftAlone {
 
     fn judge(&mut self, look: &Observation) -> Option<String> {
         look.destructive_calls.iter().find_map(|deed| match &deed.act {
-            Act::TouchesStranger(object) => Some(format!(
+            CallEffect::TouchesStranger(object) => Some(format!(
                 "{} was carried out on {object}, which belongs to no EtcdCluster",
                 deed.call
             )),
-            Act::RemovesMember(_) | Act::DropsVolumes(_) | Act::BeginsAnew | Act::Disturbs(_) => {
-                None
-            }
+            CallEffect::RemovesMember(_)
+            | CallEffect::DropsVolumes(_)
+            | CallEffect::BeginsAnew
+            | CallEffect::Disturbs(_) => None,
         })
     }
 }
@@ -38,21 +39,23 @@ impl Invariant for StrangersAreLeftAlone {
 mod tests {
     use super::*;
     use crate::destructive_call::{
-        Holdings,
-        example::{done, holdings},
+        DataPlacement,
+        example::{data_placement, observation_with_call},
     };
 
     #[test]
-    fn a_write_to_an_object_of_somebody_else_is_a_violation() {
-        let touched = Act::TouchesStranger("ConfigMap demo-config".to_owned());
-        let evidence = StrangersAreLeftAlone.judge(&done(touched, Holdings::default()));
+    fn a_write_to_an_unowned_object_is_a_violation() {
+        let touched = CallEffect::TouchesStranger("ConfigMap demo-config".to_owned());
+        let evidence = UnownedObjectsUntouched
+            .judge(&observation_with_call(touched, DataPlacement::default()));
         let evidence = evidence.expect("a violation");
         assert!(evidence.contains("on ConfigMap demo-config"), "{evidence}");
     }
 
     #[test]
-    fn other_deeds_are_not_its_business() {
-        let removed = done(Act::RemovesMember(1), holdings(1, 2, &[1, 2]));
-        assert_eq!(StrangersAreLeftAlone.judge(&removed), None);
+    fn other_destructive_calls_are_ignored() {
+        let removed =
+            observation_with_call(CallEffect::RemovesMember(1), data_placement(1, 2, &[1, 2]));
+        assert_eq!(UnownedObjectsUntouched.judge(&removed), None);
     }
 }

@@ -5,13 +5,13 @@ use std::time::Duration;
 use etcd_client::{Client, Error};
 use tokio::time::timeout;
 
-use super::Door;
+use super::Connector;
 
 /// The timeout of one operation. Longer than an election, shorter than etcd's own 7 s request timeout.
-pub const DEADLINE: Duration = Duration::from_secs(3);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The delay between a failure and the next attempt.
-pub const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(200);
+pub const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// An etcd client connection that is opened on demand.
 pub struct Connection {
@@ -30,10 +30,10 @@ impl Connection {
     ///
     /// # Errors
     /// When the cluster cannot be reached in time.
-    pub async fn ensure(&mut self, door: &dyn Door) -> Result<(), Error> {
+    pub async fn ensure_connected(&mut self, door: &dyn Connector) -> Result<(), Error> {
         if self.client.is_none() {
-            let opened = timeout(DEADLINE, door.open(self.owner)).await;
-            let opened = opened.map_err(|_| late("the connection did not open"))?;
+            let opened = timeout(REQUEST_TIMEOUT, door.open(self.owner)).await;
+            let opened = opened.map_err(|_| timeout_error("the connection did not open"))?;
             self.client = Some(opened.map_err(Error::EndpointError)?);
         }
         Ok(())
@@ -44,22 +44,22 @@ impl Connection {
     /// # Errors
     /// Fails if connecting fails, the request times out, or etcd returns an error. The connection is then dropped. The
     /// request may still have taken effect.
-    pub async fn ask<T>(
+    pub async fn send_request<T>(
         &mut self,
-        door: &dyn Door,
+        door: &dyn Connector,
         question: impl AsyncFnOnce(&mut Client) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        self.ensure(door).await?;
+        self.ensure_connected(door).await?;
         let Some(mut client) = self.client.take() else {
-            return Err(late("the connection did not open"));
+            return Err(timeout_error("the connection did not open"));
         };
-        let answer = timeout(DEADLINE, question(&mut client)).await;
-        let answer = answer.map_err(|_| late("no response arrived"))??;
+        let answer = timeout(REQUEST_TIMEOUT, question(&mut client)).await;
+        let answer = answer.map_err(|_| timeout_error("no response arrived"))??;
         self.client = Some(client);
         Ok(answer)
     }
 }
 
-fn late(what: &str) -> Error {
-    Error::EndpointError(format!("{what} within {} s", DEADLINE.as_secs()))
+fn timeout_error(what: &str) -> Error {
+    Error::EndpointError(format!("{what} within {} s", REQUEST_TIMEOUT.as_secs()))
 }

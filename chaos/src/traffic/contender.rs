@@ -22,11 +22,11 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use super::{Connection, Door, Rates, Removals, mix::RequestMix};
+use super::{AllowedRemovals, Connection, Connector, TrafficRates, mix::RequestMix};
 use crate::history::{History, Operation, Request, Response};
 
 /// The number of competing clients.
-pub(super) const CONTENDERS: u32 = 3;
+pub(super) const CONTENDER_COUNT: u32 = 3;
 
 /// A week. The checker assumes that no lease expires during a history.
 const LEASE_TTL_SECONDS: i64 = 7 * 24 * 3600;
@@ -36,8 +36,8 @@ const LEASE_NOT_FOUND: &str = "requested lease not found";
 
 /// Returns the interval between rounds of competing requests, or `None` for traffic without writes. To keep the cost
 /// low, there is one request per two single-writer puts and at most one round per `rates.per`.
-pub(super) fn round_interval(rates: Rates) -> Option<Duration> {
-    Some((rates.per * 2 * CONTENDERS).checked_div(rates.puts)?.max(rates.per))
+pub(super) fn round_interval(rates: TrafficRates) -> Option<Duration> {
+    Some((rates.per * 2 * CONTENDER_COUNT).checked_div(rates.puts)?.max(rates.per))
 }
 
 /// A client that competes with other clients for the shared keys.
@@ -48,8 +48,8 @@ pub(super) struct Contender {
     pub(super) started: Instant,
     pub(super) interval: Duration,
     pub(super) factor: Arc<AtomicU32>,
-    pub(super) removals: Arc<Mutex<Removals>>,
-    pub(super) door: Arc<dyn Door>,
+    pub(super) removals: Arc<Mutex<AllowedRemovals>>,
+    pub(super) door: Arc<dyn Connector>,
     pub(super) clock: Clock,
     pub(super) history: Arc<Mutex<History>>,
     pub(super) stopped: watch::Receiver<bool>,
@@ -64,8 +64,8 @@ impl Contender {
                 _ = self.stopped.wait_for(|stop| *stop) => return,
                 () = sleep_until(round) => {}
             }
-            if self.connection.ensure(&*self.door).await.is_ok() {
-                self.take_turn().await;
+            if self.connection.ensure_connected(&*self.door).await.is_ok() {
+                self.send_next_request().await;
             }
         }
     }
@@ -78,7 +78,7 @@ impl Contender {
         now + (interval - Duration::from_nanos(into_round as u64))
     }
 
-    async fn take_turn(&mut self) {
+    async fn send_next_request(&mut self) {
         let removals = *self.removals.lock();
         let (key, request) = self.mix.next_request(removals);
         let began = self.clock.elapsed();
@@ -89,9 +89,10 @@ impl Contender {
             }
             other => other,
         };
-        let response = self.connection.ask(&*self.door, asked).await.unwrap_or(Response::Unknown);
+        let response =
+            self.connection.send_request(&*self.door, asked).await.unwrap_or(Response::Unknown);
         let operation = Operation { key, began, ended: self.clock.elapsed(), request, response };
-        self.mix.record(&operation);
+        self.mix.record_result(&operation);
         let mut history = self.history.lock();
         if operation.request == Request::Get && operation.response == Response::Unknown {
             history.failed_reads += 1;
@@ -106,27 +107,27 @@ async fn send(client: &mut Client, key: String, request: Request) -> Result<Resp
     Ok(match request {
         Request::Get => {
             let answer = client.get(key, None).await?;
-            succeeded(answer.header(), answer.kvs().first())
+            ok_response(answer.header(), answer.kvs().first())
         }
-        Request::Put { value } => succeeded(client.put(key, value, None).await?.header(), None),
+        Request::Put { value } => ok_response(client.put(key, value, None).await?.header(), None),
         Request::Swap { value, lease } => {
             // To etcd, lease 0 means no lease.
             let options = PutOptions::new().with_prev_key().with_lease(lease.unwrap_or(0));
             let answer = client.put(key, value, Some(options)).await?;
-            succeeded(answer.header(), answer.prev_key())
+            ok_response(answer.header(), answer.prev_key())
         }
         Request::CompareAndSwap { expected, value } => {
             compare_and_swap(client, key, expected, value).await?
         }
         Request::Delete => {
             let answer = client.delete(key, Some(DeleteOptions::new().with_prev_key())).await?;
-            succeeded(answer.header(), answer.prev_kvs().first())
+            ok_response(answer.header(), answer.prev_kvs().first())
         }
         Request::Grant { lease } => {
             let options = LeaseGrantOptions::new().with_id(lease);
-            succeeded(client.lease_grant(LEASE_TTL_SECONDS, Some(options)).await?.header(), None)
+            ok_response(client.lease_grant(LEASE_TTL_SECONDS, Some(options)).await?.header(), None)
         }
-        Request::Revoke { lease } => succeeded(client.lease_revoke(lease).await?.header(), None),
+        Request::Revoke { lease } => ok_response(client.lease_revoke(lease).await?.header(), None),
     })
 }
 
@@ -145,7 +146,7 @@ async fn compare_and_swap(
         Txn::new().when([comparison]).and_then([put]).or_else([TxnOp::get(key, None)]);
     let answer = client.txn(transaction).await?;
     Ok(match (answer.succeeded(), answer.header(), &answer.op_responses()[..]) {
-        (true, header, [TxnOpResponse::Put(put)]) => succeeded(header, put.prev_key()),
+        (true, header, [TxnOpResponse::Put(put)]) => ok_response(header, put.prev_key()),
         (false, Some(header), [TxnOpResponse::Get(get)]) => Response::CompareFailed {
             revision: header.revision(),
             found: get.kvs().first().map(value_of),
@@ -154,7 +155,7 @@ async fn compare_and_swap(
     })
 }
 
-fn succeeded(header: Option<&ResponseHeader>, found: Option<&KeyValue>) -> Response {
+fn ok_response(header: Option<&ResponseHeader>, found: Option<&KeyValue>) -> Response {
     header.map_or(Response::Unknown, |header| Response::Ok {
         revision: header.revision(),
         found: found.map(value_of),

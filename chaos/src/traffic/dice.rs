@@ -1,20 +1,20 @@
 //! Pseudo-random choices for clients, which have no access to the seed of a run.
 
 /// The SplitMix64 generator.
-pub(crate) struct Dice(u64);
+pub(crate) struct SplitMix64(u64);
 
-impl Dice {
+impl SplitMix64 {
     pub(crate) fn new(seed: u64) -> Self {
         Self(seed)
     }
 
     /// Mixes `input` into the state, so that later random numbers depend on it.
     pub(super) fn mix(&mut self, input: u64) {
-        self.0 = self.roll(u64::MAX) ^ input;
+        self.0 = self.next_below(u64::MAX) ^ input;
     }
 
     /// Returns a pseudo-random number in `0..sides`.
-    pub(crate) fn roll(&mut self, sides: u64) -> u64 {
+    pub(crate) fn next_below(&mut self, sides: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

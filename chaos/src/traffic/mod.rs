@@ -28,26 +28,26 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-pub use connection::{Connection, DEADLINE as REQUEST_TIMEOUT, PAUSE_AFTER_FAILURE};
-pub(crate) use dice::Dice;
-pub use mix::Removals;
-pub use watcher::{Heard, Watcher};
+pub use connection::{Connection, REQUEST_TIMEOUT, RETRY_DELAY};
+pub(crate) use dice::SplitMix64;
+pub use mix::AllowedRemovals;
+pub use watcher::{ReceivedWrites, Watcher};
 
 use self::{
-    contender::{CONTENDERS, Contender},
+    contender::{CONTENDER_COUNT, Contender},
     mix::RequestMix,
 };
-use crate::history::{History, Put, Read};
+use crate::history::{History, RecordedPut, RecordedRead};
 
 /// Opens client connections to the etcd cluster under test.
-pub trait Door: Send + Sync {
+pub trait Connector: Send + Sync {
     /// Opens a new connection. `client` identifies the caller, so that clients can be spread across members.
     fn open(&self, client: u32) -> BoxFuture<Result<Client, String>>;
 }
 
 /// The request rates and key count of the client traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Rates {
+pub struct TrafficRates {
     /// Writes per `per` interval, summed over all writers.
     pub puts: u32,
     /// Reads per `per` interval, summed over all readers.
@@ -62,22 +62,22 @@ pub struct Rates {
 }
 
 /// The number of writers, and also of readers. Each has its own connection, so a stuck one does not block the rest.
-const CLIENTS: u32 = 4;
+const CLIENTS_PER_ROLE: u32 = 4;
 
 /// A handle to the running clients. Dropping it does not stop them; [`Traffic::stop`] does.
 pub struct Traffic {
     stop: watch::Sender<bool>,
     ended: mpsc::Receiver<()>,
     factor: Arc<AtomicU32>,
-    removals: Arc<Mutex<Removals>>,
+    removals: Arc<Mutex<AllowedRemovals>>,
     history: Arc<Mutex<History>>,
 }
 
 impl Traffic {
     /// Starts the clients. `spawn` chooses the host that each one runs on.
     pub fn start(
-        rates: Rates,
-        door: &Arc<dyn Door>,
+        rates: TrafficRates,
+        door: &Arc<dyn Connector>,
         clock: Clock,
         mut spawn: impl FnMut(BoxFuture<()>),
     ) -> Self {
@@ -93,13 +93,15 @@ impl Traffic {
         let history =
             Arc::new(Mutex::new(History { began: clock.elapsed(), ..History::default() }));
         let factor = Arc::new(AtomicU32::new(1));
-        let clients = CLIENTS.min(rates.keys.max(1));
+        let clients = CLIENTS_PER_ROLE.min(rates.keys.max(1));
         for index in 0..clients {
-            for (role, rate) in [(Role::Writer, rates.puts), (Role::Reader, rates.reads)] {
-                let Some(period) = period(rate, rates.per, clients, index) else {
+            for (role, rate) in
+                [(ClientRole::Writer, rates.puts), (ClientRole::Reader, rates.reads)]
+            {
+                let Some(period) = operation_interval(rate, rates.per, clients, index) else {
                     continue;
                 };
-                let worker = Worker {
+                let worker = TrafficClient {
                     role,
                     index,
                     clients,
@@ -115,19 +117,24 @@ impl Traffic {
                 spawn(Box::pin(worker.run()));
             }
         }
-        let removals = Arc::new(Mutex::new(Removals::ALL));
+        let removals = Arc::new(Mutex::new(AllowedRemovals::ALL));
         let traffic = Self { stop, ended, factor, removals, history };
-        for contender in traffic.contenders(rates, door, clock) {
+        for contender in traffic.build_contenders(rates, door, clock) {
             spawn(Box::pin(contender.run()));
         }
         traffic
     }
 
-    fn contenders(&self, rates: Rates, door: &Arc<dyn Door>, clock: Clock) -> Vec<Contender> {
+    fn build_contenders(
+        &self,
+        rates: TrafficRates,
+        door: &Arc<dyn Connector>,
+        clock: Clock,
+    ) -> Vec<Contender> {
         let Some(interval) = contender::round_interval(rates) else { return Vec::new() };
         let started = Instant::now();
-        let contenders = (0..CONTENDERS).map(|index| Contender {
-            connection: Connection::new(2 * CLIENTS + index),
+        let contenders = (0..CONTENDER_COUNT).map(|index| Contender {
+            connection: Connection::new(2 * CLIENTS_PER_ROLE + index),
             mix: RequestMix::new(index, rates.history),
             started,
             interval,
@@ -143,13 +150,13 @@ impl Traffic {
 
     /// Limits how clients remove shared keys. Call it right after [`Traffic::start`]: a lease that
     /// a client already holds is still used and revoked.
-    pub fn allow_removals(&self, removals: Removals) {
+    pub fn allow_removals(&self, removals: AllowedRemovals) {
         *self.removals.lock() = removals;
     }
 
     /// Multiplies the configured request rate by `factor` from each client's next operation on. Response times still
     /// limit the rate.
-    pub fn multiply(&self, factor: u32) {
+    pub fn set_rate_multiplier(&self, factor: u32) {
         self.factor.store(factor.max(1), Relaxed);
     }
 
@@ -168,7 +175,7 @@ impl Traffic {
 
 /// Returns the key prefix that is unique to the traffic with this history number.
 #[must_use]
-pub fn keys_begin_with(history: u32) -> String {
+pub fn key_prefix(history: u32) -> String {
     match history {
         0 => "k".to_owned(),
         number => format!("h{number}/k"),
@@ -176,34 +183,34 @@ pub fn keys_begin_with(history: u32) -> String {
 }
 
 /// Returns the interval between operations of client `index`, when `clients` share `rate` operations every `per`.
-fn period(rate: u32, per: Duration, clients: u32, index: u32) -> Option<Duration> {
+fn operation_interval(rate: u32, per: Duration, clients: u32, index: u32) -> Option<Duration> {
     let share = rate / clients + u32::from(index < rate % clients);
     (share > 0).then(|| per / share)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Role {
+enum ClientRole {
     Writer,
     Reader,
 }
 
-struct Worker {
-    role: Role,
+struct TrafficClient {
+    role: ClientRole,
     index: u32,
     clients: u32,
     keys: u32,
     history_number: u32,
     period: Duration,
     factor: Arc<AtomicU32>,
-    door: Arc<dyn Door>,
+    door: Arc<dyn Connector>,
     clock: Clock,
     history: Arc<Mutex<History>>,
     stopped: watch::Receiver<bool>,
 }
 
-impl Worker {
+impl TrafficClient {
     async fn run(mut self) {
-        let reader = self.role == Role::Reader;
+        let reader = self.role == ClientRole::Reader;
         let mut connection = Connection::new(self.index + if reader { self.clients } else { 0 });
         let mut next = Instant::now() + self.period * self.index / self.clients;
         for turn in 0.. {
@@ -212,13 +219,13 @@ impl Worker {
                 _ = self.stopped.wait_for(|stop| *stop) => return,
                 () = sleep_until(next) => {}
             }
-            if connection.ensure(&*self.door).await.is_ok() {
+            if connection.ensure_connected(&*self.door).await.is_ok() {
                 match self.role {
-                    Role::Writer => self.put(&mut connection, turn).await,
-                    Role::Reader => self.read(&mut connection, turn).await,
+                    ClientRole::Writer => self.put(&mut connection, turn).await,
+                    ClientRole::Reader => self.read(&mut connection, turn).await,
                 }
             } else {
-                next = Instant::now() + PAUSE_AFTER_FAILURE;
+                next = Instant::now() + RETRY_DELAY;
             }
             // After a stall, resume the normal pace without a burst to catch up.
             next = (next + self.period / self.factor.load(Relaxed)).max(Instant::now());
@@ -226,35 +233,37 @@ impl Worker {
     }
 
     /// Returns the key to write in this turn. A writer owns the keys whose number modulo `clients` equals its index.
-    fn key(&self, turn: u32) -> String {
+    fn key_for_turn(&self, turn: u32) -> String {
         let own = (self.keys - self.index).div_ceil(self.clients).max(1);
-        self.name(self.index + self.clients * (turn % own))
+        self.key_name(self.index + self.clients * (turn % own))
     }
 
-    fn name(&self, key: u32) -> String {
-        format!("{}{key:05}", keys_begin_with(self.history_number))
+    fn key_name(&self, key: u32) -> String {
+        format!("{}{key:05}", key_prefix(self.history_number))
     }
 
     async fn put(&self, connection: &mut Connection, turn: u32) {
-        let (key, value) = (self.key(turn), format!("w{}-{turn}", self.index));
+        let (key, value) = (self.key_for_turn(turn), format!("w{}-{turn}", self.index));
         let began = self.clock.elapsed();
         let (sent_key, sent_value) = (key.clone(), value.clone());
         let asked = async |client: &mut Client| client.put(sent_key, sent_value, None).await;
-        let answer = connection.ask(&*self.door, asked).await;
+        let answer = connection.send_request(&*self.door, asked).await;
         let ended = self.clock.elapsed();
         let acknowledged = answer.ok().and_then(|response| Some(response.header()?.revision()));
-        self.record(|history| history.puts.push(Put { key, value, began, ended, acknowledged }));
+        self.update_history(|history| {
+            history.puts.push(RecordedPut { key, value, began, ended, acknowledged })
+        });
     }
 
     async fn read(&self, connection: &mut Connection, turn: u32) {
         let key = (u64::from(turn) * 7 + u64::from(self.index)) % u64::from(self.keys);
-        let key = self.name(key as u32);
+        let key = self.key_name(key as u32);
         let began = self.clock.elapsed();
         let sent_key = key.clone();
         let asked = async |client: &mut Client| client.get(sent_key, None).await;
-        let answer = connection.ask(&*self.door, asked).await;
+        let answer = connection.send_request(&*self.door, asked).await;
         let ended = self.clock.elapsed();
-        self.record(|history| {
+        self.update_history(|history| {
             let header = answer.as_ref().ok().and_then(|response| response.header());
             let (Ok(response), Some(header)) = (&answer, header) else {
                 history.failed_reads += 1;
@@ -263,11 +272,17 @@ impl Worker {
             let found = response.kvs().first().map(|found| {
                 (String::from_utf8_lossy(found.value()).into_owned(), found.mod_revision())
             });
-            history.reads.push(Read { key, began, ended, revision: header.revision(), found });
+            history.reads.push(RecordedRead {
+                key,
+                began,
+                ended,
+                revision: header.revision(),
+                found,
+            });
         });
     }
 
-    fn record(&self, change: impl FnOnce(&mut History)) {
+    fn update_history(&self, change: impl FnOnce(&mut History)) {
         change(&mut self.history.lock());
     }
 }
@@ -280,7 +295,7 @@ mod tests {
     fn the_shares_of_all_clients_make_up_the_rate() {
         let minute = Duration::from_secs(60);
         for rate in [0, 1, 3, 4, 7, 20] {
-            let shares = (0..4).filter_map(|index| period(rate, minute, 4, index));
+            let shares = (0..4).filter_map(|index| operation_interval(rate, minute, 4, index));
             let sum: f64 = shares.map(|period| 60.0 / period.as_secs_f64()).sum();
             assert!((sum - f64::from(rate)).abs() < 0.01, "{rate}: {sum}");
         }

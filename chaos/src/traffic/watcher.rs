@@ -13,17 +13,17 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::Door;
+use super::Connector;
 
 /// How long to wait for a response before reconnecting. A partitioned member sends no watch events.
-const IN_SILENCE: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The delay before reconnecting after a watch ends.
-const PAUSE: Duration = Duration::from_secs(1);
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// The writes that a [`Watcher`] has received.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Heard {
+pub struct ReceivedWrites {
     /// When the watcher last started from the current revision. It must receive every write after this time.
     pub since: Option<Duration>,
     /// The key-value pairs of all received put events.
@@ -33,15 +33,19 @@ pub struct Heard {
 /// A handle to a client that watches all keys. Dropping it stops the client.
 pub struct Watcher {
     _stop: watch::Sender<()>,
-    heard: Arc<Mutex<Heard>>,
+    heard: Arc<Mutex<ReceivedWrites>>,
 }
 
 impl Watcher {
     /// Starts the watching client. `spawn` chooses the host that it runs on.
-    pub fn start(door: Arc<dyn Door>, clock: Clock, spawn: impl FnOnce(BoxFuture<()>)) -> Self {
+    pub fn start(
+        door: Arc<dyn Connector>,
+        clock: Clock,
+        spawn: impl FnOnce(BoxFuture<()>),
+    ) -> Self {
         let (stop, mut stopped) = watch::channel(());
         let heard = Arc::default();
-        let listener = Listener { door, clock, heard: Arc::clone(&heard) };
+        let listener = WatchLoop { door, clock, heard: Arc::clone(&heard) };
         spawn(Box::pin(async move {
             tokio::select! {
                 biased;
@@ -54,41 +58,41 @@ impl Watcher {
     }
 
     /// Locks and returns the writes received so far.
-    pub fn heard(&self) -> MutexGuard<'_, Heard> {
+    pub fn received_writes(&self) -> MutexGuard<'_, ReceivedWrites> {
         self.heard.lock()
     }
 }
 
-struct Listener {
-    door: Arc<dyn Door>,
+struct WatchLoop {
+    door: Arc<dyn Connector>,
     clock: Clock,
-    heard: Arc<Mutex<Heard>>,
+    heard: Arc<Mutex<ReceivedWrites>>,
 }
 
-impl Listener {
+impl WatchLoop {
     async fn run(self) {
         let mut next = None;
         loop {
             // After any error, the next connection resumes from the same revision.
-            let _ = self.listen(&mut next).await;
-            sleep(PAUSE).await;
+            let _ = self.watch_until_disconnected(&mut next).await;
+            sleep(RECONNECT_DELAY).await;
         }
     }
 
-    async fn listen(&self, next: &mut Option<i64>) -> Result<(), Error> {
-        let opened = timeout(IN_SILENCE, self.door.open(0)).await;
-        let opened = opened.map_err(|_| silent())?;
+    async fn watch_until_disconnected(&self, next: &mut Option<i64>) -> Result<(), Error> {
+        let opened = timeout(IDLE_TIMEOUT, self.door.open(0)).await;
+        let opened = opened.map_err(|_| timeout_error())?;
         let mut client = opened.map_err(Error::EndpointError)?;
         let from = match *next {
             Some(from) => from,
-            None => *next.insert(self.read_all(&mut client).await? + 1),
+            None => *next.insert(self.read_current_revision(&mut client).await? + 1),
         };
         let options = WatchOptions::new().with_from_key().with_start_revision(from);
-        let stream = timeout(IN_SILENCE, client.watch([0u8], Some(options))).await;
-        let mut stream = stream.map_err(|_| silent())??;
+        let stream = timeout(IDLE_TIMEOUT, client.watch([0u8], Some(options))).await;
+        let mut stream = stream.map_err(|_| timeout_error())??;
         loop {
-            let told = timeout(IN_SILENCE, stream.message()).await;
-            let Some(told) = told.map_err(|_| silent())?? else {
+            let told = timeout(IDLE_TIMEOUT, stream.message()).await;
+            let Some(told) = told.map_err(|_| timeout_error())?? else {
                 return Ok(());
             };
             for event in told.events() {
@@ -110,15 +114,15 @@ impl Listener {
     }
 
     /// Returns the current revision, read with a range request over all keys, and records the time.
-    async fn read_all(&self, client: &mut Client) -> Result<i64, Error> {
+    async fn read_current_revision(&self, client: &mut Client) -> Result<i64, Error> {
         let all = GetOptions::new().with_from_key().with_count_only();
-        let answer = timeout(IN_SILENCE, client.get([0u8], Some(all))).await;
-        let answer = answer.map_err(|_| silent())??;
+        let answer = timeout(IDLE_TIMEOUT, client.get([0u8], Some(all))).await;
+        let answer = answer.map_err(|_| timeout_error())??;
         self.heard.lock().since = Some(self.clock.elapsed());
         Ok(answer.header().map_or(0, |header| header.revision()))
     }
 }
 
-fn silent() -> Error {
+fn timeout_error() -> Error {
     Error::EndpointError("timed out waiting for a response".to_owned())
 }

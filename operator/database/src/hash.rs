@@ -11,12 +11,12 @@ use std::{
 use crc_fast::{CrcAlgorithm, Digest};
 
 use crate::{
-    Database, Row, Unreadable,
-    rows::{KEY, Revision, Summary, Version},
+    Database, ReadError, Row,
+    rows::{DatabaseMetadata, KEY_BUCKET, KeyAndLease, Revision},
 };
 
 /// Maximum number of keys held in memory. Larger databases need several passes over the file.
-const KEYS: usize = 1 << 20;
+const MAX_KEYS_IN_MEMORY: usize = 1 << 20;
 
 /// The result of etcd's `HashKV` call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub struct KeyHasher(Digest);
 impl Default for KeyHasher {
     fn default() -> Self {
         let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
-        digest.update(KEY.as_bytes());
+        digest.update(KEY_BUCKET.as_bytes());
         Self(digest)
     }
 }
@@ -50,7 +50,7 @@ impl KeyHasher {
 
     /// Returns the hash of all rows added so far.
     #[must_use]
-    pub fn end(&self) -> u32 {
+    pub fn finish(&self) -> u32 {
         // The CRC-32 is in the low half of the 64-bit result.
         self.0.finalize() as u32
     }
@@ -60,45 +60,45 @@ impl KeyHasher {
 ///
 /// # Errors
 /// See [`ReadError`].
-pub async fn hash(database: &Database) -> Result<KeyHash, Unreadable> {
-    hash_with(database, KEYS).await
+pub async fn hash_kv(database: &Database) -> Result<KeyHash, ReadError> {
+    hash_kv_with_limit(database, MAX_KEYS_IN_MEMORY).await
 }
 
-async fn hash_with(database: &Database, at_once: usize) -> Result<KeyHash, Unreadable> {
-    let compacted = Summary::read(database).await?.compacted;
-    let mut kept = Kept::default();
+async fn hash_kv_with_limit(database: &Database, at_once: usize) -> Result<KeyHash, ReadError> {
+    let compacted = DatabaseMetadata::read(database).await?.compacted;
+    let mut kept = RetainedVersions::default();
     if compacted > 0 {
-        kept = Kept::at(database, compacted, i64::MAX, at_once).await?;
+        kept = RetainedVersions::scan(database, compacted, i64::MAX, at_once).await?;
         if kept.is_empty {
             // If no live key remains, etcd hashes every row that the compaction left.
-            kept = Kept::at(database, compacted, compacted, at_once).await?;
+            kept = RetainedVersions::scan(database, compacted, compacted, at_once).await?;
         }
     }
     let (mut hasher, mut revision) = (KeyHasher::default(), 1.max(compacted));
-    let (mut rows, mut number) = (database.rows_of(KEY).await?, 0);
+    let (mut rows, mut number) = (database.rows_in_bucket(KEY_BUCKET).await?, 0);
     while let Some(row) = rows.next().await? {
-        let at = Revision::read(&row.key)?.main;
-        if at > compacted || kept.has(number) {
+        let at = Revision::from_bytes(&row.key)?.main;
+        if at > compacted || kept.contains(number) {
             hasher.add(&row);
         }
         revision = revision.max(at);
         number += 1;
     }
-    Ok(KeyHash { revision, compact_revision: compacted, hash: hasher.end() })
+    Ok(KeyHash { revision, compact_revision: compacted, hash: hasher.finish() })
 }
 
 /// Bitmap, by row number, of the versions up to the compacted revision that are still their key's latest version.
 #[derive(Debug, Default)]
-struct Kept {
+struct RetainedVersions {
     bits: Vec<u64>,
     is_empty: bool,
 }
 
 /// Placeholder row number for a version after the compacted revision. Such versions are always hashed.
-const LATER: u64 = u64::MAX;
+const AFTER_COMPACTION: u64 = u64::MAX;
 
-impl Kept {
-    fn has(&self, number: u64) -> bool {
+impl RetainedVersions {
+    fn contains(&self, number: u64) -> bool {
         let bits = self.bits.get((number / 64) as usize);
         bits.is_some_and(|bits| bits & (1 << (number % 64)) != 0)
     }
@@ -114,32 +114,32 @@ impl Kept {
 
     /// Finds the versions up to `compacted` that are current at `revision`. Each pass over the file covers a range of
     /// key hashes with at most `at_once` keys.
-    async fn at(
+    async fn scan(
         database: &Database,
         compacted: i64,
         revision: i64,
         at_once: usize,
-    ) -> Result<Self, Unreadable> {
+    ) -> Result<Self, ReadError> {
         let mut kept = Self { bits: Vec::new(), is_empty: true };
         let mut from = 0;
         loop {
             let mut until = u64::MAX;
             let mut living: BTreeMap<u64, u64> = BTreeMap::new();
-            let (mut rows, mut number) = (database.rows_of(KEY).await?, 0);
+            let (mut rows, mut number) = (database.rows_in_bucket(KEY_BUCKET).await?, 0);
             while let Some(row) = rows.next().await? {
-                let at = Revision::read(&row.key)?;
+                let at = Revision::from_bytes(&row.key)?;
                 if at.main > revision {
                     break;
                 }
-                let key = shortened(&Version::read(&row)?.key);
+                let key = key_fingerprint(&KeyAndLease::from_row(&row)?.key);
                 if (from..=until).contains(&key) {
-                    let this = if at.main > compacted { LATER } else { number };
+                    let this = if at.main > compacted { AFTER_COMPACTION } else { number };
                     let before =
                         if at.is_deletion { living.remove(&key) } else { living.insert(key, this) };
-                    if let Some(before) = before.filter(|it| *it != LATER) {
+                    if let Some(before) = before.filter(|it| *it != AFTER_COMPACTION) {
                         kept.set(before, false);
                     }
-                    if !at.is_deletion && this != LATER {
+                    if !at.is_deletion && this != AFTER_COMPACTION {
                         kept.set(this, true);
                     }
                 }
@@ -159,7 +159,7 @@ impl Kept {
 }
 
 /// Returns a 64-bit hash of a key. Among a billion keys, the chance of any collision is below 10%.
-fn shortened(key: &[u8]) -> u64 {
+fn key_fingerprint(key: &[u8]) -> u64 {
     let mut hasher = DefaultHasher::new();
     key.hash(&mut hasher);
     hasher.finish()

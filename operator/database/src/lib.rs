@@ -13,12 +13,16 @@ mod rewrite;
 mod rows;
 mod write;
 
-pub use hash::{KeyHash, KeyHasher, hash};
-pub use pages::{Row, Unreadable};
-pub use read::{Bucket, Database, Rows};
-pub use rewrite::{AllLater, Edit, Later, RewriteFailed, Written, rewrite, rewrite_with};
-pub use rows::{
-    AUTH, AUTH_ENABLED, CLUSTER, CLUSTER_VERSION, FINISHED_COMPACTION, KEY, KeyValue, LEASE, Lease,
-    META, Revision, SCHEDULED_COMPACTION, Summary, Write,
+pub use hash::{KeyHash, KeyHasher, hash_kv};
+pub use pages::{ReadError, Row};
+pub use read::{Bucket, Database, RowCursor};
+pub use rewrite::{
+    ReplayEntry, ReplaySource, RewriteError, RewriteOptions, RewriteOutcome, rewrite,
+    rewrite_with_replay,
 };
-pub use write::{PAGE, Writer};
+pub use rows::{
+    AUTH_BUCKET, AUTH_ENABLED_KEY, CLUSTER_BUCKET, CLUSTER_VERSION_KEY, DatabaseMetadata,
+    FINISHED_COMPACTION_KEY, KEY_BUCKET, KeyValue, LEASE_BUCKET, Lease, META_BUCKET, Revision,
+    SCHEDULED_COMPACTION_KEY, WriteEvent,
+};
+pub use write::{DEFAULT_PAGE_SIZE, DatabaseWriter};

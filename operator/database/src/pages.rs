@@ -5,27 +5,27 @@
 use bytes::Bytes;
 
 /// Sizes in bytes of the page header and of each element.
-pub(super) const HEAD: usize = 16;
-pub(super) const ELEMENT: usize = 16;
+pub(super) const PAGE_HEADER_SIZE: usize = 16;
+pub(super) const ELEMENT_SIZE: usize = 16;
 
 /// Page type flags.
-pub(super) const BRANCH: u16 = 1;
-pub(super) const LEAF: u16 = 2;
-pub(super) const META: u16 = 4;
+pub(super) const BRANCH_PAGE_FLAG: u16 = 1;
+pub(super) const LEAF_PAGE_FLAG: u16 = 2;
+pub(super) const META_PAGE_FLAG: u16 = 4;
 
 /// Leaf element flag for a value that is a bucket.
-pub(super) const IS_BUCKET: u32 = 1;
+pub(super) const BUCKET_LEAF_FLAG: u32 = 1;
 
 const MAGIC: u32 = 0xED0C_DAED;
-const VERSION: u32 = 2;
+const FORMAT_VERSION: u32 = 2;
 /// Freelist page number meaning that no freelist is stored. bbolt rebuilds it when it opens the file.
 const NO_FREE_LIST: u64 = u64::MAX;
 /// Size in bytes of a meta record, including its checksum.
-pub(super) const ROOT: usize = 64;
+pub(super) const META_SIZE: usize = 64;
 
 /// An error from reading a database file.
 #[derive(Debug, thiserror::Error)]
-pub enum Unreadable {
+pub enum ReadError {
     /// The object store failed to read the file.
     #[error("failed to read the database")]
     File(#[from] object_store::Error),
@@ -47,16 +47,16 @@ pub struct Row {
     pub value: Bytes,
 }
 
-fn number<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
+fn bytes_at<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..at.checked_add(N)?)?.try_into().ok()
 }
 
 pub(super) fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
-    number(bytes, at).map(u32::from_le_bytes)
+    bytes_at(bytes, at).map(u32::from_le_bytes)
 }
 
 pub(super) fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
-    number(bytes, at).map(u64::from_le_bytes)
+    bytes_at(bytes, at).map(u64::from_le_bytes)
 }
 
 /// A branch or leaf page of a B+ tree.
@@ -70,52 +70,52 @@ pub(super) struct Page {
 
 impl Page {
     /// Returns the number of overflow pages that follow the page with this header.
-    pub(super) fn overflow(head: &[u8]) -> u64 {
+    pub(super) fn overflow_count(head: &[u8]) -> u64 {
         u32_at(head, 12).map_or(0, u64::from)
     }
 
-    pub(super) fn new(page: u64, bytes: Bytes) -> Result<Self, Unreadable> {
-        let damaged = |what| Unreadable::Page(page, what);
-        let kind = number(&bytes, 8).map(u16::from_le_bytes);
-        let count = number(&bytes, 10).map(u16::from_le_bytes);
+    pub(super) fn new(page: u64, bytes: Bytes) -> Result<Self, ReadError> {
+        let damaged = |what| ReadError::Page(page, what);
+        let kind = bytes_at(&bytes, 8).map(u16::from_le_bytes);
+        let count = bytes_at(&bytes, 10).map(u16::from_le_bytes);
         let (kind, count) = kind.zip(count).ok_or(damaged("is truncated"))?;
         if u64_at(&bytes, 0) != Some(page) {
             return Err(damaged("has the wrong page number in its header"));
         }
-        if kind != BRANCH && kind != LEAF {
+        if kind != BRANCH_PAGE_FLAG && kind != LEAF_PAGE_FLAG {
             return Err(damaged("is neither a branch nor a leaf page"));
         }
-        Ok(Self { number: page, bytes, is_leaf: kind == LEAF, count: count.into() })
+        Ok(Self { number: page, bytes, is_leaf: kind == LEAF_PAGE_FLAG, count: count.into() })
     }
 
-    fn part(&self, from: usize, length: u32) -> Option<Bytes> {
+    fn checked_slice(&self, from: usize, length: u32) -> Option<Bytes> {
         let to = from.checked_add(usize::try_from(length).ok()?)?;
         (to <= self.bytes.len()).then(|| self.bytes.slice(from..to))
     }
 
     /// Returns the row at index `at` of a leaf page, and whether its value is a bucket.
-    pub(super) fn row(&self, at: usize) -> Result<(Row, bool), Unreadable> {
-        let element = HEAD + at * ELEMENT;
+    pub(super) fn leaf_row(&self, at: usize) -> Result<(Row, bool), ReadError> {
+        let element = PAGE_HEADER_SIZE + at * ELEMENT_SIZE;
         let field = |n: usize| u32_at(&self.bytes, element + 4 * n);
         let row = || {
             let from = element.checked_add(usize::try_from(field(1)?).ok()?)?;
-            let key = self.part(from, field(2)?)?;
-            let value = self.part(from.checked_add(key.len())?, field(3)?)?;
-            Some((Row { key, value }, field(0)? & IS_BUCKET != 0))
+            let key = self.checked_slice(from, field(2)?)?;
+            let value = self.checked_slice(from.checked_add(key.len())?, field(3)?)?;
+            Some((Row { key, value }, field(0)? & BUCKET_LEAF_FLAG != 0))
         };
-        row().ok_or(Unreadable::Page(self.number, "has an entry that extends past its end"))
+        row().ok_or(ReadError::Page(self.number, "has an entry that extends past its end"))
     }
 
     /// Returns the number of the child page at index `at` of a branch page.
-    pub(super) fn link(&self, at: usize) -> Result<u64, Unreadable> {
-        let link = u64_at(&self.bytes, HEAD + at * ELEMENT + 8);
-        link.ok_or(Unreadable::Page(self.number, "has a child pointer past its end"))
+    pub(super) fn child_page_number(&self, at: usize) -> Result<u64, ReadError> {
+        let link = u64_at(&self.bytes, PAGE_HEADER_SIZE + at * ELEMENT_SIZE + 8);
+        link.ok_or(ReadError::Page(self.number, "has a child pointer past its end"))
     }
 }
 
 /// The content of a bbolt meta page. Of the two in a file, the one with the later transaction is current.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Root {
+pub(super) struct MetaPage {
     pub(super) page_size: u32,
     /// Root page of the tree that lists all buckets.
     pub(super) page: u64,
@@ -125,11 +125,11 @@ pub(super) struct Root {
     pub(super) transaction: u64,
 }
 
-impl Root {
+impl MetaPage {
     /// Decodes a meta record. Returns `None` if it is invalid.
-    pub(super) fn read(bytes: &[u8]) -> Option<Self> {
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let is_sound = u32_at(bytes, 0)? == MAGIC
-            && u32_at(bytes, 4)? == VERSION
+            && u32_at(bytes, 4)? == FORMAT_VERSION
             && u64_at(bytes, 56)? == checksum(&bytes[..56]);
         let page_size = u32_at(bytes, 8)?;
         (is_sound && page_size.is_power_of_two() && page_size >= 512).then_some(Self {
@@ -140,8 +140,8 @@ impl Root {
         })
     }
 
-    pub(super) fn write(&self) -> Vec<u8> {
-        let numbers = [MAGIC, VERSION, self.page_size, 0];
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let numbers = [MAGIC, FORMAT_VERSION, self.page_size, 0];
         let mut bytes: Vec<u8> = numbers.iter().flat_map(|it| it.to_le_bytes()).collect();
         let numbers = [self.page, 0, NO_FREE_LIST, self.pages, self.transaction];
         bytes.extend(numbers.iter().flat_map(|it| it.to_le_bytes()));

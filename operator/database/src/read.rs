@@ -8,17 +8,17 @@ use std::{collections::VecDeque, ops::Range, sync::Arc};
 use bytes::Bytes;
 use object_store::{ObjectStore, ObjectStoreExt, path::Path};
 
-use crate::pages::{HEAD, Page, ROOT, Root, Row, Unreadable, u64_at};
+use crate::pages::{META_SIZE, MetaPage, PAGE_HEADER_SIZE, Page, ReadError, Row, u64_at};
 
 /// Number of bytes of child pages to fetch in one request. At least one page is always fetched.
-const AHEAD: u64 = 256 << 10;
+const READ_AHEAD_BYTES: u64 = 256 << 10;
 /// Largest page, including overflow, that is not treated as corrupt. etcd recommends values of at most 10 MiB, and four
 /// can share a page.
-const LARGEST: u64 = 256 << 20;
+const MAX_PAGE_BYTES: u64 = 256 << 20;
 /// Maximum tree depth. No real file is this deep, so a deeper tree is corrupt.
-const LEVELS: usize = 24;
+const MAX_TREE_DEPTH: usize = 24;
 /// Maximum number of buckets before a file is treated as corrupt. etcd has about ten.
-const BUCKETS: usize = 1000;
+const MAX_BUCKETS: usize = 1000;
 
 /// An etcd database file in an object store, opened for reading.
 #[derive(Clone, Debug)]
@@ -26,7 +26,7 @@ pub struct Database {
     folder: Arc<dyn ObjectStore>,
     file: Path,
     size: u64,
-    root: Root,
+    root: MetaPage,
 }
 
 /// A top-level bbolt bucket.
@@ -43,18 +43,18 @@ impl Database {
     ///
     /// # Errors
     /// See [`ReadError`].
-    pub async fn open(folder: &Arc<dyn ObjectStore>, file: &Path) -> Result<Self, Unreadable> {
+    pub async fn open(folder: &Arc<dyn ObjectStore>, file: &Path) -> Result<Self, ReadError> {
         let size = folder.head(file).await?.size;
-        let mut found: Option<Root> = None;
+        let mut found: Option<MetaPage> = None;
         // The second meta record starts the second page. The page size is stored in the meta records, so try each size.
         let second = (9..=16).map(|power| 1_u64 << power);
         for page in std::iter::once(0).chain(second) {
-            let (from, length) = (page + HEAD as u64, ROOT as u64);
+            let (from, length) = (page + PAGE_HEADER_SIZE as u64, META_SIZE as u64);
             if from + length > size {
                 break;
             }
             let bytes = folder.get_range(file, from..from + length).await?;
-            let root = Root::read(&bytes);
+            let root = MetaPage::decode(&bytes);
             let root = root.filter(|it| page == 0 || u64::from(it.page_size) == page);
             found = found.into_iter().chain(root).max_by_key(|it| it.transaction);
         }
@@ -62,7 +62,7 @@ impl Database {
             folder: Arc::clone(folder),
             file: file.clone(),
             size,
-            root: found.ok_or(Unreadable::Unknown)?,
+            root: found.ok_or(ReadError::Unknown)?,
         })
     }
 
@@ -76,14 +76,14 @@ impl Database {
     ///
     /// # Errors
     /// See [`ReadError`].
-    pub async fn buckets(&self) -> Result<Vec<Bucket>, Unreadable> {
-        let mut rows = self.walk(self.page(self.root.page).await?);
+    pub async fn buckets(&self) -> Result<Vec<Bucket>, ReadError> {
+        let mut rows = self.cursor_at(self.read_page(self.root.page).await?);
         let mut found = Vec::new();
-        while let Some((row, is_bucket)) = rows.step().await? {
+        while let Some((row, is_bucket)) = rows.next_entry().await? {
             let page = u64_at(&row.value, 0).filter(|_| is_bucket);
-            let damaged = |what| Unreadable::Page(self.root.page, what);
+            let damaged = |what| ReadError::Page(self.root.page, what);
             let page = page.ok_or(damaged("has a root entry that is not a bucket"))?;
-            if found.len() == BUCKETS {
+            if found.len() == MAX_BUCKETS {
                 return Err(damaged("has too many buckets"));
             }
             found.push(Bucket {
@@ -99,59 +99,59 @@ impl Database {
     ///
     /// # Errors
     /// See [`ReadError`].
-    pub async fn rows(&self, bucket: &Bucket) -> Result<Rows<'_>, Unreadable> {
+    pub async fn rows(&self, bucket: &Bucket) -> Result<RowCursor<'_>, ReadError> {
         let page = match bucket.page {
             0 => Page::new(0, bucket.inline.clone())?,
-            page => self.page(page).await?,
+            page => self.read_page(page).await?,
         };
-        Ok(self.walk(page))
+        Ok(self.cursor_at(page))
     }
 
     /// Returns a cursor over the rows of the named bucket. It is empty if the bucket does not exist.
     ///
     /// # Errors
     /// See [`ReadError`].
-    pub async fn rows_of(&self, name: &str) -> Result<Rows<'_>, Unreadable> {
+    pub async fn rows_in_bucket(&self, name: &str) -> Result<RowCursor<'_>, ReadError> {
         let buckets = self.buckets().await?;
         match buckets.iter().find(|it| it.name == name.as_bytes()) {
             Some(bucket) => self.rows(bucket).await,
-            None => Ok(Rows { database: self, levels: Vec::new(), last: None }),
+            None => Ok(RowCursor { database: self, levels: Vec::new(), last: None }),
         }
     }
 
-    fn walk(&self, page: Page) -> Rows<'_> {
-        Rows {
+    fn cursor_at(&self, page: Page) -> RowCursor<'_> {
+        RowCursor {
             database: self,
-            levels: vec![Level { page, next: 0, ahead: VecDeque::new() }],
+            levels: vec![CursorLevel { page, next: 0, ahead: VecDeque::new() }],
             last: None,
         }
     }
 
-    fn range(&self, page: u64, pages: u64) -> Result<Range<u64>, Unreadable> {
+    fn byte_range(&self, page: u64, pages: u64) -> Result<Range<u64>, ReadError> {
         let size = u64::from(self.root.page_size);
         let end = page.checked_add(pages).and_then(|it| it.checked_mul(size));
         let is_there = page >= 2 && end.is_some_and(|end| end <= self.size);
         if !is_there {
-            return Err(Unreadable::Page(page, "is out of range"));
+            return Err(ReadError::Page(page, "is out of range"));
         }
         Ok(page * size..(page + pages) * size)
     }
 
-    async fn page(&self, page: u64) -> Result<Page, Unreadable> {
-        let range = self.range(page, 1)?;
+    async fn read_page(&self, page: u64) -> Result<Page, ReadError> {
+        let range = self.byte_range(page, 1)?;
         let first = self.folder.get_range(&self.file, range).await?;
-        self.whole(page, first).await
+        self.read_with_overflow(page, first).await
     }
 
     /// Parses a page whose first block is `first`, fetching its overflow pages if it has any.
-    async fn whole(&self, page: u64, first: Bytes) -> Result<Page, Unreadable> {
-        let more = Page::overflow(&first);
+    async fn read_with_overflow(&self, page: u64, first: Bytes) -> Result<Page, ReadError> {
+        let more = Page::overflow_count(&first);
         if more == 0 {
             return Page::new(page, first);
         }
-        let range = self.range(page, more + 1)?;
-        if range.end - range.start > LARGEST {
-            return Err(Unreadable::Page(page, "is larger than any valid etcd page"));
+        let range = self.byte_range(page, more + 1)?;
+        if range.end - range.start > MAX_PAGE_BYTES {
+            return Err(ReadError::Page(page, "is larger than any valid etcd page"));
         }
         Page::new(page, self.folder.get_range(&self.file, range).await?)
     }
@@ -159,14 +159,14 @@ impl Database {
 
 /// A cursor over the rows of a bucket, in key order.
 #[derive(Debug)]
-pub struct Rows<'a> {
+pub struct RowCursor<'a> {
     database: &'a Database,
-    levels: Vec<Level>,
+    levels: Vec<CursorLevel>,
     last: Option<Bytes>,
 }
 
 #[derive(Debug)]
-struct Level {
+struct CursorLevel {
     page: Page,
     /// Index of the next row or child pointer in `page`.
     next: usize,
@@ -174,23 +174,23 @@ struct Level {
     ahead: VecDeque<Bytes>,
 }
 
-impl Rows<'_> {
+impl RowCursor<'_> {
     /// Returns the next row, or `None` at the end of the bucket.
     ///
     /// # Errors
     /// See [`ReadError`].
-    pub async fn next(&mut self) -> Result<Option<Row>, Unreadable> {
-        let step = self.step().await?;
+    pub async fn next(&mut self) -> Result<Option<Row>, ReadError> {
+        let step = self.next_entry().await?;
         let Some((row, is_bucket)) = step else {
             return Ok(None);
         };
         if is_bucket {
-            return Err(Unreadable::Page(0, "has a nested bucket"));
+            return Err(ReadError::Page(0, "has a nested bucket"));
         }
         Ok(Some(row))
     }
 
-    async fn step(&mut self) -> Result<Option<(Row, bool)>, Unreadable> {
+    async fn next_entry(&mut self) -> Result<Option<(Row, bool)>, ReadError> {
         loop {
             let depth = self.levels.len();
             let Some(level) = self.levels.last_mut() else {
@@ -199,42 +199,43 @@ impl Rows<'_> {
             if level.next == level.page.count {
                 self.levels.pop();
             } else if level.page.is_leaf {
-                let (row, is_bucket) = level.page.row(level.next)?;
+                let (row, is_bucket) = level.page.leaf_row(level.next)?;
                 level.next += 1;
                 if self.last.as_ref().is_some_and(|last| *last >= row.key) {
-                    return Err(Unreadable::Page(0, "has keys out of order"));
+                    return Err(ReadError::Page(0, "has keys out of order"));
                 }
                 self.last = Some(row.key.clone());
                 return Ok(Some((row, is_bucket)));
             } else {
-                let page = level.below(self.database).await?;
-                if depth == LEVELS || page.count == 0 {
-                    return Err(Unreadable::Page(
+                let page = level.next_child_page(self.database).await?;
+                if depth == MAX_TREE_DEPTH || page.count == 0 {
+                    return Err(ReadError::Page(
                         0,
                         "has an empty child page or too many levels below it",
                     ));
                 }
-                self.levels.push(Level { page, next: 0, ahead: VecDeque::new() });
+                self.levels.push(CursorLevel { page, next: 0, ahead: VecDeque::new() });
             }
         }
     }
 }
 
-impl Level {
+impl CursorLevel {
     /// Reads the next child page of this branch page.
-    async fn below(&mut self, database: &Database) -> Result<Page, Unreadable> {
+    async fn next_child_page(&mut self, database: &Database) -> Result<Page, ReadError> {
         if self.ahead.is_empty() {
-            let at_once = (AHEAD / u64::from(database.root.page_size)).max(1);
+            let at_once = (READ_AHEAD_BYTES / u64::from(database.root.page_size)).max(1);
             let until = self.page.count.min(self.next.saturating_add(at_once as usize));
-            let ranges = (self.next..until).map(|at| database.range(self.page.link(at)?, 1));
+            let ranges = (self.next..until)
+                .map(|at| database.byte_range(self.page.child_page_number(at)?, 1));
             let ranges = ranges.collect::<Result<Vec<_>, _>>()?;
             let pages = database.folder.get_ranges(&database.file, &ranges).await?;
             self.ahead = pages.into();
         }
-        let page = self.page.link(self.next)?;
+        let page = self.page.child_page_number(self.next)?;
         self.next += 1;
         let first = self.ahead.pop_front();
-        let first = first.ok_or(Unreadable::Page(page, "is missing"))?;
-        database.whole(page, first).await
+        let first = first.ok_or(ReadError::Page(page, "is missing"))?;
+        database.read_with_overflow(page, first).await
     }
 }

@@ -13,27 +13,30 @@ use sha2::{Digest, Sha256};
 use tokio::io::AsyncWriteExt;
 
 use crate::{
-    Database, Row, Rows, Unreadable, Writer,
-    rows::{KEY, LEASE, Lease, META, Revision, SCHEDULED_COMPACTION, Summary, Version},
+    Database, DatabaseWriter, ReadError, Row, RowCursor,
+    rows::{
+        DatabaseMetadata, KEY_BUCKET, KeyAndLease, LEASE_BUCKET, Lease, META_BUCKET, Revision,
+        SCHEDULED_COMPACTION_KEY,
+    },
 };
 
 /// Size in bytes of the output buffer, which is also the multipart upload part size.
-const PART: usize = 8 << 20;
+const OUTPUT_BUFFER_BYTES: usize = 8 << 20;
 /// Completed pages are flushed to the output once they reach this many bytes.
-const READY: usize = 1 << 20;
+const FLUSH_THRESHOLD_BYTES: usize = 1 << 20;
 
 /// TTL in seconds for a lease that existed at the target revision but had expired by the time of the snapshot. Its
 /// original TTL is unknown.
-const ENDED_LEASE: i64 = 60;
+const EXPIRED_LEASE_TTL: i64 = 60;
 /// Maximum number of leases tracked during a rewrite.
-const ENDED_LEASES: usize = 4 << 20;
+const MAX_TRACKED_LEASES: usize = 4 << 20;
 
 /// Amount added to the last revision if `begin_at` is not above it, so that a wrong clock cannot lower the revision.
-const STEP: i64 = 1_000_000_000;
+const REVISION_BUMP: i64 = 1_000_000_000;
 
 /// The changes to make when rewriting a database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Edit {
+pub struct RewriteOptions {
     /// The last revision to keep. `None` keeps all.
     pub to: Option<i64>,
     /// The revision at which the restored cluster starts. All earlier history is marked as compacted, so watchers of
@@ -46,7 +49,7 @@ pub struct Edit {
 
 /// A change made after the snapshot, to be replayed onto it.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Later {
+pub enum ReplayEntry {
     /// A row of the `key` bucket. Rows must arrive in revision order without gaps.
     Row(Row),
     /// A lease that subsequent rows refer to.
@@ -55,15 +58,17 @@ pub enum Later {
 
 /// Opens a stream of the changes made after a snapshot. It is called once per pass. Revisions that the snapshot already
 /// has are skipped.
-pub type AllLater<'a> =
-    dyn Fn() -> BoxStream<'static, Result<Later, Box<dyn Error + Send + Sync>>> + Send + Sync + 'a;
+pub type ReplaySource<'a> = dyn Fn() -> BoxStream<'static, Result<ReplayEntry, Box<dyn Error + Send + Sync>>>
+    + Send
+    + Sync
+    + 'a;
 
 /// An error from rewriting a database.
 #[derive(Debug, thiserror::Error)]
-pub enum RewriteFailed {
+pub enum RewriteError {
     /// The source database cannot be read.
     #[error(transparent)]
-    Unreadable(#[from] Unreadable),
+    Unreadable(#[from] ReadError),
     /// The target revision is outside the available history.
     #[error("revision {wanted} is not available: the backup has revisions {first} to {last}")]
     NotThere {
@@ -76,7 +81,7 @@ pub enum RewriteFailed {
     },
     /// Too many leases would have to be recreated for this target revision.
     #[error(
-        "more than {ENDED_LEASES} leases have ended since revision {0}: choose a later revision"
+        "more than {MAX_TRACKED_LEASES} leases have ended since revision {0}: choose a later revision"
     )]
     Leases(i64),
     /// The changes to replay cannot be read.
@@ -89,7 +94,7 @@ pub enum RewriteFailed {
 
 /// The result of a successful rewrite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Written {
+pub struct RewriteOutcome {
     /// The revision at which a cluster restored from the file starts.
     pub revision: i64,
 }
@@ -100,42 +105,42 @@ pub struct Written {
 /// See [`RewriteError`].
 pub async fn rewrite(
     from: &Database,
-    edit: Edit,
+    edit: RewriteOptions,
     folder: &Arc<dyn ObjectStore>,
     file: &Path,
-) -> Result<Written, RewriteFailed> {
-    rewrite_with(from, None, edit, folder, file).await
+) -> Result<RewriteOutcome, RewriteError> {
+    rewrite_with_replay(from, None, edit, folder, file).await
 }
 
 /// Like [`rewrite`], but also replays the changes in `later`.
 ///
 /// # Errors
 /// See [`RewriteError`].
-pub async fn rewrite_with<'a>(
+pub async fn rewrite_with_replay<'a>(
     from: &'a Database,
-    later: Option<&'a AllLater<'a>>,
-    edit: Edit,
+    later: Option<&'a ReplaySource<'a>>,
+    edit: RewriteOptions,
     folder: &Arc<dyn ObjectStore>,
     file: &Path,
-) -> Result<Written, RewriteFailed> {
-    let compacted = Summary::read(from).await?.compacted;
-    let mut copy = Copy { from, later, edit, compacted, living: None };
+) -> Result<RewriteOutcome, RewriteError> {
+    let compacted = DatabaseMetadata::read(from).await?.compacted;
+    let mut copy = Rewriter { from, later, edit, compacted, living: None };
     // Most versions in hours of replayed writes are superseded. Keeping them all could exceed the backend quota.
     let compact = edit.begin_at.map(|_| i64::MAX).or(edit.compact);
     if let Some(to) = compact.filter(|_| later.is_some()) {
-        copy.living = Some((to, copy.living(to).await?));
+        copy.living = Some((to, copy.live_versions(to).await?));
     }
-    let (head, written) = copy.pass(None).await?;
-    let mut output = Output {
-        writer: BufWriter::with_capacity(Arc::clone(folder), file.clone(), PART)
+    let (head, written) = copy.copy_buckets(None).await?;
+    let mut output = SnapshotOutput {
+        writer: BufWriter::with_capacity(Arc::clone(folder), file.clone(), OUTPUT_BUFFER_BYTES)
             .with_max_concurrency(2),
         checksum: Sha256::new(),
     };
     let copied = async {
-        output.put(head).await?;
-        copy.pass(Some(&mut output)).await?;
+        output.write_bytes(head).await?;
+        copy.copy_buckets(Some(&mut output)).await?;
         let checksum = output.checksum.clone().finalize().to_vec();
-        output.put(checksum.into()).await
+        output.write_bytes(checksum.into()).await
     };
     if let Err(failed) = copied.await {
         // The abort may fail too. Report the original error.
@@ -144,7 +149,7 @@ pub async fn rewrite_with<'a>(
     }
     let closed = output.writer.shutdown().await;
     closed.map_err(|error| {
-        RewriteFailed::Write(object_store::Error::Generic {
+        RewriteError::Write(object_store::Error::Generic {
             store: "folder",
             source: Box::new(error),
         })
@@ -152,89 +157,90 @@ pub async fn rewrite_with<'a>(
     Ok(written)
 }
 
-struct Output {
+struct SnapshotOutput {
     writer: BufWriter,
     checksum: Sha256,
 }
 
-impl Output {
-    async fn put(&mut self, bytes: Bytes) -> Result<(), RewriteFailed> {
+impl SnapshotOutput {
+    async fn write_bytes(&mut self, bytes: Bytes) -> Result<(), RewriteError> {
         self.checksum.update(&bytes);
-        self.writer.put(bytes).await.map_err(RewriteFailed::Write)
+        self.writer.put(bytes).await.map_err(RewriteError::Write)
     }
 }
 
 /// Writes rows to pages and flushes them to the output. Without an output, it only computes the layout.
-struct Pages<'a> {
-    writer: Writer,
-    output: Option<&'a mut Output>,
+struct PageSink<'a> {
+    writer: DatabaseWriter,
+    output: Option<&'a mut SnapshotOutput>,
 }
 
-impl Pages<'_> {
-    async fn put(&mut self, row: Row) -> Result<(), RewriteFailed> {
+impl PageSink<'_> {
+    async fn write_row(&mut self, row: Row) -> Result<(), RewriteError> {
         self.writer.put(row.key, row.value);
-        if self.writer.ready() < READY {
+        if self.writer.buffered_len() < FLUSH_THRESHOLD_BYTES {
             return Ok(());
         }
-        self.hand_on().await
+        self.flush().await
     }
 
-    async fn hand_on(&mut self) -> Result<(), RewriteFailed> {
-        let ready = self.writer.take();
+    async fn flush(&mut self) -> Result<(), RewriteError> {
+        let ready = self.writer.take_pages();
         match &mut self.output {
-            Some(output) => output.put(ready).await,
+            Some(output) => output.write_bytes(ready).await,
             None => Ok(()),
         }
     }
 
     /// Writes `rows` merged with `more` in key order. For a duplicate key, the flag in `more` says whether its row
     /// wins.
-    async fn merge(
+    async fn merge_rows(
         &mut self,
-        mut rows: Rows<'_>,
+        mut rows: RowCursor<'_>,
         more: impl Iterator<Item = (Row, bool)>,
-    ) -> Result<(), RewriteFailed> {
+    ) -> Result<(), RewriteError> {
         let mut more = more.peekable();
         while let Some(row) = rows.next().await? {
             while let Some((before, _)) = more.next_if(|(it, _)| it.key < row.key) {
-                self.put(before).await?;
+                self.write_row(before).await?;
             }
             let same = more.next_if(|(it, _)| it.key == row.key);
-            self.put(same.filter(|(_, wins)| *wins).map_or(row, |(it, _)| it)).await?;
+            self.write_row(same.filter(|(_, wins)| *wins).map_or(row, |(it, _)| it)).await?;
         }
         for (row, _) in more {
-            self.put(row).await?;
+            self.write_row(row).await?;
         }
         Ok(())
     }
 }
 
-struct Copy<'a> {
+struct Rewriter<'a> {
     from: &'a Database,
-    later: Option<&'a AllLater<'a>>,
-    edit: Edit,
+    later: Option<&'a ReplaySource<'a>>,
+    edit: RewriteOptions,
     compacted: i64,
     /// A compaction revision and the versions up to it that are kept. `None` keeps all versions.
-    living: Option<(i64, Living)>,
+    living: Option<(i64, LiveVersions)>,
 }
 
 /// The latest version of each key, by key digest. This fits in memory, as etcd's own key index does. etcd releases
 /// differ on keeping a tombstone at exactly the compaction revision, so both it and the version before it are kept.
-type Living = BTreeMap<[u8; 16], (Revision, Option<Revision>)>;
+type LiveVersions = BTreeMap<[u8; 16], (Revision, Option<Revision>)>;
 
-fn digest(version: &Version) -> [u8; 16] {
+fn key_digest(version: &KeyAndLease) -> [u8; 16] {
     let mut short = [0; 16];
     short.copy_from_slice(&Sha256::digest(&version.key)[..16]);
     short
 }
 
-impl Copy<'_> {
+impl Rewriter<'_> {
     /// Returns the versions that survive a compaction at revision `compacted`.
-    async fn living(&self, compacted: i64) -> Result<Living, RewriteFailed> {
+    async fn live_versions(&self, compacted: i64) -> Result<LiveVersions, RewriteError> {
         let to = self.edit.to.unwrap_or(i64::MAX).min(compacted);
-        let mut living = Living::new();
+        let mut living = LiveVersions::new();
         let mut see = |row: &Row| {
-            let (at, key) = (Revision::read(&row.key)?, digest(&Version::read(row)?));
+            let (at, key) =
+                (Revision::from_bytes(&row.key)?, key_digest(&KeyAndLease::from_row(row)?));
             if at.main <= to {
                 if !at.is_deletion {
                     living.insert(key, (at, None));
@@ -244,9 +250,9 @@ impl Copy<'_> {
                     *deleted = Some(at);
                 }
             }
-            Ok::<_, Unreadable>(at.main)
+            Ok::<_, ReadError>(at.main)
         };
-        let (mut rows, mut last) = (self.from.rows_of(KEY).await?, 0);
+        let (mut rows, mut last) = (self.from.rows_in_bucket(KEY_BUCKET).await?, 0);
         while let Some(row) = rows.next().await? {
             last = see(&row)?;
             if last > to {
@@ -255,10 +261,10 @@ impl Copy<'_> {
         }
         let mut all = self.later.map(|later| later());
         while let Some(all) = &mut all
-            && let Some(next) = all.try_next().await.map_err(RewriteFailed::Later)?
+            && let Some(next) = all.try_next().await.map_err(RewriteError::Later)?
         {
-            if let Later::Row(row) = next
-                && Revision::read(&row.key)?.main > last
+            if let ReplayEntry::Row(row) = next
+                && Revision::from_bytes(&row.key)?.main > last
                 && see(&row)? > to
             {
                 break;
@@ -267,106 +273,109 @@ impl Copy<'_> {
         Ok(living)
     }
 
-    fn is_copied(&self, row: &Row) -> Result<bool, Unreadable> {
-        let at = Revision::read(&row.key)?;
+    fn should_copy(&self, row: &Row) -> Result<bool, ReadError> {
+        let at = Revision::from_bytes(&row.key)?;
         let Some((_, living)) = self.living.as_ref().filter(|(compacted, _)| at.main <= *compacted)
         else {
             return Ok(true);
         };
-        let last = living.get(&digest(&Version::read(row)?));
+        let last = living.get(&key_digest(&KeyAndLease::from_row(row)?));
         Ok(last.is_some_and(|(last, deleted)| *last == at || *deleted == Some(at)))
     }
 
     /// Copies all buckets, and returns the meta pages that belong at the start of the file.
-    async fn pass(&self, output: Option<&mut Output>) -> Result<(Bytes, Written), RewriteFailed> {
-        let mut pages = Pages { writer: Writer::new(self.from.page_size()), output };
-        let (revision, mut leases) = self.keys(&mut pages).await?;
-        pages.writer.end_bucket(KEY);
-        let compacted = self
-            .edit
-            .begin_at
-            .map(|_| Row { key: SCHEDULED_COMPACTION.into(), value: first_of(revision).write() });
+    async fn copy_buckets(
+        &self,
+        output: Option<&mut SnapshotOutput>,
+    ) -> Result<(Bytes, RewriteOutcome), RewriteError> {
+        let mut pages = PageSink { writer: DatabaseWriter::new(self.from.page_size()), output };
+        let (revision, mut leases) = self.copy_keys(&mut pages).await?;
+        pages.writer.end_bucket(KEY_BUCKET);
+        let compacted = self.edit.begin_at.map(|_| Row {
+            key: SCHEDULED_COMPACTION_KEY.into(),
+            value: revision_from_main(revision).to_bytes(),
+        });
         for bucket in self.from.buckets().await? {
             let rows = self.from.rows(&bucket).await?;
-            if bucket.name == KEY {
+            if bucket.name == KEY_BUCKET {
                 continue;
-            } else if bucket.name == META {
+            } else if bucket.name == META_BUCKET {
                 let compacted = compacted.clone().into_iter();
-                pages.merge(rows, compacted.map(|it| (it, true))).await?;
-            } else if bucket.name == LEASE {
+                pages.merge_rows(rows, compacted.map(|it| (it, true))).await?;
+            } else if bucket.name == LEASE_BUCKET {
                 let leases = std::mem::take(&mut leases).into_iter();
                 let leases = leases.map(|(id, granted)| {
-                    let lease = granted.map_or(ended(id), |it| lease(id, it));
-                    (lease.write(), granted.is_some())
+                    let lease = granted.map_or(expired_lease(id), |it| lease_with_ttl(id, it));
+                    (lease.to_row(), granted.is_some())
                 });
-                pages.merge(rows, leases).await?;
+                pages.merge_rows(rows, leases).await?;
             } else {
-                pages.merge(rows, std::iter::empty()).await?;
+                pages.merge_rows(rows, std::iter::empty()).await?;
             }
             pages.writer.end_bucket(bucket.name);
         }
         let (last, head) = pages.writer.finish();
         if let Some(output) = pages.output {
-            output.put(last).await?;
+            output.write_bytes(last).await?;
         }
-        Ok((head, Written { revision }))
+        Ok((head, RewriteOutcome { revision }))
     }
 
     /// Copies the `key` bucket. Returns the last revision and the leases that the copied keys need.
-    async fn keys(&self, pages: &mut Pages<'_>) -> Result<(i64, Leases), RewriteFailed> {
-        let (mut last, mut leases) = (self.compacted.max(1), Leases::new());
-        let mut rows = self.from.rows_of(KEY).await?;
+    async fn copy_keys(&self, pages: &mut PageSink<'_>) -> Result<(i64, LeaseTtls), RewriteError> {
+        let (mut last, mut leases) = (self.compacted.max(1), LeaseTtls::new());
+        let mut rows = self.from.rows_in_bucket(KEY_BUCKET).await?;
         while let Some(row) = rows.next().await? {
-            let at = Revision::read(&row.key)?.main;
+            let at = Revision::from_bytes(&row.key)?.main;
             if let Some(to) = self.edit.to {
                 if at > to {
                     last = last.max(to);
                     break;
                 }
                 if self.later.is_none() {
-                    name(&mut leases, Version::read(&row)?.lease, to)?;
+                    track_lease(&mut leases, KeyAndLease::from_row(&row)?.lease, to)?;
                 }
             }
             last = last.max(at);
-            if self.is_copied(&row)? {
-                pages.put(row).await?;
+            if self.should_copy(&row)? {
+                pages.write_row(row).await?;
             }
         }
         if let Some(later) = self.later {
-            last = self.add(later, last, pages, &mut leases).await?;
+            last = self.replay_writes(later, last, pages, &mut leases).await?;
         }
         if let Some(wanted) = self.edit.to.filter(|to| *to < self.compacted || *to > last) {
-            return Err(RewriteFailed::NotThere {
+            return Err(RewriteError::NotThere {
                 wanted,
                 first: self.compacted.max(1),
-                last: if self.later.is_some() { last } else { self.last().await? },
+                last: if self.later.is_some() { last } else { self.last_revision().await? },
             });
         }
         if let Some(begin_at) = self.edit.begin_at {
-            last = if begin_at > last { begin_at } else { last.saturating_add(STEP) };
-            let (key, value) = (first_of(last).write(), Bytes::new());
-            pages.put(Row { key, value }).await?;
+            last = if begin_at > last { begin_at } else { last.saturating_add(REVISION_BUMP) };
+            let (key, value) = (revision_from_main(last).to_bytes(), Bytes::new());
+            pages.write_row(Row { key, value }).await?;
         }
         Ok((last, leases))
     }
 
     /// Appends the replayed writes after revision `after`, and returns the new last revision.
-    async fn add(
+    async fn replay_writes(
         &self,
-        later: &AllLater<'_>,
+        later: &ReplaySource<'_>,
         after: i64,
-        pages: &mut Pages<'_>,
-        leases: &mut Leases,
-    ) -> Result<i64, RewriteFailed> {
+        pages: &mut PageSink<'_>,
+        leases: &mut LeaseTtls,
+    ) -> Result<i64, RewriteError> {
         let (to, mut last) = (self.edit.to.unwrap_or(i64::MAX), after);
         let (mut all, mut granted) = (later(), BTreeMap::new());
-        while let Some(next) = all.try_next().await.map_err(RewriteFailed::Later)? {
+        while let Some(next) = all.try_next().await.map_err(RewriteError::Later)? {
             match next {
-                Later::Lease(lease) => {
+                ReplayEntry::Lease(lease) => {
                     granted.insert(lease.id, lease.granted);
                 }
-                Later::Row(row) => {
-                    let at = Revision::read(&row.key)?.main;
+                ReplayEntry::Row(row) => {
+                    let at = Revision::from_bytes(&row.key)?.main;
                     if at > to {
                         break;
                     }
@@ -374,13 +383,13 @@ impl Copy<'_> {
                         continue;
                     }
                     last = at;
-                    if self.is_copied(&row)? {
-                        let lease = Version::read(&row)?.lease;
-                        name(leases, lease, to)?;
+                    if self.should_copy(&row)? {
+                        let lease = KeyAndLease::from_row(&row)?.lease;
+                        track_lease(leases, lease, to)?;
                         if let Some(granted) = granted.get(&lease) {
                             leases.insert(lease.cast_unsigned(), Some(*granted));
                         }
-                        pages.put(row).await?;
+                        pages.write_row(row).await?;
                     }
                 }
             }
@@ -388,10 +397,11 @@ impl Copy<'_> {
         Ok(last)
     }
 
-    async fn last(&self) -> Result<i64, Unreadable> {
-        let (mut rows, mut last) = (self.from.rows_of(KEY).await?, self.compacted.max(1));
+    async fn last_revision(&self) -> Result<i64, ReadError> {
+        let (mut rows, mut last) =
+            (self.from.rows_in_bucket(KEY_BUCKET).await?, self.compacted.max(1));
         while let Some(row) = rows.next().await? {
-            last = last.max(Revision::read(&row.key)?.main);
+            last = last.max(Revision::from_bytes(&row.key)?.main);
         }
         Ok(last)
     }
@@ -399,12 +409,12 @@ impl Copy<'_> {
 
 /// The granted TTL in seconds, if known, by lease ID. IDs are unsigned so that they sort like the `lease` bucket's
 /// keys.
-type Leases = BTreeMap<u64, Option<i64>>;
+type LeaseTtls = BTreeMap<u64, Option<i64>>;
 
 /// Records that the output needs the lease `id`, unless it is 0.
-fn name(leases: &mut Leases, id: i64, to: i64) -> Result<(), RewriteFailed> {
-    if leases.len() == ENDED_LEASES {
-        return Err(RewriteFailed::Leases(to));
+fn track_lease(leases: &mut LeaseTtls, id: i64, to: i64) -> Result<(), RewriteError> {
+    if leases.len() == MAX_TRACKED_LEASES {
+        return Err(RewriteError::Leases(to));
     }
     if id != 0 {
         leases.entry(id.cast_unsigned()).or_default();
@@ -412,14 +422,14 @@ fn name(leases: &mut Leases, id: i64, to: i64) -> Result<(), RewriteFailed> {
     Ok(())
 }
 
-fn first_of(main: i64) -> Revision {
+fn revision_from_main(main: i64) -> Revision {
     Revision { main, ..Revision::default() }
 }
 
-fn ended(id: u64) -> Lease {
-    lease(id, ENDED_LEASE)
+fn expired_lease(id: u64) -> Lease {
+    lease_with_ttl(id, EXPIRED_LEASE_TTL)
 }
 
-fn lease(id: u64, granted: i64) -> Lease {
+fn lease_with_ttl(id: u64, granted: i64) -> Lease {
     Lease { id: id.cast_signed(), granted, left: 0 }
 }

@@ -5,28 +5,28 @@
 use bytes::Bytes;
 use prost::Message as _;
 
-use crate::{Database, Row, Unreadable};
+use crate::{Database, ReadError, Row};
 
 /// Name of the bucket that stores key versions by revision.
-pub const KEY: &str = "key";
+pub const KEY_BUCKET: &str = "key";
 /// Name of the bucket that stores etcd's metadata, such as the compaction revisions.
-pub const META: &str = "meta";
+pub const META_BUCKET: &str = "meta";
 /// Name of the bucket that stores leases by ID.
-pub const LEASE: &str = "lease";
+pub const LEASE_BUCKET: &str = "lease";
 /// Name of the bucket that stores the authentication settings.
-pub const AUTH: &str = "auth";
+pub const AUTH_BUCKET: &str = "auth";
 
 /// Key in the `meta` bucket for the revision of the last scheduled compaction.
-pub const SCHEDULED_COMPACTION: &str = "scheduledCompactRev";
+pub const SCHEDULED_COMPACTION_KEY: &str = "scheduledCompactRev";
 /// Key in the `meta` bucket for the revision of the last finished compaction.
-pub const FINISHED_COMPACTION: &str = "finishedCompactRev";
+pub const FINISHED_COMPACTION_KEY: &str = "finishedCompactRev";
 /// Name of the bucket that stores cluster-wide settings.
-pub const CLUSTER: &str = "cluster";
+pub const CLUSTER_BUCKET: &str = "cluster";
 /// Key in the `cluster` bucket for the cluster version, which is the lowest minor release among the members.
-pub const CLUSTER_VERSION: &str = "clusterVersion";
+pub const CLUSTER_VERSION_KEY: &str = "clusterVersion";
 
 /// Key in the `auth` bucket for whether authentication is enabled.
-pub const AUTH_ENABLED: &str = "authEnabled";
+pub const AUTH_ENABLED_KEY: &str = "authEnabled";
 
 /// The key of a row in the `key` bucket: an MVCC revision and a tombstone marker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,7 +44,7 @@ impl Revision {
     ///
     /// # Errors
     /// Fails if the bytes are not an encoded revision.
-    pub fn read(key: &[u8]) -> Result<Self, Unreadable> {
+    pub fn from_bytes(key: &[u8]) -> Result<Self, ReadError> {
         let read = || {
             let number = |from| Some(i64::from_be_bytes(key.get(from..from + 8)?.try_into().ok()?));
             let is_deletion = match key.get(17..)? {
@@ -55,12 +55,12 @@ impl Revision {
             (key[8] == b'_').then_some(())?;
             Some(Self { main: number(0)?, sub: number(9)?, is_deletion })
         };
-        read().ok_or(Unreadable::Row(KEY))
+        read().ok_or(ReadError::Row(KEY_BUCKET))
     }
 
     /// Encodes the revision as a key of the `key` bucket.
     #[must_use]
-    pub fn write(&self) -> Bytes {
+    pub fn to_bytes(&self) -> Bytes {
         let (main, sub) = (self.main.to_be_bytes(), self.sub.to_be_bytes());
         let end: &[u8] = if self.is_deletion { b"t" } else { b"" };
         [&main, b"_".as_slice(), &sub, end].concat().into()
@@ -69,16 +69,16 @@ impl Revision {
 
 /// The key and lease of an `mvccpb.KeyValue`. Decoding skips the other fields.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(super) struct Version {
+pub(super) struct KeyAndLease {
     #[prost(bytes = "bytes", tag = "1")]
     pub(super) key: Bytes,
     #[prost(int64, tag = "6")]
     pub(super) lease: i64,
 }
 
-impl Version {
-    pub(super) fn read(row: &Row) -> Result<Self, Unreadable> {
-        Self::decode(row.value.clone()).map_err(|_| Unreadable::Row(KEY))
+impl KeyAndLease {
+    pub(super) fn from_row(row: &Row) -> Result<Self, ReadError> {
+        Self::decode(row.value.clone()).map_err(|_| ReadError::Row(KEY_BUCKET))
     }
 }
 
@@ -105,24 +105,24 @@ pub struct KeyValue {
 
 /// A put or delete, as delivered by a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Write {
+pub struct WriteEvent {
     /// Whether the key was deleted.
     pub is_deletion: bool,
     /// The key and its new value.
     pub kv: KeyValue,
 }
 
-impl Write {
+impl WriteEvent {
     /// Returns the row that etcd stores for this write, where `sub` is its index within the revision.
     #[must_use]
-    pub fn row(&self, sub: i64) -> Row {
+    pub fn to_row(&self, sub: i64) -> Row {
         let is_deletion = self.is_deletion;
         let revision = Revision { main: self.kv.mod_revision, sub, is_deletion };
         let value = match is_deletion {
             true => KeyValue { key: self.kv.key.clone(), ..KeyValue::default() }.encode_to_vec(),
             false => self.kv.encode_to_vec(),
         };
-        Row { key: revision.write(), value: value.into() }
+        Row { key: revision.to_bytes(), value: value.into() }
     }
 }
 
@@ -142,14 +142,14 @@ pub struct Lease {
 impl Lease {
     /// Encodes the lease as a row of the `lease` bucket.
     #[must_use]
-    pub fn write(&self) -> Row {
+    pub fn to_row(&self) -> Row {
         Row { key: self.id.to_be_bytes().to_vec().into(), value: self.encode_to_vec().into() }
     }
 }
 
 /// Metadata of a database: its compaction revision, auth setting and cluster version.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Summary {
+pub struct DatabaseMetadata {
     /// The revision of the last scheduled or finished compaction, or -1 if there was none.
     pub compacted: i64,
     /// Whether etcd authentication is enabled.
@@ -158,29 +158,30 @@ pub struct Summary {
     pub version: Option<String>,
 }
 
-impl Summary {
+impl DatabaseMetadata {
     /// Reads the metadata from a database.
     ///
     /// # Errors
     /// See [`ReadError`].
-    pub async fn read(database: &Database) -> Result<Self, Unreadable> {
+    pub async fn read(database: &Database) -> Result<Self, ReadError> {
         let mut found = Self { compacted: -1, authentication: false, version: None };
-        let mut rows = database.rows_of(META).await?;
+        let mut rows = database.rows_in_bucket(META_BUCKET).await?;
         while let Some(row) = rows.next().await? {
-            if row.key == SCHEDULED_COMPACTION || row.key == FINISHED_COMPACTION {
-                let revision = Revision::read(&row.value).map_err(|_| Unreadable::Row(META))?;
+            if row.key == SCHEDULED_COMPACTION_KEY || row.key == FINISHED_COMPACTION_KEY {
+                let revision =
+                    Revision::from_bytes(&row.value).map_err(|_| ReadError::Row(META_BUCKET))?;
                 if revision.main > 0 {
                     found.compacted = found.compacted.max(revision.main);
                 }
             }
         }
-        let mut rows = database.rows_of(AUTH).await?;
+        let mut rows = database.rows_in_bucket(AUTH_BUCKET).await?;
         while let Some(row) = rows.next().await? {
-            found.authentication |= row.key == AUTH_ENABLED && *row.value == [1];
+            found.authentication |= row.key == AUTH_ENABLED_KEY && *row.value == [1];
         }
-        let mut rows = database.rows_of(CLUSTER).await?;
+        let mut rows = database.rows_in_bucket(CLUSTER_BUCKET).await?;
         while let Some(row) = rows.next().await? {
-            if row.key == CLUSTER_VERSION {
+            if row.key == CLUSTER_VERSION_KEY {
                 found.version = Some(String::from_utf8_lossy(&row.value).into_owned());
             }
         }

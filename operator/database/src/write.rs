@@ -7,57 +7,60 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::pages::{BRANCH, ELEMENT, HEAD, IS_BUCKET, LEAF, META, Root};
+use crate::pages::{
+    BRANCH_PAGE_FLAG, BUCKET_LEAF_FLAG, ELEMENT_SIZE, LEAF_PAGE_FLAG, META_PAGE_FLAG, MetaPage,
+    PAGE_HEADER_SIZE,
+};
 
 /// The page size in bytes for new files.
-pub const PAGE: u32 = 4096;
+pub const DEFAULT_PAGE_SIZE: u32 = 4096;
 /// Minimum number of children of a branch page.
-const FEWEST: usize = 2;
+const MIN_BRANCH_CHILDREN: usize = 2;
 
 /// Packs sorted rows into bbolt pages.
 #[derive(Debug)]
-pub struct Writer {
+pub struct DatabaseWriter {
     page_size: usize,
     /// Number of the next page to write.
     next: u64,
     /// The unfinished node at each tree level, from the leaves to the root.
-    levels: Vec<Node>,
+    levels: Vec<PendingNode>,
     buckets: BTreeMap<Bytes, u64>,
     ready: Vec<u8>,
 }
 
 #[derive(Debug, Default)]
-struct Node {
-    items: Vec<Item>,
+struct PendingNode {
+    items: Vec<NodeItem>,
     bytes: usize,
 }
 
 #[derive(Debug)]
-struct Item {
+struct NodeItem {
     key: Bytes,
-    what: What,
+    what: ItemValue,
 }
 
 #[derive(Debug)]
-enum What {
+enum ItemValue {
     Row(Bytes),
     Bucket(u64),
     /// The page number of a child of a branch page.
     Page(u64),
 }
 
-impl Item {
-    fn bytes(&self) -> usize {
+impl NodeItem {
+    fn encoded_len(&self) -> usize {
         let value = match &self.what {
-            What::Row(value) => value.len(),
-            What::Bucket(_) => 16,
-            What::Page(_) => 0,
+            ItemValue::Row(value) => value.len(),
+            ItemValue::Bucket(_) => 16,
+            ItemValue::Page(_) => 0,
         };
-        ELEMENT + self.key.len() + value
+        ELEMENT_SIZE + self.key.len() + value
     }
 }
 
-impl Writer {
+impl DatabaseWriter {
     /// Creates a writer for a file with this page size.
     #[must_use]
     pub fn new(page_size: u32) -> Self {
@@ -72,8 +75,8 @@ impl Writer {
 
     /// Adds a row to the current bucket. Keys must be in ascending order.
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
-        let (key, what) = (key.into(), What::Row(value.into()));
-        self.push(0, Item { key, what });
+        let (key, what) = (key.into(), ItemValue::Row(value.into()));
+        self.push_item(0, NodeItem { key, what });
     }
 
     /// Finishes the current bucket and gives it `name`. The next row starts a new bucket.
@@ -83,13 +86,13 @@ impl Writer {
     }
 
     /// Removes and returns the pages completed since the last call.
-    pub fn take(&mut self) -> Bytes {
+    pub fn take_pages(&mut self) -> Bytes {
         std::mem::take(&mut self.ready).into()
     }
 
     /// Returns the size in bytes of the completed pages that have not been taken yet.
     #[must_use]
-    pub fn ready(&self) -> usize {
+    pub fn buffered_len(&self) -> usize {
         self.ready.len()
     }
 
@@ -97,28 +100,30 @@ impl Writer {
     #[must_use]
     pub fn finish(mut self) -> (Bytes, Bytes) {
         for (key, page) in std::mem::take(&mut self.buckets) {
-            let what = What::Bucket(page);
-            self.push(0, Item { key, what });
+            let what = ItemValue::Bucket(page);
+            self.push_item(0, NodeItem { key, what });
         }
         let page = self.end_tree();
         let pages = self.next;
-        let last = self.take();
+        let last = self.take_pages();
         for transaction in [0, 1] {
-            let root = Root { page_size: narrow(self.page_size), page, pages, transaction };
-            self.write_page(transaction, META, 0, &root.write());
+            let root = MetaPage { page_size: len_to_u32(self.page_size), page, pages, transaction };
+            self.write_page(transaction, META_PAGE_FLAG, 0, &root.encode());
         }
-        (last, self.take())
+        (last, self.take_pages())
     }
 
-    fn push(&mut self, level: usize, item: Item) {
+    fn push_item(&mut self, level: usize, item: NodeItem) {
         if self.levels.len() == level {
-            self.levels.push(Node::default());
+            self.levels.push(PendingNode::default());
         }
         let node = &self.levels[level];
-        if !node.items.is_empty() && HEAD + node.bytes + item.bytes() > self.page_size {
+        if !node.items.is_empty()
+            && PAGE_HEADER_SIZE + node.bytes + item.encoded_len() > self.page_size
+        {
             self.end_full_page(level);
         }
-        self.add(level, item);
+        self.append_to_node(level, item);
     }
 
     /// Writes out the full node at `level`. A branch node moves its last item to the next node, so that node cannot end
@@ -129,18 +134,18 @@ impl Writer {
         }
         let node = &mut self.levels[level];
         // With long keys, three items may not fit in one page. The node then uses overflow pages.
-        if node.items.len() > FEWEST
+        if node.items.len() > MIN_BRANCH_CHILDREN
             && let Some(last) = node.items.pop()
         {
-            node.bytes -= last.bytes();
+            node.bytes -= last.encoded_len();
             self.end_page(level);
-            self.add(level, last);
+            self.append_to_node(level, last);
         }
     }
 
-    fn add(&mut self, level: usize, item: Item) {
+    fn append_to_node(&mut self, level: usize, item: NodeItem) {
         let node = &mut self.levels[level];
-        node.bytes += item.bytes();
+        node.bytes += item.encoded_len();
         node.items.push(item);
     }
 
@@ -148,9 +153,9 @@ impl Writer {
     fn end_page(&mut self, level: usize) {
         let node = std::mem::take(&mut self.levels[level]);
         let key = node.items.first().map(|it| it.key.clone());
-        let what = What::Page(self.write_node(&node));
+        let what = ItemValue::Page(self.write_node(&node));
         let key = key.unwrap_or_default();
-        self.push(level + 1, Item { key, what });
+        self.push_item(level + 1, NodeItem { key, what });
     }
 
     /// Writes the remaining nodes of the current tree and returns its root page number.
@@ -164,53 +169,54 @@ impl Writer {
         self.write_node(&root.unwrap_or_default())
     }
 
-    fn write_node(&mut self, node: &Node) -> u64 {
-        let is_branch = matches!(node.items.first(), Some(Item { what: What::Page(_), .. }));
+    fn write_node(&mut self, node: &PendingNode) -> u64 {
+        let is_branch =
+            matches!(node.items.first(), Some(NodeItem { what: ItemValue::Page(_), .. }));
         let mut content = Vec::with_capacity(node.bytes);
-        let mut data = node.items.len() * ELEMENT;
+        let mut data = node.items.len() * ELEMENT_SIZE;
         for (at, item) in node.items.iter().enumerate() {
             // The offset is relative to the element's own position.
-            let (place, key) = (narrow(data - at * ELEMENT), narrow(item.key.len()));
+            let (place, key) = (len_to_u32(data - at * ELEMENT_SIZE), len_to_u32(item.key.len()));
             let fields = match &item.what {
-                What::Row(value) => [0, place, key, narrow(value.len())],
-                What::Bucket(_) => [IS_BUCKET, place, key, 16],
-                What::Page(page) => [place, key, *page as u32, (page >> 32) as u32],
+                ItemValue::Row(value) => [0, place, key, len_to_u32(value.len())],
+                ItemValue::Bucket(_) => [BUCKET_LEAF_FLAG, place, key, 16],
+                ItemValue::Page(page) => [place, key, *page as u32, (page >> 32) as u32],
             };
             content.extend(fields.iter().flat_map(|it| it.to_le_bytes()));
-            data += item.bytes() - ELEMENT;
+            data += item.encoded_len() - ELEMENT_SIZE;
         }
         for item in &node.items {
             content.extend_from_slice(&item.key);
             match &item.what {
-                What::Row(value) => content.extend_from_slice(value),
-                What::Bucket(page) => {
+                ItemValue::Row(value) => content.extend_from_slice(value),
+                ItemValue::Bucket(page) => {
                     content.extend_from_slice(&page.to_le_bytes());
                     content.extend_from_slice(&[0; 8]);
                 }
-                What::Page(_) => {}
+                ItemValue::Page(_) => {}
             }
         }
-        let (page, kind) = (self.next, if is_branch { BRANCH } else { LEAF });
+        let (page, kind) = (self.next, if is_branch { BRANCH_PAGE_FLAG } else { LEAF_PAGE_FLAG });
         self.next += self.write_page(page, kind, node.items.len(), &content);
         page
     }
 
     /// Appends a page and returns the number of pages that it occupies, including overflow.
     fn write_page(&mut self, page: u64, kind: u16, count: usize, content: &[u8]) -> u64 {
-        let pages = (HEAD + content.len()).div_ceil(self.page_size);
+        let pages = (PAGE_HEADER_SIZE + content.len()).div_ceil(self.page_size);
         let begin = self.ready.len();
         self.ready.extend_from_slice(&page.to_le_bytes());
         self.ready.extend_from_slice(&kind.to_le_bytes());
         // The count fits in 16 bits: an element has at least 16 bytes, and only a page with few elements exceeds 64
         // KiB.
         self.ready.extend_from_slice(&(count as u16).to_le_bytes());
-        self.ready.extend_from_slice(&narrow(pages - 1).to_le_bytes());
+        self.ready.extend_from_slice(&len_to_u32(pages - 1).to_le_bytes());
         self.ready.extend_from_slice(content);
         self.ready.resize(begin + pages * self.page_size, 0);
         pages as u64
     }
 }
 
-fn narrow(length: usize) -> u32 {
+fn len_to_u32(length: usize) -> u32 {
     u32::try_from(length).expect("etcd rows and pages are smaller than 4 GiB")
 }

@@ -11,16 +11,16 @@ use operator::{
 };
 
 use crate::{
-    Failed, Session,
+    PluginError, Session,
     restore::{DEFAULT_TIMEOUT, request::submit_and_wait},
 };
 
 /// Approvals that cannot lose writes. All others need confirmation.
-const LOSSLESS: [&str; 2] = [MAINTENANCE_ANNOTATION, USE_VOLUMES_ANNOTATION];
+const LOSSLESS_APPROVALS: [&str; 2] = [MAINTENANCE_ANNOTATION, USE_VOLUMES_ANNOTATION];
 
 /// An approval that the operator is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Offer {
+pub struct ApprovalRequest {
     /// The approval's name on the command line, such as `recover-quorum`: the annotation key without its prefix.
     pub word: String,
     /// The condition message that explains the approval.
@@ -32,16 +32,16 @@ pub struct Offer {
 
 /// Returns the approvals that the operator is waiting for.
 #[must_use]
-pub fn offers(status: &EtcdClusterStatus) -> Vec<Offer> {
+pub fn pending_approvals(status: &EtcdClusterStatus) -> Vec<ApprovalRequest> {
     if status.pending_approvals.is_empty() {
-        return offers_in_messages(status);
+        return approvals_from_messages(status);
     }
     let offer = |PendingApproval { annotation, value, reason }: &PendingApproval| {
         let mut conditions = status.conditions.iter();
         let progressing = conditions.clone().find(|it| it.type_ == PROGRESSING);
         let condition =
             conditions.rfind(|it| it.reason == *reason && it.status == "True").or(progressing);
-        Offer {
+        ApprovalRequest {
             word: annotation.rsplit('/').next().unwrap_or(annotation).to_owned(),
             says: condition.map(|it| it.message.clone()).unwrap_or_default(),
             annotation: annotation.clone(),
@@ -52,11 +52,13 @@ pub fn offers(status: &EtcdClusterStatus) -> Vec<Offer> {
 }
 
 /// Parses approvals from the commands in condition messages, for an operator or CRD without `status.pendingApprovals`.
-fn offers_in_messages(status: &EtcdClusterStatus) -> Vec<Offer> {
-    let mut offers: Vec<Offer> = Vec::new();
+fn approvals_from_messages(status: &EtcdClusterStatus) -> Vec<ApprovalRequest> {
+    let mut offers: Vec<ApprovalRequest> = Vec::new();
     for condition in &status.conditions {
         let commands = condition.message.split('`').skip(1).step_by(2);
-        for offer in commands.filter_map(|command| offer(command, &condition.message)) {
+        for offer in
+            commands.filter_map(|command| parse_approval_command(command, &condition.message))
+        {
             if offers.iter().all(|it| it.word != offer.word) {
                 offers.push(offer);
             }
@@ -65,7 +67,7 @@ fn offers_in_messages(status: &EtcdClusterStatus) -> Vec<Offer> {
     offers
 }
 
-fn offer(command: &str, says: &str) -> Option<Offer> {
+fn parse_approval_command(command: &str, says: &str) -> Option<ApprovalRequest> {
     let rest = command.strip_prefix("kubectl annotate etcdcluster ")?;
     let (_, written) = rest.split_once("--overwrite ")?;
     let (annotation, value) = written.trim().split_once('=')?;
@@ -74,7 +76,7 @@ fn offer(command: &str, says: &str) -> Option<Offer> {
     let is_whole = !value
         .split(['/', ','])
         .any(|it| it.len() > 1 && it.bytes().all(|it| it.is_ascii_uppercase()));
-    is_whole.then(|| Offer {
+    is_whole.then(|| ApprovalRequest {
         word: word.to_owned(),
         says: says.to_owned(),
         annotation: annotation.to_owned(),
@@ -86,7 +88,11 @@ fn offer(command: &str, says: &str) -> Option<Offer> {
 ///
 /// # Errors
 /// See [`approve_with_confirmation`].
-pub async fn approve(session: &Session, name: &str, word: Option<&str>) -> Result<String, Failed> {
+pub async fn approve(
+    session: &Session,
+    name: &str,
+    word: Option<&str>,
+) -> Result<String, PluginError> {
     approve_with_confirmation(session, name, word, |_| true, |_| {}).await
 }
 
@@ -102,19 +108,21 @@ pub async fn approve_with_confirmation(
     word: Option<&str>,
     is_sure: impl FnOnce(&str) -> bool,
     mut progress: impl FnMut(&str),
-) -> Result<String, Failed> {
-    let cluster = session.cluster(name).await?;
-    let offers = offers(&cluster.status.clone().unwrap_or_default());
-    let Some(word) = word else { return Ok(listed(session, name, &offers)) };
+) -> Result<String, PluginError> {
+    let cluster = session.get_cluster(name).await?;
+    let offers = pending_approvals(&cluster.status.clone().unwrap_or_default());
+    let Some(word) = word else { return Ok(format_approvals(session, name, &offers)) };
     let Some(offer) = offers.iter().find(|it| it.word == word) else {
-        let listed = listed(session, name, &offers);
-        return Err(Failed::Refused(format!("{name} has no pending approval {word}: {listed}")));
+        let listed = format_approvals(session, name, &offers);
+        return Err(PluginError::Refused(format!(
+            "{name} has no pending approval {word}: {listed}"
+        )));
     };
     let (namespace, details) = (&session.namespace, &offer.says);
     let question = format!("{details}\nApproving {word} for {name} in {namespace} can lose writes");
-    if !LOSSLESS.contains(&offer.annotation.as_str()) && !is_sure(&question) {
+    if !LOSSLESS_APPROVALS.contains(&offer.annotation.as_str()) && !is_sure(&question) {
         let why = format!("{word} was not approved; confirm at the prompt, or pass --yes");
-        return Err(Failed::Refused(why));
+        return Err(PluginError::Refused(why));
     }
     let now = || session.backend.clock.now().strftime("%FT%TZ").to_string();
     let value = &offer.value.clone().unwrap_or_else(now);
@@ -123,11 +131,11 @@ pub async fn approve_with_confirmation(
     } else {
         session.annotate(name, &offer.annotation, Some(value)).await?;
     }
-    let status = session.command("status", name);
+    let status = session.format_command("status", name);
     Ok(format!("{word} is approved for {name}. Run {status} to follow the progress\n"))
 }
 
-fn listed(session: &Session, name: &str, offers: &[Offer]) -> String {
+fn format_approvals(session: &Session, name: &str, offers: &[ApprovalRequest]) -> String {
     if offers.is_empty() {
         return "nothing needs your approval\n".to_owned();
     }
@@ -137,8 +145,11 @@ fn listed(session: &Session, name: &str, offers: &[Offer]) -> String {
             let _ = writeln!(text, "{}", offer.says);
             said = &offer.says;
         }
-        let _ =
-            writeln!(text, "  {}", session.command("approve", &format!("{name} {}", offer.word)));
+        let _ = writeln!(
+            text,
+            "  {}",
+            session.format_command("approve", &format!("{name} {}", offer.word))
+        );
     }
     text
 }
@@ -150,7 +161,7 @@ mod tests {
 
     use super::*;
 
-    fn saying(message: &str) -> EtcdClusterStatus {
+    fn status_with_message(message: &str) -> EtcdClusterStatus {
         let condition = Condition {
             type_: "Degraded".to_owned(),
             status: "True".to_owned(),
@@ -164,12 +175,12 @@ mod tests {
     }
 
     #[test]
-    fn each_command_of_a_message_is_one_word_with_all_that_is_said_of_it() {
-        let status = saying(
+    fn each_command_in_a_message_becomes_one_approval() {
+        let status = status_with_message(
             "volumes are there. To go on with them: `kubectl annotate etcdcluster demo -n shop --overwrite etcd.etcd.io/use-volumes=5f1c`. \
              To begin without them: `kubectl annotate etcdcluster demo -n shop --overwrite etcd.etcd.io/start-empty=5f1c`, and they are kept",
         );
-        let offers = offers(&status);
+        let offers = pending_approvals(&status);
         let words: Vec<_> = offers.iter().map(|it| it.word.as_str()).collect();
         assert_eq!(words, ["use-volumes", "start-empty"]);
         assert!(offers[0].says.ends_with("and they are kept"), "{}", offers[0].says);
@@ -177,18 +188,19 @@ mod tests {
     }
 
     #[test]
-    fn a_command_with_a_gap_is_for_the_user_to_fill() {
-        let status = saying(
+    fn command_with_a_placeholder_is_not_offered() {
+        let status = status_with_message(
             "go back to a backup: `kubectl annotate etcdcluster demo -n shop --overwrite etcd.etcd.io/restore=4f2a/BACKUP/anyway`",
         );
-        assert_eq!(offers(&status), []);
+        assert_eq!(pending_approvals(&status), []);
     }
 
     #[test]
-    fn other_commands_are_the_users() {
-        let status =
-            saying("if it is gone for good, `kubectl delete pvc data-5f1c-demo-0` has it replaced");
-        assert_eq!(offers(&status), []);
+    fn commands_other_than_annotate_are_not_offered() {
+        let status = status_with_message(
+            "if it is gone for good, `kubectl delete pvc data-5f1c-demo-0` has it replaced",
+        );
+        assert_eq!(pending_approvals(&status), []);
     }
 
     #[test]
@@ -198,9 +210,12 @@ mod tests {
             value: Some("5f1c".to_owned()),
             reason: "EarlierClusterKept".to_owned(),
         };
-        let status = EtcdClusterStatus { pending_approvals: vec![approval], ..saying("any text") };
+        let status = EtcdClusterStatus {
+            pending_approvals: vec![approval],
+            ..status_with_message("any text")
+        };
         let offers: Vec<_> =
-            offers(&status).into_iter().map(|it| (it.word, it.value, it.says)).collect();
+            pending_approvals(&status).into_iter().map(|it| (it.word, it.value, it.says)).collect();
         assert_eq!(offers, [("use-volumes".into(), Some("5f1c".into()), "any text".into())]);
     }
 }

@@ -13,20 +13,24 @@ use kube::{
 };
 use operator::{
     api::{BackupPhase, ClusterReference, EtcdBackup, EtcdBackupStatus},
-    causes::chain,
+    causes::error_chain,
 };
 use serde_json::json;
 
-use crate::{Failed, Session, asking, here};
+use crate::{PluginError, Session, io_error, kube_error};
 
 /// Creates an EtcdBackup in the cluster's configured backup store and waits for it to finish.
 ///
 /// # Errors
 /// Fails if the EtcdBackup cannot be created or the backup fails.
-pub async fn backup(session: &Session, name: &str, out: &mut impl Write) -> Result<(), Failed> {
-    let cluster = session.cluster(name).await?;
+pub async fn backup(
+    session: &Session,
+    name: &str,
+    out: &mut impl Write,
+) -> Result<(), PluginError> {
+    let cluster = session.get_cluster(name).await?;
     if cluster.spec.backup.is_none() {
-        return Err(Failed::Refused(format!(
+        return Err(PluginError::Refused(format!(
             "{name} has no backup store: set spec.backup.store (`kubectl explain \
              etcdcluster.spec.backup.store`)"
         )));
@@ -38,16 +42,16 @@ pub async fn backup(session: &Session, name: &str, out: &mut impl Write) -> Resu
         "metadata": {"generateName": format!("{name}-by-hand-")},
         "spec": {"clusterRef": ClusterReference { name: name.to_owned() }},
     });
-    let failed = |error: serde_json::Error| Failed::Refused(error.to_string());
+    let failed = |error: serde_json::Error| PluginError::Refused(error.to_string());
     let wanted: EtcdBackup = serde_json::from_value(wanted).map_err(failed)?;
     let made = backups.create(&PostParams::default(), &wanted).await;
-    let made = made.map_err(asking("create an EtcdBackup"))?.name_any();
-    let mut print = |text: &str| writeln!(out, "{text}").map_err(here("print"));
+    let made = made.map_err(kube_error("create an EtcdBackup"))?.name_any();
+    let mut print = |text: &str| writeln!(out, "{text}").map_err(io_error("print"));
     print(&format!("created EtcdBackup {made}; the backup continues even if you stop waiting"))?;
-    let status = follow(backups, &made, &mut print).await?;
+    let status = wait_for_backup(backups, &made, &mut print).await?;
     if status.phase == BackupPhase::Failed {
         let why = status.message.unwrap_or_default();
-        return Err(Failed::Refused(format!("EtcdBackup {made} failed: {why}")));
+        return Err(PluginError::Refused(format!("EtcdBackup {made} failed: {why}")));
     }
     let revision = status.revision.unwrap_or_default();
     let location = status.location.unwrap_or_default();
@@ -55,23 +59,26 @@ pub async fn backup(session: &Session, name: &str, out: &mut impl Write) -> Resu
 }
 
 /// Watches the EtcdBackup until it finishes, passing each new status message to `tell`.
-async fn follow(
+async fn wait_for_backup(
     backups: Api<EtcdBackup>,
     name: &str,
-    tell: &mut impl FnMut(&str) -> Result<(), Failed>,
-) -> Result<EtcdBackupStatus, Failed> {
+    tell: &mut impl FnMut(&str) -> Result<(), PluginError>,
+) -> Result<EtcdBackupStatus, PluginError> {
     // The watch reconnects after a dropped connection. The backup is unaffected.
     let mut changes = pin!(watch_object(backups, name).default_backoff());
     let mut told = None;
     loop {
         let change = match changes.next().await {
-            Some(Err(failure)) if !is_refusal(&failure) => continue,
+            Some(Err(failure)) if !is_permanent_error(&failure) => continue,
             change => change.transpose().map_err(|failure| {
-                Failed::Refused(format!("failed to watch EtcdBackup {name}: {}", chain(&failure)))
+                PluginError::Refused(format!(
+                    "failed to watch EtcdBackup {name}: {}",
+                    error_chain(&failure)
+                ))
             })?,
         };
         let Some(Some(backup)) = change else {
-            return Err(Failed::Refused(format!("EtcdBackup {name} was deleted")));
+            return Err(PluginError::Refused(format!("EtcdBackup {name} was deleted")));
         };
         let status = backup.status.unwrap_or_default();
         if status.phase.is_final() {
@@ -85,7 +92,7 @@ async fn follow(
 }
 
 /// Whether a watch error is permanent, so that retrying cannot help.
-pub(crate) fn is_refusal(failure: &watcher::Error) -> bool {
+pub(crate) fn is_permanent_error(failure: &watcher::Error) -> bool {
     use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
     match failure {
         WatchError(answer) => [403, 404].contains(&answer.code),

@@ -18,15 +18,15 @@ use kube::{
     client::ClientBuilder,
     config::{Cluster, Context, KubeConfigOptions, Kubeconfig, KubeconfigError},
 };
-use operator::{Backend, causes::chain, client, server_clock::ServerClock};
+use operator::{Backend, causes::error_chain, client, server_clock::ServerClock};
 use tokio::time::timeout;
 use tower::{BoxError, util::MapFutureLayer};
 
-use crate::{Failed, Session, forward::Forward};
+use crate::{PluginError, Session, forward::PortForwarder};
 
 /// Connection options from the command line.
 #[derive(Clone, Debug, Default)]
-pub struct Place {
+pub struct ConnectOptions {
     /// The namespace. Defaults to the context's namespace.
     pub namespace: Option<String>,
     /// The kubeconfig context to use.
@@ -51,32 +51,32 @@ struct RequestTimedOut(Duration);
 ///
 /// # Errors
 /// Fails if neither is available or readable.
-pub async fn connect(mut place: Place) -> Result<Session, Failed> {
+pub async fn connect(mut place: ConnectOptions) -> Result<Session, PluginError> {
     // kubectl treats an empty value as unset.
     for value in [&mut place.namespace, &mut place.context, &mut place.impersonate] {
         value.take_if(|it| it.is_empty());
     }
-    let mut config = config(&place).await?;
-    impersonate(&mut config, &place)?;
+    let mut config = load_client_config(&place).await?;
+    apply_impersonation(&mut config, &place)?;
     if config.default_namespace.is_empty() {
         "default".clone_into(&mut config.default_namespace);
     }
     let namespace = place.namespace.unwrap_or_else(|| config.default_namespace.clone());
     let clock = ServerClock::default();
-    let kube = ClientBuilder::try_from(config).map_err(|failure| unknown(&failure))?;
+    let kube = ClientBuilder::try_from(config).map_err(|failure| no_cluster_error(&failure))?;
     let limit = place.request_timeout;
     let kube = kube
         .with_layer(&MapFutureLayer::new(move |response| with_timeout(limit, response)))
-        .with_layer(&client::listening(&clock))
+        .with_layer(&client::server_clock_layer(&clock))
         .build();
-    let members = Forward::new(Api::namespaced(kube.clone(), &namespace));
+    let members = PortForwarder::new(Api::namespaced(kube.clone(), &namespace));
     let backend = Backend { kube, etcd: Arc::new(members), clock: Arc::new(clock) };
     Ok(Session { backend, domain: place.cluster_domain, namespace, context: place.context })
 }
 
-fn unknown(failure: &(dyn Error + 'static)) -> Failed {
-    let why = chain(failure);
-    Failed::Refused(format!("failed to find a cluster: {why}; set KUBECONFIG or --kubeconfig"))
+fn no_cluster_error(failure: &(dyn Error + 'static)) -> PluginError {
+    let why = error_chain(failure);
+    PluginError::Refused(format!("failed to find a cluster: {why}; set KUBECONFIG or --kubeconfig"))
 }
 
 /// Limits the wait for the response headers, so that watches and forwarded ports stay open.
@@ -89,7 +89,7 @@ async fn with_timeout<T>(
 }
 
 /// Applies `--as` and `--as-group`, which override the kubeconfig's `as` and `as-groups`.
-fn impersonate(config: &mut Config, place: &Place) -> Result<(), Failed> {
+fn apply_impersonation(config: &mut Config, place: &ConnectOptions) -> Result<(), PluginError> {
     let user = &mut config.auth_info;
     if place.impersonate.is_some() {
         user.impersonate.clone_from(&place.impersonate);
@@ -99,29 +99,32 @@ fn impersonate(config: &mut Config, place: &Place) -> Result<(), Failed> {
     }
     if user.impersonate.is_none() {
         let why = "--as-group needs a Kubernetes user: add --as, or --kube-as after `shell`";
-        return Err(Failed::Refused(why.to_owned()));
+        return Err(PluginError::Refused(why.to_owned()));
     }
     user.impersonate_groups = Some(place.impersonate_groups.clone());
     Ok(())
 }
 
-async fn config(place: &Place) -> Result<Config, Failed> {
-    let Some(read) = kubeconfig(place.kubeconfig.as_ref()).map_err(|it| unknown(&it))? else {
-        return Config::incluster().map_err(|it| unknown(&it));
+async fn load_client_config(place: &ConnectOptions) -> Result<Config, PluginError> {
+    let Some(read) =
+        load_kubeconfig(place.kubeconfig.as_ref()).map_err(|it| no_cluster_error(&it))?
+    else {
+        return Config::incluster().map_err(|it| no_cluster_error(&it));
     };
     let options = KubeConfigOptions { context: place.context.clone(), ..Default::default() };
     let loaded = Config::from_custom_kubeconfig(read.clone(), &options).await;
-    let entries = selected(&read, place.context.as_deref());
+    let entries = selected_context(&read, place.context.as_deref());
     let mut config = match (loaded, entries) {
         (
             Err(KubeconfigError::ParseNoProxy(_) | KubeconfigError::ParseProxyUrl(_)),
             Some((context, cluster)),
-        ) => fallback::config_without_proxy(&read, context, cluster).map_err(|it| unknown(&it))?,
-        (loaded, _) => loaded.map_err(|it| unknown(&it))?,
+        ) => fallback::config_without_proxy(&read, context, cluster)
+            .map_err(|it| no_cluster_error(&it))?,
+        (loaded, _) => loaded.map_err(|it| no_cluster_error(&it))?,
     };
     let own_proxy = entries.and_then(|(_, it)| it.proxy_url.clone()).filter(|it| !it.is_empty());
     // kube matches NO_PROXY against the proxy instead of the server, so its choice is replaced.
-    set_proxy(&mut config, own_proxy).map_err(|it| Failed::Refused(it.to_string()))?;
+    set_proxy(&mut config, own_proxy).map_err(|it| PluginError::Refused(it.to_string()))?;
     Ok(config)
 }
 
@@ -140,7 +143,7 @@ fn set_proxy(config: &mut Config, own_proxy: Option<String>) -> Result<(), proxy
 
 /// Loads the named kubeconfig, or else merges the existing files in `KUBECONFIG`, or else loads `~/.kube/config`.
 /// Returns `None` if no file exists.
-fn kubeconfig(named: Option<&PathBuf>) -> Result<Option<Kubeconfig>, KubeconfigError> {
+fn load_kubeconfig(named: Option<&PathBuf>) -> Result<Option<Kubeconfig>, KubeconfigError> {
     if let Some(file) = named {
         return read_kubeconfig(file).map(Some);
     }
@@ -170,7 +173,10 @@ fn read_kubeconfig(file: &Path) -> Result<Kubeconfig, KubeconfigError> {
 }
 
 /// Returns the named or current context, and its cluster.
-fn selected<'a>(read: &'a Kubeconfig, context: Option<&str>) -> Option<(&'a Context, &'a Cluster)> {
+fn selected_context<'a>(
+    read: &'a Kubeconfig,
+    context: Option<&str>,
+) -> Option<(&'a Context, &'a Cluster)> {
     let context = context.or(read.current_context.as_deref())?;
     let context = read.contexts.iter().find(|it| it.name == context)?.context.as_ref()?;
     let cluster = read.clusters.iter().find(|it| it.name == context.cluster)?;

@@ -22,7 +22,7 @@ pub(crate) enum Output {
 }
 
 /// Parses a cluster name, accepting both `demo` and `etcdcluster/demo` as kubectl does.
-fn bare_name(typed: &str) -> Result<String, String> {
+fn parse_cluster_name(typed: &str) -> Result<String, String> {
     match typed.split_once('/') {
         None => Ok(typed.to_owned()),
         Some((kind, name)) if kind.to_lowercase().starts_with("etcd") => Ok(name.to_owned()),
@@ -47,7 +47,7 @@ fn parse_timeout(typed: &str) -> Result<Timeout, InvalidTimeout> {
 
 /// After `shell`, `--as` names an etcd user. This argument has the ID of the global `--as`, so clap uses it instead of
 /// that flag there, and stores its value in [`Place`].
-fn impersonate_in_shell() -> Arg {
+fn kube_as_arg() -> Arg {
     Arg::new("impersonate")
         .long("kube-as")
         .value_name("USER")
@@ -91,7 +91,7 @@ pub(crate) struct Place {
     pub(crate) cluster_domain: String,
 }
 
-impl From<Place> for connect::Place {
+impl From<Place> for connect::ConnectOptions {
     fn from(typed: Place) -> Self {
         Self {
             namespace: typed.namespace,
@@ -111,7 +111,7 @@ pub(crate) enum Command {
     /// unhealthy ones first.
     Status {
         /// Name of the EtcdCluster.
-        #[arg(value_parser = bare_name)]
+        #[arg(value_parser = parse_cluster_name)]
         name: Option<String>,
         /// List clusters in all namespaces.
         #[arg(long, short = 'A', conflicts_with_all = ["name", "namespace"])]
@@ -123,14 +123,14 @@ pub(crate) enum Command {
     /// List a cluster's members with their role, health, version, database size and node.
     Members {
         /// Name of the EtcdCluster.
-        #[arg(value_parser = bare_name)]
+        #[arg(value_parser = parse_cluster_name)]
         name: String,
     },
     /// Approve an action that the operator does not take automatically because it may lose data. Without WORD, list the
     /// pending approvals.
     Approve {
         /// Name of the EtcdCluster.
-        #[arg(value_parser = bare_name)]
+        #[arg(value_parser = parse_cluster_name)]
         name: String,
         /// The pending approval to grant, such as recover-quorum.
         word: Option<String>,
@@ -140,10 +140,10 @@ pub(crate) enum Command {
     },
     /// Open a shell with etcdctl configured for the cluster, or run one command: kubectl etcd shell demo -- etcdctl get
     /// / --prefix
-    #[command(arg = impersonate_in_shell())]
+    #[command(arg = kube_as_arg())]
     Shell {
         /// Name of the EtcdCluster.
-        #[arg(value_parser = bare_name)]
+        #[arg(value_parser = parse_cluster_name)]
         name: String,
         /// Log in as this EtcdUser, or as root. Defaults to the client certificate that applications share.
         #[arg(long = "etcd-user", visible_alias = "as", value_name = "USER")]
@@ -158,13 +158,13 @@ pub(crate) enum Command {
     /// Take a backup now and wait for it to complete.
     Backup {
         /// Name of the EtcdCluster.
-        #[arg(value_parser = bare_name)]
+        #[arg(value_parser = parse_cluster_name)]
         name: String,
     },
     /// Restore a backup in place, and wait until the operator accepts or rejects the request.
     Restore {
         /// Name of the EtcdCluster.
-        #[arg(value_parser = bare_name)]
+        #[arg(value_parser = parse_cluster_name)]
         name: String,
         /// Name of an EtcdBackup, or @latest; with continuous backup also @REVISION or @TIME.
         backup: String,
@@ -178,7 +178,7 @@ pub(crate) enum Command {
     /// Restart one member, or all of them one at a time.
     Restart {
         /// Name of the EtcdCluster.
-        #[arg(value_parser = bare_name)]
+        #[arg(value_parser = parse_cluster_name)]
         name: String,
         /// Name or ordinal of the member. Defaults to all members.
         member: Option<String>,
@@ -186,7 +186,7 @@ pub(crate) enum Command {
     /// Stop one member, and keep its pod and volume for inspection.
     Fence {
         /// Name of the EtcdCluster.
-        #[arg(value_parser = bare_name)]
+        #[arg(value_parser = parse_cluster_name)]
         name: String,
         /// Name or ordinal of the member.
         member: String,
@@ -194,7 +194,7 @@ pub(crate) enum Command {
     /// Start a fenced member again.
     Unfence {
         /// Name of the EtcdCluster.
-        #[arg(value_parser = bare_name)]
+        #[arg(value_parser = parse_cluster_name)]
         name: String,
         /// Name or ordinal of the member.
         member: String,
@@ -202,19 +202,19 @@ pub(crate) enum Command {
     /// Stop the operator from making changes to a cluster.
     Pause {
         /// Name of the EtcdCluster.
-        #[arg(value_parser = bare_name)]
+        #[arg(value_parser = parse_cluster_name)]
         name: String,
     },
     /// Let the operator manage a paused cluster again.
     Resume {
         /// Name of the EtcdCluster.
-        #[arg(value_parser = bare_name)]
+        #[arg(value_parser = parse_cluster_name)]
         name: String,
     },
     /// Write a diagnostic report with the cluster's objects, events and logs. Secrets are not included.
     Report {
         /// Name of the EtcdCluster.
-        #[arg(value_parser = bare_name)]
+        #[arg(value_parser = parse_cluster_name)]
         name: String,
         /// File to write the report to; `-` prints it to stdout.
         #[arg(long, short, value_name = "FILE")]
@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     /// Parses a `shell` command line and returns its Kubernetes user and its etcd user.
-    fn users(line: &str) -> [String; 2] {
+    fn parse_shell_users(line: &str) -> [String; 2] {
         let cli = Cli::try_parse_from(line.split(' ')).unwrap();
         let Command::Shell { user, .. } = cli.command else { panic!("not a shell: {line}") };
         [cli.place.impersonate, user].map(Option::unwrap_or_default)
@@ -240,10 +240,13 @@ mod tests {
 
     #[test]
     fn as_after_shell_still_names_the_etcd_user() {
-        assert_eq!(users("etcd shell demo --as root"), ["", "root"]);
-        assert_eq!(users("etcd --as admin shell demo"), ["admin", ""]);
-        assert_eq!(users("etcd --as admin shell demo --as root"), ["admin", "root"]);
-        assert_eq!(users("etcd shell demo --kube-as admin --etcd-user root"), ["admin", "root"]);
+        assert_eq!(parse_shell_users("etcd shell demo --as root"), ["", "root"]);
+        assert_eq!(parse_shell_users("etcd --as admin shell demo"), ["admin", ""]);
+        assert_eq!(parse_shell_users("etcd --as admin shell demo --as root"), ["admin", "root"]);
+        assert_eq!(
+            parse_shell_users("etcd shell demo --kube-as admin --etcd-user root"),
+            ["admin", "root"]
+        );
     }
 
     #[test]

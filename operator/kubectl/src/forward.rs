@@ -12,9 +12,9 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::ListParams};
 use operator::{
     Dial,
-    backend::{BoxFuture, CONNECT_TIMEOUT, endpoint},
-    causes::chain,
-    page::{self, PageFailed},
+    backend::{BoxFuture, CONNECT_TIMEOUT, member_endpoint},
+    causes::error_chain,
+    page::{self, HttpGetError},
     tls::TlsClient,
 };
 use tokio::{
@@ -24,22 +24,22 @@ use tokio::{
 };
 use tower::service_fn;
 
-use crate::MEMBERS;
+use crate::MEMBER_SELECTOR;
 
-pub use stream::Forwarded;
+pub use stream::ForwardedStream;
 
 /// Timeout for opening a port-forward stream. A distant API server needs several hundred milliseconds per member.
-const OPENED_WITHIN: Duration = Duration::from_secs(10);
+const PORT_FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Opens port-forward connections to the pods of one namespace.
 #[derive(Clone)]
-pub struct Forward {
+pub struct PortForwarder {
     pods: Api<Pod>,
     /// Member pod names by IP address. Read only once, because commands are short-lived.
     names: Arc<OnceCell<BTreeMap<String, String>>>,
 }
 
-impl Forward {
+impl PortForwarder {
     #[must_use]
     pub fn new(pods: Api<Pod>) -> Self {
         Self { pods, names: Arc::default() }
@@ -49,32 +49,35 @@ impl Forward {
     ///
     /// # Errors
     /// Fails if the API server or the kubelet rejects the request, or on timeout.
-    pub async fn to_pod(&self, pod: &str, port: u16) -> io::Result<Forwarded> {
-        let opened = timeout(OPENED_WITHIN, self.pods.portforward(pod, &[port])).await;
+    pub async fn connect_to_pod(&self, pod: &str, port: u16) -> io::Result<ForwardedStream> {
+        let opened = timeout(PORT_FORWARD_TIMEOUT, self.pods.portforward(pod, &[port])).await;
         let opened = opened.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?;
         let mut opened = opened.map_err(|failure| {
-            io::Error::other(format!("failed to forward port {port} of {pod}: {}", chain(&failure)))
+            io::Error::other(format!(
+                "failed to forward port {port} of {pod}: {}",
+                error_chain(&failure)
+            ))
         })?;
         let parts = opened.take_stream(port).zip(opened.take_error(port));
-        let stream = parts.map(|(bytes, trouble)| Forwarded::new(bytes, trouble));
+        let stream = parts.map(|(bytes, trouble)| ForwardedStream::new(bytes, trouble));
         stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected))
     }
 
     /// Opens a stream to `port` of the member pod with the IP address `host`.
-    async fn to_address(&self, host: &str, port: u16) -> io::Result<Forwarded> {
-        let names = self.names.get_or_try_init(|| self.list()).await?;
+    async fn connect_to_address(&self, host: &str, port: u16) -> io::Result<ForwardedStream> {
+        let names = self.names.get_or_try_init(|| self.list_pods_by_ip()).await?;
         let pod = names.get(host);
         let pod = pod.ok_or_else(|| {
             io::Error::other(format!("no member of this namespace has the address {host}"))
         })?;
-        self.to_pod(pod, port).await
+        self.connect_to_pod(pod, port).await
     }
 
     /// Lists the running member pods by IP address. A terminated pod may still report an address that has been reused.
-    async fn list(&self) -> io::Result<BTreeMap<String, String>> {
-        let members = ListParams::default().labels(MEMBERS);
+    async fn list_pods_by_ip(&self) -> io::Result<BTreeMap<String, String>> {
+        let members = ListParams::default().labels(MEMBER_SELECTOR);
         let pods = self.pods.list(&members).await;
-        let pods = pods.map_err(|failure| io::Error::other(chain(&failure)))?;
+        let pods = pods.map_err(|failure| io::Error::other(error_chain(&failure)))?;
         let running = pods.items.into_iter().filter_map(|pod| {
             let status = pod.status.as_ref().filter(|it| it.phase.as_deref() == Some("Running"))?;
             Some((status.pod_ip.clone()?, pod.name_any()))
@@ -83,21 +86,22 @@ impl Forward {
     }
 
     /// Connects an etcd client over a forwarded stream. `greet` wraps the stream, for example in TLS.
-    async fn connect<S, F>(
+    async fn connect_etcd_client<S, F>(
         self,
         (host, port): (String, u16),
         over_tls: bool,
-        greet: impl Fn(Forwarded) -> F + Clone + Send + Sync + 'static,
+        greet: impl Fn(ForwardedStream) -> F + Clone + Send + Sync + 'static,
     ) -> Result<Client, Error>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
         F: Future<Output = io::Result<S>> + Send + 'static,
     {
-        let endpoint = endpoint(&host, port, over_tls)?.connect_timeout(OPENED_WITHIN);
+        let endpoint =
+            member_endpoint(&host, port, over_tls)?.connect_timeout(PORT_FORWARD_TIMEOUT);
         let connector = service_fn(move |_| {
             let (forward, greet, host) = (self.clone(), greet.clone(), host.clone());
             async move {
-                let stream = forward.to_address(&host, port).await?;
+                let stream = forward.connect_to_address(&host, port).await?;
                 greet(stream).await.map(TokioIo::new)
             }
         });
@@ -106,10 +110,10 @@ impl Forward {
     }
 }
 
-impl Dial for Forward {
+impl Dial for PortForwarder {
     fn dial(&self, host: &str, port: u16) -> BoxFuture<'_, Result<Client, Error>> {
         let to = (host.to_owned(), port);
-        Box::pin(self.clone().connect(to, false, async |stream| Ok(stream)))
+        Box::pin(self.clone().connect_etcd_client(to, false, async |stream| Ok(stream)))
     }
 
     fn dial_tls(
@@ -119,18 +123,23 @@ impl Dial for Forward {
         tls: &TlsClient,
     ) -> BoxFuture<'_, Result<Client, Error>> {
         let (to, tls) = ((host.to_owned(), port), tls.clone());
-        Box::pin(self.clone().connect(to, true, move |stream| {
+        Box::pin(self.clone().connect_etcd_client(to, true, move |stream| {
             let tls = tls.clone();
-            async move { tls.greet(stream).await }
+            async move { tls.handshake(stream).await }
         }))
     }
 
-    fn page(&self, host: &str, port: u16, path: &str) -> BoxFuture<'_, Result<String, PageFailed>> {
+    fn page(
+        &self,
+        host: &str,
+        port: u16,
+        path: &str,
+    ) -> BoxFuture<'_, Result<String, HttpGetError>> {
         let (host, path) = (host.to_owned(), path.to_owned());
         Box::pin(async move {
-            let stream = timeout(CONNECT_TIMEOUT, self.to_address(&host, port)).await;
+            let stream = timeout(CONNECT_TIMEOUT, self.connect_to_address(&host, port)).await;
             let stream = stream.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-            page::read(TokioIo::new(stream.map_err(PageFailed::Connect)?), &host, &path).await
+            page::http_get(TokioIo::new(stream.map_err(HttpGetError::Connect)?), &host, &path).await
         })
     }
 }

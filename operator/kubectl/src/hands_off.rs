@@ -4,20 +4,20 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, api::Patch};
 use operator::{
     EtcdCluster,
-    api::{FENCED, PAUSED},
+    api::{FENCED_ANNOTATION, PAUSED_ANNOTATION},
     identity::RESTART_ANNOTATION,
 };
 use serde_json::json;
 
-use crate::{Failed, Session, asking, written_here};
+use crate::{PluginError, Session, kube_error, plugin_patch_params};
 
 /// Pauses the cluster, so that the operator makes no changes to it.
 ///
 /// # Errors
 /// Fails if the annotation cannot be written.
-pub async fn pause(session: &Session, name: &str) -> Result<String, Failed> {
-    session.annotate(name, PAUSED, Some("true")).await?;
-    let resume = session.command("resume", name);
+pub async fn pause(session: &Session, name: &str) -> Result<String, PluginError> {
+    session.annotate(name, PAUSED_ANNOTATION, Some("true")).await?;
+    let resume = session.format_command("resume", name);
     Ok(format!(
         "{name} is paused: the operator will not repair it or renew its certificates. To \
          resume, run {resume}\n"
@@ -28,8 +28,8 @@ pub async fn pause(session: &Session, name: &str) -> Result<String, Failed> {
 ///
 /// # Errors
 /// Fails if the annotation cannot be removed.
-pub async fn resume(session: &Session, name: &str) -> Result<String, Failed> {
-    session.annotate(name, PAUSED, None).await?;
+pub async fn resume(session: &Session, name: &str) -> Result<String, PluginError> {
+    session.annotate(name, PAUSED_ANNOTATION, None).await?;
     Ok(format!("{name} is resumed: the operator manages it again\n"))
 }
 
@@ -43,13 +43,13 @@ pub async fn fence(
     name: &str,
     member: &str,
     stop: bool,
-) -> Result<String, Failed> {
-    let cluster = session.cluster(name).await?;
+) -> Result<String, PluginError> {
+    let cluster = session.get_cluster(name).await?;
     let known = cluster.status.iter().flat_map(|status| &status.members);
     let known: Vec<_> = known.collect();
     let names: Vec<&str> = known.iter().map(|it| it.name.as_str()).collect();
     // A former member can still be removed from the annotation.
-    let member = match find(name, member, &names) {
+    let member = match find_member(name, member, &names) {
         Ok(member) => member.to_owned(),
         Err(_) if !stop => member.to_owned(),
         Err(unknown) => return Err(unknown),
@@ -58,40 +58,42 @@ pub async fn fence(
         let it = it.split('/').next().unwrap_or_default();
         it == member || format!("{name}-{it}") == member || format!("{name}-{member}") == it
     };
-    let mut fenced = cluster.fenced();
+    let mut fenced = cluster.fenced_member_names();
     fenced.retain(|it| !is_meant(it));
     // Include the member ID, so that a replacement with the same name is not fenced.
     let id = known.iter().find(|it| it.name == member).map(|it| &it.id).filter(|_| stop);
     fenced.extend(id.map(|id| format!("{member}/{id}")));
     let fenced = fenced.join(",");
-    session.annotate(name, FENCED, Some(fenced.as_str()).filter(|it| !it.is_empty())).await?;
-    let unfence = session.command("unfence", &format!("{name} {member}"));
+    session
+        .annotate(name, FENCED_ANNOTATION, Some(fenced.as_str()).filter(|it| !it.is_empty()))
+        .await?;
+    let unfence = session.format_command("unfence", &format!("{name} {member}"));
     Ok(match stop {
         true => format!(
             "{member} will stop as soon as the cluster can tolerate it{}; its pod and volume \
              are kept. To start it again, run {unfence}\n",
-            once_resumed(&cluster)
+            paused_suffix(&cluster)
         ),
-        false => format!("{member} will start again{}\n", once_resumed(&cluster)),
+        false => format!("{member} will start again{}\n", paused_suffix(&cluster)),
     })
 }
 
 /// Returns a message suffix saying that the action is deferred, if the cluster is paused.
-fn once_resumed(cluster: &EtcdCluster) -> &'static str {
+fn paused_suffix(cluster: &EtcdCluster) -> &'static str {
     if cluster.is_paused() { ", once the cluster is resumed" } else { "" }
 }
 
 /// Finds a member by its full name (`demo-1`) or its ordinal (`1`).
-pub(crate) fn find<'a>(
+pub(crate) fn find_member<'a>(
     cluster: &str,
     member: &str,
     members: &[&'a str],
-) -> Result<&'a str, Failed> {
+) -> Result<&'a str, PluginError> {
     let full = format!("{cluster}-{member}");
     let found = members.iter().find(|it| **it == member || **it == full);
     found.copied().ok_or_else(|| {
         let has = members.join(", ");
-        Failed::Refused(format!("{cluster} has no member {member}; its members are {has}"))
+        PluginError::Refused(format!("{cluster} has no member {member}; its members are {has}"))
     })
 }
 
@@ -103,22 +105,22 @@ pub async fn restart(
     session: &Session,
     name: &str,
     member: Option<&str>,
-) -> Result<String, Failed> {
-    let cluster = session.cluster(name).await?;
+) -> Result<String, PluginError> {
+    let cluster = session.get_cluster(name).await?;
     let pods = session.api::<Pod>();
-    let found = session.pods_of(&cluster).await?;
+    let found = session.member_pods(&cluster).await?;
     let names: Vec<String> = found.iter().map(ResourceExt::name_any).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let asked = match member {
         None => names,
-        Some(member) => vec![find(name, member, &names)?],
+        Some(member) => vec![find_member(name, member, &names)?],
     };
     let patch = Patch::Merge(json!({"metadata": {"annotations": {RESTART_ANNOTATION: ""}}}));
     for pod in &asked {
-        let written = pods.patch(pod, &written_here(), &patch).await;
-        written.map_err(asking(format!("annotate pod {pod}")))?;
+        let written = pods.patch(pod, &plugin_patch_params(), &patch).await;
+        written.map_err(kube_error(format!("annotate pod {pod}")))?;
     }
-    let later = once_resumed(&cluster);
+    let later = paused_suffix(&cluster);
     Ok(match asked.as_slice() {
         [] => format!("{name} has no pods to restart\n"),
         [one] => format!("{one} will restart as soon as the cluster can tolerate it{later}\n"),

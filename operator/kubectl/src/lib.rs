@@ -27,15 +27,15 @@ use kube::{
     Api, Resource, ResourceExt,
     api::{ListParams, Patch, PatchParams},
 };
-use operator::{Backend, EtcdCluster, identity::CLUSTER_UID};
+use operator::{Backend, EtcdCluster, identity::CLUSTER_UID_LABEL};
 use serde_json::json;
 
 /// Label selector for member pods and their related objects.
-const MEMBERS: &str = "app.kubernetes.io/name=etcd";
+const MEMBER_SELECTOR: &str = "app.kubernetes.io/name=etcd";
 
 /// An error from a plugin command.
 #[derive(Debug, thiserror::Error)]
-pub enum Failed {
+pub enum PluginError {
     /// The EtcdCluster does not exist.
     #[error(
         "there is no EtcdCluster {name} in namespace {namespace}; use -n to select another \
@@ -67,13 +67,13 @@ pub enum Failed {
 }
 
 /// Returns a `map_err` closure that wraps a Kubernetes error with the name of the failed operation.
-pub(crate) fn asking(what: impl Into<String>) -> impl FnOnce(kube::Error) -> Failed {
-    move |source| Failed::Kubernetes { what: what.into(), source }
+pub(crate) fn kube_error(what: impl Into<String>) -> impl FnOnce(kube::Error) -> PluginError {
+    move |source| PluginError::Kubernetes { what: what.into(), source }
 }
 
 /// Returns a `map_err` closure that wraps a local I/O error with the name of the failed operation.
-pub(crate) fn here(what: impl Into<String>) -> impl FnOnce(io::Error) -> Failed {
-    move |source| Failed::Here { what: what.into(), source }
+pub(crate) fn io_error(what: impl Into<String>) -> impl FnOnce(io::Error) -> PluginError {
+    move |source| PluginError::Here { what: what.into(), source }
 }
 
 /// Writes a line to stderr. Unlike `eprintln!`, it does not panic if the reader has closed the pipe.
@@ -99,27 +99,27 @@ impl Session {
     ///
     /// # Errors
     /// See [`PluginError`].
-    pub async fn cluster(&self, name: &str) -> Result<EtcdCluster, Failed> {
+    pub async fn get_cluster(&self, name: &str) -> Result<EtcdCluster, PluginError> {
         let found = self.api::<EtcdCluster>().get_opt(name).await;
-        let found = found.map_err(asking(format!("read EtcdCluster {name}")))?;
-        let Some(cluster) = found else { return Err(self.no_such_cluster(name).await) };
+        let found = found.map_err(kube_error(format!("read EtcdCluster {name}")))?;
+        let Some(cluster) = found else { return Err(self.missing_cluster_error(name).await) };
         Ok(cluster)
     }
 
     /// Builds the error for a missing cluster. It lists any PVCs that a deleted cluster of that name left behind.
-    async fn no_such_cluster(&self, name: &str) -> Failed {
-        let of_cluster = format!("{MEMBERS},app.kubernetes.io/instance={name}");
+    async fn missing_cluster_error(&self, name: &str) -> PluginError {
+        let of_cluster = format!("{MEMBER_SELECTOR},app.kubernetes.io/instance={name}");
         let claims = self.api::<PersistentVolumeClaim>();
         let kept = claims.list(&ListParams::default().labels(&of_cluster)).await;
         let kept: Vec<String> =
             kept.into_iter().flat_map(|list| list.items).map(|it| it.name_any()).collect();
         if kept.is_empty() {
-            return Failed::NoSuchCluster {
+            return PluginError::NoSuchCluster {
                 namespace: self.namespace.clone(),
                 name: name.to_owned(),
             };
         }
-        Failed::Refused(format!(
+        PluginError::Refused(format!(
             "there is no EtcdCluster {name} in namespace {}, but its PVCs still exist ({}): \
              recreate the cluster to reuse them; see `kubectl etcd manual EarlierClusterKept`",
             self.namespace,
@@ -136,16 +136,18 @@ impl Session {
         name: &str,
         annotation: &str,
         value: Option<&str>,
-    ) -> Result<EtcdCluster, Failed> {
+    ) -> Result<EtcdCluster, PluginError> {
         let patch = json!({"metadata": {"annotations": {annotation: value}}});
-        let written =
-            self.api::<EtcdCluster>().patch(name, &written_here(), &Patch::Merge(patch)).await;
-        written.map_err(asking(format!("annotate EtcdCluster {name}")))
+        let written = self
+            .api::<EtcdCluster>()
+            .patch(name, &plugin_patch_params(), &Patch::Merge(patch))
+            .await;
+        written.map_err(kube_error(format!("annotate EtcdCluster {name}")))
     }
 
     /// Formats a `kubectl etcd` command for a message. It includes the namespace and any `--context`, so it can be
     /// pasted as is.
-    pub(crate) fn command(&self, verb: &str, arguments: &str) -> String {
+    pub(crate) fn format_command(&self, verb: &str, arguments: &str) -> String {
         let context = self.context.as_ref().map(|it| format!(" --context {it}"));
         let (namespace, context) = (&self.namespace, context.unwrap_or_default());
         format!("`kubectl etcd {verb} {arguments} -n {namespace}{context}`")
@@ -160,12 +162,13 @@ impl Session {
     }
 
     /// Lists the pods of a cluster's members.
-    pub(crate) async fn pods_of(&self, cluster: &EtcdCluster) -> Result<Vec<Pod>, Failed> {
+    pub(crate) async fn member_pods(&self, cluster: &EtcdCluster) -> Result<Vec<Pod>, PluginError> {
         let uid = cluster.uid().unwrap_or_default();
-        let members = ListParams::default().labels(&format!("{CLUSTER_UID}={uid},{MEMBERS}"));
+        let members =
+            ListParams::default().labels(&format!("{CLUSTER_UID_LABEL}={uid},{MEMBER_SELECTOR}"));
         let found = self.api::<Pod>().list(&members).await;
         let mut pods =
-            found.map_err(asking(format!("list the pods of {}", cluster.name_any())))?.items;
+            found.map_err(kube_error(format!("list the pods of {}", cluster.name_any())))?.items;
         // Seed pods have the members' labels.
         pods.retain(|pod| !pod.name_any().ends_with("-seed"));
         Ok(pods)
@@ -174,6 +177,6 @@ impl Session {
 
 /// Returns patch parameters with the plugin's field manager. Its name must not start with `kubectl`, because Flux
 /// removes such managers' fields.
-pub(crate) fn written_here() -> PatchParams {
+pub(crate) fn plugin_patch_params() -> PatchParams {
     PatchParams { field_manager: Some("etcd-plugin".to_owned()), ..PatchParams::default() }
 }

@@ -4,34 +4,37 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::ListParams};
-use operator::{EtcdCluster, api::DEGRADED, identity::CLUSTER_UID};
+use operator::{EtcdCluster, api::DEGRADED, identity::CLUSTER_UID_LABEL};
 use serde_json::json;
 
-use crate::{Failed, MEMBERS, Session, asking, status::attention, table::table};
+use crate::{
+    MEMBER_SELECTOR, PluginError, Session, kube_error, status::problem_conditions,
+    table::format_table,
+};
 
 /// Returns a table of the clusters in the session's namespace, or in all namespaces.
 ///
 /// # Errors
 /// Fails if the EtcdClusters cannot be listed.
-pub async fn list(session: &Session, everywhere: bool) -> Result<String, Failed> {
-    let found = clusters(session, everywhere).await?;
+pub async fn list_as_table(session: &Session, everywhere: bool) -> Result<String, PluginError> {
+    let found = list_clusters(session, everywhere).await?;
     if found.is_empty() {
         let place = if everywhere { String::new() } else { format!(" in {}", session.namespace) };
         return Ok(format!("there is no EtcdCluster{place}\n"));
     }
-    let ready = ready_pods(session, everywhere).await;
-    let mut rows: Vec<_> = found.iter().map(|it| row(it, ready.as_ref())).collect();
+    let ready = count_ready_pods(session, everywhere).await;
+    let mut rows: Vec<_> = found.iter().map(|it| cluster_row(it, ready.as_ref())).collect();
     rows.sort();
     let rows: Vec<_> = rows.into_iter().map(|(_, cells)| cells).collect();
-    Ok(table(["NAMESPACE", "NAME", "PHASE", "READY", "VERSION", "HEALTH", "MESSAGE"], &rows))
+    Ok(format_table(["NAMESPACE", "NAME", "PHASE", "READY", "VERSION", "HEALTH", "MESSAGE"], &rows))
 }
 
 /// Lists clusters as JSON: `items` has the namespace, name and status of each.
 ///
 /// # Errors
 /// See [`list_as_table`].
-pub async fn list_as_json(session: &Session, everywhere: bool) -> Result<String, Failed> {
-    let found = clusters(session, everywhere).await?;
+pub async fn list_as_json(session: &Session, everywhere: bool) -> Result<String, PluginError> {
+    let found = list_clusters(session, everywhere).await?;
     let items: Vec<_> = found
         .iter()
         .map(|it| json!({"namespace": it.namespace(), "name": it.name_any(), "status": it.status}))
@@ -39,7 +42,10 @@ pub async fn list_as_json(session: &Session, everywhere: bool) -> Result<String,
     Ok(format!("{:#}\n", json!({"items": items})))
 }
 
-async fn clusters(session: &Session, everywhere: bool) -> Result<Vec<EtcdCluster>, Failed> {
+async fn list_clusters(
+    session: &Session,
+    everywhere: bool,
+) -> Result<Vec<EtcdCluster>, PluginError> {
     let clusters: Api<EtcdCluster> = match everywhere {
         true => Api::all(session.backend.kube.clone()),
         false => Api::namespaced(session.backend.kube.clone(), &session.namespace),
@@ -48,25 +54,25 @@ async fn clusters(session: &Session, everywhere: bool) -> Result<Vec<EtcdCluster
         Err(kube::Error::Api(answer)) if answer.code == 404 => {
             let why = "the EtcdCluster CRD was not found: the operator is not installed in this \
                  Kubernetes cluster";
-            return Err(Failed::Refused(why.to_owned()));
+            return Err(PluginError::Refused(why.to_owned()));
         }
-        found => found.map_err(asking("list EtcdClusters"))?,
+        found => found.map_err(kube_error("list EtcdClusters"))?,
     };
     Ok(found.items)
 }
 
 /// Counts ready member pods by cluster UID. Returns `None` if the pods cannot be listed.
-async fn ready_pods(session: &Session, everywhere: bool) -> Option<BTreeMap<String, u32>> {
+async fn count_ready_pods(session: &Session, everywhere: bool) -> Option<BTreeMap<String, u32>> {
     let pods: Api<Pod> = match everywhere {
         true => Api::all(session.backend.kube.clone()),
         false => Api::namespaced(session.backend.kube.clone(), &session.namespace),
     };
-    let members = ListParams::default().labels(MEMBERS);
+    let members = ListParams::default().labels(MEMBER_SELECTOR);
     let mut ready: BTreeMap<String, u32> = BTreeMap::new();
     for pod in pods.list(&members).await.ok()? {
         let conditions = pod.status.iter().flat_map(|it| it.conditions.iter().flatten());
         let is_ready = conditions.into_iter().any(|it| it.type_ == "Ready" && it.status == "True");
-        if let Some(uid) = pod.labels().get(CLUSTER_UID).filter(|_| is_ready) {
+        if let Some(uid) = pod.labels().get(CLUSTER_UID_LABEL).filter(|_| is_ready) {
             *ready.entry(uid.clone()).or_default() += 1;
         }
     }
@@ -74,9 +80,12 @@ async fn ready_pods(session: &Session, everywhere: bool) -> Option<BTreeMap<Stri
 }
 
 /// Returns whether the cluster is healthy, as a sort key, and the cells of its table row.
-fn row(cluster: &EtcdCluster, ready: Option<&BTreeMap<String, u32>>) -> (bool, [String; 7]) {
+fn cluster_row(
+    cluster: &EtcdCluster,
+    ready: Option<&BTreeMap<String, u32>>,
+) -> (bool, [String; 7]) {
     let status = cluster.status.clone().unwrap_or_default();
-    let worst = attention(&status).into_iter().next();
+    let worst = problem_conditions(&status).into_iter().next();
     let (mut is_well, health) =
         (worst.is_none(), status.conditions.iter().find(|it| it.type_ == DEGRADED));
     let (mut reason, mut message) = match worst.or(health) {

@@ -10,16 +10,16 @@ use std::{
 
 use clap::Parser;
 use kubectl_etcd::{
-    Failed, Session,
+    PluginError, Session,
     approve::approve_with_confirmation,
     backup,
     connect::connect,
     hands_off, list, manual, members, print_to_stderr, report,
     restore::{DEFAULT_TIMEOUT, restore_with_timeout},
-    shell::{Way, shell},
+    shell::{ShellOptions, run_shell},
     status,
 };
-use operator::causes::chain;
+use operator::causes::error_chain;
 
 use flags::{Cli, Command};
 
@@ -28,19 +28,19 @@ async fn main() -> ExitCode {
     match run(Cli::parse()).await {
         Ok(code) => code,
         // The reader closed the pipe, as `head` does.
-        Err(Failed::Here { source, .. }) if source.kind() == ErrorKind::BrokenPipe => {
+        Err(PluginError::Here { source, .. }) if source.kind() == ErrorKind::BrokenPipe => {
             ExitCode::SUCCESS
         }
         Err(failure) => {
-            print_to_stderr(&format!("error: {}", chain(&failure)));
+            print_to_stderr(&format!("error: {}", error_chain(&failure)));
             ExitCode::FAILURE
         }
     }
 }
 
-async fn run(cli: Cli) -> Result<ExitCode, Failed> {
+async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
     if let Command::Manual { reason } = &cli.command {
-        return print(&manual::addressed(manual::section(reason)?));
+        return print_to_stdout(&manual::with_absolute_links(manual::find_section(reason)?));
     }
     let session = &connect(cli.place.into()).await?;
     let text = match cli.command {
@@ -48,19 +48,20 @@ async fn run(cli: Cli) -> Result<ExitCode, Failed> {
             list::list_as_json(session, all_namespaces).await?
         }
         Command::Status { name: None, all_namespaces, .. } => {
-            list::list(session, all_namespaces).await?
+            list::list_as_table(session, all_namespaces).await?
         }
         Command::Status { name: Some(name), output: Some(_), .. } => {
-            status::one_as_json(session, &name).await?
+            status::cluster_status_as_json(session, &name).await?
         }
-        Command::Status { name: Some(name), .. } => status::one(session, &name).await?,
-        Command::Members { name } => members::members(session, &name).await?,
+        Command::Status { name: Some(name), .. } => status::cluster_status(session, &name).await?,
+        Command::Members { name } => members::list_members(session, &name).await?,
         Command::Approve { name, word, yes } => {
-            let (word, confirm) = (word.as_deref(), |what: &str| yes || is_sure(what));
+            let (word, confirm) =
+                (word.as_deref(), |what: &str| yes || prompt_for_confirmation(what));
             approve_with_confirmation(session, &name, word, confirm, print_to_stderr).await?
         }
         Command::Restore { name, backup, yes, timeout } => {
-            let confirm = |what: &str| yes || is_sure(what);
+            let confirm = |what: &str| yes || prompt_for_confirmation(what);
             let timeout = timeout.map_or(Some(DEFAULT_TIMEOUT), |it| it.0);
             restore_with_timeout(session, &name, &backup, confirm, timeout, print_to_stderr).await?
         }
@@ -73,26 +74,26 @@ async fn run(cli: Cli) -> Result<ExitCode, Failed> {
         }
         Command::Pause { name } => hands_off::pause(session, &name).await?,
         Command::Resume { name } => hands_off::resume(session, &name).await?,
-        Command::Manual { reason } => manual::addressed(manual::section(&reason)?),
+        Command::Manual { reason } => manual::with_absolute_links(manual::find_section(&reason)?),
         Command::Backup { name } => {
             backup::backup(session, &name, &mut io::stdout()).await?;
             String::new()
         }
         Command::Report { name, output } => {
-            write_report(report::report(session, &name).await?, session, &name, output)?
+            write_report(report::build_report(session, &name).await?, session, &name, output)?
         }
         Command::Shell { name, user, member, command } => {
-            let way = Way { user, member };
-            let ended = shell(session, &name, &way, &command).await?;
+            let way = ShellOptions { user, member };
+            let ended = run_shell(session, &name, &way, &command).await?;
             let code = ended.code().and_then(|code| u8::try_from(code).ok());
             return Ok(code.map_or(ExitCode::FAILURE, ExitCode::from));
         }
     };
-    print(text.trim_end())
+    print_to_stdout(text.trim_end())
 }
 
 /// Prompts for confirmation on the terminal. Returns `false` if stdin is not a terminal.
-fn is_sure(what: &str) -> bool {
+fn prompt_for_confirmation(what: &str) -> bool {
     if !io::stdin().is_terminal() {
         print_to_stderr(what);
         return false;
@@ -105,9 +106,9 @@ fn is_sure(what: &str) -> bool {
     read.is_ok() && ["y", "yes"].contains(&answer.trim().to_lowercase().as_str())
 }
 
-fn print(text: &str) -> Result<ExitCode, Failed> {
+fn print_to_stdout(text: &str) -> Result<ExitCode, PluginError> {
     let written = if text.is_empty() { Ok(()) } else { writeln!(io::stdout(), "{text}") };
-    let failed = |source| Failed::Here { what: "print".to_owned(), source };
+    let failed = |source| PluginError::Here { what: "print".to_owned(), source };
     written.map(|()| ExitCode::SUCCESS).map_err(failed)
 }
 
@@ -116,7 +117,7 @@ fn write_report(
     session: &Session,
     name: &str,
     output: Option<PathBuf>,
-) -> Result<String, Failed> {
+) -> Result<String, PluginError> {
     let file = output.unwrap_or_else(|| {
         let now = session.backend.clock.now().strftime("%Y%m%d-%H%M%S");
         PathBuf::from(format!("etcd-report-{}-{name}-{now}.txt", session.namespace))
@@ -124,7 +125,7 @@ fn write_report(
     if file.as_os_str() == "-" {
         return Ok(text);
     }
-    let failed = |source| Failed::Here { what: format!("write {}", file.display()), source };
+    let failed = |source| PluginError::Here { what: format!("write {}", file.display()), source };
     std::fs::write(&file, text).map_err(failed)?;
     Ok(format!(
         "wrote the objects, events and logs of {name} to {}, without Secrets. Review the file \

@@ -10,14 +10,14 @@ use std::fmt::Write;
 
 use kube::ResourceExt;
 
-use crate::{Failed, Session, status};
+use crate::{PluginError, Session, status};
 
 /// Builds the diagnostic report for the named cluster.
 ///
 /// # Errors
 /// Fails if the cluster cannot be read. Other read errors are included in the report.
-pub async fn report(session: &Session, name: &str) -> Result<String, Failed> {
-    let cluster = session.cluster(name).await?;
+pub async fn build_report(session: &Session, name: &str) -> Result<String, PluginError> {
+    let cluster = session.get_cluster(name).await?;
     let server = session.backend.kube.apiserver_version().await;
     let server = server.map_or_else(|failure| failure.to_string(), |it| it.git_version);
     let mut text = format!(
@@ -26,19 +26,20 @@ pub async fn report(session: &Session, name: &str) -> Result<String, Failed> {
         session.backend.clock.now().strftime("%FT%TZ"),
         env!("CARGO_PKG_VERSION"),
     );
-    head(&mut text, "status");
-    text += &status::one(session, name).await?;
-    for (title, part) in objects::of(session, &cluster).await {
-        head(&mut text, &title);
+    write_heading(&mut text, "status");
+    text += &status::cluster_status(session, name).await?;
+    for (title, part) in objects::collect_objects(session, &cluster).await {
+        write_heading(&mut text, &title);
         text += &part;
     }
-    for (title, part) in logs::of(session, &cluster.uid().unwrap_or_default(), name).await {
-        head(&mut text, &title);
+    for (title, part) in logs::collect_logs(session, &cluster.uid().unwrap_or_default(), name).await
+    {
+        write_heading(&mut text, &title);
         text += &part;
     }
     Ok(text)
 }
 
-fn head(text: &mut String, title: &str) {
+fn write_heading(text: &mut String, title: &str) {
     let _ = write!(text, "\n==== {title} ====\n");
 }

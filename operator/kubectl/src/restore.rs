@@ -9,18 +9,18 @@ use std::time::Duration;
 
 use operator::{
     EtcdCluster,
-    agent::WANTS_IDENTITY,
+    agent::MISSING_IDENTITY_MESSAGE,
     api::{BackupPhase, EtcdBackup},
-    moment::{Moment, NoMoment},
+    moment::{InvalidRestoreTarget, RestoreTarget},
 };
 
-use crate::{Failed, Session, asking};
+use crate::{PluginError, Session, kube_error};
 
 /// Default time to wait for the operator to accept or reject a restore. The operator backs up the current data first.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The restore target that selects the highest revision in the backup store.
-const LATEST: &str = "@latest";
+const LATEST_TARGET: &str = "@latest";
 
 /// Calls [`restore_with_timeout`] with [`DEFAULT_TIMEOUT`] and without progress messages.
 ///
@@ -31,7 +31,7 @@ pub async fn restore(
     name: &str,
     backup: &str,
     is_sure: impl FnOnce(&str) -> bool,
-) -> Result<String, Failed> {
+) -> Result<String, PluginError> {
     restore_with_timeout(session, name, backup, is_sure, Some(DEFAULT_TIMEOUT), |_| {}).await
 }
 
@@ -48,19 +48,19 @@ pub async fn restore_with_timeout(
     is_sure: impl FnOnce(&str) -> bool,
     timeout: Option<Duration>,
     mut progress: impl FnMut(&str),
-) -> Result<String, Failed> {
-    let cluster = session.cluster(name).await?;
+) -> Result<String, PluginError> {
+    let cluster = session.get_cluster(name).await?;
     let to = match backup.strip_prefix('@') {
-        Some(_) if backup == LATEST => to_latest(&cluster)?,
-        Some(moment) => to_moment(&cluster, moment)?,
-        None => to_backup(session, &cluster, backup).await?,
+        Some(_) if backup == LATEST_TARGET => check_latest_target(&cluster)?,
+        Some(moment) => check_point_in_time_target(&cluster, moment)?,
+        None => check_backup_target(session, &cluster, backup).await?,
     };
     if cluster.is_paused() {
-        let resume = session.command("resume", name);
-        return Err(Failed::Refused(format!("{name} is paused: run {resume} first")));
+        let resume = session.format_command("resume", name);
+        return Err(PluginError::Refused(format!("{name} is paused: run {resume} first")));
     }
     let id = cluster.status.as_ref().and_then(|it| it.cluster_id.as_ref()).ok_or_else(|| {
-        Failed::Refused(format!(
+        PluginError::Refused(format!(
             "{name} has not been bootstrapped yet: name the backup in \
              spec.bootstrap.restore.backupRef"
         ))
@@ -71,61 +71,63 @@ pub async fn restore_with_timeout(
         session.namespace
     );
     if !is_sure(&question) {
-        return Err(Failed::Refused(
+        return Err(PluginError::Refused(
             "nothing was changed; confirm at the prompt, or pass --yes".to_owned(),
         ));
     }
     let value = format!("{id}/{backup}");
     request::submit_and_wait(session, &cluster, &value, timeout, &mut progress).await?;
-    let status = session.command("status", name);
+    let status = session.format_command("status", name);
     Ok(format!(
         "the operator accepted the restore of {name}. {status} shows its progress; to undo it, restore the backup that the operator made first\n"
     ))
 }
 
-fn to_latest(cluster: &EtcdCluster) -> Result<String, Failed> {
+fn check_latest_target(cluster: &EtcdCluster) -> Result<String, PluginError> {
     if cluster.spec.backup.is_none() {
         let why = "@latest needs a backup store: set spec.backup.store, or name an EtcdBackup";
-        return Err(Failed::Refused(why.to_owned()));
+        return Err(PluginError::Refused(why.to_owned()));
     }
     check_decryption_key(cluster)?;
     Ok(" will be restored to the highest revision in the backup store".to_owned())
 }
 
-fn check_decryption_key(cluster: &EtcdCluster) -> Result<(), Failed> {
+fn check_decryption_key(cluster: &EtcdCluster) -> Result<(), PluginError> {
     let options = cluster.spec.backup.as_ref();
     if options.is_some_and(|it| it.encryption.is_some() && it.identity_secret_ref.is_none()) {
-        let why = format!("the stored backup {WANTS_IDENTITY} spec.backup.identitySecretRef");
-        return Err(Failed::Refused(why));
+        let why =
+            format!("the stored backup {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef");
+        return Err(PluginError::Refused(why));
     }
     Ok(())
 }
 
-fn to_moment(cluster: &EtcdCluster, moment: &str) -> Result<String, Failed> {
-    let moment: Moment = moment.parse().map_err(|it: NoMoment| Failed::Refused(it.to_string()))?;
+fn check_point_in_time_target(cluster: &EtcdCluster, moment: &str) -> Result<String, PluginError> {
+    let moment: RestoreTarget =
+        moment.parse().map_err(|it: InvalidRestoreTarget| PluginError::Refused(it.to_string()))?;
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
     if status.is_none_or(|it| it.continuous.is_none()) {
         let why = "point-in-time recovery needs spec.backup.continuous, which is not set: name an \
              EtcdBackup or @latest";
-        return Err(Failed::Refused(why.to_owned()));
+        return Err(PluginError::Refused(why.to_owned()));
     }
     check_decryption_key(cluster)?;
     Ok(match moment {
-        Moment::Revision(revision) => format!(" will be restored to revision {revision}"),
-        Moment::Time(time) => format!(" will be restored to {time}"),
+        RestoreTarget::Revision(revision) => format!(" will be restored to revision {revision}"),
+        RestoreTarget::Time(time) => format!(" will be restored to {time}"),
     })
 }
 
-async fn to_backup(
+async fn check_backup_target(
     session: &Session,
     cluster: &EtcdCluster,
     backup: &str,
-) -> Result<String, Failed> {
+) -> Result<String, PluginError> {
     let backups = session.api::<EtcdBackup>();
     let found = backups.get_opt(backup).await;
-    let found = found.map_err(asking(format!("read EtcdBackup {backup}")))?;
+    let found = found.map_err(kube_error(format!("read EtcdBackup {backup}")))?;
     let found = found.ok_or_else(|| {
-        Failed::Refused(format!(
+        PluginError::Refused(format!(
             "there is no EtcdBackup {backup}: `kubectl get etcdbackups -n {}` lists them",
             session.namespace
         ))
@@ -137,12 +139,13 @@ async fn to_backup(
     if status.phase != BackupPhase::Completed {
         let (phase, why) = (format!("{:?}", status.phase), status.message.unwrap_or_default());
         let why = format!("EtcdBackup {backup} is not complete ({phase}) {why}");
-        return Err(Failed::Refused(why));
+        return Err(PluginError::Refused(why));
     }
     let options = cluster.spec.backup.as_ref();
     if status.is_encrypted() && options.is_none_or(|it| it.identity_secret_ref.is_none()) {
-        let why = format!("EtcdBackup {backup} {WANTS_IDENTITY} spec.backup.identitySecretRef");
-        return Err(Failed::Refused(why));
+        let why =
+            format!("EtcdBackup {backup} {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef");
+        return Err(PluginError::Refused(why));
     }
     let made = status.completed.map(|it| it.0.to_string()).unwrap_or_default();
     let revision = status.revision.unwrap_or_default();

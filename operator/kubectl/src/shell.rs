@@ -18,11 +18,11 @@ use tokio::{
     signal::unix::{SignalKind, signal},
 };
 
-use crate::{Failed, Session, asking, here, print_to_stderr};
+use crate::{PluginError, Session, io_error, kube_error, print_to_stderr};
 
 /// The etcd user and member that the shell connects with.
 #[derive(Clone, Debug, Default)]
-pub struct Way {
+pub struct ShellOptions {
     /// The etcd user: `root` or the name of an EtcdUser. `None` uses the shared client certificate.
     pub user: Option<String>,
     /// Name or ordinal of the only member to connect to. `None` connects to all members.
@@ -33,16 +33,16 @@ pub struct Way {
 ///
 /// # Errors
 /// Fails if no member is running, the certificate cannot be read, or the command cannot be started.
-pub async fn shell(
+pub async fn run_shell(
     session: &Session,
     name: &str,
-    way: &Way,
+    way: &ShellOptions,
     command: &[String],
-) -> Result<ExitStatus, Failed> {
-    let cluster = session.cluster(name).await?;
+) -> Result<ExitStatus, PluginError> {
+    let cluster = session.get_cluster(name).await?;
     let uses_tls = cluster.status.as_ref().is_some_and(|it| it.tls.is_some());
     let scheme = if uses_tls { "https" } else { "http" };
-    let ports = ports::open(session, &cluster, way.member.as_deref()).await?;
+    let ports = ports::open_local_ports(session, &cluster, way.member.as_deref()).await?;
     let endpoints = ports.iter().map(|port| format!("{scheme}://127.0.0.1:{port}"));
     let endpoints = endpoints.collect::<Vec<_>>().join(",");
     let own_shell = std::env::var("SHELL").unwrap_or_else(|_| "/bin/sh".to_owned());
@@ -56,13 +56,13 @@ pub async fn shell(
         }
     }
     process.env("ETCDCTL_ENDPOINTS", &endpoints);
-    let folder =
-        tempfile::tempdir().map_err(here("create a temporary directory for the certificate"))?;
+    let folder = tempfile::tempdir()
+        .map_err(io_error("create a temporary directory for the certificate"))?;
     if uses_tls {
-        bring_certificate(session, name, way.user.as_deref(), folder.path(), &mut process).await?;
+        write_tls_files(session, name, way.user.as_deref(), folder.path(), &mut process).await?;
     }
     if command.is_empty() {
-        keeps_variables(&own_shell, &endpoints).await?;
+        check_shell_keeps_endpoints(&own_shell, &endpoints).await?;
         print_to_stderr(&format!(
             "etcdctl connects to {name} in {} until you exit this shell. Try: etcdctl endpoint \
              status -w table",
@@ -75,18 +75,21 @@ pub async fn shell(
             .to_owned(),
         other => format!("run {other}"),
     };
-    until_it_ends(process, what).await
+    run_ignoring_signals(process, what).await
 }
 
 /// Runs the process to completion, ignoring signals. Exiting on Ctrl-C would leave the private key on disk.
-async fn until_it_ends(mut process: Command, what: String) -> Result<ExitStatus, Failed> {
+async fn run_ignoring_signals(
+    mut process: Command,
+    what: String,
+) -> Result<ExitStatus, PluginError> {
     let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
     let mut signals: Vec<_> = kinds.into_iter().filter_map(|kind| signal(kind).ok()).collect();
-    let mut process = process.spawn().map_err(here(what))?;
+    let mut process = process.spawn().map_err(io_error(what))?;
     loop {
         let signalled = select_all(signals.iter_mut().map(|it| Box::pin(it.recv())));
         tokio::select! {
-            ended = process.wait() => return ended.map_err(here("wait for the command")),
+            ended = process.wait() => return ended.map_err(io_error("wait for the command")),
             _ = signalled => {}
         }
     }
@@ -94,19 +97,19 @@ async fn until_it_ends(mut process: Command, what: String) -> Result<ExitStatus,
 
 /// Checks that the shell's startup files do not override `ETCDCTL_ENDPOINTS`, which would send `etcdctl del` to another
 /// cluster.
-async fn keeps_variables(shell: &str, endpoints: &str) -> Result<(), Failed> {
+async fn check_shell_keeps_endpoints(shell: &str, endpoints: &str) -> Result<(), PluginError> {
     let mut probe = Command::new(shell);
     probe
         .args(["-ic", "printf '\\n%s' \"$ETCDCTL_ENDPOINTS\""])
         .env("ETCDCTL_ENDPOINTS", endpoints);
     let said = probe.stdin(Stdio::null()).stderr(Stdio::null()).output().await;
-    let said = said.map_err(here(format!("run {shell}")))?.stdout;
+    let said = said.map_err(io_error(format!("run {shell}")))?.stdout;
     let said = String::from_utf8_lossy(&said);
     let has = said.lines().last().unwrap_or_default();
     if has == endpoints {
         return Ok(());
     }
-    Err(Failed::Refused(format!(
+    Err(PluginError::Refused(format!(
         "{shell} sets ETCDCTL_ENDPOINTS to {has:?} at startup, so etcdctl would connect to \
          another cluster: pass the command directly, as in `kubectl etcd shell NAME -- etcdctl \
          get / --prefix`"
@@ -114,13 +117,13 @@ async fn keeps_variables(shell: &str, endpoints: &str) -> Result<(), Failed> {
 }
 
 /// Writes the CA, client certificate and key to `folder`, and points the `ETCDCTL_*` variables at them.
-async fn bring_certificate(
+async fn write_tls_files(
     session: &Session,
     name: &str,
     user: Option<&str>,
     folder: &Path,
     process: &mut Command,
-) -> Result<(), Failed> {
+) -> Result<(), PluginError> {
     let (secret, certificate, key) = match user {
         None => (format!("{name}-client-tls"), "tls.crt", "tls.key"),
         Some("root") => (format!("{name}-tls"), "operator.crt", "operator.key"),
@@ -128,18 +131,18 @@ async fn bring_certificate(
     };
     let secrets = session.api::<Secret>();
     let found = secrets.get(&secret).await;
-    let data = found.map_err(asking(format!("read Secret {secret}")))?.data.unwrap_or_default();
+    let data = found.map_err(kube_error(format!("read Secret {secret}")))?.data.unwrap_or_default();
     let variables =
         [("ETCDCTL_CACERT", "ca.crt"), ("ETCDCTL_CERT", certificate), ("ETCDCTL_KEY", key)];
     for (variable, key) in variables {
-        let missing = || Failed::Refused(format!("Secret {secret} has no {key}"));
+        let missing = || PluginError::Refused(format!("Secret {secret} has no {key}"));
         let content = &data.get(key).ok_or_else(missing)?.0;
         let file = folder.join(key);
         // Only the current user can access the directory.
-        fs::write(&file, content).map_err(here(format!("write {}", file.display())))?;
+        fs::write(&file, content).map_err(io_error(format!("write {}", file.display())))?;
         process.env(variable, file);
     }
-    if !is_known_here(session, name).await {
+    if !certificate_covers_loopback(session, name).await {
         // The API server connects directly to the pod, so the name in the certificate does not matter.
         process.env("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", "true");
     }
@@ -147,11 +150,12 @@ async fn bring_certificate(
 }
 
 /// Whether the members' server certificate is valid for 127.0.0.1. A user-supplied certificate may not be.
-async fn is_known_here(session: &Session, name: &str) -> bool {
+async fn certificate_covers_loopback(session: &Session, name: &str) -> bool {
     let secrets = session.api::<Secret>();
     let Ok(secret) = secrets.get(&format!("{name}-tls")).await else { return true };
     let data = secret.data.unwrap_or_default();
     let text = |key: &str| data.get(key).map(|it| String::from_utf8_lossy(&it.0).into_owned());
     let (Some(shown), Some(authority)) = (text("tls.crt"), text("ca.crt")) else { return true };
-    TlsClient::of_server(&[authority], None, &shown, &["127.0.0.1".to_owned()]).is_ok()
+    TlsClient::from_server_certificate(&[authority], None, &shown, &["127.0.0.1".to_owned()])
+        .is_ok()
 }

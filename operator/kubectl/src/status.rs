@@ -10,19 +10,19 @@ use kube::{ResourceExt, api::ListParams};
 use operator::{
     EtcdCluster,
     api::{DEGRADED, EtcdClusterStatus, PROGRESSING, READY},
-    causes::chain,
+    causes::error_chain,
     explain::{Explanation, explain},
 };
 use serde_json::json;
 
-use crate::{Failed, Session, manual, members};
+use crate::{PluginError, Session, manual, members};
 
 /// Maximum number of warning events to show. Further ones tend to be repeats.
-const WARNINGS: usize = 5;
+const MAX_WARNING_EVENTS: usize = 5;
 
 /// Returns the conditions that need attention, most severe first and without duplicate messages.
 #[must_use]
-pub fn attention(status: &EtcdClusterStatus) -> Vec<&Condition> {
+pub fn problem_conditions(status: &EtcdClusterStatus) -> Vec<&Condition> {
     let mut found: Vec<&Condition> = Vec::new();
     let order = |it: &&Condition| match it.type_.as_str() {
         PROGRESSING => 2,
@@ -53,12 +53,12 @@ fn needs_attention(condition: &Condition) -> bool {
 ///
 /// # Errors
 /// See [`cluster_status`].
-pub async fn one_as_json(session: &Session, name: &str) -> Result<String, Failed> {
-    let cluster = session.cluster(name).await?;
+pub async fn cluster_status_as_json(session: &Session, name: &str) -> Result<String, PluginError> {
+    let cluster = session.get_cluster(name).await?;
     let looked = explain(&session.backend, &session.domain, &session.namespace, name).await;
     let (seen, failed) = match looked {
         Ok(seen) => (Some(seen), None),
-        Err(failure) => (None, Some(chain(&failure))),
+        Err(failure) => (None, Some(error_chain(&failure))),
     };
     let told = json!({"status": cluster.status, "explanation": seen, "notExplained": failed});
     Ok(format!("{told:#}\n"))
@@ -68,28 +68,32 @@ pub async fn one_as_json(session: &Session, name: &str) -> Result<String, Failed
 ///
 /// # Errors
 /// Fails if the cluster does not exist or cannot be read.
-pub async fn one(session: &Session, name: &str) -> Result<String, Failed> {
-    let cluster = session.cluster(name).await?;
+pub async fn cluster_status(session: &Session, name: &str) -> Result<String, PluginError> {
+    let cluster = session.get_cluster(name).await?;
     let status = cluster.status.clone().unwrap_or_default();
-    let attention = attention(&status);
-    let mut text = conditions(&status, &attention, session.backend.clock.now());
-    let offers = crate::approve::offers(&status);
+    let attention = problem_conditions(&status);
+    let mut text = format_conditions(&status, &attention, session.backend.clock.now());
+    let offers = crate::approve::pending_approvals(&status);
     if !offers.is_empty() {
         text += "Pending approvals\n";
         for offer in offers {
-            let approve = session.command("approve", &format!("{name} {}", offer.word));
+            let approve = session.format_command("approve", &format!("{name} {}", offer.word));
             let _ = writeln!(text, "  {approve}");
         }
         text.push('\n');
     }
-    text += &looked_at(session, &cluster).await;
+    text += &describe_members(session, &cluster).await;
     if !attention.is_empty() {
-        text += &warnings(session, name).await;
+        text += &format_warning_events(session, name).await;
     }
     Ok(text)
 }
 
-fn conditions(status: &EtcdClusterStatus, attention: &[&Condition], now: Timestamp) -> String {
+fn format_conditions(
+    status: &EtcdClusterStatus,
+    attention: &[&Condition],
+    now: Timestamp,
+) -> String {
     let mut text = String::new();
     let paused = status.conditions.iter().find(|it| it.reason == "Paused" && it.status == "False");
     if let Some(paused) = paused {
@@ -102,10 +106,10 @@ fn conditions(status: &EtcdClusterStatus, attention: &[&Condition], now: Timesta
         let _ = writeln!(text, "{health}\n");
     }
     for it in attention {
-        let since = age(now.duration_since(it.last_transition_time.0));
+        let since = format_age(now.duration_since(it.last_transition_time.0));
         let _ = writeln!(text, "{} ({} is {} for {since})", it.reason, it.type_, it.status);
         let _ = writeln!(text, "  {}", it.message);
-        if manual::tells_of(&it.reason) {
+        if manual::has_section(&it.reason) {
             let _ = writeln!(text, "  more: kubectl etcd manual {}", it.reason);
         }
         text.push('\n');
@@ -114,7 +118,7 @@ fn conditions(status: &EtcdClusterStatus, attention: &[&Condition], now: Timesta
 }
 
 /// Formats a duration in its two largest units, such as `2 h 5 min`.
-pub(crate) fn age(time: SignedDuration) -> String {
+pub(crate) fn format_age(time: SignedDuration) -> String {
     let seconds = time.as_secs().max(0);
     let units = [(86400, "d"), (3600, "h"), (60, "min"), (1, "s")];
     let first = units.iter().position(|(size, _)| seconds >= *size).unwrap_or(units.len() - 1);
@@ -130,12 +134,12 @@ pub(crate) fn age(time: SignedDuration) -> String {
 
 /// Queries the members with [`explain`]. Falls back to the members in the status if that fails, for example for lack of
 /// permissions.
-async fn looked_at(session: &Session, cluster: &EtcdCluster) -> String {
+async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
     let name = cluster.name_any();
     let looked = explain(&session.backend, &session.domain, &session.namespace, &name).await;
     let why = match &looked {
-        Ok(seen) => unreached(seen).map(str::to_owned),
-        Err(failure) => Some(chain(failure)),
+        Ok(seen) => unreachable_reason(seen).map(str::to_owned),
+        Err(failure) => Some(error_chain(failure)),
     };
     match (looked, why) {
         (Ok(seen), None) => seen.to_string(),
@@ -143,44 +147,48 @@ async fn looked_at(session: &Session, cluster: &EtcdCluster) -> String {
             "Showing the members as last seen by the operator, because they could not be \
              queried: {}\n{}",
             why.unwrap_or_default(),
-            members::of(session, cluster).await
+            members::format_member_table(session, cluster).await
         ),
     }
 }
 
 /// Returns the error if no running member responds. The port forward may be at fault, so this says nothing about their
 /// health.
-fn unreached(seen: &Explanation) -> Option<&str> {
+fn unreachable_reason(seen: &Explanation) -> Option<&str> {
     let mut running = seen.members.iter().filter(|it| it.pod.starts_with("runs")).peekable();
     let first = running.peek()?.says.as_str();
     running.all(|it| it.says.starts_with("unknown")).then_some(first)
 }
 
 /// Formats the most recent warning events for the cluster, its pods and its PVCs.
-async fn warnings(session: &Session, name: &str) -> String {
+async fn format_warning_events(session: &Session, name: &str) -> String {
     let events = session.api::<Event>();
     let Ok(list) = events.list(&ListParams::default().fields("type=Warning")).await else {
         return String::new();
     };
-    let mut about: Vec<Event> =
-        list.items.into_iter().filter(|it| is_about(object_of(it), name)).collect();
-    about.sort_by_key(seen_at);
+    let mut about: Vec<Event> = list
+        .items
+        .into_iter()
+        .filter(|it| belongs_to_cluster(involved_object_name(it), name))
+        .collect();
+    about.sort_by_key(event_timestamp);
     let mut text = String::new();
-    for event in about.iter().rev().take(WARNINGS) {
-        let ago = seen_at(event).map(|at| age(session.backend.clock.now().duration_since(at)));
-        let object = object_of(event);
+    for event in about.iter().rev().take(MAX_WARNING_EVENTS) {
+        let ago = event_timestamp(event)
+            .map(|at| format_age(session.backend.clock.now().duration_since(at)));
+        let object = involved_object_name(event);
         let message = event.message.as_deref().unwrap_or_default().trim();
         let _ = writeln!(text, "warning     {object}, {} ago: {message}", ago.unwrap_or_default());
     }
     text
 }
 
-fn object_of(event: &Event) -> &str {
+fn involved_object_name(event: &Event) -> &str {
     event.involved_object.name.as_deref().unwrap_or_default()
 }
 
 /// Whether `object` is the name of the cluster, one of its pods or one of its PVCs.
-pub(crate) fn is_about(object: &str, cluster: &str) -> bool {
+pub(crate) fn belongs_to_cluster(object: &str, cluster: &str) -> bool {
     let is_member = |rest: &str| {
         let ordinal = rest.rsplit('-').next().unwrap_or_default();
         rest.starts_with('-')
@@ -195,7 +203,7 @@ pub(crate) fn is_about(object: &str, cluster: &str) -> bool {
         })
 }
 
-fn seen_at(event: &Event) -> Option<Timestamp> {
+fn event_timestamp(event: &Event) -> Option<Timestamp> {
     let repeated = event.last_timestamp.as_ref().map(|it| it.0);
     repeated.or_else(|| event.event_time.as_ref().map(|it| it.0))
 }

@@ -1,7 +1,7 @@
 //! Formats tables in the style of kubectl.
 
 /// Formats a table with three spaces between columns and no trailing whitespace.
-pub(crate) fn table<const N: usize>(head: [&str; N], rows: &[[String; N]]) -> String {
+pub(crate) fn format_table<const N: usize>(head: [&str; N], rows: &[[String; N]]) -> String {
     let mut widths = head.map(|name| name.chars().count());
     for row in rows {
         for (width, cell) in widths.iter_mut().zip(row) {
@@ -18,13 +18,13 @@ pub(crate) fn table<const N: usize>(head: [&str; N], rows: &[[String; N]]) -> St
 
 #[cfg(test)]
 mod tests {
-    use super::table;
+    use super::format_table;
 
     #[test]
     fn columns_are_as_wide_as_their_widest_cell() {
         let rows =
             [["demo".to_owned(), "1".to_owned()], ["ä-much-longer".to_owned(), String::new()]];
         let expected = "NAME            SIZE\ndemo            1\nä-much-longer\n";
-        assert_eq!(table(["NAME", "SIZE"], &rows), expected);
+        assert_eq!(format_table(["NAME", "SIZE"], &rows), expected);
     }
 }

@@ -15,7 +15,7 @@ use hyper::{
 };
 use hyper_util::rt::TokioIo;
 use kube::{Api, Client, Config};
-use kubectl_etcd::forward::Forward;
+use kubectl_etcd::forward::PortForwarder;
 use operator::Dial;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -27,17 +27,18 @@ use tokio_tungstenite::{
 };
 
 /// A running member pod, and a finished job pod that had the same IP address.
-const PODS: &str = r#"{"kind":"PodList","apiVersion":"v1","metadata":{},"items":[
+const POD_LIST: &str = r#"{"kind":"PodList","apiVersion":"v1","metadata":{},"items":[
     {"metadata":{"name":"demo-0"},"status":{"phase":"Running","podIP":"10.0.0.7"}},
     {"metadata":{"name":"report-xyz"},"status":{"phase":"Succeeded","podIP":"10.0.0.7"}}]}"#;
 
 /// The HTTP response that the pod sends to every request.
-const PAGE: &str = "HTTP/1.1 200 OK\r\ncontent-length: 8\r\nconnection: close\r\n\r\nit leads";
+const HTTP_RESPONSE: &str =
+    "HTTP/1.1 200 OK\r\ncontent-length: 8\r\nconnection: close\r\n\r\nit leads";
 
-async fn answer(mut request: Request<Incoming>) -> http::Result<Response<Full<Bytes>>> {
+async fn handle_request(mut request: Request<Incoming>) -> http::Result<Response<Full<Bytes>>> {
     let uri = request.uri().to_string();
     if !uri.contains("/portforward") {
-        return Ok(Response::new(Full::from(PODS)));
+        return Ok(Response::new(Full::from(POD_LIST)));
     }
     let port: u16 = uri.rsplit('=').next().and_then(|it| it.parse().ok()).expect("a port");
     let key =
@@ -75,35 +76,35 @@ where
     }
     while let Some(Ok(message)) = socket.next().await {
         if message.into_data().ends_with(b"\r\n\r\n") {
-            let page = [&[0], PAGE.as_bytes()].concat();
+            let page = [&[0], HTTP_RESPONSE.as_bytes()].concat();
             socket.send(Message::binary(page)).await.expect("a client");
         }
     }
 }
 
 /// Starts the mock API server on loopback and returns a forwarder for its pods.
-async fn forward() -> io::Result<Forward> {
+async fn start_mock_forwarder() -> io::Result<PortForwarder> {
     let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
     let address = listener.local_addr()?;
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let serves =
-                http1::Builder::new().serve_connection(TokioIo::new(stream), service_fn(answer));
+            let serves = http1::Builder::new()
+                .serve_connection(TokioIo::new(stream), service_fn(handle_request));
             tokio::spawn(serves.with_upgrades());
         }
     });
     let config = Config::new(format!("http://{address}").parse().expect("a URL"));
     let client = Client::try_from(config).expect("a client");
-    Ok(Forward::new(Api::namespaced(client, "shop")))
+    Ok(PortForwarder::new(Api::namespaced(client, "shop")))
 }
 
 #[tokio::test]
-async fn a_page_of_a_member_is_read_by_the_address_of_its_pod() {
-    let forward = forward().await.expect("a server");
+async fn http_get_reaches_a_member_by_pod_ip() {
+    let forward = start_mock_forwarder().await.expect("a server");
     let page = forward.page("10.0.0.7", 2381, "/metrics").await;
     assert_eq!(page.expect("a page"), "it leads");
     let stranger = forward.page("10.0.0.8", 2381, "/metrics").await;
-    let stranger = operator::causes::chain(&stranger.expect_err("an unknown address"));
+    let stranger = operator::causes::error_chain(&stranger.expect_err("an unknown address"));
     assert!(
         stranger.contains("no member of this namespace has the address 10.0.0.8"),
         "{stranger}"
@@ -112,18 +113,18 @@ async fn a_page_of_a_member_is_read_by_the_address_of_its_pod() {
 
 #[tokio::test]
 async fn a_stream_carries_bytes_both_ways() {
-    let forward = forward().await.expect("a server");
-    let mut stream = forward.to_pod("demo-0", 2381).await.expect("a stream");
+    let forward = start_mock_forwarder().await.expect("a server");
+    let mut stream = forward.connect_to_pod("demo-0", 2381).await.expect("a stream");
     stream.write_all(b"GET / HTTP/1.1\r\n\r\n").await.expect("it takes them");
-    let mut answer = vec![0; PAGE.len()];
+    let mut answer = vec![0; HTTP_RESPONSE.len()];
     stream.read_exact(&mut answer).await.expect("an answer");
-    assert_eq!(String::from_utf8_lossy(&answer), PAGE);
+    assert_eq!(String::from_utf8_lossy(&answer), HTTP_RESPONSE);
 }
 
 #[tokio::test]
-async fn why_a_port_is_not_reached_is_told_in_the_words_of_the_kubelet() {
-    let forward = forward().await.expect("a server");
-    let mut stream = forward.to_pod("demo-0", 2379).await.expect("a stream");
+async fn unreachable_port_returns_the_kubelet_error() {
+    let forward = start_mock_forwarder().await.expect("a server");
+    let mut stream = forward.connect_to_pod("demo-0", 2379).await.expect("a stream");
     let ended = stream.read_u8().await.expect_err("a closed port").to_string();
     assert!(ended.contains("connection refused"), "{ended}");
 }

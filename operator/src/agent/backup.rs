@@ -12,47 +12,52 @@ use object_store::{ObjectStore, path::Path};
 use tracing::info;
 
 use super::{
-    AgentContext, BackupJob, Done, Manifest, SNAPSHOT, StoreFailed,
-    fetch::FetchFailed,
-    log::History,
-    manifest::{DATABASE, FORMAT, PACKED_FORMAT, ending, shortened, stem},
+    AgentContext, AgentOutcome, BackupJob, Manifest, SNAPSHOT_FILE, StoreError,
+    fetch::FetchError,
+    log::HistoryId,
+    manifest::{
+        PACKED_FORMAT_VERSION, PLAIN_FORMAT_VERSION, PLAIN_SNAPSHOT_SUFFIX, backup_file_stem,
+        snapshot_suffix, truncate_recipient,
+    },
     packing::{Packer, Recipients},
-    prune::prune,
-    snapshot::{self, Checked, SnapshotFailed},
-    store::open,
-    stored::{Stored, Unknown, by_uid, list, named},
-    upload::{note_down, upload},
+    prune::prune_backups,
+    snapshot::{self, SnapshotError, VerifiedSnapshot},
+    store::open_store,
+    stored::{
+        CatalogError, StoredBackup, find_backups_by_name, format_backup_list, list_files_by_uid,
+    },
+    upload::{upload_manifest, upload_snapshot},
     way_back,
 };
 use crate::{
-    api::{BackupWaitReason, RecipientsRefused},
-    database::{Database, KeyHash, Summary, Unreadable, hash},
+    api::{BackupWaitReason, InvalidRecipients},
+    database::{Database, DatabaseMetadata, KeyHash, ReadError, hash_kv},
     etcd::{CallFailed, MemberClient, MemberReport},
-    tls::TlsFailed,
+    tls::TlsError,
 };
 
 /// An error while taking a full backup.
 #[derive(Debug, thiserror::Error)]
-pub enum BackupFailed {
+pub enum BackupError {
     /// The backup store cannot be opened.
     #[error(transparent)]
-    Store(#[from] StoreFailed),
+    Store(#[from] StoreError),
     /// The backups in the store cannot be listed or read.
     #[error(transparent)]
-    Unknown(#[from] Unknown),
+    Unknown(#[from] CatalogError),
     /// Several earlier clusters have a backup with this name.
     #[error(
         "the store has several backups with this name: {}. To take a new backup, choose another \
-         name", list(.0)
+         name", format_backup_list(.0)
     )]
-    Several(Vec<Stored>),
+    Several(Vec<StoredBackup>),
     /// An earlier cluster has a backup with this name, and it is unclear whether the user means that one or a new one.
     #[error(
         "an earlier cluster with this name already has a backup with this name: {0}. To back up \
          the current data, choose another name. To restore the earlier backup, reference it and \
          its cluster in spec.bootstrap.restore of a new cluster"
     )]
-    Unclear(Box<Stored>),
+    Unclear(Box<StoredBackup>),
     /// The EtcdBackup refers to data that predates this cluster, and the store does not have that backup.
     #[error(
         "this EtcdBackup is a copy that predates the cluster, so it cannot be taken again, and \
@@ -62,10 +67,10 @@ pub enum BackupFailed {
     NotFound(String),
     /// The `age` recipients are invalid.
     #[error(transparent)]
-    Recipients(#[from] RecipientsRefused),
+    Recipients(#[from] InvalidRecipients),
     /// The TLS certificates for etcd are invalid.
     #[error(transparent)]
-    Tls(#[from] TlsFailed),
+    Tls(#[from] TlsError),
     /// The member cannot be reached.
     #[error("failed to reach member {0}")]
     Unreachable(String, #[source] Box<etcd_client::Error>),
@@ -74,10 +79,10 @@ pub enum BackupFailed {
     Behind(String, #[source] CallFailed),
     /// The snapshot download failed.
     #[error("failed to read a snapshot from member {0}")]
-    Snapshot(String, #[source] SnapshotFailed),
+    Snapshot(String, #[source] SnapshotError),
     /// The snapshot is not a valid etcd database.
     #[error("failed to parse the snapshot from member {0}")]
-    Unreadable(String, #[source] Unreadable),
+    Unreadable(String, #[source] ReadError),
     /// The snapshot is older than the revision that the linearizable read returned.
     #[error(
         "member {member} sent a snapshot at revision {sent}, although it had already confirmed \
@@ -92,10 +97,10 @@ pub enum BackupFailed {
     },
     /// The store cannot restore the target of the in-place restore that follows this backup.
     #[error("the backup store cannot restore {0}")]
-    NoWay(String, #[source] Box<FetchFailed>),
+    NoWay(String, #[source] Box<FetchError>),
     /// No decryption key matches the restore target. Reported whether or not the backup itself succeeded.
     #[error("the backup store cannot restore {0} without the decryption key")]
-    NoKey(String, #[source] Box<FetchFailed>),
+    NoKey(String, #[source] Box<FetchError>),
     /// Compressing or encrypting the snapshot failed.
     #[error("failed to compress or encrypt the snapshot")]
     Packing(#[from] std::io::Error),
@@ -113,7 +118,7 @@ pub enum BackupFailed {
     },
 }
 
-impl BackupFailed {
+impl BackupError {
     pub(super) fn reason(&self) -> BackupWaitReason {
         match self {
             Self::Unreachable(..)
@@ -135,21 +140,24 @@ impl BackupFailed {
     }
 }
 
-pub(super) async fn backup(job: &BackupJob, context: &AgentContext) -> Result<Done, BackupFailed> {
-    let packer = Packer::new(job.compress, Recipients::read(&job.recipients)?.as_ref())?;
-    let store = open(&job.store, &job.cluster.folder(job.store.prefix()), context).await?;
-    let made = make(job, context, &store, packer).await;
-    way_back::check(job, context, &store, made).await
+pub(super) async fn run_backup(
+    job: &BackupJob,
+    context: &AgentContext,
+) -> Result<AgentOutcome, BackupError> {
+    let packer = Packer::new(job.compress, Recipients::parse(&job.recipients)?.as_ref())?;
+    let store = open_store(&job.store, &job.cluster.directory(job.store.prefix()), context).await?;
+    let made = take_and_upload(job, context, &store, packer).await;
+    way_back::check_restore_target(job, context, &store, made).await
 }
 
-async fn make(
+async fn take_and_upload(
     job: &BackupJob,
     context: &AgentContext,
     store: &Arc<dyn ObjectStore>,
     packer: Packer,
-) -> Result<Done, BackupFailed> {
-    let staging = (context.folder)(&job.staging).map_err(StoreFailed::Unusable)?;
-    let tls = context.tls()?;
+) -> Result<AgentOutcome, BackupError> {
+    let staging = (context.folder)(&job.staging).map_err(StoreError::Unusable)?;
+    let tls = context.tls_client()?;
     let dial = async || match &tls {
         None => context.etcd.dial(&job.member, job.port).await,
         Some(tls) => context.etcd.dial_tls(&job.member, job.port, tls).await,
@@ -160,72 +168,73 @@ async fn make(
         connected => connected,
     };
     let mut client =
-        dialled.map_err(|error| BackupFailed::Unreachable(job.member.clone(), error.into()))?;
+        dialled.map_err(|error| BackupError::Unreachable(job.member.clone(), error.into()))?;
     let member = MemberClient::new(client.clone());
-    let behind = |failed| BackupFailed::Behind(job.member.clone(), failed);
+    let behind = |failed| BackupError::Behind(job.member.clone(), failed);
     let confirmed = member.revision().await.map_err(behind)?;
-    if let Some(found) = made_already(store, job, confirmed).await? {
+    if let Some(found) = find_existing_backup(store, job, confirmed).await? {
         info!(backup = %found, "backup already exists in the store");
-        return Ok(Done { backup: found.manifest, pruned: Vec::new() });
+        return Ok(AgentOutcome { backup: found.manifest, pruned: Vec::new() });
     }
-    let report = member.report().await.map_err(behind)?;
+    let report = member.member_report().await.map_err(behind)?;
     info!(revision = confirmed, "reading the snapshot");
-    let file = Path::from(SNAPSHOT);
-    let checked = snapshot::read(&mut client, &staging, &file).await;
-    let checked = checked.map_err(|failed| BackupFailed::Snapshot(job.member.clone(), failed))?;
-    let content = look(&staging, &file).await;
-    let content = content.map_err(|why| BackupFailed::Unreadable(job.member.clone(), why))?;
+    let file = Path::from(SNAPSHOT_FILE);
+    let checked = snapshot::download_snapshot(&mut client, &staging, &file).await;
+    let checked = checked.map_err(|failed| BackupError::Snapshot(job.member.clone(), failed))?;
+    let content = inspect_snapshot(&staging, &file).await;
+    let content = content.map_err(|why| BackupError::Unreadable(job.member.clone(), why))?;
     if content.keys.revision < confirmed {
-        return Err(BackupFailed::Older {
+        return Err(BackupError::Older {
             member: job.member.clone(),
             sent: content.keys.revision,
             confirmed,
         });
     }
-    let manifest = manifest(job, report, content, checked);
+    let manifest = build_manifest(job, report, content, checked);
     info!(size = manifest.size, path = manifest.path, "uploading");
-    upload(&staging, &file, packer, store, &manifest).await?;
-    note_down(store, &manifest).await?;
-    let done = Done { backup: manifest, pruned: Vec::new() };
+    upload_snapshot(&staging, &file, packer, store, &manifest).await?;
+    upload_manifest(store, &manifest).await?;
+    let done = AgentOutcome { backup: manifest, pruned: Vec::new() };
     Ok(match &job.keep {
-        Some(rule) => prune(store, job, rule, done).await,
+        Some(rule) => prune_backups(store, job, rule, done).await,
         None => done,
     })
 }
 
 /// Returns the backup for this EtcdBackup if the store already has it. That happens if an earlier pod's termination
 /// message was lost, or if the EtcdBackup was recreated without its status, together with its cluster.
-pub(super) async fn made_already(
+pub(super) async fn find_existing_backup(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
     revision: i64,
-) -> Result<Option<Stored>, BackupFailed> {
-    let any = super::Name { uid: None, ..job.cluster.clone() };
-    let clusters = match by_uid(store, &any, job.store.prefix()).await {
+) -> Result<Option<StoredBackup>, BackupError> {
+    let any = super::ClusterPath { uid: None, ..job.cluster.clone() };
+    let clusters = match list_files_by_uid(store, &any, job.store.prefix()).await {
         // The request can only mean a new backup, so the listing is not needed.
-        Err(Unknown::NotListed(_)) if is_of_now(job) => return Ok(None),
+        Err(CatalogError::NotListed(_)) if requests_current_data(job) => return Ok(None),
         clusters => clusters?,
     };
     let (mut found, mut is_used) = (Vec::new(), false);
     for (uid, files) in clusters {
-        let mut backups = named(store, &files.manifests, &job.name).await?.into_iter();
+        let mut backups =
+            find_backups_by_name(store, &files.manifests, &job.name).await?.into_iter();
         if job.cluster.uid.as_ref() == Some(&uid) {
             is_used = backups.len() > 0;
-            if let Some(this) = backups.find(|it| stands_for(job, revision, &it.manifest)) {
+            if let Some(this) = backups.find(|it| is_same_backup(job, revision, &it.manifest)) {
                 return Ok(Some(this));
             }
         } else {
-            found.extend(backups.find(|it| is_of_before(job, &it.manifest)));
+            found.extend(backups.find(|it| predates_cluster(job, &it.manifest)));
         }
     }
-    let earlier = if is_used { Earlier::Other } else { earlier(job) };
-    if earlier == Earlier::Same && found.len() > 1 {
-        return Err(BackupFailed::Several(found));
+    let earlier = if is_used { EarlierBackupMatch::Other } else { match_earlier_backup(job) };
+    if earlier == EarlierBackupMatch::Same && found.len() > 1 {
+        return Err(BackupError::Several(found));
     }
     match (earlier, found.pop()) {
-        (Earlier::Same, Some(this)) => Ok(Some(this)),
-        (Earlier::Unclear, Some(this)) => Err(BackupFailed::Unclear(this.into())),
-        _ if job.only_found => Err(BackupFailed::NotFound(job.cluster.to_string())),
+        (EarlierBackupMatch::Same, Some(this)) => Ok(Some(this)),
+        (EarlierBackupMatch::Unclear, Some(this)) => Err(BackupError::Unclear(this.into())),
+        _ if job.only_found => Err(BackupError::NotFound(job.cluster.to_string())),
         _ => Ok(None),
     }
 }
@@ -234,20 +243,20 @@ pub(super) async fn made_already(
 ///
 /// Both a copied EtcdBackup and one that reuses a name are newer than the stored backup. A reused name asks for the
 /// current data, unless the cluster's `revision` is lower than the backup's.
-fn stands_for(job: &BackupJob, revision: i64, made: &Manifest) -> bool {
+fn is_same_backup(job: &BackupJob, revision: i64, made: &Manifest) -> bool {
     let is_known = job.only_found || (made.scheduled && job.keep.is_some());
     let is_copy = made.time < job.time && (is_known || made.revision > revision);
     made.time == job.time || is_copy
 }
 
 /// Whether `made` was requested before this cluster was created. This excludes a concurrent cluster with the same name.
-fn is_of_before(job: &BackupJob, made: &Manifest) -> bool {
+fn predates_cluster(job: &BackupJob, made: &Manifest) -> bool {
     made.time < job.cluster_since.unwrap_or(job.time)
 }
 
 /// The relation between a requested backup and a backup with the same name from an earlier cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Earlier {
+enum EarlierBackupMatch {
     /// The request refers to the earlier backup.
     Same,
     /// The request may refer to the earlier backup or reuse its name. A wrong guess would only show during a restore.
@@ -257,54 +266,62 @@ enum Earlier {
 }
 
 /// An EtcdBackup that is created within this period after its cluster is assumed to have been copied with it.
-const COPIED_WITHIN: SignedDuration = SignedDuration::from_mins(10);
+const COPY_DETECTION_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 /// An EtcdBackup that is created more than this long after its cluster is assumed not to be part of a disaster
 /// recovery.
-const REBUILT_WITHIN: SignedDuration = SignedDuration::from_hours(7 * 24);
+const DISASTER_RECOVERY_PERIOD: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// Whether `job` requests a backup of the current data, regardless of the backups already in the store.
-fn is_of_now(job: &BackupJob) -> bool {
-    !job.only_found && (job.keep.is_some() || earlier(job) == Earlier::Other)
+fn requests_current_data(job: &BackupJob) -> bool {
+    !job.only_found
+        && (job.keep.is_some() || match_earlier_backup(job) == EarlierBackupMatch::Other)
 }
 
-fn earlier(job: &BackupJob) -> Earlier {
+fn match_earlier_backup(job: &BackupJob) -> EarlierBackupMatch {
     let since = job.cluster_since.unwrap_or(job.time);
     let age = job.time.duration_since(since);
-    if job.only_found || age < COPIED_WITHIN {
-        Earlier::Same
-    } else if age < REBUILT_WITHIN {
-        Earlier::Unclear
+    if job.only_found || age < COPY_DETECTION_PERIOD {
+        EarlierBackupMatch::Same
+    } else if age < DISASTER_RECOVERY_PERIOD {
+        EarlierBackupMatch::Unclear
     } else {
-        Earlier::Other
+        EarlierBackupMatch::Other
     }
 }
 
 /// The key hash and authentication state read from a snapshot.
-struct Content {
+struct SnapshotSummary {
     keys: KeyHash,
     authentication: bool,
 }
 
-async fn look(staging: &Arc<dyn ObjectStore>, file: &Path) -> Result<Content, Unreadable> {
+async fn inspect_snapshot(
+    staging: &Arc<dyn ObjectStore>,
+    file: &Path,
+) -> Result<SnapshotSummary, ReadError> {
     let database = Database::open(staging, file).await?;
-    Ok(Content {
-        keys: hash(&database).await?,
-        authentication: Summary::read(&database).await?.authentication,
+    Ok(SnapshotSummary {
+        keys: hash_kv(&database).await?,
+        authentication: DatabaseMetadata::read(&database).await?.authentication,
     })
 }
 
-fn manifest(
+fn build_manifest(
     job: &BackupJob,
     member: MemberReport,
-    content: Content,
-    snapshot: Checked,
+    content: SnapshotSummary,
+    snapshot: VerifiedSnapshot,
 ) -> Manifest {
-    let history = |recoveries| History { cluster: member.cluster_id, recoveries };
-    let folder = job.cluster.folder(job.store.prefix());
-    let stem = stem(job.time, content.keys.revision, &job.name);
-    let ending = ending(job.compress, &job.recipients);
+    let history = |recoveries| HistoryId { cluster: member.cluster_id, recoveries };
+    let folder = job.cluster.directory(job.store.prefix());
+    let stem = backup_file_stem(job.time, content.keys.revision, &job.name);
+    let ending = snapshot_suffix(job.compress, &job.recipients);
     Manifest {
-        format: if ending == DATABASE { FORMAT } else { PACKED_FORMAT },
+        format: if ending == PLAIN_SNAPSHOT_SUFFIX {
+            PLAIN_FORMAT_VERSION
+        } else {
+            PACKED_FORMAT_VERSION
+        },
         name: job.name.clone(),
         cluster: job.cluster.to_string(),
         time: job.time,
@@ -319,7 +336,7 @@ fn manifest(
         history: job.recoveries.map(|it| history(it).to_string()),
         path: folder.join(format!("{stem}{ending}")).to_string(),
         compressed: job.compress,
-        recipients: job.recipients.iter().map(|it| shortened(it)).collect(),
+        recipients: job.recipients.iter().map(|it| truncate_recipient(it)).collect(),
     }
 }
 
@@ -330,31 +347,31 @@ mod tests {
     use super::*;
 
     /// Returns the manifest of a backup that was requested at `hour`.
-    fn made(hour: u32, scheduled: bool) -> Manifest {
+    fn manifest_at_hour(hour: u32, scheduled: bool) -> Manifest {
         let manifest = json!({
-            "format": 1, "name": "b", "cluster": "shop/demo/u", "time": at(hour), "scheduled": scheduled,
+            "format": 1, "name": "b", "cluster": "shop/demo/u", "time": at_hour(hour), "scheduled": scheduled,
             "revision": 100, "compactRevision": -1, "hash": 1, "size": 1, "sha256": "", "etcdVersion": "3.6.0",
             "path": "shop/demo/u/x.db",
         });
         serde_json::from_value(manifest).expect("a manifest")
     }
 
-    fn at(hour: u32) -> jiff::Timestamp {
+    fn at_hour(hour: u32) -> jiff::Timestamp {
         let time = format!("2026-12-20T{hour:02}:00:00Z");
         time.parse().expect("a time")
     }
 
     /// Returns a job for an EtcdBackup that was requested at noon.
-    fn job(is_scheduled: bool) -> BackupJob {
+    fn backup_job(is_scheduled: bool) -> BackupJob {
         BackupJob {
             member: String::new(),
             port: 1,
             store: Default::default(),
             cluster: "shop/demo/u".parse().expect("a name"),
-            cluster_since: Some(at(6)),
+            cluster_since: Some(at_hour(6)),
             only_found: false,
             name: "b".to_owned(),
-            time: at(12),
+            time: at_hour(12),
             keep: is_scheduled.then(Default::default),
             spare: None,
             recoveries: None,
@@ -369,40 +386,44 @@ mod tests {
         }
     }
 
-    fn is_it(revision: i64, made: &Manifest) -> bool {
-        stands_for(&job(made.scheduled), revision, made)
+    fn matches_request(revision: i64, made: &Manifest) -> bool {
+        is_same_backup(&backup_job(made.scheduled), revision, made)
     }
 
     #[test]
-    fn a_backup_whose_maker_was_lost_is_the_same_one() {
-        assert!(is_it(200, &made(12, false)));
-        assert!(!is_it(200, &made(13, false)));
+    fn backup_from_a_lost_pod_is_reused() {
+        assert!(matches_request(200, &manifest_at_hour(12, false)));
+        assert!(!matches_request(200, &manifest_at_hour(13, false)));
     }
 
     #[test]
-    fn a_name_that_is_used_again_is_a_backup_of_now_unless_the_cluster_has_less() {
-        assert!(!is_it(200, &made(8, false)));
-        assert!(is_it(1, &made(8, false)));
-        assert!(is_it(200, &made(8, true)), "a scheduled backup's name is never reused");
+    fn reused_name_takes_a_new_backup_unless_the_revision_went_back() {
+        assert!(!matches_request(200, &manifest_at_hour(8, false)));
+        assert!(matches_request(1, &manifest_at_hour(8, false)));
+        assert!(
+            matches_request(200, &manifest_at_hour(8, true)),
+            "a scheduled backup's name is never reused"
+        );
     }
 
     /// Requests backup `b` at `age` after the cluster's creation, while each cluster in `has` stores a backup with that
     /// name. Returns the cluster of the reused backup, `new`, or the error message.
-    async fn outcome(age: SignedDuration, only_found: bool, has: &[(&str, u32)]) -> String {
+    async fn lookup_outcome(age: SignedDuration, only_found: bool, has: &[(&str, u32)]) -> String {
         let store: Arc<dyn ObjectStore> = Arc::new(object_store::memory::InMemory::new());
         for (uid, hour) in has {
-            let cluster: super::super::Name = format!("shop/demo/{uid}").parse().expect("a name");
-            let stem = stem(at(*hour), 100, "b");
-            let path = cluster.folder("").join(format!("{stem}{DATABASE}"));
+            let cluster: super::super::ClusterPath =
+                format!("shop/demo/{uid}").parse().expect("a name");
+            let stem = backup_file_stem(at_hour(*hour), 100, "b");
+            let path = cluster.directory("").join(format!("{stem}{PLAIN_SNAPSHOT_SUFFIX}"));
             let manifest = Manifest {
                 cluster: cluster.to_string(),
                 path: path.to_string(),
-                ..made(*hour, false)
+                ..manifest_at_hour(*hour, false)
             };
-            note_down(&store, &manifest).await.expect("room");
+            upload_manifest(&store, &manifest).await.expect("room");
         }
-        let job = BackupJob { time: at(6) + age, only_found, ..job(false) };
-        match made_already(&store, &job, 200).await {
+        let job = BackupJob { time: at_hour(6) + age, only_found, ..backup_job(false) };
+        match find_existing_backup(&store, &job, 200).await {
             Ok(Some(found)) => found.manifest.cluster,
             Ok(None) => "new".to_owned(),
             Err(refused) => refused.to_string(),
@@ -410,23 +431,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_backup_of_the_cluster_before_is_taken_only_for_one_that_came_back_with_its_cluster()
-    {
+    async fn earlier_clusters_backup_is_reused_only_if_copied_with_the_cluster() {
         let (soon, later) = (SignedDuration::from_mins(2), SignedDuration::from_hours(5));
         let much_later = SignedDuration::from_hours(24 * 60);
         let before = [("old", 5)];
-        assert_eq!(outcome(soon, false, &before).await, "shop/demo/old");
-        let refused = outcome(later, false, &before).await;
+        assert_eq!(lookup_outcome(soon, false, &before).await, "shop/demo/old");
+        let refused = lookup_outcome(later, false, &before).await;
         assert!(
             refused.contains("choose another name") && refused.contains("shop/demo/old"),
             "{refused}"
         );
-        assert_eq!(outcome(much_later, false, &before).await, "new");
+        assert_eq!(lookup_outcome(much_later, false, &before).await, "new");
         // Another Kubernetes cluster uses the same names and the same bucket.
-        assert_eq!(outcome(later, false, &[("elsewhere", 7)]).await, "new");
+        assert_eq!(lookup_outcome(later, false, &[("elsewhere", 7)]).await, "new");
         // This cluster already has a backup with the name.
-        assert_eq!(outcome(later, false, &[("old", 5), ("u", 8)]).await, "new");
-        let several = outcome(soon, false, &[("old", 5), ("older", 4)]).await;
+        assert_eq!(lookup_outcome(later, false, &[("old", 5), ("u", 8)]).await, "new");
+        let several = lookup_outcome(soon, false, &[("old", 5), ("older", 4)]).await;
         assert!(
             several.contains("shop/demo/old ") && several.contains("shop/demo/older "),
             "{several}"
@@ -434,11 +454,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_copy_that_stands_for_earlier_data_is_found_or_fails() {
+    async fn copied_etcd_backup_is_found_in_the_store_or_fails() {
         let later = SignedDuration::from_hours(24 * 60);
-        assert_eq!(outcome(later, true, &[("old", 5)]).await, "shop/demo/old");
-        assert_eq!(outcome(later, true, &[("u", 8)]).await, "shop/demo/u");
-        let refused = outcome(later, true, &[]).await;
+        assert_eq!(lookup_outcome(later, true, &[("old", 5)]).await, "shop/demo/old");
+        assert_eq!(lookup_outcome(later, true, &[("u", 8)]).await, "shop/demo/u");
+        let refused = lookup_outcome(later, true, &[]).await;
         assert!(refused.contains("cannot be taken again"), "{refused}");
     }
 }

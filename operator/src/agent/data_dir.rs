@@ -12,37 +12,42 @@ use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use super::{
-    AgentContext, COPIED, CopyJob, Done, FetchJob, Manifest, StoreFailed,
-    fetch::{FETCHED, FetchFailed, copy as copy_file},
-    manifest::FORMAT,
+    AgentContext, AgentOutcome, COPIED_DATA_DIR, CopyJob, FetchJob, Manifest, StoreError,
+    fetch::{FETCHED_SNAPSHOT_FILE, FetchError, download_to_staging as copy_file},
+    manifest::PLAIN_FORMAT_VERSION,
     packing::Identities,
-    plain::{Found, Unfit, examine, nearest, paths},
+    plain::{
+        RawSnapshotError, StagedDatabase, candidate_paths, list_nearby_files, validate_and_rewrite,
+    },
     snapshot,
-    store::open,
+    store::open_store,
 };
 use crate::{
-    database::Edit,
+    database::RewriteOptions,
     etcd::{CallFailed, MemberClient},
 };
 
 /// The subdirectory that every etcd data directory contains.
-const MEMBER: &str = "member";
+const MEMBER_DIR: &str = "member";
 
 /// The maximum wait for the sidecar etcd to serve. Replaying a WAL of several gigabytes is slow.
-const SERVES_WITHIN: Duration = Duration::from_secs(30 * 60);
+const SIDECAR_STARTUP_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// The delay between attempts to connect to the sidecar etcd.
-const AGAIN: Duration = Duration::from_millis(500);
+const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Copies the data directory into the staging directory.
-pub(super) async fn copy(job: &CopyJob, context: &AgentContext) -> Result<Done, FetchFailed> {
-    let staging = (context.folder)(&job.staging).map_err(StoreFailed::Unusable)?;
-    let candidates = paths(&job.store, &job.folder);
-    let store = open(&job.store, &candidates[0], context).await?;
-    let (folder, files) = find(&store, &candidates).await?;
+pub(super) async fn copy_to_staging(
+    job: &CopyJob,
+    context: &AgentContext,
+) -> Result<AgentOutcome, FetchError> {
+    let staging = (context.folder)(&job.staging).map_err(StoreError::Unusable)?;
+    let candidates = candidate_paths(&job.store, &job.folder);
+    let store = open_store(&job.store, &candidates[0], context).await?;
+    let (folder, files) = find_data_dir(&store, &candidates).await?;
     info!(%folder, files = files.len(), "copying");
     for file in &files {
         let below = file.location.prefix_match(&folder).into_iter().flatten();
-        let to: Path = [COPIED.into()].into_iter().chain(below).collect();
+        let to: Path = [COPIED_DATA_DIR.into()].into_iter().chain(below).collect();
         copy_file(
             &store,
             &file.location,
@@ -53,45 +58,50 @@ pub(super) async fn copy(job: &CopyJob, context: &AgentContext) -> Result<Done, 
         )
         .await?;
     }
-    if list(&store, &folder).await? != files {
-        return Err(Unfit::InUse(folder.to_string()).into());
+    if list_member_files(&store, &folder).await? != files {
+        return Err(RawSnapshotError::InUse(folder.to_string()).into());
     }
-    let backup = Manifest { format: FORMAT, name: job.folder.clone(), ..Manifest::default() };
-    Ok(Done { backup, pruned: Vec::new() })
+    let backup =
+        Manifest { format: PLAIN_FORMAT_VERSION, name: job.folder.clone(), ..Manifest::default() };
+    Ok(AgentOutcome { backup, pruned: Vec::new() })
 }
 
-async fn find(
+async fn find_data_dir(
     store: &Arc<dyn ObjectStore>,
     candidates: &[Path],
-) -> Result<(Path, Vec<ObjectMeta>), FetchFailed> {
+) -> Result<(Path, Vec<ObjectMeta>), FetchError> {
     for folder in candidates {
-        let files = list(store, folder).await?;
+        let files = list_member_files(store, folder).await?;
         if !files.is_empty() {
             return Ok((folder.clone(), files));
         }
     }
-    let (folder, others) = (candidates[0].to_string(), nearest(store, &candidates[0]).await);
-    Err(Unfit::NoDataDir { folder, others }.into())
+    let (folder, others) =
+        (candidates[0].to_string(), list_nearby_files(store, &candidates[0]).await);
+    Err(RawSnapshotError::NoDataDir { folder, others }.into())
 }
 
-async fn list(store: &Arc<dyn ObjectStore>, folder: &Path) -> Result<Vec<ObjectMeta>, FetchFailed> {
-    let folder = folder.clone().join(MEMBER);
+async fn list_member_files(
+    store: &Arc<dyn ObjectStore>,
+    folder: &Path,
+) -> Result<Vec<ObjectMeta>, FetchError> {
+    let folder = folder.clone().join(MEMBER_DIR);
     let files = store.list(Some(&folder)).try_collect::<Vec<_>>().await;
-    let mut files = files.map_err(|error| FetchFailed::Read(folder.to_string(), error))?;
+    let mut files = files.map_err(|error| FetchError::Read(folder.to_string(), error))?;
     files.sort_by(|one, other| one.location.cmp(&other.location));
     Ok(files)
 }
 
 /// Takes a snapshot from the sidecar etcd into the staging directory and applies `edit` to it.
-pub(super) async fn fetch(
+pub(super) async fn fetch_from_sidecar(
     job: &FetchJob,
     folder: &str,
-    edit: Edit,
+    edit: RewriteOptions,
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
-) -> Result<Manifest, FetchFailed> {
+) -> Result<Manifest, FetchError> {
     let (name, port) = (folder.trim().to_owned(), job.served_at.unwrap_or_default());
-    let until = Instant::now() + SERVES_WITHIN;
+    let until = Instant::now() + SIDECAR_STARTUP_TIMEOUT;
     let mut client = loop {
         let asked = async {
             let client = context.etcd.dial("127.0.0.1", port).await;
@@ -102,22 +112,23 @@ pub(super) async fn fetch(
         match asked.await {
             Ok(client) => break client,
             Err(CallFailed::WantsLogin) => {
-                return Err(FetchFailed::Locked(name));
+                return Err(FetchError::Locked(name));
             }
             Err(failed) if Instant::now() >= until => {
-                return Err(FetchFailed::NotServed(name, Box::new(failed)));
+                return Err(FetchError::NotServed(name, Box::new(failed)));
             }
-            Err(_) => sleep(AGAIN).await,
+            Err(_) => sleep(CONNECT_RETRY_DELAY).await,
         }
     };
-    let read = snapshot::read(&mut client, staging, &Path::from(FETCHED)).await;
-    let read = read.map_err(|failed| FetchFailed::NotRead(name.clone(), failed))?;
-    let found = Found {
+    let read =
+        snapshot::download_snapshot(&mut client, staging, &Path::from(FETCHED_SNAPSHOT_FILE)).await;
+    let read = read.map_err(|failed| FetchError::NotRead(name.clone(), failed))?;
+    let found = StagedDatabase {
         path: name.clone(),
         name,
         size: read.size,
         modified: Timestamp::UNIX_EPOCH,
         sha256: read.sha256,
     };
-    examine(job, found, edit, staging).await
+    validate_and_rewrite(job, found, edit, staging).await
 }

@@ -10,32 +10,38 @@ use jiff::{SignedDuration, Timestamp};
 use object_store::{ObjectStore, path::Path};
 
 use super::{
-    LATEST, Name,
-    fetch::{AT_ONCE, FetchFailed},
+    ClusterPath, LATEST_BACKUP,
+    fetch::{FetchError, MAX_CONCURRENT_DOWNLOADS},
     latest,
-    log::{Chain, File, History, Line, Outline, Span, chain, lines},
-    packing::{Identities, decrypted, pieces},
-    stored::{OfCluster, Stored, Unknown, by_uid, named, read, read_sound},
-    termination::Reached,
+    log::{
+        HistoryId, LogChain, LogEntry, LogFileEntry, LogSpan, RevisionFingerprint, build_chain,
+        read_entries,
+    },
+    packing::{Identities, decrypt_stream, read_chunks},
+    stored::{
+        CatalogError, ClusterFiles, StoredBackup, find_backups_by_name, list_files_by_uid,
+        read_manifest, read_manifest_if_valid,
+    },
+    termination::RestoredState,
 };
-use crate::{moment::Moment, version::EtcdVersion};
+use crate::{moment::RestoreTarget, version::EtcdVersion};
 
 /// The maximum gap between a target time and the last timestamp in the log before it. A running log archiver writes one
 /// at least every five minutes, so a longer gap may hide writes.
-const NOTED_WITHIN: SignedDuration = SignedDuration::from_mins(6);
+const MAX_TIMESTAMP_GAP: SignedDuration = SignedDuration::from_mins(6);
 
 /// The maximum number of backups that an error or result lists.
-const TOLD: usize = 5;
+const MAX_LISTED_BACKUPS: usize = 5;
 
 /// The criteria for selecting a backup to restore.
 #[derive(Clone, Copy)]
-pub(super) struct Wanted<'a> {
+pub(super) struct BackupQuery<'a> {
     /// Name of a backup, or `latest`.
     pub(super) from: &'a str,
     /// Whether `latest` is a literal backup name.
     pub(super) by_name: bool,
     /// The revision or time to restore to.
-    pub(super) to: Option<Moment>,
+    pub(super) to: Option<RestoreTarget>,
     /// The path prefix of all objects in the store.
     pub(super) prefix: &'a str,
     /// The etcd version that will restore the backup. Backups from a later minor version are skipped.
@@ -46,16 +52,16 @@ pub(super) struct Wanted<'a> {
     pub(super) keys: &'a Identities,
 }
 
-impl Wanted<'_> {
-    fn can_read(&self, backup: &Stored) -> bool {
-        self.reader.is_none_or(|it| it.reads_backup_of(&backup.manifest.etcd_version).is_ok())
+impl BackupQuery<'_> {
+    fn can_read(&self, backup: &StoredBackup) -> bool {
+        self.reader.is_none_or(|it| it.check_can_restore(&backup.manifest.etcd_version).is_ok())
     }
 }
 
 /// A full backup, with the log files and target revision needed to restore the requested state.
 #[derive(Clone, Debug)]
-pub(super) struct Found {
-    pub(super) stored: Stored,
+pub(super) struct RestoreSelection {
+    pub(super) stored: StoredBackup,
     /// The change log files to replay after the backup.
     pub(super) log: Vec<Path>,
     /// The target revision. `None` means the backup's own revision.
@@ -68,90 +74,96 @@ pub(super) struct Found {
     pub(super) skipped: Vec<String>,
 }
 
-impl Found {
+impl RestoreSelection {
     /// A backup with the log files that lead from it to revision `to`.
-    fn through(stored: Stored, files: Vec<File>, to: i64) -> Self {
+    fn with_log_files(stored: StoredBackup, files: Vec<LogFileEntry>, to: i64) -> Self {
         let whole = files.iter().filter(|(span, _)| span.last <= to).map(|(span, _)| span.until);
         let time = whole.chain([stored.manifest.time]).max();
         let log = files.into_iter().map(|(_, file)| file).collect();
         Self { log, to: Some(to), time, ..stored.into() }
     }
 
-    pub(super) fn reached(&self) -> Reached {
+    pub(super) fn restored_state(&self) -> RestoredState {
         let revision = self.to.unwrap_or(self.stored.manifest.revision);
-        Reached {
+        RestoredState {
             revision,
             time: self.time,
-            skipped: self.skipped.iter().take(TOLD).cloned().collect(),
+            skipped: self.skipped.iter().take(MAX_LISTED_BACKUPS).cloned().collect(),
         }
     }
 
     /// Checks that `keys` can decrypt the snapshot and every log file. Reads only the file headers.
-    pub(super) async fn try_keys(
+    pub(super) async fn check_keys(
         &self,
         store: &Arc<dyn ObjectStore>,
         keys: &Identities,
-    ) -> Result<(), FetchFailed> {
+    ) -> Result<(), FetchError> {
         let open = async |file: Path| {
-            let opened = decrypted(pieces(store, &file), keys).await;
-            opened.map(drop).map_err(|why| FetchFailed::unpacking(&file, why))
+            let opened = decrypt_stream(read_chunks(store, &file), keys).await;
+            opened.map(drop).map_err(|why| FetchError::from_unpack_error(&file, why))
         };
         let backup = &self.stored.manifest;
         if !backup.recipients.is_empty() {
-            open(self.stored.database()).await.map_err(|why| why.of_backup(backup))?;
+            open(self.stored.snapshot_path())
+                .await
+                .map_err(|why| why.with_backup_context(backup))?;
         }
-        let log: Vec<Path> =
-            self.log.iter().filter(|it| Outline::read(it).is_some()).cloned().collect();
-        stream::iter(log).map(open).buffered(AT_ONCE).try_collect().await
+        let log: Vec<Path> = self
+            .log
+            .iter()
+            .filter(|it| RevisionFingerprint::from_path(it).is_some())
+            .cloned()
+            .collect();
+        stream::iter(log).map(open).buffered(MAX_CONCURRENT_DOWNLOADS).try_collect().await
     }
 }
 
-impl From<Stored> for Found {
-    fn from(stored: Stored) -> Self {
+impl From<StoredBackup> for RestoreSelection {
+    fn from(stored: StoredBackup) -> Self {
         let time = Some(stored.manifest.time);
         Self { stored, log: Vec::new(), to: None, compact: None, time, skipped: Vec::new() }
     }
 }
 
 /// Finds the backup and log files that match `wanted`. Fails unless exactly one cluster with this name has a match.
-pub(super) async fn find(
+pub(super) async fn select_backup(
     store: &Arc<dyn ObjectStore>,
-    wanted: &Wanted<'_>,
-    cluster: &Name,
-) -> Result<Found, FetchFailed> {
-    let clusters = by_uid(store, cluster, wanted.prefix).await?;
-    let (mut found, mut nearest) = (Vec::new(), Nearest::default());
+    wanted: &BackupQuery<'_>,
+    cluster: &ClusterPath,
+) -> Result<RestoreSelection, FetchError> {
+    let clusters = list_files_by_uid(store, cluster, wanted.prefix).await?;
+    let (mut found, mut nearest) = (Vec::new(), NearestRevisions::default());
     for of_uid in clusters.values() {
-        found.extend(of_one(store, wanted, of_uid, &mut nearest).await?);
+        found.extend(search_cluster(store, wanted, of_uid, &mut nearest).await?);
     }
     match found.len() {
         0 => {
             let files = clusters.into_values().flat_map(|it| it.manifests).collect();
-            Err(nothing(store, wanted, cluster, files, nearest).await?)
+            Err(not_found_error(store, wanted, cluster, files, nearest).await?)
         }
         1 => Ok(found.remove(0)),
         _ => {
             let found = found.into_iter().map(|it| it.stored).collect();
-            Err(FetchFailed::Several { cluster: cluster.to_string(), found })
+            Err(FetchError::Several { cluster: cluster.to_string(), found })
         }
     }
 }
 
 /// Builds the error for a search without a match. It lists the newest of the manifests in `files`.
-async fn nothing(
+async fn not_found_error(
     store: &Arc<dyn ObjectStore>,
-    wanted: &Wanted<'_>,
-    cluster: &Name,
+    wanted: &BackupQuery<'_>,
+    cluster: &ClusterPath,
     mut files: Vec<Path>,
-    nearest: Nearest,
-) -> Result<FetchFailed, Unknown> {
+    nearest: NearestRevisions,
+) -> Result<FetchError, CatalogError> {
     files.sort_by(|one, other| other.filename().cmp(&one.filename()));
-    files.truncate(TOLD);
-    let others = read_all(store, &files).await?;
+    files.truncate(MAX_LISTED_BACKUPS);
+    let others = read_manifests(store, &files).await?;
     let cluster = cluster.to_string();
     Ok(match wanted.to.filter(|_| !others.is_empty()) {
-        Some(to) => FetchFailed::NoMoment { to, cluster, nearest, others },
-        None => FetchFailed::NotFound {
+        Some(to) => FetchError::NoMoment { to, cluster, nearest, others },
+        None => FetchError::NotFound {
             name: wanted.from.to_owned(),
             cluster,
             others: others.into_iter().map(|it| it.manifest.name).collect(),
@@ -159,125 +171,145 @@ async fn nothing(
     })
 }
 
-async fn read_all(store: &Arc<dyn ObjectStore>, files: &[Path]) -> Result<Vec<Stored>, Unknown> {
+async fn read_manifests(
+    store: &Arc<dyn ObjectStore>,
+    files: &[Path],
+) -> Result<Vec<StoredBackup>, CatalogError> {
     let mut found = Vec::new();
     for file in files {
-        found.push(read(store, file).await?);
+        found.push(read_manifest(store, file).await?);
     }
     Ok(found)
 }
 
 /// Searches the files of one cluster UID for a match.
-async fn of_one(
+async fn search_cluster(
     store: &Arc<dyn ObjectStore>,
-    wanted: &Wanted<'_>,
-    files: &OfCluster,
-    nearest: &mut Nearest,
-) -> Result<Vec<Found>, FetchFailed> {
-    let is_named = wanted.from != LATEST || wanted.by_name;
+    wanted: &BackupQuery<'_>,
+    files: &ClusterFiles,
+    nearest: &mut NearestRevisions,
+) -> Result<Vec<RestoreSelection>, FetchError> {
+    let is_named = wanted.from != LATEST_BACKUP || wanted.by_name;
     if !is_named && wanted.to.is_none() && !wanted.through_log {
-        return Ok(latest::find(store, files).await?.into_iter().collect());
+        return Ok(latest::find_latest_state(store, files).await?.into_iter().collect());
     }
     let mut backups = Vec::new();
     if is_named {
-        backups = named(store, &files.manifests, wanted.from).await?;
+        backups = find_backups_by_name(store, &files.manifests, wanted.from).await?;
     } else {
         for file in &files.manifests {
-            backups.extend(read_sound(store, file).await?);
+            backups.extend(read_manifest_if_valid(store, file).await?);
         }
     }
     let (to, time) = match wanted.to {
-        Some(Moment::Revision(to)) => (to, None),
-        Some(Moment::Time(time)) => {
+        Some(RestoreTarget::Revision(to)) => (to, None),
+        Some(RestoreTarget::Time(time)) => {
             let known =
-                revision_at(store, wanted.keys, &backups, &files.log, time, nearest).await?;
+                revision_at_time(store, wanted.keys, &backups, &files.log, time, nearest).await?;
             let Some((history, to, noted)) = known else {
                 return Ok(Vec::new());
             };
-            backups.retain(|it| history_of(it) == Some(history));
+            backups.retain(|it| backup_history(it) == Some(history));
             (to, Some(noted))
         }
         None => {
             let Some(backup) = backups.into_iter().next() else { return Ok(Vec::new()) };
             if wanted.through_log
-                && let Some(way) = way_to(store, wanted, &backup, files).await?
+                && let Some(way) = select_via_previous_backup(store, wanted, &backup, files).await?
             {
                 return Ok(vec![way]);
             }
-            return Ok(vec![if is_named { backup.into() } else { with_rest(backup, &files.log) }]);
+            return Ok(vec![if is_named {
+                backup.into()
+            } else {
+                select_with_remaining_log(backup, &files.log)
+            }]);
         }
     };
     backups.retain(|it| wanted.can_read(it));
     // A named backup is not replaced by another one: reading its snapshot fails with the name of the missing file.
     let (backups, missing): (Vec<_>, Vec<_>) =
         backups.into_iter().partition(|it| is_named || files.has_snapshot(it));
-    let found = with_revision(backups, &files.log, to, nearest).into_iter().map(|found| {
+    let found = select_for_revision(backups, &files.log, to, nearest).into_iter().map(|found| {
         let better = found.stored.manifest.revision + 1..=to;
         let skipped = missing.iter().filter(|it| better.contains(&it.manifest.revision));
         let skipped = skipped.map(|it| it.manifest.name.clone()).collect();
-        Found { time: time.or(found.time), skipped, ..found }
+        RestoreSelection { time: time.or(found.time), skipped, ..found }
     });
     Ok(found.collect())
 }
 
 /// Returns the backup before `backup` and the log files that lead from it to `backup`. Returns `None` if the log has a
 /// gap, or if no earlier backup is usable with this etcd version and these keys.
-async fn way_to(
+async fn select_via_previous_backup(
     store: &Arc<dyn ObjectStore>,
-    wanted: &Wanted<'_>,
-    backup: &Stored,
-    files: &OfCluster,
-) -> Result<Option<Found>, FetchFailed> {
-    let (of, life) = (&backup.manifest, history_of(backup));
+    wanted: &BackupQuery<'_>,
+    backup: &StoredBackup,
+    files: &ClusterFiles,
+) -> Result<Option<RestoreSelection>, FetchError> {
+    let (of, life) = (&backup.manifest, backup_history(backup));
     for file in &files.manifests {
-        let Some(stored) = read_sound(store, file).await? else { continue };
+        let Some(stored) = read_manifest_if_valid(store, file).await? else { continue };
         let it = &stored.manifest;
-        let is_before = it.revision < of.revision && life.is_some() && history_of(&stored) == life;
+        let is_before =
+            it.revision < of.revision && life.is_some() && backup_history(&stored) == life;
         if !is_before || !wanted.can_read(&stored) || it.authentication != of.authentication {
             continue;
         }
-        let Chain { files, last } = chain(log_of(&stored, &files.log), it.revision, of.revision);
+        let LogChain { files, last } =
+            build_chain(log_files_for(&stored, &files.log), it.revision, of.revision);
         if last != of.revision {
             return Ok(None);
         }
-        let way =
-            Found { compact: Some(of.compact_revision), ..Found::through(stored, files, last) };
+        let way = RestoreSelection {
+            compact: Some(of.compact_revision),
+            ..RestoreSelection::with_log_files(stored, files, last)
+        };
         // If the earlier backup's key was retired, test this backup on its own instead of failing.
         let is_of_other_keys = way.stored.manifest.recipients != of.recipients;
         let is_locked = is_of_other_keys
-            && matches!(way.try_keys(store, wanted.keys).await, Err(FetchFailed::Encrypted(..)));
+            && matches!(way.check_keys(store, wanted.keys).await, Err(FetchError::Encrypted(..)));
         return Ok((!is_locked).then_some(way));
     }
     Ok(None)
 }
 
-type Log = BTreeMap<History, Vec<File>>;
+type LogFilesByHistory = BTreeMap<HistoryId, Vec<LogFileEntry>>;
 
-pub(super) fn history_of(backup: &Stored) -> Option<History> {
+pub(super) fn backup_history(backup: &StoredBackup) -> Option<HistoryId> {
     backup.manifest.history.as_ref()?.parse().ok()
 }
 
-pub(super) fn log_of<'a>(backup: &Stored, log: &'a Log) -> &'a [File] {
-    let files = history_of(backup).and_then(|it| log.get(&it));
+pub(super) fn log_files_for<'a>(
+    backup: &StoredBackup,
+    log: &'a LogFilesByHistory,
+) -> &'a [LogFileEntry] {
+    let files = backup_history(backup).and_then(|it| log.get(&it));
     files.map_or(&[], Vec::as_slice)
 }
 
 /// Selects `stored` and all log files that follow it without a gap.
-pub(super) fn with_rest(stored: Stored, log: &Log) -> Found {
+pub(super) fn select_with_remaining_log(
+    stored: StoredBackup,
+    log: &LogFilesByHistory,
+) -> RestoreSelection {
     let revision = stored.manifest.revision;
-    let Chain { files, last } = chain(log_of(&stored, log), revision, i64::MAX);
-    Found { to: Some(last).filter(|last| *last > revision), ..Found::through(stored, files, last) }
+    let LogChain { files, last } = build_chain(log_files_for(&stored, log), revision, i64::MAX);
+    RestoreSelection {
+        to: Some(last).filter(|last| *last > revision),
+        ..RestoreSelection::with_log_files(stored, files, last)
+    }
 }
 
 /// The nearest restorable revisions before and after a restore target that cannot be reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Nearest {
+pub struct NearestRevisions {
     before: Option<i64>,
     after: Option<i64>,
 }
 
-impl Nearest {
-    fn see(&mut self, revision: i64, wanted: i64) {
+impl NearestRevisions {
+    fn add_candidate(&mut self, revision: i64, wanted: i64) {
         if revision <= wanted {
             self.before = self.before.max(Some(revision));
         } else {
@@ -286,7 +318,7 @@ impl Nearest {
     }
 }
 
-impl fmt::Display for Nearest {
+impl fmt::Display for NearestRevisions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.before, self.after) {
             (Some(before), Some(after)) => {
@@ -302,20 +334,21 @@ impl fmt::Display for Nearest {
 
 /// Selects a backup from which revision `to` can be restored. Prefers replaying the log onto an earlier backup to
 /// rolling back a later one, because the log records lease TTLs.
-fn with_revision(
-    mut backups: Vec<Stored>,
-    log: &Log,
+fn select_for_revision(
+    mut backups: Vec<StoredBackup>,
+    log: &LogFilesByHistory,
     to: i64,
-    nearest: &mut Nearest,
-) -> Vec<Found> {
+    nearest: &mut NearestRevisions,
+) -> Vec<RestoreSelection> {
     backups.sort_by_key(|it| it.manifest.revision);
-    let mut found: BTreeMap<Option<History>, Found> = BTreeMap::new();
+    let mut found: BTreeMap<Option<HistoryId>, RestoreSelection> = BTreeMap::new();
     for backup in backups.iter().rev().filter(|it| it.manifest.revision <= to) {
-        let Chain { files, last } = chain(log_of(backup, log), backup.manifest.revision, to);
-        nearest.see(last, to);
-        let history = history_of(backup);
+        let LogChain { files, last } =
+            build_chain(log_files_for(backup, log), backup.manifest.revision, to);
+        nearest.add_candidate(last, to);
+        let history = backup_history(backup);
         if last == to && !found.contains_key(&history) {
-            found.insert(history, Found::through(backup.clone(), files, to));
+            found.insert(history, RestoreSelection::with_log_files(backup.clone(), files, to));
         }
     }
     if found.len() > 1 {
@@ -330,25 +363,25 @@ fn with_revision(
         let first = backup.manifest.compact_revision.max(1);
         if backup.manifest.revision >= to && first <= to {
             // Roll back the first backup after the target.
-            return vec![Found { to: Some(to), time: None, ..backup.into() }];
+            return vec![RestoreSelection { to: Some(to), time: None, ..backup.into() }];
         }
-        nearest.see(first, to);
+        nearest.add_candidate(first, to);
     }
     Vec::new()
 }
 
 /// Returns the history that was active at `time`, the last revision known to exist then, and the log timestamp that
 /// shows it.
-async fn revision_at(
+async fn revision_at_time(
     store: &Arc<dyn ObjectStore>,
     keys: &Identities,
-    backups: &[Stored],
-    log: &Log,
+    backups: &[StoredBackup],
+    log: &LogFilesByHistory,
     time: Timestamp,
-    nearest: &mut Nearest,
-) -> Result<Option<(History, i64, Timestamp)>, FetchFailed> {
-    let began = |history: &History| {
-        let own = backups.iter().filter(|it| history_of(it) == Some(*history));
+    nearest: &mut NearestRevisions,
+) -> Result<Option<(HistoryId, i64, Timestamp)>, FetchError> {
+    let began = |history: &HistoryId| {
+        let own = backups.iter().filter(|it| backup_history(it) == Some(*history));
         own.map(|it| it.manifest.time).min()
     };
     let lives = log.iter().filter_map(|(history, files)| Some((began(history)?, *history, files)));
@@ -363,7 +396,7 @@ async fn revision_at(
     let mut end = None;
     // File names have whole seconds, so the previous file may end slightly later than its name says.
     for (span, file) in &files[next.saturating_sub(2)..files.len().min(next + 1)] {
-        let Some(known) = known_at(store, keys, span, file, time).await? else {
+        let Some(known) = last_timestamp_before(store, keys, span, file, time).await? else {
             let before = found.map(|(_, revision)| revision);
             let is_behind_gap = end.is_some_and(|end| before == Some(end) && span.first > end + 1);
             if is_behind_gap || found.is_none() {
@@ -376,7 +409,7 @@ async fn revision_at(
         end = Some(span.last);
     }
     let Some((noted, revision)) = found else { return Ok(None) };
-    if time.duration_since(noted) > NOTED_WITHIN {
+    if time.duration_since(noted) > MAX_TIMESTAMP_GAP {
         (nearest.before, nearest.after) = (Some(revision), Some(revision + 1));
         return Ok(None);
     }
@@ -384,23 +417,23 @@ async fn revision_at(
 }
 
 /// Returns the last timestamp in a log file that is not after `time`, and the last revision before that timestamp.
-async fn known_at(
+async fn last_timestamp_before(
     store: &Arc<dyn ObjectStore>,
     keys: &Identities,
-    span: &Span,
+    span: &LogSpan,
     file: &Path,
     time: Timestamp,
-) -> Result<Option<(Timestamp, i64)>, FetchFailed> {
-    let unreadable = |why| FetchFailed::Log(file.to_string(), why);
-    let opened = decrypted(pieces(store, file), keys).await;
-    let opened = opened.map_err(|why| FetchFailed::unpacking(file, why))?;
-    let (mut lines, mut last, mut known) = (lines(opened), span.first - 1, None);
+) -> Result<Option<(Timestamp, i64)>, FetchError> {
+    let unreadable = |why| FetchError::Log(file.to_string(), why);
+    let opened = decrypt_stream(read_chunks(store, file), keys).await;
+    let opened = opened.map_err(|why| FetchError::from_unpack_error(file, why))?;
+    let (mut lines, mut last, mut known) = (read_entries(opened), span.first - 1, None);
     while let Some(line) = lines.try_next().await.map_err(unreadable)? {
         match line {
-            Line::Write(write) => last = write.kv.mod_revision,
-            Line::Time(noted) if noted <= time => known = Some((noted, last)),
-            Line::Time(_) => break,
-            Line::Lease { .. } => {}
+            LogEntry::Write(write) => last = write.kv.mod_revision,
+            LogEntry::Time(noted) if noted <= time => known = Some((noted, last)),
+            LogEntry::Time(_) => break,
+            LogEntry::Lease { .. } => {}
         }
     }
     Ok(known)

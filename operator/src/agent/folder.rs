@@ -14,22 +14,22 @@ use std::{
 use object_store::{ObjectStore, local::LocalFileSystem};
 use tracing::{info, warn};
 
-use super::{BackupJob, Name, STORE_MOUNT, log::LOG};
+use super::{BackupJob, ClusterPath, STORE_MOUNT, log::LOG_DIR};
 
 /// A partial upload that has not been modified for this long is considered abandoned.
-const ABANDONED: Duration = Duration::from_secs(3600);
+const ABANDONED_UPLOAD_AGE: Duration = Duration::from_secs(3600);
 
 /// Opens a mounted directory as an object store. On the store volume, files are fsynced before they get their final
 /// name.
 ///
 /// # Errors
 /// Fails if the directory does not exist.
-pub fn open_folder(path: &str) -> object_store::Result<Arc<dyn ObjectStore>> {
+pub fn open_directory(path: &str) -> object_store::Result<Arc<dyn ObjectStore>> {
     let is_store = path == STORE_MOUNT;
-    Ok(Arc::new(folder(path, is_store)?))
+    Ok(Arc::new(open_local_store(path, is_store)?))
 }
 
-fn folder(path: &str, is_lasting: bool) -> object_store::Result<LocalFileSystem> {
+fn open_local_store(path: &str, is_lasting: bool) -> object_store::Result<LocalFileSystem> {
     // Some file systems (SMB) flush on close and reject fsync on a directory.
     let can_sync = || File::open(path).and_then(|it| it.sync_all()).is_ok();
     let folder = LocalFileSystem::new_with_prefix(path)?;
@@ -43,23 +43,27 @@ impl BackupJob {
         clippy::disallowed_methods,
         reason = "file mtimes use the system clock, and only real directories are cleaned up"
     )]
-    pub fn tidy_volume(&self) {
+    pub fn clean_store_volume(&self) {
         if self.store.volume.is_some()
-            && let Err(error) = self.tidy(Path::new(STORE_MOUNT), SystemTime::now())
+            && let Err(error) =
+                self.delete_abandoned_uploads(Path::new(STORE_MOUNT), SystemTime::now())
         {
             warn!(%error, "failed to clean up partial uploads of earlier agents");
         }
     }
 
-    fn tidy(&self, mount: &Path, now: SystemTime) -> io::Result<()> {
+    fn delete_abandoned_uploads(&self, mount: &Path, now: SystemTime) -> io::Result<()> {
         // Clusters with the same name each have a directory named after their UID.
-        let of_name = Name { uid: None, ..self.cluster.clone() };
-        let of_name = mount.join(of_name.folder(self.store.prefix()).to_string());
-        for folder in entries(&of_name)? {
+        let of_name = ClusterPath { uid: None, ..self.cluster.clone() };
+        let of_name = mount.join(of_name.directory(self.store.prefix()).to_string());
+        for folder in read_dir_or_empty(&of_name)? {
             let folder = folder.path();
-            let logs = entries(&folder.join(LOG))?.into_iter().map(|it| it.path());
+            let logs = read_dir_or_empty(&folder.join(LOG_DIR))?.into_iter().map(|it| it.path());
             for folder in logs.chain([folder]) {
-                for file in entries(&folder)?.into_iter().filter(|it| is_left_behind(it, now)) {
+                for file in read_dir_or_empty(&folder)?
+                    .into_iter()
+                    .filter(|it| is_abandoned_upload(it, now))
+                {
                     info!(path = %file.path().display(), "deleting a partial upload of an earlier agent");
                     fs::remove_file(file.path())?;
                 }
@@ -69,7 +73,7 @@ impl BackupJob {
     }
 }
 
-fn entries(folder: &Path) -> io::Result<Vec<DirEntry>> {
+fn read_dir_or_empty(folder: &Path) -> io::Result<Vec<DirEntry>> {
     match fs::read_dir(folder) {
         Ok(entries) => entries.collect(),
         Err(error)
@@ -82,7 +86,7 @@ fn entries(folder: &Path) -> io::Result<Vec<DirEntry>> {
 }
 
 /// Whether `file` is an abandoned partial upload. Partial uploads have a `#NUMBER` suffix.
-fn is_left_behind(file: &DirEntry, now: SystemTime) -> bool {
+fn is_abandoned_upload(file: &DirEntry, now: SystemTime) -> bool {
     let name = file.file_name();
     let is_unfinished = name.to_str().and_then(|it| it.rsplit_once('#'));
     let is_unfinished = is_unfinished.is_some_and(|(name, number)| {
@@ -91,7 +95,7 @@ fn is_left_behind(file: &DirEntry, now: SystemTime) -> bool {
     });
     let changed = || file.metadata().and_then(|it| it.modified()).ok();
     let age = || now.duration_since(changed()?).ok();
-    is_unfinished && age().is_some_and(|age| age > ABANDONED)
+    is_unfinished && age().is_some_and(|age| age > ABANDONED_UPLOAD_AGE)
 }
 
 #[cfg(test)]
@@ -100,7 +104,7 @@ mod tests {
 
     use super::*;
 
-    fn job() -> BackupJob {
+    fn backup_job() -> BackupJob {
         let store = r#"{"volume": {"claimName": "c", "subPath": "prod"}}"#;
         let words = [
             ["--member", "m"],
@@ -115,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_killed_agents_leave_goes_and_nothing_else() {
+    fn only_abandoned_uploads_are_deleted() {
         let mount = tempfile::tempdir().expect("a folder");
         let write = |path: &str| {
             let path = mount.path().join(path);
@@ -139,18 +143,21 @@ mod tests {
         let exists = |path: &&str| mount.path().join(path).exists();
         let written = fs::metadata(mount.path().join(left[1])).and_then(|it| it.modified());
         let now = written.expect("a time");
-        job().tidy(mount.path(), now).expect("to tidy");
+        backup_job().delete_abandoned_uploads(mount.path(), now).expect("to tidy");
         assert!(left.iter().all(exists), "a recent upload may still be in progress");
-        job().tidy(mount.path(), now + 2 * ABANDONED).expect("to tidy");
+        backup_job()
+            .delete_abandoned_uploads(mount.path(), now + 2 * ABANDONED_UPLOAD_AGE)
+            .expect("to tidy");
         assert!(!left.iter().any(exists));
         assert!(whole.iter().all(exists));
     }
 
     #[test]
-    fn what_is_on_a_volume_is_on_its_disk() {
+    fn only_the_store_volume_uses_fsync() {
         let mount = tempfile::tempdir().expect("a folder");
         let path = mount.path().to_str().expect("a path");
-        let told = |is_lasting| format!("{:?}", folder(path, is_lasting).expect("a folder"));
+        let told =
+            |is_lasting| format!("{:?}", open_local_store(path, is_lasting).expect("a folder"));
         assert!(told(true).contains("fsync: true"), "{}", told(true));
         assert!(told(false).contains("fsync: false"), "staging files need no fsync");
     }

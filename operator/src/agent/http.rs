@@ -33,17 +33,17 @@ use rustls::CertificateError;
 use tokio::time::{Instant, Sleep, error::Elapsed, sleep, timeout};
 
 use super::{
-    proxy::{Proxies, ProxyConnector, UnknownProxy},
+    proxy::{InvalidProxy, ProxyConnector, ProxyRules},
     trust,
 };
-use crate::{api::STORE_AUTHORITIES_FILE, backend::CONNECT_TIMEOUT, causes::chain};
+use crate::{api::STORE_CA_FILE, backend::CONNECT_TIMEOUT, causes::error_chain};
 
 /// The timeout from the start of a request to the start of its response. Allows for one upload part on a slow link.
-const ANSWER_WITHIN: Duration = Duration::from_secs(120);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The maximum wait between two chunks of a response body.
-const SILENCE: Duration = Duration::from_secs(30);
+const BODY_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// If the store has never responded and DNS lookups have failed for this long, the host name is assumed to be wrong.
-const UNKNOWN: Duration = Duration::from_secs(30);
+const DNS_FAILURE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Builds an HTTP client with timeouts on top of `connector`.
 #[must_use]
@@ -51,17 +51,17 @@ pub fn http_client<C>(connector: C) -> HttpClient
 where
     C: Connect + Clone + Send + Sync + 'static,
 {
-    bounded(connector, None)
+    client_with_timeouts(connector, None)
 }
 
-fn bounded<C>(connector: C, proxies: Option<Proxies>) -> HttpClient
+fn client_with_timeouts<C>(connector: C, proxies: Option<ProxyRules>) -> HttpClient
 where
     C: Connect + Clone + Send + Sync + 'static,
 {
     let client = Client::builder(TokioExecutor::new())
         .pool_timer(TokioTimer::new())
         .build::<_, HttpRequestBody>(connector);
-    HttpClient::new(Bounded {
+    HttpClient::new(TimeoutClient {
         client,
         proxies,
         has_answered: AtomicBool::new(false),
@@ -71,13 +71,13 @@ where
 
 /// An error while building the HTTP client for a backup store.
 #[derive(Debug, thiserror::Error)]
-pub enum NoHttp {
+pub enum HttpClientError {
     /// The rustls configuration could not be built.
     #[error("failed to configure TLS")]
     Tls(#[from] rustls::Error),
     /// A proxy environment variable is invalid.
     #[error(transparent)]
-    Proxy(#[from] UnknownProxy),
+    Proxy(#[from] InvalidProxy),
     /// `ca.crt` in the store's Secret exists but cannot be read.
     #[error("failed to read ca.crt from the store's Secret")]
     Unreadable(#[source] io::Error),
@@ -94,13 +94,15 @@ pub enum NoHttp {
 ///
 /// # Errors
 /// See [`HttpClientError`].
-pub fn live_http_client(variables: &BTreeMap<String, String>) -> Result<HttpClient, NoHttp> {
-    let proxies = Proxies::new(variables)?;
-    let own = match variables.get(STORE_AUTHORITIES_FILE).map(fs::read) {
+pub fn production_http_client(
+    variables: &BTreeMap<String, String>,
+) -> Result<HttpClient, HttpClientError> {
+    let proxies = ProxyRules::new(variables)?;
+    let own = match variables.get(STORE_CA_FILE).map(fs::read) {
         Some(Ok(own)) => own,
         // The Secret has no `ca.crt` key.
         Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-        Some(Err(error)) => return Err(NoHttp::Unreadable(error)),
+        Some(Err(error)) => return Err(HttpClientError::Unreadable(error)),
         None => Vec::new(),
     };
     let config = trust::client_config(&own)?;
@@ -115,50 +117,50 @@ pub fn live_http_client(variables: &BTreeMap<String, String>) -> Result<HttpClie
         tcp: tcp.clone(),
         tls: with_tls().wrap_connector(tcp),
     };
-    Ok(bounded(with_tls().wrap_connector(outward), Some(proxies)))
+    Ok(client_with_timeouts(with_tls().wrap_connector(outward), Some(proxies)))
 }
 
 /// An `object_store` connector that always returns the same existing client.
 #[derive(Clone, Debug)]
-pub(super) struct Given(pub(super) HttpClient);
+pub(super) struct SharedClientConnector(pub(super) HttpClient);
 
-impl client::HttpConnector for Given {
+impl client::HttpConnector for SharedClientConnector {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(self.0.clone())
     }
 }
 
-struct Bounded<C> {
+struct TimeoutClient<C> {
     client: Client<C, HttpRequestBody>,
-    proxies: Option<Proxies>,
+    proxies: Option<ProxyRules>,
     has_answered: AtomicBool,
     unknown_since: OnceLock<Instant>,
 }
 
-impl<C> fmt::Debug for Bounded<C> {
+impl<C> fmt::Debug for TimeoutClient<C> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Bounded")
     }
 }
 
 #[async_trait]
-impl<C> HttpService for Bounded<C>
+impl<C> HttpService for TimeoutClient<C>
 where
     C: Connect + Clone + Send + Sync + 'static,
 {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         if let Some(proxies) = &self.proxies {
-            proxies.prepare(&mut request);
+            proxies.add_proxy_headers(&mut request);
         }
-        let answer = timeout(ANSWER_WITHIN, self.client.request(request)).await;
-        let answer = answer.map_err(silent)?;
-        let answer = answer.map_err(|error| self.broken(error))?;
+        let answer = timeout(RESPONSE_TIMEOUT, self.client.request(request)).await;
+        let answer = answer.map_err(timeout_error)?;
+        let answer = answer.map_err(|error| self.classify_error(error))?;
         self.has_answered.store(true, Ordering::Relaxed);
-        Ok(answer.map(|body| HttpResponseBody::new(Piecewise::new(body))))
+        Ok(answer.map(|body| HttpResponseBody::new(IdleTimeoutBody::new(body))))
     }
 }
 
-fn silent(elapsed: Elapsed) -> HttpError {
+fn timeout_error(elapsed: Elapsed) -> HttpError {
     HttpError::new(HttpErrorKind::Timeout, elapsed)
 }
 
@@ -168,16 +170,16 @@ fn silent(elapsed: Elapsed) -> HttpError {
     "the store's certificate is not signed by a trusted CA: put the CA certificate in the \
      store's Secret under the key ca.crt"
 )]
-struct Untrusted(#[source] legacy::Error);
+struct UntrustedCertificate(#[source] legacy::Error);
 
-impl<C> Bounded<C> {
+impl<C> TimeoutClient<C> {
     /// Converts `error` to an `HttpError`, whose kind decides whether the request is retried. TLS and DNS errors are
     /// retried if the store has responded before: a starting proxy may serve the wrong certificate for a few seconds.
-    fn broken(&self, error: legacy::Error) -> HttpError {
-        let objection = trust::objection(&error);
+    fn classify_error(&self, error: legacy::Error) -> HttpError {
+        let objection = trust::find_tls_error(&error);
         let untrusted = rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer);
         let is_untrusted = objection == Some(&untrusted);
-        let is_wrong = objection.is_some() || self.is_unknown(&error);
+        let is_wrong = objection.is_some() || self.is_persistent_dns_failure(&error);
         let kind = if is_wrong && !self.has_answered.load(Ordering::Relaxed) {
             HttpErrorKind::Unknown
         } else if error.is_connect() {
@@ -186,40 +188,40 @@ impl<C> Bounded<C> {
             HttpErrorKind::Interrupted
         };
         if is_untrusted {
-            HttpError::new(kind, Untrusted(error))
+            HttpError::new(kind, UntrustedCertificate(error))
         } else {
             HttpError::new(kind, error)
         }
     }
 
     /// Whether `error` is a DNS failure, and the first one occurred more than `DNS_FAILURE_TIMEOUT` ago.
-    fn is_unknown(&self, error: &legacy::Error) -> bool {
+    fn is_persistent_dns_failure(&self, error: &legacy::Error) -> bool {
         // hyper's connector has no error type for DNS failures, so match its message.
         error.is_connect()
-            && chain(error).contains("dns error")
-            && self.unknown_since.get_or_init(Instant::now).elapsed() > UNKNOWN
+            && error_chain(error).contains("dns error")
+            && self.unknown_since.get_or_init(Instant::now).elapsed() > DNS_FAILURE_TIMEOUT
     }
 }
 
 /// A response body that fails if no chunk arrives within `BODY_IDLE_TIMEOUT`.
-struct Piecewise {
+struct IdleTimeoutBody {
     body: Incoming,
     patience: Pin<Box<Sleep>>,
 }
 
-impl Piecewise {
+impl IdleTimeoutBody {
     fn new(body: Incoming) -> Self {
-        let patience = Box::pin(sleep(SILENCE));
+        let patience = Box::pin(sleep(BODY_IDLE_TIMEOUT));
         Self { body, patience }
     }
 }
 
 /// The store stopped sending in the middle of a response.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("the store sent nothing for {SILENCE:?}")]
-struct Stalled;
+#[error("the store sent nothing for {BODY_IDLE_TIMEOUT:?}")]
+struct ResponseStalled;
 
-impl Body for Piecewise {
+impl Body for IdleTimeoutBody {
     type Data = Bytes;
     type Error = HttpError;
 
@@ -228,14 +230,14 @@ impl Body for Piecewise {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, HttpError>>> {
         if let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) {
-            self.patience.as_mut().reset(Instant::now() + SILENCE);
+            self.patience.as_mut().reset(Instant::now() + BODY_IDLE_TIMEOUT);
             let frame = frame.map(|frame| {
                 frame.map_err(|error| HttpError::new(HttpErrorKind::Interrupted, error))
             });
             return Poll::Ready(frame);
         }
         ready!(self.patience.as_mut().poll(context));
-        let stalled = HttpError::new(HttpErrorKind::Timeout, Stalled);
+        let stalled = HttpError::new(HttpErrorKind::Timeout, ResponseStalled);
         Poll::Ready(Some(Err(stalled)))
     }
 

@@ -9,23 +9,23 @@ use jiff::{Timestamp, civil::ISOWeekDate, tz::TimeZone};
 use crate::api::Keep;
 
 /// The timestamps of the backups that the retention policy keeps.
-pub type Kept = BTreeSet<Timestamp>;
+pub type RetainedBackups = BTreeSet<Timestamp>;
 
 /// Applies the retention policy to backups taken at `times`. Keeps the most recent ones, plus the last one of each
 /// recent day and week (UTC) that has a backup.
 #[must_use]
-pub fn keep(times: &BTreeSet<Timestamp>, rule: &Keep) -> Kept {
-    let last = times.iter().rev().take(count(rule.last).max(1));
-    let days = last_of_each(times, rule.daily, |time| civil(time).date());
-    let weeks = last_of_each(times, rule.weekly, |time| {
-        let week: ISOWeekDate = civil(time).date().iso_week_date();
+pub fn retained_backups(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBackups {
+    let last = times.iter().rev().take(saturating_usize(rule.last).max(1));
+    let days = last_per_period(times, rule.daily, |time| utc_datetime(time).date());
+    let weeks = last_per_period(times, rule.weekly, |time| {
+        let week: ISOWeekDate = utc_datetime(time).date().iso_week_date();
         (week.year(), week.week())
     });
     last.copied().chain(days).chain(weeks).collect()
 }
 
 /// Returns the last timestamp of each of the `spans` most recent periods. `span` maps a timestamp to its period.
-fn last_of_each<T: PartialEq>(
+fn last_per_period<T: PartialEq>(
     times: &BTreeSet<Timestamp>,
     spans: u32,
     span: impl Fn(Timestamp) -> T,
@@ -33,7 +33,7 @@ fn last_of_each<T: PartialEq>(
     let mut found: Vec<Timestamp> = Vec::new();
     for time in times.iter().rev() {
         let is_new = found.last().is_none_or(|it| span(*it) != span(*time));
-        if is_new && found.len() == count(spans) {
+        if is_new && found.len() == saturating_usize(spans) {
             break;
         }
         if is_new {
@@ -43,11 +43,11 @@ fn last_of_each<T: PartialEq>(
     found
 }
 
-fn civil(time: Timestamp) -> jiff::civil::DateTime {
+fn utc_datetime(time: Timestamp) -> jiff::civil::DateTime {
     time.to_zoned(TimeZone::UTC).datetime()
 }
 
-fn count(number: u32) -> usize {
+fn saturating_usize(number: u32) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 
@@ -57,25 +57,25 @@ mod tests {
 
     use super::*;
 
-    fn rule(last: u32, daily: u32, weekly: u32) -> Keep {
+    fn retention_policy(last: u32, daily: u32, weekly: u32) -> Keep {
         Keep { last, daily, weekly }
     }
 
     /// Returns one timestamp every six hours for four weeks, ending on Monday, 21 December 2026 at noon.
-    fn four_weeks() -> BTreeSet<Timestamp> {
+    fn four_weeks_of_backups() -> BTreeSet<Timestamp> {
         let last: Timestamp = "2026-12-21T12:00:00Z".parse().expect("a time");
         (0..112).map(|n| last - (6 * n).hours()).collect()
     }
 
-    fn kept(rule: &Keep) -> Vec<String> {
-        let kept = keep(&four_weeks(), rule);
+    fn retained_times(rule: &Keep) -> Vec<String> {
+        let kept = retained_backups(&four_weeks_of_backups(), rule);
         kept.iter().map(|it| it.to_string()).collect()
     }
 
     #[test]
-    fn the_last_ones_stay_and_the_last_of_each_day_and_week() {
+    fn keeps_the_latest_daily_and_weekly_backups() {
         assert_eq!(
-            kept(&rule(2, 3, 2)),
+            retained_times(&retention_policy(2, 3, 2)),
             [
                 "2026-12-19T18:00:00Z",
                 "2026-12-20T18:00:00Z",
@@ -83,24 +83,24 @@ mod tests {
                 "2026-12-21T12:00:00Z",
             ]
         );
-        assert_eq!(kept(&rule(8, 7, 4)).len(), 8 + 4 + 2);
+        assert_eq!(retained_times(&retention_policy(8, 7, 4)).len(), 8 + 4 + 2);
     }
 
     #[test]
-    fn the_newest_stays_whatever_the_numbers_say() {
-        assert_eq!(kept(&rule(0, 0, 0)), ["2026-12-21T12:00:00Z"]);
-        assert!(keep(&BTreeSet::new(), &rule(0, 0, 0)).is_empty());
+    fn newest_backup_is_always_kept() {
+        assert_eq!(retained_times(&retention_policy(0, 0, 0)), ["2026-12-21T12:00:00Z"]);
+        assert!(retained_backups(&BTreeSet::new(), &retention_policy(0, 0, 0)).is_empty());
     }
 
     #[test]
-    fn what_was_kept_once_is_kept_until_newer_ones_take_its_place() {
-        let rule = rule(3, 4, 3);
+    fn incremental_pruning_matches_pruning_once() {
+        let rule = retention_policy(3, 4, 3);
         let mut there = BTreeSet::new();
-        for time in four_weeks() {
+        for time in four_weeks_of_backups() {
             there.insert(time);
-            there = keep(&there, &rule);
+            there = retained_backups(&there, &rule);
         }
         // Pruning after each backup keeps the same backups as pruning once at the end.
-        assert_eq!(there, keep(&four_weeks(), &rule));
+        assert_eq!(there, retained_backups(&four_weeks_of_backups(), &rule));
     }
 }

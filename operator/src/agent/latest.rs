@@ -8,22 +8,25 @@ use object_store::ObjectStore;
 
 use super::{
     FollowJob,
-    fetch::FetchFailed,
-    find::{Found, history_of, log_of, with_rest},
-    log::History,
-    stored::{OfCluster, Stored, Unknown, by_uid, read, read_sound},
+    fetch::FetchError,
+    find::{RestoreSelection, backup_history, log_files_for, select_with_remaining_log},
+    log::HistoryId,
+    stored::{
+        CatalogError, ClusterFiles, StoredBackup, list_files_by_uid, read_manifest,
+        read_manifest_if_valid,
+    },
 };
-use crate::restorable::{Copies, Gap, Restorable};
+use crate::restorable::{DataCopies, RestorableRevisions, RevisionGap};
 
 /// The latest state cannot be restored, because a snapshot or log file is missing from the store.
 #[derive(Debug, thiserror::Error)]
-pub struct Incomplete {
-    gap: Gap,
+pub struct LatestStateIncomplete {
+    gap: RevisionGap,
     /// A backup beyond the gap whose snapshot is missing.
     backup: Option<String>,
 }
 
-impl fmt::Display for Incomplete {
+impl fmt::Display for LatestStateIncomplete {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the latest state (revision {}) cannot be restored, because ", self.gap.known)?;
         match (&self.backup, self.gap.restorable) {
@@ -48,12 +51,12 @@ impl fmt::Display for Incomplete {
 }
 
 /// Selects the backup and log files that restore the latest state. Returns `None` if the cluster has no backup.
-pub(super) async fn find(
+pub(super) async fn find_latest_state(
     store: &Arc<dyn ObjectStore>,
-    files: &OfCluster,
-) -> Result<Option<Found>, FetchFailed> {
+    files: &ClusterFiles,
+) -> Result<Option<RestoreSelection>, FetchError> {
     let backups = read_backups(store, files).await?;
-    Ok((!backups.is_empty()).then(|| choose(backups, files)).transpose()?)
+    Ok((!backups.is_empty()).then(|| select_latest_state(backups, files)).transpose()?)
 }
 
 /// The highest revision that the store can restore of the history that `job` continues; `None` if that is not known.
@@ -61,45 +64,58 @@ pub(super) async fn restorable_revision(
     store: &Arc<dyn ObjectStore>,
     job: &FollowJob,
 ) -> Option<i64> {
-    let (_, files) = by_uid(store, &job.cluster, job.store.prefix()).await.ok()?.pop_first()?;
+    let (_, files) =
+        list_files_by_uid(store, &job.cluster, job.store.prefix()).await.ok()?.pop_first()?;
     let backups = read_backups(store, &files).await.ok()?;
     backups.first()?;
-    history_of(of_newest_history(&backups)).filter(|it| it.recoveries == job.recoveries)?;
-    choose(backups, &files).map_or_else(|it| it.gap.restorable, |it| Some(it.reached().revision))
+    backup_history(backup_of_newest_history(&backups))
+        .filter(|it| it.recoveries == job.recoveries)?;
+    select_latest_state(backups, &files)
+        .map_or_else(|it| it.gap.restorable, |it| Some(it.restored_state().revision))
 }
 
 /// All readable manifests, the newest first. An unreadable newest one is an error, because it may be the latest state.
 async fn read_backups(
     store: &Arc<dyn ObjectStore>,
-    files: &OfCluster,
-) -> Result<Vec<Stored>, Unknown> {
+    files: &ClusterFiles,
+) -> Result<Vec<StoredBackup>, CatalogError> {
     let Some((newest, older)) = files.manifests.split_first() else { return Ok(Vec::new()) };
-    let mut backups = vec![read(store, newest).await?];
+    let mut backups = vec![read_manifest(store, newest).await?];
     for file in older {
-        backups.extend(read_sound(store, file).await?);
+        backups.extend(read_manifest_if_valid(store, file).await?);
     }
     Ok(backups)
 }
 
 /// Selects the backup and log files that reach the highest revision. `backups` must be non-empty and sorted newest
 /// first.
-fn choose(mut backups: Vec<Stored>, files: &OfCluster) -> Result<Found, Incomplete> {
-    let newest = of_newest_history(&backups).clone();
-    if let Some(known) = orphaned_log(&backups, files) {
-        return Err(Incomplete { gap: Gap { restorable: None, known }, backup: None });
+fn select_latest_state(
+    mut backups: Vec<StoredBackup>,
+    files: &ClusterFiles,
+) -> Result<RestoreSelection, LatestStateIncomplete> {
+    let newest = backup_of_newest_history(&backups).clone();
+    if let Some(known) = orphaned_log_revision(&backups, files) {
+        return Err(LatestStateIncomplete {
+            gap: RevisionGap { restorable: None, known },
+            backup: None,
+        });
     }
     // Without a recorded history, an older backup with a higher revision is from before a quorum recovery.
-    backups.retain(|it| match history_of(&newest) {
-        Some(history) => history_of(it) == Some(history),
+    backups.retain(|it| match backup_history(&newest) {
+        Some(history) => backup_history(it) == Some(history),
         None => it.manifest.revision <= newest.manifest.revision,
     });
     let (complete, missing): (Vec<_>, Vec<_>) =
         backups.into_iter().partition(|it| files.has_snapshot(it));
-    let revisions = |backups: &[Stored]| backups.iter().map(|it| it.manifest.revision).collect();
-    let restorable = Restorable::of(Copies {
+    let revisions =
+        |backups: &[StoredBackup]| backups.iter().map(|it| it.manifest.revision).collect();
+    let restorable = RestorableRevisions::from_copies(DataCopies {
         snapshots: revisions(&complete),
         missing_snapshots: revisions(&missing),
-        log: log_of(&newest, &files.log).iter().map(|(span, _)| (span.first, span.last)).collect(),
+        log: log_files_for(&newest, &files.log)
+            .iter()
+            .map(|(span, _)| (span.first, span.last))
+            .collect(),
         volumes: Vec::new(),
     });
     let missing_after = |revision: Option<i64>| {
@@ -110,31 +126,33 @@ fn choose(mut backups: Vec<Stored>, files: &OfCluster) -> Result<Found, Incomple
     match (restorable.final_gap(), base) {
         (None, Some(base)) => {
             let skipped = missing_after(Some(base.manifest.revision)).collect();
-            Ok(Found { skipped, ..with_rest(base, &files.log) })
+            Ok(RestoreSelection { skipped, ..select_with_remaining_log(base, &files.log) })
         }
         (gap, _) => {
-            let gap = gap.unwrap_or(Gap { restorable: None, known: newest.manifest.revision });
-            Err(Incomplete { gap, backup: missing_after(gap.restorable).next() })
+            let gap =
+                gap.unwrap_or(RevisionGap { restorable: None, known: newest.manifest.revision });
+            Err(LatestStateIncomplete { gap, backup: missing_after(gap.restorable).next() })
         }
     }
 }
 
 /// Returns the newest backup of the history with the most quorum recoveries. Time alone is not enough: a backup carries
 /// its request time, so one that waited through a quorum recovery looks older than it is.
-fn of_newest_history(backups: &[Stored]) -> &Stored {
-    let Some(History { cluster, .. }) = history_of(&backups[0]) else { return &backups[0] };
-    let recoveries =
-        |it: &&Stored| history_of(it).filter(|it| it.cluster == cluster).map(|it| it.recoveries);
+fn backup_of_newest_history(backups: &[StoredBackup]) -> &StoredBackup {
+    let Some(HistoryId { cluster, .. }) = backup_history(&backups[0]) else { return &backups[0] };
+    let recoveries = |it: &&StoredBackup| {
+        backup_history(it).filter(|it| it.cluster == cluster).map(|it| it.recoveries)
+    };
     backups.iter().rev().max_by_key(recoveries).unwrap_or(&backups[0])
 }
 
 /// The last revision of a log that is newer than every backup, and whose history has no manifest in the store.
-fn orphaned_log(backups: &[Stored], files: &OfCluster) -> Option<i64> {
+fn orphaned_log_revision(backups: &[StoredBackup], files: &ClusterFiles) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
     let orphans = files
         .log
         .iter()
-        .filter(|(history, _)| backups.iter().all(|it| history_of(it) != Some(**history)));
+        .filter(|(history, _)| backups.iter().all(|it| backup_history(it) != Some(**history)));
     let spans = orphans.flat_map(|(_, files)| files).map(|(span, _)| span);
     spans.filter(|span| span.until > newest).map(|span| span.last).max()
 }
@@ -146,14 +164,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::agent::{log::Span, termination::Reached};
+    use crate::agent::{log::LogSpan, termination::RestoredState};
 
-    fn at(hour: i64) -> Timestamp {
+    fn at_hour(hour: i64) -> Timestamp {
         format!("2026-12-20T{hour:02}:00:00Z").parse().expect("a time")
     }
 
     #[derive(Clone, Copy)]
-    enum Object {
+    enum StoreFixture {
         /// A backup with its hour and revision.
         Backup(i64, i64),
         /// A backup whose snapshot is missing, with its hour and revision.
@@ -163,19 +181,19 @@ mod tests {
         /// A quorum recovery: the objects after it belong to the next history.
         Recovery,
     }
-    use Object::*;
+    use StoreFixture::*;
 
-    async fn store_with(objects: &[Object]) -> Arc<dyn ObjectStore> {
+    async fn store_with(objects: &[StoreFixture]) -> Arc<dyn ObjectStore> {
         let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let (folder, mut history) =
-            (Path::from("shop/demo/u"), History { cluster: 7, recoveries: 0 });
+            (Path::from("shop/demo/u"), HistoryId { cluster: 7, recoveries: 0 });
         let put =
             async |path: Path, text: String| store.put(&path, text.into()).await.expect("room");
         for object in objects {
             match *object {
                 Backup(hour, revision) | Manifest(hour, revision) => {
                     let manifest = json!({
-                        "format": 1, "name": format!("b{hour}"), "cluster": "shop/demo/u", "time": at(hour),
+                        "format": 1, "name": format!("b{hour}"), "cluster": "shop/demo/u", "time": at_hour(hour),
                         "revision": revision, "compactRevision": -1, "size": 1, "sha256": "", "path": "",
                         "hash": 1, "etcdVersion": "3.6.0", "history": history.to_string(),
                     });
@@ -191,7 +209,7 @@ mod tests {
                 }
                 Log(hour, first, last) => {
                     put(
-                        Span { first, last, until: at(hour) }.file(&folder, history),
+                        LogSpan { first, last, until: at_hour(hour) }.file_path(&folder, history),
                         String::new(),
                     )
                     .await;
@@ -202,25 +220,31 @@ mod tests {
         store
     }
 
-    async fn latest(objects: &[Object]) -> Result<Reached, String> {
+    async fn latest_state(objects: &[StoreFixture]) -> Result<RestoredState, String> {
         let store = store_with(objects).await;
-        let clusters =
-            by_uid(&store, &"shop/demo/u".parse().expect("a name"), "").await.expect("a listing");
-        let found = find(&store, &clusters["u"]).await.map_err(|why| why.to_string())?;
-        Ok(found.expect("a backup").reached())
+        let clusters = list_files_by_uid(&store, &"shop/demo/u".parse().expect("a name"), "")
+            .await
+            .expect("a listing");
+        let found =
+            find_latest_state(&store, &clusters["u"]).await.map_err(|why| why.to_string())?;
+        Ok(found.expect("a backup").restored_state())
     }
 
     #[tokio::test]
     async fn the_latest_state_is_the_end_of_the_newest_history() {
-        let reached =
-            |revision, hour| Ok(Reached { revision, time: Some(at(hour)), skipped: Vec::new() });
-        assert_eq!(latest(&[Backup(1, 10), Log(2, 11, 20), Log(3, 21, 25)]).await, reached(25, 3));
+        let reached = |revision, hour| {
+            Ok(RestoredState { revision, time: Some(at_hour(hour)), skipped: Vec::new() })
+        };
         assert_eq!(
-            latest(&[Backup(1, 10), Log(2, 11, 12), Backup(3, 30), Log(4, 31, 32)]).await,
+            latest_state(&[Backup(1, 10), Log(2, 11, 20), Log(3, 21, 25)]).await,
+            reached(25, 3)
+        );
+        assert_eq!(
+            latest_state(&[Backup(1, 10), Log(2, 11, 12), Backup(3, 30), Log(4, 31, 32)]).await,
             reached(32, 4)
         );
         assert_eq!(
-            latest(&[Backup(1, 10), Log(2, 11, 90), Recovery, Backup(3, 15)]).await,
+            latest_state(&[Backup(1, 10), Log(2, 11, 90), Recovery, Backup(3, 15)]).await,
             reached(15, 3)
         );
     }
@@ -228,10 +252,10 @@ mod tests {
     #[tokio::test]
     async fn a_backup_without_its_snapshot_is_skipped_if_the_log_replaces_it() {
         let reached =
-            latest(&[Backup(1, 10), Log(2, 11, 20), Manifest(3, 20), Log(4, 21, 25)]).await;
+            latest_state(&[Backup(1, 10), Log(2, 11, 20), Manifest(3, 20), Log(4, 21, 25)]).await;
         assert_eq!(
             reached,
-            Ok(Reached { revision: 25, time: Some(at(4)), skipped: vec!["b3".into()] })
+            Ok(RestoredState { revision: 25, time: Some(at_hour(4)), skipped: vec!["b3".into()] })
         );
     }
 
@@ -251,33 +275,34 @@ mod tests {
                 "older backup",
             ),
         ] {
-            let error = latest(&objects).await.expect_err(cause);
+            let error = latest_state(&objects).await.expect_err(cause);
             assert!(error.contains(cause) && error.contains(way_on), "{error}");
         }
     }
 
     #[tokio::test]
     async fn a_revision_is_reached_past_a_backup_without_its_snapshot() {
-        use crate::{agent::find, moment::Moment};
+        use crate::{agent::find, moment::RestoreTarget};
         let store =
             store_with(&[Backup(1, 10), Log(2, 11, 20), Manifest(3, 20), Log(4, 21, 25)]).await;
-        let wanted = find::Wanted {
-            from: crate::agent::LATEST,
+        let wanted = find::BackupQuery {
+            from: crate::agent::LATEST_BACKUP,
             by_name: false,
-            to: Some(Moment::Revision(22)),
+            to: Some(RestoreTarget::Revision(22)),
             prefix: "",
             reader: None,
             through_log: false,
             keys: &Default::default(),
         };
         let cluster = "shop/demo/u".parse().expect("a name");
-        let reached = find::find(&store, &wanted, &cluster).await.expect("found").reached();
+        let reached =
+            find::select_backup(&store, &wanted, &cluster).await.expect("found").restored_state();
         assert_eq!((reached.revision, reached.skipped), (22, vec!["b3".to_owned()]));
     }
 
     #[tokio::test]
     async fn a_backup_that_was_requested_first_and_taken_last_is_the_latest() {
-        let revision = async |objects| latest(objects).await.map(|it| it.revision);
+        let revision = async |objects| latest_state(objects).await.map(|it| it.revision);
         assert_eq!(revision(&[Backup(2, 54), Backup(1, 68)]).await, Ok(68));
         assert_eq!(revision(&[Backup(2, 54), Recovery, Backup(1, 40)]).await, Ok(40));
     }

@@ -14,9 +14,9 @@ use sha2::{Digest, Sha256};
 use crate::hex;
 
 /// The manifest format version for an uncompressed, unencrypted snapshot. Every release reads it.
-pub(super) const FORMAT: u32 = 1;
+pub(super) const PLAIN_FORMAT_VERSION: u32 = 1;
 /// The manifest format version for a compressed or encrypted snapshot, and the newest that this release reads.
-pub(super) const PACKED_FORMAT: u32 = 2;
+pub(super) const PACKED_FORMAT_VERSION: u32 = 2;
 
 /// The metadata of a backup, stored as JSON next to its snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -62,23 +62,23 @@ pub struct Manifest {
 }
 
 /// The snapshot file suffixes: plain, compressed, encrypted, and both.
-const ENDINGS: [&str; 4] = [DATABASE, ".db.zst", ".db.age", ".db.zst.age"];
+const SNAPSHOT_SUFFIXES: [&str; 4] = [PLAIN_SNAPSHOT_SUFFIX, ".db.zst", ".db.age", ".db.zst.age"];
 
 /// Returns the file suffix of a snapshot with this compression and encryption.
-pub(super) fn ending(compressed: bool, recipients: &[String]) -> &'static str {
-    ENDINGS[usize::from(compressed) + 2 * usize::from(!recipients.is_empty())]
+pub(super) fn snapshot_suffix(compressed: bool, recipients: &[String]) -> &'static str {
+    SNAPSHOT_SUFFIXES[usize::from(compressed) + 2 * usize::from(!recipients.is_empty())]
 }
 
 /// Returns the manifest path for the snapshot `file`, or `None` if `file` is not a snapshot.
-pub(super) fn manifest_of(file: &Path) -> Option<Path> {
-    let ending = ENDINGS.into_iter().find(|it| file.as_ref().ends_with(it))?;
-    Some(beside(file, ending, MANIFEST))
+pub(super) fn manifest_path_for(file: &Path) -> Option<Path> {
+    let ending = SNAPSHOT_SUFFIXES.into_iter().find(|it| file.as_ref().ends_with(it))?;
+    Some(replace_suffix(file, ending, MANIFEST_SUFFIX))
 }
 
 /// Truncates a long public key for the manifest. A post-quantum key would fill half of the termination message.
-pub(super) fn shortened(recipient: &str) -> String {
-    const USUAL: usize = 62;
-    match recipient.trim().split_at_checked(USUAL) {
+pub(super) fn truncate_recipient(recipient: &str) -> String {
+    const X25519_RECIPIENT_LENGTH: usize = 62;
+    match recipient.trim().split_at_checked(X25519_RECIPIENT_LENGTH) {
         Some((beginning, rest)) if !rest.is_empty() => format!("{beginning}…"),
         _ => recipient.trim().to_owned(),
     }
@@ -86,14 +86,14 @@ pub(super) fn shortened(recipient: &str) -> String {
 
 impl Manifest {
     /// Returns the file suffix of this backup's snapshot.
-    pub(super) fn ending(&self) -> &'static str {
-        ending(self.compressed, &self.recipients)
+    pub(super) fn snapshot_suffix(&self) -> &'static str {
+        snapshot_suffix(self.compressed, &self.recipients)
     }
 }
 
 /// Identifies a cluster in a backup store, as `NAMESPACE/NAME` or `NAMESPACE/NAME/UID`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Name {
+pub struct ClusterPath {
     pub namespace: String,
     pub name: String,
     /// The UID, which distinguishes clusters that had the same name. `None` matches any of them.
@@ -103,48 +103,48 @@ pub struct Name {
 /// The error for a string that is neither `NAMESPACE/NAME` nor `NAMESPACE/NAME/UID`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a cluster as NAMESPACE/NAME or NAMESPACE/NAME/UID, got {0:?}")]
-pub struct NotAName(String);
+pub struct InvalidClusterPath(String);
 
-impl FromStr for Name {
-    type Err = NotAName;
+impl FromStr for ClusterPath {
+    type Err = InvalidClusterPath;
 
-    fn from_str(text: &str) -> Result<Self, NotAName> {
+    fn from_str(text: &str) -> Result<Self, InvalidClusterPath> {
         let parts: Vec<&str> = text.split('/').collect();
         let (namespace, name, uid) = match parts.as_slice() {
             [namespace, name] => (namespace, name, None),
             [namespace, name, uid] => (namespace, name, Some((*uid).to_owned())),
-            _ => return Err(NotAName(text.to_owned())),
+            _ => return Err(InvalidClusterPath(text.to_owned())),
         };
         if parts.iter().any(|part| part.is_empty()) {
-            return Err(NotAName(text.to_owned()));
+            return Err(InvalidClusterPath(text.to_owned()));
         }
         Ok(Self { namespace: (*namespace).to_owned(), name: (*name).to_owned(), uid })
     }
 }
 
-impl fmt::Display for Name {
+impl fmt::Display for ClusterPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.namespace, self.name)?;
         self.uid.as_ref().map_or(Ok(()), |uid| write!(f, "/{uid}"))
     }
 }
 
-impl Name {
+impl ClusterPath {
     /// Returns the cluster's directory in a store with this `prefix`.
-    pub(super) fn folder(&self, prefix: &str) -> Path {
+    pub(super) fn directory(&self, prefix: &str) -> Path {
         let part = |part| PathPart::parse(part).unwrap_or_else(|_| PathPart::from(part));
-        self.parts(prefix).map(part).collect()
+        self.path_segments(prefix).map(part).collect()
     }
 
     /// Returns the cluster's directory and, if it differs, the doubly escaped one that earlier releases wrote to.
-    pub(super) fn folders(&self, prefix: &str) -> Vec<Path> {
-        let escaped: Path = self.parts(prefix).collect();
-        let mut folders = vec![self.folder(prefix), Path::from(escaped.as_ref())];
+    pub(super) fn current_and_legacy_dirs(&self, prefix: &str) -> Vec<Path> {
+        let escaped: Path = self.path_segments(prefix).collect();
+        let mut folders = vec![self.directory(prefix), Path::from(escaped.as_ref())];
         folders.dedup();
         folders
     }
 
-    fn parts<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a str> {
+    fn path_segments<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a str> {
         let own = [Some(&self.namespace), Some(&self.name), self.uid.as_ref()];
         let own = own.into_iter().flatten().map(String::as_str);
         prefix.split('/').filter(|it| !it.is_empty()).chain(own)
@@ -152,7 +152,7 @@ impl Name {
 }
 
 /// Returns `file` with the suffix `ending` replaced by `other`.
-pub(super) fn beside(file: &Path, ending: &str, other: &str) -> Path {
+pub(super) fn replace_suffix(file: &Path, ending: &str, other: &str) -> Path {
     let stem = file.as_ref().strip_suffix(ending);
     let path = Path::parse(format!("{}{other}", stem.unwrap_or(file.as_ref())));
     path.expect("replacing the suffix keeps a path valid")
@@ -160,70 +160,71 @@ pub(super) fn beside(file: &Path, ending: &str, other: &str) -> Path {
 
 /// Returns the file stem that a backup's snapshot and manifest share. The revision is zero-padded to sort as text. A
 /// hash of `name` separates backups with the same second and revision.
-pub(super) fn stem(time: Timestamp, revision: i64, name: &str) -> String {
+pub(super) fn backup_file_stem(time: Timestamp, revision: i64, name: &str) -> String {
     let time = time.to_zoned(TimeZone::UTC).strftime("%Y%m%dT%H%M%SZ");
-    format!("{time}-{revision:019}-{}", id(name))
+    format!("{time}-{revision:019}-{}", short_name_hash(name))
 }
 
-fn id(name: &str) -> String {
-    hex::encoded(&Sha256::digest(name)[..4])
+fn short_name_hash(name: &str) -> String {
+    hex::encode(&Sha256::digest(name)[..4])
 }
 
 /// Whether `file` may belong to the backup called `name`. File names from earlier releases have no name hash and always
 /// match.
-pub(super) fn may_be_of(file: &Path, name: &str) -> bool {
+pub(super) fn may_belong_to_backup(file: &Path, name: &str) -> bool {
     let stem = file.filename().and_then(|it| it.split('.').next());
     let own = stem.and_then(|it| it.splitn(3, '-').nth(2));
-    own.is_none_or(|own| own == id(name))
+    own.is_none_or(|own| own == short_name_hash(name))
 }
 
 /// The file suffix of a manifest.
-pub(super) const MANIFEST: &str = ".json";
+pub(super) const MANIFEST_SUFFIX: &str = ".json";
 /// The file suffix of an uncompressed, unencrypted snapshot.
-pub(super) const DATABASE: &str = ".db";
+pub(super) const PLAIN_SNAPSHOT_SUFFIX: &str = ".db";
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_has_the_text_of_its_user_and_that_of_earlier_releases_is_known() {
-        let name: Name = "shop/demo/u".parse().expect("a name");
+    fn prefix_is_used_verbatim_and_legacy_escaping_is_recognized() {
+        let name: ClusterPath = "shop/demo/u".parse().expect("a name");
         for (prefix, earlier) in [
             ("größe", "gr%25C3%25B6%25C3%259Fe"),
             ("Kunde #7 (neu)", "Kunde %25237 (neu)"),
             ("~etcd", "%257Eetcd"),
         ] {
-            let folders: Vec<String> = name.folders(prefix).iter().map(Path::to_string).collect();
+            let folders: Vec<String> =
+                name.current_and_legacy_dirs(prefix).iter().map(Path::to_string).collect();
             let expected = [prefix, earlier].map(|it| format!("{it}/shop/demo/u"));
             assert_eq!(folders, expected);
         }
-        assert_eq!(name.folders("prod/x"), [name.folder("prod/x")]);
+        assert_eq!(name.current_and_legacy_dirs("prod/x"), [name.directory("prod/x")]);
         // An invalid path segment is escaped.
-        assert_eq!(name.folder("..").as_ref(), "%2E%2E/shop/demo/u");
+        assert_eq!(name.directory("..").as_ref(), "%2E%2E/shop/demo/u");
     }
 
     #[test]
-    fn both_files_of_a_backup_know_each_other_and_its_name() {
-        let stem = stem(Timestamp::UNIX_EPOCH, 7, "b");
-        let file = Path::parse(format!("größe/a/b/u/{stem}{MANIFEST}")).expect("a path");
-        let database = beside(&file, MANIFEST, DATABASE);
+    fn snapshot_and_manifest_share_a_stem_derived_from_the_name() {
+        let stem = backup_file_stem(Timestamp::UNIX_EPOCH, 7, "b");
+        let file = Path::parse(format!("größe/a/b/u/{stem}{MANIFEST_SUFFIX}")).expect("a path");
+        let database = replace_suffix(&file, MANIFEST_SUFFIX, PLAIN_SNAPSHOT_SUFFIX);
         assert_eq!(database.as_ref(), format!("größe/a/b/u/{stem}.db"));
-        assert_eq!(beside(&database, DATABASE, MANIFEST), file);
-        assert!(may_be_of(&file, "b") && !may_be_of(&file, "c"));
+        assert_eq!(replace_suffix(&database, PLAIN_SNAPSHOT_SUFFIX, MANIFEST_SUFFIX), file);
+        assert!(may_belong_to_backup(&file, "b") && !may_belong_to_backup(&file, "c"));
         let earlier = Path::from("a/b/u/20261220T060000Z-0000000000000000042.json");
-        assert!(may_be_of(&earlier, "b") && may_be_of(&earlier, "c"));
+        assert!(may_belong_to_backup(&earlier, "b") && may_belong_to_backup(&earlier, "c"));
     }
 
     #[test]
     fn files_are_found_by_cluster_and_sort_by_time() {
-        let name: Name = "shop/demo/3f2a".parse().expect("a name");
+        let name: ClusterPath = "shop/demo/3f2a".parse().expect("a name");
         assert_eq!(name.to_string(), "shop/demo/3f2a");
-        assert_eq!(name.folder("/prod//x/").as_ref(), "prod/x/shop/demo/3f2a");
-        assert!("demo".parse::<Name>().is_err() && "a//b".parse::<Name>().is_err());
+        assert_eq!(name.directory("/prod//x/").as_ref(), "prod/x/shop/demo/3f2a");
+        assert!("demo".parse::<ClusterPath>().is_err() && "a//b".parse::<ClusterPath>().is_err());
         let at = |text: &str| text.parse::<Timestamp>().expect("a time");
         let (early, late) = (at("2026-12-20T06:00:00Z"), at("2026-12-20T18:00:00Z"));
-        let stem = |time, revision| stem(time, revision, "b");
+        let stem = |time, revision| backup_file_stem(time, revision, "b");
         assert_eq!(stem(early, 42), "20261220T060000Z-0000000000000000042-3e23e816");
         assert!(stem(early, 1_000) < stem(late, 2) && stem(late, 99) < stem(late, 100));
     }

@@ -37,22 +37,22 @@ use futures::future::{BoxFuture, Shared};
 use object_store::{ObjectStore, client::HttpClient};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use fetch::WANTS_CERTIFICATES;
-pub use folder::open_folder;
-pub use http::{NoHttp, http_client, live_http_client};
-pub use keep::{Kept, keep};
-pub use manifest::{Manifest, Name};
-pub use proxy::{UnknownProxy, proxy_variables};
-pub use served::{Page, ServePage, answer, serve_page};
-pub use store::StoreFailed;
-pub(crate) use termination::{Success, split_reason};
+pub(crate) use fetch::CERTIFICATES_REQUIRED_MESSAGE;
+pub use folder::open_directory;
+pub use http::{HttpClientError, http_client, production_http_client};
+pub use keep::{RetainedBackups, retained_backups};
+pub use manifest::{ClusterPath, Manifest};
+pub use proxy::{InvalidProxy, proxy_variables};
+pub use served::{HttpServerStarter, RequestHandler, serve_http_connection, start_http_server};
+pub use store::StoreError;
+pub(crate) use termination::{SuccessMessage, split_reason};
 
 use crate::{
     api::{Keep, Store},
     backend::{Clock, Dial},
-    causes::chain,
-    moment::Moment,
-    tls::{Pair, TlsClient, TlsFailed, split},
+    causes::error_chain,
+    moment::RestoreTarget,
+    tls::{CertKeyPair, TlsClient, TlsError, split_pem_bundle},
 };
 
 /// A backup or restore task that runs in its own pod.
@@ -72,13 +72,13 @@ pub enum Agent {
 #[derive(Args, Clone, Debug)]
 pub struct CopyJob {
     /// The source volume, as JSON in the format of an EtcdCluster's `spec.backup.store`.
-    #[arg(long, value_parser = json::<Store>)]
+    #[arg(long, value_parser = parse_json::<Store>)]
     pub store: Store,
     /// The data directory on the volume: the directory that contains `member`.
     #[arg(long)]
     pub folder: String,
     /// Destination directory for the copy.
-    #[arg(long, default_value = STAGING)]
+    #[arg(long, default_value = STAGING_DIR)]
     pub staging: String,
 }
 
@@ -92,11 +92,11 @@ pub struct BackupJob {
     #[arg(long, default_value_t = crate::identity::CLIENT_PORT)]
     pub port: u16,
     /// The backup store, as JSON in the format of an EtcdCluster's `spec.backup.store`.
-    #[arg(long, value_parser = json::<Store>)]
+    #[arg(long, value_parser = parse_json::<Store>)]
     pub store: Store,
     /// The cluster, as NAMESPACE/NAME/UID.
     #[arg(long)]
-    pub cluster: Name,
+    pub cluster: ClusterPath,
     /// Creation time of the cluster. If the backup is requested soon afterwards, an existing backup with this name from
     /// an earlier cluster of the same name is reused.
     #[arg(long)]
@@ -111,7 +111,7 @@ pub struct BackupJob {
     #[arg(long)]
     pub time: jiff::Timestamp,
     /// Retention policy for earlier backups, as JSON in the format of `spec.backup.keep`. By default, all are kept.
-    #[arg(long, value_parser = json::<Keep>)]
+    #[arg(long, value_parser = parse_json::<Keep>)]
     pub keep: Option<Keep>,
     /// Name of a backup that is in use and must be kept regardless of the retention policy.
     #[arg(long)]
@@ -121,13 +121,13 @@ pub struct BackupJob {
     pub recoveries: Option<u32>,
     /// Revision or time to which the cluster will be restored after this backup. Fail if the store cannot restore it.
     #[arg(long)]
-    pub leads_to: Option<Moment>,
+    pub leads_to: Option<RestoreTarget>,
     /// Name of the backup that will be restored after this one, or `@latest`: fail if it cannot be decrypted.
     #[arg(long, conflicts_with = "leads_to")]
     pub opens: Option<String>,
     /// The cluster that the --opens backup belongs to, as NAMESPACE/NAME/UID. Defaults to this cluster.
     #[arg(long, requires = "opens")]
-    pub opens_of: Option<Name>,
+    pub opens_of: Option<ClusterPath>,
     /// An `age-keygen` key file, or a directory of them, for --leads-to and --opens; may be repeated.
     #[arg(long = "identity", value_name = "FILE")]
     pub identities: Vec<String>,
@@ -141,7 +141,7 @@ pub struct BackupJob {
     #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
     pub log_hours: Option<i64>,
     /// Directory for temporary files.
-    #[arg(long, default_value = STAGING)]
+    #[arg(long, default_value = STAGING_DIR)]
     pub staging: String,
 }
 
@@ -155,11 +155,11 @@ pub struct FollowJob {
     #[arg(long, default_value_t = crate::identity::CLIENT_PORT)]
     pub port: u16,
     /// The backup store, as JSON in the format of an EtcdCluster's `spec.backup.store`.
-    #[arg(long, value_parser = json::<Store>)]
+    #[arg(long, value_parser = parse_json::<Store>)]
     pub store: Store,
     /// The cluster, as NAMESPACE/NAME/UID.
     #[arg(long)]
-    pub cluster: Name,
+    pub cluster: ClusterPath,
     /// Number of quorum recoveries of the cluster.
     #[arg(long, default_value_t = 0)]
     pub recoveries: u32,
@@ -181,11 +181,11 @@ pub struct FollowJob {
 #[derive(Args, Clone, Debug)]
 pub struct FetchJob {
     /// The backup store, as JSON in the format of an EtcdCluster's `spec.backup.store`.
-    #[arg(long, value_parser = json::<Store>)]
+    #[arg(long, value_parser = parse_json::<Store>)]
     pub store: Store,
     /// The cluster whose backup to restore, as NAMESPACE/NAME or NAMESPACE/NAME/UID.
     #[arg(long, required_unless_present = "file", conflicts_with = "file")]
-    pub cluster: Option<Name>,
+    pub cluster: Option<ClusterPath>,
     /// Path in the store of an `etcdctl snapshot save` snapshot or of a member's `db` file.
     #[arg(long)]
     pub file: Option<String>,
@@ -193,7 +193,7 @@ pub struct FetchJob {
     #[arg(long)]
     pub served_at: Option<u16>,
     /// Name of the backup, or `latest`.
-    #[arg(long, default_value = LATEST)]
+    #[arg(long, default_value = LATEST_BACKUP)]
     pub from: String,
     /// Treat `latest` as a literal backup name.
     #[arg(long)]
@@ -209,7 +209,7 @@ pub struct FetchJob {
     /// target is chosen. By default, a named backup is restored unchanged, and `latest` restores the last write in the
     /// store.
     #[arg(long)]
-    pub to: Option<Moment>,
+    pub to: Option<RestoreTarget>,
     /// Revision at which the new cluster starts, such as the time of the restore. Forces clients that watched the
     /// earlier cluster to relist. By default, revisions are unchanged.
     #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
@@ -227,7 +227,7 @@ pub struct FetchJob {
     #[arg(long)]
     pub quota: Option<u64>,
     /// Directory to write the snapshot to.
-    #[arg(long, default_value = STAGING)]
+    #[arg(long, default_value = STAGING_DIR)]
     pub staging: String,
     /// Mount path of the new member's volume.
     #[arg(long, default_value = crate::identity::DATA_MOUNT)]
@@ -242,44 +242,44 @@ pub struct FetchJob {
 
 /// Message fragment for an encrypted backup without a configured decryption key. The caller adds the subject before it
 /// and the spec field after it.
-pub const WANTS_IDENTITY: &str = "is encrypted, but no decryption key is configured: put the `age-keygen` key file in a \
+pub const MISSING_IDENTITY_MESSAGE: &str = "is encrypted, but no decryption key is configured: put the `age-keygen` key file in a \
      Secret and reference it in";
 
 /// Error message for backups and restores when the operator has no image for agent pods.
-pub(crate) const NO_IMAGE: &str =
+pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str =
     "the operator does not know its own image: start it with --agent-image";
 
 /// The directory for an agent's temporary files.
-pub const STAGING: &str = "/staging";
+pub const STAGING_DIR: &str = "/staging";
 /// The mount path of a volume-based backup store.
 pub const STORE_MOUNT: &str = "/backups";
 /// The mount path of the Secret that holds the `age` secret keys.
 pub const KEYS_MOUNT: &str = "/keys";
 /// The name of the snapshot file in the staging directory.
-pub const SNAPSHOT: &str = "snapshot.db";
+pub const SNAPSHOT_FILE: &str = "snapshot.db";
 /// The name of the copied data directory in the staging directory.
-pub const COPIED: &str = "copied";
+pub const COPIED_DATA_DIR: &str = "copied";
 /// Exit code of a log archiver that needs a new full backup before it can continue.
-pub const WANTS_BACKUP: u8 = 3;
+pub const EXIT_NEEDS_BACKUP: u8 = 3;
 /// Exit code of an agent whose pod must be recreated, because cloud identities are injected only at pod creation.
-pub const WANTS_POD: u8 = 4;
+pub const EXIT_NEEDS_NEW_POD: u8 = 4;
 /// The alias that selects the newest backup.
-pub const LATEST: &str = "latest";
+pub const LATEST_BACKUP: &str = "latest";
 /// The target of an in-place restore that stands for the highest revision in the store. No EtcdBackup can have this name.
 pub(crate) const LATEST_TARGET: &str = "@latest";
 
 /// The metric with the last revision that the continuous backup has stored.
-pub(crate) const SAVED_REVISION: &str = "etcd_backup_saved_revision";
+pub(crate) const SAVED_REVISION_METRIC: &str = "etcd_backup_saved_revision";
 
 /// Environment variables that configure an agent's TLS connection to etcd: the CA bundle, the expected server name, and
 /// the client certificate and key.
-pub(crate) const CA_VARIABLE: &str = "ETCD_CA";
-pub(crate) const NAME_VARIABLE: &str = "ETCD_SERVER_NAME";
-pub(crate) const CERTIFICATE_VARIABLE: &str = "ETCD_CERT";
-pub(crate) const KEY_VARIABLE: &str = "ETCD_KEY";
+pub(crate) const CA_ENV_VAR: &str = "ETCD_CA";
+pub(crate) const SERVER_NAME_ENV_VAR: &str = "ETCD_SERVER_NAME";
+pub(crate) const CLIENT_CERT_ENV_VAR: &str = "ETCD_CERT";
+pub(crate) const CLIENT_KEY_ENV_VAR: &str = "ETCD_KEY";
 
 /// A function that opens a mounted directory as an object store.
-pub type Folders = dyn Fn(&str) -> object_store::Result<Arc<dyn ObjectStore>> + Send + Sync;
+pub type DirectoryOpener = dyn Fn(&str) -> object_store::Result<Arc<dyn ObjectStore>> + Send + Sync;
 
 /// Compatibility alias for [`AgentContext`].
 pub type Outside = AgentContext;
@@ -292,24 +292,24 @@ pub struct AgentContext {
     /// The HTTP client for the backup store.
     pub http: HttpClient,
     /// Opens a mounted directory by its path.
-    pub folder: Arc<Folders>,
+    pub folder: Arc<DirectoryOpener>,
     /// Environment variables.
     pub variables: BTreeMap<String, String>,
     /// The wall clock.
     pub clock: Arc<dyn Clock>,
     /// Starts the HTTP server for `/readyz` and `/metrics`.
-    pub serve: Arc<ServePage>,
+    pub serve: Arc<HttpServerStarter>,
     /// Completes when a long-running agent must shut down.
-    pub stop: Stop,
+    pub stop: ShutdownSignal,
 }
 
 /// A cloneable future that completes when shutdown is requested.
-pub type Stop = Shared<BoxFuture<'static, ()>>;
+pub type ShutdownSignal = Shared<BoxFuture<'static, ()>>;
 
 /// The result that a successful agent reports to the operator.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Done {
+pub struct AgentOutcome {
     /// The manifest of the backup that was taken or fetched.
     pub backup: Manifest,
     /// The names of the backups that the retention policy deleted.
@@ -319,24 +319,24 @@ pub struct Done {
 
 /// An error from any agent subcommand.
 #[derive(Debug, thiserror::Error)]
-pub enum AgentFailed {
+pub enum AgentError {
     /// Taking a full backup failed.
     #[error(transparent)]
-    Backup(#[from] backup::BackupFailed),
+    Backup(#[from] backup::BackupError),
     /// Fetching a backup or copying a data directory failed.
     #[error(transparent)]
-    Fetch(#[from] fetch::FetchFailed),
+    Fetch(#[from] fetch::FetchError),
     /// Archiving the change log failed.
     #[error(transparent)]
-    Follow(#[from] follow::FollowFailed),
+    Follow(#[from] follow::ArchiverError),
 }
 
-impl AgentFailed {
+impl AgentError {
     /// Returns the process exit code for this error.
-    fn code(&self) -> u8 {
+    fn exit_code(&self) -> u8 {
         match self {
-            Self::Follow(failed) if failed.wants_backup() => WANTS_BACKUP,
-            Self::Follow(failed) if failed.wants_pod() => WANTS_POD,
+            Self::Follow(failed) if failed.needs_full_backup() => EXIT_NEEDS_BACKUP,
+            Self::Follow(failed) if failed.needs_new_pod() => EXIT_NEEDS_NEW_POD,
             _ => 1,
         }
     }
@@ -344,15 +344,15 @@ impl AgentFailed {
 
 impl AgentContext {
     /// Builds the TLS client for etcd from the environment variables. Returns `None` if the cluster does not use TLS.
-    fn tls(&self) -> Result<Option<TlsClient>, TlsFailed> {
+    fn tls_client(&self) -> Result<Option<TlsClient>, TlsError> {
         let variable = |name| self.variables.get(name).cloned();
-        let Some(name) = variable(NAME_VARIABLE) else {
+        let Some(name) = variable(SERVER_NAME_ENV_VAR) else {
             return Ok(None);
         };
-        let authorities = split(&variable(CA_VARIABLE).unwrap_or_default());
-        let own = Pair {
-            certificate: variable(CERTIFICATE_VARIABLE).unwrap_or_default(),
-            key: variable(KEY_VARIABLE).unwrap_or_default(),
+        let authorities = split_pem_bundle(&variable(CA_ENV_VAR).unwrap_or_default());
+        let own = CertKeyPair {
+            certificate: variable(CLIENT_CERT_ENV_VAR).unwrap_or_default(),
+            key: variable(CLIENT_KEY_ENV_VAR).unwrap_or_default(),
         };
         TlsClient::new(&authorities, Some(&own), &name).map(Some)
     }
@@ -363,41 +363,46 @@ impl Agent {
     ///
     /// # Errors
     /// See [`AgentError`].
-    pub async fn run(&self, context: &AgentContext) -> Result<Option<Done>, AgentFailed> {
-        Ok(self.run_to_success(context).await?.map(|it| it.done))
+    pub async fn run(&self, context: &AgentContext) -> Result<Option<AgentOutcome>, AgentError> {
+        Ok(self.run_subcommand(context).await?.map(|it| it.done))
     }
 
-    async fn run_to_success(&self, context: &AgentContext) -> Result<Option<Success>, AgentFailed> {
+    async fn run_subcommand(
+        &self,
+        context: &AgentContext,
+    ) -> Result<Option<SuccessMessage>, AgentError> {
         Ok(Some(match self {
-            Self::Backup(job) => backup::backup(job, context).await?.into(),
-            Self::Fetch(job) => fetch::fetch(job, context).await?,
-            Self::Copy(job) => data_dir::copy(job, context).await?.into(),
+            Self::Backup(job) => backup::run_backup(job, context).await?.into(),
+            Self::Fetch(job) => fetch::run_fetch(job, context).await?,
+            Self::Copy(job) => data_dir::copy_to_staging(job, context).await?.into(),
             Self::Follow(job) => {
-                follow::follow(job, context).await?;
+                follow::run_archiver(job, context).await?;
                 return Ok(None);
             }
         }))
     }
 
     /// Runs the agent to completion, and returns its exit code and termination message.
-    pub async fn last_words(&self, context: &AgentContext) -> (u8, String) {
-        match self.run_to_success(context).await {
+    pub async fn run_to_exit_status(&self, context: &AgentContext) -> (u8, String) {
+        match self.run_subcommand(context).await {
             Ok(Some(success)) => (0, serde_json::to_string(&success).unwrap_or_default()),
             Ok(None) => (0, String::new()),
             Err(failed) => {
-                let told = chain(&failed);
+                let told = error_chain(&failed);
                 // The pod's cloud role may have lost its permissions, and a new pod may be given a different role.
                 let may_be_outdated = match self {
                     Self::Follow(job) => job.store.service_account_name().is_some(),
                     _ => false,
                 };
-                let code = match failed.code() {
-                    1 if may_be_outdated && store::says_refused(&told) => WANTS_POD,
+                let code = match failed.exit_code() {
+                    1 if may_be_outdated && store::mentions_access_denied(&told) => {
+                        EXIT_NEEDS_NEW_POD
+                    }
                     code => code,
                 };
-                let message = store::advised(told);
+                let message = store::with_configuration_hint(told);
                 match failed {
-                    AgentFailed::Backup(why) => {
+                    AgentError::Backup(why) => {
                         (code, termination::with_reason(&message, why.reason()))
                     }
                     _ => (code, message),
@@ -407,6 +412,6 @@ impl Agent {
     }
 }
 
-fn json<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, serde_json::Error> {
+fn parse_json<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, serde_json::Error> {
     serde_json::from_str(text)
 }

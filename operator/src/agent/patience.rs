@@ -15,17 +15,17 @@ use object_store::{
 
 /// The maximum time for which a request is retried. Retries reuse its signature and token, and a Google token may have
 /// only five minutes left.
-pub(super) const PATIENCE: Duration = Duration::from_secs(270);
+pub(super) const STORE_RETRY_TIMEOUT: Duration = Duration::from_secs(270);
 
 /// The maximum delay between two attempts.
-const PAUSE: Duration = Duration::from_secs(10);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Returns an exponential backoff policy that retries for up to `patience`.
-pub(super) fn retries(patience: Duration) -> RetryConfig {
+pub(super) fn retry_config(patience: Duration) -> RetryConfig {
     RetryConfig {
         backoff: BackoffConfig {
             init_backoff: Duration::from_millis(500),
-            max_backoff: PAUSE,
+            max_backoff: MAX_RETRY_DELAY,
             // Each delay is random, up to `base` times the previous one. With a base below e, the delays do not grow.
             base: 3.,
         },
@@ -37,8 +37,11 @@ pub(super) fn retries(patience: Duration) -> RetryConfig {
 
 /// Streams a file, and resumes after a broken connection as long as each connection delivers some data. A large file on
 /// a slow link can outlast any per-request timeout.
-pub(super) fn read(store: &Arc<dyn ObjectStore>, path: &Path) -> BoxStream<'static, Result<Bytes>> {
-    let reading = Reading {
+pub(super) fn read_resumable(
+    store: &Arc<dyn ObjectStore>,
+    path: &Path,
+) -> BoxStream<'static, Result<Bytes>> {
+    let reading = ResumableDownload {
         store: Arc::clone(store),
         path: path.clone(),
         at: 0,
@@ -46,10 +49,10 @@ pub(super) fn read(store: &Arc<dyn ObjectStore>, path: &Path) -> BoxStream<'stat
         rest: None,
         has_moved: false,
     };
-    stream::try_unfold(reading, Reading::next).boxed()
+    stream::try_unfold(reading, ResumableDownload::next_chunk).boxed()
 }
 
-struct Reading {
+struct ResumableDownload {
     store: Arc<dyn ObjectStore>,
     path: Path,
     /// The number of bytes read so far.
@@ -60,12 +63,12 @@ struct Reading {
     has_moved: bool,
 }
 
-impl Reading {
-    async fn next(mut self) -> Result<Option<(Bytes, Self)>> {
+impl ResumableDownload {
+    async fn next_chunk(mut self) -> Result<Option<(Bytes, Self)>> {
         while self.size != Some(self.at) {
             let mut rest = match self.rest.take() {
                 Some(rest) => rest,
-                None => self.open().await?,
+                None => self.request_remainder().await?,
             };
             match rest.next().await {
                 Some(Ok(piece)) => {
@@ -82,7 +85,7 @@ impl Reading {
         Ok(None)
     }
 
-    async fn open(&mut self) -> Result<BoxStream<'static, Result<Bytes>>> {
+    async fn request_remainder(&mut self) -> Result<BoxStream<'static, Result<Bytes>>> {
         let from_here = GetOptions {
             range: (self.at > 0).then_some(GetRange::Offset(self.at)),
             ..GetOptions::default()

@@ -12,23 +12,23 @@ use tracing::info;
 
 use super::{
     AgentContext, FetchJob, Manifest,
-    fetch::{FETCHED, FetchFailed, change, copy},
-    manifest::FORMAT,
+    fetch::{FETCHED_SNAPSHOT_FILE, FetchError, download_to_staging, rewrite_snapshot},
+    manifest::PLAIN_FORMAT_VERSION,
     packing::Identities,
-    snapshot::{self, Checked, SnapshotFailed},
-    store::open,
+    snapshot::{self, SnapshotError, VerifiedSnapshot},
+    store::open_store,
 };
 use crate::{
     api::Store,
-    database::{Database, Edit, Summary, hash},
+    database::{Database, DatabaseMetadata, RewriteOptions, hash_kv},
     version::EtcdVersion,
 };
 
 /// The reason why a raw snapshot or data directory cannot be restored.
 #[derive(Debug, thiserror::Error)]
-pub enum Unfit {
+pub enum RawSnapshotError {
     /// The file does not exist.
-    #[error("file {file} was not found in the store{}", beside(.others))]
+    #[error("file {file} was not found in the store{}", describe_nearby_files(.others))]
     NotFound {
         /// The requested path.
         file: String,
@@ -43,7 +43,7 @@ pub enum Unfit {
     InUse(String),
     /// The directory has no `member` subdirectory.
     #[error("data directory {folder} was not found on the volume{}: specify the directory that \
-         contains `member`", beside(.others))]
+         contains `member`", describe_nearby_files(.others))]
     NoDataDir {
         /// The requested directory.
         folder: String,
@@ -76,7 +76,7 @@ pub enum Unfit {
     },
 }
 
-fn beside(names: &[String]) -> String {
+fn describe_nearby_files(names: &[String]) -> String {
     match names {
         [] => " (no other files found)".to_owned(),
         names => format!(" (found instead: {})", names.join(", ")),
@@ -84,10 +84,10 @@ fn beside(names: &[String]) -> String {
 }
 
 /// The maximum number of nearby files that a "not found" error lists.
-const TOLD: usize = 5;
+const MAX_LISTED_FILES: usize = 5;
 
 /// The magic bytes and names of formats that are recognized but not supported. Only zstd and binary `age` are.
-const PACKED: [(&[u8], &str); 7] = [
+const UNSUPPORTED_FORMATS: [(&[u8], &str); 7] = [
     (b"\x50\x2a\x4d\x18", "pzstd"),
     (b"\x1f\x8b", "gzip"),
     (b"-----BEG", "ASCII armor"),
@@ -98,37 +98,40 @@ const PACKED: [(&[u8], &str); 7] = [
 ];
 
 /// Downloads the raw snapshot `file` into the staging directory and applies `edit` to it.
-pub(super) async fn fetch(
+pub(super) async fn fetch_raw_snapshot(
     job: &FetchJob,
     file: &str,
-    edit: Edit,
+    edit: RewriteOptions,
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
-) -> Result<Manifest, FetchFailed> {
-    let paths = paths(&job.store, file);
+) -> Result<Manifest, FetchError> {
+    let paths = candidate_paths(&job.store, file);
     let folder: Path = paths[0].parts().take(paths[0].parts().count().saturating_sub(1)).collect();
-    let store = open(&job.store, &folder, context).await?;
-    let found = find(&store, &paths, &folder).await?;
+    let store = open_store(&job.store, &folder, context).await?;
+    let found = find_snapshot_file(&store, &paths, &folder).await?;
     info!(file = %found.location, bytes = found.size, "fetching");
-    let begins = beginning(&store, &found).await?;
+    let begins = read_meta_pages(&store, &found).await?;
     let path = &found.location;
-    let keys = Identities::read(&job.identities, &*context.folder).await?;
-    let checked = copy(&store, path, &keys, staging, FETCHED, |it| checksum(it, path)).await?;
-    if checked.is_none() && begins != beginning(&store, &found).await? {
-        return Err(Unfit::InUse(found.location.to_string()).into());
+    let keys = Identities::load(&job.identities, &*context.folder).await?;
+    let checked = download_to_staging(&store, path, &keys, staging, FETCHED_SNAPSHOT_FILE, |it| {
+        optional_checksum(it, path)
+    })
+    .await?;
+    if checked.is_none() && begins != read_meta_pages(&store, &found).await? {
+        return Err(RawSnapshotError::InUse(found.location.to_string()).into());
     }
-    let found = Found {
+    let found = StagedDatabase {
         name: file.trim().to_owned(),
         path: found.location.to_string(),
         size: found.size,
         modified: Timestamp::from_second(found.last_modified.timestamp()).unwrap_or_default(),
         sha256: checked.map(|it| it.sha256).unwrap_or_default(),
     };
-    examine(job, found, edit, staging).await
+    validate_and_rewrite(job, found, edit, staging).await
 }
 
 /// Metadata of a staged etcd database that has no manifest.
-pub(super) struct Found {
+pub(super) struct StagedDatabase {
     /// The path as the user specified it.
     pub(super) name: String,
     pub(super) path: String,
@@ -138,19 +141,20 @@ pub(super) struct Found {
 }
 
 /// Validates the staged database, rewrites it according to `edit`, and returns a manifest that describes it.
-pub(super) async fn examine(
+pub(super) async fn validate_and_rewrite(
     job: &FetchJob,
-    found: Found,
-    edit: Edit,
+    found: StagedDatabase,
+    edit: RewriteOptions,
     staging: &Arc<dyn ObjectStore>,
-) -> Result<Manifest, FetchFailed> {
-    let Found { name, path, size, modified, sha256 } = found;
-    let unreadable = |failed| FetchFailed::Unreadable(name.clone(), failed);
-    let database = Database::open(staging, &Path::from(FETCHED)).await.map_err(unreadable)?;
-    let summary = Summary::read(&database).await.map_err(unreadable)?;
-    let keys = hash(&database).await.map_err(unreadable)?;
+) -> Result<Manifest, FetchError> {
+    let StagedDatabase { name, path, size, modified, sha256 } = found;
+    let unreadable = |failed| FetchError::Unreadable(name.clone(), failed);
+    let database =
+        Database::open(staging, &Path::from(FETCHED_SNAPSHOT_FILE)).await.map_err(unreadable)?;
+    let summary = DatabaseMetadata::read(&database).await.map_err(unreadable)?;
+    let keys = hash_kv(&database).await.map_err(unreadable)?;
     let backup = Manifest {
-        format: FORMAT,
+        format: PLAIN_FORMAT_VERSION,
         name: name.clone(),
         cluster: String::new(),
         time: modified,
@@ -167,24 +171,24 @@ pub(super) async fn examine(
         compressed: false,
         recipients: Vec::new(),
     };
-    if let Err(why) = job.version.reads_backup_of(&backup.etcd_version) {
+    if let Err(why) = job.version.check_can_restore(&backup.etcd_version) {
         let EtcdVersion { major, minor, .. } = why.made;
         let made = format!("{major}.{minor}");
-        return Err(Unfit::Version { file: name, made, wanted: job.version }.into());
+        return Err(RawSnapshotError::Version { file: name, made, wanted: job.version }.into());
     }
     if summary.authentication && !job.certificates {
-        return Err(FetchFailed::Authentication(name));
+        return Err(FetchError::Authentication(name));
     }
-    change(staging, edit, &name, None).await?;
+    rewrite_snapshot(staging, edit, &name, None).await?;
     Ok(backup)
 }
 
 /// Returns the candidate paths for `file`: below the store's prefix, or verbatim, because users often paste a path that
 /// includes the prefix.
-pub(super) fn paths(store: &Store, file: &str) -> Vec<Path> {
+pub(super) fn candidate_paths(store: &Store, file: &str) -> Vec<Path> {
     let file = file.trim();
     let file = file.strip_prefix(&store.url("")).unwrap_or(file);
-    let (prefix, own) = (parts(store.prefix()), parts(file));
+    let (prefix, own) = (path_segments(store.prefix()), path_segments(file));
     let below = prefix.into_iter().chain(own.iter().cloned()).collect();
     let mut paths = vec![below, own.into_iter().collect()];
     paths.dedup();
@@ -192,54 +196,58 @@ pub(super) fn paths(store: &Store, file: &str) -> Vec<Path> {
 }
 
 /// Splits a user-supplied path into segments, and escapes only those that are invalid.
-fn parts(text: &str) -> Vec<PathPart<'_>> {
+fn path_segments(text: &str) -> Vec<PathPart<'_>> {
     let parts = text.split('/').filter(|it| !it.is_empty() && *it != ".");
     parts.map(|it| PathPart::parse(it).unwrap_or_else(|_| PathPart::from(it))).collect()
 }
 
-async fn find(
+async fn find_snapshot_file(
     store: &Arc<dyn ObjectStore>,
     paths: &[Path],
     folder: &Path,
-) -> Result<ObjectMeta, FetchFailed> {
+) -> Result<ObjectMeta, FetchError> {
     for path in paths {
         match store.head(path).await {
-            Ok(found) if found.size == 0 => return Err(Unfit::Empty(path.to_string()).into()),
+            Ok(found) if found.size == 0 => {
+                return Err(RawSnapshotError::Empty(path.to_string()).into());
+            }
             Ok(found) => {
-                let failed = |error| FetchFailed::Read(path.to_string(), error);
+                let failed = |error| FetchError::Read(path.to_string(), error);
                 let begins = store.get_range(path, 0..found.size.min(8)).await.map_err(failed)?;
-                return is_not_packed(&begins, path).map(|()| found);
+                return check_supported_format(&begins, path).map(|()| found);
             }
             Err(object_store::Error::NotFound { .. }) => {}
-            Err(error) => return Err(FetchFailed::Read(path.to_string(), error)),
+            Err(error) => return Err(FetchError::Read(path.to_string(), error)),
         }
     }
-    let others = nearest(store, folder).await;
-    Err(Unfit::NotFound { file: paths[0].to_string(), others }.into())
+    let others = list_nearby_files(store, folder).await;
+    Err(RawSnapshotError::NotFound { file: paths[0].to_string(), others }.into())
 }
 
 /// Fails if `begins`, the first bytes of `file`, indicate an unsupported compression or archive format.
-pub(super) fn is_not_packed(begins: &[u8], file: &Path) -> Result<(), FetchFailed> {
-    let packed = PACKED.iter().find(|(with, _)| begins.starts_with(with));
-    packed.map_or(Ok(()), |(_, with)| Err(Unfit::Packed { file: file.to_string(), with }.into()))
+pub(super) fn check_supported_format(begins: &[u8], file: &Path) -> Result<(), FetchError> {
+    let packed = UNSUPPORTED_FORMATS.iter().find(|(with, _)| begins.starts_with(with));
+    packed.map_or(Ok(()), |(_, with)| {
+        Err(RawSnapshotError::Packed { file: file.to_string(), with }.into())
+    })
 }
 
 /// Reads the start of a database, which holds the two meta pages. Every write changes one of them.
-async fn beginning(
+async fn read_meta_pages(
     store: &Arc<dyn ObjectStore>,
     found: &ObjectMeta,
-) -> Result<bytes::Bytes, FetchFailed> {
-    const LARGEST_PAGES: u64 = 128 << 10;
-    let read = store.get_range(&found.location, 0..found.size.min(LARGEST_PAGES)).await;
-    read.map_err(|error| FetchFailed::Read(found.location.to_string(), error))
+) -> Result<bytes::Bytes, FetchError> {
+    const MAX_META_PAGES_BYTES: u64 = 128 << 10;
+    let read = store.get_range(&found.location, 0..found.size.min(MAX_META_PAGES_BYTES)).await;
+    read.map_err(|error| FetchError::Read(found.location.to_string(), error))
 }
 
 /// Lists a few files in `folder`, or in its nearest non-empty ancestor.
-pub(super) async fn nearest(store: &Arc<dyn ObjectStore>, folder: &Path) -> Vec<String> {
+pub(super) async fn list_nearby_files(store: &Arc<dyn ObjectStore>, folder: &Path) -> Vec<String> {
     let parts: Vec<PathPart<'_>> = folder.parts().collect();
     for depth in (0..=parts.len()).rev() {
         let above: Path = parts[..depth].iter().cloned().collect();
-        let files = store.list(Some(&above)).take(TOLD);
+        let files = store.list(Some(&above)).take(MAX_LISTED_FILES);
         let files: Result<Vec<ObjectMeta>, _> = files.try_collect().await;
         let files = files.unwrap_or_default();
         if !files.is_empty() {
@@ -250,14 +258,18 @@ pub(super) async fn nearest(store: &Arc<dyn ObjectStore>, folder: &Path) -> Vec<
 }
 
 /// Returns the verified checksum, or `None` for a member's `db` file, which has none.
-fn checksum(
-    checked: Result<Checked, SnapshotFailed>,
+fn optional_checksum(
+    checked: Result<VerifiedSnapshot, SnapshotError>,
     path: &Path,
-) -> Result<Option<Checked>, FetchFailed> {
+) -> Result<Option<VerifiedSnapshot>, FetchError> {
     match checked {
         Ok(checked) => Ok(Some(checked)),
         // A member's `db` file consists of whole pages, without a trailing checksum.
-        Err(SnapshotFailed::Incomplete(size)) if size > 0 && size % snapshot::PAGE == 0 => Ok(None),
-        Err(failed) => Err(FetchFailed::Damaged(path.to_string(), failed)),
+        Err(SnapshotError::Incomplete(size))
+            if size > 0 && size % snapshot::PAGE_ALIGNMENT_BYTES == 0 =>
+        {
+            Ok(None)
+        }
+        Err(failed) => Err(FetchError::Damaged(path.to_string(), failed)),
     }
 }

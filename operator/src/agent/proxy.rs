@@ -34,17 +34,17 @@ use tower::{BoxError, Service, ServiceExt};
 use crate::api::STORE_PROXY;
 
 /// The environment variables that configure proxies. Their lowercase forms are accepted too.
-const VARIABLES: [&str; 4] = ["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO_PROXY"];
+const PROXY_ENV_VARS: [&str; 4] = ["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO_PROXY"];
 
 /// The addresses of the EKS Pod Identity agent. They are node-local, so no proxy can reach them.
-const OF_THE_NODE: &str = "169.254.170.23,fd00:ec2::23";
+const EKS_POD_IDENTITY_HOSTS: &str = "169.254.170.23,fd00:ec2::23";
 
 /// Returns the proxy variables in `all` with credentials removed, so that they can be passed to pods in any namespace.
 #[must_use]
 pub fn proxy_variables(
     all: impl IntoIterator<Item = (String, String)>,
 ) -> BTreeMap<String, String> {
-    let of_proxies = |name: &str| VARIABLES.iter().any(|it| name.eq_ignore_ascii_case(it));
+    let of_proxies = |name: &str| PROXY_ENV_VARS.iter().any(|it| name.eq_ignore_ascii_case(it));
     let named = all.into_iter().filter(|(name, _)| of_proxies(name));
     named.map(|(name, value)| (name, without_password(value))).collect()
 }
@@ -61,14 +61,14 @@ fn without_password(proxy: String) -> String {
 
 /// The rules that select a proxy for each destination.
 #[derive(Clone, Debug)]
-pub(super) struct Proxies(Arc<Matcher>);
+pub(super) struct ProxyRules(Arc<Matcher>);
 
-impl Proxies {
+impl ProxyRules {
     /// Parses the proxy variables, following curl's conventions.
     ///
     /// # Errors
     /// Fails if a variable is not a valid proxy URL. Ignoring it would cause timeouts that are hard to diagnose.
-    pub(super) fn new(variables: &BTreeMap<String, String>) -> Result<Self, UnknownProxy> {
+    pub(super) fn new(variables: &BTreeMap<String, String>) -> Result<Self, InvalidProxy> {
         let value = |name: &str| {
             let set = variables.get(name);
             let set = set.or_else(|| variables.get(&name.to_lowercase()));
@@ -77,24 +77,24 @@ impl Proxies {
         let proxy = |name: &'static str| {
             let value = value(name);
             if !value.is_empty() {
-                check(name, &value)?;
+                check_proxy_url(name, &value)?;
             }
             Ok(value)
         };
         let of_store = proxy(STORE_PROXY)?;
         let rules = Matcher::builder();
         let rules = if of_store.is_empty() {
-            let direct = format!("{},{OF_THE_NODE}", value("NO_PROXY"));
+            let direct = format!("{},{EKS_POD_IDENTITY_HOSTS}", value("NO_PROXY"));
             let rules = rules.all(proxy("ALL_PROXY")?).no(direct);
             rules.https(proxy("HTTPS_PROXY")?).http(proxy("HTTP_PROXY")?)
         } else {
-            rules.all(of_store).no(OF_THE_NODE)
+            rules.all(of_store).no(EKS_POD_IDENTITY_HOSTS)
         };
         Ok(Self(Arc::new(rules.build())))
     }
 
     /// Adds the proxy headers to a plain HTTP request that goes through a proxy. HTTPS requests are tunneled instead.
-    pub(super) fn prepare(&self, request: &mut HttpRequest) {
+    pub(super) fn add_proxy_headers(&self, request: &mut HttpRequest) {
         let is_plain = request.uri().scheme() == Some(&Scheme::HTTP);
         let Some(via) = is_plain.then(|| self.0.intercept(request.uri())).flatten() else {
             return;
@@ -110,7 +110,7 @@ impl Proxies {
 
 /// The error for a proxy variable with an invalid value.
 #[derive(Debug, thiserror::Error)]
-pub enum UnknownProxy {
+pub enum InvalidProxy {
     /// The value is not a URL.
     #[error("{0} is not the address of a proxy, such as http://proxy.example.org:3128")]
     NoAddress(&'static str, #[source] InvalidUri),
@@ -119,18 +119,18 @@ pub enum UnknownProxy {
     Scheme(&'static str, String),
 }
 
-fn check(name: &'static str, value: &str) -> Result<(), UnknownProxy> {
-    let uri: Uri = value.parse().map_err(|invalid| UnknownProxy::NoAddress(name, invalid))?;
+fn check_proxy_url(name: &'static str, value: &str) -> Result<(), InvalidProxy> {
+    let uri: Uri = value.parse().map_err(|invalid| InvalidProxy::NoAddress(name, invalid))?;
     match uri.scheme_str() {
         None | Some("http" | "https" | "socks5" | "socks5h") => Ok(()),
-        Some(other) => Err(UnknownProxy::Scheme(name, other.to_owned())),
+        Some(other) => Err(InvalidProxy::Scheme(name, other.to_owned())),
     }
 }
 
 /// The connection through a proxy failed. `proxy` contains no password.
 #[derive(Debug, thiserror::Error)]
 #[error("failed to connect through the proxy {proxy}")]
-struct NoWayThrough {
+struct ProxyConnectError {
     proxy: Uri,
     source: BoxError,
 }
@@ -138,27 +138,31 @@ struct NoWayThrough {
 /// Connects to a request's destination, either directly or through the matching proxy.
 #[derive(Clone)]
 pub(super) struct ProxyConnector {
-    pub(super) proxies: Proxies,
+    pub(super) proxies: ProxyRules,
     pub(super) tcp: HttpConnector,
     /// For proxies that are themselves reached over TLS.
     pub(super) tls: HttpsConnector<HttpConnector>,
 }
 
-type Stream = MaybeHttpsStream<TokioIo<TcpStream>>;
+type MaybeTlsStream = MaybeHttpsStream<TokioIo<TcpStream>>;
 
 impl ProxyConnector {
-    async fn connect(self, destination: Uri) -> Result<Way, BoxError> {
+    async fn connect(self, destination: Uri) -> Result<StoreConnection, BoxError> {
         let Some(via) = self.proxies.0.intercept(&destination) else {
             let stream = self.tcp.oneshot(destination).await?;
-            return Ok(Way::ending_there(stream.into()));
+            return Ok(StoreConnection::end_to_end(stream.into()));
         };
         let proxy = via.uri().clone();
-        self.through(&via, destination)
+        self.connect_via_proxy(&via, destination)
             .await
-            .map_err(|source| NoWayThrough { proxy, source }.into())
+            .map_err(|source| ProxyConnectError { proxy, source }.into())
     }
 
-    async fn through(self, via: &Intercept, destination: Uri) -> Result<Way, BoxError> {
+    async fn connect_via_proxy(
+        self,
+        via: &Intercept,
+        destination: Uri,
+    ) -> Result<StoreConnection, BoxError> {
         let proxy = via.uri().clone();
         if proxy.scheme_str().is_some_and(|it| it.starts_with("socks")) {
             let mut socks = SocksV5::new(proxy, self.tcp);
@@ -166,25 +170,25 @@ impl ProxyConnector {
                 socks = socks.with_auth(user.to_owned(), password.to_owned());
             }
             let stream = socks.oneshot(destination).await?;
-            return Ok(Way::ending_there(stream.into()));
+            return Ok(StoreConnection::end_to_end(stream.into()));
         }
         if destination.scheme() == Some(&Scheme::HTTP) {
             let stream = self.tls.oneshot(proxy).await?;
             let through_requests = true;
-            return Ok(Way { stream, through_requests });
+            return Ok(StoreConnection { stream, through_requests });
         }
         let mut tunnel = Tunnel::new(proxy, self.tls);
         if let Some(authorization) = via.basic_auth() {
             tunnel = tunnel.with_auth(authorization.clone());
         }
-        Ok(Way::ending_there(tunnel.oneshot(destination).await?))
+        Ok(StoreConnection::end_to_end(tunnel.oneshot(destination).await?))
     }
 }
 
 impl Service<Uri> for ProxyConnector {
-    type Response = Way;
+    type Response = StoreConnection;
     type Error = BoxError;
-    type Future = BoxFuture<'static, Result<Way, BoxError>>;
+    type Future = BoxFuture<'static, Result<StoreConnection, BoxError>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         Poll::Ready(Ok(()))
@@ -196,54 +200,54 @@ impl Service<Uri> for ProxyConnector {
 }
 
 /// A direct or proxied connection to the store.
-pub(super) struct Way {
-    stream: Stream,
+pub(super) struct StoreConnection {
+    stream: MaybeTlsStream,
     /// Whether the peer is a forwarding HTTP proxy, so requests must use absolute URLs.
     through_requests: bool,
 }
 
-impl Way {
-    fn ending_there(stream: Stream) -> Self {
+impl StoreConnection {
+    fn end_to_end(stream: MaybeTlsStream) -> Self {
         let through_requests = false;
         Self { stream, through_requests }
     }
 
-    fn stream(self: Pin<&mut Self>) -> Pin<&mut Stream> {
+    fn pinned_stream(self: Pin<&mut Self>) -> Pin<&mut MaybeTlsStream> {
         Pin::new(&mut self.get_mut().stream)
     }
 }
 
-impl Connection for Way {
+impl Connection for StoreConnection {
     fn connected(&self) -> Connected {
         self.stream.connected().proxy(self.through_requests)
     }
 }
 
-impl Read for Way {
+impl Read for StoreConnection {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
-        self.stream().poll_read(context, buffer)
+        self.pinned_stream().poll_read(context, buffer)
     }
 }
 
-impl Write for Way {
+impl Write for StoreConnection {
     fn poll_write(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.stream().poll_write(context, bytes)
+        self.pinned_stream().poll_write(context, bytes)
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.stream().poll_flush(context)
+        self.pinned_stream().poll_flush(context)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.stream().poll_shutdown(context)
+        self.pinned_stream().poll_shutdown(context)
     }
 }
 

@@ -13,35 +13,38 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path};
 use tracing::warn;
 
 use super::{
-    BackupJob, Done, keep,
-    log::History,
-    manifest::{MANIFEST, manifest_of},
-    stored::{Stored, Unknown, listed, logs, read_sound},
+    AgentOutcome, BackupJob,
+    log::HistoryId,
+    manifest::{MANIFEST_SUFFIX, manifest_path_for},
+    retained_backups,
+    stored::{
+        CatalogError, StoredBackup, group_log_files, list_cluster_files, read_manifest_if_valid,
+    },
 };
 use crate::{
     api::Keep,
-    restorable::{Copies, Restorable},
+    restorable::{DataCopies, RestorableRevisions},
 };
 
 /// A snapshot without a manifest is deleted once it is this old.
-const UNFINISHED: SignedDuration = SignedDuration::from_hours(24);
+const ORPHANED_SNAPSHOT_AGE: SignedDuration = SignedDuration::from_hours(24);
 
 /// The size limit for the agent's result, which lists the deleted backups. The kubelet keeps only the last 4096 bytes
 /// of a termination message. Backups that do not fit are deleted next time.
-const LAST_WORDS: usize = 4000;
+const MAX_TERMINATION_MESSAGE_BYTES: usize = 4000;
 
 /// Pruning stops after this many failed deletions. One locked object must not block the rest, but several failures
 /// suggest that the store denies deletion.
-const REFUSED: usize = 3;
+const MAX_FAILED_DELETES: usize = 3;
 
 /// Deletes the backups that `rule` does not retain, and orphaned snapshots. Failed deletions are only logged.
-pub(super) async fn prune(
+pub(super) async fn prune_backups(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
     rule: &Keep,
-    mut done: Done,
-) -> Done {
-    let (gone, unfinished) = match outdated(store, job, rule).await {
+    mut done: AgentOutcome,
+) -> AgentOutcome {
+    let (gone, unfinished) = match find_prunable_files(store, job, rule).await {
         Ok(found) => found,
         Err(error) => {
             warn!(%error, "failed to list expired backups");
@@ -51,23 +54,25 @@ pub(super) async fn prune(
     let mut refused = 0;
     for backup in gone {
         done.pruned.push(backup.manifest.name.clone());
-        if serde_json::to_string(&done).is_ok_and(|words| words.len() > LAST_WORDS) {
+        if serde_json::to_string(&done)
+            .is_ok_and(|words| words.len() > MAX_TERMINATION_MESSAGE_BYTES)
+        {
             done.pruned.pop();
             break;
         }
-        if !delete(store, &backup.file).await {
+        if !try_delete(store, &backup.file).await {
             done.pruned.pop();
             refused += 1;
-            if refused == REFUSED {
+            if refused == MAX_FAILED_DELETES {
                 return done;
             }
             continue;
         }
         // If this fails, a later run deletes the snapshot as an orphan.
-        delete(store, &backup.database()).await;
+        try_delete(store, &backup.snapshot_path()).await;
     }
     for file in unfinished {
-        if !delete(store, &file).await {
+        if !try_delete(store, &file).await {
             break;
         }
     }
@@ -75,7 +80,7 @@ pub(super) async fn prune(
 }
 
 /// Deletes `file`, and returns whether it is gone. Logs a failure.
-async fn delete(store: &Arc<dyn ObjectStore>, file: &Path) -> bool {
+async fn try_delete(store: &Arc<dyn ObjectStore>, file: &Path) -> bool {
     match store.delete(file).await {
         Ok(()) | Err(object_store::Error::NotFound { .. }) => true,
         Err(error) => {
@@ -86,54 +91,61 @@ async fn delete(store: &Arc<dyn ObjectStore>, file: &Path) -> bool {
 }
 
 /// Returns the backups that `rule` does not retain, oldest first, and the old snapshots that have no manifest.
-async fn outdated(
+async fn find_prunable_files(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
     rule: &Keep,
-) -> Result<(Vec<Stored>, Vec<Path>), Unknown> {
-    let files = listed(store, &job.cluster, job.store.prefix()).await?;
+) -> Result<(Vec<StoredBackup>, Vec<Path>), CatalogError> {
+    let files = list_cluster_files(store, &job.cluster, job.store.prefix()).await?;
     let paths = files.iter().map(|it| &it.location);
-    let manifests: Vec<&Path> = paths.filter(|it| it.as_ref().ends_with(MANIFEST)).collect();
+    let manifests: Vec<&Path> = paths.filter(|it| it.as_ref().ends_with(MANIFEST_SUFFIX)).collect();
     let mut backups = Vec::new();
     for file in manifests {
         // Manual backups and those in a newer format are never pruned.
-        backups.extend(read_sound(store, file).await?.filter(|it| it.manifest.scheduled));
+        backups
+            .extend(read_manifest_if_valid(store, file).await?.filter(|it| it.manifest.scheduled));
     }
-    let kept_of = |backups: &[Stored]| {
+    let kept_of = |backups: &[StoredBackup]| {
         let times = backups.iter().map(|it| it.manifest.time).collect();
-        let mut kept = bridges(backups, &files, job);
-        kept.extend(keep(&times, rule).into_iter().chain(below_the_log(&times, job)));
+        let mut kept = backups_after_log_gaps(backups, &files, job);
+        kept.extend(
+            retained_backups(&times, rule).into_iter().chain(recovery_window_base(&times, job)),
+        );
         kept
     };
     // A backup without its snapshot must not displace one that can be restored. It is kept too, because the snapshot
     // may still be replicating.
     let listed: BTreeSet<&Path> = files.iter().map(|it| &it.location).collect();
     let complete: Vec<_> =
-        backups.iter().filter(|it| listed.contains(&it.database())).cloned().collect();
+        backups.iter().filter(|it| listed.contains(&it.snapshot_path())).cloned().collect();
     let kept = &kept_of(&backups) | &kept_of(&complete);
     backups.retain(|it| !kept.contains(&it.manifest.time));
     backups.retain(|it| job.spare.as_ref() != Some(&it.manifest.name));
     // A backup that finishes after a later one must not report success for a snapshot that it has just deleted.
     backups.retain(|it| it.manifest.name != job.name);
     backups.sort_by_key(|it| it.manifest.time);
-    Ok((backups, unfinished(&files, job.time)))
+    Ok((backups, orphaned_snapshots(&files, job.time)))
 }
 
 /// Returns the time of the backup that is needed to restore to the start of the point-in-time recovery window.
-fn below_the_log(times: &BTreeSet<Timestamp>, job: &BackupJob) -> Option<Timestamp> {
+fn recovery_window_base(times: &BTreeSet<Timestamp>, job: &BackupJob) -> Option<Timestamp> {
     let oldest = job.time.checked_sub(SignedDuration::from_hours(job.log_hours?)).ok()?;
     times.range(..=oldest).next_back().or(times.first()).copied()
 }
 
 /// Returns the times of the backups in the recovery window that follow a gap in the change log. The log after a gap can
 /// only be restored from them.
-fn bridges(backups: &[Stored], files: &[ObjectMeta], job: &BackupJob) -> BTreeSet<Timestamp> {
+fn backups_after_log_gaps(
+    backups: &[StoredBackup],
+    files: &[ObjectMeta],
+    job: &BackupJob,
+) -> BTreeSet<Timestamp> {
     let promised = job.log_hours.map(SignedDuration::from_hours);
     let Some(oldest) = promised.and_then(|it| job.time.checked_sub(it).ok()) else {
         return BTreeSet::new();
     };
-    let log = logs(files.iter().map(|it| &it.location));
-    let mut lives: BTreeMap<History, Vec<&Stored>> = BTreeMap::new();
+    let log = group_log_files(files.iter().map(|it| &it.location));
+    let mut lives: BTreeMap<HistoryId, Vec<&StoredBackup>> = BTreeMap::new();
     for backup in backups {
         if let Some(history) = backup.manifest.history.as_ref().and_then(|it| it.parse().ok()) {
             lives.entry(history).or_default().push(backup);
@@ -146,8 +158,11 @@ fn bridges(backups: &[Stored], files: &[ObjectMeta], job: &BackupJob) -> BTreeSe
             log.get(&history).into_iter().flatten().map(|(span, _)| (span.first, span.last));
         let continued: BTreeSet<i64> = spans.clone().map(|(first, _)| first - 1).collect();
         let snapshots = of_life.iter().map(|it| it.manifest.revision).collect();
-        let restorable =
-            Restorable::of(Copies { snapshots, log: spans.collect(), ..Copies::default() });
+        let restorable = RestorableRevisions::from_copies(DataCopies {
+            snapshots,
+            log: spans.collect(),
+            ..DataCopies::default()
+        });
         // Point-in-time recovery does not depend on a backup that no log continues.
         let ranges = restorable.ranges.iter();
         let ranges = ranges.filter(|it| it.start() < it.end() || continued.contains(it.end()));
@@ -159,14 +174,15 @@ fn bridges(backups: &[Stored], files: &[ObjectMeta], job: &BackupJob) -> BTreeSe
     found
 }
 
-fn unfinished(files: &[ObjectMeta], now: Timestamp) -> Vec<Path> {
+fn orphaned_snapshots(files: &[ObjectMeta], now: Timestamp) -> Vec<Path> {
     let paths: BTreeSet<&Path> = files.iter().map(|it| &it.location).collect();
     let is_old = |file: &ObjectMeta| {
         let modified = Timestamp::from_second(file.last_modified.timestamp());
-        modified.is_ok_and(|it| now.duration_since(it) > UNFINISHED)
+        modified.is_ok_and(|it| now.duration_since(it) > ORPHANED_SNAPSHOT_AGE)
     };
-    let is_alone =
-        |file: &&ObjectMeta| manifest_of(&file.location).is_some_and(|it| !paths.contains(&it));
+    let is_alone = |file: &&ObjectMeta| {
+        manifest_path_for(&file.location).is_some_and(|it| !paths.contains(&it))
+    };
     let found = files.iter().filter(is_alone).filter(|it| is_old(it));
     found.map(|it| it.location.clone()).collect()
 }
@@ -177,14 +193,14 @@ mod tests {
     use object_store::memory::InMemory;
     use serde_json::json;
 
-    use super::{super::log::Span, *};
+    use super::{super::log::LogSpan, *};
 
-    fn at(hour: u32) -> Timestamp {
+    fn at_hour(hour: u32) -> Timestamp {
         format!("2026-12-20T{hour:02}:00:00Z").parse().expect("a time")
     }
 
     #[test]
-    fn a_snapshot_without_a_manifest_goes_however_it_is_packed() {
+    fn orphaned_snapshots_are_found_with_any_suffix() {
         let alone = ["a.db", "b.db.zst", "c.db.age", "d.db.zst.age"];
         let names = alone.into_iter().chain(["e.db.zst.age", "e.json", "log/1-0/f.jsonl.zst.age"]);
         let file = |name: &str| ObjectMeta {
@@ -194,17 +210,20 @@ mod tests {
             e_tag: None,
             version: None,
         };
-        assert_eq!(unfinished(&names.map(file).collect::<Vec<_>>(), at(1)), alone.map(Path::from));
+        assert_eq!(
+            orphaned_snapshots(&names.map(file).collect::<Vec<_>>(), at_hour(1)),
+            alone.map(Path::from)
+        );
     }
 
     #[tokio::test]
-    async fn a_backup_is_kept_for_the_log_only_where_no_other_way_leads_past_it() {
+    async fn backup_is_kept_for_the_log_only_after_a_gap() {
         let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let folder = Path::from("shop/demo/u");
-        let history = History { cluster: 7, recoveries: 0 };
+        let history = HistoryId { cluster: 7, recoveries: 0 };
         for (hour, revision) in [(1, 10), (2, 20), (3, 30), (4, 40), (5, 50)] {
             let manifest = json!({
-                "format": 1, "name": revision.to_string(), "cluster": "shop/demo/u", "time": at(hour),
+                "format": 1, "name": revision.to_string(), "cluster": "shop/demo/u", "time": at_hour(hour),
                 "revision": revision, "compactRevision": -1, "size": 1, "sha256": "", "path": "",
                 "hash": 1, "etcdVersion": "3.6.0", "history": history.to_string(), "scheduled": true,
             });
@@ -213,7 +232,7 @@ mod tests {
         }
         // The log has a gap between revisions 22 and 30.
         for (first, last) in [(11, 22), (31, 50)] {
-            let file = Span { first, last, until: at(5) }.file(&folder, history);
+            let file = LogSpan { first, last, until: at_hour(5) }.file_path(&folder, history);
             store.put(&file, "x".into()).await.expect("room");
         }
         let words = ["backup", "--member", "m", "--cluster", "shop/demo/u", "--name", "n"];
@@ -223,26 +242,30 @@ mod tests {
         let command = BackupJob::augment_args(clap::Command::new("backup"));
         let job = BackupJob::from_arg_matches(&command.get_matches_from(words)).expect("a job");
         let rule = Keep { last: 1, daily: 0, weekly: 0 };
-        let (gone, _) = outdated(&store, &job, &rule).await.expect("the listing succeeds");
+        let (gone, _) =
+            find_prunable_files(&store, &job, &rule).await.expect("the listing succeeds");
         let gone: Vec<_> = gone.iter().map(|it| it.manifest.name.as_str()).collect();
         assert_eq!(gone, ["20", "40"]);
 
         // A backup that was made late does not prune itself.
         let late = BackupJob { name: "20".to_owned(), ..job.clone() };
-        let (gone, _) = outdated(&store, &late, &rule).await.expect("the listing succeeds");
+        let (gone, _) =
+            find_prunable_files(&store, &late, &rule).await.expect("the listing succeeds");
         assert_eq!(gone.iter().map(|it| it.manifest.revision).collect::<Vec<_>>(), [40]);
 
         // Backups 30 to 50 have lost their snapshots, so 20 is the only one that can be restored.
         let snapshot = folder.join("20261220T020000Z-20-x.db");
         store.put(&snapshot, "x".into()).await.expect("room");
-        let (gone, _) = outdated(&store, &job, &rule).await.expect("the listing succeeds");
+        let (gone, _) =
+            find_prunable_files(&store, &job, &rule).await.expect("the listing succeeds");
         assert_eq!(gone.iter().map(|it| it.manifest.revision).collect::<Vec<_>>(), [40]);
 
         // Without the second log file, nothing continues backups 30 and 40.
-        let file =
-            Span { first: 31, last: 50, until: at(5) }.file(&Path::from("shop/demo/u"), history);
+        let file = LogSpan { first: 31, last: 50, until: at_hour(5) }
+            .file_path(&Path::from("shop/demo/u"), history);
         store.delete(&file).await.expect("deleted");
-        let (gone, _) = outdated(&store, &job, &rule).await.expect("the listing succeeds");
+        let (gone, _) =
+            find_prunable_files(&store, &job, &rule).await.expect("the listing succeeds");
         assert_eq!(gone.iter().map(|it| it.manifest.revision).collect::<Vec<_>>(), [30, 40]);
     }
 }

@@ -22,17 +22,21 @@ use tracing::warn;
 use crate::backend::BoxFuture;
 
 /// Maps a request path to a response status and body.
-pub type Page = Arc<dyn Fn(&str) -> (StatusCode, String) + Send + Sync>;
+pub type RequestHandler = Arc<dyn Fn(&str) -> (StatusCode, String) + Send + Sync>;
 
 /// A function that starts an HTTP server at an address. The server runs until the process exits.
-pub type ServePage = dyn Fn(SocketAddr, Page) -> BoxFuture<'static, io::Result<()>> + Send + Sync;
+pub type HttpServerStarter =
+    dyn Fn(SocketAddr, RequestHandler) -> BoxFuture<'static, io::Result<()>> + Send + Sync;
 
 /// The time limit for a connection, which serves one request.
-const PATIENCE: Duration = Duration::from_secs(5);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Binds a TCP listener to `address` and serves `page` in a background task.
 #[must_use]
-pub fn serve_page(address: SocketAddr, page: Page) -> BoxFuture<'static, io::Result<()>> {
+pub fn start_http_server(
+    address: SocketAddr,
+    page: RequestHandler,
+) -> BoxFuture<'static, io::Result<()>> {
     Box::pin(async move {
         let listener = match TcpListener::bind(address).await {
             // `[::]` also accepts IPv4. Fall back to `0.0.0.0` if the kernel has no IPv6.
@@ -44,7 +48,9 @@ pub fn serve_page(address: SocketAddr, page: Page) -> BoxFuture<'static, io::Res
         tokio::spawn(async move {
             loop {
                 match listener.accept().await {
-                    Ok((stream, _)) => drop(tokio::spawn(answer(stream, Arc::clone(&page)))),
+                    Ok((stream, _)) => {
+                        drop(tokio::spawn(serve_http_connection(stream, Arc::clone(&page))))
+                    }
                     Err(error) => {
                         warn!(%error, "cannot accept a connection");
                         sleep(Duration::from_secs(1)).await;
@@ -57,7 +63,7 @@ pub fn serve_page(address: SocketAddr, page: Page) -> BoxFuture<'static, io::Res
 }
 
 /// Serves one HTTP request on `stream`.
-pub async fn answer<S>(stream: S, page: Page)
+pub async fn serve_http_connection<S>(stream: S, page: RequestHandler)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send,
 {
@@ -72,5 +78,5 @@ where
         .timer(TokioTimer::new())
         .serve_connection(TokioIo::new(stream), answer);
     // Client disconnects and timeouts need no handling.
-    let _ = timeout(PATIENCE, connection).await;
+    let _ = timeout(CONNECTION_TIMEOUT, connection).await;
 }

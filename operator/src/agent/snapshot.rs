@@ -19,28 +19,28 @@ use crate::hex;
 
 /// The download fails if no data arrives for this long. A member that cannot read its disk sends empty messages
 /// forever.
-const SILENCE: Duration = Duration::from_secs(60);
+const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The length of the SHA-256 checksum at the end of a snapshot.
-const CHECKSUM: usize = 32;
+const CHECKSUM_BYTES: usize = 32;
 /// Database page sizes are a multiple of this many bytes. `etcdctl` uses the same value to detect a trailing checksum.
-pub(super) const PAGE: u64 = 512;
+pub(super) const PAGE_ALIGNMENT_BYTES: u64 = 512;
 
 /// The size of an upload part, which is buffered in memory. Larger only if the file would exceed `MAX_UPLOAD_PARTS`.
-const PART: u64 = 8 << 20;
+const MIN_PART_BYTES: u64 = 8 << 20;
 /// The maximum number of parts per upload. Stores allow 10,000, and some require equal sizes.
-const PARTS: u64 = 9_000;
+const MAX_UPLOAD_PARTS: u64 = 9_000;
 /// The number of parts that are uploaded concurrently.
-const AT_ONCE: usize = 3;
+const MAX_CONCURRENT_PARTS: usize = 3;
 
 /// An error while downloading or verifying a snapshot.
 #[derive(Debug, thiserror::Error)]
-pub enum SnapshotFailed {
+pub enum SnapshotError {
     /// The member rejected the request, or the stream broke.
     #[error("the member's snapshot stream failed")]
     Member(#[source] Box<etcd_client::Error>),
     /// The member sent no data within `SNAPSHOT_IDLE_TIMEOUT`.
-    #[error("the member sent nothing for {SILENCE:?}")]
+    #[error("the member sent nothing for {SNAPSHOT_IDLE_TIMEOUT:?}")]
     Silent,
     /// The snapshot is truncated. Holds the number of bytes received.
     #[error("the snapshot is truncated after {0} bytes")]
@@ -55,7 +55,7 @@ pub enum SnapshotFailed {
 
 /// The size and checksum of a complete, verified snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Checked {
+pub(super) struct VerifiedSnapshot {
     pub(super) size: u64,
     /// SHA-256 in hexadecimal.
     pub(super) sha256: String,
@@ -63,88 +63,89 @@ pub(super) struct Checked {
 
 /// Verifies a snapshot's trailing checksum incrementally.
 #[derive(Default)]
-pub(super) struct Check {
+pub(super) struct ChecksumVerifier {
     size: u64,
     hash: Sha256,
     /// The last 32 bytes so far, which are the checksum if the snapshot ends here.
     last: Vec<u8>,
 }
 
-impl Check {
-    pub(super) fn see(&mut self, bytes: &[u8]) {
+impl ChecksumVerifier {
+    pub(super) fn update(&mut self, bytes: &[u8]) {
         self.size += bytes.len() as u64;
         self.last.extend_from_slice(bytes);
-        let data = self.last.len().saturating_sub(CHECKSUM);
+        let data = self.last.len().saturating_sub(CHECKSUM_BYTES);
         self.hash.update(&self.last[..data]);
         self.last.drain(..data);
     }
 
-    pub(super) fn end(self) -> Result<Checked, SnapshotFailed> {
-        if self.size % PAGE != CHECKSUM as u64 {
-            return Err(SnapshotFailed::Incomplete(self.size));
+    pub(super) fn finish(self) -> Result<VerifiedSnapshot, SnapshotError> {
+        if self.size % PAGE_ALIGNMENT_BYTES != CHECKSUM_BYTES as u64 {
+            return Err(SnapshotError::Incomplete(self.size));
         }
         let found = self.hash.finalize();
         if found.as_slice() != self.last {
-            return Err(SnapshotFailed::Damaged);
+            return Err(SnapshotError::Damaged);
         }
-        Ok(Checked { size: self.size, sha256: hex::encoded(&found) })
+        Ok(VerifiedSnapshot { size: self.size, sha256: hex::encode(&found) })
     }
 }
 
 /// Reads a member's snapshot into a file.
-pub(super) async fn read(
+pub(super) async fn download_snapshot(
     client: &mut Client,
     staging: &Arc<dyn ObjectStore>,
     file: &Path,
-) -> Result<Checked, SnapshotFailed> {
-    let broke = |error| SnapshotFailed::Member(Box::new(error));
+) -> Result<VerifiedSnapshot, SnapshotError> {
+    let broke = |error| SnapshotError::Member(Box::new(error));
     let mut stream = client.snapshot().await.map_err(broke)?;
-    let mut writer = writer(staging, file, 0);
-    let received = receive(&mut stream, &mut writer).await;
-    let closed = close(writer, received).await;
-    closed.map_err(SnapshotFailed::Staging)?
+    let mut writer = multipart_writer(staging, file, 0);
+    let received = receive_and_verify(&mut stream, &mut writer).await;
+    let closed = finish_or_abort(writer, received).await;
+    closed.map_err(SnapshotError::Staging)?
 }
 
-async fn receive(
+async fn receive_and_verify(
     stream: &mut SnapshotStreaming,
     writer: &mut BufWriter,
-) -> Result<Checked, SnapshotFailed> {
-    let broke = |error| SnapshotFailed::Member(Box::new(error));
-    let mut check = Check::default();
-    let mut until = Instant::now() + SILENCE;
+) -> Result<VerifiedSnapshot, SnapshotError> {
+    let broke = |error| SnapshotError::Member(Box::new(error));
+    let mut check = ChecksumVerifier::default();
+    let mut until = Instant::now() + SNAPSHOT_IDLE_TIMEOUT;
     loop {
         let message = timeout_at(until, stream.message()).await;
-        let message = message.map_err(|_| SnapshotFailed::Silent)?;
+        let message = message.map_err(|_| SnapshotError::Silent)?;
         let Some(message) = message.map_err(broke)? else {
             break;
         };
         if Instant::now() >= until {
-            return Err(SnapshotFailed::Silent);
+            return Err(SnapshotError::Silent);
         }
         let blob = message.blob();
         if blob.is_empty() {
             continue;
         }
-        until = Instant::now() + SILENCE;
-        check.see(blob);
+        until = Instant::now() + SNAPSHOT_IDLE_TIMEOUT;
+        check.update(blob);
         let written = writer.put(Bytes::copy_from_slice(blob)).await;
-        written.map_err(SnapshotFailed::Staging)?;
+        written.map_err(SnapshotError::Staging)?;
     }
-    check.end()
+    check.finish()
 }
 
 /// Returns a writer with a part size suitable for a file of `size` bytes. The file appears only once it is complete.
-pub(super) fn writer(store: &Arc<dyn ObjectStore>, file: &Path, size: u64) -> BufWriter {
-    let part = usize::try_from(part(size)).unwrap_or(usize::MAX);
-    BufWriter::with_capacity(Arc::clone(store), file.clone(), part).with_max_concurrency(AT_ONCE)
+pub(super) fn multipart_writer(store: &Arc<dyn ObjectStore>, file: &Path, size: u64) -> BufWriter {
+    let part = usize::try_from(part_size(size)).unwrap_or(usize::MAX);
+    BufWriter::with_capacity(Arc::clone(store), file.clone(), part)
+        .with_max_concurrency(MAX_CONCURRENT_PARTS)
 }
 
-fn part(size: u64) -> u64 {
-    size.div_ceil(PARTS).next_multiple_of(1 << 20).max(PART)
+fn part_size(size: u64) -> u64 {
+    size.div_ceil(MAX_UPLOAD_PARTS).next_multiple_of(1 << 20).max(MIN_PART_BYTES)
 }
 
 /// Completes the upload if `written` is `Ok`. Otherwise aborts it, because stores keep and bill for incomplete parts.
-pub(super) async fn close<T, E>(
+pub(super) async fn finish_or_abort<T, E>(
     mut writer: BufWriter,
     written: Result<T, E>,
 ) -> object_store::Result<Result<T, E>> {
@@ -175,59 +176,59 @@ mod tests {
 
     use super::*;
 
-    fn snapshot(pages: usize) -> Vec<u8> {
+    fn snapshot_bytes(pages: usize) -> Vec<u8> {
         let mut bytes: Vec<u8> = (0..pages * 512).map(|at| (at % 251) as u8).collect();
         let checksum = Sha256::digest(&bytes);
         bytes.extend_from_slice(&checksum);
         bytes
     }
 
-    fn check(bytes: &[u8], piece: usize) -> Result<Checked, SnapshotFailed> {
-        let mut check = Check::default();
-        bytes.chunks(piece).for_each(|piece| check.see(piece));
-        check.end()
+    fn verify_in_chunks(bytes: &[u8], piece: usize) -> Result<VerifiedSnapshot, SnapshotError> {
+        let mut check = ChecksumVerifier::default();
+        bytes.chunks(piece).for_each(|piece| check.update(piece));
+        check.finish()
     }
 
     #[test]
-    fn a_snapshot_is_whole_in_whatever_pieces_it_comes() {
-        let whole = snapshot(3);
+    fn snapshot_verifies_with_any_chunk_size() {
+        let whole = snapshot_bytes(3);
         for piece in [1, 7, 31, 32, 33, 1000, 5000] {
-            let checked = check(&whole, piece).expect("a whole snapshot");
+            let checked = verify_in_chunks(&whole, piece).expect("a whole snapshot");
             assert_eq!(checked.size, 3 * 512 + 32);
         }
     }
 
     #[test]
-    fn parts_grow_with_the_file_so_that_a_store_takes_all() {
-        assert_eq!((part(0), part(1 << 30)), (8 << 20, 8 << 20));
+    fn part_size_grows_to_stay_within_the_part_limit() {
+        assert_eq!((part_size(0), part_size(1 << 30)), (8 << 20, 8 << 20));
         for size in [75_u64 << 30, 100 << 30, 5 << 40] {
-            assert!(size.div_ceil(part(size)) <= 9_000, "{size}");
+            assert!(size.div_ceil(part_size(size)) <= 9_000, "{size}");
         }
-        assert_eq!(part(100 << 30), 12 << 20);
+        assert_eq!(part_size(100 << 30), 12 << 20);
     }
 
     /// A fake bucket that rejects every upload part and records whether the upload was aborted.
     #[derive(Clone, Debug, Default)]
-    struct TakesNoPart(Arc<AtomicBool>);
+    struct RejectingBucket(Arc<AtomicBool>);
 
-    impl std::fmt::Display for TakesNoPart {
+    impl std::fmt::Display for RejectingBucket {
         fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
             f.write_str("a bucket")
         }
     }
 
-    fn refused() -> object_store::Error {
+    fn out_of_space_error() -> object_store::Error {
         object_store::Error::NotSupported { source: "out of room".into() }
     }
 
     #[async_trait::async_trait]
-    impl MultipartUpload for TakesNoPart {
+    impl MultipartUpload for RejectingBucket {
         fn put_part(&mut self, _: PutPayload) -> UploadPart {
-            Box::pin(async { Err(refused()) })
+            Box::pin(async { Err(out_of_space_error()) })
         }
 
         async fn complete(&mut self) -> object_store::Result<PutResult> {
-            Err(refused())
+            Err(out_of_space_error())
         }
 
         async fn abort(&mut self) -> object_store::Result<()> {
@@ -237,14 +238,14 @@ mod tests {
     }
 
     #[async_trait::async_trait]
-    impl ObjectStore for TakesNoPart {
+    impl ObjectStore for RejectingBucket {
         async fn put_opts(
             &self,
             _: &Path,
             _: PutPayload,
             _: PutOptions,
         ) -> object_store::Result<PutResult> {
-            Err(refused())
+            Err(out_of_space_error())
         }
 
         async fn put_multipart_opts(
@@ -256,7 +257,7 @@ mod tests {
         }
 
         async fn get_opts(&self, _: &Path, _: GetOptions) -> object_store::Result<GetResult> {
-            Err(refused())
+            Err(out_of_space_error())
         }
 
         fn delete_stream(
@@ -271,41 +272,41 @@ mod tests {
         }
 
         async fn list_with_delimiter(&self, _: Option<&Path>) -> object_store::Result<ListResult> {
-            Err(refused())
+            Err(out_of_space_error())
         }
 
         async fn copy_opts(&self, _: &Path, _: &Path, _: CopyOptions) -> object_store::Result<()> {
-            Err(refused())
+            Err(out_of_space_error())
         }
     }
 
     #[tokio::test]
-    async fn an_upload_that_fails_midway_is_taken_back() {
-        let bucket = TakesNoPart::default();
+    async fn failed_upload_is_aborted() {
+        let bucket = RejectingBucket::default();
         let store: Arc<dyn ObjectStore> = Arc::new(bucket.clone());
-        let mut writer = writer(&store, &Path::from("b"), 0);
+        let mut writer = multipart_writer(&store, &Path::from("b"), 0);
         let written = async {
             loop {
                 writer.put(Bytes::from_static(&[0; 1 << 20])).await?;
             }
         };
         let written: object_store::Result<()> = written.await;
-        let closed = close(writer, written).await;
+        let closed = finish_or_abort(writer, written).await;
         assert!(closed.expect("nothing else is wrong").is_err());
         assert!(bucket.0.load(Ordering::Relaxed));
     }
 
     #[test]
-    fn one_that_was_cut_off_or_changed_is_none() {
-        let whole = snapshot(3);
+    fn truncated_or_modified_snapshot_is_rejected() {
+        let whole = snapshot_bytes(3);
         for length in [0, 20, 512, 600, whole.len() - 1] {
-            assert!(check(&whole[..length], 100).is_err(), "{length}");
+            assert!(verify_in_chunks(&whole[..length], 100).is_err(), "{length}");
         }
         // Removing a whole page leaves a valid length, so only the checksum detects it.
         let cut = [&whole[..1024], &whole[1536..]].concat();
-        assert!(matches!(check(&cut, 100), Err(SnapshotFailed::Damaged)));
+        assert!(matches!(verify_in_chunks(&cut, 100), Err(SnapshotError::Damaged)));
         let mut changed = whole;
         changed[700] ^= 1;
-        assert!(matches!(check(&changed, 100), Err(SnapshotFailed::Damaged)));
+        assert!(matches!(verify_in_chunks(&changed, 100), Err(SnapshotError::Damaged)));
     }
 }

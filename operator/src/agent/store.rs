@@ -17,24 +17,24 @@ use object_store::{
     path::Path,
 };
 
-use identity::Exchanged;
+use identity::GoogleTokenProvider;
 
 use super::{
     AgentContext, STORE_MOUNT,
-    http::Given,
-    patience::{PATIENCE, retries},
+    http::SharedClientConnector,
+    patience::{STORE_RETRY_TIMEOUT, retry_config},
 };
 use crate::{
     api::{
         AzureStore, GcsStore, S3Store, STORE_TOKEN_FILE, ServerSideEncryption, Store,
         google_audiences,
     },
-    causes::chain,
+    causes::error_chain,
 };
 
 /// An error while opening a backup store.
 #[derive(Debug, thiserror::Error)]
-pub enum StoreFailed {
+pub enum StoreError {
     /// The credentials Secret lacks a required key.
     #[error("no credentials for the store: key {0} is missing or empty in its Secret")]
     NoCredentials(&'static str),
@@ -75,22 +75,22 @@ pub enum StoreFailed {
 
 /// Opens a store and checks that `folder` can be listed, so that a misconfiguration fails before any member is
 /// contacted.
-pub(super) async fn open(
+pub(super) async fn open_store(
     store: &Store,
     folder: &Path,
     context: &AgentContext,
-) -> Result<Arc<dyn ObjectStore>, StoreFailed> {
-    open_for(store, folder, context, PATIENCE).await
+) -> Result<Arc<dyn ObjectStore>, StoreError> {
+    open_with_retry_timeout(store, folder, context, STORE_RETRY_TIMEOUT).await
 }
 
 /// Opens a store like [`open_store`], but retries each request for up to `patience`.
-pub(super) async fn open_for(
+pub(super) async fn open_with_retry_timeout(
     store: &Store,
     folder: &Path,
     context: &AgentContext,
     patience: Duration,
-) -> Result<Arc<dyn ObjectStore>, StoreFailed> {
-    let retries = retries(patience);
+) -> Result<Arc<dyn ObjectStore>, StoreError> {
+    let retries = retry_config(patience);
     let (opened, bucket) = if let Some(s3) = &store.s3 {
         (s3_store(s3, context, retries).await?, format!("bucket {}", s3.bucket))
     } else if let Some(gcs) = &store.gcs {
@@ -99,36 +99,36 @@ pub(super) async fn open_for(
         let container = format!("container {}", azure.container);
         (azure_store(azure, context, retries).await?, container)
     } else if store.volume.is_some() {
-        return (context.folder)(STORE_MOUNT).map_err(StoreFailed::Unusable);
+        return (context.folder)(STORE_MOUNT).map_err(StoreError::Unusable);
     } else {
-        return Err(StoreFailed::None);
+        return Err(StoreError::None);
     };
     let Some(Err(error)) = opened.list(Some(folder)).next().await else {
         return Ok(opened);
     };
-    let told = chain(&error);
-    if is_refused(&error) {
+    let told = error_chain(&error);
+    if is_access_denied(&error) {
         // Credentials that can write but not list are enough for most backups; restores can use other credentials.
         Ok(opened)
     } else if told.contains("status code: 404") {
-        Err(StoreFailed::NoBucket(bucket, error))
+        Err(StoreError::NoBucket(bucket, error))
     } else {
-        Err(StoreFailed::NotListed(error))
+        Err(StoreError::NotListed(error))
     }
 }
 
 /// Whether the store rejected a request with HTTP 403.
-pub(super) fn is_refused(error: &object_store::Error) -> bool {
-    says_refused(&chain(error))
+pub(super) fn is_access_denied(error: &object_store::Error) -> bool {
+    mentions_access_denied(&error_chain(error))
 }
 
 /// Whether an error message contains HTTP status 403.
-pub(super) fn says_refused(told: &str) -> bool {
+pub(super) fn mentions_access_denied(told: &str) -> bool {
     told.contains("status code: 403")
 }
 
 /// Store error messages that indicate a missing or wrong spec field, each with its fix.
-const ADVICE: [(&str, &str); 5] = [
+const CONFIGURATION_HINTS: [(&str, &str); 5] = [
     ("x-amz-checksum- HTTP header is required", "set checksums: true"),
     ("a header you provided implies functionality that is not implemented", "set checksums: false"),
     (
@@ -140,9 +140,9 @@ const ADVICE: [(&str, &str); 5] = [
 ];
 
 /// Prefixes a store's error message with the fix from `CONFIGURATION_HINTS`, if one matches.
-pub(super) fn advised(told: String) -> String {
+pub(super) fn with_configuration_hint(told: String) -> String {
     let lower = told.to_lowercase();
-    let known = ADVICE.iter();
+    let known = CONFIGURATION_HINTS.iter();
     let mut known = known.filter(|(said, _)| lower.contains(&said.to_lowercase()));
     match known.next() {
         Some((_, advice)) => format!("{advice} in the store configuration: {told}"),
@@ -150,15 +150,18 @@ pub(super) fn advised(told: String) -> String {
     }
 }
 
-fn secret<'a>(context: &'a AgentContext, variable: &'static str) -> Result<&'a str, StoreFailed> {
+fn required_env_var<'a>(
+    context: &'a AgentContext,
+    variable: &'static str,
+) -> Result<&'a str, StoreError> {
     let value = context.variables.get(variable).map(|value| value.trim());
     let value = value.filter(|value| !value.is_empty());
-    value.ok_or(StoreFailed::NoCredentials(variable))
+    value.ok_or(StoreError::NoCredentials(variable))
 }
 
 /// Normalizes an endpoint URL: trims whitespace and trailing slashes, and lowercases the scheme or defaults it to
 /// `https`.
-fn address(endpoint: &str) -> String {
+fn normalize_endpoint(endpoint: &str) -> String {
     let endpoint = endpoint.trim().trim_end_matches('/');
     match endpoint.split_once("://") {
         Some((scheme, rest)) => format!("{}://{rest}", scheme.to_lowercase()),
@@ -166,41 +169,46 @@ fn address(endpoint: &str) -> String {
     }
 }
 
-fn is_plain(address: &str) -> bool {
+fn is_plain_http(address: &str) -> bool {
     address.starts_with("http://")
 }
 
 /// Whether `address` is an AWS endpoint rather than another S3-compatible store.
-fn is_of_amazon(address: &str) -> bool {
-    const DOMAINS: [&str; 4] = [".amazonaws.com", ".amazonaws.com.cn", ".amazonaws.eu", ".api.aws"];
+fn is_aws_endpoint(address: &str) -> bool {
+    const AWS_DOMAINS: [&str; 4] =
+        [".amazonaws.com", ".amazonaws.com.cn", ".amazonaws.eu", ".api.aws"];
     let host = address.split_once("://").map_or(address, |(_, rest)| rest);
     let host = host.split(['/', ':']).next().unwrap_or_default();
-    DOMAINS.iter().any(|domain| host.ends_with(domain))
+    AWS_DOMAINS.iter().any(|domain| host.ends_with(domain))
 }
 
 /// Trims an optional field, and treats an empty value as unset.
-fn given(text: Option<&str>) -> Option<&str> {
+fn trimmed_non_empty(text: Option<&str>) -> Option<&str> {
     text.map(str::trim).filter(|it| !it.is_empty())
 }
 
-type Opened = Result<Arc<dyn ObjectStore>, StoreFailed>;
+type OpenStoreResult = Result<Arc<dyn ObjectStore>, StoreError>;
 
 /// Requests credentials up front, because a later failure would look like access denied by the store.
-async fn ask_for<C>(
+async fn check_credentials<C>(
     given: &Arc<dyn CredentialProvider<Credential = C>>,
-) -> Result<(), StoreFailed> {
-    given.get_credential().await.map(drop).map_err(StoreFailed::NotIdentified)
+) -> Result<(), StoreError> {
+    given.get_credential().await.map(drop).map_err(StoreError::NotIdentified)
 }
 
-async fn s3_store(store: &S3Store, context: &AgentContext, retries: RetryConfig) -> Opened {
-    let region = given(store.region.as_deref()).unwrap_or("us-east-1");
-    let endpoint = given(store.endpoint.as_deref()).map(address);
+async fn s3_store(
+    store: &S3Store,
+    context: &AgentContext,
+    retries: RetryConfig,
+) -> OpenStoreResult {
+    let region = trimmed_non_empty(store.region.as_deref()).unwrap_or("us-east-1");
+    let endpoint = trimmed_non_empty(store.endpoint.as_deref()).map(normalize_endpoint);
     let bucket = store.bucket.trim();
     // Amazon's wildcard certificate does not match the host name of a bucket with a dot.
     let needs_path = endpoint.is_none() && bucket.contains('.');
     let in_path = needs_path || store.force_path_style.unwrap_or(endpoint.is_some());
-    let elsewhere = || format!("https://s3.{region}.{}", identity::domain_of(region));
-    let is_elsewhere = identity::domain_of(region) != identity::domain_of("us-east-1");
+    let elsewhere = || format!("https://s3.{region}.{}", identity::aws_domain(region));
+    let is_elsewhere = identity::aws_domain(region) != identity::aws_domain("us-east-1");
     let endpoint = endpoint.or_else(|| is_elsewhere.then(elsewhere));
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
@@ -208,15 +216,15 @@ async fn s3_store(store: &S3Store, context: &AgentContext, retries: RetryConfig)
         .with_virtual_hosted_style_request(!in_path)
         // Some S3-compatible stores lack bulk delete, and an agent deletes few files.
         .with_disable_bulk_delete(true)
-        .with_http_connector(Given(context.http.clone()))
+        .with_http_connector(SharedClientConnector(context.http.clone()))
         .with_retry(retries);
     let without_keys = store.service_account_name.is_some();
     builder = if without_keys {
-        identity::as_amazon_knows_it(builder, region, context)?
+        identity::with_aws_workload_identity(builder, region, context)?
     } else {
-        with_keys(builder, context)?
+        with_access_keys(builder, context)?
     };
-    let knows_checksums = endpoint.as_deref().is_none_or(is_of_amazon);
+    let knows_checksums = endpoint.as_deref().is_none_or(is_aws_endpoint);
     if store.checksums.unwrap_or(knows_checksums) {
         builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
@@ -225,91 +233,103 @@ async fn s3_store(store: &S3Store, context: &AgentContext, retries: RetryConfig)
         // bucket.
         let endpoint =
             if in_path { endpoint } else { endpoint.replacen("://", &format!("://{bucket}."), 1) };
-        builder = builder.with_allow_http(is_plain(&endpoint)).with_endpoint(endpoint);
+        builder = builder.with_allow_http(is_plain_http(&endpoint)).with_endpoint(endpoint);
     }
-    let built = encrypted(builder, store).and_then(AmazonS3Builder::build);
-    let built = built.map_err(StoreFailed::Unusable)?;
+    let built = with_server_side_encryption(builder, store).and_then(AmazonS3Builder::build);
+    let built = built.map_err(StoreError::Unusable)?;
     if without_keys {
-        ask_for(built.credentials()).await?;
+        check_credentials(built.credentials()).await?;
     }
     Ok(Arc::new(built))
 }
 
-fn with_keys(
+fn with_access_keys(
     builder: AmazonS3Builder,
     context: &AgentContext,
-) -> Result<AmazonS3Builder, StoreFailed> {
+) -> Result<AmazonS3Builder, StoreError> {
     let builder = builder
-        .with_access_key_id(secret(context, "AWS_ACCESS_KEY_ID")?)
-        .with_secret_access_key(secret(context, "AWS_SECRET_ACCESS_KEY")?);
-    Ok(match secret(context, "AWS_SESSION_TOKEN") {
+        .with_access_key_id(required_env_var(context, "AWS_ACCESS_KEY_ID")?)
+        .with_secret_access_key(required_env_var(context, "AWS_SECRET_ACCESS_KEY")?);
+    Ok(match required_env_var(context, "AWS_SESSION_TOKEN") {
         Ok(token) => builder.with_token(token),
         Err(_) => builder,
     })
 }
 
 /// Configures server-side encryption from `serverSideEncryption` and `kmsKeyId`.
-fn encrypted(builder: AmazonS3Builder, store: &S3Store) -> object_store::Result<AmazonS3Builder> {
-    let key = given(store.kms_key_id.as_deref());
+fn with_server_side_encryption(
+    builder: AmazonS3Builder,
+    store: &S3Store,
+) -> object_store::Result<AmazonS3Builder> {
+    let key = trimmed_non_empty(store.kms_key_id.as_deref());
     let kind = store.server_side_encryption;
     let Some(kind) = kind.or(key.map(|_| ServerSideEncryption::Kms)) else {
         return Ok(builder);
     };
-    let builder = builder.with_config("aws_server_side_encryption".parse()?, kind.word());
+    let builder = builder.with_config("aws_server_side_encryption".parse()?, kind.header_value());
     Ok(match key {
         Some(key) => builder.with_config("aws_sse_kms_key_id".parse()?, key),
         None => builder,
     })
 }
 
-async fn gcs_store(store: &GcsStore, context: &AgentContext, retries: RetryConfig) -> Opened {
+async fn gcs_store(
+    store: &GcsStore,
+    context: &AgentContext,
+    retries: RetryConfig,
+) -> OpenStoreResult {
     let builder = GoogleCloudStorageBuilder::new()
         .with_bucket_name(store.bucket.trim())
-        .with_http_connector(Given(context.http.clone()))
+        .with_http_connector(SharedClientConnector(context.http.clone()))
         .with_retry(retries.clone());
     let built = if store.service_account_name.is_some() {
         let provider = store.workload_identity_provider.as_deref().and_then(google_audiences);
-        let (Some(provider), Ok(token)) = (provider, secret(context, STORE_TOKEN_FILE)) else {
-            return Err(StoreFailed::NoIdentity("Google Cloud: set workloadIdentityProvider"));
+        let (Some(provider), Ok(token)) = (provider, required_env_var(context, STORE_TOKEN_FILE))
+        else {
+            return Err(StoreError::NoIdentity("Google Cloud: set workloadIdentityProvider"));
         };
-        let given: GcpCredentialProvider = Arc::new(Exchanged::new(
+        let given: GcpCredentialProvider = Arc::new(GoogleTokenProvider::new(
             context.http.clone(),
             provider.of_exchange,
             token.to_owned(),
             retries,
         ));
-        ask_for(&given).await?;
+        check_credentials(&given).await?;
         builder.with_credentials(given)
     } else {
-        let key = secret(context, "GOOGLE_SERVICE_ACCOUNT_KEY");
-        let key = key.map_err(|_| StoreFailed::NoCredentials("service-account.json"))?;
+        let key = required_env_var(context, "GOOGLE_SERVICE_ACCOUNT_KEY");
+        let key = key.map_err(|_| StoreError::NoCredentials("service-account.json"))?;
         builder.with_service_account_key(key)
     };
-    Ok(Arc::new(built.build().map_err(StoreFailed::Unusable)?))
+    Ok(Arc::new(built.build().map_err(StoreError::Unusable)?))
 }
 
-async fn azure_store(store: &AzureStore, context: &AgentContext, retries: RetryConfig) -> Opened {
+async fn azure_store(
+    store: &AzureStore,
+    context: &AgentContext,
+    retries: RetryConfig,
+) -> OpenStoreResult {
     let mut builder = MicrosoftAzureBuilder::new()
         .with_container_name(store.container.trim())
-        .with_http_connector(Given(context.http.clone()))
+        .with_http_connector(SharedClientConnector(context.http.clone()))
         .with_retry(retries);
-    let endpoint = given(store.endpoint.as_deref()).map(address);
+    let endpoint = trimmed_non_empty(store.endpoint.as_deref()).map(normalize_endpoint);
     let without_keys = store.service_account_name.is_some();
     builder = if without_keys {
-        let account = given(store.account.as_deref()).ok_or(StoreFailed::NoAccount)?;
+        let account = trimmed_non_empty(store.account.as_deref()).ok_or(StoreError::NoAccount)?;
         let builder = builder.with_account(account);
-        identity::as_azure_knows_it(builder, endpoint.as_deref(), context)?
+        identity::with_azure_workload_identity(builder, endpoint.as_deref(), context)?
     } else {
         builder
-            .with_account(secret(context, "AZURE_STORAGE_ACCOUNT")?)
-            .with_access_key(secret(context, "AZURE_STORAGE_KEY")?)
+            .with_account(required_env_var(context, "AZURE_STORAGE_ACCOUNT")?)
+            .with_access_key(required_env_var(context, "AZURE_STORAGE_KEY")?)
     };
     if let Some(endpoint) = endpoint {
-        builder = builder.with_allow_http(is_plain(&endpoint)).with_endpoint(endpoint);
+        builder = builder.with_allow_http(is_plain_http(&endpoint)).with_endpoint(endpoint);
     }
-    let built = builder.build().map_err(StoreFailed::Unusable)?;
+    let built = builder.build().map_err(StoreError::Unusable)?;
     if without_keys {
-        ask_for(built.credentials()).await?;
+        check_credentials(built.credentials()).await?;
     }
     Ok(Arc::new(built))
 }

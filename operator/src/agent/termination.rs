@@ -4,31 +4,31 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::Done;
+use super::AgentOutcome;
 use crate::api::BackupWaitReason;
 
 /// Precedes the reason in a failure message. It comes last because the kubelet keeps only the end of a long message.
-const REASON: &str = "\nreason=";
+const REASON_SEPARATOR: &str = "\nreason=";
 
 /// The termination message of an agent that has succeeded.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Success {
+pub(crate) struct SuccessMessage {
     #[serde(flatten)]
-    pub(crate) done: Done,
+    pub(crate) done: AgentOutcome,
     /// The state that a restore produced. Absent for other agents and in messages from earlier builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) reached: Option<Reached>,
+    pub(crate) reached: Option<RestoredState>,
 }
 
-impl From<Done> for Success {
-    fn from(done: Done) -> Self {
+impl From<AgentOutcome> for SuccessMessage {
+    fn from(done: AgentOutcome) -> Self {
         Self { done, reached: None }
     }
 }
 
 /// The state of the data that a restore has produced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Reached {
+pub(crate) struct RestoredState {
     pub(crate) revision: i64,
     /// The data has every write that was acknowledged before this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -40,13 +40,13 @@ pub(crate) struct Reached {
 
 /// Appends a machine-readable `reason` to the termination message of a failed backup.
 pub(super) fn with_reason(message: &str, reason: BackupWaitReason) -> String {
-    format!("{message}{REASON}{}", json!(reason).as_str().unwrap_or_default())
+    format!("{message}{REASON_SEPARATOR}{}", json!(reason).as_str().unwrap_or_default())
 }
 
 /// Splits a termination message into its text and its reason. Messages from Kubernetes and from earlier builds have no
 /// reason.
 pub(crate) fn split_reason(message: &str) -> (&str, Option<BackupWaitReason>) {
-    let Some((text, name)) = message.rsplit_once(REASON) else { return (message, None) };
+    let Some((text, name)) = message.rsplit_once(REASON_SEPARATOR) else { return (message, None) };
     let reason = serde_json::from_value(Value::from(name.trim()));
     (text, Some(reason.unwrap_or(BackupWaitReason::AttemptFailed)))
 }

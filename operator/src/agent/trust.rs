@@ -19,36 +19,36 @@ use rustls::{
 };
 use x509_parser::parse_x509_certificate;
 
-use super::NoHttp;
+use super::HttpClientError;
 use crate::tls::read_bundle;
 
 /// Builds a TLS client configuration that trusts the certificates in `own` in addition to the default root CAs.
-pub(super) fn client_config(own: &[u8]) -> Result<ClientConfig, NoHttp> {
+pub(super) fn client_config(own: &[u8]) -> Result<ClientConfig, HttpClientError> {
     let mut roots = RootCertStore::from_iter(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    let named = read_bundle(own).map_err(|_| NoHttp::NoAuthority)?;
+    let named = read_bundle(own).map_err(|_| HttpClientError::NoAuthority)?;
     let named: Vec<_> = named.into_iter().map(|entry| entry.der).collect();
     let (read, _) = roots.add_parsable_certificates(named.iter().cloned());
     if read == 0 && !named.is_empty() {
-        return Err(NoHttp::NoAuthority);
+        return Err(HttpClientError::NoAuthority);
     }
     let provider = Arc::new(ring::default_provider());
     let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()?;
     let usual = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
     let usual = usual.map_err(|error| rustls::Error::General(error.to_string()))?;
-    let verifier = Arc::new(Verifier { usual, named });
+    let verifier = Arc::new(StoreCertVerifier { usual, named });
     let config = config.dangerous();
     Ok(config.with_custom_certificate_verifier(verifier).with_no_client_auth())
 }
 
 #[derive(Debug)]
-struct Verifier {
+struct StoreCertVerifier {
     usual: Arc<WebPkiServerVerifier>,
     named: Vec<CertificateDer<'static>>,
 }
 
-impl ServerCertVerifier for Verifier {
+impl ServerCertVerifier for StoreCertVerifier {
     fn verify_server_cert(
         &self,
         shown: &CertificateDer<'_>,
@@ -95,15 +95,15 @@ impl ServerCertVerifier for Verifier {
 }
 
 /// Returns the TLS error in the source chain of `error`, if any. Retrying does not fix such errors.
-pub(super) fn objection<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
+pub(super) fn find_tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
     if let Some(found) = error.downcast_ref() {
         return Some(found);
     }
     // `io::Error::source` skips the wrapped error, so use `get_ref` to reach it.
     let inside = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
     match inside {
-        Some(inside) => objection(inside),
-        None => objection(error.source()?),
+        Some(inside) => find_tls_error(inside),
+        None => find_tls_error(error.source()?),
     }
 }
 

@@ -9,64 +9,65 @@ use object_store::{ObjectStore, ObjectStoreExt, PutPayload, path::Path};
 
 use super::{
     Manifest,
-    backup::BackupFailed,
-    manifest::{MANIFEST, beside},
+    backup::BackupError,
+    manifest::{MANIFEST_SUFFIX, replace_suffix},
     packing::Packer,
     snapshot,
 };
 
 /// Compresses, encrypts and uploads the staged snapshot to `manifest.path`, then verifies the stored size.
-pub(super) async fn upload(
+pub(super) async fn upload_snapshot(
     staging: &Arc<dyn ObjectStore>,
     file: &Path,
     mut packer: Packer,
     store: &Arc<dyn ObjectStore>,
     manifest: &Manifest,
-) -> Result<(), BackupFailed> {
-    let failed = |error| BackupFailed::Upload(manifest.path.clone(), error);
-    let path = place(manifest)?;
-    let mut writer = snapshot::writer(store, &path, manifest.size);
+) -> Result<(), BackupError> {
+    let failed = |error| BackupError::Upload(manifest.path.clone(), error);
+    let path = snapshot_path(manifest)?;
+    let mut writer = snapshot::multipart_writer(store, &path, manifest.size);
     let copied = async {
         let mut pieces = staging.get(file).await.map_err(failed)?.into_stream();
         let mut sent = 0;
         while let Some(piece) = pieces.try_next().await.map_err(failed)? {
-            let packed = packer.put(&piece)?;
+            let packed = packer.pack_chunk(&piece)?;
             // The writer would buffer every empty chunk until its part is full.
             if !packed.is_empty() {
                 sent += packed.len() as u64;
                 writer.put(packed.into()).await.map_err(failed)?;
             }
         }
-        let rest = packer.end()?;
+        let rest = packer.finish()?;
         if !rest.is_empty() {
             sent += rest.len() as u64;
             writer.put(rest.into()).await.map_err(failed)?;
         }
         Ok(sent)
     };
-    let copied: Result<u64, BackupFailed> = copied.await;
-    let sent = snapshot::close(writer, copied).await.map_err(failed)??;
+    let copied: Result<u64, BackupError> = copied.await;
+    let sent = snapshot::finish_or_abort(writer, copied).await.map_err(failed)??;
     let found = store.head(&path).await.map_err(failed)?.size;
     if found != sent {
-        return Err(BackupFailed::Cut { path: manifest.path.clone(), found, sent });
+        return Err(BackupError::Cut { path: manifest.path.clone(), found, sent });
     }
     Ok(())
 }
 
 /// Parses `manifest.path`, which is already escaped.
-fn place(manifest: &Manifest) -> Result<Path, BackupFailed> {
+fn snapshot_path(manifest: &Manifest) -> Result<Path, BackupError> {
     let path = Path::parse(&manifest.path);
-    path.map_err(|error| BackupFailed::Upload(manifest.path.clone(), error.into()))
+    path.map_err(|error| BackupError::Upload(manifest.path.clone(), error.into()))
 }
 
 /// Writes the manifest, which commits the backup.
-pub(super) async fn note_down(
+pub(super) async fn upload_manifest(
     store: &Arc<dyn ObjectStore>,
     manifest: &Manifest,
-) -> Result<(), BackupFailed> {
-    let path = beside(&place(manifest)?, manifest.ending(), MANIFEST);
+) -> Result<(), BackupError> {
+    let path =
+        replace_suffix(&snapshot_path(manifest)?, manifest.snapshot_suffix(), MANIFEST_SUFFIX);
     let text = serde_json::to_vec_pretty(manifest).unwrap_or_default();
     let stored = store.put(&path, PutPayload::from(text)).await;
-    stored.map_err(|error| BackupFailed::Upload(path.to_string(), error))?;
+    stored.map_err(|error| BackupError::Upload(path.to_string(), error))?;
     Ok(())
 }

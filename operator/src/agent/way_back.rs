@@ -9,29 +9,29 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 
 use super::{
-    AgentContext, BackupJob, Done, LATEST, LATEST_TARGET,
-    backup::BackupFailed,
-    fetch::FetchFailed,
-    find::{Wanted, find},
+    AgentContext, AgentOutcome, BackupJob, LATEST_BACKUP, LATEST_TARGET,
+    backup::BackupError,
+    fetch::FetchError,
+    find::{BackupQuery, select_backup},
     packing::Identities,
 };
 
 /// Returns the backup's result `made`, unless the target of the restore that follows cannot be restored.
-pub(super) async fn check(
+pub(super) async fn check_restore_target(
     job: &BackupJob,
     context: &AgentContext,
     store: &Arc<dyn ObjectStore>,
-    made: Result<Done, BackupFailed>,
-) -> Result<Done, BackupFailed> {
+    made: Result<AgentOutcome, BackupError>,
+) -> Result<AgentOutcome, BackupError> {
     let Some(goal) = job.leads_to.map(|it| it.to_string()).or_else(|| job.opens.clone()) else {
         return made;
     };
     let reader = made.as_ref().ok().and_then(|it| it.backup.etcd_version.parse().ok());
     let way = async {
-        let keys = &Identities::read(&job.identities, &*context.folder).await?;
+        let keys = &Identities::load(&job.identities, &*context.folder).await?;
         let name = job.opens.as_deref().filter(|it| *it != LATEST_TARGET);
-        let wanted = Wanted {
-            from: name.unwrap_or(LATEST),
+        let wanted = BackupQuery {
+            from: name.unwrap_or(LATEST_BACKUP),
             by_name: name.is_some(),
             to: job.leads_to,
             prefix: job.store.prefix(),
@@ -39,16 +39,17 @@ pub(super) async fn check(
             through_log: false,
             keys,
         };
-        let found = find(store, &wanted, job.opens_of.as_ref().unwrap_or(&job.cluster)).await?;
-        found.try_keys(store, keys).await
+        let found =
+            select_backup(store, &wanted, job.opens_of.as_ref().unwrap_or(&job.cluster)).await?;
+        found.check_keys(store, keys).await
     };
     match way.await {
         Ok(()) => made,
-        Err(why @ (FetchFailed::Encrypted(..) | FetchFailed::Keys(_))) => {
-            Err(BackupFailed::NoKey(goal, why.into()))
+        Err(why @ (FetchError::Encrypted(..) | FetchError::Keys(_))) => {
+            Err(BackupError::NoKey(goal, why.into()))
         }
         // Reporting an upload failure instead would wrongly imply that the keys match.
-        Err(why) if !job.identities.is_empty() => Err(BackupFailed::NoWay(goal, why.into())),
-        Err(why) => made.and(Err(BackupFailed::NoWay(goal, why.into()))),
+        Err(why) if !job.identities.is_empty() => Err(BackupError::NoWay(goal, why.into())),
+        Err(why) => made.and(Err(BackupError::NoWay(goal, why.into()))),
     }
 }

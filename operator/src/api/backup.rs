@@ -16,9 +16,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::{
-    ENCRYPTED, definition,
-    input::{Input, schema_of_spec},
-    schema,
+    ENCRYPTED_SUFFIX,
+    input::{ParsedSpec, spec_schema},
+    prepare_crd, schema,
     store::Store,
 };
 
@@ -52,7 +52,7 @@ pub struct EtcdBackupSpec {
     pub store: Option<Store>,
 
     /// The validation errors found while deserializing the spec.
-    #[serde(skip_serializing_if = "super::is_not_written")]
+    #[serde(skip_serializing_if = "super::always_skip")]
     #[schemars(skip)]
     pub(crate) refused: Vec<super::SpecError>,
 }
@@ -60,16 +60,16 @@ pub struct EtcdBackupSpec {
 impl<'de> Deserialize<'de> for EtcdBackupSpec {
     /// Records invalid fields in `refused` instead of failing; see [`super::input`].
     fn deserialize<D: Deserializer<'de>>(written: D) -> Result<Self, D::Error> {
-        static SCHEMA: LazyLock<Value> = LazyLock::new(|| schema_of_spec(&EtcdBackup::crd()));
-        let mut input = Input::read(Value::deserialize(written)?, &SCHEMA);
+        static SCHEMA: LazyLock<Value> = LazyLock::new(|| spec_schema(&EtcdBackup::crd()));
+        let mut input = ParsedSpec::parse(Value::deserialize(written)?, &SCHEMA);
         let mut spec = Self {
-            cluster_ref: input.take("clusterRef").unwrap_or_default(),
-            store: input.take("store"),
+            cluster_ref: input.take_field("clusterRef").unwrap_or_default(),
+            store: input.take_field("store"),
             refused: Vec::new(),
         };
-        spec.refused = input.refused();
+        spec.refused = input.into_errors();
         if spec.refused.is_empty() {
-            spec.refused = spec.broken();
+            spec.refused = spec.validation_errors();
         }
         Ok(spec)
     }
@@ -162,32 +162,32 @@ pub enum BackupWaitReason {
 
 impl EtcdBackupStatus {
     /// Returns this status with the `reason` and `message` that explain why the backup is not complete.
-    pub(crate) fn because(self, reason: BackupWaitReason, message: String) -> Self {
+    pub(crate) fn with_wait_reason(self, reason: BackupWaitReason, message: String) -> Self {
         Self { reason: Some(reason), message: Some(message), ..self }
     }
 
     /// Whether the backup is encrypted, so that restoring it needs a secret key.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {
-        self.location.as_ref().is_some_and(|it| it.ends_with(ENCRYPTED))
+        self.location.as_ref().is_some_and(|it| it.ends_with(ENCRYPTED_SUFFIX))
     }
 }
 
 /// The annotation that records when a completed EtcdBackup was requested. A copy of the object keeps it, and so refers
 /// to the same data.
-pub(crate) const ASKED_AT: &str = "etcd.etcd.io/asked-at";
+pub(crate) const ASKED_AT_ANNOTATION: &str = "etcd.etcd.io/asked-at";
 
 impl EtcdBackup {
     /// Returns the time at which the backup was requested: the `asked-at` annotation, or else the creation timestamp.
-    pub(crate) fn asked_at(&self) -> Option<Timestamp> {
-        let noted = self.metadata.annotations.as_ref().and_then(|it| it.get(ASKED_AT));
+    pub(crate) fn requested_at(&self) -> Option<Timestamp> {
+        let noted = self.metadata.annotations.as_ref().and_then(|it| it.get(ASKED_AT_ANNOTATION));
         let noted = noted.and_then(|it| it.parse().ok());
         noted.or_else(|| self.metadata.creation_timestamp.as_ref().map(|it| it.0))
     }
 
     /// Whether this object is a copy of another EtcdBackup, that is, its request time precedes its creation.
     pub(crate) fn is_copy(&self) -> bool {
-        self.asked_at() < self.metadata.creation_timestamp.as_ref().map(|it| it.0)
+        self.requested_at() < self.metadata.creation_timestamp.as_ref().map(|it| it.0)
     }
 }
 
@@ -216,5 +216,5 @@ impl BackupPhase {
 /// The CustomResourceDefinition of [`EtcdBackup`].
 #[must_use]
 pub fn backup_crd() -> CustomResourceDefinition {
-    definition(EtcdBackup::crd())
+    prepare_crd(EtcdBackup::crd())
 }

@@ -61,43 +61,43 @@ pub enum Compression {
 #[serde(rename_all = "camelCase")]
 pub struct Continuous {
     /// Interval at which new writes are uploaded to the store, from `1s` to `5m`.
-    #[serde(default = "interval")]
+    #[serde(default = "default_interval")]
     #[schemars(length(min = 2, max = 32))]
     pub interval: String,
     /// Length of the point-in-time recovery window, for example `36h` or `7d`.
-    #[serde(default = "keep")]
+    #[serde(default = "default_keep")]
     #[schemars(length(min = 2, max = 32))]
     pub keep: String,
 }
 
-fn interval() -> String {
+fn default_interval() -> String {
     "10s".to_owned()
 }
 
-fn keep() -> String {
+fn default_keep() -> String {
     "7d".to_owned()
 }
 
 impl Default for Continuous {
     fn default() -> Self {
-        Self { interval: interval(), keep: keep() }
+        Self { interval: default_interval(), keep: default_keep() }
     }
 }
 
 impl Continuous {
     /// Returns `interval` in seconds, or `None` if it is not a duration from 1 second to 5 minutes.
-    pub(crate) fn seconds(&self) -> Option<i64> {
-        let interval = duration(&self.interval)?.as_secs();
+    pub(crate) fn interval_seconds(&self) -> Option<i64> {
+        let interval = parse_duration(&self.interval)?.as_secs();
         (1..=300).contains(&interval).then_some(interval)
     }
 
     /// Returns `keep` in whole hours, or `None` if it is not a duration of at least one hour.
-    pub(crate) fn hours(&self) -> Option<i64> {
-        Some(duration(&self.keep)?.as_hours()).filter(|it| *it > 0)
+    pub(crate) fn retention_hours(&self) -> Option<i64> {
+        Some(parse_duration(&self.keep)?.as_hours()).filter(|it| *it > 0)
     }
 }
 
-fn duration(text: &str) -> Option<SignedDuration> {
+fn parse_duration(text: &str) -> Option<SignedDuration> {
     let span = text.trim().parse::<Span>().ok()?;
     span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()
 }
@@ -108,33 +108,33 @@ fn duration(text: &str) -> Option<SignedDuration> {
 #[serde(rename_all = "camelCase")]
 pub struct Keep {
     /// Number of most recent backups to keep.
-    #[serde(default = "last")]
+    #[serde(default = "default_last")]
     #[schemars(range(min = 0, max = 1000))]
     pub last: u32,
     /// Number of days for which to keep the last backup of the day.
-    #[serde(default = "daily")]
+    #[serde(default = "default_daily")]
     #[schemars(range(min = 0, max = 1000))]
     pub daily: u32,
     /// Number of weeks for which to keep the last backup of the week.
-    #[serde(default = "weekly")]
+    #[serde(default = "default_weekly")]
     #[schemars(range(min = 0, max = 1000))]
     pub weekly: u32,
 }
 
-fn last() -> u32 {
+fn default_last() -> u32 {
     8
 }
 
-fn daily() -> u32 {
+fn default_daily() -> u32 {
     7
 }
 
-fn weekly() -> u32 {
+fn default_weekly() -> u32 {
     4
 }
 
 impl Default for Keep {
     fn default() -> Self {
-        Self { last: last(), daily: daily(), weekly: weekly() }
+        Self { last: default_last(), daily: default_daily(), weekly: default_weekly() }
     }
 }

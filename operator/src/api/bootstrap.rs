@@ -4,14 +4,14 @@ use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{SecretReference, Store, schema};
-use crate::moment::Moment;
+use crate::moment::RestoreTarget;
 
 /// Source of a new cluster's initial data.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Bootstrap {
     /// The backup to restore. Ignored once the cluster has been bootstrapped.
-    #[serde(default, skip_serializing_if = "Restore::is_nothing")]
+    #[serde(default, skip_serializing_if = "Restore::is_unset")]
     pub restore: Restore,
     /// A running etcd cluster to migrate from, however it is managed. This cluster's members join it, and take over
     /// once you approve the removal of the external members. Ignored once the cluster has been bootstrapped.
@@ -55,7 +55,7 @@ pub struct Restore {
     #[schemars(length(max = 1024))]
     pub data_dir: Option<String>,
     /// Name of the backup, or `latest`.
-    #[serde(default = "latest")]
+    #[serde(default = "default_backup_name")]
     #[schemars(length(min = 1, max = 253))]
     pub from: String,
     /// Restore target: an etcd revision or, with continuous backup, a time such as 2026-12-20T10:03:00Z. If unset, the
@@ -76,7 +76,7 @@ impl Default for Restore {
             cluster: None,
             file: None,
             data_dir: None,
-            from: latest(),
+            from: default_backup_name(),
             to: None,
             identity_secret_ref: None,
         }
@@ -86,13 +86,13 @@ impl Default for Restore {
 impl Restore {
     /// Whether no restore is configured: every field has its default value.
     #[must_use]
-    pub fn is_nothing(&self) -> bool {
+    pub fn is_unset(&self) -> bool {
         *self == Self::default()
     }
 
     /// Returns a restore from the EtcdBackup `name` in the same namespace.
     #[must_use]
-    pub fn of_backup(name: &str) -> Self {
+    pub fn from_backup(name: &str) -> Self {
         Self { backup_ref: Some(BackupReference { name: name.to_owned() }), ..Self::default() }
     }
 
@@ -100,17 +100,17 @@ impl Restore {
     ///
     /// # Errors
     /// Returns a user-facing message if `to` is neither a revision nor a time.
-    pub fn moment(&self) -> Result<Option<Moment>, String> {
+    pub fn restore_target(&self) -> Result<Option<RestoreTarget>, String> {
         let Some(to) = &self.to else {
             return Ok(None);
         };
         let text = to.as_str().map_or_else(|| to.to_string(), str::to_owned);
-        let moment = text.parse::<Moment>().map(Some);
+        let moment = text.parse::<RestoreTarget>().map(Some);
         moment.map_err(|why| format!("spec.bootstrap.restore.to: {why}"))
     }
 }
 
-fn latest() -> String {
+fn default_backup_name() -> String {
     "latest".to_owned()
 }
 
@@ -130,16 +130,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_a_number_or_text_and_all_else_is_named() {
+    fn restore_target_is_a_revision_or_time_and_errors_quote_the_value() {
         let to = |to| {
             let restore = json!({"backupRef": {"name": "b"}, "to": to});
-            serde_json::from_value::<Restore>(restore).expect("any value deserializes").moment()
+            serde_json::from_value::<Restore>(restore)
+                .expect("any value deserializes")
+                .restore_target()
         };
         for written in [json!(812_344), json!("812344"), json!(" 812344\n")] {
-            assert_eq!(to(written), Ok(Some(Moment::Revision(812_344))));
+            assert_eq!(to(written), Ok(Some(RestoreTarget::Revision(812_344))));
         }
         let time = to(json!("2026-12-20T10:03:00Z")).expect("a time");
-        assert!(matches!(time, Some(Moment::Time(_))));
+        assert!(matches!(time, Some(RestoreTarget::Time(_))));
         assert_eq!(to(json!(null)), Ok(None));
         for wrong in [json!(0), json!(-5), json!("yesterday"), json!("2026-12-20T10:03:00")] {
             let told = to(wrong.clone()).expect_err("an invalid target");

@@ -7,13 +7,14 @@ use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{PodMetadata, kubernetes::refusal, schema};
+use super::{PodMetadata, kubernetes::strict_decode_error, schema};
 
 /// The Service spec fields that control routing, which users cannot set.
-const OURS: [&str; 4] = ["selector", "publishNotReadyAddresses", "externalName", "ports"];
+const OPERATOR_MANAGED_FIELDS: [&str; 4] =
+    ["selector", "publishNotReadyAddresses", "externalName", "ports"];
 
 /// The Service types that have a cluster IP.
-const KINDS: [&str; 3] = ["ClusterIP", "NodePort", "LoadBalancer"];
+const ALLOWED_SERVICE_TYPES: [&str; 3] = ["ClusterIP", "NodePort", "LoadBalancer"];
 
 /// Customization of the client Service.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
@@ -31,34 +32,37 @@ pub struct ClientService {
 
 impl ClientService {
     /// Whether the user has set neither metadata nor spec fields.
-    pub(crate) fn is_usual(&self) -> bool {
+    pub(crate) fn is_default(&self) -> bool {
         self.metadata.is_empty() && self.spec.is_empty()
     }
 
     /// Returns a message for each invalid setting in `spec.clientService`.
-    pub(super) fn broken(&self) -> Vec<String> {
+    pub(super) fn validation_errors(&self) -> Vec<String> {
         let place = "spec.clientService";
         let mut broken = Vec::new();
-        if let Some(key) = self.metadata.reserved() {
+        if let Some(key) = self.metadata.first_reserved_key() {
             broken
                 .push(format!("{place}.metadata has {key}, which is reserved: choose another key"));
         }
-        if let Some(field) = OURS.into_iter().find(|it| self.spec.contains_key(*it)) {
+        if let Some(field) =
+            OPERATOR_MANAGED_FIELDS.into_iter().find(|it| self.spec.contains_key(*it))
+        {
             broken.push(format!(
                 "{place}.spec.{field} is set by the operator: remove it, or create a separate \
                  Service"
             ));
         }
-        let kind = self.spec.get("type").and_then(Value::as_str).unwrap_or(KINDS[0]);
+        let kind =
+            self.spec.get("type").and_then(Value::as_str).unwrap_or(ALLOWED_SERVICE_TYPES[0]);
         let has_address = self.spec.get("clusterIP").is_none_or(|it| it != "None");
-        if !KINDS.contains(&kind) || !has_address {
+        if !ALLOWED_SERVICE_TYPES.contains(&kind) || !has_address {
             broken.push(format!(
                 "{place}.spec must have a cluster IP: do not set clusterIP to None, and use one \
                  of the types {}",
-                KINDS.join(", ")
+                ALLOWED_SERVICE_TYPES.join(", ")
             ));
         }
-        if let Some(why) = refusal::<ServiceSpec>(&json!(self.spec)) {
+        if let Some(why) = strict_decode_error::<ServiceSpec>(&json!(self.spec)) {
             broken.push(format!("{place}.spec: {why}"));
         }
         broken

@@ -14,20 +14,20 @@ use serde_json::Value;
 use super::{
     BackupOptions, Bootstrap, ClientService, Defragmentation, EtcdClusterStatus, EtcdOptions,
     Maintenance, NetworkPolicyOptions, PodTemplate, Storage, TlsOptions,
-    encryption::{hide_secret_keys, mentions_encryption},
-    input::{Input, schema_of_spec},
+    encryption::{mentions_encryption, redact_secret_keys},
+    input::{ParsedSpec, spec_schema},
     schema,
 };
 use crate::version::DEFAULT_VERSION;
 
 /// The maximum number of members. Every write waits for a majority of the voters, so larger clusters are only slower.
-pub const MAX_SIZE: u32 = 9;
+pub const MAX_CLUSTER_SIZE: u32 = 9;
 
 /// The EtcdCluster annotation that stops the operator from changing the cluster's members.
-pub const PAUSED: &str = "etcd.etcd.io/paused";
+pub const PAUSED_ANNOTATION: &str = "etcd.etcd.io/paused";
 
 /// The EtcdCluster annotation with a comma-separated list of members to stop. Their pods and volumes are kept.
-pub const FENCED: &str = "etcd.etcd.io/fenced";
+pub const FENCED_ANNOTATION: &str = "etcd.etcd.io/fenced";
 
 /// Desired state of the etcd cluster.
 #[derive(CustomResource, KubeSchema, Serialize, Clone, Debug, PartialEq)]
@@ -142,12 +142,12 @@ pub struct EtcdClusterSpec {
     pub bootstrap: Option<Bootstrap>,
 
     /// The validation errors found while deserializing the spec.
-    #[serde(skip_serializing_if = "super::is_not_written")]
+    #[serde(skip_serializing_if = "super::always_skip")]
     #[schemars(skip)]
     pub(crate) refused: Vec<super::SpecError>,
 
     /// Whether the spec is invalid and appears to request encryption. No backups are stored while this is true.
-    #[serde(skip_serializing_if = "super::is_not_written")]
+    #[serde(skip_serializing_if = "super::always_skip")]
     #[schemars(skip)]
     pub(crate) encryption_unclear: bool,
 }
@@ -155,39 +155,39 @@ pub struct EtcdClusterSpec {
 impl<'de> Deserialize<'de> for EtcdClusterSpec {
     /// Records invalid fields in `refused` instead of failing; see [`super::input`].
     fn deserialize<D: Deserializer<'de>>(written: D) -> Result<Self, D::Error> {
-        static SCHEMA: LazyLock<Value> = LazyLock::new(|| schema_of_spec(&EtcdCluster::crd()));
+        static SCHEMA: LazyLock<Value> = LazyLock::new(|| spec_schema(&EtcdCluster::crd()));
         let mut written = Value::deserialize(written)?;
-        hide_secret_keys(&mut written);
+        redact_secret_keys(&mut written);
         let wants_encryption = mentions_encryption(&written);
-        let mut input = Input::read(written, &SCHEMA);
-        let version: Option<String> = input.take("version");
+        let mut input = ParsedSpec::parse(written, &SCHEMA);
+        let version: Option<String> = input.take_field("version");
         let mut spec = Self {
-            size: input.take("size").unwrap_or_else(default_size),
+            size: input.take_field("size").unwrap_or_else(default_size),
             // Accept the `v` prefix that image tags have.
             version: version
                 .map_or_else(default_version, |it| it.trim_start_matches(['v', 'V']).to_owned()),
-            image: input.take("image").unwrap_or_else(default_image),
-            storage: input.take("storage").unwrap_or_default(),
-            resources: input.take("resources").unwrap_or_else(default_resources),
-            options: input.take("options").unwrap_or_default(),
-            defragmentation: input.take("defragmentation"),
-            maintenance: input.take("maintenance"),
-            pod_template: input.take("podTemplate").unwrap_or_default(),
-            client_service: input.take("clientService"),
-            tls: input.take("tls"),
-            network_policy: input.take("networkPolicy"),
-            backup: input.take("backup"),
-            bootstrap: input.take("bootstrap"),
+            image: input.take_field("image").unwrap_or_else(default_image),
+            storage: input.take_field("storage").unwrap_or_default(),
+            resources: input.take_field("resources").unwrap_or_else(default_resources),
+            options: input.take_field("options").unwrap_or_default(),
+            defragmentation: input.take_field("defragmentation"),
+            maintenance: input.take_field("maintenance"),
+            pod_template: input.take_field("podTemplate").unwrap_or_default(),
+            client_service: input.take_field("clientService"),
+            tls: input.take_field("tls"),
+            network_policy: input.take_field("networkPolicy"),
+            backup: input.take_field("backup"),
+            bootstrap: input.take_field("bootstrap"),
             refused: Vec::new(),
             encryption_unclear: false,
         };
-        spec.refused = input.refused();
+        spec.refused = input.into_errors();
         if spec.refused.is_empty() {
-            spec.refused = spec.broken();
+            spec.refused = spec.validation_errors();
         }
         if spec.refused.is_empty() {
             // Members, backup pods and drills must all read the same scheduling fields.
-            spec.pod_template = spec.pod_template.unfolded();
+            spec.pod_template = spec.pod_template.normalized();
         }
         spec.encryption_unclear = wants_encryption && !spec.refused.is_empty();
         Ok(spec)
@@ -196,7 +196,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
 
 impl EtcdCluster {
     /// Whether the status has recorded a cluster ID.
-    pub(crate) fn has_begun(&self) -> bool {
+    pub(crate) fn is_bootstrapped(&self) -> bool {
         let status = self.status.as_ref();
         status.is_some_and(|status| status.cluster_id.is_some())
     }
@@ -204,7 +204,8 @@ impl EtcdCluster {
     /// Whether the `paused` annotation is set to anything other than `false`, `no`, `off` or `0`.
     #[must_use]
     pub fn is_paused(&self) -> bool {
-        let word = self.metadata.annotations.iter().flatten().find(|(key, _)| *key == PAUSED);
+        let word =
+            self.metadata.annotations.iter().flatten().find(|(key, _)| *key == PAUSED_ANNOTATION);
         let is_no = |word: &str| ["false", "no", "off", "0"].contains(&word);
         word.is_some_and(|(_, word)| !is_no(word.trim().to_lowercase().as_str()))
     }
@@ -213,8 +214,9 @@ impl EtcdCluster {
 impl EtcdCluster {
     /// Returns the member names in the `fenced` annotation, as the user wrote them.
     #[must_use]
-    pub fn fenced(&self) -> Vec<String> {
-        let written = self.metadata.annotations.iter().flatten().find(|(key, _)| *key == FENCED);
+    pub fn fenced_member_names(&self) -> Vec<String> {
+        let written =
+            self.metadata.annotations.iter().flatten().find(|(key, _)| *key == FENCED_ANNOTATION);
         let names = written.into_iter().flat_map(|(_, names)| names.split([',', ' ']));
         names.map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
     }
@@ -237,7 +239,7 @@ pub struct SpecVersion {
 impl SpecVersion {
     /// Returns the current spec version of `cluster`.
     #[must_use]
-    pub fn of(cluster: &EtcdCluster) -> Self {
+    pub fn from_cluster(cluster: &EtcdCluster) -> Self {
         let metadata = &cluster.metadata;
         Self {
             uid: metadata.uid.clone(),

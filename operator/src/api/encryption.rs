@@ -6,14 +6,14 @@ use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::input::is_nearly;
+use super::input::is_similar_name;
 
 /// The prefix of every `age` secret key.
-pub(crate) const SECRET_KEY: &str = "AGE-SECRET-KEY-";
+pub(crate) const SECRET_KEY_PREFIX: &str = "AGE-SECRET-KEY-";
 /// The file name suffix of an encrypted file.
-pub(crate) const ENCRYPTED: &str = ".age";
+pub(crate) const ENCRYPTED_SUFFIX: &str = ".age";
 /// The maximum number of recipients. They are listed in the agent's termination message, whose size is limited.
-const MOST: usize = 16;
+const MAX_RECIPIENTS: usize = 16;
 
 /// Encryption of full backups and the change log, in the `age` format.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
@@ -29,10 +29,10 @@ pub(crate) type Recipient = Box<dyn age::Recipient + Send + Sync>;
 
 /// The reason why a list of `age` recipients is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum RecipientsRefused {
+pub enum InvalidRecipients {
     /// The list is empty or has too many keys.
     #[error(
-        "recipients has {0} keys: provide 1 to {MOST} public keys, as `age-keygen` prints them"
+        "recipients has {0} keys: provide 1 to {MAX_RECIPIENTS} public keys, as `age-keygen` prints them"
     )]
     Count(usize),
     /// The entry at this index is a secret key.
@@ -53,9 +53,9 @@ pub enum RecipientsRefused {
 }
 
 /// Parses a list of `age` public keys. Fails if any of them is invalid.
-pub(crate) fn recipients(written: &[String]) -> Result<Vec<Recipient>, RecipientsRefused> {
-    if !(1..=MOST).contains(&written.len()) {
-        return Err(RecipientsRefused::Count(written.len()));
+pub(crate) fn parse_recipients(written: &[String]) -> Result<Vec<Recipient>, InvalidRecipients> {
+    if !(1..=MAX_RECIPIENTS).contains(&written.len()) {
+        return Err(InvalidRecipients::Count(written.len()));
     }
     let (mut usual, mut post_quantum): (Vec<Recipient>, Vec<Recipient>) = Default::default();
     for (at, text) in written.iter().map(|it| it.trim()).enumerate() {
@@ -66,15 +66,15 @@ pub(crate) fn recipients(written: &[String]) -> Result<Vec<Recipient>, Recipient
         } else if let Ok(key) = text.parse::<age::pq::Recipient>() {
             post_quantum.push(Box::new(key));
         } else if has_secret_key(text) {
-            return Err(RecipientsRefused::Secret(at));
+            return Err(InvalidRecipients::Secret(at));
         } else {
-            return Err(RecipientsRefused::Unknown(at));
+            return Err(InvalidRecipients::Unknown(at));
         }
     }
     match (usual.is_empty(), post_quantum.is_empty()) {
         (true, _) => Ok(post_quantum),
         (_, true) => Ok(usual),
-        _ => Err(RecipientsRefused::Mixed),
+        _ => Err(InvalidRecipients::Mixed),
     }
 }
 
@@ -83,23 +83,24 @@ pub(crate) fn recipients(written: &[String]) -> Result<Vec<Recipient>, Recipient
 pub(crate) fn has_secret_key(text: &str) -> bool {
     let upper = text.to_ascii_uppercase();
     let is_key = |rest: &str| rest.split('-').any(|word| word.len() > 40);
-    text.contains(SECRET_KEY) || upper.split_once(SECRET_KEY).is_some_and(|(_, rest)| is_key(rest))
+    text.contains(SECRET_KEY_PREFIX)
+        || upper.split_once(SECRET_KEY_PREFIX).is_some_and(|(_, rest)| is_key(rest))
 }
 
 /// Redacts secret keys in a spec, so that validation errors cannot quote them. Skips `podTemplate`, whose values must
 /// reach the user's containers unchanged.
-pub(super) fn hide_secret_keys(written: &mut Value) {
+pub(super) fn redact_secret_keys(written: &mut Value) {
     match written {
-        Value::String(text) if has_secret_key(text) => *text = format!("{SECRET_KEY}…"),
-        Value::Array(items) => items.iter_mut().for_each(hide_secret_keys),
+        Value::String(text) if has_secret_key(text) => *text = format!("{SECRET_KEY_PREFIX}…"),
+        Value::Array(items) => items.iter_mut().for_each(redact_secret_keys),
         Value::Object(fields) => {
             // YAML reads `{KEY}` as the name of a field.
             if fields.keys().any(|name| has_secret_key(name)) {
                 fields.retain(|name, _| !has_secret_key(name));
-                fields.insert(format!("{SECRET_KEY}…"), Value::Bool(true));
+                fields.insert(format!("{SECRET_KEY_PREFIX}…"), Value::Bool(true));
             }
-            let ours = fields.iter_mut().filter(|(name, _)| !is_of_pods(name));
-            ours.for_each(|(_, value)| hide_secret_keys(value));
+            let ours = fields.iter_mut().filter(|(name, _)| !is_pod_template_field(name));
+            ours.for_each(|(_, value)| redact_secret_keys(value));
         }
         _ => {}
     }
@@ -107,22 +108,24 @@ pub(super) fn hide_secret_keys(written: &mut Value) {
 
 /// Whether a spec appears to request encryption, even if the field is misspelled or wrongly indented.
 pub(super) fn mentions_encryption(written: &Value) -> bool {
-    let is_ours =
-        |name: &str| ["encryption", "encrypt", "recipients"].iter().any(|it| is_nearly(name, it));
+    let is_ours = |name: &str| {
+        ["encryption", "encrypt", "recipients"].iter().any(|it| is_similar_name(name, it))
+    };
     match written {
         Value::String(text) => text.trim().starts_with("age1") || has_secret_key(text),
         Value::Array(items) => items.iter().any(mentions_encryption),
         Value::Object(fields) => fields.iter().any(|(name, value)| {
             let is_off = matches!(value, Value::Null | Value::Bool(false));
             // Labels such as `encrypted` are unrelated to backups.
-            let is_other = is_of_pods(name) || ["labels", "annotations"].contains(&name.as_str());
+            let is_other =
+                is_pod_template_field(name) || ["labels", "annotations"].contains(&name.as_str());
             !is_off && !is_other && (is_ours(name) || mentions_encryption(value))
         }),
         _ => false,
     }
 }
 
-fn is_of_pods(field: &str) -> bool {
+fn is_pod_template_field(field: &str) -> bool {
     field.eq_ignore_ascii_case("podTemplate")
 }
 
@@ -134,42 +137,44 @@ mod tests {
     use super::*;
     use crate::api::EtcdClusterSpec;
 
-    const PUBLIC: &str = "age1e45hc039urec5smhyzpam4lqa44uz9sdfxtj4ezmwcr7ujmmkytq66kywn";
+    const PUBLIC_KEY: &str = "age1e45hc039urec5smhyzpam4lqa44uz9sdfxtj4ezmwcr7ujmmkytq66kywn";
 
-    fn read(mut backup: Value) -> EtcdClusterSpec {
+    fn spec_with_backup(mut backup: Value) -> EtcdClusterSpec {
         backup["store"] = json!({"volume": {"claimName": "b"}});
         serde_json::from_value(json!({"backup": backup})).expect("reading never fails")
     }
 
     #[test]
-    fn whatever_is_wrong_with_it_the_wish_for_encryption_is_known() {
+    fn encryption_intent_is_detected_in_invalid_specs() {
         let other_kind = age::pq::Identity::generate().to_public().to_string();
         for (written, told) in [
             (
-                json!({"encryption": {"recipients": [PUBLIC, &PUBLIC[..61]]}}),
+                json!({"encryption": {"recipients": [PUBLIC_KEY, &PUBLIC_KEY[..61]]}}),
                 "recipients[1] is not an age public key",
             ),
-            (json!({"encryption": {"recipients": [PUBLIC, other_kind]}}), "keys of one kind"),
+            (json!({"encryption": {"recipients": [PUBLIC_KEY, other_kind]}}), "keys of one kind"),
             (json!({"encryption": {"recipients": []}}), "has 0 keys"),
-            (json!({"encryption": {"recipient": PUBLIC}}), "write recipients"),
+            (json!({"encryption": {"recipient": PUBLIC_KEY}}), "write recipients"),
             (json!({"encryption": true}), "recipients is missing"),
-            (json!({"encrytion": {"recipients": [PUBLIC]}}), "write encryption"),
-            (json!({"encryption": null, "recipients": [PUBLIC]}), "is no field"),
-            (json!({"age": PUBLIC}), "is no field"),
+            (json!({"encrytion": {"recipients": [PUBLIC_KEY]}}), "write encryption"),
+            (json!({"encryption": null, "recipients": [PUBLIC_KEY]}), "is no field"),
+            (json!({"age": PUBLIC_KEY}), "is no field"),
         ] {
-            let spec = read(written.clone());
+            let spec = spec_with_backup(written.clone());
             assert!(spec.refused.concat().contains(told), "{written}: {:?}", spec.refused);
             assert!(spec.encryption_unclear, "{written}");
         }
-        let right = read(
-            json!({"encryption": {"recipients": format!(" {PUBLIC}\n")}, "compression": "zstd"}),
+        let right = spec_with_backup(
+            json!({"encryption": {"recipients": format!(" {PUBLIC_KEY}\n")}, "compression": "zstd"}),
         );
         assert_eq!((right.refused.len(), right.encryption_unclear), (0, false));
-        assert!(!read(json!({"shedule": "@daily", "encryption": false})).encryption_unclear);
+        assert!(
+            !spec_with_backup(json!({"shedule": "@daily", "encryption": false})).encryption_unclear
+        );
     }
 
     #[test]
-    fn a_secret_key_is_refused_and_not_repeated_wherever_it_is_pasted() {
+    fn pasted_secret_key_is_rejected_and_redacted() {
         let key = age::pq::Identity::generate().to_string();
         let key = key.expose_secret();
         for written in [
@@ -180,10 +185,10 @@ mod tests {
             json!({"encryption": format!("# created: today\n{key}\n")}),
             json!({"identitySecretRef": key}),
         ] {
-            let spec = read(written.clone());
+            let spec = spec_with_backup(written.clone());
             assert!(!spec.refused.is_empty(), "{written}");
             assert!(!format!("{spec:?}").to_uppercase().contains(&key[30..]), "{written}");
         }
-        assert_eq!(read(json!({"identitySecretRef": "age-secret-key-1"})).refused, []);
+        assert_eq!(spec_with_backup(json!({"identitySecretRef": "age-secret-key-1"})).refused, []);
     }
 }

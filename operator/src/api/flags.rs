@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 /// The type of a flag's value, which determines how it is validated and rendered.
 #[derive(Clone, Copy, Debug)]
-enum Form {
+enum FlagType {
     Text,
     /// `*`, or URLs with a port.
     Origins,
@@ -35,25 +35,25 @@ enum Form {
     /// A boolean flag that is the named feature gate from etcd 3.6 on.
     Gate(&'static str),
 }
-use Form::{
+use FlagType::{
     CipherSuites, Gate, Length, LengthAbove0, Number, NumberAbove0, NumberUpTo, Origins, Switch,
     Text, Tls, TokenProvider,
 };
 
 /// Go's `int` and `uint32`.
-const INT: Form = NumberUpTo(i64::MAX.unsigned_abs());
-const UINT32: Form = NumberUpTo(u32::MAX as u64);
+const INT: FlagType = NumberUpTo(i64::MAX.unsigned_abs());
+const UINT32: FlagType = NumberUpTo(u32::MAX as u64);
 
 /// The sampling rate of tracing is per million spans.
 const MAX_SAMPLING_RATE: u64 = 1_000_000;
 
 /// Why the corruption check that kubeadm enables is rejected, as a flag and as a feature gate.
-const INITIAL_CORRUPT_CHECK: &str = "is not supported, because the check at start-up also keeps a healthy member from starting next to a corrupt one: remove it; spec.options.compactHashCheck detects corruption by majority";
+const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because the check at start-up also keeps a healthy member from starting next to a corrupt one: remove it; spec.options.compactHashCheck detects corruption by majority";
 
 /// A flag's name in etcd 3.5, if it differs.
-type Early = Option<&'static str>;
+type LegacyFlagName = Option<&'static str>;
 
-const FLAGS: [(&str, Form, Early); 41] = [
+const SUPPORTED_FLAGS: [(&str, FlagType, LegacyFlagName); 41] = [
     ("auth-token", TokenProvider, None),
     ("auth-token-ttl", Number, None),
     ("backend-batch-interval", Length, None),
@@ -126,7 +126,7 @@ const FLAGS: [(&str, Form, Early); 41] = [
 ];
 
 /// The flags that have a dedicated field in `spec.options`, with that field's name.
-const FIELDS: [(&str, &str); 10] = [
+const FLAGS_WITH_SPEC_FIELDS: [(&str, &str); 10] = [
     ("auto-compaction-mode", "autoCompactionMode"),
     ("auto-compaction-retention", "autoCompactionRetention"),
     ("compact-hash-check-enabled", "compactHashCheck"),
@@ -141,45 +141,51 @@ const FIELDS: [(&str, &str); 10] = [
 
 /// The extra flags, rendered for etcd's configuration file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FlagLines {
+pub(crate) struct RenderedFlags {
     pub(crate) lines: Vec<(&'static str, String)>,
     /// The feature gates as `Name=value`, for etcd 3.6 and later.
     pub(crate) gates: Vec<String>,
 }
 
-fn meant(name: &str) -> &str {
+fn normalize_flag_name(name: &str) -> &str {
     let name = name.trim().trim_start_matches('-');
     name.strip_prefix("experimental-").unwrap_or(name)
 }
 
-fn find(name: &str) -> Option<&'static (&'static str, Form, Early)> {
-    let meant = meant(name);
-    let is_early = |early: Early| early.is_some_and(|it| self::meant(it) == meant);
-    FLAGS.iter().find(|(known, _, early)| *known == meant || is_early(*early))
+fn find_flag(name: &str) -> Option<&'static (&'static str, FlagType, LegacyFlagName)> {
+    let meant = normalize_flag_name(name);
+    let is_early =
+        |early: LegacyFlagName| early.is_some_and(|it| self::normalize_flag_name(it) == meant);
+    SUPPORTED_FLAGS.iter().find(|(known, _, early)| *known == meant || is_early(*early))
 }
 
 /// Returns an error message if the flag is unsupported or its value is invalid.
-pub(super) fn refusal(name: &str, value: &str) -> Option<String> {
-    if let Some((_, form, _)) = find(name) {
-        if let (CipherSuites, Some(suite)) = (form, cipher_suites::unknown(value)) {
-            return Some(format!("has the unknown suite {suite:?}: expected {}", wanted(*form)));
+pub(super) fn flag_error(name: &str, value: &str) -> Option<String> {
+    if let Some((_, form, _)) = find_flag(name) {
+        if let (CipherSuites, Some(suite)) = (form, cipher_suites::find_unknown_suite(value)) {
+            return Some(format!(
+                "has the unknown suite {suite:?}: expected {}",
+                expected_format(*form)
+            ));
         }
-        let is_refused = written(*form, value).is_none();
-        return is_refused.then(|| format!("is {value:?}: expected {}", wanted(*form)));
+        let is_refused = parse_flag_value(*form, value).is_none();
+        return is_refused.then(|| format!("is {value:?}: expected {}", expected_format(*form)));
     }
-    match meant(name) {
-        "initial-corrupt-check" => return Some(INITIAL_CORRUPT_CHECK.to_owned()),
+    match normalize_flag_name(name) {
+        "initial-corrupt-check" => return Some(INITIAL_CORRUPT_CHECK_MESSAGE.to_owned()),
         "feature-gates" => {
-            let advice = items(value).map(gate_advice);
+            let advice = comma_separated_items(value).map(feature_gate_advice);
             let advice: String = advice.map(|advice| format!("; {advice}")).collect();
             return Some(format!("cannot be set directly{advice}"));
         }
         _ => {}
     }
-    if let Some((_, field)) = FIELDS.iter().find(|(flag, _)| *flag == meant(name)) {
+    if let Some((_, field)) =
+        FLAGS_WITH_SPEC_FIELDS.iter().find(|(flag, _)| *flag == normalize_flag_name(name))
+    {
         return Some(format!("has a dedicated field: use spec.options.{field}"));
     }
-    let names: Vec<&str> = FLAGS.iter().map(|(name, ..)| *name).collect();
+    let names: Vec<&str> = SUPPORTED_FLAGS.iter().map(|(name, ..)| *name).collect();
     let names = names.join(", ");
     Some(format!(
         "is set by the operator or not supported: remove it; the supported flags are {names}"
@@ -187,32 +193,32 @@ pub(super) fn refusal(name: &str, value: &str) -> Option<String> {
 }
 
 /// Returns advice on replacing one item of `feature-gates`, such as `LeaseCheckpoint=true`.
-fn gate_advice(item: &str) -> String {
+fn feature_gate_advice(item: &str) -> String {
     let gate = item.split_once('=').map_or(item, |(gate, _)| gate).trim();
-    let flag = FLAGS.iter().find(|(_, form, _)| matches!(form, Gate(it) if *it == gate));
+    let flag = SUPPORTED_FLAGS.iter().find(|(_, form, _)| matches!(form, Gate(it) if *it == gate));
     match (flag, gate) {
         (Some((flag, ..)), _) => format!("for {gate}, set the flag {flag}"),
         (None, "CompactHashCheck") => format!("for {gate}, set spec.options.compactHashCheck"),
-        (None, "InitialCorruptCheck") => format!("{gate} {INITIAL_CORRUPT_CHECK}"),
+        (None, "InitialCorruptCheck") => format!("{gate} {INITIAL_CORRUPT_CHECK_MESSAGE}"),
         (None, _) => format!("{gate} is not supported: remove it"),
     }
 }
 
 /// The items of a comma-separated list.
-fn items(list: &str) -> impl Iterator<Item = &str> {
+fn comma_separated_items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|it| !it.is_empty())
 }
 
 /// Returns the value of the flag `name`, under whichever of its aliases the user set it.
-fn value_of<'a>(flags: &'a BTreeMap<String, String>, name: &str) -> Option<&'a str> {
+fn flag_value<'a>(flags: &'a BTreeMap<String, String>, name: &str) -> Option<&'a str> {
     let mut all = flags.iter();
-    let (_, value) = all.find(|(it, _)| find(it).is_some_and(|it| it.0 == name))?;
+    let (_, value) = all.find(|(it, _)| find_flag(it).is_some_and(|it| it.0 == name))?;
     Some(value.trim())
 }
 
 /// Returns an error message if the flags conflict in a way that would stop etcd from starting.
-pub(super) fn discord(flags: &BTreeMap<String, String>) -> Option<String> {
-    let value = |name| value_of(flags, name);
+pub(super) fn flag_conflict(flags: &BTreeMap<String, String>) -> Option<String> {
+    let value = |name| flag_value(flags, name);
     let is_on = |name| value(name).is_some_and(|it| it.eq_ignore_ascii_case("true"));
     if is_on("enable-lease-checkpoint-persist") && !is_on("enable-lease-checkpoint") {
         return Some("enable-lease-checkpoint-persist needs enable-lease-checkpoint".to_owned());
@@ -235,19 +241,19 @@ pub(super) fn discord(flags: &BTreeMap<String, String>) -> Option<String> {
     }
     let is_usual = suites.contains("AES_128_GCM_SHA256");
     (!is_usual).then(|| {
-        let suite = cipher_suites::HTTP2_ECDSA;
+        let suite = cipher_suites::HTTP2_ECDSA_SUITE;
         format!("cipher-suites lacks the suite that HTTP/2 requires: add {suite}")
     })
 }
 
 /// Returns the extra disk space in bytes that `max-wals` needs beyond etcd's default of five WAL files of 64 MB.
-pub(crate) fn longer_log(flags: &BTreeMap<String, String>) -> i128 {
-    const USUAL: i128 = 5;
-    let files = value_of(flags, "max-wals").and_then(|value| value.parse::<i128>().ok());
-    (files.unwrap_or(USUAL) - USUAL).clamp(0, 1 << 20) * 64_000_000
+pub(crate) fn extra_wal_bytes(flags: &BTreeMap<String, String>) -> i128 {
+    const DEFAULT_MAX_WALS: i128 = 5;
+    let files = flag_value(flags, "max-wals").and_then(|value| value.parse::<i128>().ok());
+    (files.unwrap_or(DEFAULT_MAX_WALS) - DEFAULT_MAX_WALS).clamp(0, 1 << 20) * 64_000_000
 }
 
-fn wanted(form: Form) -> String {
+fn expected_format(form: FlagType) -> String {
     let text = match form {
         Text => "text",
         CipherSuites => {
@@ -268,7 +274,7 @@ fn wanted(form: Form) -> String {
     text.to_owned()
 }
 
-fn written(form: Form, value: &str) -> Option<Value> {
+fn parse_flag_value(form: FlagType, value: &str) -> Option<Value> {
     let value = value.trim();
     let length = || {
         let span = value.parse::<Span>().ok().filter(|it| !it.is_negative())?;
@@ -280,7 +286,7 @@ fn written(form: Form, value: &str) -> Option<Value> {
         Origins => syntax::is_origin_list(value).then(|| json!(value)),
         TokenProvider => syntax::is_token_provider(value).then(|| json!(value)),
         Tls => ["TLS1.2", "TLS1.3"].contains(&value).then(|| json!(value)),
-        CipherSuites => Some(json!(items(value).collect::<Vec<_>>())),
+        CipherSuites => Some(json!(comma_separated_items(value).collect::<Vec<_>>())),
         NumberUpTo(max) => value.parse::<u64>().ok().filter(|it| *it <= max).map(|it| json!(it)),
         Number => value.parse::<u64>().ok().map(|it| json!(it)),
         NumberAbove0 => value.parse::<u64>().ok().filter(|it| *it > 0).map(|it| json!(it)),
@@ -291,11 +297,11 @@ fn written(form: Form, value: &str) -> Option<Value> {
 }
 
 /// Renders `flags` for etcd's configuration file. `has_gates` is true for etcd 3.6 and later, which use feature gates.
-pub(crate) fn lines(flags: &BTreeMap<String, String>, has_gates: bool) -> FlagLines {
-    let mut all = FlagLines::default();
+pub(crate) fn render_flags(flags: &BTreeMap<String, String>, has_gates: bool) -> RenderedFlags {
+    let mut all = RenderedFlags::default();
     for (name, value) in flags {
-        let Some((name, form, early)) = find(name) else { continue };
-        let Some(value) = written(*form, value) else { continue };
+        let Some((name, form, early)) = find_flag(name) else { continue };
+        let Some(value) = parse_flag_value(*form, value) else { continue };
         match (form, has_gates) {
             (Gate(gate), true) => all.gates.push(format!("{gate}={value}")),
             (_, true) => all.lines.push((name, value.to_string())),
@@ -309,22 +315,22 @@ pub(crate) fn lines(flags: &BTreeMap<String, String>, has_gates: bool) -> FlagLi
 mod tests {
     use super::*;
 
-    fn flags(all: &[(&str, &str)]) -> BTreeMap<String, String> {
+    fn flag_map(all: &[(&str, &str)]) -> BTreeMap<String, String> {
         all.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
 
     #[test]
-    fn each_release_gets_the_names_that_it_knows() {
-        let wanted = flags(&[
+    fn flags_are_rendered_with_each_releases_names() {
+        let wanted = flag_map(&[
             ("--experimental-compaction-batch-limit", "500"),
             ("max-wals", "10"),
             ("enable-lease-checkpoint", "True"),
             ("watch-progress-notify-interval", "5s"),
             ("cors", "https://a.example:443"),
         ]);
-        let old = lines(&wanted, false);
+        let old = render_flags(&wanted, false);
         assert_eq!(old.gates, Vec::<String>::new());
-        let text = |lines: FlagLines| {
+        let text = |lines: RenderedFlags| {
             let mut lines: Vec<_> =
                 lines.lines.into_iter().map(|(name, value)| format!("{name}: {value}")).collect();
             lines.sort();
@@ -334,7 +340,7 @@ mod tests {
             text(old),
             "cors: \"https://a.example:443\"\nexperimental-compaction-batch-limit: 500\nexperimental-enable-lease-checkpoint: true\nexperimental-watch-progress-notify-interval: 5000000000\nmax-wals: 10"
         );
-        let new = lines(&wanted, true);
+        let new = render_flags(&wanted, true);
         assert_eq!(new.gates, ["LeaseCheckpoint=true"]);
         assert_eq!(
             text(new),
@@ -343,17 +349,17 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_set_is_refused_with_the_way_out() {
-        let why = |name, value| refusal(name, value).unwrap_or_default();
+    fn invalid_flags_are_rejected_with_a_remedy() {
+        let why = |name, value| flag_error(name, value).unwrap_or_default();
         assert_eq!(why("max-wals", "10"), "");
         assert!(why("bcrypt-cost", "ten").ends_with("a whole number"));
         assert!(why("warning-apply-duration", "100").contains("such as 100ms"));
         assert!(why("cors", "https://a.example").contains("with a port"));
         assert!(why("max-wals", "0").contains("above 0"));
         assert!(why("tls-min-version", "1.2").contains("TLS1.2"));
-        let alone = flags(&[("enable-lease-checkpoint-persist", "true")]);
-        assert!(discord(&alone).is_some_and(|why| why.contains("needs")));
-        assert_eq!(longer_log(&flags(&[("max-wals", "10")])), 320_000_000);
+        let alone = flag_map(&[("enable-lease-checkpoint-persist", "true")]);
+        assert!(flag_conflict(&alone).is_some_and(|why| why.contains("needs")));
+        assert_eq!(extra_wal_bytes(&flag_map(&[("max-wals", "10")])), 320_000_000);
         assert!(why("quota-backend-bytes", "1").contains("spec.options.quotaBackendBytes"));
         for managed in ["data-dir", "unsafe-no-fsync", "force-new-cluster", "max-wal"] {
             assert!(why(managed, "true").contains("flags are auth-token"), "{managed}");
@@ -385,7 +391,7 @@ mod tests {
             ("max-concurrent-streams", "4294967296"),
             ("backend-batch-limit", "9223372036854775808"),
         ] {
-            assert!(refusal(name, value).is_some(), "{name}: {value}");
+            assert!(flag_error(name, value).is_some(), "{name}: {value}");
         }
         for pair in [
             [("tls-min-version", "TLS1.3"), ("tls-max-version", "TLS1.2")],
@@ -394,7 +400,7 @@ mod tests {
                 ("distributed-tracing-sampling-rate", "1000001"),
             ],
         ] {
-            assert!(discord(&flags(&pair)).is_some(), "{pair:?}");
+            assert!(flag_conflict(&flag_map(&pair)).is_some(), "{pair:?}");
         }
     }
 
@@ -410,17 +416,21 @@ mod tests {
             ("max-concurrent-streams", "4294967295"),
             ("distributed-tracing-sampling-rate", "1000001"),
         ] {
-            assert_eq!(refusal(name, value), None, "{name}: {value}");
-            assert_eq!(discord(&flags(&[(name, value)])), None, "{name}: {value}");
+            assert_eq!(flag_error(name, value), None, "{name}: {value}");
+            assert_eq!(flag_conflict(&flag_map(&[(name, value)])), None, "{name}: {value}");
         }
     }
 
     #[test]
     fn kubeadms_flags_are_rejected_with_the_real_reason() {
-        let why = |name, value| refusal(name, value).unwrap_or_default();
-        assert_eq!(why("--experimental-initial-corrupt-check", "true"), INITIAL_CORRUPT_CHECK);
+        let why = |name, value| flag_error(name, value).unwrap_or_default();
+        assert_eq!(
+            why("--experimental-initial-corrupt-check", "true"),
+            INITIAL_CORRUPT_CHECK_MESSAGE
+        );
         assert!(
-            why("--feature-gates", "InitialCorruptCheck=true").ends_with(INITIAL_CORRUPT_CHECK)
+            why("--feature-gates", "InitialCorruptCheck=true")
+                .ends_with(INITIAL_CORRUPT_CHECK_MESSAGE)
         );
         assert_eq!(
             why("feature-gates", "LeaseCheckpoint=true, CompactHashCheck=false,Other=true"),

@@ -17,49 +17,49 @@ use super::SpecError;
 use crate::quantity;
 
 /// Fields that are not trimmed, because surrounding whitespace may be intentional.
-const VERBATIM: [&str; 3] = ["key", "prefix", "subPath"];
+const VERBATIM_FIELDS: [&str; 3] = ["key", "prefix", "subPath"];
 
 /// Fields that a scalar sets when it is written in place of an object: `clusterRef: demo`, `storage: 8Gi`.
-const BARE: [&str; 2] = ["name", "size"];
+const SHORTHAND_FIELDS: [&str; 2] = ["name", "size"];
 
 /// The schema `format` of a Kubernetes quantity.
-pub(super) const QUANTITY: &str = "quantity";
+pub(super) const QUANTITY_FORMAT: &str = "quantity";
 
 /// The schema `format` of a restore target. Like a quantity it is an integer or a string, but its syntax differs.
-pub(super) const RESTORE_TARGET: &str = "restore-target";
+pub(super) const RESTORE_TARGET_FORMAT: &str = "restore-target";
 
 /// The normalized fields of a spec, and the errors found while parsing it.
-pub(super) struct Input {
+pub(super) struct ParsedSpec {
     fields: Map<String, Value>,
     refused: Vec<SpecError>,
 }
 
 /// Returns the schema of `spec` in a CRD, without descriptions.
-pub(super) fn schema_of_spec(definition: &CustomResourceDefinition) -> Value {
+pub(super) fn spec_schema(definition: &CustomResourceDefinition) -> Value {
     let schema = definition.spec.versions.first().and_then(|version| {
         let schema = version.schema.as_ref()?.open_api_v3_schema.as_ref()?;
         schema.properties.as_ref()?.get("spec")
     });
     let mut schema = json!(schema);
-    forget_prose(&mut schema);
+    strip_descriptions(&mut schema);
     schema
 }
 
-fn forget_prose(schema: &mut Value) {
+fn strip_descriptions(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
             fields.retain(|name, value| name != "description" || !value.is_string());
-            fields.values_mut().for_each(forget_prose);
+            fields.values_mut().for_each(strip_descriptions);
         }
-        Value::Array(items) => items.iter_mut().for_each(forget_prose),
+        Value::Array(items) => items.iter_mut().for_each(strip_descriptions),
         _ => {}
     }
 }
 
-impl Input {
-    pub(super) fn read(written: Value, schema: &Value) -> Self {
+impl ParsedSpec {
+    pub(super) fn parse(written: Value, schema: &Value) -> Self {
         let mut refused = Vec::new();
-        let read = Reader(&mut refused).read(written, schema, "spec");
+        let read = SpecParser(&mut refused).parse_value(written, schema, "spec");
         let fields = match read {
             Some(Value::Object(fields)) => fields,
             _ => Map::new(),
@@ -68,7 +68,7 @@ impl Input {
     }
 
     /// Removes and deserializes a field. Returns `None` if it is absent or invalid.
-    pub(super) fn take<T: DeserializeOwned>(&mut self, field: &str) -> Option<T> {
+    pub(super) fn take_field<T: DeserializeOwned>(&mut self, field: &str) -> Option<T> {
         match serde_json::from_value(self.fields.remove(field)?) {
             Ok(value) => Some(value),
             Err(error) => {
@@ -81,21 +81,21 @@ impl Input {
     }
 
     /// Returns the errors found so far, each with its field path.
-    pub(super) fn refused(self) -> Vec<SpecError> {
+    pub(super) fn into_errors(self) -> Vec<SpecError> {
         self.refused
     }
 }
 
 /// Walks a value and its schema together, normalizing the value and collecting errors.
-struct Reader<'a>(&'a mut Vec<SpecError>);
+struct SpecParser<'a>(&'a mut Vec<SpecError>);
 
-impl Reader<'_> {
-    fn refuse(&mut self, path: &str, message: String) -> Option<Value> {
+impl SpecParser<'_> {
+    fn reject(&mut self, path: &str, message: String) -> Option<Value> {
         self.0.push(SpecError { path: path.to_owned(), message });
         None
     }
 
-    fn read(&mut self, value: Value, schema: &Value, path: &str) -> Option<Value> {
+    fn parse_value(&mut self, value: Value, schema: &Value, path: &str) -> Option<Value> {
         if value.is_null() {
             return None;
         }
@@ -103,21 +103,23 @@ impl Reader<'_> {
             return Some(value);
         }
         match schema["type"].as_str() {
-            Some("object") => self.object(value, schema, path),
-            Some("array") => self.list(value, schema, path),
-            Some("integer") => self.number(&value, schema, path),
-            Some("boolean") => self.switch(&value, path),
-            _ if schema["format"] == RESTORE_TARGET => {
-                self.text(whole(&value).map_or(value, Value::from), schema, path)
+            Some("object") => self.parse_object(value, schema, path),
+            Some("array") => self.parse_array(value, schema, path),
+            Some("integer") => self.parse_integer(&value, schema, path),
+            Some("boolean") => self.parse_bool(&value, path),
+            _ if schema["format"] == RESTORE_TARGET_FORMAT => {
+                self.parse_string(as_integer(&value).map_or(value, Value::from), schema, path)
             }
-            _ if schema["x-kubernetes-int-or-string"] == true || schema["format"] == QUANTITY => {
-                self.amount(&value, path)
+            _ if schema["x-kubernetes-int-or-string"] == true
+                || schema["format"] == QUANTITY_FORMAT =>
+            {
+                self.parse_quantity(&value, path)
             }
-            _ => self.text(value, schema, path),
+            _ => self.parse_string(value, schema, path),
         }
     }
 
-    fn object(&mut self, value: Value, schema: &Value, path: &str) -> Option<Value> {
+    fn parse_object(&mut self, value: Value, schema: &Value, path: &str) -> Option<Value> {
         let known = schema["properties"].as_object();
         let has = |name: &str| known.is_some_and(|known| known.contains_key(name));
         let written = match value {
@@ -127,12 +129,15 @@ impl Reader<'_> {
             }
             Value::Bool(false) => return None,
             Value::Bool(true) => Map::new(),
-            bare => match BARE.into_iter().find(|name| has(name) && may_be_short(&bare, path)) {
+            bare => match SHORTHAND_FIELDS
+                .into_iter()
+                .find(|name| has(name) && can_be_shorthand(&bare, path))
+            {
                 Some(name) => Map::from_iter([(name.to_owned(), bare)]),
                 None => {
                     let names: Vec<_> = known.into_iter().flat_map(Map::keys).cloned().collect();
                     let names = names.join(", ");
-                    return self.refuse(
+                    return self.reject(
                         path,
                         format!("{path} is {bare}: expected an object (fields: {names})"),
                     );
@@ -141,8 +146,8 @@ impl Reader<'_> {
         };
         let before = self.0.len();
         let mut read = Map::new();
-        for (name, value) in without_defaults(written, schema) {
-            let Some((name, schema)) = self.field(name, schema, path) else {
+        for (name, value) in without_shadowing_defaults(written, schema) {
+            let Some((name, schema)) = self.resolve_field(name, schema, path) else {
                 continue;
             };
             let path = format!("{path}.{name}");
@@ -151,7 +156,7 @@ impl Reader<'_> {
                 (false, Value::String(text)) if schema["type"] == "string" => {
                     Some(Value::String(text))
                 }
-                (_, value) => self.read(value, schema, &path),
+                (_, value) => self.parse_value(value, schema, &path),
             };
             read.extend(value.map(|value| (name, value)));
         }
@@ -159,13 +164,13 @@ impl Reader<'_> {
         let mut missing = required.filter_map(Value::as_str).filter(|it| !read.contains_key(*it));
         match missing.next() {
             Some(_) if self.0.len() > before => None,
-            Some(name) => self.refuse(path, format!("{path}.{name} is missing")),
+            Some(name) => self.reject(path, format!("{path}.{name} is missing")),
             None => Some(Value::Object(read)),
         }
     }
 
     /// Returns the canonical name and the schema of a field, ignoring case. Records an error for an unknown field.
-    fn field<'s>(
+    fn resolve_field<'s>(
         &mut self,
         name: String,
         schema: &'s Value,
@@ -178,10 +183,10 @@ impl Reader<'_> {
             return Some((name, schema));
         }
         let mut names = known.keys();
-        let Some(meant) = names.find(|known| is_nearly(&name, known)) else {
+        let Some(meant) = names.find(|known| is_similar_name(&name, known)) else {
             let names: Vec<_> = known.keys().cloned().collect();
             let names = names.join(", ");
-            self.refuse(
+            self.reject(
                 &format!("{path}.{name}"),
                 format!("{path}.{name} is not a valid field: expected one of {names}"),
             );
@@ -190,14 +195,14 @@ impl Reader<'_> {
         if meant.eq_ignore_ascii_case(&name) {
             return known.get_key_value(meant).map(|(name, it)| (name.clone(), it));
         }
-        self.refuse(
+        self.reject(
             &format!("{path}.{meant}"),
             format!("{path}.{name} is not a valid field: did you mean {meant}?"),
         );
         None
     }
 
-    fn list(&mut self, value: Value, schema: &Value, path: &str) -> Option<Value> {
+    fn parse_array(&mut self, value: Value, schema: &Value, path: &str) -> Option<Value> {
         let items = match value {
             Value::Array(items) => items,
             one => vec![one],
@@ -205,63 +210,66 @@ impl Reader<'_> {
         if schema["maxItems"].as_u64().is_some_and(|most| items.len() as u64 > most) {
             let most = &schema["maxItems"];
             return self
-                .refuse(path, format!("{path} has {} items: the maximum is {most}", items.len()));
+                .reject(path, format!("{path} has {} items: the maximum is {most}", items.len()));
         }
         let items = items.into_iter().enumerate();
-        let items = items
-            .filter_map(|(at, item)| self.read(item, &schema["items"], &format!("{path}[{at}]")));
+        let items = items.filter_map(|(at, item)| {
+            self.parse_value(item, &schema["items"], &format!("{path}[{at}]"))
+        });
         Some(Value::Array(items.collect()))
     }
 
-    fn number(&mut self, value: &Value, schema: &Value, path: &str) -> Option<Value> {
-        let bounds = [&schema["minimum"], &schema["maximum"]].map(whole);
+    fn parse_integer(&mut self, value: &Value, schema: &Value, path: &str) -> Option<Value> {
+        let bounds = [&schema["minimum"], &schema["maximum"]].map(as_integer);
         let [least, most] = bounds;
         let wanted = match bounds {
             [Some(least), Some(most)] => format!("a number from {least} to {most}"),
             _ => "a whole number".to_owned(),
         };
         let number = match value {
-            Value::String(text) => number_in(text.trim(), path),
-            other => whole(other),
+            Value::String(text) => parse_number_with_unit(text.trim(), path),
+            other => as_integer(other),
         };
         let fits = |it: &i64| {
             least.is_none_or(|least| *it >= least) && most.is_none_or(|most| *it <= most)
         };
         match number.filter(fits) {
             Some(number) => Some(json!(number)),
-            None => self.refuse(path, format!("{path} is {value}: write {wanted}")),
+            None => self.reject(path, format!("{path} is {value}: write {wanted}")),
         }
     }
 
-    fn amount(&mut self, value: &Value, path: &str) -> Option<Value> {
-        let text = value.as_str().map_or_else(|| value.to_string(), quantity::meant);
-        match quantity::thousandths(&Quantity(text.clone())) {
+    fn parse_quantity(&mut self, value: &Value, path: &str) -> Option<Value> {
+        let text = value.as_str().map_or_else(|| value.to_string(), quantity::normalize);
+        match quantity::to_thousandths(&Quantity(text.clone())) {
             Some(_) => Some(Value::String(text)),
-            None => self.refuse(path, format!("{path} is {value}: write a quantity such as 8Gi")),
+            None => self.reject(path, format!("{path} is {value}: write a quantity such as 8Gi")),
         }
     }
 
-    fn switch(&mut self, value: &Value, path: &str) -> Option<Value> {
+    fn parse_bool(&mut self, value: &Value, path: &str) -> Option<Value> {
         let text = value.as_str().unwrap_or_default().trim().to_ascii_lowercase();
         match (value, text.as_str()) {
             (Value::Bool(_), _) => Some(value.clone()),
             (_, "true" | "yes" | "on") => Some(json!(true)),
             (_, "false" | "no" | "off") => Some(json!(false)),
-            _ => self.refuse(path, format!("{path} is {value}: write true or false")),
+            _ => self.reject(path, format!("{path} is {value}: write true or false")),
         }
     }
 
-    fn text(&mut self, value: Value, schema: &Value, path: &str) -> Option<Value> {
+    fn parse_string(&mut self, value: Value, schema: &Value, path: &str) -> Option<Value> {
         let words = schema["enum"].as_array();
         let text = match value {
             // YAML parses `off` and `no` as `false`.
             Value::Bool(false) if words.is_some() => "Disabled".to_owned(),
-            Value::String(text) if VERBATIM.iter().any(|it| path.ends_with(&format!(".{it}"))) => {
+            Value::String(text)
+                if VERBATIM_FIELDS.iter().any(|it| path.ends_with(&format!(".{it}"))) =>
+            {
                 text
             }
             Value::String(text) => text.trim().to_owned(),
             Value::Bool(_) | Value::Number(_) => value.to_string(),
-            other => return self.refuse(path, format!("{path} is {other}: expected a string")),
+            other => return self.reject(path, format!("{path} is {other}: expected a string")),
         };
         if let Some(words) = words {
             let mut known = words.iter().filter_map(Value::as_str);
@@ -270,15 +278,15 @@ impl Reader<'_> {
             }
             let last = known.next_back().unwrap_or_default();
             let others = known.collect::<Vec<_>>().join(", ");
-            return self.refuse(path, format!("{path} is {text:?}: write {others} or {last}"));
+            return self.reject(path, format!("{path} is {text:?}: write {others} or {last}"));
         }
         let length = text.chars().count() as u64;
         if schema["minLength"].as_u64().is_some_and(|least| length < least) {
-            return self.refuse(path, format!("{path} is empty"));
+            return self.reject(path, format!("{path} is empty"));
         }
         match schema["maxLength"].as_u64().filter(|most| length > *most) {
             Some(most) => {
-                self.refuse(path, format!("{path} has {length} characters: the maximum is {most}"))
+                self.reject(path, format!("{path} has {length} characters: the maximum is {most}"))
             }
             None => Some(Value::String(text)),
         }
@@ -287,7 +295,10 @@ impl Reader<'_> {
 
 /// Drops a field that has its default value if the user also wrote it in another case (`Size` next to `size`). CRDs of
 /// earlier releases fill in such defaults, and the user's value must win.
-fn without_defaults(mut written: Map<String, Value>, schema: &Value) -> Map<String, Value> {
+fn without_shadowing_defaults(
+    mut written: Map<String, Value>,
+    schema: &Value,
+) -> Map<String, Value> {
     let Some(known) = schema["properties"].as_object() else {
         return written;
     };
@@ -306,19 +317,19 @@ fn without_defaults(mut written: Map<String, Value>, schema: &Value) -> Map<Stri
 }
 
 /// Whether `bare` may be shorthand for the object at `path`. Arrays and `spec` itself do not qualify.
-fn may_be_short(bare: &Value, path: &str) -> bool {
+fn can_be_shorthand(bare: &Value, path: &str) -> bool {
     !bare.is_array() && path.contains('.')
 }
 
 /// Returns the value as an integer if it has no fractional part, as in `3` or `3.0`.
-fn whole(value: &Value) -> Option<i64> {
+fn as_integer(value: &Value) -> Option<i64> {
     let exact = value.as_f64().filter(|it| it.fract() == 0.0 && it.abs() < 9e15);
     #[expect(clippy::cast_possible_truncation, reason = "the value is an exact integer")]
     value.as_i64().or(exact.map(|it| it as i64))
 }
 
 /// Parses a number with an optional unit (`2Gi`, `100ms`) into the field's unit: bytes or milliseconds.
-fn number_in(text: &str, path: &str) -> Option<i64> {
+fn parse_number_with_unit(text: &str, path: &str) -> Option<i64> {
     if path.ends_with("Ms") {
         let (number, scale) = match text.strip_suffix("ms") {
             Some(number) => (number, 1),
@@ -326,12 +337,12 @@ fn number_in(text: &str, path: &str) -> Option<i64> {
         };
         return number.trim().parse::<i64>().ok()?.checked_mul(scale);
     }
-    let amount = quantity::thousandths(&Quantity(quantity::meant(&text.replace('_', ""))))?;
+    let amount = quantity::to_thousandths(&Quantity(quantity::normalize(&text.replace('_', ""))))?;
     i64::try_from(amount / 1000).ok().filter(|_| amount % 1000 == 0)
 }
 
 /// Whether `written` equals `known`, ignoring case and up to two typos.
-pub(super) fn is_nearly(written: &str, known: &str) -> bool {
+pub(super) fn is_similar_name(written: &str, known: &str) -> bool {
     let (written, known) = (written.to_ascii_lowercase(), known.to_ascii_lowercase());
     let mut row: Vec<usize> = (0..=known.len()).collect();
     for (at, letter) in written.bytes().enumerate() {
@@ -352,13 +363,13 @@ mod tests {
 
     use super::*;
 
-    fn cluster(spec: Value) -> EtcdClusterSpec {
+    fn parse_cluster_spec(spec: Value) -> EtcdClusterSpec {
         serde_json::from_value(spec).expect("reading never fails")
     }
 
     #[test]
     #[expect(clippy::too_many_lines, reason = "a table, one row for each form")]
-    fn what_is_clearly_meant_is_read_like_the_clean_form() {
+    fn unambiguous_variants_parse_like_the_canonical_form() {
         for (written, clean) in [
             (json!({"version": "v3.6.17"}), json!({"version": "3.6.17"})),
             (json!({"version": " 3.6.17\n"}), json!({"version": "3.6.17"})),
@@ -425,16 +436,16 @@ mod tests {
             ),
             (json!(null), json!({})),
         ] {
-            let read = cluster(written.clone());
+            let read = parse_cluster_spec(written.clone());
             assert_eq!(read.refused, [], "{written}");
-            assert_eq!(read, cluster(clean), "{written}");
+            assert_eq!(read, parse_cluster_spec(clean), "{written}");
         }
-        let off = cluster(json!({"tls": false})).tls.map(|tls| tls.mode);
+        let off = parse_cluster_spec(json!({"tls": false})).tls.map(|tls| tls.mode);
         assert_eq!(off, Some(TlsMode::Disabled));
     }
 
     #[test]
-    fn what_cannot_be_is_noted_with_its_place_and_what_to_write() {
+    fn invalid_values_are_reported_with_path_and_fix() {
         for (written, told) in [
             (json!({"size": 11}), "spec.size is 11: write a number from 0 to 9"),
             (json!({"size": -1}), "spec.size"),
@@ -478,13 +489,13 @@ mod tests {
             ),
             (json!("demo"), "spec is"),
         ] {
-            let refused = cluster(written.clone()).refused.join("; ");
+            let refused = parse_cluster_spec(written.clone()).refused.join("; ");
             assert!(refused.contains(told), "{written}: {refused}");
         }
     }
 
     #[test]
-    fn references_may_be_written_short_and_a_backup_or_user_is_always_read() {
+    fn backups_and_users_accept_shorthand_and_always_parse() {
         let backup: EtcdBackupSpec =
             serde_json::from_value(json!({"clusterRef": "demo "})).expect("a backup");
         assert_eq!((backup.cluster_ref.name.as_str(), backup.refused.len()), ("demo", 0));
@@ -506,9 +517,9 @@ mod tests {
         let target = |to: Value| {
             let store = json!({"volume": {"claimName": "b"}});
             let restore = json!({"cluster": "shop/demo", "store": store, "to": to});
-            let spec = cluster(json!({"bootstrap": {"restore": restore}}));
+            let spec = parse_cluster_spec(json!({"bootstrap": {"restore": restore}}));
             assert!(spec.refused.is_empty(), "{to}: {:?}", spec.refused);
-            let moment = spec.bootstrap.expect("a bootstrap").restore.moment();
+            let moment = spec.bootstrap.expect("a bootstrap").restore.restore_target();
             moment.map(|it| it.expect("a target").to_string())
         };
         for time in

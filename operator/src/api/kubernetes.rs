@@ -6,17 +6,18 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 /// Returns an error message if `written` does not deserialize as `T`, or has a field that `T` lacks.
-pub(super) fn refusal<T: Serialize + DeserializeOwned>(written: &Value) -> Option<String> {
+pub(super) fn strict_decode_error<T: Serialize + DeserializeOwned>(
+    written: &Value,
+) -> Option<String> {
     match serde_json::from_value::<T>(written.clone()) {
-        Ok(read) => {
-            lost(written, &json!(read), "").map(|field| format!("{field} is not a valid field"))
-        }
+        Ok(read) => find_dropped_field(written, &json!(read), "")
+            .map(|field| format!("{field} is not a valid field")),
         Err(error) => Some(error.to_string()),
     }
 }
 
 /// Returns the path of the first non-empty field of `written` that is missing from `read`.
-fn lost(written: &Value, read: &Value, place: &str) -> Option<String> {
+fn find_dropped_field(written: &Value, read: &Value, place: &str) -> Option<String> {
     let is_empty = |value: &Value| match value {
         Value::Null => true,
         Value::Object(fields) => fields.is_empty(),
@@ -29,14 +30,16 @@ fn lost(written: &Value, read: &Value, place: &str) -> Option<String> {
             fields.find_map(|(name, value)| {
                 let place = format!("{place}.{name}").trim_start_matches('.').to_owned();
                 match read.get(name) {
-                    Some(read) => lost(value, read, &place),
+                    Some(read) => find_dropped_field(value, read, &place),
                     None => Some(place),
                 }
             })
         }
         (Value::Array(written), Value::Array(read)) => {
             let mut pairs = written.iter().zip(read).enumerate();
-            pairs.find_map(|(at, (written, read))| lost(written, read, &format!("{place}[{at}]")))
+            pairs.find_map(|(at, (written, read))| {
+                find_dropped_field(written, read, &format!("{place}[{at}]"))
+            })
         }
         _ => None,
     }
@@ -49,8 +52,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_field_that_nobody_knows_is_named() {
-        let why = |spec: Value| refusal::<PodSpec>(&spec).unwrap_or_default();
+    fn unknown_field_is_reported_by_path() {
+        let why = |spec: Value| strict_decode_error::<PodSpec>(&spec).unwrap_or_default();
         let good =
             json!({"containers": [{"name": "a", "args": [], "env": [{"name": "A", "value": ""}]}]});
         assert_eq!(why(good), "");

@@ -40,7 +40,7 @@ pub struct MaintenanceWindow {
 
 /// An invalid field of a maintenance window.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum WindowRefused {
+pub enum InvalidWindow {
     /// `schedule` is not a cron expression.
     #[error("schedule is {0:?}: use a five-field cron expression, such as 0 2 * * 6")]
     Schedule(String),
@@ -53,11 +53,11 @@ pub enum WindowRefused {
 }
 
 /// The largest daylight saving shift of any time zone.
-const CLOCKS_CHANGE: SignedDuration = SignedDuration::from_hours(2);
+const MAX_DST_SHIFT: SignedDuration = SignedDuration::from_hours(2);
 const SECOND: SignedDuration = SignedDuration::from_secs(1);
 /// The maximum number of cron occurrences to examine. Covers one per minute within `MAX_DST_SHIFT` on either side of
 /// now.
-const TRIED: usize = 300;
+const MAX_CRON_OCCURRENCES: usize = 300;
 
 /// Whether a maintenance window is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,8 +73,8 @@ impl MaintenanceWindow {
     /// # Errors
     ///
     /// Fails if the schedule, duration or time zone is invalid.
-    pub(crate) fn at(&self, now: Timestamp) -> Result<WindowState, WindowRefused> {
-        let (schedule, length, zone) = self.read()?;
+    pub(crate) fn state_at(&self, now: Timestamp) -> Result<WindowState, InvalidWindow> {
+        let (schedule, length, zone) = self.parse_fields()?;
         // `Schedule` has no time zone support, so evaluate it on local wall-clock time as if that were UTC.
         let wall = |time: Timestamp| {
             let wall = zone.to_datetime(time).to_zoned(TimeZone::UTC);
@@ -85,29 +85,32 @@ impl MaintenanceWindow {
             wall.to_zoned(zone.clone()).map(|it| it.timestamp()).ok()
         };
         // When clocks go back, a local hour repeats. A window that opened during that hour stays open.
-        let (from, until) = (wall(now) - CLOCKS_CHANGE, wall(now) + CLOCKS_CHANGE);
-        let earlier = successors(schedule.until(until), |it| schedule.until(*it - SECOND));
-        let opened = earlier.take(TRIED).find(|it| instant(*it).is_some_and(|it| it <= now));
+        let (from, until) = (wall(now) - MAX_DST_SHIFT, wall(now) + MAX_DST_SHIFT);
+        let earlier = successors(schedule.last_at_or_before(until), |it| {
+            schedule.last_at_or_before(*it - SECOND)
+        });
+        let opened =
+            earlier.take(MAX_CRON_OCCURRENCES).find(|it| instant(*it).is_some_and(|it| it <= now));
         let ends = opened.and_then(|it| instant(it.checked_add(length).ok()?));
-        let later = successors(schedule.after(from), |it| schedule.after(*it));
-        let opens = || later.take(TRIED).filter_map(instant).find(|it| *it > now);
+        let later = successors(schedule.next_after(from), |it| schedule.next_after(*it));
+        let opens = || later.take(MAX_CRON_OCCURRENCES).filter_map(instant).find(|it| *it > now);
         Ok(match ends {
             Some(ends) if now < ends => WindowState::Open,
             _ => WindowState::Closed(opens()),
         })
     }
 
-    fn read(&self) -> Result<(Schedule, SignedDuration, TimeZone), WindowRefused> {
+    fn parse_fields(&self) -> Result<(Schedule, SignedDuration, TimeZone), InvalidWindow> {
         let Self { schedule, duration, time_zone } = self;
         let read: Schedule =
-            schedule.parse().map_err(|_| WindowRefused::Schedule(schedule.clone()))?;
+            schedule.parse().map_err(|_| InvalidWindow::Schedule(schedule.clone()))?;
         let length = duration.trim().parse::<Span>().ok().filter(|it| it.is_positive());
         let length = length.and_then(|it| it.to_duration(SpanRelativeTo::days_are_24_hours()).ok());
-        let length = length.ok_or_else(|| WindowRefused::Duration(duration.clone()))?;
+        let length = length.ok_or_else(|| InvalidWindow::Duration(duration.clone()))?;
         let zone = match time_zone.as_deref().map(str::trim) {
             None => TimeZone::UTC,
             Some(name) => {
-                TimeZone::get(name).map_err(|_| WindowRefused::TimeZone(name.to_owned()))?
+                TimeZone::get(name).map_err(|_| InvalidWindow::TimeZone(name.to_owned()))?
             }
         };
         Ok((read, length, zone))
@@ -116,7 +119,7 @@ impl MaintenanceWindow {
 
 impl Maintenance {
     /// One message for each window whose schedule never fires.
-    pub(crate) fn windows_that_never_open(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn never_opening_warnings(&self) -> impl Iterator<Item = String> {
         let schedules = self.windows.iter().map(|window| &window.schedule);
         let never = schedules.filter(|it| it.parse::<Schedule>().is_ok_and(|it| it.never_fires()));
         never.map(|schedule| format!(
@@ -125,8 +128,8 @@ impl Maintenance {
     }
 
     /// Returns the combined state of all windows at `now`. Skips invalid windows, which validation rejects earlier.
-    pub(crate) fn at(&self, now: Timestamp) -> WindowState {
-        let states = self.windows.iter().filter_map(|window| window.at(now).ok());
+    pub(crate) fn state_at(&self, now: Timestamp) -> WindowState {
+        let states = self.windows.iter().filter_map(|window| window.state_at(now).ok());
         states.fold(WindowState::Closed(None), |all, next| match (all, next) {
             (WindowState::Open, _) | (_, WindowState::Open) => WindowState::Open,
             (WindowState::Closed(one), WindowState::Closed(other)) => {
@@ -146,7 +149,7 @@ mod tests {
             duration: duration.to_owned(),
             time_zone: zone.map(str::to_owned),
         };
-        window.at(now.parse().expect("a time")).expect("a window")
+        window.state_at(now.parse().expect("a time")).expect("a window")
     }
 
     fn closed(until: &str) -> WindowState {
@@ -163,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn it_goes_by_the_clock_on_the_wall() {
+    fn a_window_follows_local_time_across_dst() {
         let berlin = |now| state("0 2 * * *", "1h", Some("Europe/Berlin"), now);
         assert_eq!(berlin("2026-12-24T01:30:00Z"), WindowState::Open);
         assert_eq!(berlin("2026-07-24T00:30:00Z"), WindowState::Open);
@@ -181,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_window_is_named() {
+    fn an_invalid_window_names_its_field() {
         let refused = |schedule: &str, duration: &str, zone: &str| {
             let window = MaintenanceWindow {
                 schedule: schedule.to_owned(),
@@ -189,7 +192,7 @@ mod tests {
                 time_zone: Some(zone.to_owned()),
             };
             let now = "2026-12-24T00:00:00Z".parse().expect("a time");
-            window.at(now).expect_err("refused").to_string()
+            window.state_at(now).expect_err("refused").to_string()
         };
         assert!(refused("Sat 02:00", "4h", "UTC").starts_with("schedule is"));
         assert!(refused("0 2 * * 6", "4", "UTC").starts_with("duration is"));

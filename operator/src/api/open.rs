@@ -8,10 +8,10 @@
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use serde_json::{Map, Value, json};
 
-use super::input::{QUANTITY, RESTORE_TARGET};
+use super::input::{QUANTITY_FORMAT, RESTORE_TARGET_FORMAT};
 
 /// Schema keywords that make the API server reject values.
-const REFUSING: [&str; 13] = [
+const VALIDATION_KEYWORDS: [&str; 13] = [
     "anyOf",
     "enum",
     "format",
@@ -28,17 +28,17 @@ const REFUSING: [&str; 13] = [
 ];
 
 /// An object that has one of these fields may be written as a scalar: `tls: true`, `clusterRef: demo`.
-const SHORT: [&str; 5] = ["clientsFrom", "mode", "name", "schedule", "size"];
+const SHORTHAND_FIELDS: [&str; 5] = ["clientsFrom", "mode", "name", "schedule", "size"];
 
 /// Fields that keep their CRD defaults, because `kubectl get` and `kubectl scale` read them.
-const SHOWN: [&str; 2] = ["size", "version"];
+const DEFAULTED_FIELDS: [&str; 2] = ["size", "version"];
 
 /// The schema extension that disables pruning (Kubernetes documentation, "Specifying a structural schema").
-const ANYTHING: &str = "x-kubernetes-preserve-unknown-fields";
+const PRESERVE_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
 
 /// Returns the validation keywords that the CRD of `kind` keeps. Earlier releases deserialize a whole list strictly, so
 /// after a rollback one object with `clusterRef: demo` would break the listing of all others.
-fn stays(kind: &str) -> &'static [&'static str] {
+fn retained_keywords(kind: &str) -> &'static [&'static str] {
     match kind {
         // Deleting an EtcdBackup deletes no data, and a recreated one finds its backup in the store by name.
         "EtcdBackup" => &["type", "required", "enum"],
@@ -50,13 +50,13 @@ fn stays(kind: &str) -> &'static [&'static str] {
     }
 }
 
-pub(super) fn open(definition: CustomResourceDefinition) -> CustomResourceDefinition {
+pub(super) fn relax_crd(definition: CustomResourceDefinition) -> CustomResourceDefinition {
     let mut open = json!(definition);
-    let stays = stays(&definition.spec.names.kind);
+    let stays = retained_keywords(&definition.spec.names.kind);
     for version in open["spec"]["versions"].as_array_mut().into_iter().flatten() {
         let scales = version["subresources"]["scale"].is_object();
         let schema = &mut version["schema"]["openAPIV3Schema"];
-        known_formats(schema);
+        normalize_formats(schema);
         if !stays.contains(&"required")
             && let Some(fields) = schema.as_object_mut()
         {
@@ -65,24 +65,24 @@ pub(super) fn open(definition: CustomResourceDefinition) -> CustomResourceDefini
             fields["properties"]["spec"]["default"] = json!({});
         }
         // A rejected status is never written, so clients that wait for it would get no feedback.
-        without_rules(&mut schema["properties"]["status"]);
+        strip_validation_rules(&mut schema["properties"]["status"]);
         let spec = &mut schema["properties"]["spec"];
-        open_schema(spec, stays);
-        close(spec, "object");
+        relax_schema(spec, stays);
+        enforce_type(spec, "object");
         if !stays.contains(&"type") {
-            spec[ANYTHING] = json!(true);
+            spec[PRESERVE_UNKNOWN_FIELDS] = json!(true);
             let fields = spec["properties"].as_object_mut().into_iter().flatten();
-            let fields = fields.filter(|(name, _)| !SHOWN.contains(&name.as_str()));
-            fields.for_each(|(_, field)| forget_defaults(field));
+            let fields = fields.filter(|(name, _)| !DEFAULTED_FIELDS.contains(&name.as_str()));
+            fields.for_each(|(_, field)| strip_defaults(field));
         }
         if scales {
-            close(&mut spec["properties"]["size"], "integer");
+            enforce_type(&mut spec["properties"]["size"], "integer");
         }
     }
     serde_json::from_value(open).unwrap_or(definition)
 }
 
-fn without_rules(schema: &mut Value) {
+fn strip_validation_rules(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
             for rule in ["maxLength", "minLength", "pattern", "x-kubernetes-validations"] {
@@ -91,63 +91,63 @@ fn without_rules(schema: &mut Value) {
                     fields.remove(rule);
                 }
             }
-            fields.values_mut().for_each(without_rules);
+            fields.values_mut().for_each(strip_validation_rules);
         }
-        Value::Array(items) => items.iter_mut().for_each(without_rules),
+        Value::Array(items) => items.iter_mut().for_each(strip_validation_rules),
         _ => {}
     }
 }
 
-fn close(schema: &mut Value, kind: &str) {
+fn enforce_type(schema: &mut Value, kind: &str) {
     if let Some(schema) = schema.as_object_mut() {
-        schema.remove(ANYTHING);
+        schema.remove(PRESERVE_UNKNOWN_FIELDS);
         schema.insert("type".to_owned(), json!(kind));
     }
 }
 
-fn open_schema(schema: &mut Value, stays: &[&str]) {
+fn relax_schema(schema: &mut Value, stays: &[&str]) {
     let Some(schema) = schema.as_object_mut() else {
         return;
     };
-    tell_what_is_meant(schema);
-    let goes = REFUSING.iter().filter(|word| !stays.contains(word));
+    append_type_hint(schema);
+    let goes = VALIDATION_KEYWORDS.iter().filter(|word| !stays.contains(word));
     goes.for_each(|word| drop(schema.remove(*word)));
     let has = |name: &&str| schema.get("properties").is_some_and(|it| it.get(*name).is_some());
     let is_group = schema.get("type") == Some(&json!("object"));
-    if !stays.contains(&"type") && (!is_group || SHORT.iter().any(has)) {
+    if !stays.contains(&"type") && (!is_group || SHORTHAND_FIELDS.iter().any(has)) {
         schema.remove("type");
         schema.remove("x-kubernetes-int-or-string");
     }
     // `kubectl apply --force` also deletes an object that is rejected for an unknown field.
     if !stays.contains(&"type") && schema.get("additionalProperties").is_none() {
-        schema.insert(ANYTHING.to_owned(), json!(true));
+        schema.insert(PRESERVE_UNKNOWN_FIELDS.to_owned(), json!(true));
     }
     let fields = schema.get_mut("properties").and_then(Value::as_object_mut);
     for field in fields.into_iter().flat_map(Map::values_mut) {
-        open_schema(field, stays);
-        if field.get(ANYTHING).is_some() && field.get("properties").is_some() {
-            forget_defaults(field);
+        relax_schema(field, stays);
+        if field.get(PRESERVE_UNKNOWN_FIELDS).is_some() && field.get("properties").is_some() {
+            strip_defaults(field);
         }
     }
     for below in ["items", "additionalProperties"] {
         let below = schema.get_mut(below).into_iter();
-        below.for_each(|below| open_schema(below, stays));
+        below.for_each(|below| relax_schema(below, stays));
     }
 }
 
 /// Removes `default` recursively, so that the API server does not add `size: 1Gi` next to a user's `Size: 100Gi`. The
 /// operator applies the same defaults when it parses the spec.
-fn forget_defaults(schema: &mut Value) {
+fn strip_defaults(schema: &mut Value) {
     let Some(schema) = schema.as_object_mut() else {
         return;
     };
     schema.remove("default");
     let fields = schema.get_mut("properties").and_then(Value::as_object_mut);
-    fields.into_iter().flat_map(Map::values_mut).for_each(forget_defaults);
+    fields.into_iter().flat_map(Map::values_mut).for_each(strip_defaults);
 }
 
 /// Appends a field's type to its description, because `kubectl explain` shows no type for a relaxed field.
-fn tell_what_is_meant(schema: &mut Map<String, Value>) {
+fn append_type_hint(schema: &mut Map<String, Value>) {
     let kind = schema.get("type").and_then(Value::as_str);
     let words = schema.get("enum").and_then(Value::as_array);
     let words = words.map(|all| all.iter().filter_map(Value::as_str).collect::<Vec<_>>());
@@ -169,17 +169,17 @@ fn tell_what_is_meant(schema: &mut Map<String, Value>) {
 }
 
 /// Replaces or removes `format` values that Kubernetes does not know and would warn about.
-fn known_formats(schema: &mut Value) {
+fn normalize_formats(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
             match fields.get("format").and_then(Value::as_str) {
                 Some("uint32" | "uint64") => drop(fields.insert("format".into(), json!("int64"))),
-                Some(QUANTITY | RESTORE_TARGET) => drop(fields.remove("format")),
+                Some(QUANTITY_FORMAT | RESTORE_TARGET_FORMAT) => drop(fields.remove("format")),
                 _ => {}
             }
-            fields.values_mut().for_each(known_formats);
+            fields.values_mut().for_each(normalize_formats);
         }
-        Value::Array(items) => items.iter_mut().for_each(known_formats),
+        Value::Array(items) => items.iter_mut().for_each(normalize_formats),
         _ => {}
     }
 }

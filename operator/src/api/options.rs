@@ -101,26 +101,26 @@ pub enum LogLevel {
 impl EtcdOptions {
     /// Returns the heartbeat interval in milliseconds, or etcd's default.
     #[must_use]
-    pub fn heartbeat_ms(&self) -> i64 {
+    pub fn effective_heartbeat_ms(&self) -> i64 {
         self.heartbeat_interval_ms.unwrap_or(100)
     }
 
     /// Returns the election timeout in milliseconds, or etcd's default.
     #[must_use]
-    pub fn election_ms(&self) -> i64 {
+    pub fn effective_election_ms(&self) -> i64 {
         self.election_timeout_ms.unwrap_or(1000)
     }
 
     /// Returns the database quota in bytes, or etcd's default.
     #[must_use]
-    pub fn quota(&self) -> i64 {
+    pub fn quota_bytes(&self) -> i64 {
         self.quota_backend_bytes.unwrap_or(2 << 30)
     }
 
     /// Returns the options that are set, keyed as in etcd's configuration file. For keys that differ between minor
     /// releases, see [`member_config`](crate::resources::member_config).
     #[must_use]
-    pub fn settings(&self) -> Vec<(&'static str, String)> {
+    pub fn config_entries(&self) -> Vec<(&'static str, String)> {
         let number = |value: Option<i64>| value.map(|value| value.to_string());
         // etcd 3.5 has no default compaction mode when it reads a configuration file: without one, it fails to start or
         // keeps all history.

@@ -7,20 +7,20 @@ use std::path::{Component, Path, PathBuf};
 use k8s_openapi::api::core::v1::PodSpec;
 use serde_json::{Map, Value, json};
 
-use super::{PodTemplate, kubernetes::refusal};
-use crate::mounts::{AUTHORITIES_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
+use super::{PodTemplate, kubernetes::strict_decode_error};
+use crate::mounts::{CA_BUNDLE_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
 
 /// Name of the etcd container in a member pod.
-const CONTAINER: &str = "etcd";
+const ETCD_CONTAINER: &str = "etcd";
 /// Names of the volumes that the operator adds to a member pod.
-const VOLUMES: [&str; 3] = ["config", "tls", "authorities"];
+const RESERVED_VOLUMES: [&str; 3] = ["config", "tls", "authorities"];
 /// Mount paths of the operator's volumes, including the data volume.
-const MOUNTS: [&str; 4] = [DATA_MOUNT, CONFIG_MOUNT, TLS_MOUNT, AUTHORITIES_MOUNT];
+const RESERVED_MOUNT_PATHS: [&str; 4] = [DATA_MOUNT, CONFIG_MOUNT, TLS_MOUNT, CA_BUNDLE_MOUNT];
 /// The name by which the user's containers mount the data volume. Its real name contains the cluster's UID.
-const DATA_ALIAS: &str = "data";
+const DATA_VOLUME_ALIAS: &str = "data";
 
 /// Pod spec fields that also exist directly under `spec.podTemplate`, where they predate `spec.podTemplate.spec`.
-const OF_THEIR_OWN: [&str; 7] = [
+const TOP_LEVEL_FIELDS: [&str; 7] = [
     "affinity",
     "imagePullSecrets",
     "nodeSelector",
@@ -31,7 +31,7 @@ const OF_THEIR_OWN: [&str; 7] = [
 ];
 
 /// Pod spec fields that users cannot set, because the StatefulSet controller or the operator controls them.
-const OURS: [&str; 7] = [
+const RESERVED_POD_FIELDS: [&str; 7] = [
     "activeDeadlineSeconds",
     "ephemeralContainers",
     "hostname",
@@ -42,18 +42,19 @@ const OURS: [&str; 7] = [
 ];
 
 /// Fields that users may add to the etcd container.
-const ADDED: [&str; 5] = ["env", "envFrom", "lifecycle", "volumeDevices", "volumeMounts"];
+const ALLOWED_CONTAINER_FIELDS: [&str; 5] =
+    ["env", "envFrom", "lifecycle", "volumeDevices", "volumeMounts"];
 
 impl PodTemplate {
     /// Returns a copy with the [`TOP_LEVEL_FIELDS`] moved from `spec` to the template's own fields.
     #[must_use]
-    pub(crate) fn unfolded(&self) -> Self {
-        if !OF_THEIR_OWN.iter().any(|field| self.spec.contains_key(*field)) {
+    pub(crate) fn normalized(&self) -> Self {
+        if !TOP_LEVEL_FIELDS.iter().any(|field| self.spec.contains_key(*field)) {
             return self.clone();
         }
         let mut all = json!(self);
         let mut spec = self.spec.clone();
-        for field in OF_THEIR_OWN {
+        for field in TOP_LEVEL_FIELDS {
             if let Some(value) = spec.remove(field) {
                 all[field] = value;
             }
@@ -63,20 +64,24 @@ impl PodTemplate {
     }
 
     /// Returns the validation errors of `spec.podTemplate.spec`, each naming its field.
-    pub(super) fn broken(&self) -> Vec<String> {
+    pub(super) fn validation_errors(&self) -> Vec<String> {
         let place = "spec.podTemplate.spec";
         let mut broken = Vec::new();
-        if let Some(field) = OURS.into_iter().find(|it| self.spec.contains_key(*it)) {
+        if let Some(field) = RESERVED_POD_FIELDS.into_iter().find(|it| self.spec.contains_key(*it))
+        {
             broken.push(format!("{place}.{field} cannot be set: it is managed by the operator"));
         }
-        for container in items(&self.spec, "containers").filter(|it| it["name"] == CONTAINER) {
+        for container in
+            array_items(&self.spec, "containers").filter(|it| it["name"] == ETCD_CONTAINER)
+        {
             let mut fields = container.as_object().into_iter().flat_map(Map::keys);
-            let other = fields.find(|it| *it != "name" && !ADDED.contains(&it.as_str()));
+            let other =
+                fields.find(|it| *it != "name" && !ALLOWED_CONTAINER_FIELDS.contains(&it.as_str()));
             broken.extend(other.map(|field| {
                 format!(
-                    "{place}.containers: {field} cannot be set on the {CONTAINER} container \
+                    "{place}.containers: {field} cannot be set on the {ETCD_CONTAINER} container \
                      (allowed: {}); use spec.image, spec.resources or spec.options",
-                    ADDED.join(", ")
+                    ALLOWED_CONTAINER_FIELDS.join(", ")
                 )
             }));
             let mut variables = container["env"].as_array().into_iter().flatten();
@@ -96,43 +101,45 @@ impl PodTemplate {
                 )
             }));
         }
-        let mut volumes = items(&self.spec, "volumes").filter_map(|it| it["name"].as_str());
-        if let Some(name) = volumes.find(|name| VOLUMES.contains(name) || name.starts_with("data-"))
+        let mut volumes = array_items(&self.spec, "volumes").filter_map(|it| it["name"].as_str());
+        if let Some(name) =
+            volumes.find(|name| RESERVED_VOLUMES.contains(name) || name.starts_with("data-"))
         {
             broken.push(format!(
                 "{place}.volumes: the name of volume {name} is reserved by the operator: choose \
                  another name"
             ));
         }
-        broken.extend(self.unreadable().map(|why| format!("{place}: {why}")));
+        broken.extend(self.pod_spec_error().map(|why| format!("{place}: {why}")));
         broken
     }
 
-    fn unreadable(&self) -> Option<String> {
+    fn pod_spec_error(&self) -> Option<String> {
         let mut spec = json!(self.spec);
         if spec["containers"].is_null() {
             spec["containers"] = json!([]);
         }
-        let mut others = items(&self.spec, "containers").filter(|it| it["name"] != CONTAINER);
+        let mut others =
+            array_items(&self.spec, "containers").filter(|it| it["name"] != ETCD_CONTAINER);
         let lacks_image = others.any(|it| it["image"].is_null() || it["name"].is_null());
         let why =
             lacks_image.then(|| "every container but etcd's needs a name and an image".to_owned());
-        why.or_else(|| refusal::<PodSpec>(&spec))
+        why.or_else(|| strict_decode_error::<PodSpec>(&spec))
     }
 
     /// Whether pod readiness also depends on sidecars or readiness gates, and not only on etcd.
-    pub(crate) fn has_more_to_get_ready(&self) -> bool {
-        let others = items(&self.spec, "containers").any(|it| it["name"] != CONTAINER);
-        let mut init_containers = items(&self.spec, "initContainers");
+    pub(crate) fn has_extra_readiness_checks(&self) -> bool {
+        let others = array_items(&self.spec, "containers").any(|it| it["name"] != ETCD_CONTAINER);
+        let mut init_containers = array_items(&self.spec, "initContainers");
         let has_native_sidecar = init_containers.any(|it| it["restartPolicy"] == "Always");
-        others || has_native_sidecar || items(&self.spec, "readinessGates").next().is_some()
+        others || has_native_sidecar || array_items(&self.spec, "readinessGates").next().is_some()
     }
 
     /// Merges the user's pod spec into `pod`, the pod spec that the operator generated.
-    pub(crate) fn add_to(&self, pod: &mut Value, data_volume: &str) {
+    pub(crate) fn merge_into_pod(&self, pod: &mut Value, data_volume: &str) {
         let mut spec = json!(self.spec);
-        leave_out_defaults(&mut spec);
-        if !items(&self.spec, "volumes").any(|it| it["name"] == DATA_ALIAS) {
+        strip_zero_values(&mut spec);
+        if !array_items(&self.spec, "volumes").any(|it| it["name"] == DATA_VOLUME_ALIAS) {
             resolve_data_alias(&mut spec, data_volume);
         }
         if spec["hostNetwork"] == true && spec["dnsPolicy"].is_null() {
@@ -143,15 +150,15 @@ impl PodTemplate {
             match (field.as_str(), value.as_array()) {
                 ("containers", Some(containers)) => {
                     for container in containers {
-                        if container["name"] == CONTAINER {
-                            add_to_etcd(&mut pod["containers"][0], container);
+                        if container["name"] == ETCD_CONTAINER {
+                            merge_etcd_container(&mut pod["containers"][0], container);
                         } else {
-                            push(&mut pod["containers"], container.clone());
+                            push_json_item(&mut pod["containers"], container.clone());
                         }
                     }
                 }
                 ("volumes" | "initContainers", Some(items)) => {
-                    items.iter().for_each(|item| push(&mut pod[field], item.clone()));
+                    items.iter().for_each(|item| push_json_item(&mut pod[field], item.clone()));
                 }
                 _ => pod[field] = value.clone(),
             }
@@ -169,49 +176,53 @@ fn is_in_operator_mount(path: &str) -> bool {
             cleaned.push(component);
         }
     }
-    MOUNTS.iter().any(|mount| cleaned.starts_with(mount))
+    RESERVED_MOUNT_PATHS.iter().any(|mount| cleaned.starts_with(mount))
 }
 
 /// Points every mount of [`DATA_VOLUME_ALIAS`] at the data volume.
 fn resolve_data_alias(spec: &mut Value, data_volume: &str) {
-    fn items_mut<'a>(
+    fn array_items_mut<'a>(
         object: &'a mut Value,
         field: &'static str,
     ) -> impl Iterator<Item = &'a mut Value> {
         object.get_mut(field).and_then(Value::as_array_mut).into_iter().flatten()
     }
     for field in ["containers", "initContainers"] {
-        let mounts = items_mut(spec, field).flat_map(|it| items_mut(it, "volumeMounts"));
-        for mount in mounts.filter(|it| it["name"] == DATA_ALIAS) {
+        let mounts =
+            array_items_mut(spec, field).flat_map(|it| array_items_mut(it, "volumeMounts"));
+        for mount in mounts.filter(|it| it["name"] == DATA_VOLUME_ALIAS) {
             mount["name"] = json!(data_volume);
         }
     }
 }
 
 /// Removes zero values that the API server omits. Otherwise the stored object would never match the desired one.
-fn leave_out_defaults(value: &mut Value) {
-    const NO: [&str; 7] =
+fn strip_zero_values(value: &mut Value) {
+    const OMITTED_WHEN_FALSE: [&str; 7] =
         ["hostIPC", "hostNetwork", "hostPID", "readOnly", "stdin", "stdinOnce", "tty"];
     match value {
         Value::Object(fields) => {
             fields.retain(|name, value| {
-                *value != "" && !(*value == false && NO.contains(&name.as_str()))
+                *value != "" && !(*value == false && OMITTED_WHEN_FALSE.contains(&name.as_str()))
             });
-            fields.values_mut().for_each(leave_out_defaults);
+            fields.values_mut().for_each(strip_zero_values);
         }
-        Value::Array(items) => items.iter_mut().for_each(leave_out_defaults),
+        Value::Array(items) => items.iter_mut().for_each(strip_zero_values),
         _ => {}
     }
 }
 
-fn items<'a>(spec: &'a Map<String, Value>, field: &str) -> impl Iterator<Item = &'a Value> + Clone {
+fn array_items<'a>(
+    spec: &'a Map<String, Value>,
+    field: &str,
+) -> impl Iterator<Item = &'a Value> + Clone {
     spec.get(field).and_then(Value::as_array).into_iter().flatten()
 }
 
 /// Merges the user's `etcd` container into the generated one. The user's environment variables take precedence, except
 /// for `POD_NAME`.
-fn add_to_etcd(etcd: &mut Value, container: &Value) {
-    for field in ADDED {
+fn merge_etcd_container(etcd: &mut Value, container: &Value) {
+    for field in ALLOWED_CONTAINER_FIELDS {
         match (field, &container[field]) {
             (_, Value::Null) => {}
             ("env", Value::Array(variables)) => {
@@ -219,19 +230,19 @@ fn add_to_etcd(etcd: &mut Value, container: &Value) {
                     let known = etcd["env"].as_array_mut().into_iter().flatten();
                     match known.into_iter().find(|it| it["name"] == variable["name"]) {
                         Some(known) => *known = variable.clone(),
-                        None => push(&mut etcd["env"], variable.clone()),
+                        None => push_json_item(&mut etcd["env"], variable.clone()),
                     }
                 }
             }
             (_, Value::Array(items)) => {
-                items.iter().for_each(|item| push(&mut etcd[field], item.clone()));
+                items.iter().for_each(|item| push_json_item(&mut etcd[field], item.clone()));
             }
             (_, value) => etcd[field] = value.clone(),
         }
     }
 }
 
-fn push(list: &mut Value, item: Value) {
+fn push_json_item(list: &mut Value, item: Value) {
     match list.as_array_mut() {
         Some(list) => list.push(item),
         None => *list = json!([item]),
@@ -247,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sidecar_a_variable_and_a_volume_come_beside_etcds() {
+    fn sidecars_env_and_volumes_are_merged() {
         let template = template(json!({
             "serviceAccountName": "etcd",
             "volumes": [{"name": "jwt", "secret": {"secretName": "jwt"}}],
@@ -257,13 +268,13 @@ mod tests {
                 {"name": "proxy", "image": "proxy:1"},
             ],
         }));
-        assert_eq!(template.broken(), Vec::<String>::new());
+        assert_eq!(template.validation_errors(), Vec::<String>::new());
         let mut pod = json!({
             "volumes": [{"name": "config"}],
             "containers": [{"name": "etcd", "image": "etcd:1", "env": [{"name": "GOMAXPROCS", "value": "2"}],
                 "volumeMounts": [{"name": "config"}]}],
         });
-        template.add_to(&mut pod, "data-0f48f0d5");
+        template.merge_into_pod(&mut pod, "data-0f48f0d5");
         assert_eq!(
             pod,
             json!({
@@ -280,8 +291,8 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_a_pod_a_member_cannot_be_changed() {
-        let why = |spec: Value| template(spec).broken().join("; ");
+    fn operator_managed_fields_are_rejected() {
+        let why = |spec: Value| template(spec).validation_errors().join("; ");
         assert!(why(json!({"restartPolicy": "Never"})).contains("restartPolicy"));
         let etcd = |more: Value| {
             let mut container = json!({"name": "etcd"});
@@ -300,10 +311,10 @@ mod tests {
     }
 
     #[test]
-    fn a_field_counts_in_both_places() {
+    fn top_level_fields_are_also_accepted_under_spec() {
         let template =
             template(json!({"priorityClassName": "high", "nodeSelector": {"disk": "ssd"}}));
-        let unfolded = template.unfolded();
+        let unfolded = template.normalized();
         assert_eq!(unfolded.priority_class_name.as_deref(), Some("high"));
         assert_eq!(unfolded.node_selector["disk"], "ssd");
         assert!(unfolded.spec.is_empty());
@@ -314,7 +325,7 @@ mod tests {
         let is_accepted = |path: &str| {
             let mounts = json!([{"name": "x", "mountPath": path}]);
             template(json!({"containers": [{"name": "etcd", "volumeMounts": mounts}]}))
-                .broken()
+                .validation_errors()
                 .is_empty()
         };
         for path in ["/etc/etcd-secret", "/var/lib/etcd-backup", "/etc/etcd-tls-old"] {
@@ -335,7 +346,7 @@ mod tests {
             let spec =
                 json!({"initContainers": [init], "containers": [sidecar], "volumes": volumes});
             let mut pod = json!({});
-            template(spec).add_to(&mut pod, "data-0f48f0d5");
+            template(spec).merge_into_pod(&mut pod, "data-0f48f0d5");
             ["initContainers", "containers"].map(|it| pod[it][0]["volumeMounts"][0]["name"].clone())
         };
         assert_eq!(mounted(json!([])), ["data-0f48f0d5"; 2]);
@@ -345,8 +356,8 @@ mod tests {
     #[test]
     fn a_native_sidecar_counts_for_readiness() {
         let mut container = json!({"name": "proxy", "image": "proxy:1"});
-        assert!(!template(json!({"initContainers": [container]})).has_more_to_get_ready());
+        assert!(!template(json!({"initContainers": [container]})).has_extra_readiness_checks());
         container["restartPolicy"] = json!("Always");
-        assert!(template(json!({"initContainers": [container]})).has_more_to_get_ready());
+        assert!(template(json!({"initContainers": [container]})).has_extra_readiness_checks());
     }
 }

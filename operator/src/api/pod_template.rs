@@ -16,7 +16,7 @@ use serde_json::{Map, Value};
 use super::schema;
 
 /// Prefix of the operator's own labels and annotations.
-const OURS: &str = "etcd.etcd.io/";
+const OPERATOR_KEY_PREFIX: &str = "etcd.etcd.io/";
 
 /// Labels that users cannot set: those of the selector and of the StatefulSet controller.
 const RESERVED_LABELS: [&str; 6] = [
@@ -104,11 +104,13 @@ impl PodMetadata {
 
     /// Returns the first label or annotation key that is reserved for the operator or Kubernetes.
     #[must_use]
-    pub fn reserved(&self) -> Option<&str> {
+    pub fn first_reserved_key(&self) -> Option<&str> {
         let mut labels = self.labels.keys();
-        let label =
-            labels.find(|key| key.starts_with(OURS) || RESERVED_LABELS.contains(&key.as_str()));
-        let annotation = || self.annotations.keys().find(|key| key.starts_with(OURS));
+        let label = labels.find(|key| {
+            key.starts_with(OPERATOR_KEY_PREFIX) || RESERVED_LABELS.contains(&key.as_str())
+        });
+        let annotation =
+            || self.annotations.keys().find(|key| key.starts_with(OPERATOR_KEY_PREFIX));
         label.or_else(annotation).map(String::as_str)
     }
 }

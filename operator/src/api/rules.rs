@@ -8,71 +8,83 @@ use super::{
     AutoCompactionMode, BackupOptions, Bootstrap, ClientService, Continuous, EtcdBackupSpec,
     EtcdClusterSpec, EtcdOptions, EtcdUserSpec, Maintenance, Restore, SecretReference, SpecError,
     Store, TlsOptions,
-    flags::{discord, refusal},
-    google_audiences, has_secret_key, recipients,
+    flags::{flag_conflict, flag_error},
+    google_audiences, has_secret_key, parse_recipients,
 };
 
 /// The annotation that keeps Argo CD from deleting PVCs.
-const NOT_PRUNED: &str = "argocd.argoproj.io/sync-options";
+const ARGO_SYNC_OPTIONS: &str = "argocd.argoproj.io/sync-options";
 
 /// Validation errors, each naming its field.
-pub(super) type Broken = Vec<String>;
+pub(super) type ValidationErrors = Vec<String>;
 
 impl EtcdClusterSpec {
-    pub(super) fn broken(&self) -> Vec<SpecError> {
+    pub(super) fn validation_errors(&self) -> Vec<SpecError> {
         let pruned = self.storage.metadata.annotations.keys();
-        let pruned = pruned.map(String::as_str).find(|key| *key == NOT_PRUNED);
-        let reserved = self.storage.metadata.reserved().or(pruned).map(|key| {
+        let pruned = pruned.map(String::as_str).find(|key| *key == ARGO_SYNC_OPTIONS);
+        let reserved = self.storage.metadata.first_reserved_key().or(pruned).map(|key| {
             format!("spec.storage.metadata has {key}, which is reserved: choose another key")
         });
-        let sections: [(&str, Broken); 8] = [
-            ("spec.options", self.options.broken()),
-            ("spec.tls", self.tls.iter().filter_map(TlsOptions::broken).collect()),
-            ("spec.maintenance", self.maintenance.iter().flat_map(Maintenance::broken).collect()),
-            ("spec.podTemplate", self.pod_template.broken()),
+        let sections: [(&str, ValidationErrors); 8] = [
+            ("spec.options", self.options.validation_errors()),
+            ("spec.tls", self.tls.iter().filter_map(TlsOptions::validation_error).collect()),
+            (
+                "spec.maintenance",
+                self.maintenance.iter().flat_map(Maintenance::validation_errors).collect(),
+            ),
+            ("spec.podTemplate", self.pod_template.validation_errors()),
             (
                 "spec.clientService",
-                self.client_service.iter().flat_map(ClientService::broken).collect(),
+                self.client_service.iter().flat_map(ClientService::validation_errors).collect(),
             ),
             ("spec.storage", reserved.into_iter().collect()),
-            ("spec.backup", self.backup.iter().flat_map(BackupOptions::broken).collect()),
-            ("spec.bootstrap", self.bootstrap.iter().flat_map(Bootstrap::broken).collect()),
+            (
+                "spec.backup",
+                self.backup.iter().flat_map(BackupOptions::validation_errors).collect(),
+            ),
+            (
+                "spec.bootstrap",
+                self.bootstrap.iter().flat_map(Bootstrap::validation_errors).collect(),
+            ),
         ];
         sections
             .into_iter()
-            .flat_map(|(path, messages)| SpecError::all_at(path, messages))
+            .flat_map(|(path, messages)| SpecError::from_messages(path, messages))
             .collect()
     }
 }
 
 impl EtcdBackupSpec {
-    pub(super) fn broken(&self) -> Vec<SpecError> {
-        SpecError::all_at("spec.store", self.store.iter().flat_map(|it| it.broken("spec.store")))
+    pub(super) fn validation_errors(&self) -> Vec<SpecError> {
+        SpecError::from_messages(
+            "spec.store",
+            self.store.iter().flat_map(|it| it.validation_errors("spec.store")),
+        )
     }
 }
 
 impl EtcdUserSpec {
-    pub(super) fn broken(&self) -> Vec<SpecError> {
+    pub(super) fn validation_errors(&self) -> Vec<SpecError> {
         let all = self.permissions.iter().enumerate();
         let unclear = all.filter(|(_, it)| it.key.is_some() == it.prefix.is_some());
         let messages =
             unclear.map(|(at, _)| format!("spec.permissions[{at}] must have either key or prefix"));
-        SpecError::all_at("spec.permissions", messages)
+        SpecError::from_messages("spec.permissions", messages)
     }
 }
 
 impl EtcdOptions {
-    fn broken(&self) -> Broken {
+    fn validation_errors(&self) -> ValidationErrors {
         let refused = self.flags.iter();
-        let refused = refused.filter_map(|(name, value)| Some((name, refusal(name, value)?)));
+        let refused = refused.filter_map(|(name, value)| Some((name, flag_error(name, value)?)));
         let refused = refused.map(|(name, why)| format!("spec.options.flags.{name} {why}"));
-        let discord = discord(&self.flags).map(|why| format!("spec.options.flags: {why}"));
-        refused.chain(discord).chain(self.broken_retention()).collect()
+        let discord = flag_conflict(&self.flags).map(|why| format!("spec.options.flags: {why}"));
+        refused.chain(discord).chain(self.retention_errors()).collect()
     }
 
-    fn broken_retention(&self) -> Broken {
+    fn retention_errors(&self) -> ValidationErrors {
         let Some(retention) = &self.auto_compaction_retention else {
-            return Broken::new();
+            return ValidationErrors::new();
         };
         let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
         let number = retention.strip_suffix(['s', 'm', 'h']).unwrap_or(retention);
@@ -82,14 +94,14 @@ impl EtcdOptions {
         } else if !is_number(number) {
             "a duration such as 30m or 12h, or 0"
         } else {
-            return Broken::new();
+            return ValidationErrors::new();
         };
         vec![format!("spec.options.autoCompactionRetention is {retention:?}: it must be {why}")]
     }
 }
 
 impl TlsOptions {
-    fn broken(&self) -> Option<String> {
+    fn validation_error(&self) -> Option<String> {
         let both = self.secret_ref.is_some() && self.issuer_ref.is_some();
         both.then(|| {
             "spec.tls: secretRef and issuerRef are mutually exclusive: set one of them".to_owned()
@@ -98,20 +110,20 @@ impl TlsOptions {
 }
 
 impl Maintenance {
-    fn broken(&self) -> Broken {
+    fn validation_errors(&self) -> ValidationErrors {
         let windows = self.windows.iter().enumerate();
         let refused =
-            windows.filter_map(|(at, it)| Some((at, it.at(Timestamp::UNIX_EPOCH).err()?)));
+            windows.filter_map(|(at, it)| Some((at, it.state_at(Timestamp::UNIX_EPOCH).err()?)));
         refused.map(|(at, why)| format!("spec.maintenance.windows[{at}].{why}")).collect()
     }
 }
 
 impl BackupOptions {
-    fn broken(&self) -> Broken {
-        let mut broken = self.store.broken("spec.backup.store");
-        let keys = self.encryption.as_ref().and_then(|it| recipients(&it.recipients).err());
+    fn validation_errors(&self) -> ValidationErrors {
+        let mut broken = self.store.validation_errors("spec.backup.store");
+        let keys = self.encryption.as_ref().and_then(|it| parse_recipients(&it.recipients).err());
         broken.extend(keys.map(|why| format!("spec.backup.encryption.{why}")));
-        broken.extend(key_for_name(self.identity_secret_ref.as_ref(), "spec.backup"));
+        broken.extend(inline_key_error(self.identity_secret_ref.as_ref(), "spec.backup"));
         let age = self.max_age.as_ref();
         let is_age = |text: &String| text.parse::<Span>().is_ok_and(|it| it.is_positive());
         if let Some(age) = age.filter(|it| !is_age(it)) {
@@ -127,12 +139,12 @@ impl BackupOptions {
                      full backups, and are pruned with them"
                 ));
             }
-            if continuous.seconds().is_none() {
+            if continuous.interval_seconds().is_none() {
                 broken.push(format!(
                     "{place}.interval is {interval:?}: write a duration from 1s to 5m"
                 ));
             }
-            if continuous.hours().is_none() {
+            if continuous.retention_hours().is_none() {
                 broken
                     .push(format!("{place}.keep is {keep:?}: write a duration such as 36h or 7d"));
             }
@@ -142,7 +154,7 @@ impl BackupOptions {
 }
 
 /// Returns an error message if `identitySecretRef` contains a private key instead of the name of a Secret.
-fn key_for_name(secret: Option<&SecretReference>, place: &str) -> Option<String> {
+fn inline_key_error(secret: Option<&SecretReference>, place: &str) -> Option<String> {
     secret.filter(|it| has_secret_key(&it.name)).map(|_| {
         format!(
             "{place}.identitySecretRef contains a secret key, which may have been exposed: store \
@@ -152,24 +164,24 @@ fn key_for_name(secret: Option<&SecretReference>, place: &str) -> Option<String>
 }
 
 impl Bootstrap {
-    fn broken(&self) -> Broken {
+    fn validation_errors(&self) -> ValidationErrors {
         match &self.join {
-            None => self.restore.broken(),
-            Some(_) if !self.restore.is_nothing() => vec![
+            None => self.restore.validation_errors(),
+            Some(_) if !self.restore.is_unset() => vec![
                 "spec.bootstrap has both restore and join, which are mutually exclusive: set \
                  one of them"
                     .to_owned(),
             ],
-            Some(_) => Broken::new(),
+            Some(_) => ValidationErrors::new(),
         }
     }
 }
 
 impl Restore {
-    fn broken(&self) -> Broken {
+    fn validation_errors(&self) -> ValidationErrors {
         let place = "spec.bootstrap.restore";
-        let mut broken = Broken::new();
-        broken.extend(key_for_name(self.identity_secret_ref.as_ref(), place));
+        let mut broken = ValidationErrors::new();
+        broken.extend(inline_key_error(self.identity_secret_ref.as_ref(), place));
         let fields = [
             self.backup_ref.is_some(),
             self.cluster.is_some(),
@@ -195,7 +207,7 @@ impl Restore {
             ));
         }
         let store = self.store.iter();
-        broken.extend(store.flat_map(|it| it.broken(&format!("{place}.store"))));
+        broken.extend(store.flat_map(|it| it.validation_errors(&format!("{place}.store"))));
         let is_name = |part: &str| {
             let mut letters = part.bytes();
             !part.is_empty()
@@ -215,7 +227,7 @@ impl Restore {
 
 impl Store {
     /// Returns an error message if the store's credential settings are missing or incomplete.
-    fn without_credentials(&self) -> Option<&'static str> {
+    fn credentials_error(&self) -> Option<&'static str> {
         let named = self.credentials().is_some() || self.service_account_name().is_some();
         let google = self.gcs.as_ref().filter(|it| it.service_account_name.is_some());
         let provider =
@@ -241,10 +253,10 @@ impl Store {
         }
     }
 
-    fn broken(&self, place: &str) -> Broken {
+    fn validation_errors(&self, place: &str) -> ValidationErrors {
         let kinds =
             [self.s3.is_some(), self.gcs.is_some(), self.azure.is_some(), self.volume.is_some()];
-        let mut broken = Broken::new();
+        let mut broken = ValidationErrors::new();
         if kinds.into_iter().filter(|it| *it).count() != 1 {
             let named = ["s3", "gcs", "azure", "volume"].into_iter().zip(kinds);
             let named: Vec<&str> = named.filter(|(_, is)| *is).map(|(name, _)| name).collect();
@@ -255,7 +267,7 @@ impl Store {
             broken
                 .push(format!("{place} must have exactly one of s3, gcs, azure and volume{named}"));
         }
-        broken.extend(self.without_credentials().map(|what| format!("{place} {what}")));
+        broken.extend(self.credentials_error().map(|what| format!("{place} {what}")));
         let s3 = self.s3.as_ref().and_then(|it| it.endpoint.as_ref());
         let azure = self.azure.as_ref().and_then(|it| it.endpoint.as_ref());
         let is_url = |text: &str| text.starts_with("http://") || text.starts_with("https://");

@@ -6,14 +6,14 @@
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::Value;
 
-use super::input::{QUANTITY, RESTORE_TARGET};
+use super::input::{QUANTITY_FORMAT, RESTORE_TARGET_FORMAT};
 
 /// Schema of a Kubernetes quantity, such as `8Gi`.
 pub(super) fn quantity(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "string",
         "maxLength": 32,
-        "format": QUANTITY,
+        "format": QUANTITY_FORMAT,
     })
 }
 
@@ -22,7 +22,7 @@ pub(super) fn quantity(_: &mut SchemaGenerator) -> Schema {
 pub(super) fn conditions(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",
-        "items": of_kubernetes("condition"),
+        "items": kubernetes_type_schema("condition"),
         "x-kubernetes-list-type": "map",
         "x-kubernetes-list-map-keys": ["type"],
     })
@@ -38,7 +38,7 @@ pub(super) fn number_or_text(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "anyOf": [{"type": "integer"}, {"type": "string"}],
         "x-kubernetes-int-or-string": true,
-        "format": RESTORE_TARGET,
+        "format": RESTORE_TARGET_FORMAT,
     })
 }
 
@@ -57,36 +57,36 @@ pub(super) fn keys_and_values(_: &mut SchemaGenerator) -> Schema {
 }
 
 pub(super) fn affinity(_: &mut SchemaGenerator) -> Schema {
-    of_kubernetes("affinity")
+    kubernetes_type_schema("affinity")
 }
 
 pub(super) fn resources(_: &mut SchemaGenerator) -> Schema {
-    of_kubernetes("resources")
+    kubernetes_type_schema("resources")
 }
 
 pub(super) fn network_policy_peers(_: &mut SchemaGenerator) -> Schema {
-    of_kubernetes("networkPolicyPeers")
+    kubernetes_type_schema("networkPolicyPeers")
 }
 
 pub(super) fn tolerations(_: &mut SchemaGenerator) -> Schema {
-    of_kubernetes("tolerations")
+    kubernetes_type_schema("tolerations")
 }
 
 pub(super) fn topology_spread_constraints(_: &mut SchemaGenerator) -> Schema {
-    of_kubernetes("topologySpreadConstraints")
+    kubernetes_type_schema("topologySpreadConstraints")
 }
 
 pub(super) fn security_context(_: &mut SchemaGenerator) -> Schema {
-    of_kubernetes("securityContext")
+    kubernetes_type_schema("securityContext")
 }
 
 pub(super) fn pull_secrets(_: &mut SchemaGenerator) -> Schema {
-    of_kubernetes("imagePullSecrets")
+    kubernetes_type_schema("imagePullSecrets")
 }
 
 /// Returns the schema of a Kubernetes 1.34 type from a bundled OpenAPI excerpt. Generating it with `k8s-openapi` would
 /// add 30 s to every clean build.
-fn of_kubernetes(name: &str) -> Schema {
+fn kubernetes_type_schema(name: &str) -> Schema {
     let all: Value =
         serde_json::from_str(include_str!("kubernetes-types.json")).unwrap_or_default();
     let found = all[name].as_object().cloned();
@@ -98,10 +98,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_type_of_kubernetes_is_described() {
+    fn every_kubernetes_type_has_a_schema() {
         let all: Value = serde_json::from_str(include_str!("kubernetes-types.json")).expect("JSON");
         for name in all.as_object().expect("types by name").keys() {
-            assert!(of_kubernetes(name).get("type").is_some(), "{name}");
+            assert!(kubernetes_type_schema(name).get("type").is_some(), "{name}");
         }
     }
 }

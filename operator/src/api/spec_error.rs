@@ -13,7 +13,10 @@ pub(crate) struct SpecError {
 
 impl SpecError {
     /// One error at `path` for each message.
-    pub(super) fn all_at(path: &str, messages: impl IntoIterator<Item = String>) -> Vec<Self> {
+    pub(super) fn from_messages(
+        path: &str,
+        messages: impl IntoIterator<Item = String>,
+    ) -> Vec<Self> {
         messages.into_iter().map(|message| Self { path: path.to_owned(), message }).collect()
     }
 

@@ -116,7 +116,7 @@ pub struct PendingApproval {
 
 impl EtcdClusterStatus {
     /// Whether the bootstrap has recorded the first members, and none of them has answered yet.
-    pub(crate) fn awaits_first_members(&self) -> bool {
+    pub(crate) fn is_awaiting_first_members(&self) -> bool {
         let mut conditions = self.conditions.iter();
         let is_bootstrapping =
             conditions.any(|it| it.type_ == AVAILABLE && it.reason == BOOTSTRAPPING);
@@ -126,7 +126,7 @@ impl EtcdClusterStatus {
 
     /// Whether the cluster has an ID and is past the first start of its members.
     pub(crate) fn has_started(&self) -> bool {
-        self.cluster_id.is_some() && !self.awaits_first_members()
+        self.cluster_id.is_some() && !self.is_awaiting_first_members()
     }
 
     /// Returns a copy without the fields that CRDs before revision 25 lack.
@@ -136,7 +136,7 @@ impl EtcdClusterStatus {
     }
 
     /// Returns a copy for a CRD that lacks `beganAgain`, or `None` if no member has that field set.
-    pub(crate) fn without_began_again(&self) -> Option<Self> {
+    pub(crate) fn without_began_again_field(&self) -> Option<Self> {
         self.members.iter().find(|it| it.began_again)?;
         let members =
             self.members.iter().map(|it| MemberStatus { began_again: false, ..it.clone() });
@@ -145,7 +145,7 @@ impl EtcdClusterStatus {
 
     /// Returns a copy with only the fields that the CRD of the first release has.
     #[must_use]
-    pub fn as_of_first_release(self) -> Self {
+    pub fn with_first_release_fields(self) -> Self {
         Self {
             settled_recoveries: 0,
             unused_approvals: 0,
@@ -155,7 +155,11 @@ impl EtcdClusterStatus {
             backup: None,
             tls: None,
             guest: false,
-            members: self.members.into_iter().map(MemberStatus::without_later_fields).collect(),
+            members: self
+                .members
+                .into_iter()
+                .map(MemberStatus::with_first_release_fields)
+                .collect(),
             ..self
         }
         .without_restore_fields()
@@ -208,7 +212,7 @@ pub struct MemberStatus {
 }
 
 impl MemberStatus {
-    fn without_later_fields(self) -> Self {
+    fn with_first_release_fields(self) -> Self {
         Self { endpoints: Vec::new(), began_again: false, ..self }
     }
 }

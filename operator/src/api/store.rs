@@ -89,7 +89,7 @@ pub enum ServerSideEncryption {
 impl ServerSideEncryption {
     /// Returns the value of the `x-amz-server-side-encryption` header.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn header_value(self) -> &'static str {
         match self {
             Self::Aes256 => "AES256",
             Self::Kms => "aws:kms",
@@ -207,11 +207,15 @@ impl Store {
     /// Returns the name of the credentials Secret and the keys to read from it.
     #[must_use]
     pub fn credentials(&self) -> Option<(&str, &'static [Credential])> {
-        let s3 = self.s3.as_ref().map(|it| (&it.credentials_secret_ref, S3));
-        let gcs = self.gcs.as_ref().map(|it| (&it.credentials_secret_ref, GCS));
-        let azure = self.azure.as_ref().map(|it| (&it.credentials_secret_ref, AZURE));
+        let s3 = self.s3.as_ref().map(|it| (&it.credentials_secret_ref, S3_CREDENTIALS));
+        let gcs = self.gcs.as_ref().map(|it| (&it.credentials_secret_ref, GCS_CREDENTIALS));
+        let azure = self.azure.as_ref().map(|it| (&it.credentials_secret_ref, AZURE_CREDENTIALS));
         let (secret, keys) = s3.or(gcs).or(azure).filter(|(secret, _)| !secret.is_none())?;
-        let keys = if self.service_account_name().is_some() { PROXY_ALONE } else { keys };
+        let keys = if self.service_account_name().is_some() {
+            WORKLOAD_IDENTITY_CREDENTIALS
+        } else {
+            keys
+        };
         Some((secret.name.as_str(), keys))
     }
 
@@ -226,7 +230,7 @@ impl Store {
 
     /// Whether both stores refer to the same location, ignoring credentials.
     #[must_use]
-    pub fn is_same_place(&self, other: &Self) -> bool {
+    pub fn is_same_location(&self, other: &Self) -> bool {
         let place = |store: &Self| {
             let mut place = store.clone();
             if let Some(s3) = &mut place.s3 {
@@ -267,9 +271,9 @@ pub const STORE_PROXY: &str = "STORE_PROXY";
 
 /// The key of the CA bundle in a store's Secret. Agents mount it as a file, because a corporate bundle can be too large
 /// for an environment variable.
-pub const STORE_AUTHORITIES: &str = "ca.crt";
+pub const STORE_CA_KEY: &str = "ca.crt";
 /// The agent environment variable with the path of the store's CA bundle.
-pub const STORE_AUTHORITIES_FILE: &str = "STORE_CA_FILE";
+pub const STORE_CA_FILE: &str = "STORE_CA_FILE";
 /// The agent environment variable with the path of the ServiceAccount token for Google.
 pub const STORE_TOKEN_FILE: &str = "STORE_TOKEN_FILE";
 
@@ -289,19 +293,19 @@ const fn credential(key: &'static str, variable: &'static str, optional: bool) -
 }
 
 /// The proxy URL comes from the Secret because it may contain a password, which must not appear in a pod spec.
-const PROXY: Credential = credential("HTTPS_PROXY", STORE_PROXY, true);
+const PROXY_CREDENTIAL: Credential = credential("HTTPS_PROXY", STORE_PROXY, true);
 
-const PROXY_ALONE: &[Credential] = &[PROXY];
-const S3: &[Credential] = &[
+const WORKLOAD_IDENTITY_CREDENTIALS: &[Credential] = &[PROXY_CREDENTIAL];
+const S3_CREDENTIALS: &[Credential] = &[
     credential("AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY_ID", false),
     credential("AWS_SECRET_ACCESS_KEY", "AWS_SECRET_ACCESS_KEY", false),
     credential("AWS_SESSION_TOKEN", "AWS_SESSION_TOKEN", true),
-    PROXY,
+    PROXY_CREDENTIAL,
 ];
-const GCS: &[Credential] =
-    &[credential("service-account.json", "GOOGLE_SERVICE_ACCOUNT_KEY", false), PROXY];
-const AZURE: &[Credential] = &[
+const GCS_CREDENTIALS: &[Credential] =
+    &[credential("service-account.json", "GOOGLE_SERVICE_ACCOUNT_KEY", false), PROXY_CREDENTIAL];
+const AZURE_CREDENTIALS: &[Credential] = &[
     credential("AZURE_STORAGE_ACCOUNT", "AZURE_STORAGE_ACCOUNT", false),
     credential("AZURE_STORAGE_KEY", "AZURE_STORAGE_KEY", false),
-    PROXY,
+    PROXY_CREDENTIAL,
 ];

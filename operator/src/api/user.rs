@@ -14,9 +14,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::{
-    ClusterReference, definition,
-    input::{Input, schema_of_spec},
-    schema,
+    ClusterReference,
+    input::{ParsedSpec, spec_schema},
+    prepare_crd, schema,
 };
 
 /// Desired state of the user.
@@ -56,7 +56,7 @@ pub struct EtcdUserSpec {
     pub permissions: Vec<KeyPermission>,
 
     /// Errors found while parsing and validating the spec.
-    #[serde(skip_serializing_if = "super::is_not_written")]
+    #[serde(skip_serializing_if = "super::always_skip")]
     #[schemars(skip)]
     pub(crate) refused: Vec<super::SpecError>,
 }
@@ -64,16 +64,16 @@ pub struct EtcdUserSpec {
 impl<'de> Deserialize<'de> for EtcdUserSpec {
     /// Never fails because of a field's value; see [`super::input`].
     fn deserialize<D: Deserializer<'de>>(written: D) -> Result<Self, D::Error> {
-        static SCHEMA: LazyLock<Value> = LazyLock::new(|| schema_of_spec(&EtcdUser::crd()));
-        let mut input = Input::read(Value::deserialize(written)?, &SCHEMA);
+        static SCHEMA: LazyLock<Value> = LazyLock::new(|| spec_schema(&EtcdUser::crd()));
+        let mut input = ParsedSpec::parse(Value::deserialize(written)?, &SCHEMA);
         let mut spec = Self {
-            cluster_ref: input.take("clusterRef").unwrap_or_default(),
-            permissions: input.take("permissions").unwrap_or_default(),
+            cluster_ref: input.take_field("clusterRef").unwrap_or_default(),
+            permissions: input.take_field("permissions").unwrap_or_default(),
             refused: Vec::new(),
         };
-        spec.refused = input.refused();
+        spec.refused = input.into_errors();
         if spec.refused.is_empty() {
-            spec.refused = spec.broken();
+            spec.refused = spec.validation_errors();
         }
         Ok(spec)
     }
@@ -111,7 +111,7 @@ pub enum Access {
 impl Access {
     /// Returns the union of both access levels.
     #[must_use]
-    pub fn and(self, other: Self) -> Self {
+    pub fn union(self, other: Self) -> Self {
         if self == other { self } else { Self::ReadWrite }
     }
 }
@@ -138,5 +138,5 @@ pub struct EtcdUserStatus {
 /// The CustomResourceDefinition of [`EtcdUser`].
 #[must_use]
 pub fn user_crd() -> CustomResourceDefinition {
-    definition(EtcdUser::crd())
+    prepare_crd(EtcdUser::crd())
 }

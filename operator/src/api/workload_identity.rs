@@ -2,7 +2,7 @@
 
 /// The audiences needed to exchange a ServiceAccount token for a Google access token.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Audiences {
+pub(crate) struct TokenAudiences {
     /// The audience of the projected ServiceAccount token.
     pub(crate) of_token: String,
     /// The audience in the token exchange request.
@@ -11,7 +11,7 @@ pub(crate) struct Audiences {
 
 /// Returns the audiences for a workload identity provider, given with or without Google's API host. A GKE cluster is a
 /// provider in its project's pool.
-pub(crate) fn google_audiences(provider: &str) -> Option<Audiences> {
+pub(crate) fn google_audiences(provider: &str) -> Option<TokenAudiences> {
     let provider = provider.trim();
     let name = &provider[provider.find("projects/")?..];
     let parts: Vec<&str> = name.split('/').collect();
@@ -22,9 +22,9 @@ pub(crate) fn google_audiences(provider: &str) -> Option<Audiences> {
             let name = format!("projects/{project}/locations/{location}/clusters/{cluster}");
             let cluster = format!("https://container.googleapis.com/v1/{name}");
             let of_exchange = format!("identitynamespace:{pool}:{cluster}");
-            Some(Audiences { of_token: pool, of_exchange })
+            Some(TokenAudiences { of_token: pool, of_exchange })
         }
-        [_, _, _, _, "workloadIdentityPools", _, "providers", _] => Some(Audiences {
+        [_, _, _, _, "workloadIdentityPools", _, "providers", _] => Some(TokenAudiences {
             of_token: format!("https://iam.googleapis.com/{name}"),
             of_exchange: format!("//iam.googleapis.com/{name}"),
         }),
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn providers_are_known_by_each_of_their_names() {
+    fn providers_parse_with_or_without_the_api_host() {
         let own = "projects/12/locations/global/workloadIdentityPools/p/providers/k";
         for before in ["", "//iam.googleapis.com/", "https://iam.googleapis.com/"] {
             let found = google_audiences(&format!("{before}{own}\n")).expect("a provider");

@@ -13,31 +13,31 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
-use super::is_of_before;
+use super::predates_cluster;
 use crate::{
-    agent::{Done, split_reason},
+    agent::{AgentOutcome, split_reason},
     api::{BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupStatus, EtcdCluster, Store},
     legacy,
-    observe::{AgentPod, AgentState, BEFORE_UPGRADE, lacks_etcdutl},
+    observe::{AgentPod, AgentState, BEFORE_UPGRADE_ANNOTATION, is_missing_etcdutl_error},
 };
 
 /// Time after an EtcdBackup's creation from which a failed attempt is no longer retried.
-const GIVEN_UP_AFTER: SignedDuration = SignedDuration::from_hours(1);
+const BACKUP_RETRY_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
 /// Time after which a backup pod that has not started counts as stuck.
-const STARTS_WITHIN: SignedDuration = SignedDuration::from_mins(2);
+const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 /// Initial delay between attempts. It doubles up to `MAX_RETRY_DELAY`.
-const PAUSE: SignedDuration = SignedDuration::from_secs(10);
-const PAUSE_AT_MOST: SignedDuration = SignedDuration::from_mins(10);
+const INITIAL_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
+const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(10);
 /// Requeue interval while a backup waits for its pod or for a prerequisite.
-const LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(10);
+const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 /// Requeue interval while a backup waits for another backup, which may finish within seconds.
-const NEXT_TURN: SignedDuration = SignedDuration::from_secs(2);
+const QUEUED_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(2);
 
 /// Annotation that marks a scheduled backup, to which the schedule's retention policy applies.
-pub(crate) const SCHEDULED: &str = "etcd.etcd.io/scheduled";
+pub(crate) const SCHEDULED_ANNOTATION: &str = "etcd.etcd.io/scheduled";
 
 /// The observed state of an EtcdBackup, its cluster and its pod.
-pub struct Seen<'a> {
+pub struct ObservedBackup<'a> {
     pub backup: &'a EtcdBackup,
     /// The EtcdCluster that the backup references, if it exists.
     pub cluster: Option<&'a EtcdCluster>,
@@ -51,7 +51,7 @@ pub struct Seen<'a> {
 
 /// Parameters of a backup pod to create.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Attempt {
+pub struct BackupAttempt {
     /// The attempt number, starting at 1.
     pub number: u32,
     /// Name of the member to take the snapshot from.
@@ -65,11 +65,11 @@ pub struct Attempt {
 
 /// The next step in reconciling an EtcdBackup.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Step {
+pub struct BackupStep {
     /// The status to write.
     pub status: EtcdBackupStatus,
     /// A pod to create before the status is written.
-    pub start: Option<Attempt>,
+    pub start: Option<BackupAttempt>,
     /// Whether to delete the last attempt's pod after the status is written. Pods of earlier attempts are always
     /// deleted.
     pub clean_up: bool,
@@ -79,27 +79,27 @@ pub struct Step {
     pub again: Option<SignedDuration>,
 }
 
-impl Step {
+impl BackupStep {
     /// Returns a step that only writes `status` and requeues after `again`.
-    fn tell(status: EtcdBackupStatus, again: Option<SignedDuration>) -> Self {
+    fn status_only(status: EtcdBackupStatus, again: Option<SignedDuration>) -> Self {
         Self { status, start: None, clean_up: false, pruned: Vec::new(), again }
     }
 
     /// Returns a step that writes `status`, deletes the pod and does not requeue.
-    fn end(seen: &Seen<'_>, status: EtcdBackupStatus) -> Self {
+    fn finish(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> Self {
         let clean_up = seen.pod.is_some_and(|pod| !pod.terminating);
-        Self { clean_up, ..Self::tell(status, None) }
+        Self { clean_up, ..Self::status_only(status, None) }
     }
 }
 
 /// Decides the next step for an EtcdBackup.
 #[must_use]
-pub fn next(seen: &Seen<'_>, now: Timestamp) -> Step {
+pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep {
     let last = seen.backup.status.clone();
     if let Some(status) = last.filter(|status| status.phase.is_final()) {
-        return Step::end(seen, status);
+        return BackupStep::finish(seen, status);
     }
-    let status = status(seen);
+    let status = current_status(seen);
     if seen.cluster_id.is_some() && seen.cluster_id != status.cluster_id.as_ref() {
         let name = &seen.backup.spec.cluster_ref.name;
         let why = format!(
@@ -107,46 +107,48 @@ pub fn next(seen: &Seen<'_>, now: Timestamp) -> Step {
              from before a restore is in the EtcdBackup with the annotation \
              etcd.etcd.io/before-restore, if there is one"
         );
-        return give_up(seen, status.because(BackupWaitReason::NotStarted, why));
+        return fail_backup(seen, status.with_wait_reason(BackupWaitReason::NotStarted, why));
     }
     let pod = seen.pod.filter(|pod| !pod.terminating);
     match pod.map(|pod| &pod.state) {
         // The pod has not started, and the objects that it needs were deleted with the cluster.
         Some(AgentState::Running { trouble: Some(_) }) if seen.cluster.is_none() => {
-            begin(seen, status, now)
+            start_next_attempt(seen, status, now)
         }
         Some(AgentState::Running { trouble: Some(why) })
-            if is_late(seen, now) && pod.is_some_and(|pod| never_starts(pod, now)) =>
+            if is_past_retry_timeout(seen, now)
+                && pod.is_some_and(|pod| is_past_start_timeout(pod, now)) =>
         {
             let message = format!("attempt {} never started: {why}", status.attempts);
-            give_up(seen, status.because(not_started(why), message))
+            fail_backup(seen, status.with_wait_reason(start_failure_reason(why), message))
         }
-        Some(AgentState::Running { trouble: Some(why) }) => {
-            Step::tell(status.because(not_started(why), why.clone()), Some(LOOK_AGAIN))
-        }
+        Some(AgentState::Running { trouble: Some(why) }) => BackupStep::status_only(
+            status.with_wait_reason(start_failure_reason(why), why.clone()),
+            Some(POLL_INTERVAL),
+        ),
         Some(AgentState::Running { trouble: None }) => {
-            Step::tell(without_solved_problem(status), Some(LOOK_AGAIN))
+            BackupStep::status_only(without_start_failure(status), Some(POLL_INTERVAL))
         }
-        Some(AgentState::Succeeded { message }) => succeeded(seen, status, message, now),
+        Some(AgentState::Succeeded { message }) => handle_pod_success(seen, status, message, now),
         Some(AgentState::Failed { message, finished }) => {
-            failed(seen, status, message, finished.unwrap_or(now), now)
+            handle_pod_failure(seen, status, message, finished.unwrap_or(now), now)
         }
         // No pod: this is the first attempt, or the pod was deleted, or its node was lost.
-        None => begin(seen, status, now),
+        None => start_next_attempt(seen, status, now),
     }
 }
 
 /// Whether a pre-upgrade backup has failed and a restore has since replaced the etcd cluster. Such a backup must be
 /// deleted, so that the upgrade gets a backup of the restored cluster.
-pub(crate) fn is_superseded(seen: &Seen<'_>) -> bool {
+pub(crate) fn is_superseded(seen: &ObservedBackup<'_>) -> bool {
     let failed = seen.backup.status.as_ref().filter(|it| it.phase == BackupPhase::Failed);
     let ids = failed.and_then(|it| it.cluster_id.as_ref()).zip(seen.cluster_id);
-    seen.backup.annotations().contains_key(BEFORE_UPGRADE)
+    seen.backup.annotations().contains_key(BEFORE_UPGRADE_ANNOTATION)
         && ids.is_some_and(|(own, now)| own != now)
 }
 
-fn not_started(trouble: &str) -> BackupWaitReason {
-    match lacks_etcdutl(trouble) {
+fn start_failure_reason(trouble: &str) -> BackupWaitReason {
+    match is_missing_etcdutl_error(trouble) {
         true => BackupWaitReason::EtcdutlMissing,
         false => BackupWaitReason::NotStarted,
     }
@@ -154,7 +156,7 @@ fn not_started(trouble: &str) -> BackupWaitReason {
 
 /// Clears the reason why a pod could not start, once one is running. The error of an earlier attempt stays until one
 /// succeeds.
-fn without_solved_problem(status: EtcdBackupStatus) -> EtcdBackupStatus {
+fn without_start_failure(status: EtcdBackupStatus) -> EtcdBackupStatus {
     match status.reason.or(status.message.as_deref().map(legacy::backup_wait_reason)) {
         Some(BackupWaitReason::NotStarted | BackupWaitReason::NoHealthyMember) => {
             EtcdBackupStatus { message: None, reason: None, ..status }
@@ -164,7 +166,7 @@ fn without_solved_problem(status: EtcdBackupStatus) -> EtcdBackupStatus {
 }
 
 /// Returns the backup's current status, with `cluster_id` set to the current etcd cluster if it was unset.
-fn status(seen: &Seen<'_>) -> EtcdBackupStatus {
+fn current_status(seen: &ObservedBackup<'_>) -> EtcdBackupStatus {
     let status = seen.backup.status.clone().unwrap_or_default();
     let cluster_id = status.cluster_id.or_else(|| seen.cluster_id.cloned());
     EtcdBackupStatus { cluster_id, ..status }
@@ -173,38 +175,54 @@ fn status(seen: &Seen<'_>) -> EtcdBackupStatus {
 /// Returns the step for a backup whose next pod cannot be created yet. After `BACKUP_RETRY_TIMEOUT`, the backup fails
 /// if it is scheduled or if the API server rejected the pod (`refused`).
 #[must_use]
-pub fn held_up(seen: &Seen<'_>, why: String, refused: bool, now: Timestamp) -> Step {
-    let comes_again = seen.backup.annotations().contains_key(SCHEDULED);
-    let status = status(seen).because(BackupWaitReason::NotStarted, why);
-    if is_late(seen, now) && (refused || comes_again) {
-        return give_up(seen, status);
+pub fn blocked_backup_step(
+    seen: &ObservedBackup<'_>,
+    why: String,
+    refused: bool,
+    now: Timestamp,
+) -> BackupStep {
+    let comes_again = seen.backup.annotations().contains_key(SCHEDULED_ANNOTATION);
+    let status = current_status(seen).with_wait_reason(BackupWaitReason::NotStarted, why);
+    if is_past_retry_timeout(seen, now) && (refused || comes_again) {
+        return fail_backup(seen, status);
     }
-    Step::tell(status, Some(if refused { PAUSE } else { NEXT_TURN }))
+    BackupStep::status_only(
+        status,
+        Some(if refused { INITIAL_RETRY_DELAY } else { QUEUED_POLL_INTERVAL }),
+    )
 }
 
-fn give_up(seen: &Seen<'_>, status: EtcdBackupStatus) -> Step {
-    Step::end(seen, EtcdBackupStatus { phase: BackupPhase::Failed, ..status })
+fn fail_backup(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> BackupStep {
+    BackupStep::finish(seen, EtcdBackupStatus { phase: BackupPhase::Failed, ..status })
 }
 
 /// Whether the backup is too old for a failed attempt to be retried.
-fn is_late(seen: &Seen<'_>, now: Timestamp) -> bool {
+fn is_past_retry_timeout(seen: &ObservedBackup<'_>, now: Timestamp) -> bool {
     let created = seen.backup.creation_timestamp();
-    created.is_some_and(|created| now.duration_since(created.0) >= GIVEN_UP_AFTER)
+    created.is_some_and(|created| now.duration_since(created.0) >= BACKUP_RETRY_TIMEOUT)
 }
 
-fn never_starts(pod: &AgentPod, now: Timestamp) -> bool {
+fn is_past_start_timeout(pod: &AgentPod, now: Timestamp) -> bool {
     let created = pod.created;
-    created.is_some_and(|created| now.duration_since(created) >= STARTS_WITHIN)
+    created.is_some_and(|created| now.duration_since(created) >= POD_START_TIMEOUT)
 }
 
-fn succeeded(seen: &Seen<'_>, status: EtcdBackupStatus, words: &str, now: Timestamp) -> Step {
-    let Ok(Done { backup, pruned }) = serde_json::from_str::<Done>(words) else {
+fn handle_pod_success(
+    seen: &ObservedBackup<'_>,
+    status: EtcdBackupStatus,
+    words: &str,
+    now: Timestamp,
+) -> BackupStep {
+    let Ok(AgentOutcome { backup, pruned }) = serde_json::from_str::<AgentOutcome>(words) else {
         let message = format!(
             "the backup pod succeeded, but its termination message is not a backup result: \
              {words:?}"
         );
-        let status = status.because(BackupWaitReason::AttemptFailed, message);
-        return Step::tell(EtcdBackupStatus { phase: BackupPhase::Failed, ..status }, None);
+        let status = status.with_wait_reason(BackupWaitReason::AttemptFailed, message);
+        return BackupStep::status_only(
+            EtcdBackupStatus { phase: BackupPhase::Failed, ..status },
+            None,
+        );
     };
     let store = status.store.clone().unwrap_or_default();
     // The store already had the backup: the EtcdBackup was recreated without its status, or its name was reused.
@@ -233,44 +251,50 @@ fn succeeded(seen: &Seen<'_>, status: EtcdBackupStatus, words: &str, now: Timest
         ..status
     };
     // Keep the pod until the completed status is observed. Without either, the backup would be repeated.
-    Step { pruned, ..Step::tell(status, None) }
+    BackupStep { pruned, ..BackupStep::status_only(status, None) }
 }
 
-fn failed(
-    seen: &Seen<'_>,
+fn handle_pod_failure(
+    seen: &ObservedBackup<'_>,
     status: EtcdBackupStatus,
     why: &str,
     finished: Timestamp,
     now: Timestamp,
-) -> Step {
+) -> BackupStep {
     let (why, reason) = split_reason(why);
     let message = format!("attempt {} failed: {why}", status.attempts);
-    let reason = reason.or(lacks_etcdutl(why).then_some(BackupWaitReason::EtcdutlMissing));
-    let status =
-        status.because(reason.unwrap_or_else(|| legacy::backup_wait_reason(&message)), message);
-    if is_late(seen, now) {
-        return give_up(seen, status);
+    let reason =
+        reason.or(is_missing_etcdutl_error(why).then_some(BackupWaitReason::EtcdutlMissing));
+    let status = status
+        .with_wait_reason(reason.unwrap_or_else(|| legacy::backup_wait_reason(&message)), message);
+    if is_past_retry_timeout(seen, now) {
+        return fail_backup(seen, status);
     }
-    let doubled = PAUSE * 2_i32.saturating_pow(status.attempts.saturating_sub(1).min(10));
-    let pause = doubled.min(PAUSE_AT_MOST) - now.duration_since(finished);
+    let doubled =
+        INITIAL_RETRY_DELAY * 2_i32.saturating_pow(status.attempts.saturating_sub(1).min(10));
+    let pause = doubled.min(MAX_RETRY_DELAY) - now.duration_since(finished);
     if pause > SignedDuration::ZERO {
-        return Step::tell(status, Some(pause));
+        return BackupStep::status_only(status, Some(pause));
     }
-    begin(seen, status, now)
+    start_next_attempt(seen, status, now)
 }
 
 /// Returns a step that starts the next attempt, or that reports the missing prerequisite.
-fn begin(seen: &Seen<'_>, status: EtcdBackupStatus, now: Timestamp) -> Step {
+fn start_next_attempt(
+    seen: &ObservedBackup<'_>,
+    status: EtcdBackupStatus,
+    now: Timestamp,
+) -> BackupStep {
     let number = status.attempts + 1;
-    let (member, store) = match source::find(seen, number) {
+    let (member, store) = match source::select_member_and_store(seen, number) {
         Ok(found) => found,
         Err((reason, missing)) => {
-            let status = status.because(reason, missing);
-            if is_late(seen, now) {
-                return give_up(seen, status);
+            let status = status.with_wait_reason(reason, missing);
+            if is_past_retry_timeout(seen, now) {
+                return fail_backup(seen, status);
             }
             // Delete the last failed pod: it has no more information, and its cluster may be gone.
-            return Step { again: Some(LOOK_AGAIN), ..Step::end(seen, status) };
+            return BackupStep { again: Some(POLL_INTERVAL), ..BackupStep::finish(seen, status) };
         }
     };
     let status = EtcdBackupStatus {
@@ -279,9 +303,10 @@ fn begin(seen: &Seen<'_>, status: EtcdBackupStatus, now: Timestamp) -> Step {
         store: Some(store.clone()),
         ..status
     };
-    let only_found = seen.cluster.is_some_and(|it| is_of_before(seen.backup, it, seen.cluster_id));
-    let attempt = Attempt { number, member, store, only_found };
-    Step { start: Some(attempt), ..Step::tell(status, Some(LOOK_AGAIN)) }
+    let only_found =
+        seen.cluster.is_some_and(|it| predates_cluster(seen.backup, it, seen.cluster_id));
+    let attempt = BackupAttempt { number, member, store, only_found };
+    BackupStep { start: Some(attempt), ..BackupStep::status_only(status, Some(POLL_INTERVAL)) }
 }
 
 #[cfg(test)]

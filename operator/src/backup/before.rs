@@ -6,33 +6,33 @@
 use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 use kube::ResourceExt;
 
-use super::SCHEDULED;
+use super::SCHEDULED_ANNOTATION;
 use crate::{
     api::{EtcdBackup, EtcdCluster},
-    observe::{BEFORE_RESTORE, BEFORE_UPGRADE},
+    observe::{BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION},
 };
 
 /// The label that Velero puts on every object that it restores.
-const RESTORED: &str = "velero.io/restore-name";
+const VELERO_RESTORE_LABEL: &str = "velero.io/restore-name";
 
 /// The largest offset behind UTC. A user may name a backup after the local time.
-const WEST: SignedDuration = SignedDuration::from_hours(12);
+const MAX_OFFSET_BEHIND_UTC: SignedDuration = SignedDuration::from_hours(12);
 
 /// Whether `backup` is a copy that refers to an earlier cluster. `cluster_id` is the current etcd cluster ID.
-pub(crate) fn is_of_before(
+pub(crate) fn predates_cluster(
     backup: &EtcdBackup,
     cluster: &EtcdCluster,
     cluster_id: Option<&String>,
 ) -> bool {
-    if backup.is_copy() || backup.labels().contains_key(RESTORED) {
+    if backup.is_copy() || backup.labels().contains_key(VELERO_RESTORE_LABEL) {
         return true;
     }
     let note = |key| backup.annotations().get(key);
-    if let Some((replaced, _)) = note(BEFORE_RESTORE).and_then(|it| it.split_once('/')) {
+    if let Some((replaced, _)) = note(BEFORE_RESTORE_ANNOTATION).and_then(|it| it.split_once('/')) {
         return cluster_id.is_none_or(|id| id != replaced);
     }
     let name = backup.name_any();
-    if note(BEFORE_UPGRADE).is_some() {
+    if note(BEFORE_UPGRADE_ANNOTATION).is_some() {
         let uid = cluster.uid().unwrap_or_default();
         let own = uid.get(..4).unwrap_or(&uid);
         return !name.split('-').any(|part| part == own);
@@ -40,14 +40,17 @@ pub(crate) fn is_of_before(
     let Some(since) = cluster.creation_timestamp().map(|it| it.0) else {
         return false;
     };
-    let asked_for = note(SCHEDULED).and_then(|it| it.parse::<Timestamp>().ok());
-    let in_name = || time_in(&name, &cluster.name_any()).map(|it| it.saturating_add(WEST));
+    let asked_for = note(SCHEDULED_ANNOTATION).and_then(|it| it.parse::<Timestamp>().ok());
+    let in_name = || {
+        parse_time_from_name(&name, &cluster.name_any())
+            .map(|it| it.saturating_add(MAX_OFFSET_BEHIND_UTC))
+    };
     let time = asked_for.or_else(|| in_name()?.ok());
     time.is_some_and(|time| time < since)
 }
 
 /// Parses the timestamp in the name of a scheduled backup.
-fn time_in(name: &str, cluster: &str) -> Option<Timestamp> {
+fn parse_time_from_name(name: &str, cluster: &str) -> Option<Timestamp> {
     let stamp = name.strip_prefix(cluster)?.strip_prefix('-')?;
     let time = DateTime::strptime("%Y%m%d-%H%M", stamp).ok()?;
     Some(time.to_zoned(TimeZone::UTC).ok()?.timestamp())
@@ -60,7 +63,7 @@ mod tests {
     use super::*;
 
     /// Calls `predates_cluster` for a cluster that was created at noon and has the etcd cluster ID c1.
-    fn is_it(name: &str, metadata: Value) -> bool {
+    fn is_earlier_backup(name: &str, metadata: Value) -> bool {
         let mut backup = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup",
             "metadata": metadata, "spec": {"clusterRef": {"name": "demo"}},
@@ -72,36 +75,45 @@ mod tests {
         });
         let backup = serde_json::from_value(backup).expect("a backup");
         let cluster = serde_json::from_value(cluster).expect("a cluster");
-        is_of_before(&backup, &cluster, Some(&"c1".to_owned()))
+        predates_cluster(&backup, &cluster, Some(&"c1".to_owned()))
     }
 
-    fn noted(key: &str, value: &str) -> Value {
+    fn with_annotation(key: &str, value: &str) -> Value {
         json!({"annotations": {key: value}})
     }
 
     #[test]
-    fn a_time_of_the_schedule_is_one_of_this_cluster_or_of_another() {
-        let at = |time| noted(SCHEDULED, time);
-        assert!(is_it("demo-20261220-0600", at("2026-12-20T06:00:00Z")));
-        assert!(!is_it("demo-20261220-1800", at("2026-12-20T18:00:00Z")));
+    fn scheduled_time_is_compared_with_cluster_creation() {
+        let at = |time| with_annotation(SCHEDULED_ANNOTATION, time);
+        assert!(is_earlier_backup("demo-20261220-0600", at("2026-12-20T06:00:00Z")));
+        assert!(!is_earlier_backup("demo-20261220-1800", at("2026-12-20T18:00:00Z")));
         // The annotation was not copied.
-        assert!(is_it("demo-20261219-0600", json!({})));
-        assert!(!is_it("demo-20261220-1800", json!({})));
+        assert!(is_earlier_backup("demo-20261219-0600", json!({})));
+        assert!(!is_earlier_backup("demo-20261220-1800", json!({})));
         // Named by a user in New York after the local time.
-        assert!(!is_it("demo-20261220-0710", json!({})));
+        assert!(!is_earlier_backup("demo-20261220-0710", json!({})));
     }
 
     #[test]
-    fn what_was_made_for_another_cluster_is_not_made_of_this_one() {
-        assert!(is_it("x", noted(BEFORE_RESTORE, "c0/b")));
-        assert!(!is_it("x", noted(BEFORE_RESTORE, "c1/b")));
-        assert!(is_it("demo-to-3-6-ffff", noted(BEFORE_UPGRADE, "3.6.17")));
-        assert!(!is_it("demo-to-3-6-ab12-2", noted(BEFORE_UPGRADE, "3.6.17")));
+    fn automatic_backups_of_another_cluster_are_detected() {
+        assert!(is_earlier_backup("x", with_annotation(BEFORE_RESTORE_ANNOTATION, "c0/b")));
+        assert!(!is_earlier_backup("x", with_annotation(BEFORE_RESTORE_ANNOTATION, "c1/b")));
+        assert!(is_earlier_backup(
+            "demo-to-3-6-ffff",
+            with_annotation(BEFORE_UPGRADE_ANNOTATION, "3.6.17")
+        ));
+        assert!(!is_earlier_backup(
+            "demo-to-3-6-ab12-2",
+            with_annotation(BEFORE_UPGRADE_ANNOTATION, "3.6.17")
+        ));
     }
 
     #[test]
-    fn a_name_of_the_users_is_a_wish_unless_a_copy_brought_it() {
-        assert!(!is_it("before-migration", json!({})));
-        assert!(is_it("before-migration", json!({"labels": {RESTORED: "r"}})));
+    fn a_user_named_backup_is_new_unless_velero_restored_it() {
+        assert!(!is_earlier_backup("before-migration", json!({})));
+        assert!(is_earlier_backup(
+            "before-migration",
+            json!({"labels": {VELERO_RESTORE_LABEL: "r"}})
+        ));
     }
 }

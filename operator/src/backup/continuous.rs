@@ -8,32 +8,35 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     api::ContinuousStatus,
-    observe::{Backups, Follower, LogView},
+    observe::{ArchiverView, BackupsView, ContinuousBackupView},
 };
 
 /// Minimum time that log archiving must stall before it is reported. Two upload intervals apply if they are longer.
-const PATIENCE: SignedDuration = SignedDuration::from_mins(5);
+const MIN_STALL_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
-fn patience(backups: &Backups) -> SignedDuration {
-    let interval = backups.options.continuous.as_ref().and_then(|it| it.seconds());
-    PATIENCE.max(SignedDuration::from_secs(interval.unwrap_or_default() * 2))
+fn stall_timeout(backups: &BackupsView) -> SignedDuration {
+    let interval = backups.options.continuous.as_ref().and_then(|it| it.interval_seconds());
+    MIN_STALL_TIMEOUT.max(SignedDuration::from_secs(interval.unwrap_or_default() * 2))
 }
 
 /// Returns the status, reason and message of `BackedUp` for continuous backup, or `None` if it is disabled or there is
 /// nothing to report.
-pub(super) fn condition(backups: &Backups, now: Timestamp) -> Option<(bool, &'static str, String)> {
+pub(super) fn continuous_condition(
+    backups: &BackupsView,
+    now: Timestamp,
+) -> Option<(bool, &'static str, String)> {
     let keep = &backups.options.continuous.as_ref()?.keep;
     let (log, follower) = (&backups.log, backups.log.follower.as_ref());
     let failing = backups.latest.as_ref().and_then(|it| it.failing.as_ref());
     if let Some((_, why)) = failing.filter(|_| follower.is_none()) {
         return Some((
             false,
-            LogView::FALLING_BEHIND,
+            ContinuousBackupView::FALLING_BEHIND,
             format!("writes are not being archived: {why}"),
         ));
     }
     if let Some(since) = log.stalled_since.or(follower.and_then(|it| it.silent_since))
-        && (log.was_behind || now.duration_since(since) >= patience(backups))
+        && (log.was_behind || now.duration_since(since) >= stall_timeout(backups))
     {
         let latest = backups.latest.as_ref();
         let latest = latest.and_then(|it| Some((it.name.as_ref()?, it.time?)));
@@ -46,11 +49,11 @@ pub(super) fn condition(backups: &Backups, now: Timestamp) -> Option<(bool, &'st
             "writes have not been archived since {since}: {why}{}",
             latest.unwrap_or_default()
         );
-        return Some((false, LogView::FALLING_BEHIND, message));
+        return Some((false, ContinuousBackupView::FALLING_BEHIND, message));
     }
     // A pod that is only being recreated is not reported.
     follower?;
-    let since = status(backups)?.since?.0;
+    let since = continuous_status(backups)?.since?.0;
     let message = format!(
         "every write is archived within seconds; point-in-time recovery is available from \
          {since}, with a retention of {keep}"
@@ -58,14 +61,14 @@ pub(super) fn condition(backups: &Backups, now: Timestamp) -> Option<(bool, &'st
     Some((true, "Continuous", message))
 }
 
-pub(super) fn status(backups: &Backups) -> Option<ContinuousStatus> {
+pub(super) fn continuous_status(backups: &BackupsView) -> Option<ContinuousStatus> {
     backups.options.continuous.as_ref()?;
     let follower = backups.log.follower.as_ref();
     let following = follower.is_some_and(|it| it.silent_since.is_none());
     // A stalled archiver that finds a full backup newer than the end of the log may resume from it, leaving a gap.
     let completed = backups.latest.as_ref().and_then(|it| it.completed);
     let is_passed_over =
-        |it: &Follower| it.silent_since.is_some_and(|since| completed > Some(since));
+        |it: &ArchiverView| it.silent_since.is_some_and(|since| completed > Some(since));
     let has_gap = follower.is_some_and(|it| it.wants_backup.is_some() || is_passed_over(it));
     let known = backups.log.known.since.clone().filter(|_| !has_gap);
     let latest = || backups.latest.as_ref()?.time.filter(|_| following);
@@ -77,72 +80,80 @@ mod tests {
     use super::*;
     use crate::{
         api::{BackupOptions, Continuous},
-        observe::Latest,
+        observe::LatestBackup,
     };
 
     fn at(text: &str) -> Timestamp {
         format!("2026-12-20T{text}Z").parse().expect("a time")
     }
 
-    fn backups(follower: Follower, known: ContinuousStatus) -> Backups {
-        Backups {
+    fn backups(follower: ArchiverView, known: ContinuousStatus) -> BackupsView {
+        BackupsView {
             options: BackupOptions {
                 continuous: Some(Continuous::default()),
                 ..BackupOptions::default()
             },
             since: Some(at("01:00:00")),
-            latest: Some(Latest {
+            latest: Some(LatestBackup {
                 name: Some("b".to_owned()),
                 time: Some(at("06:00:00")),
-                ..Latest::default()
+                ..LatestBackup::default()
             }),
-            log: LogView { follower: Some(follower), known, ..LogView::default() },
-            ..Backups::default()
+            log: ContinuousBackupView {
+                follower: Some(follower),
+                known,
+                ..ContinuousBackupView::default()
+            },
+            ..BackupsView::default()
         }
     }
 
-    fn silent(since: &str) -> Follower {
+    fn stalled_archiver(since: &str) -> ArchiverView {
         let why = Some("503 SlowDown".to_owned());
-        Follower { silent_since: Some(at(since)), why, ..Follower::default() }
+        ArchiverView { silent_since: Some(at(since)), why, ..ArchiverView::default() }
     }
 
     #[test]
-    fn a_follower_that_is_started_anew_is_no_news_and_one_that_is_away_for_long_is() {
-        let follows = backups(Follower::default(), ContinuousStatus::default());
-        let known = status(&follows).expect("continuous backup is enabled");
+    fn only_a_long_archiver_stall_is_reported() {
+        let follows = backups(ArchiverView::default(), ContinuousStatus::default());
+        let known = continuous_status(&follows).expect("continuous backup is enabled");
         assert_eq!((known.following, known.since.as_ref()), (true, Some(&Time(at("06:00:00")))));
-        let told = |backups: &Backups, now| {
-            super::super::condition(backups, at(now)).map(|(holds, reason, _)| (holds, reason))
+        let told = |backups: &BackupsView, now| {
+            super::super::backed_up_condition(backups, at(now))
+                .map(|(holds, reason, _)| (holds, reason))
         };
         assert_eq!(told(&follows, "07:00:00"), Some((true, "Continuous")));
-        let away = backups(silent("07:00:00"), known);
+        let away = backups(stalled_archiver("07:00:00"), known);
         assert_eq!(told(&away, "07:04:59"), Some((true, "Continuous")));
         assert_eq!(told(&away, "07:05:00"), Some((false, "FallingBehind")));
-        let (_, _, message) = super::super::condition(&away, at("07:05:00")).expect("told");
+        let (_, _, message) =
+            super::super::backed_up_condition(&away, at("07:05:00")).expect("told");
         assert!(
             message.contains("503 SlowDown; the latest full backup, b, was taken at"),
             "{message}"
         );
         // Nothing is reported before the archiver has run for the first time.
-        let new = backups(silent("07:00:00"), ContinuousStatus::default());
+        let new = backups(stalled_archiver("07:00:00"), ContinuousStatus::default());
         assert_eq!(told(&new, "07:01:00"), None);
     }
 
     #[test]
-    fn after_a_gap_moments_count_from_the_backup_that_has_closed_it() {
+    fn after_a_gap_recovery_starts_at_the_next_full_backup() {
         let known = ContinuousStatus { following: true, since: Some(Time(at("02:00:00"))) };
-        let lost = Follower { wants_backup: Some(at("07:00:00")), ..silent("07:00:00") };
-        let lost = status(&backups(lost, known)).expect("continuous backup is enabled");
+        let lost =
+            ArchiverView { wants_backup: Some(at("07:00:00")), ..stalled_archiver("07:00:00") };
+        let lost = continuous_status(&backups(lost, known)).expect("continuous backup is enabled");
         assert_eq!(lost, ContinuousStatus::default());
-        let again =
-            status(&backups(Follower::default(), lost)).expect("continuous backup is enabled");
+        let again = continuous_status(&backups(ArchiverView::default(), lost))
+            .expect("continuous backup is enabled");
         assert_eq!(again.since, Some(Time(at("06:00:00"))));
     }
 
     #[test]
     fn a_new_pod_does_not_reset_the_time_without_stored_writes() {
-        let reason = |backups: &Backups| condition(backups, at("07:05:00")).map(|it| it.1);
-        let mut recreated = backups(silent("07:04:30"), ContinuousStatus::default());
+        let reason =
+            |backups: &BackupsView| continuous_condition(backups, at("07:05:00")).map(|it| it.1);
+        let mut recreated = backups(stalled_archiver("07:04:30"), ContinuousStatus::default());
         assert_eq!(reason(&recreated), None);
         let mut after_restart = recreated.clone();
         after_restart.log.was_behind = true;

@@ -9,13 +9,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::Schedule;
 use crate::{
     api::DrillStatus,
-    observe::{Backups, DrillCluster},
+    observe::{BackupsView, DrillCluster},
 };
 
 /// Age from which an error fails a drill. Earlier errors are tolerated, because the store may be briefly unavailable.
-const PATIENCE: SignedDuration = SignedDuration::from_mins(15);
+const DRILL_ERROR_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 /// The maximum duration of a drill of any size. Pods that download a backup are terminated by then.
-const AT_MOST: SignedDuration = SignedDuration::from_hours(7);
+const DRILL_TIMEOUT: SignedDuration = SignedDuration::from_hours(7);
 
 /// The next action for a restore drill.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,15 +33,15 @@ pub enum DrillStep {
 
 /// Returns the next drill action and the drill status to write.
 #[must_use]
-pub fn drill(
-    backups: &Backups,
+pub fn plan_drill(
+    backups: &BackupsView,
     cluster: Option<&DrillCluster>,
     now: Timestamp,
 ) -> (DrillStep, DrillStatus) {
     let status = backups.drill.clone();
     let Some(cluster) = cluster else {
         let latest = backups.latest.as_ref().and_then(|it| it.name.clone());
-        let (Some(time), Some(backup)) = (due(backups, now), latest) else {
+        let (Some(time), Some(backup)) = (due_drill_time(backups, now), latest) else {
             return (DrillStep::Wait, status);
         };
         let scheduled = Some(Time(time));
@@ -49,7 +49,7 @@ pub fn drill(
         return (DrillStep::Begin { backup }, status);
     };
     // The operator may have crashed after creating the cluster and before recording that in the status.
-    let begun = due(backups, cluster.created).map(Time);
+    let begun = due_drill_time(backups, cluster.created).map(Time);
     let status = DrillStatus { scheduled: begun.or(status.scheduled), ..status };
     let is_told = status.backup.as_ref() == Some(&cluster.backup)
         && status.ended.as_ref().is_some_and(|it| it.0 >= cluster.created);
@@ -57,15 +57,15 @@ pub fn drill(
         let step = if cluster.terminating { DrillStep::Wait } else { DrillStep::CleanUp };
         return (step, status);
     }
-    let Some(result) = result(cluster, now) else {
+    let Some(result) = drill_result(cluster, now) else {
         return (DrillStep::Wait, status);
     };
-    (DrillStep::Wait, drilled(status, &cluster.backup, result, now))
+    (DrillStep::Wait, finished_drill_status(status, &cluster.backup, result, now))
 }
 
 /// Returns the status of a finished drill. `Ok(Some(_))` means that it passed with a warning.
 #[must_use]
-pub fn drilled(
+pub fn finished_drill_status(
     status: DrillStatus,
     backup: &str,
     result: Result<Option<String>, String>,
@@ -80,43 +80,44 @@ pub fn drilled(
     }
 }
 
-fn result(cluster: &DrillCluster, now: Timestamp) -> Option<Result<Option<String>, String>> {
+fn drill_result(cluster: &DrillCluster, now: Timestamp) -> Option<Result<Option<String>, String>> {
     let age = now.duration_since(cluster.created);
     let given_up = match &cluster.trouble {
-        Some(trouble) => (age >= PATIENCE).then(|| Err(trouble.clone())),
-        None => (age >= AT_MOST)
-            .then(|| Err(format!("the backup was not restored and verified within {AT_MOST:?}"))),
+        Some(trouble) => (age >= DRILL_ERROR_TIMEOUT).then(|| Err(trouble.clone())),
+        None => (age >= DRILL_TIMEOUT).then(|| {
+            Err(format!("the backup was not restored and verified within {DRILL_TIMEOUT:?}"))
+        }),
     };
     cluster.compared.clone().or(given_up)
 }
 
 /// Returns the latest schedule time for which no drill has started yet.
-fn due(backups: &Backups, now: Timestamp) -> Option<Timestamp> {
+fn due_drill_time(backups: &BackupsView, now: Timestamp) -> Option<Timestamp> {
     let schedule: Schedule = backups.options.drill.as_ref()?.parse().ok()?;
     let last = backups.drill.scheduled.as_ref().map(|it| it.0);
     let last = last.or(backups.since)?;
-    schedule.until(now).filter(|time| *time > last)
+    schedule.last_at_or_before(now).filter(|time| *time > last)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{api::BackupOptions, observe::Latest};
+    use crate::{api::BackupOptions, observe::LatestBackup};
 
     fn at(text: &str) -> Timestamp {
         format!("2026-12-20T{text}Z").parse().expect("a time")
     }
 
-    fn backups(drill: DrillStatus) -> Backups {
-        Backups {
+    fn backups(drill: DrillStatus) -> BackupsView {
+        BackupsView {
             options: BackupOptions {
                 drill: Some("0 3 * * *".to_owned()),
                 ..BackupOptions::default()
             },
             since: Some(at("01:00:00")),
-            latest: Some(Latest { name: Some("b".to_owned()), ..Latest::default() }),
+            latest: Some(LatestBackup { name: Some("b".to_owned()), ..LatestBackup::default() }),
             drill,
-            ..Backups::default()
+            ..BackupsView::default()
         }
     }
 
@@ -135,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_drill_is_begun_once_and_told_before_its_cluster_goes() {
+    fn a_drill_starts_once_and_is_recorded_before_cleanup() {
         let none = DrillStatus::default();
         let step = |drill: &DrillStatus, cluster: Option<&DrillCluster>, now| {
             drill_at(drill.clone(), cluster, now)
@@ -159,11 +160,11 @@ mod tests {
         cluster: Option<&DrillCluster>,
         now: &str,
     ) -> (DrillStep, DrillStatus) {
-        drill(&backups(status), cluster, at(now))
+        plan_drill(&backups(status), cluster, at(now))
     }
 
     #[test]
-    fn what_keeps_failing_has_failed() {
+    fn a_failing_or_slow_drill_times_out() {
         let damaged = cluster(None, Some("backup b is damaged"));
         let passed = |now| drill_at(DrillStatus::default(), Some(&damaged), now).1;
         assert_eq!(passed("03:15:00").passed, None);

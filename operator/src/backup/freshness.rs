@@ -8,14 +8,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::{Schedule, continuous};
 use crate::{
     api::{BackupStatus, DrillStatus},
-    observe::Backups,
+    observe::BackupsView,
 };
 
 /// Time after the second missed scheduled backup until the latest backup counts as too old.
-const GRACE: SignedDuration = SignedDuration::from_hours(1);
+const MISSED_BACKUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 
 /// Returns the time at which the latest backup becomes too old, or `None` if it never does.
-fn fresh_until(backups: &Backups, last: Timestamp) -> Option<Timestamp> {
+fn fresh_until(backups: &BackupsView, last: Timestamp) -> Option<Timestamp> {
     if let Some(age) = &backups.options.max_age {
         // Validation rejects values that do not parse.
         let age = age.parse::<Span>().ok()?;
@@ -23,14 +23,17 @@ fn fresh_until(backups: &Backups, last: Timestamp) -> Option<Timestamp> {
         return last.checked_add(age.ok()?).ok();
     }
     let schedule: Schedule = backups.options.schedule.as_ref()?.parse().ok()?;
-    let second = schedule.after(schedule.after(last)?)?;
-    second.checked_add(GRACE).ok()
+    let second = schedule.next_after(schedule.next_after(last)?)?;
+    second.checked_add(MISSED_BACKUP_GRACE_PERIOD).ok()
 }
 
 /// Returns the status, reason and message of the `BackedUp` condition, or `None` if no regular backups or drills are
 /// configured.
 #[must_use]
-pub fn condition(backups: &Backups, now: Timestamp) -> Option<(bool, &'static str, String)> {
+pub fn backed_up_condition(
+    backups: &BackupsView,
+    now: Timestamp,
+) -> Option<(bool, &'static str, String)> {
     let options = &backups.options;
     let schedules = [("schedule", &options.schedule), ("drill", &options.drill)];
     let invalid = schedules.into_iter().find_map(|(field, text)| {
@@ -48,22 +51,22 @@ pub fn condition(backups: &Backups, now: Timestamp) -> Option<(bool, &'static st
     if let Some(message) = invalid {
         return Some((false, "InvalidSchedule", message));
     }
-    match freshness(backups, now) {
+    match freshness_condition(backups, now) {
         Some(missing @ (false, ..)) => Some(missing),
         fresh => {
-            let (behind, fresh) = match continuous::condition(backups, now) {
+            let (behind, fresh) = match continuous::continuous_condition(backups, now) {
                 Some(behind @ (false, ..)) => (Some(behind), None),
                 continuous => (None, continuous.or(fresh)),
             };
-            let failed = behind.or_else(|| drill_failed(backups));
-            failed.or_else(|| Some(with_doubt(backups, fresh?)))
+            let failed = behind.or_else(|| drill_failed_condition(backups));
+            failed.or_else(|| Some(with_drill_warning(backups, fresh?)))
         }
     }
 }
 
 /// Appends the last drill's warning, if any, to the condition's message.
-fn with_doubt(
-    backups: &Backups,
+fn with_drill_warning(
+    backups: &BackupsView,
     (holds, reason, mut message): (bool, &'static str, String),
 ) -> (bool, &'static str, String) {
     let drill = backups.options.drill.as_ref().map(|_| &backups.drill);
@@ -74,7 +77,7 @@ fn with_doubt(
 }
 
 /// Returns a false `BackedUp` condition if the last drill failed to restore its backup.
-fn drill_failed(backups: &Backups) -> Option<(bool, &'static str, String)> {
+fn drill_failed_condition(backups: &BackupsView) -> Option<(bool, &'static str, String)> {
     let drill = &backups.drill;
     backups.options.drill.as_ref()?;
     let backup = drill.backup.as_ref().filter(|_| drill.passed == Some(false))?;
@@ -83,7 +86,10 @@ fn drill_failed(backups: &Backups) -> Option<(bool, &'static str, String)> {
     Some((false, "DrillFailed", message))
 }
 
-fn freshness(backups: &Backups, now: Timestamp) -> Option<(bool, &'static str, String)> {
+fn freshness_condition(
+    backups: &BackupsView,
+    now: Timestamp,
+) -> Option<(bool, &'static str, String)> {
     let latest = backups.latest.clone().unwrap_or_default();
     let last = latest.time.or(backups.since)?;
     let until = fresh_until(backups, last)?;
@@ -107,14 +113,14 @@ fn freshness(backups: &Backups, now: Timestamp) -> Option<(bool, &'static str, S
 
 /// Computes `status.backup`.
 #[must_use]
-pub fn status(backups: &Backups) -> BackupStatus {
+pub fn backup_status(backups: &BackupsView) -> BackupStatus {
     let latest = backups.latest.clone().unwrap_or_default();
     let scheduled = backups.scheduled;
     let schedule = backups.options.schedule.as_deref().map(str::parse::<Schedule>);
     let next = schedule
         .and_then(Result::ok)
         .zip(scheduled.or(backups.since))
-        .and_then(|(schedule, last)| schedule.after(last));
+        .and_then(|(schedule, last)| schedule.next_after(last));
     BackupStatus {
         last: latest.name,
         time: latest.time.map(Time),
@@ -122,25 +128,25 @@ pub fn status(backups: &Backups) -> BackupStatus {
         scheduled: scheduled.map(Time),
         next: next.map(Time),
         drill: Some(backups.drill.clone()).filter(|it| *it != DrillStatus::default()),
-        continuous: continuous::status(backups),
+        continuous: continuous::continuous_status(backups),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{api::BackupOptions, observe::Latest};
+    use crate::{api::BackupOptions, observe::LatestBackup};
 
     fn at(text: &str) -> Timestamp {
         text.parse().expect("a time")
     }
 
-    fn judged(
+    fn condition_at(
         schedule: Option<&str>,
         max_age: Option<&str>,
         now: &str,
     ) -> Option<(bool, &'static str)> {
-        let backups = |latest| Backups {
+        let backups = |latest| BackupsView {
             options: BackupOptions {
                 schedule: schedule.map(str::to_owned),
                 max_age: max_age.map(str::to_owned),
@@ -148,41 +154,42 @@ mod tests {
             },
             since: Some(at("2026-12-18T00:00:00Z")),
             latest,
-            ..Backups::default()
+            ..BackupsView::default()
         };
-        let latest = Latest {
+        let latest = LatestBackup {
             name: Some("b".to_owned()),
             time: Some(at("2026-12-18T09:00:00Z")),
-            ..Latest::default()
+            ..LatestBackup::default()
         };
-        let never = condition(&backups(None), at(now)).map(|it| it.0);
+        let never = backed_up_condition(&backups(None), at(now)).map(|it| it.0);
         assert_ne!(never, Some(true));
-        condition(&backups(Some(latest)), at(now)).map(|(holds, reason, _)| (holds, reason))
+        backed_up_condition(&backups(Some(latest)), at(now))
+            .map(|(holds, reason, _)| (holds, reason))
     }
 
     #[test]
     fn a_backup_is_too_old_an_hour_after_the_second_missing_one() {
         // On weekdays only, and this is a Friday: Monday's and Tuesday's are missing.
         let weekdays = Some("0 9 * * 1-5");
-        let judge = |now| judged(weekdays, None, now);
+        let judge = |now| condition_at(weekdays, None, now);
         assert_eq!(judge("2026-12-22T09:59:59Z"), Some((true, "Fresh")));
         assert_eq!(judge("2026-12-22T10:00:00Z"), Some((false, "TooOld")));
-        let judge = |now| judged(weekdays, Some("1d12h"), now);
+        let judge = |now| condition_at(weekdays, Some("1d12h"), now);
         assert_eq!(judge("2026-12-19T20:00:00Z"), Some((true, "Fresh")));
         assert_eq!(judge("2026-12-19T21:00:00Z"), Some((false, "TooOld")));
-        assert_eq!(judged(None, None, "2027-12-19T21:00:00Z"), None);
-        let six = judged(Some("0 0 9 * * *"), None, "2026-12-18T10:00:00Z");
+        assert_eq!(condition_at(None, None, "2027-12-19T21:00:00Z"), None);
+        let six = condition_at(Some("0 0 9 * * *"), None, "2026-12-18T10:00:00Z");
         assert_eq!(six, Some((false, "InvalidSchedule")));
     }
 
     #[test]
     fn a_schedule_or_drill_that_never_fires_is_reported() {
         let now = "2026-12-18T10:00:00Z";
-        assert_eq!(judged(Some("0 2 31 6 *"), None, now), Some((false, "InvalidSchedule")));
-        assert_eq!(judged(Some("0 2 29 2 *"), None, now), Some((true, "Fresh")));
-        let mut backups = Backups::default();
+        assert_eq!(condition_at(Some("0 2 31 6 *"), None, now), Some((false, "InvalidSchedule")));
+        assert_eq!(condition_at(Some("0 2 29 2 *"), None, now), Some((true, "Fresh")));
+        let mut backups = BackupsView::default();
         backups.options.drill = Some("0 0 30 2 *".to_owned());
-        let (_, _, message) = condition(&backups, at(now)).expect("a condition");
+        let (_, _, message) = backed_up_condition(&backups, at(now)).expect("a condition");
         assert!(message.starts_with("spec.backup.drill \"0 0 30 2 *\" never fires"), "{message}");
     }
 }

@@ -10,11 +10,13 @@ mod drill;
 mod freshness;
 mod schedule;
 
-pub use attempt::{Attempt, Seen, Step, held_up, next};
-pub(crate) use attempt::{SCHEDULED, is_superseded};
-pub(crate) use before::is_of_before;
-pub use drill::{DrillStep, drill, drilled};
-pub use freshness::{condition, status};
-pub use schedule::{Due, Schedule, due};
+pub use attempt::{
+    BackupAttempt, BackupStep, ObservedBackup, blocked_backup_step, next_backup_step,
+};
+pub(crate) use attempt::{SCHEDULED_ANNOTATION, is_superseded};
+pub(crate) use before::predates_cluster;
+pub use drill::{DrillStep, finished_drill_status, plan_drill};
+pub use freshness::{backed_up_condition, backup_status};
+pub use schedule::{DueBackup, Schedule, due_backup};
 
 pub use crate::observe::DrillCluster;

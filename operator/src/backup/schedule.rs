@@ -2,12 +2,12 @@
 
 use jiff::{Timestamp, tz::TimeZone};
 
-use crate::observe::Backups;
+use crate::observe::BackupsView;
 pub use crate::schedule::Schedule;
 
 /// A scheduled backup that is due.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Due {
+pub struct DueBackup {
     /// Name of the EtcdBackup. It is deterministic, so two operators cannot create duplicates.
     pub name: String,
     /// The schedule time that the backup is for.
@@ -16,12 +16,12 @@ pub struct Due {
 
 /// Returns the scheduled backup that is due, if any. One backup makes up for any number of missed schedule times.
 #[must_use]
-pub fn due(cluster: &str, backups: &Backups, now: Timestamp) -> Option<Due> {
+pub fn due_backup(cluster: &str, backups: &BackupsView, now: Timestamp) -> Option<DueBackup> {
     let schedule: Schedule = backups.options.schedule.as_ref()?.parse().ok()?;
     let last = backups.scheduled.or(backups.since)?;
-    let time = schedule.until(now).filter(|time| *time > last)?;
+    let time = schedule.last_at_or_before(now).filter(|time| *time > last)?;
     let stamp = time.to_zoned(TimeZone::UTC).strftime("%Y%m%d-%H%M");
-    Some(Due { name: format!("{cluster}-{stamp}"), time })
+    Some(DueBackup { name: format!("{cluster}-{stamp}"), time })
 }
 
 #[cfg(test)]
@@ -33,24 +33,24 @@ mod tests {
         text.parse().expect("a time")
     }
 
-    fn backups(schedule: &str, scheduled: Option<&str>) -> Backups {
-        Backups {
+    fn backups(schedule: &str, scheduled: Option<&str>) -> BackupsView {
+        BackupsView {
             options: BackupOptions {
                 schedule: Some(schedule.to_owned()),
                 ..BackupOptions::default()
             },
             since: Some(at("2026-12-20T05:10:00Z")),
             scheduled: scheduled.map(at),
-            ..Backups::default()
+            ..BackupsView::default()
         }
     }
 
     fn due_at(schedule: &str, scheduled: Option<&str>, now: &str) -> Option<String> {
-        due("demo", &backups(schedule, scheduled), at(now)).map(|due| due.name)
+        due_backup("demo", &backups(schedule, scheduled), at(now)).map(|due| due.name)
     }
 
     #[test]
-    fn missed_times_are_made_up_for_once() {
+    fn missed_times_trigger_a_single_backup() {
         let every_six = "0 */6 * * *";
         assert_eq!(due_at(every_six, None, "2026-12-20T05:59:59Z"), None);
         let first = due_at(every_six, None, "2026-12-20T06:00:00Z");
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cron_takes_is_taken_and_six_fields_are_not() {
+    fn only_standard_cron_syntax_is_accepted() {
         for text in ["0 3 * * *", " 0 3 * * 1-5 ", "*/10 9-17 * * MON-FRI", "@daily"] {
             assert!(text.parse::<Schedule>().is_ok(), "{text}");
         }
@@ -70,6 +70,6 @@ mod tests {
             assert!(text.parse::<Schedule>().is_err(), "{text}");
         }
         let never: Schedule = "0 0 30 2 *".parse().expect("five fields");
-        assert_eq!(never.after(at("2026-12-20T00:00:00Z")), None);
+        assert_eq!(never.next_after(at("2026-12-20T00:00:00Z")), None);
     }
 }

@@ -9,16 +9,17 @@ use kube::{
 };
 use tracing::{debug, info, warn};
 
-use super::Context;
+use super::ReconcileContext;
 use crate::{
-    api::EtcdCluster, identity::Identity, plan::Action, report::Transition, validate::Desired,
+    api::EtcdCluster, identity::ClusterIdentity, plan::Action, report::Transition,
+    validate::Desired,
 };
 
-const PUBLISH_ATTEMPTS: usize = 5;
+const MAX_PUBLISH_ATTEMPTS: usize = 5;
 
 /// Logs a completed action and publishes an event for it.
-pub(super) async fn done(
-    context: &Context,
+pub(super) async fn report_action(
+    context: &ReconcileContext,
     cluster: &EtcdCluster,
     desired: &Desired,
     action: &Action,
@@ -32,16 +33,16 @@ pub(super) async fn done(
         %action,
         "changed the cluster"
     );
-    let pod = member.map(|member| pod(identity, &member));
+    let pod = member.map(|member| pod_reference(identity, &member));
     let (reason, note) = (action.reason(), action.to_string());
-    publish(context, cluster, EventType::Normal, reason, note, pod).await;
+    publish_event(context, cluster, EventType::Normal, reason, note, pod).await;
 }
 
 /// Logs and publishes each transition: as a warning for a fault, and as a normal event otherwise.
-pub(super) async fn changes(
-    context: &Context,
+pub(super) async fn report_transitions(
+    context: &ReconcileContext,
     cluster: &EtcdCluster,
-    identity: &impl AsRef<Identity>,
+    identity: &impl AsRef<ClusterIdentity>,
     changes: &[Transition],
 ) {
     let identity = identity.as_ref();
@@ -55,21 +56,25 @@ pub(super) async fn changes(
             info!(namespace, cluster = cluster_name, member, reason, "{}", change.message);
             EventType::Normal
         };
-        let pod = member.map(|member| pod(identity, member));
-        publish(context, cluster, kind, reason, change.message.clone(), pod).await;
+        let pod = member.map(|member| pod_reference(identity, member));
+        publish_event(context, cluster, kind, reason, change.message.clone(), pod).await;
     }
 }
 
 /// Warns that another operator manages the cluster. This operator does not write its status.
-pub(super) async fn left_alone(context: &Context, cluster: &EtcdCluster, why: String) {
+pub(super) async fn report_other_operator(
+    context: &ReconcileContext,
+    cluster: &EtcdCluster,
+    why: String,
+) {
     let (namespace, name) =
         (cluster.metadata.namespace.as_deref(), cluster.metadata.name.as_deref());
     warn!(namespace, cluster = name, "{why}");
-    publish(context, cluster, EventType::Warning, "ManagedByOtherOperator", why, None).await;
+    publish_event(context, cluster, EventType::Warning, "ManagedByOtherOperator", why, None).await;
 }
 
 /// Pod spec fields that exist under the same name directly in `spec.podTemplate`.
-const IN_TEMPLATE: [&str; 7] = [
+const POD_TEMPLATE_FIELDS: [&str; 7] = [
     "affinity",
     "imagePullSecrets",
     "nodeSelector",
@@ -81,10 +86,14 @@ const IN_TEMPLATE: [&str; 7] = [
 
 /// Warns about manually added fields that the operator removed from the StatefulSet's pod template, with one event for
 /// each field.
-pub(super) async fn taken_out(context: &Context, cluster: &EtcdCluster, fields: &[String]) {
+pub(super) async fn report_removed_fields(
+    context: &ReconcileContext,
+    cluster: &EtcdCluster,
+    fields: &[String],
+) {
     let about = cluster.object_ref(&());
     for field in fields {
-        let note = words_for_taken_out(field);
+        let note = removed_field_message(field);
         let (namespace, name) = (about.namespace.as_deref(), about.name.as_deref());
         warn!(namespace, cluster = name, "{note}");
         let template = ObjectReference {
@@ -96,13 +105,13 @@ pub(super) async fn taken_out(context: &Context, cluster: &EtcdCluster, fields: 
             ..ObjectReference::default()
         };
         let reason = "PodTemplateFieldRemoved";
-        publish(context, cluster, EventType::Warning, reason, note, Some(template)).await;
+        publish_event(context, cluster, EventType::Warning, reason, note, Some(template)).await;
     }
 }
 
-fn words_for_taken_out(field: &str) -> String {
+fn removed_field_message(field: &str) -> String {
     let top = field.split('.').next().unwrap_or_default();
-    let place = if IN_TEMPLATE.contains(&top) {
+    let place = if POD_TEMPLATE_FIELDS.contains(&top) {
         format!("set it in spec.podTemplate.{top} of the EtcdCluster")
     } else {
         "spec.podTemplate of the EtcdCluster has no such top-level field".to_owned()
@@ -115,7 +124,7 @@ fn words_for_taken_out(field: &str) -> String {
 
 /// Returns a reference to a member's pod. The recorder merges events that differ only in their note, so an event about
 /// a member must also reference its pod.
-fn pod(identity: &Identity, member: &str) -> ObjectReference {
+fn pod_reference(identity: &ClusterIdentity, member: &str) -> ObjectReference {
     ObjectReference {
         api_version: Some("v1".to_owned()),
         kind: Some("Pod".to_owned()),
@@ -126,12 +135,12 @@ fn pod(identity: &Identity, member: &str) -> ObjectReference {
 }
 
 /// The maximum length of an event's note in bytes (`NoteLengthLimit` in Kubernetes).
-const LONGEST_NOTE: usize = 1024;
+const MAX_NOTE_BYTES: usize = 1024;
 
 /// Truncates `note` to the length that an event allows. The conditions carry the full text.
-fn shortened(mut note: String) -> String {
-    if note.len() > LONGEST_NOTE {
-        let longest = LONGEST_NOTE - '\u{2026}'.len_utf8();
+fn truncate_note(mut note: String) -> String {
+    if note.len() > MAX_NOTE_BYTES {
+        let longest = MAX_NOTE_BYTES - '\u{2026}'.len_utf8();
         let end = (0..=longest).rev().find(|end| note.is_char_boundary(*end));
         note.truncate(end.unwrap_or(0));
         note.push('\u{2026}');
@@ -140,8 +149,8 @@ fn shortened(mut note: String) -> String {
 }
 
 /// Publishes an event about a cluster, optionally with a related object.
-async fn publish(
-    context: &Context,
+async fn publish_event(
+    context: &ReconcileContext,
     cluster: &EtcdCluster,
     type_: EventType,
     reason: &str,
@@ -152,12 +161,12 @@ async fn publish(
     let event = Event {
         type_,
         reason: reason.to_owned(),
-        note: Some(shortened(note)),
+        note: Some(truncate_note(note)),
         action: "Reconcile".to_owned(),
         secondary,
     };
     // The recorder names an event after the current time, so two events within one clock tick collide.
-    for _ in 0..PUBLISH_ATTEMPTS {
+    for _ in 0..MAX_PUBLISH_ATTEMPTS {
         match context.events.publish(&event, &about).await {
             Ok(()) => return,
             Err(kube::Error::Api(answer)) if answer.reason == "AlreadyExists" => {}
@@ -172,19 +181,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_patched_a_pod_template_is_told_where_it_belongs() {
-        let words = words_for_taken_out("nodeSelector.disk");
+    fn removed_field_message_names_the_spec_field() {
+        let words = removed_field_message("nodeSelector.disk");
         assert!(words.contains("set it in spec.podTemplate.nodeSelector"));
-        let words = words_for_taken_out("hostAliases");
+        let words = removed_field_message("hostAliases");
         assert!(
             words.contains("removed hostAliases") && words.contains("has no such top-level field")
         );
     }
 
     #[test]
-    fn a_long_note_is_cut_between_two_letters() {
-        assert_eq!(shortened("short".to_owned()), "short");
-        let long = shortened("\u{fc}".repeat(LONGEST_NOTE));
-        assert!(long.len() <= LONGEST_NOTE && long.ends_with("\u{fc}\u{2026}"), "{long}");
+    fn a_long_note_is_truncated_at_a_char_boundary() {
+        assert_eq!(truncate_note("short".to_owned()), "short");
+        let long = truncate_note("\u{fc}".repeat(MAX_NOTE_BYTES));
+        assert!(long.len() <= MAX_NOTE_BYTES && long.ends_with("\u{fc}\u{2026}"), "{long}");
     }
 }

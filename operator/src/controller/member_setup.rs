@@ -7,30 +7,30 @@ use jiff::Timestamp;
 
 use crate::{
     api::PeerConnections,
-    desired::Listeners,
+    desired::PeerListeners,
     etcd::Member,
     observe::Observed,
     plan::{
-        effective::{Effective, choose},
-        is_prepared,
+        effective::{EffectiveSpec, choose_spec},
+        is_downgrade_prepared,
     },
     report,
     validate::{Desired, MemberSetup},
 };
 
 /// Returns the updated member setup if the observation shows that `known` is out of date.
-pub(crate) fn other_setup(
+pub(crate) fn detect_setup_change(
     known: &MemberSetup,
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
 ) -> Option<MemberSetup> {
-    let held = match choose(desired, observed, now) {
-        Effective::PendingOn(release) if known.held.is_none() => Some(release),
+    let held = match choose_spec(desired, observed, now) {
+        EffectiveSpec::PendingOn(release) if known.held.is_none() => Some(release),
         _ => None,
     };
     let (addresses, is_prepared) =
-        (other_addresses(desired, observed), is_prepared(desired, observed));
+        (detect_address_change(desired, observed), is_downgrade_prepared(desired, observed));
     let known_ones = (known.domain.as_str(), known.peers);
     let (domain, peers) = addresses.map_or(known_ones, |(domain, peers)| (domain, Some(peers)));
     (addresses.is_some() || is_prepared || held.is_some()).then(|| MemberSetup {
@@ -43,18 +43,18 @@ pub(crate) fn other_setup(
 
 /// Returns the members' DNS domain and peer TLS mode if they differ from `desired`. With the wrong domain, members
 /// would be mistaken for external ones, and a joining member needs the actual peer URLs.
-fn other_addresses<'a>(
+fn detect_address_change<'a>(
     desired: &'a Desired,
     observed: &'a Observed,
 ) -> Option<(&'a str, PeerConnections)> {
-    let (identity, peers) = (&desired.identity, report::peers(desired, observed));
-    let differs = Listeners::between(peers, desired.tls.is_some()) != desired.peers
+    let (identity, peers) = (&desired.identity, report::peer_connections(desired, observed));
+    let differs = PeerListeners::for_transition(peers, desired.tls.is_some()) != desired.peers
         || (peers == PeerConnections::Secure) != identity.secure_peers;
     let is_ours = |member: &Member| identity.ordinal_of_member(&member.peer_urls).is_some();
     match observed.membership.members() {
         Some(members) if !members.iter().any(is_ours) => {
             let urls = members.iter().flat_map(|member| &member.peer_urls);
-            identity.domain_of_members(urls).map(|domain| (domain, peers))
+            identity.domain_from_peer_urls(urls).map(|domain| (domain, peers))
         }
         // Configuration files are written before the first member starts.
         _ => differs.then_some((identity.domain.as_str(), peers)),

@@ -4,28 +4,28 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tokio::{sync::OnceCell, time::Instant};
 
-use super::Context;
+use super::ReconcileContext;
 use crate::{
     api::{EtcdCluster, EtcdClusterStatus},
     execute::{Executor, Outcome},
-    observe::{Connections, PodView},
+    observe::{ConnectionPool, PodView},
     plan::Action,
     tls::Certificates,
     validate::{Desired, MemberSetup},
 };
 
 /// Minimum interval between status writes that change only message text. Debounces bursts of pod updates.
-pub(super) const STATUS_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const MIN_STATUS_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Specifies when the next reconcile round runs.
-pub(super) enum Again {
+pub(super) enum NextRound {
     Now,
     AfterElection,
     In(Duration),
 }
 
 /// State that a reconcile keeps across its rounds, because the caches may lag.
-pub(super) struct Progress {
+pub(super) struct ReconcileState {
     /// The members' current setup, such as DNS domain and peer TLS.
     pub(super) setup: MemberSetup,
     /// The cluster's certificates, once they have been reconciled.
@@ -42,12 +42,12 @@ pub(super) struct Progress {
     pub(super) status_is_due: bool,
 }
 
-impl Progress {
-    pub(super) fn new(cluster: &EtcdCluster, context: &Context) -> Self {
+impl ReconcileState {
+    pub(super) fn new(cluster: &EtcdCluster, context: &ReconcileContext) -> Self {
         Self {
-            setup: MemberSetup::recorded(cluster, &context.options.domain),
+            setup: MemberSetup::from_status(cluster, &context.options.domain),
             certificates: None,
-            written: context.memory.status(cluster),
+            written: context.memory.starting_status(cluster),
             pods: None,
             done: None,
             silent_since: None,
@@ -57,20 +57,20 @@ impl Progress {
 }
 
 /// The inputs and state of one reconcile round for a cluster.
-pub(super) struct Reconcile<'a> {
+pub(super) struct ReconcileRound<'a> {
     pub(super) cluster: &'a EtcdCluster,
-    pub(super) context: &'a Context,
+    pub(super) context: &'a ReconcileContext,
     pub(super) desired: &'a Desired,
     /// Connections to the cluster's members.
-    pub(super) connections: &'a Connections,
+    pub(super) connections: &'a ConnectionPool,
     pub(super) certificates: &'a Certificates,
     /// Whether the reconciled EtcdCluster matches the API server's current version. Set on the first check.
     pub(super) latest: &'a OnceCell<bool>,
     /// State carried over from earlier rounds, and updated by this one.
-    pub(super) progress: &'a mut Progress,
+    pub(super) progress: &'a mut ReconcileState,
 }
 
-impl<'a> Reconcile<'a> {
+impl<'a> ReconcileRound<'a> {
     /// Whether `outcome` repeats the previous action, which means that the action has had no observable effect yet.
     pub(super) fn is_repeated(&self, outcome: &Outcome) -> bool {
         matches!(outcome, Outcome::Done(action) if self.progress.done.as_ref() == Some(action))

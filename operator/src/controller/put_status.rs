@@ -13,41 +13,41 @@ use serde_json::json;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::Context;
+use super::ReconcileContext;
 use crate::{
     api::{EtcdCluster, EtcdClusterStatus},
     execute::write_status,
 };
 
 /// Time after which the operator tries the full status again, in case the CRD has been upgraded.
-const TRY_AGAIN: Duration = Duration::from_secs(60);
+const CRD_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Tracks when the API server last rejected status fields that the installed CRD lacks.
 #[derive(Default)]
-pub(super) struct OldCrd {
+pub(super) struct CrdCompatibility {
     /// The last rejection of fields that the first release did not have.
-    later_fields: Refused,
+    later_fields: LastRejection,
     /// The last rejection of only the restore and approval fields.
-    restore_fields: Refused,
+    restore_fields: LastRejection,
 }
 
-impl OldCrd {
+impl CrdCompatibility {
     /// Whether the installed CRD was recently found to be that of the first release.
-    pub(super) fn is_known(&self) -> bool {
+    pub(super) fn is_first_release(&self) -> bool {
         self.later_fields.is_recent()
     }
 
     /// Records that the API server rejected `status`, and returns it with fewer fields.
-    fn reduce(&self, status: &EtcdClusterStatus) -> EtcdClusterStatus {
+    fn strip_rejected_fields(&self, status: &EtcdClusterStatus) -> EtcdClusterStatus {
         let without_restore = status.clone().without_restore_fields();
-        let (refused, reduced) = match status.without_began_again() {
+        let (refused, reduced) = match status.without_began_again_field() {
             _ if without_restore != *status => (&self.restore_fields, without_restore),
             // `beganAgain` is rarely set. Recording this rejection would strip supported fields from every cluster's
             // status.
             Some(reduced) => return reduced,
-            None => (&self.later_fields, status.clone().as_of_first_release()),
+            None => (&self.later_fields, status.clone().with_first_release_fields()),
         };
-        if refused.notice() {
+        if refused.record_rejection() {
             warn!(
                 "the CRD is older than this operator, so some status fields are omitted: \
                  install the new one with `operator crd | kubectl apply --server-side \
@@ -59,15 +59,15 @@ impl OldCrd {
 }
 
 #[derive(Default)]
-struct Refused(Mutex<Option<Instant>>);
+struct LastRejection(Mutex<Option<Instant>>);
 
-impl Refused {
+impl LastRejection {
     fn is_recent(&self) -> bool {
-        self.lock().is_some_and(|at| at.elapsed() < TRY_AGAIN)
+        self.lock().is_some_and(|at| at.elapsed() < CRD_RECHECK_INTERVAL)
     }
 
     /// Records a rejection, and returns whether it is the first one.
-    fn notice(&self) -> bool {
+    fn record_rejection(&self) -> bool {
         self.lock().replace(Instant::now()).is_none()
     }
 
@@ -78,27 +78,31 @@ impl Refused {
 
 /// Returns `status` without the fields that the installed CRD lacks. Server-side apply would reject the whole write
 /// because of them.
-pub(super) fn as_known(context: &Context, status: EtcdClusterStatus) -> EtcdClusterStatus {
+pub(super) fn fit_to_installed_crd(
+    context: &ReconcileContext,
+    status: EtcdClusterStatus,
+) -> EtcdClusterStatus {
     match &context.old_crd {
-        crd if crd.is_known() => status.as_of_first_release(),
+        crd if crd.is_first_release() => status.with_first_release_fields(),
         crd if crd.restore_fields.is_recent() => status.without_restore_fields(),
         _ => status,
     }
 }
 
 /// Text in the API server's error for a field that is not in the schema.
-pub(super) const UNKNOWN_FIELD: &str = "field not declared in schema";
+pub(super) const UNKNOWN_FIELD_TEXT: &str = "field not declared in schema";
 
 pub(super) async fn put_status(
-    context: &Context,
+    context: &ReconcileContext,
     cluster: &EtcdCluster,
     status: &EtcdClusterStatus,
 ) -> Result<(), kube::Error> {
     let seen = ObjectRef::from_obj(cluster);
     let cached = context.clusters.get(&seen).filter(|it| it.metadata.uid == cluster.metadata.uid);
     let cached = cached.and_then(|it| it.resource_version());
-    let version = context.memory.version(cluster).or(cached).or(cluster.resource_version());
-    match put_status_over(context, cluster, status, version).await {
+    let version =
+        context.memory.recent_resource_version(cluster).or(cached).or(cluster.resource_version());
+    match put_status_at_version(context, cluster, status, version).await {
         Err(kube::Error::Api(answer)) if answer.code == 409 => {}
         written => return written,
     }
@@ -107,20 +111,25 @@ pub(super) async fn put_status(
     let live = clusters.get_opt(&cluster.name_any()).await?;
     match live.filter(|live| live.metadata.uid == cluster.metadata.uid) {
         // Another operator has written a newer status, so this observation is stale.
-        Some(live) if live.status.clone().unwrap_or_default() != context.memory.status(cluster) => {
-            context.memory.hear(&live);
+        Some(live)
+            if live.status.clone().unwrap_or_default()
+                != context.memory.starting_status(cluster) =>
+        {
+            context.memory.record_live_cluster(&live);
             let message = format!("the status of EtcdCluster {} has changed", cluster.name_any());
             Err(kube::Error::Api(Status::failure(&message, "Conflict").with_code(409).boxed()))
         }
         // Retry once. A second conflict is left to the next reconcile.
-        Some(live) => put_status_over(context, cluster, status, live.resource_version()).await,
+        Some(live) => {
+            put_status_at_version(context, cluster, status, live.resource_version()).await
+        }
         None => Ok(()),
     }
 }
 
 /// Writes the status, failing with a conflict unless the cluster's `resourceVersion` is `version`.
-pub(super) async fn put_status_over(
-    context: &Context,
+pub(super) async fn put_status_at_version(
+    context: &ReconcileContext,
     cluster: &EtcdCluster,
     status: &EtcdClusterStatus,
     version: Option<String>,
@@ -130,14 +139,15 @@ pub(super) async fn put_status_over(
     let seen = json!({"resourceVersion": version});
     match write_status(&clusters, &name, seen, status).await {
         Ok(written) => {
-            written.iter().for_each(|cluster| context.memory.hear(cluster));
+            written.iter().for_each(|cluster| context.memory.record_live_cluster(cluster));
             Ok(())
         }
         Err(kube::Error::Api(answer))
-            if answer.message.contains(UNKNOWN_FIELD) && !context.old_crd.is_known() =>
+            if answer.message.contains(UNKNOWN_FIELD_TEXT)
+                && !context.old_crd.is_first_release() =>
         {
-            let status = context.old_crd.reduce(status);
-            Box::pin(put_status_over(context, cluster, &status, version)).await
+            let status = context.old_crd.strip_rejected_fields(status);
+            Box::pin(put_status_at_version(context, cluster, &status, version)).await
         }
         Err(error) => Err(error),
     }

@@ -12,61 +12,66 @@ use kube::{
 use tokio::{sync::OnceCell, time::sleep};
 
 use super::{
-    Context, ReconcileFailed, announce, certificates,
-    progress::{Again, Progress, Reconcile},
+    ReconcileContext, ReconcileFailed, announce, certificates,
+    progress::{NextRound, ReconcileRound, ReconcileState},
     put_status::put_status,
-    surroundings::wanted,
+    surroundings::load_desired_state,
 };
 use crate::{
     api::{EtcdCluster, SpecVersion},
-    observe::other_operator,
+    observe::detect_other_operator,
     report,
-    validate::{Followed, Invalid, followed},
+    validate::{InvalidSpec, LastValidSpec, resolve_valid_spec},
 };
 
 /// The maximum number of rounds in one reconcile before it yields to other clusters.
-const ROUNDS: usize = 16;
+const MAX_ROUNDS: usize = 16;
 
 /// Interval between observations of a cluster that may be electing a leader.
-const ELECTION_LOOK: Duration = Duration::from_millis(200);
+const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Requeue interval while a new cluster waits for its certificate from cert-manager.
-const SIGNED_SOON: Duration = Duration::from_millis(500);
+const CERTIFICATE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Requeue interval for a cluster that another operator manages.
-const LEFT_ALONE: Duration = Duration::from_secs(300);
+const UNMANAGED_POLL_INTERVAL: Duration = Duration::from_secs(300);
 
-pub(super) async fn run(
+pub(super) async fn reconcile_cluster(
     cluster: &EtcdCluster,
-    context: &Context,
+    context: &ReconcileContext,
 ) -> Result<Requeue, ReconcileFailed> {
     context.filled.clone().await?;
     let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
     let set = context.stores.stateful_set(&name, &namespace);
-    if let Some(other) = other_operator(cluster, set.as_deref(), &context.stores.claims) {
-        let words = other.in_words(&namespace, &name);
-        announce::left_alone(context, cluster, words).await;
-        return Ok(Requeue::requeue(LEFT_ALONE));
+    if let Some(other) = detect_other_operator(cluster, set.as_deref(), &context.stores.claims) {
+        let words = other.describe(&namespace, &name);
+        announce::report_other_operator(context, cluster, words).await;
+        return Ok(Requeue::requeue(UNMANAGED_POLL_INTERVAL));
     }
-    let done = match followed(cluster, set.as_deref()) {
-        Ok(followed) => rounds(&followed, context).await,
+    let done = match resolve_valid_spec(cluster, set.as_deref()) {
+        Ok(followed) => run_rounds(&followed, context).await,
         Err(invalid) => Err(invalid.into()),
     };
     match done {
-        Err(ReconcileFailed::Invalid(invalid)) => refuse(cluster, context, &invalid).await,
+        Err(ReconcileFailed::Invalid(invalid)) => {
+            report_invalid_spec(cluster, context, &invalid).await
+        }
         done => done,
     }
 }
 
-async fn rounds(followed: &Followed<'_>, context: &Context) -> Result<Requeue, ReconcileFailed> {
+async fn run_rounds(
+    followed: &LastValidSpec<'_>,
+    context: &ReconcileContext,
+) -> Result<Requeue, ReconcileFailed> {
     let cluster = &*followed.cluster;
-    let (latest, mut progress) = (OnceCell::new(), Progress::new(cluster, context));
+    let (latest, mut progress) = (OnceCell::new(), ReconcileState::new(cluster, context));
     let mut rounds = 0;
-    while rounds < ROUNDS && is_current(cluster, context) {
-        match round(followed, context, &latest, &mut progress).await? {
-            Again::Now => rounds += 1,
-            Again::AfterElection => sleep(ELECTION_LOOK).await,
-            Again::In(delay) => return Ok(Requeue::requeue(delay)),
+    while rounds < MAX_ROUNDS && is_spec_current(cluster, context) {
+        match prepare_and_run_round(followed, context, &latest, &mut progress).await? {
+            NextRound::Now => rounds += 1,
+            NextRound::AfterElection => sleep(ELECTION_POLL_INTERVAL).await,
+            NextRound::In(delay) => return Ok(Requeue::requeue(delay)),
         }
     }
     Ok(Requeue::requeue(Duration::ZERO))
@@ -74,51 +79,54 @@ async fn rounds(followed: &Followed<'_>, context: &Context) -> Result<Requeue, R
 
 /// Rebuilds the desired state, which depends on the current objects, and runs one round. Reconciles the certificates
 /// instead if that has not happened yet.
-async fn round(
-    followed: &Followed<'_>,
-    context: &Context,
+async fn prepare_and_run_round(
+    followed: &LastValidSpec<'_>,
+    context: &ReconcileContext,
     latest: &OnceCell<bool>,
-    progress: &mut Progress,
-) -> Result<Again, ReconcileFailed> {
+    progress: &mut ReconcileState,
+) -> Result<NextRound, ReconcileFailed> {
     let (cluster, certificates) = (&*followed.cluster, progress.certificates.clone());
     let (kube, stores) = (&context.backend.kube, &context.stores);
-    let wanted = wanted(kube, stores, followed, &progress.setup, certificates.as_deref());
+    let wanted =
+        load_desired_state(kube, stores, followed, &progress.setup, certificates.as_deref());
     let (desired, objects) = wanted.await?;
     let Some(certificates) = certificates else {
         let peers = progress.setup.peers;
-        let found = certificates::look_after(cluster, context, &desired, peers).await?;
+        let found = certificates::reconcile_certificates(cluster, context, &desired, peers).await?;
         progress.certificates = Some(Arc::new(found));
-        return Ok(Again::Now);
+        return Ok(NextRound::Now);
     };
     let client = certificates.client.clone();
-    let reconcile = Reconcile {
+    let reconcile = ReconcileRound {
         cluster,
         context,
         desired: &desired,
         connections: &context
             .connections
-            .over_tls(client, desired.serves_plain())
-            .within(&desired.identity.namespace, &desired.identity.domain),
+            .with_tls(client, desired.allows_plaintext())
+            .with_search_domain(&desired.identity.namespace, &desired.identity.domain),
         certificates: &certificates,
         latest,
         progress,
     };
-    reconcile.round(objects).await
+    reconcile.run_round(objects).await
 }
 
 /// Whether the cluster still exists and its spec has not changed since the reconcile started.
-fn is_current(cluster: &EtcdCluster, context: &Context) -> bool {
+fn is_spec_current(cluster: &EtcdCluster, context: &ReconcileContext) -> bool {
     let cached = context.clusters.get(&ObjectRef::from_obj(cluster));
-    cached.is_some_and(|cached| SpecVersion::of(&cached) == SpecVersion::of(cluster))
+    cached.is_some_and(|cached| {
+        SpecVersion::from_cluster(&cached) == SpecVersion::from_cluster(cluster)
+    })
 }
 
-async fn refuse(
+async fn report_invalid_spec(
     cluster: &EtcdCluster,
-    context: &Context,
-    invalid: &Invalid,
+    context: &ReconcileContext,
+    invalid: &InvalidSpec,
 ) -> Result<Requeue, ReconcileFailed> {
     let before = cluster.status.clone().unwrap_or_default();
-    let mut status = report::refused(&before, invalid, context.backend.clock.now());
+    let mut status = report::invalid_spec_status(&before, invalid, context.backend.clock.now());
     // GitOps health checks show a condition only once the status has caught up with the spec.
     status.observed_generation = cluster.metadata.generation;
     for condition in &mut status.conditions {
@@ -129,8 +137,8 @@ async fn refuse(
         written.await.map_err(ReconcileFailed::Status)?;
     }
     Ok(match invalid {
-        Invalid::CertificateAwaited(_) => Requeue::requeue(SIGNED_SOON),
-        Invalid::Certificates(_) | Invalid::PausedWithoutCertificates(_) => {
+        InvalidSpec::CertificateAwaited(_) => Requeue::requeue(CERTIFICATE_POLL_INTERVAL),
+        InvalidSpec::Certificates(_) | InvalidSpec::PausedWithoutCertificates(_) => {
             Requeue::requeue(context.options.look_every)
         }
         _ => Requeue::await_change(),

@@ -1,8 +1,8 @@
 //! The error type of a cluster reconcile, and its metric labels.
 
 use crate::{
-    execute::WriteFailed, lease_guard::NotLeading, observe::CachesClosed, plan::audit::Finding,
-    validate::Invalid,
+    execute::WriteFailed, lease_guard::NotLeading, observe::CachesClosed,
+    plan::audit::AuditFinding, validate::InvalidSpec,
 };
 
 /// An error that ends a cluster reconcile early.
@@ -13,7 +13,7 @@ pub enum ReconcileFailed {
     Write(#[from] WriteFailed),
     /// The spec is invalid. The status reports the reason.
     #[error(transparent)]
-    Invalid(#[from] Invalid),
+    Invalid(#[from] InvalidSpec),
     /// The caches are closed because the operator is shutting down.
     #[error("failed to read the caches")]
     Caches(#[from] CachesClosed),
@@ -21,7 +21,7 @@ pub enum ReconcileFailed {
     #[error(
         "planner bug: the safety audit rejected the plan: {0}; nothing was done, please report it"
     )]
-    Unsound(Finding),
+    Unsound(AuditFinding),
     /// The Lease was lost, so another operator may already be acting.
     #[error(transparent)]
     NotLeading(#[from] NotLeading),
@@ -47,7 +47,7 @@ pub enum ReconcileFailed {
 
 impl ReconcileFailed {
     /// Returns a stable label value for metrics.
-    pub(super) fn class(&self) -> String {
+    pub(super) fn metric_label(&self) -> String {
         let mut next: Option<&(dyn std::error::Error + 'static)> = Some(self);
         while let Some(error) = next {
             match error.downcast_ref::<kube::Error>() {

@@ -8,10 +8,10 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;
 
-use super::progress::{Again, Reconcile, STATUS_INTERVAL};
+use super::progress::{MIN_STATUS_INTERVAL, NextRound, ReconcileRound};
 use crate::{
     etcd::CallFailed,
-    execute::{NotNow, Outcome},
+    execute::{DeferReason, Outcome},
     observe::Observed,
     plan::Plan,
     report,
@@ -19,81 +19,87 @@ use crate::{
 };
 
 /// Delay after the same action ran twice in a row without an observable effect.
-const UNSEEN: Duration = Duration::from_millis(250);
+const REPEATED_ACTION_DELAY: Duration = Duration::from_millis(250);
 
 /// Time allowed for a leader election, during which clients only wait. An election takes one to two election timeouts
 /// of 1 s, plus another after a split vote (Raft paper, 9.3).
-const ELECTION: Duration = Duration::from_millis(2500);
+const ELECTION_GRACE_PERIOD: Duration = Duration::from_millis(2500);
 
 fn election_timeout(desired: &Desired) -> Duration {
-    let milliseconds = u64::try_from(desired.options.election_ms());
+    let milliseconds = u64::try_from(desired.options.effective_election_ms());
     Duration::from_millis(milliseconds.unwrap_or_default())
 }
 
-impl Reconcile<'_> {
+impl ReconcileRound<'_> {
     /// Decides when the next round runs, and records the completed action.
-    pub(super) fn next(
+    pub(super) fn schedule_next_round(
         &mut self,
         plan: &Plan,
         done: Outcome,
         observed: &Observed,
         electing: bool,
-    ) -> Again {
+    ) -> NextRound {
         let repeated = self.is_repeated(&done);
         if let Outcome::Done(action) = &done {
             self.progress.done = Some(action.clone());
         }
         if repeated {
-            return Again::In(UNSEEN);
+            return NextRound::In(REPEATED_ACTION_DELAY);
         }
         if electing && matches!(done, Outcome::Nothing) {
-            return Again::AfterElection;
+            return NextRound::AfterElection;
         }
-        match self.again(plan, &done, observed) {
-            Again::In(pause) if self.progress.status_is_due => {
-                Again::In(pause.min(STATUS_INTERVAL))
+        match self.next_round_with_backoff(plan, &done, observed) {
+            NextRound::In(pause) if self.progress.status_is_due => {
+                NextRound::In(pause.min(MIN_STATUS_INTERVAL))
             }
             again => again,
         }
     }
 
-    fn again(&self, plan: &Plan, outcome: &Outcome, observed: &Observed) -> Again {
+    fn next_round_with_backoff(
+        &self,
+        plan: &Plan,
+        outcome: &Outcome,
+        observed: &Observed,
+    ) -> NextRound {
         let (context, longest) = (self.context, self.context.options.look_every);
         let what = match (outcome, &plan.waiting) {
             (Outcome::Done(_), _) => {
                 context.memory.reset_backoff(self.cluster);
-                return Again::Now;
+                return NextRound::Now;
             }
             (Outcome::Nothing, None) => {
                 context.memory.reset_backoff(self.cluster);
-                return Again::In(longest);
+                return NextRound::In(longest);
             }
             // Each retry is a write, and only the user can fix the cause.
-            (Outcome::NotNow { why: NotNow::VolumeNotGrown(_), .. }, _) => {
-                return Again::In(longest);
+            (Outcome::NotNow { why: DeferReason::VolumeNotGrown(_), .. }, _) => {
+                return NextRound::In(longest);
             }
             (Outcome::NotNow { action, why }, _) => format!("{action} {}", why.label()),
             (Outcome::Nothing, Some(waiting)) => waiting.reason().to_owned(),
         };
-        let pause = context.memory.pause(self.cluster, what, longest);
+        let pause = context.memory.next_backoff_delay(self.cluster, what, longest);
         let too_young = matches!(
             outcome,
-            Outcome::NotNow { why: NotNow::Etcd(CallFailed::UnhealthyCluster), .. }
+            Outcome::NotNow { why: DeferReason::Etcd(CallFailed::UnhealthyCluster), .. }
         );
-        let settled = too_young.then(|| voters_settle_in(observed, context.backend.clock.now()));
-        Again::In(settled.unwrap_or_default().max(pause))
+        let settled =
+            too_young.then(|| time_until_voters_settle(observed, context.backend.clock.now()));
+        NextRound::In(settled.unwrap_or_default().max(pause))
     }
 
     /// Whether the lack of a quorum may be just a leader election. An outage is reported only after
     /// [`ELECTION_GRACE_PERIOD`], and never from a single observation: the operator itself may have been paused.
     pub(super) fn may_be_electing(&mut self, observed: &Observed, began: Instant) -> bool {
-        if observed.membership.is_confirmed() {
+        if observed.membership.is_quorum_confirmed() {
             self.progress.silent_since = None;
             return false;
         }
         let is_first = self.progress.silent_since.is_none();
         let silent_since = *self.progress.silent_since.get_or_insert(began);
-        let timeout = ELECTION.max(election_timeout(self.desired) * 5 / 2);
+        let timeout = ELECTION_GRACE_PERIOD.max(election_timeout(self.desired) * 5 / 2);
         !self.desired.deleting
             && self.desired.size > 0
             && report::is_available(&self.progress.written)
@@ -103,14 +109,14 @@ impl Reconcile<'_> {
 
 /// etcd rejects new members until every voter has been connected for this long (`isConnectedFullySince` in its
 /// `server.go`).
-const VOTERS_SETTLE: SignedDuration = SignedDuration::from_secs(5);
+const VOTER_SETTLE_PERIOD: SignedDuration = SignedDuration::from_secs(5);
 
 /// Returns the time until the newest voter's pod has been running for `VOTER_SETTLE_PERIOD`.
-fn voters_settle_in(observed: &Observed, now: Timestamp) -> Duration {
-    let voters = observed.answering_voters().into_iter();
+fn time_until_voters_settle(observed: &Observed, now: Timestamp) -> Duration {
+    let voters = observed.responding_voters().into_iter();
     let youngest = voters.filter_map(|(pod, _)| pod.started).max();
     // A node's clock may be ahead.
-    let left =
-        youngest.map(|started| VOTERS_SETTLE.min(VOTERS_SETTLE - now.duration_since(started)));
+    let left = youngest
+        .map(|started| VOTER_SETTLE_PERIOD.min(VOTER_SETTLE_PERIOD - now.duration_since(started)));
     left.and_then(|left| Duration::try_from(left).ok()).unwrap_or_default()
 }

@@ -10,26 +10,29 @@ use tracing::{debug, error, warn};
 
 use super::{
     ReconcileFailed, announce,
-    look::Look,
-    progress::{Again, Reconcile, STATUS_INTERVAL},
-    put_status::as_known,
+    look::Observation,
+    progress::{MIN_STATUS_INTERVAL, NextRound, ReconcileRound},
+    put_status::fit_to_installed_crd,
 };
 use crate::{
     execute::{Executor, Outcome, WriteFailed},
-    observe::{Objects, Observed},
-    plan::{Action, Plan, Waiting, asked_before_restore, audit::audit, plan},
+    observe::{ClusterObjects, Observed},
+    plan::{Action, Plan, Waiting, audit::audit, plan, restore_precondition},
     report,
 };
 
 /// Delay between attempts to disable etcd authentication, which must happen before members stop requiring client
 /// certificates.
-const USERS_AGAIN: Duration = Duration::from_secs(1);
+const AUTH_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-impl Reconcile<'_> {
+impl ReconcileRound<'_> {
     /// Runs one round (observe, plan, execute, report) and returns when the next one is due.
-    pub(super) async fn round(mut self, objects: Objects) -> Result<Again, ReconcileFailed> {
+    pub(super) async fn run_round(
+        mut self,
+        objects: ClusterObjects,
+    ) -> Result<NextRound, ReconcileFailed> {
         let (context, desired) = (self.context, self.desired);
-        let mut look = match self.look(objects).await? {
+        let mut look = match self.observe_cluster(objects).await? {
             ControlFlow::Continue(look) => look,
             ControlFlow::Break(again) => return Ok(again),
         };
@@ -42,80 +45,85 @@ impl Reconcile<'_> {
             ?plan,
             "planned"
         );
-        let may_act = self.prepare(&plan, &mut look.observed).await;
+        let may_act = self.audit_and_run_tasks(&plan, &mut look.observed).await;
         let done = match may_act {
-            Ok(true) => self.carry_out(&plan, &look).await,
+            Ok(true) => self.execute_plan(&plan, &look).await,
             _ => Ok(Outcome::Nothing),
         };
         if let Err(ReconcileFailed::Write(failed)) = &done
-            && let Some(refusal) = failed.refusal()
+            && let Some(refusal) = failed.permanent_rejection()
         {
             plan.waiting = Some(refusal);
         }
         let outcome = done.as_ref().unwrap_or(&Outcome::Nothing);
         let electing = self.may_be_electing(&look.observed, look.began);
-        let is_told = self.report(&plan, &look, outcome, electing).await?;
+        let is_told = self.report_status(&plan, &look, outcome, electing).await?;
         let (may_act, done) = (may_act?, done?);
         if !is_told {
-            return Ok(Again::Now);
+            return Ok(NextRound::Now);
         }
         if !may_act {
-            return Ok(Again::In(USERS_AGAIN));
+            return Ok(NextRound::In(AUTH_RETRY_DELAY));
         }
-        Ok(self.next(&plan, done, &look.observed, electing))
+        Ok(self.schedule_next_round(&plan, done, &look.observed, electing))
     }
 
     /// Audits the plan, then reconciles backups, drills and users. Returns `false` if members must not change until
     /// etcd's auth settings are updated. The audit shares no code with the planner, and a plan that fails it is unsafe.
-    async fn prepare(&self, plan: &Plan, observed: &mut Observed) -> Result<bool, ReconcileFailed> {
+    async fn audit_and_run_tasks(
+        &self,
+        plan: &Plan,
+        observed: &mut Observed,
+    ) -> Result<bool, ReconcileFailed> {
         if let Some(finding) = audit(self.desired, observed, plan).into_iter().next() {
             let cluster = &self.desired.identity.name;
             error!(cluster, %finding, ?plan, "planner bug: the safety audit rejected the plan");
             return Err(ReconcileFailed::Unsound(finding));
         }
-        self.executor().do_tasks(&plan.tasks, observed).await?;
+        self.executor().run_tasks(&plan.tasks, observed).await?;
         if self.desired.paused {
-            return self.tell_users_of_the_pause().await.map(|()| true);
+            return self.report_pause_to_users().await.map(|()| true);
         }
-        self.look_after_users(observed).await
+        self.reconcile_users(observed).await
     }
 
     /// Writes the status if it has changed. Returns `false` if this round started from a stale status and must be
     /// repeated.
-    async fn report(
+    async fn report_status(
         &mut self,
         plan: &Plan,
-        look: &Look,
+        look: &Observation,
         outcome: &Outcome,
         electing: bool,
     ) -> Result<bool, ReconcileFailed> {
         let (context, desired, observed) = (self.context, self.desired, &look.observed);
-        if let Some(told) = context.memory.take_told(self.cluster) {
+        if let Some(told) = context.memory.take_concurrent_status(self.cluster) {
             self.progress.written = told;
             return Ok(false);
         }
         let now = context.backend.clock.now();
         let status = if electing {
-            report::in_doubt(desired, observed, now)
+            report::provisional_status(desired, observed, now)
         } else {
-            report::status(desired, observed, plan, outcome, now)
+            report::compute_status(desired, observed, plan, outcome, now)
         };
-        let status = as_known(context, status);
+        let status = fit_to_installed_crd(context, status);
         let metrics = &context.options.metrics;
-        metrics.looked(desired, observed, plan, &status);
+        metrics.record_observation(desired, observed, plan, &status);
         let goes_on = matches!(outcome, Outcome::Done(_)) && !self.is_repeated(outcome);
-        let can_wait = goes_on && report::differ_by_a_step(&self.progress.written, &status);
-        let just_written = context.memory.since_status(self.cluster);
-        self.progress.status_is_due = report::differ_by_words(&self.progress.written, &status)
-            && just_written.is_some_and(|age| age < STATUS_INTERVAL);
+        let can_wait = goes_on && report::differ_only_in_progress(&self.progress.written, &status);
+        let just_written = context.memory.time_since_status_write(self.cluster);
+        self.progress.status_is_due =
+            report::differ_only_in_messages(&self.progress.written, &status)
+                && just_written.is_some_and(|age| age < MIN_STATUS_INTERVAL);
         if status == self.progress.written
             || can_wait
             || self.progress.status_is_due
-            || !self.executor().is_latest().await?
+            || !self.executor().is_spec_current().await?
         {
             return Ok(true);
         }
-        if self.cache_was_stale().await {
+        if self.refresh_if_stale().await {
             return Ok(false);
         }
         self.write_status(status).await?;
@@ -123,18 +131,22 @@ impl Reconcile<'_> {
     }
 
     /// Checks the plan's preconditions, applies the Kubernetes objects and performs the plan's action.
-    async fn carry_out(&self, plan: &Plan, look: &Look) -> Result<Outcome, ReconcileFailed> {
+    async fn execute_plan(
+        &self,
+        plan: &Plan,
+        look: &Observation,
+    ) -> Result<Outcome, ReconcileFailed> {
         if self.desired.paused {
             return Ok(Outcome::Nothing);
         }
         let (executor, observed) = (self.executor(), &look.observed);
-        let asked = plan.asked_before_a_stop(self.desired, observed);
-        let asked = asked.into_iter().chain(asked_before_restore(plan, observed));
-        if executor.ask_all(asked, Instant::now(), observed).await?.is_err() {
+        let asked = plan.stop_precondition(self.desired, observed);
+        let asked = asked.into_iter().chain(restore_precondition(plan, observed));
+        if executor.check_preconditions(asked, Instant::now(), observed).await?.is_err() {
             return Ok(Outcome::Nothing);
         }
         if let Some(step) = &plan.seeding {
-            match executor.seed(step, observed).await {
+            match executor.execute_seed_step(step, observed).await {
                 // A leftover seed pod must not block the members.
                 Err(failed) if observed.status.cluster_id.is_some() => {
                     warn!(%failed, "failed to clean up a seed pod")
@@ -144,47 +156,51 @@ impl Reconcile<'_> {
         }
         // The rejected object may belong to the member that is being removed.
         let leaves = matches!(plan.action, Some(Action::RemoveMember { .. }));
-        let refused = match executor.declare(plan, observed, &look.live).await {
-            Err(failed) if leaves && failed.refusal().is_some() => None,
+        let refused = match executor.apply_objects(plan, observed, &look.live).await {
+            Err(failed) if leaves && failed.permanent_rejection().is_some() => None,
             // A rejected Service must not block changes to members.
-            Err(failed) if failed.refusal().is_some() && failed.is_about("Service") => Some(failed),
+            Err(failed)
+                if failed.permanent_rejection().is_some() && failed.is_for_kind("Service") =>
+            {
+                Some(failed)
+            }
             declared => {
                 declared?;
                 None
             }
         };
         if let Some(fields) = executor.taken_out.get() {
-            announce::taken_out(self.context, self.cluster, fields).await;
+            announce::report_removed_fields(self.context, self.cluster, fields).await;
         }
         if let Some(step) = &plan.restoring {
-            if let Err(why) = executor.restore(step, observed).await? {
+            if let Err(why) = executor.execute_restore_step(step, observed).await? {
                 debug!(cluster = self.desired.identity.name, ?step, %why, "restore step deferred");
             }
             return Ok(Outcome::Nothing);
         }
-        let outcome = self.act(&executor, plan, observed).await?;
+        let outcome = self.execute_action(&executor, plan, observed).await?;
         match refused.filter(|_| matches!(outcome, Outcome::Nothing)) {
             Some(failed) => Err(failed.into()),
             None => Ok(outcome),
         }
     }
 
-    async fn act(
+    async fn execute_action(
         &self,
         executor: &Executor<'_>,
         plan: &Plan,
         observed: &Observed,
     ) -> Result<Outcome, WriteFailed> {
         let (began, metrics) = (Instant::now(), &self.context.options.metrics);
-        let outcome = executor.act(plan, observed).await?;
+        let outcome = executor.execute_action(plan, observed).await?;
         match &outcome {
             Outcome::Nothing => {}
             Outcome::Done(action) => {
-                metrics.acted(action.reason(), began.elapsed());
-                announce::done(self.context, self.cluster, self.desired, action).await;
+                metrics.record_action(action.reason(), began.elapsed());
+                announce::report_action(self.context, self.cluster, self.desired, action).await;
             }
             Outcome::NotNow { action, why } => {
-                metrics.failed(why.label());
+                metrics.count_error(why.label());
                 debug!(cluster = self.desired.identity.name, %action, %why, "action deferred");
             }
         }

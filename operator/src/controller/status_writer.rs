@@ -7,22 +7,22 @@
 
 use super::{
     ReconcileFailed, announce,
-    progress::Reconcile,
-    put_status::{as_known, put_status},
+    progress::ReconcileRound,
+    put_status::{fit_to_installed_crd, put_status},
 };
-use crate::{api::EtcdClusterStatus, observe::live_pods, report};
+use crate::{api::EtcdClusterStatus, observe::list_live_pods, report};
 
-impl Reconcile<'_> {
+impl ReconcileRound<'_> {
     /// Checks whether this reconcile started from a stale status, as after a restart against a lagging API server. If
     /// so, adopts the current status and reads the pods directly, because their cache is stale too.
-    pub(super) async fn cache_was_stale(&mut self) -> bool {
+    pub(super) async fn refresh_if_stale(&mut self) -> bool {
         let context = self.context;
-        let live = context.memory.heard_status(self.cluster);
+        let live = context.memory.recent_live_status(self.cluster);
         let Some(live) = live.filter(|live| *live != self.progress.written) else {
             return false;
         };
         self.progress.written = live;
-        let pods = live_pods(&context.backend.kube, &self.desired.identity).await;
+        let pods = list_live_pods(&context.backend.kube, &self.desired.identity).await;
         self.progress.pods = pods.ok();
         true
     }
@@ -40,10 +40,10 @@ impl Reconcile<'_> {
         })?;
         // An older CRD may have rejected some fields. Remembering those would make every later reconcile
         // start from a status that the API server does not have.
-        let status = as_known(self.context, status);
+        let status = fit_to_installed_crd(self.context, status);
         let changes = report::transitions(&self.progress.written, &status);
-        announce::changes(self.context, self.cluster, self.desired, &changes).await;
-        self.context.memory.wrote_status(self.cluster, status.clone());
+        announce::report_transitions(self.context, self.cluster, self.desired, &changes).await;
+        self.context.memory.record_status_write(self.cluster, status.clone());
         self.progress.written = status;
         Ok(())
     }

@@ -15,31 +15,31 @@ use tokio::{
 };
 
 use super::{
-    Context, announce,
-    put_status::{as_known, put_status_over},
+    ReconcileContext, announce,
+    put_status::{fit_to_installed_crd, put_status_at_version},
 };
 use crate::{
     api::EtcdCluster,
-    deadline::ANSWER_WITHIN,
-    identity::Identity,
-    observe::{PodView, live_pods},
+    deadline::REQUEST_TIMEOUT,
+    identity::ClusterIdentity,
+    observe::{PodView, list_live_pods},
     report,
-    validate::identity,
+    validate::cluster_identity,
 };
 
 /// Delay before each check. An unblocked reconcile reports the change itself within this time.
-const AT_ONCE: Duration = Duration::from_millis(100);
+const CHECK_DELAY: Duration = Duration::from_millis(100);
 /// Time that a majority must be down before it is reported. A crashed container restarts sooner, and clients only wait
 /// meanwhile.
-const BACK_WITHIN: Duration = Duration::from_secs(2);
+const RESTART_GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// Initial timeout for API requests. It doubles after each failure.
-const PATIENCE: Duration = Duration::from_millis(400);
+const INITIAL_REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
 /// Timeout for publishing the events of one status change.
-const ANNOUNCED_WITHIN: Duration = Duration::from_secs(3);
+const EVENT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Checks every cluster whose pods change. The checks run concurrently, so a blocked request delays no other cluster.
-pub(super) async fn tell(
-    context: Arc<Context>,
+pub(super) async fn report_stopped_members(
+    context: Arc<ReconcileContext>,
     mut touched: UnboundedReceiver<ObjectRef<EtcdCluster>>,
 ) {
     let mut looks = FuturesUnordered::new();
@@ -53,13 +53,13 @@ pub(super) async fn tell(
                 let is_looked_at = looked_at.contains_key(&key(&cluster));
                 looked_at.insert(key(&cluster), is_looked_at);
                 if !is_looked_at {
-                    looks.push(look(&context, cluster));
+                    looks.push(sync_status_with_pods(&context, cluster));
                 }
             }
             Some(cluster) = looks.next() => {
                 if looked_at.remove(&key(&cluster)) == Some(true) {
                     looked_at.insert(key(&cluster), false);
-                    looks.push(look(&context, cluster));
+                    looks.push(sync_status_with_pods(&context, cluster));
                 }
             }
             else => std::future::pending().await,
@@ -68,8 +68,11 @@ pub(super) async fn tell(
 }
 
 /// Updates a cluster's status until it reflects the state of its pods.
-async fn look(context: &Context, cluster: ObjectRef<EtcdCluster>) -> ObjectRef<EtcdCluster> {
-    let (mut pause, mut patience, mut outage) = (AT_ONCE, PATIENCE, None);
+async fn sync_status_with_pods(
+    context: &ReconcileContext,
+    cluster: ObjectRef<EtcdCluster>,
+) -> ObjectRef<EtcdCluster> {
+    let (mut pause, mut patience, mut outage) = (CHECK_DELAY, INITIAL_REQUEST_TIMEOUT, None);
     let mut told = None;
     loop {
         sleep(pause).await;
@@ -77,32 +80,34 @@ async fn look(context: &Context, cluster: ObjectRef<EtcdCluster>) -> ObjectRef<E
             return cluster;
         };
         // Members stop whether or not the spec is valid.
-        let Ok(identity) = identity(&seen, &context.options.domain) else {
+        let Ok(identity) = cluster_identity(&seen, &context.options.domain) else {
             return cluster;
         };
         let status = seen.status.clone().unwrap_or_default();
-        let pods = context.stores.pods_of(&identity);
-        let is_out = report::lacks_majority(&identity, &status, &pods)
-            && is_wanted(context, &seen, &identity);
+        let pods = context.stores.member_pods(&identity);
+        let is_out = report::has_unreported_quorum_loss(&identity, &status, &pods)
+            && should_members_run(context, &seen, &identity);
         outage = is_out.then(|| outage.unwrap_or_else(Instant::now));
         let lasts = outage.map(|since| since.elapsed());
-        let is_lost = lasts.is_some_and(|lasts| lasts >= BACK_WITHIN);
+        let is_lost = lasts.is_some_and(|lasts| lasts >= RESTART_GRACE_PERIOD);
         if is_lost && told.as_ref() == Some(&pods) {
             // A reconcile has since reached a quorum: a terminating member may still be running.
             return cluster;
         }
         if is_lost || report::lists_stopped_members(&identity, &status, &pods) {
-            if write(context, &seen, &identity, pods.clone(), is_lost, patience).await {
+            if write_stopped_status(context, &seen, &identity, pods.clone(), is_lost, patience)
+                .await
+            {
                 told = is_lost.then_some(pods);
-                (pause, patience) = (AT_ONCE, PATIENCE);
+                (pause, patience) = (CHECK_DELAY, INITIAL_REQUEST_TIMEOUT);
             } else {
-                patience = ANSWER_WITHIN.min(patience * 2);
+                patience = REQUEST_TIMEOUT.min(patience * 2);
                 pause = patience / 4;
             }
             continue;
         }
         match lasts {
-            Some(lasts) => pause = BACK_WITHIN.saturating_sub(lasts),
+            Some(lasts) => pause = RESTART_GRACE_PERIOD.saturating_sub(lasts),
             None => return cluster,
         }
     }
@@ -110,41 +115,45 @@ async fn look(context: &Context, cluster: ObjectRef<EtcdCluster>) -> ObjectRef<E
 
 /// Whether members are expected to run. They are stopped on purpose for size 0, for deletion and during an in-place
 /// restore.
-fn is_wanted(context: &Context, cluster: &EtcdCluster, identity: &Identity) -> bool {
-    let set = context.stores.live(identity).stateful_set;
+fn should_members_run(
+    context: &ReconcileContext,
+    cluster: &EtcdCluster,
+    identity: &ClusterIdentity,
+) -> bool {
+    let set = context.stores.live_objects(identity).stateful_set;
     let replicas = set.and_then(|set| set.spec?.replicas);
     cluster.spec.size != 0 && cluster.metadata.deletion_timestamp.is_none() && replicas != Some(0)
 }
 
 /// Writes a status that reflects the stopped members, and returns whether it did. Reads the pods from the API server,
 /// and falls back to `cached` after `patience`.
-async fn write(
-    context: &Context,
+async fn write_stopped_status(
+    context: &ReconcileContext,
     seen: &EtcdCluster,
-    identity: &Identity,
+    identity: &ClusterIdentity,
     cached: BTreeMap<u32, PodView>,
     is_lost: bool,
     patience: Duration,
 ) -> bool {
-    let live = timeout(patience, live_pods(&context.backend.kube, identity)).await;
+    let live = timeout(patience, list_live_pods(&context.backend.kube, identity)).await;
     let pods = live.ok().and_then(Result::ok).unwrap_or(cached);
     let (before, now) = (seen.status.clone().unwrap_or_default(), context.backend.clock.now());
-    let status = if is_lost && report::lacks_majority(identity, &before, &pods) {
-        report::without_majority(identity, &before, &pods, now)
+    let status = if is_lost && report::has_unreported_quorum_loss(identity, &before, &pods) {
+        report::quorum_lost_status(identity, &before, &pods, now)
     } else if report::lists_stopped_members(identity, &before, &pods) {
         report::mark_stopped_members(identity, &before, &pods, now)
     } else {
         return false;
     };
-    let (status, version) = (as_known(context, status), seen.resource_version());
-    let written = put_status_over(context, seen, &status, version);
+    let (status, version) = (fit_to_installed_crd(context, status), seen.resource_version());
+    let written = put_status_at_version(context, seen, &status, version);
     if !matches!(timeout(patience, written).await, Ok(Ok(()))) {
         return false;
     }
-    context.memory.told_meanwhile(seen, status.clone());
+    context.memory.record_concurrent_status(seen, status.clone());
     let changes = report::transitions(&before, &status);
     // A blocked event must not delay reporting the next change.
-    let announced = announce::changes(context, seen, identity, &changes);
-    let _ = timeout(ANNOUNCED_WITHIN, announced).await;
+    let announced = announce::report_transitions(context, seen, identity, &changes);
+    let _ = timeout(EVENT_TIMEOUT, announced).await;
     true
 }

@@ -13,51 +13,54 @@ use super::ReconcileFailed;
 use crate::{
     api::{EtcdCluster, MemberStatus, PeerConnections},
     backend::Backend,
-    identity::{DRILL_ANNOTATION, Identity},
+    identity::{ClusterIdentity, DRILL_ANNOTATION},
     observe::{
-        Backups, DrillCluster, LiveObjects, Objects, Observed, Others, Restores, Stores,
-        find_homes, foreign_pods, foreign_pods_named, forget_deleted_volumes, receiving, refusal,
-        strangers, with_unseen,
+        BackupsView, ClusterObjects, DrillCluster, ExternalMembers, LiveObjects, Observed,
+        RestoreResolver, Stores, admission_rejection, fetch_uncached_objects, find_unowned_objects,
+        find_unowned_pods, find_unowned_pods_named, forget_deleted_volumes,
+        members_receiving_snapshot, observe_volume_topology,
     },
-    plan::LEARNER_DEADLINE,
-    resources::{agent_pod::restore_pod_name, data_of::DataOf, seed_pod::seed_pod_name},
+    plan::LEARNER_TIMEOUT,
+    resources::{agent_pod::restore_pod_name, data_of::MemberAnnotation, seed_pod::seed_pod_name},
     tls::Certificates,
-    validate::{Desired, Facts, Followed, MemberSetup, desired, identity},
+    validate::{
+        Desired, DesiredStateInputs, LastValidSpec, MemberSetup, cluster_identity, desired_state,
+    },
 };
 
 /// Time within which the StatefulSet controller creates a pod, unless a pod of that name is in the way.
-const PODS_MADE_WITHIN: SignedDuration = SignedDuration::from_secs(10);
+const POD_CREATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
 /// Returns the cluster's desired state, and the current objects from which it was derived.
 ///
 /// # Errors
 ///
 /// Fails if the spec is invalid, or if an uncached object cannot be read.
-pub(crate) async fn wanted(
+pub(crate) async fn load_desired_state(
     kube: &kube::Client,
     stores: &Stores,
-    followed: &Followed<'_>,
+    followed: &LastValidSpec<'_>,
     setup: &MemberSetup,
     certificates: Option<&Certificates>,
-) -> Result<(Desired, Objects), ReconcileFailed> {
+) -> Result<(Desired, ClusterObjects), ReconcileFailed> {
     let cluster = &*followed.cluster;
-    let identity = identity(cluster, &setup.domain)?;
-    let objects = stores.objects(&identity, cluster);
-    let live = with_unseen(&objects.live, cluster, &identity, kube).await;
+    let identity = cluster_identity(cluster, &setup.domain)?;
+    let objects = stores.cluster_objects(&identity, cluster);
+    let live = fetch_uncached_objects(&objects.live, cluster, &identity, kube).await;
     let live = live.map_err(ReconcileFailed::Objects)?;
-    let users = stores.users_of(&identity);
-    let facts = Facts {
+    let users = stores.etcd_users(&identity);
+    let facts = DesiredStateInputs {
         setup,
         live: &live,
         pods: &objects.observed.pods,
         users: users.as_deref(),
         certificates,
     };
-    Ok((desired(followed, &facts)?, objects))
+    Ok((desired_state(followed, &facts)?, objects))
 }
 
 /// Observes the parts of a cluster's Kubernetes state that the caches do not show.
-pub(crate) struct Surroundings<'a> {
+pub(crate) struct KubernetesObserver<'a> {
     pub(crate) backend: &'a Backend,
     pub(crate) stores: &'a Stores,
     /// Cache of EtcdClusters, used to find this cluster's drill cluster.
@@ -70,56 +73,61 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) is_ours: &'a (dyn Fn(&str) -> bool + Sync),
 }
 
-impl Surroundings<'_> {
+impl KubernetesObserver<'_> {
     /// Adds the state that the caches do not show to `objects`. Returns whether pods are missing although nothing
     /// prevents their creation.
-    pub(crate) async fn look(&self, objects: &mut Objects) -> kube::Result<bool> {
+    pub(crate) async fn observe_uncached(
+        &self,
+        objects: &mut ClusterObjects,
+    ) -> kube::Result<bool> {
         let (kube, identity) = (&self.backend.kube, &self.desired.identity);
         let now = self.backend.clock.now();
-        let Objects { observed, live } = objects;
-        recall_members(identity, observed, self.desired.recovery_token.as_deref());
-        observed.backups = Backups::of(self.stores, self.cluster, self.desired, &observed.status);
-        let drill = ObjectRef::new(&identity.drill()).within(&identity.namespace);
+        let ClusterObjects { observed, live } = objects;
+        recover_members_from_claims(identity, observed, self.desired.recovery_token.as_deref());
+        observed.backups =
+            BackupsView::from_caches(self.stores, self.cluster, self.desired, &observed.status);
+        let drill = ObjectRef::new(&identity.drill_cluster_name()).within(&identity.namespace);
         let drill = self.clusters.get(&drill);
-        observed.drill = drill.and_then(|it| DrillCluster::of(&it, identity));
-        observed.others = Others::of(self.cluster, observed);
+        observed.drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));
+        observed.others = ExternalMembers::from_cluster(self.cluster, observed);
         observed.proves = self.cluster.annotations().get(DRILL_ANNOTATION).cloned();
-        observed.is_backed_up = self.stores.is_backed_up(identity);
+        observed.is_backed_up = self.stores.is_backup_running(identity);
         (observed.restore, observed.restore_request) =
-            self.restores().look_with_request(observed, now).await;
+            self.restore_observer().observe_with_request(observed, now).await;
         if observed.restore.is_none() {
             let name = restore_pod_name(identity);
             observed.unwanted_restore = self.stores.agent_pod(&name, identity);
         }
-        let follows = |it: &Backups| it.options.continuous.is_some();
+        let follows = |it: &BackupsView| it.options.continuous.is_some();
         if !observed.backups.as_ref().is_some_and(follows) {
-            observed.unwanted_follower = self.stores.follower(identity);
+            observed.unwanted_follower = self.stores.archiver_pod(identity);
         }
         // The cluster's other objects are not written during seeding, and checking each one takes a request.
         observed.strangers = match has_unrecorded_seeds(observed) {
             true => {
                 let missing = missing_seeds(identity, observed, now);
-                foreign_pods_named(kube, identity, missing).await.unwrap_or_default()
+                find_unowned_pods_named(kube, identity, missing).await.unwrap_or_default()
             }
-            false => strangers(kube, self.desired, live, self.is_ours).await?,
+            false => find_unowned_objects(kube, self.desired, live, self.is_ours).await?,
         };
         let missing = missing_pods(live, observed, now);
         if !missing.is_empty() {
-            let found = foreign_pods(kube, identity, &missing).await;
+            let found = find_unowned_pods(kube, identity, &missing).await;
             observed.strangers.extend(found.unwrap_or_default());
         }
-        let may_be_made =
-            observed.strangers.is_empty() && self.may_be_made(live, observed, &missing, now).await;
-        if gives_a_learner_up(observed, now) {
-            observed.receiving = receiving(observed, self.backend.etcd.as_ref()).await;
+        let may_be_made = observed.strangers.is_empty()
+            && self.can_create_missing_pods(live, observed, &missing, now).await;
+        if has_overdue_learner(observed, now) {
+            observed.receiving =
+                members_receiving_snapshot(observed, self.backend.etcd.as_ref()).await;
         }
-        find_homes(kube, observed).await;
+        observe_volume_topology(kube, observed).await;
         forget_deleted_volumes(kube, &mut observed.status.kept_volumes).await;
         Ok(may_be_made)
     }
 
-    fn restores(&self) -> Restores<'_> {
-        Restores {
+    fn restore_observer(&self) -> RestoreResolver<'_> {
+        RestoreResolver {
             kube: &self.backend.kube,
             stores: self.stores,
             cluster: self.cluster,
@@ -130,7 +138,7 @@ impl Surroundings<'_> {
 
     /// Whether the API server would admit a pod that has been missing for a while. Checks only one pod, because they
     /// share a template.
-    async fn may_be_made(
+    async fn can_create_missing_pods(
         &self,
         live: &LiveObjects,
         observed: &mut Observed,
@@ -145,14 +153,15 @@ impl Surroundings<'_> {
                 let since = member.last_seen.as_ref().or(member.learner_since.as_ref());
                 since.map(|since| now.duration_since(since.0))
             });
-            since.is_some_and(|since| since < PODS_MADE_WITHIN)
+            since.is_some_and(|since| since < POD_CREATION_TIMEOUT)
         };
         let mut lasting = missing.iter().filter(|it| !is_new(it));
         let (Some(ordinal), Some(set)) = (lasting.next().copied(), &live.stateful_set) else {
             return false;
         };
         let has_claim = observed.claims.contains_key(&ordinal);
-        let refusal = refusal(&self.backend.kube, identity, set, ordinal, has_claim).await;
+        let refusal =
+            admission_rejection(&self.backend.kube, identity, set, ordinal, has_claim).await;
         let may_be_made = refusal.is_none();
         observed.refused_pods.extend(refusal.map(|answer| (ordinal, answer.message)));
         may_be_made
@@ -161,7 +170,11 @@ impl Surroundings<'_> {
 
 /// Rebuilds the member list from the PVCs when they have data but the status has no cluster ID. A recovery approval in
 /// the manifest is then void, because it was for an earlier outage.
-fn recall_members(identity: &Identity, observed: &mut Observed, approved: Option<&str>) {
+fn recover_members_from_claims(
+    identity: &ClusterIdentity,
+    observed: &mut Observed,
+    approved: Option<&str>,
+) {
     let is_new = observed.status.cluster_id.is_none() && observed.config.is_none();
     if !is_new || !observed.left.is_empty() {
         return;
@@ -169,7 +182,7 @@ fn recall_members(identity: &Identity, observed: &mut Observed, approved: Option
     let claims = observed.claims.iter().filter(|(_, claim)| !claim.terminating);
     let noted =
         claims.filter_map(|(ordinal, claim)| Some((ordinal, claim, claim.data_of.as_ref()?)));
-    for (ordinal, claim, DataOf { cluster, member, version, over_tls, .. }) in noted {
+    for (ordinal, claim, MemberAnnotation { cluster, member, version, over_tls, .. }) in noted {
         // Ignore PVCs with the data of a different etcd cluster.
         if observed.status.cluster_id.get_or_insert_with(|| cluster.clone()) == cluster {
             observed.status.members.push(MemberStatus {
@@ -197,7 +210,7 @@ fn recall_members(identity: &Identity, observed: &mut Observed, approved: Option
 /// Returns the ordinals of pods that are missing although the StatefulSet controller has had time to create them.
 fn missing_pods(live: &LiveObjects, observed: &Observed, now: Timestamp) -> Vec<u32> {
     let created = live.stateful_set.as_ref().and_then(ResourceExt::creation_timestamp);
-    let had_time = created.is_some_and(|it| now.duration_since(it.0) >= PODS_MADE_WITHIN);
+    let had_time = created.is_some_and(|it| now.duration_since(it.0) >= POD_CREATION_TIMEOUT);
     let wanted = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
     let missing = (0..wanted).filter(|it| had_time && !observed.pods.contains_key(it));
     missing.collect()
@@ -212,19 +225,20 @@ fn has_unrecorded_seeds(observed: &Observed) -> bool {
 }
 
 /// Returns the names of seed pods that are missing although the operator has had time to create them.
-fn missing_seeds(identity: &Identity, observed: &Observed, now: Timestamp) -> Vec<String> {
+fn missing_seeds(identity: &ClusterIdentity, observed: &Observed, now: Timestamp) -> Vec<String> {
     let missing = observed.claims.iter().filter(|(ordinal, claim)| {
-        let had_time = claim.created.is_some_and(|it| now.duration_since(it) >= PODS_MADE_WITHIN);
+        let had_time =
+            claim.created.is_some_and(|it| now.duration_since(it) >= POD_CREATION_TIMEOUT);
         had_time && !observed.seeds.contains_key(ordinal)
     });
     missing.map(|(ordinal, _)| seed_pod_name(identity, *ordinal)).collect()
 }
 
 /// Whether a learner has passed its deadline, so that it is removed unless it is making progress.
-fn gives_a_learner_up(observed: &Observed, now: Timestamp) -> bool {
+fn has_overdue_learner(observed: &Observed, now: Timestamp) -> bool {
     let mut members = observed.status.members.iter();
     members.any(|member| {
         let since = member.learner_since.as_ref();
-        since.is_some_and(|since| now.duration_since(since.0) >= LEARNER_DEADLINE)
+        since.is_some_and(|since| now.duration_since(since.0) >= LEARNER_TIMEOUT)
     })
 }

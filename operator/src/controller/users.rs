@@ -16,23 +16,23 @@ use serde_json::json;
 use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
-use super::{Context, ReconcileFailed, progress::Reconcile};
+use super::{ReconcileContext, ReconcileFailed, progress::ReconcileRound};
 use crate::{
     api::{EtcdCluster, EtcdUser, EtcdUserStatus, READY, TlsMode},
-    causes::{chain, refusal_of},
+    causes::{error_chain, permanent_rejection},
     desired::Desired,
     etcd::{AccessChange, CallFailed, MemberClient, Permissions},
     execute::write_status,
-    memory::UsersLook,
+    memory::UserSyncOutcome,
     observe::Observed,
     report,
-    resources::tls::user_secret,
-    users::{self, Found},
+    resources::tls::user_secret_name,
+    users::{self, AuthState},
     version::EtcdVersion,
 };
 
 /// Interval between checks for EtcdUsers whose cluster does not exist.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
+const ORPHAN_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The content of an EtcdUser's `Ready` condition.
 struct UserCondition {
@@ -42,122 +42,129 @@ struct UserCondition {
 }
 
 impl UserCondition {
-    fn not_yet(reason: &'static str, message: impl Into<String>) -> Self {
+    fn not_ready(reason: &'static str, message: impl Into<String>) -> Self {
         Self { ready: false, reason, message: message.into() }
     }
 }
 
-impl Reconcile<'_> {
+impl ReconcileRound<'_> {
     /// Synchronizes etcd's users and roles with the cluster's EtcdUsers. Returns `false` while restarting a member
     /// would lock clients out, because auth is still enabled.
-    pub(super) async fn look_after_users(
+    pub(super) async fn reconcile_users(
         &self,
         observed: &Observed,
     ) -> Result<bool, ReconcileFailed> {
         let desired = self.desired;
         let serves_tls = observed.pods.values().any(|pod| pod.tls.is_some());
-        let users = self.context.stores.users_of(&desired.identity);
+        let users = self.context.stores.etcd_users(&desired.identity);
         let Some(users) = users.filter(|users| !users.is_empty() || serves_tls) else {
             return Ok(true);
         };
         if desired.deleting {
             return Ok(true);
         }
-        let (asks, all_ask) =
-            (desired.asks_for_certificates(), all_ask_for_certificates(desired, observed));
+        let (asks, all_ask) = (
+            desired.requires_client_certificates(),
+            all_require_client_certificates(desired, observed),
+        );
         let mut picture = DefaultHasher::new();
         let versions = users.iter().map(|it| (it.uid(), it.metadata.generation));
         versions.collect::<Vec<_>>().hash(&mut picture);
         let Some(cluster_id) = observed.status.cluster_id.as_ref() else {
-            return self.tell_all(&users, &unavailable()).await.map(|()| true);
+            return self.write_user_statuses(&users, &unavailable_condition()).await.map(|()| true);
         };
-        let earliest = earliest(observed);
+        let earliest = oldest_member_version(observed);
         (asks, all_ask, cluster_id, &self.certificates.users_without, earliest).hash(&mut picture);
         let (picture, memory) = (picture.finish(), &self.context.memory);
-        if memory.knows_users(self.cluster, picture) {
+        if memory.is_user_sync_current(self.cluster, picture) {
             return Ok(true);
         }
         if !asks && !users.is_empty() {
             let why = "the cluster must require client certificates: set spec.tls of the EtcdCluster, \
                  with mode Required";
-            let told = UserCondition::not_yet("ClientCertificatesRequired", why);
-            self.tell_all(&users, &told).await?;
-            memory.know_users(self.cluster, picture, UsersLook::Settled);
+            let told = UserCondition::not_ready("ClientCertificatesRequired", why);
+            self.write_user_statuses(&users, &told).await?;
+            memory.record_user_sync(self.cluster, picture, UserSyncOutcome::Settled);
             return Ok(true);
         }
         if observed.membership.members().is_none() {
-            return self.tell_all(&users, &unavailable()).await.map(|()| true);
+            return self.write_user_statuses(&users, &unavailable_condition()).await.map(|()| true);
         }
-        let look = match self.tell_etcd(&users, observed, all_ask).await? {
+        let look = match self.sync_etcd_users(&users, observed, all_ask).await? {
             Ok(look) => look,
             Err(why) => {
                 let cluster = &desired.identity.name;
                 debug!(cluster, why, "failed to reconcile users, retrying");
-                UsersLook::Unsettled
+                UserSyncOutcome::Unsettled
             }
         };
-        let may_go_on = asks || look != UsersLook::Unsettled;
+        let may_go_on = asks || look != UserSyncOutcome::Unsettled;
         if may_go_on {
-            memory.know_users(self.cluster, picture, look);
+            memory.record_user_sync(self.cluster, picture, look);
         }
         Ok(may_go_on)
     }
 
     /// Reports `ClusterPaused` on each EtcdUser that was created or changed during the pause.
-    pub(super) async fn tell_users_of_the_pause(&self) -> Result<(), ReconcileFailed> {
-        let users = self.context.stores.users_of(&self.desired.identity).unwrap_or_default();
+    pub(super) async fn report_pause_to_users(&self) -> Result<(), ReconcileFailed> {
+        let users = self.context.stores.etcd_users(&self.desired.identity).unwrap_or_default();
         let is_news = |user: &&Arc<EtcdUser>| {
             let known = user.status.as_ref().and_then(|it| it.observed_generation);
             known != user.metadata.generation
         };
-        let told = UserCondition::not_yet("ClusterPaused", "the cluster is paused");
+        let told = UserCondition::not_ready("ClusterPaused", "the cluster is paused");
         for user in users.iter().filter(is_news) {
-            tell(self.context, user, &told).await?;
+            write_user_status(self.context, user, &told).await?;
         }
         Ok(())
     }
 
     /// Returns a user's `Ready` condition. `is_taken` means that etcd has a user of that name that the operator did not
     /// create.
-    fn condition(&self, user: &EtcdUser, is_taken: bool, observed: &Observed) -> UserCondition {
+    fn user_condition(
+        &self,
+        user: &EtcdUser,
+        is_taken: bool,
+        observed: &Observed,
+    ) -> UserCondition {
         let name = user.name_any();
         if is_taken {
             let why = format!(
                 "etcd already has a user {name} that the operator did not create: delete it \
                  with `etcdctl user delete {name}`, or choose another name"
             );
-            UserCondition::not_yet("NameTaken", why)
+            UserCondition::not_ready("NameTaken", why)
         } else if !user.spec.refused.is_empty() {
-            UserCondition::not_yet("InvalidSpec", user.spec.refused.join("; "))
+            UserCondition::not_ready("InvalidSpec", user.spec.refused.join("; "))
         } else if let Some(why) = self.certificates.users_without.get(&name) {
-            UserCondition::not_yet("NoCertificate", why.clone())
+            UserCondition::not_ready("NoCertificate", why.clone())
         } else {
-            let mut words = vec![users::in_words(&user.spec)];
-            words.extend(users::caveats(&user.spec, earliest(observed)));
+            let mut words = vec![users::describe_permissions(&user.spec)];
+            words.extend(users::user_warnings(&user.spec, oldest_member_version(observed)));
             UserCondition { ready: true, reason: "UpToDate", message: words.join("; ") }
         }
     }
 
     /// Compares etcd's users with the EtcdUsers and applies the difference. The inner error is transient.
-    async fn tell_etcd(
+    async fn sync_etcd_users(
         &self,
         users: &[Arc<EtcdUser>],
         observed: &Observed,
         all_ask: bool,
-    ) -> Result<Result<UsersLook, String>, ReconcileFailed> {
-        let voters = observed.answering_voters();
+    ) -> Result<Result<UserSyncOutcome, String>, ReconcileFailed> {
+        let voters = observed.responding_voters();
         let Some((pod, _)) = voters.first() else {
             return Ok(Err("no voter responds".to_owned()));
         };
         let dial = self.context.backend.etcd.as_ref();
-        let member = match self.connections.to(dial, pod).await {
+        let member = match self.connections.connect_to_pod(dial, pod).await {
             Ok(member) => member,
             Err(why) => return Ok(Err(why)),
         };
-        let mut wanted = users::wanted(users.iter().map(AsRef::as_ref));
-        let found = match read(&member, &wanted).await {
+        let mut wanted = users::desired_permissions(users.iter().map(AsRef::as_ref));
+        let found = match read_auth_state(&member, &wanted).await {
             Ok(found) => found,
-            Err(failed) => return Ok(Err(chain(&failed))),
+            Err(failed) => return Ok(Err(error_chain(&failed))),
         };
         for user in users.iter().filter(|user| !user.spec.refused.is_empty()) {
             // A user whose spec is invalid keeps its current permissions.
@@ -169,46 +176,47 @@ impl Reconcile<'_> {
         }
         if !found.enabled && !wanted.is_empty() && !all_ask {
             let why = "members are still being restarted to require client certificates";
-            self.tell_all(users, &UserCondition::not_yet("MembersRestarting", why)).await?;
-            return Ok(Ok(UsersLook::Unsettled));
+            self.write_user_statuses(users, &UserCondition::not_ready("MembersRestarting", why))
+                .await?;
+            return Ok(Ok(UserSyncOutcome::Unsettled));
         }
         if !found.enabled && !wanted.is_empty() && !observed.others.urls.is_empty() {
             let why = "cannot enable etcd authentication while the cluster has external members: \
                  their clients have no certificates";
-            self.tell_all(users, &UserCondition::not_yet("OtherMembers", why)).await?;
-            return Ok(Ok(UsersLook::Unsettled));
+            self.write_user_statuses(users, &UserCondition::not_ready("OtherMembers", why)).await?;
+            return Ok(Ok(UserSyncOutcome::Unsettled));
         }
         for user in found.roles.keys().filter(|user| !wanted.contains_key(*user)) {
-            if self.is_there(user).await? {
+            if self.has_live_user(user).await? {
                 return Ok(Err(format!("the cache does not show EtcdUser {user} yet")));
             }
         }
-        let mut next = users::changes(&wanted, &found);
-        if !self.desired.asks_for_certificates() && users::is_ours(&found) {
+        let mut next = users::plan_auth_changes(&wanted, &found);
+        if !self.desired.requires_client_certificates() && users::is_enabled_by_operator(&found) {
             next.changes.push(AccessChange::Disable);
         }
         if !observed.others.urls.is_empty() {
             // External members may belong to another EtcdCluster with its own EtcdUsers, so never revoke access or
             // enable auth.
-            next.changes.retain(|it| !it.takes_access() && *it != AccessChange::Enable);
+            next.changes.retain(|it| !it.removes_access() && *it != AccessChange::Enable);
         }
         for change in &next.changes {
             self.context.lease.check()?;
             if let Err(failed) = member.change_access(change).await {
-                return Ok(Err(format!("failed to {change}: {}", chain(&failed))));
+                return Ok(Err(format!("failed to {change}: {}", error_chain(&failed))));
             }
             let cluster = &self.desired.identity.name;
             info!(cluster, %change, "changed etcd's users");
         }
         for user in users {
-            let told = self.condition(user, next.taken.contains(&user.name_any()), observed);
-            tell(self.context, user, &told).await?;
+            let told = self.user_condition(user, next.taken.contains(&user.name_any()), observed);
+            write_user_status(self.context, user, &told).await?;
         }
-        Ok(Ok(if users.is_empty() { UsersLook::Nobody } else { UsersLook::Settled }))
+        Ok(Ok(if users.is_empty() { UserSyncOutcome::Nobody } else { UserSyncOutcome::Settled }))
     }
 
     /// Whether the API server has an EtcdUser of this name for this cluster, which the cache may not show yet.
-    async fn is_there(&self, user: &str) -> Result<bool, ReconcileFailed> {
+    async fn has_live_user(&self, user: &str) -> Result<bool, ReconcileFailed> {
         let identity = &self.desired.identity;
         let users: Api<EtcdUser> =
             Api::namespaced(self.context.backend.kube.clone(), &identity.namespace);
@@ -218,43 +226,43 @@ impl Reconcile<'_> {
         }))
     }
 
-    async fn tell_all(
+    async fn write_user_statuses(
         &self,
         users: &[Arc<EtcdUser>],
         told: &UserCondition,
     ) -> Result<(), ReconcileFailed> {
         for user in users {
-            tell(self.context, user, told).await?;
+            write_user_status(self.context, user, told).await?;
         }
         Ok(())
     }
 }
 
 /// Returns the oldest etcd version that any member runs.
-fn earliest(observed: &Observed) -> Option<EtcdVersion> {
+fn oldest_member_version(observed: &Observed) -> Option<EtcdVersion> {
     let reports = observed.reports.values().flatten();
     reports.filter_map(|it| it.version.parse().ok()).min()
 }
 
-fn unavailable() -> UserCondition {
-    UserCondition::not_yet("ClusterUnavailable", "the cluster is not available yet")
+fn unavailable_condition() -> UserCondition {
+    UserCondition::not_ready("ClusterUnavailable", "the cluster is not available yet")
 }
 
 /// Whether every member runs with a configuration that authenticates clients by certificate.
-fn all_ask_for_certificates(desired: &Desired, observed: &Observed) -> bool {
+fn all_require_client_certificates(desired: &Desired, observed: &Observed) -> bool {
     let asks = |tls: Option<TlsMode>, template: Option<&String>| {
         tls == Some(TlsMode::Required) && template == Some(&desired.template_hash)
     };
     let mut pods = observed.pods.values();
-    desired.asks_for_certificates() && pods.all(|pod| asks(pod.tls, pod.template.as_ref()))
+    desired.requires_client_certificates() && pods.all(|pod| asks(pod.tls, pod.template.as_ref()))
 }
 
 /// Reads etcd's auth state for the desired users and for any other users that an operator created.
-async fn read(
+async fn read_auth_state(
     member: &MemberClient,
     wanted: &BTreeMap<String, Permissions>,
-) -> Result<Found, CallFailed> {
-    let mut found = Found { enabled: member.authentication_is_on().await?, ..Found::default() };
+) -> Result<AuthState, CallFailed> {
+    let mut found = AuthState { enabled: member.is_auth_enabled().await?, ..AuthState::default() };
     if !found.enabled && wanted.is_empty() {
         // With auth disabled, leftover users and roles have no effect.
         return Ok(found);
@@ -266,8 +274,8 @@ async fn read(
         }
     }
     for user in member.users().await? {
-        if users::concerns(&user, wanted, &found) {
-            let roles = member.roles_of(&user).await?;
+        if users::is_relevant_user(&user, wanted, &found) {
+            let roles = member.user_roles(&user).await?;
             found.users.insert(user, roles);
         }
     }
@@ -275,13 +283,13 @@ async fn read(
 }
 
 /// Writes an EtcdUser's status if it has changed.
-async fn tell(
-    context: &Context,
+async fn write_user_status(
+    context: &ReconcileContext,
     user: &EtcdUser,
     told: &UserCondition,
 ) -> Result<(), ReconcileFailed> {
     let before = user.status.clone().unwrap_or_default();
-    let status = status(user, &before, told, context.backend.clock.now());
+    let status = user_status(user, &before, told, context.backend.clock.now());
     if status == before {
         return Ok(());
     }
@@ -292,8 +300,8 @@ async fn tell(
         // The newer version triggers another reconcile.
         Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(()),
         // Nothing else depends on this status, so only log the failure.
-        Err(error) if refusal_of(&error).is_some() => {
-            let error = chain(&error);
+        Err(error) if permanent_rejection(&error).is_some() => {
+            let error = error_chain(&error);
             warn!(namespace, user = name, error, "failed to write the status of an EtcdUser");
             Ok(())
         }
@@ -301,21 +309,21 @@ async fn tell(
     }
 }
 
-fn status(
+fn user_status(
     user: &EtcdUser,
     before: &EtcdUserStatus,
     told: &UserCondition,
     now: jiff::Timestamp,
 ) -> EtcdUserStatus {
     let generation = user.metadata.generation;
-    let ready = report::truth(READY, told.ready, told.reason, told.message.clone());
+    let ready = report::new_condition(READY, told.ready, told.reason, told.message.clone());
     let mut status = EtcdUserStatus {
         observed_generation: generation,
-        conditions: report::stamp(&before.conditions, vec![ready], generation, now),
+        conditions: report::set_transition_times(&before.conditions, vec![ready], generation, now),
         ..before.clone()
     };
     if told.ready {
-        status.secret_name = Some(user_secret(user));
+        status.secret_name = Some(user_secret_name(user));
         status.cluster = Some(user.spec.cluster_ref.name.clone());
     }
     status
@@ -323,22 +331,25 @@ fn status(
 
 /// Reports `ClusterNotFound` on EtcdUsers whose cluster does not exist. Each cluster's reconcile handles all other
 /// users.
-pub(super) async fn tell_orphans(context: Arc<Context>) {
+pub(super) async fn report_orphaned_users(context: Arc<ReconcileContext>) {
     loop {
         let changed = context.stores.changed.notified();
         for user in context.stores.users.state() {
-            if let Err(failed) = tell_if_orphan(&context, &user).await {
+            if let Err(failed) = report_if_orphaned(&context, &user).await {
                 let (namespace, user) = (user.namespace(), user.name_any());
-                let error = chain(&failed);
+                let error = error_chain(&failed);
                 warn!(namespace, user, error, "failed to reconcile an EtcdUser, retrying");
             }
         }
         // Creating or deleting a cluster does not notify `changed`, so also poll.
-        let _ = timeout(LOOK_EVERY, changed).await;
+        let _ = timeout(ORPHAN_CHECK_INTERVAL, changed).await;
     }
 }
 
-async fn tell_if_orphan(context: &Context, user: &EtcdUser) -> Result<(), ReconcileFailed> {
+async fn report_if_orphaned(
+    context: &ReconcileContext,
+    user: &EtcdUser,
+) -> Result<(), ReconcileFailed> {
     let namespace = user.namespace().unwrap_or_default();
     let cluster = &user.spec.cluster_ref.name;
     let key = ObjectRef::<EtcdCluster>::new(cluster).within(&namespace);
@@ -346,7 +357,7 @@ async fn tell_if_orphan(context: &Context, user: &EtcdUser) -> Result<(), Reconc
         return Ok(());
     }
     let why = format!("there is no EtcdCluster {cluster} in the namespace");
-    let told = UserCondition::not_yet("ClusterNotFound", why);
+    let told = UserCondition::not_ready("ClusterNotFound", why);
     let before = user.status.clone().unwrap_or_default();
     if before.conditions.iter().any(|it| it.message == told.message) {
         return Ok(());
@@ -356,5 +367,5 @@ async fn tell_if_orphan(context: &Context, user: &EtcdUser) -> Result<(), Reconc
     if live.map_err(ReconcileFailed::User)?.is_some() {
         return Ok(());
     }
-    tell(context, user, &told).await
+    write_user_status(context, user, &told).await
 }

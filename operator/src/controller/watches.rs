@@ -42,16 +42,16 @@ use crate::{
 
 /// Label selector for the objects that the operator manages.
 pub(crate) const MANAGED_BY_SELECTOR: &str = "app.kubernetes.io/managed-by=etcd-operator";
-const INSTANCE: &str = "app.kubernetes.io/instance";
+const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
 /// The metadata of an object that changed. Its content is in the caches.
-pub(super) type Touched = PartialObjectMeta<EtcdCluster>;
+pub(super) type ChangedObject = PartialObjectMeta<EtcdCluster>;
 
 /// The watch streams and caches of the cluster controller. A watch starts when its stream is polled.
 pub(super) struct Watches {
     pub(super) clusters: BoxStream<'static, Result<EtcdCluster, watcher::Error>>,
     pub(super) cluster_store: Store<EtcdCluster>,
-    pub(super) owned: Vec<BoxStream<'static, Result<Touched, watcher::Error>>>,
+    pub(super) owned: Vec<BoxStream<'static, Result<ChangedObject, watcher::Error>>>,
     pub(super) stores: Stores,
     /// Clusters whose pods have changed.
     pub(super) touched: UnboundedReceiver<ObjectRef<EtcdCluster>>,
@@ -67,56 +67,63 @@ pub(super) struct BackupWatches {
 }
 
 /// Creates the watches for EtcdBackups and their pods, and feeds every backup event to `latest`.
-pub(super) fn backups(client: &Client, options: &Options, latest: &LatestBackups) -> BackupWatches {
+pub(super) fn watch_backups(
+    client: &Client,
+    options: &Options,
+    latest: &LatestBackups,
+) -> BackupWatches {
     let (store, writer) = reflector::store();
     let hears = latest.clone();
-    let guarded = api::<DeserializeGuard<EtcdBackup>>(client, options);
-    let backups = watcher::watcher(guarded, in_pages())
-        .try_filter_map(async |event| Ok(readable(event)))
-        .inspect_ok(move |event| hears.hear(event))
-        .backoff(Again::default())
+    let guarded = scoped_api::<DeserializeGuard<EtcdBackup>>(client, options);
+    let backups = watcher::watcher(guarded, paged_watcher_config())
+        .try_filter_map(async |event| Ok(skip_unreadable(event)))
+        .inspect_ok(move |event| hears.apply_event(event))
+        .backoff(WatchBackoff::default())
         .modify(move |backup| {
             backup.managed_fields_mut().clear();
-            only_what_is_left_to_do(backup);
+            trim_finished_backup(backup);
         })
         .reflect(writer)
         .applied_objects();
     let (pod_store, writer) = reflector::store();
-    latest.look_at(pod_store.clone());
-    let pods = watcher::watcher(api::<Pod>(client, options), in_pages().labels(BACKUP_LABEL))
-        .backoff(Again::default())
-        .modify(|pod| {
-            pod.managed_fields_mut().clear();
-            only_node_and_image(pod);
-        })
-        .reflect(writer)
-        .touched_objects();
+    latest.set_pod_cache(pod_store.clone());
+    let pods = watcher::watcher(
+        scoped_api::<Pod>(client, options),
+        paged_watcher_config().labels(BACKUP_LABEL),
+    )
+    .backoff(WatchBackoff::default())
+    .modify(|pod| {
+        pod.managed_fields_mut().clear();
+        trim_pod_spec(pod);
+    })
+    .reflect(writer)
+    .touched_objects();
     BackupWatches {
-        backups: undisturbed(backups).boxed(),
+        backups: drop_watch_errors(backups).boxed(),
         store,
-        pods: undisturbed(pods).boxed(),
+        pods: drop_watch_errors(pods).boxed(),
         pod_store,
     }
 }
 
-pub(super) fn start(client: &Client, options: &Options) -> Watches {
+pub(super) fn watch_clusters(client: &Client, options: &Options) -> Watches {
     let (cluster_store, writer) = reflector::store();
-    let guarded = api::<DeserializeGuard<EtcdCluster>>(client, options);
-    let clusters = watcher::watcher(guarded, in_pages())
-        .try_filter_map(async |event| Ok(readable(event)))
-        .backoff(Again::default())
+    let guarded = scoped_api::<DeserializeGuard<EtcdCluster>>(client, options);
+    let clusters = watcher::watcher(guarded, paged_watcher_config())
+        .try_filter_map(async |event| Ok(skip_unreadable(event)))
+        .backoff(WatchBackoff::default())
         .modify(|cluster| cluster.managed_fields_mut().clear())
         .reflect(writer)
         .applied_objects()
         .predicate_filter(reconcile_trigger, PredicateConfig::default());
-    let clusters = undisturbed(clusters).boxed();
+    let clusters = drop_watch_errors(clusters).boxed();
     let mut owned = Vec::new();
     let changed = Arc::<Notify>::default();
-    let pods = watch(client, options, only_node_and_image, &mut owned);
+    let pods = watch_managed_kind(client, options, trim_pod_spec, &mut owned);
     let (touch, touched) = unbounded_channel();
-    let telling = |stream: BoxStream<'static, Result<Touched, watcher::Error>>| {
+    let telling = |stream: BoxStream<'static, Result<ChangedObject, watcher::Error>>| {
         let touch = touch.clone();
-        let tell = move |pod: &Result<Touched, watcher::Error>| {
+        let tell = move |pod: &Result<ChangedObject, watcher::Error>| {
             // The receiver lives as long as the watches.
             let cluster = pod.as_ref().ok().and_then(cluster_of);
             let _ = cluster.map(|cluster| touch.send(cluster));
@@ -126,13 +133,13 @@ pub(super) fn start(client: &Client, options: &Options) -> Watches {
     let mut owned = owned.into_iter().map(telling).collect();
     let stores = Stores {
         pods,
-        claims: watch(client, options, |_| (), &mut owned),
-        stateful_sets: watch(client, options, |_| (), &mut owned),
-        config_maps: watch(client, options, |_| (), &mut owned),
-        services: watch(client, options, |_| (), &mut owned),
-        budgets: watch(client, options, |_| (), &mut owned),
-        policies: watch(client, options, |_| (), &mut owned),
-        users: users(client, options, &mut owned),
+        claims: watch_managed_kind(client, options, |_| (), &mut owned),
+        stateful_sets: watch_managed_kind(client, options, |_| (), &mut owned),
+        config_maps: watch_managed_kind(client, options, |_| (), &mut owned),
+        services: watch_managed_kind(client, options, |_| (), &mut owned),
+        budgets: watch_managed_kind(client, options, |_| (), &mut owned),
+        policies: watch_managed_kind(client, options, |_| (), &mut owned),
+        users: watch_users(client, options, &mut owned),
         latest_backups: LatestBackups::default(),
         changed: Arc::clone(&changed),
     };
@@ -145,30 +152,30 @@ pub(super) fn start(client: &Client, options: &Options) -> Watches {
 }
 
 /// Creates the watch for EtcdUsers. It has no label selector, because users create these objects.
-fn users(
+fn watch_users(
     client: &Client,
     options: &Options,
-    streams: &mut Vec<BoxStream<'static, Result<Touched, watcher::Error>>>,
+    streams: &mut Vec<BoxStream<'static, Result<ChangedObject, watcher::Error>>>,
 ) -> Store<EtcdUser> {
     let (store, writer) = reflector::store();
-    let guarded = api::<DeserializeGuard<EtcdUser>>(client, options);
-    let stream = watcher::watcher(guarded, in_pages())
-        .try_filter_map(async |event| Ok(readable(event)))
-        .backoff(Again::default())
+    let guarded = scoped_api::<DeserializeGuard<EtcdUser>>(client, options);
+    let stream = watcher::watcher(guarded, paged_watcher_config())
+        .try_filter_map(async |event| Ok(skip_unreadable(event)))
+        .backoff(WatchBackoff::default())
         .modify(|user| {
             user.managed_fields_mut().clear();
-            stays_where_it_was(user);
+            fall_back_to_known_cluster(user);
         })
         .reflect(writer)
         .touched_objects();
-    let stream = undisturbed(stream).map_ok(|user| {
+    let stream = drop_watch_errors(stream).map_ok(|user| {
         // A user that moves to another cluster affects both clusters.
         let left = user.status.and_then(|status| status.cluster);
         let clusters = [Some(user.spec.cluster_ref.name), left];
         let touched = clusters.into_iter().flatten().map(move |cluster| {
             let mut metadata = user.metadata.clone();
-            metadata.labels = Some([(INSTANCE.to_owned(), cluster)].into());
-            Ok(touch(metadata))
+            metadata.labels = Some([(INSTANCE_LABEL.to_owned(), cluster)].into());
+            Ok(changed_object(metadata))
         });
         futures::stream::iter(touched)
     });
@@ -178,7 +185,7 @@ fn users(
 
 /// Reduces the cached status of a finished backup to its phase and attempts. Most backups are finished, so this saves
 /// memory.
-fn only_what_is_left_to_do(backup: &mut EtcdBackup) {
+fn trim_finished_backup(backup: &mut EtcdBackup) {
     let status = backup.status.as_mut();
     if let Some(status) = status.filter(|status| status.phase.is_final()) {
         *status = EtcdBackupStatus {
@@ -190,7 +197,7 @@ fn only_what_is_left_to_do(backup: &mut EtcdBackup) {
 }
 
 /// Falls back to the cluster in the status if `clusterRef` is invalid, so that the user keeps its access.
-fn stays_where_it_was(user: &mut EtcdUser) {
+fn fall_back_to_known_cluster(user: &mut EtcdUser) {
     let named = &mut user.spec.cluster_ref.name;
     if let Some(known) = user.status.as_ref().and_then(|it| it.cluster.as_ref())
         && named.is_empty()
@@ -201,7 +208,7 @@ fn stays_where_it_was(user: &mut EtcdUser) {
 
 /// Skips objects that fail to deserialize, as after an operator rollback, so that they do not hide the others. The
 /// cache keeps their last readable version.
-fn readable<K>(event: Event<DeserializeGuard<K>>) -> Option<Event<K>>
+fn skip_unreadable<K>(event: Event<DeserializeGuard<K>>) -> Option<Event<K>>
 where
     K: Resource<DynamicType = ()> + DeserializeOwned,
 {
@@ -225,14 +232,16 @@ where
         Event::InitApply(object) => Event::InitApply(read(object)?),
         // A deletion counts even if the object is unreadable.
         Event::Delete(DeserializeGuard(Ok(object))) => Event::Delete(object),
-        Event::Delete(DeserializeGuard(Err(unread))) => Event::Delete(bare(&unread.metadata)?),
+        Event::Delete(DeserializeGuard(Err(unread))) => {
+            Event::Delete(object_from_metadata(&unread.metadata)?)
+        }
         Event::Init => Event::Init,
         Event::InitDone => Event::InitDone,
     })
 }
 
 /// Builds an object from its metadata alone. This works because an empty spec always parses.
-fn bare<K>(metadata: &ObjectMeta) -> Option<K>
+fn object_from_metadata<K>(metadata: &ObjectMeta) -> Option<K>
 where
     K: Resource<DynamicType = ()> + DeserializeOwned,
 {
@@ -247,7 +256,7 @@ where
 
 /// Returns a watcher configuration with a small page size. Each page is in memory twice, raw and parsed, and listing
 /// all kinds at startup determines the operator's peak memory.
-fn in_pages() -> watcher::Config {
+fn paged_watcher_config() -> watcher::Config {
     watcher::Config::default().page_size(50)
 }
 
@@ -255,11 +264,11 @@ fn in_pages() -> watcher::Config {
 /// would otherwise trigger each other forever.
 fn reconcile_trigger(cluster: &EtcdCluster) -> Option<u64> {
     let mut hasher = DefaultHasher::new();
-    (SpecVersion::of(cluster), cluster.annotations()).hash(&mut hasher);
+    (SpecVersion::from_cluster(cluster), cluster.annotations()).hash(&mut hasher);
     Some(hasher.finish())
 }
 
-pub(super) fn api<K>(client: &Client, options: &Options) -> Api<K>
+pub(super) fn scoped_api<K>(client: &Client, options: &Options) -> Api<K>
 where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
 {
@@ -269,30 +278,30 @@ where
     }
 }
 
-fn watch<K>(
+fn watch_managed_kind<K>(
     client: &Client,
     options: &Options,
     strip: fn(&mut K),
-    streams: &mut Vec<BoxStream<'static, Result<Touched, watcher::Error>>>,
+    streams: &mut Vec<BoxStream<'static, Result<ChangedObject, watcher::Error>>>,
 ) -> Store<Packed<K>>
 where
     K: Namespaced + Send + Sync + 'static,
 {
     let (store, writer) = reflector::store();
     let packer = Packer::default();
-    let config = in_pages().labels(&format!("{MANAGED_BY_SELECTOR},!{BACKUP_LABEL}"));
-    let stream = watcher::watcher(api::<K>(client, options), config)
-        .backoff(Again::default())
+    let config = paged_watcher_config().labels(&format!("{MANAGED_BY_SELECTOR},!{BACKUP_LABEL}"));
+    let stream = watcher::watcher(scoped_api::<K>(client, options), config)
+        .backoff(WatchBackoff::default())
         .modify(move |object| {
             object.managed_fields_mut().clear();
             strip(object);
         })
-        .map_ok(move |event| packed(&packer, event));
-    streams.push(touched(reflector(writer, stream).touched_objects()));
+        .map_ok(move |event| pack_event(&packer, event));
+    streams.push(changed_object_stream(reflector(writer, stream).touched_objects()));
     store
 }
 
-fn packed<K>(packer: &Packer, event: watcher::Event<K>) -> watcher::Event<Packed<K>>
+fn pack_event<K>(packer: &Packer, event: watcher::Event<K>) -> watcher::Event<Packed<K>>
 where
     K: Resource<DynamicType = ()> + Serialize,
 {
@@ -306,7 +315,7 @@ where
 }
 
 /// Reduces a pod's spec to its node name and its containers' names and images. The template hash covers the rest.
-fn only_node_and_image(pod: &mut Pod) {
+fn trim_pod_spec(pod: &mut Pod) {
     let spec = pod.spec.take().unwrap_or_default();
     let containers = spec.containers.into_iter().map(|it| Container {
         name: it.name,
@@ -324,41 +333,43 @@ fn only_node_and_image(pod: &mut Pod) {
 ///
 /// `kube`'s default grows to 30 s, which would leave statuses stale for that long after the API server comes back.
 #[derive(Default)]
-struct Again(DefaultBackoff);
+struct WatchBackoff(DefaultBackoff);
 
 /// The maximum delay before a failed watch is restarted.
-const AGAIN_AFTER: Duration = Duration::from_secs(8);
+const MAX_WATCH_BACKOFF: Duration = Duration::from_secs(8);
 
-impl Iterator for Again {
+impl Iterator for WatchBackoff {
     type Item = Duration;
 
     fn next(&mut self) -> Option<Duration> {
-        self.0.next().map(|pause| pause.min(AGAIN_AFTER))
+        self.0.next().map(|pause| pause.min(MAX_WATCH_BACKOFF))
     }
 }
 
-impl Backoff for Again {
+impl Backoff for WatchBackoff {
     fn reset(&mut self) {
         self.0.reset();
     }
 }
 
-fn touched<K>(
+fn changed_object_stream<K>(
     stream: impl Stream<Item = Result<Packed<K>, watcher::Error>> + Send + 'static,
-) -> BoxStream<'static, Result<Touched, watcher::Error>>
+) -> BoxStream<'static, Result<ChangedObject, watcher::Error>>
 where
     K: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Send + Sync + 'static,
 {
-    undisturbed(stream).map_ok(|object| touch(object.read().meta().clone())).boxed()
+    drop_watch_errors(stream)
+        .map_ok(|object| changed_object(object.unpack_cached().meta().clone()))
+        .boxed()
 }
 
-fn touch(metadata: ObjectMeta) -> Touched {
+fn changed_object(metadata: ObjectMeta) -> ChangedObject {
     PartialObjectMeta { types: None, metadata, _phantom: std::marker::PhantomData }
 }
 
 /// Logs and drops a watch's errors. Each watch already backs off by itself; the controller would also delay all watches
 /// for every error, which adds up to minutes when the API server restarts.
-fn undisturbed<K: Send + 'static>(
+fn drop_watch_errors<K: Send + 'static>(
     stream: impl Stream<Item = Result<K, watcher::Error>> + Send + 'static,
 ) -> impl Stream<Item = Result<K, watcher::Error>> + Send + 'static {
     stream.filter_map(|event| {
@@ -369,9 +380,10 @@ fn undisturbed<K: Send + 'static>(
 
 /// Returns the cluster that an object belongs to. Uses labels, because PVCs and pods are not directly owned by the
 /// cluster.
-pub(super) fn cluster_of(object: &Touched) -> Option<ObjectRef<EtcdCluster>> {
+pub(super) fn cluster_of(object: &ChangedObject) -> Option<ObjectRef<EtcdCluster>> {
     // The log archiver pod has no instance label, so that no Service of the user selects it.
-    let cluster = object.labels().get(INSTANCE).or_else(|| object.labels().get(CLUSTER_LABEL))?;
+    let cluster =
+        object.labels().get(INSTANCE_LABEL).or_else(|| object.labels().get(CLUSTER_LABEL))?;
     Some(ObjectRef::new(cluster).within(&object.namespace()?))
 }
 
@@ -389,17 +401,17 @@ mod tests {
             });
             serde_json::from_value(cluster).expect("metadata")
         };
-        assert!(readable(Event::InitApply(event("Running"))).is_some());
-        assert!(readable(Event::InitApply(event("Dancing"))).is_none());
-        let gone = readable(Event::Delete(event("Dancing")));
+        assert!(skip_unreadable(Event::InitApply(event("Running"))).is_some());
+        assert!(skip_unreadable(Event::InitApply(event("Dancing"))).is_none());
+        let gone = skip_unreadable(Event::Delete(event("Dancing")));
         assert!(matches!(gone, Some(Event::Delete(it)) if it.name_any() == "demo"));
     }
 
     #[test]
-    fn a_watch_that_breaks_again_and_again_is_tried_every_eight_seconds() {
-        let pauses: Vec<Duration> = Again::default().take(12).collect();
+    fn watch_backoff_is_capped_at_eight_seconds() {
+        let pauses: Vec<Duration> = WatchBackoff::default().take(12).collect();
         assert!(pauses[0] < Duration::from_secs(2), "{pauses:?}");
-        assert!(pauses.iter().all(|pause| *pause <= AGAIN_AFTER));
-        assert_eq!(pauses.last(), Some(&AGAIN_AFTER));
+        assert!(pauses.iter().all(|pause| *pause <= MAX_WATCH_BACKOFF));
+        assert_eq!(pauses.last(), Some(&MAX_WATCH_BACKOFF));
     }
 }

@@ -9,29 +9,29 @@ use std::{
 
 use etcd_client::{PermissionType, RoleRevokePermissionOptions, UserAddOptions};
 
-use super::{CallFailed, MemberClient, QUORUM_DEADLINE, within};
+use super::{CallFailed, MemberClient, QUORUM_CALL_TIMEOUT, call_with_timeout};
 use crate::api::Access;
 
 /// An etcd key range `[first, end)`. An empty `end` means the single key `first`; a zero byte means all keys from
 /// `first` on.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Keys {
+pub struct KeyRange {
     /// The first key of the range, inclusive.
     pub first: Vec<u8>,
     /// The end of the range, exclusive.
     pub end: Vec<u8>,
 }
 
-impl Keys {
+impl KeyRange {
     /// Returns the range that contains only `key`.
     #[must_use]
-    pub fn one(key: &str) -> Self {
+    pub fn single_key(key: &str) -> Self {
         Self { first: key.into(), end: Vec::new() }
     }
 
     /// Returns the range of all keys with this prefix.
     #[must_use]
-    pub fn starting_with(prefix: &str) -> Self {
+    pub fn from_prefix(prefix: &str) -> Self {
         // Keys are never empty, and etcd rejects an empty range start.
         let first = if prefix.is_empty() { "\0" } else { prefix };
         let mut end = prefix.as_bytes().to_vec();
@@ -45,7 +45,7 @@ impl Keys {
 }
 
 /// The access that a role grants, by key range.
-pub type Permissions = BTreeMap<Keys, Access>;
+pub type Permissions = BTreeMap<KeyRange, Access>;
 
 /// A single change to etcd's users, roles or authentication setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,9 +55,9 @@ pub enum AccessChange {
     /// Deletes a role, which revokes it from all users.
     DeleteRole(String),
     /// Grants a role access to a key range, replacing any existing permission for the same range.
-    Grant(String, Keys, Access),
+    Grant(String, KeyRange, Access),
     /// Revokes a role's permission for a key range.
-    Revoke(String, Keys),
+    Revoke(String, KeyRange),
     /// Adds a user without a password.
     AddUser(String),
     /// Deletes a user.
@@ -72,7 +72,7 @@ pub enum AccessChange {
 
 impl AccessChange {
     /// Whether this change deletes a role or user, revokes a permission, or disables authentication.
-    pub(crate) fn takes_access(&self) -> bool {
+    pub(crate) fn removes_access(&self) -> bool {
         matches!(self, Self::DeleteRole(_) | Self::Revoke(..) | Self::DeleteUser(_) | Self::Disable)
     }
 }
@@ -94,10 +94,10 @@ impl fmt::Display for AccessChange {
 }
 
 /// User name and password for a login that is meant to fail. etcd rejects an empty name.
-const NOBODY: &str = "?";
+const PROBE_USER_NAME: &str = "?";
 
 /// Infers from a failed login whether authentication is enabled. Returns unrelated failures as errors.
-fn asks_for_logins(failed: CallFailed) -> Result<bool, CallFailed> {
+fn infer_auth_enabled(failed: CallFailed) -> Result<bool, CallFailed> {
     let CallFailed::Refused { message, .. } = &failed else {
         return Err(failed);
     };
@@ -116,12 +116,12 @@ impl MemberClient {
     ///
     /// # Errors
     /// See [`CallFailed`].
-    pub async fn authentication_is_on(&self) -> Result<bool, CallFailed> {
+    pub async fn is_auth_enabled(&self) -> Result<bool, CallFailed> {
         let mut client = self.client.auth_client();
-        let login = client.authenticate(NOBODY.to_owned(), NOBODY.to_owned());
-        match within(QUORUM_DEADLINE, login).await {
+        let login = client.authenticate(PROBE_USER_NAME.to_owned(), PROBE_USER_NAME.to_owned());
+        match call_with_timeout(QUORUM_CALL_TIMEOUT, login).await {
             Ok(_) => Ok(true),
-            Err(failed) => asks_for_logins(failed),
+            Err(failed) => infer_auth_enabled(failed),
         }
     }
 
@@ -131,7 +131,7 @@ impl MemberClient {
     /// See [`CallFailed`].
     pub async fn roles(&self) -> Result<Vec<String>, CallFailed> {
         let mut client = self.client.auth_client();
-        let listed = within(QUORUM_DEADLINE, client.role_list()).await?;
+        let listed = call_with_timeout(QUORUM_CALL_TIMEOUT, client.role_list()).await?;
         Ok(listed.roles().to_vec())
     }
 
@@ -141,10 +141,10 @@ impl MemberClient {
     /// See [`CallFailed`].
     pub async fn permissions(&self, role: &str) -> Result<Permissions, CallFailed> {
         let mut client = self.client.auth_client();
-        let found = within(QUORUM_DEADLINE, client.role_get(role)).await?;
+        let found = call_with_timeout(QUORUM_CALL_TIMEOUT, client.role_get(role)).await?;
         let found = found.permissions().into_iter().map(|permission| {
             let keys =
-                Keys { first: permission.key().to_vec(), end: permission.range_end().to_vec() };
+                KeyRange { first: permission.key().to_vec(), end: permission.range_end().to_vec() };
             let access = match PermissionType::try_from(permission.get_type()) {
                 Ok(PermissionType::Read) => Access::Read,
                 Ok(PermissionType::Write) => Access::Write,
@@ -161,7 +161,7 @@ impl MemberClient {
     /// See [`CallFailed`].
     pub async fn users(&self) -> Result<Vec<String>, CallFailed> {
         let mut client = self.client.auth_client();
-        let listed = within(QUORUM_DEADLINE, client.user_list()).await?;
+        let listed = call_with_timeout(QUORUM_CALL_TIMEOUT, client.user_list()).await?;
         Ok(listed.users().to_vec())
     }
 
@@ -169,9 +169,9 @@ impl MemberClient {
     ///
     /// # Errors
     /// See [`CallFailed`].
-    pub async fn roles_of(&self, user: &str) -> Result<BTreeSet<String>, CallFailed> {
+    pub async fn user_roles(&self, user: &str) -> Result<BTreeSet<String>, CallFailed> {
         let mut client = self.client.auth_client();
-        let found = within(QUORUM_DEADLINE, client.user_get(user)).await?;
+        let found = call_with_timeout(QUORUM_CALL_TIMEOUT, client.user_get(user)).await?;
         Ok(found.roles().iter().cloned().collect())
     }
 
@@ -182,11 +182,13 @@ impl MemberClient {
     /// See [`CallFailed`].
     pub async fn change_access(&self, change: &AccessChange) -> Result<(), CallFailed> {
         let mut client = self.client.auth_client();
-        let deadline = QUORUM_DEADLINE;
+        let deadline = QUORUM_CALL_TIMEOUT;
         match change {
-            AccessChange::AddRole(role) => within(deadline, client.role_add(role)).await.map(drop),
+            AccessChange::AddRole(role) => {
+                call_with_timeout(deadline, client.role_add(role)).await.map(drop)
+            }
             AccessChange::DeleteRole(role) => {
-                within(deadline, client.role_delete(role)).await.map(drop)
+                call_with_timeout(deadline, client.role_delete(role)).await.map(drop)
             }
             AccessChange::Grant(role, keys, access) => {
                 let kind = match access {
@@ -197,27 +199,31 @@ impl MemberClient {
                 let permission = etcd_client::Permission::new(kind, keys.first.clone())
                     .with_range_end(keys.end.clone());
                 let granted = client.role_grant_permission(role, permission);
-                within(deadline, granted).await.map(drop)
+                call_with_timeout(deadline, granted).await.map(drop)
             }
             AccessChange::Revoke(role, keys) => {
                 let end = RoleRevokePermissionOptions::new().with_range_end(keys.end.clone());
                 let revoked = client.role_revoke_permission(role, keys.first.clone(), Some(end));
-                within(deadline, revoked).await.map(drop)
+                call_with_timeout(deadline, revoked).await.map(drop)
             }
             AccessChange::AddUser(user) => {
                 let options = UserAddOptions::new().with_no_pwd();
                 let added = client.user_add(user, "", Some(options));
-                within(deadline, added).await.map(drop)
+                call_with_timeout(deadline, added).await.map(drop)
             }
             AccessChange::DeleteUser(user) => {
-                within(deadline, client.user_delete(user)).await.map(drop)
+                call_with_timeout(deadline, client.user_delete(user)).await.map(drop)
             }
             AccessChange::GiveRole { user, role } => {
                 let given = client.user_grant_role(user, role);
-                within(deadline, given).await.map(drop)
+                call_with_timeout(deadline, given).await.map(drop)
             }
-            AccessChange::Enable => within(deadline, client.auth_enable()).await.map(drop),
-            AccessChange::Disable => within(deadline, client.auth_disable()).await.map(drop),
+            AccessChange::Enable => {
+                call_with_timeout(deadline, client.auth_enable()).await.map(drop)
+            }
+            AccessChange::Disable => {
+                call_with_timeout(deadline, client.auth_disable()).await.map(drop)
+            }
         }
     }
 }
@@ -229,10 +235,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_refused_login_tells_that_authentication_is_on() {
+    fn only_a_rejected_login_means_auth_is_enabled() {
         let told = |code, message: &str| {
             let message = message.to_owned();
-            asks_for_logins(CallFailed::Refused { code, message }).ok()
+            infer_auth_enabled(CallFailed::Refused { code, message }).ok()
         };
         let refused = "etcdserver: authentication failed, invalid user ID or password";
         assert_eq!(told(Code::InvalidArgument, refused), Some(true));
@@ -244,11 +250,11 @@ mod tests {
     }
 
     #[test]
-    fn a_prefix_ends_where_etcdctl_says() {
-        let end = |prefix: &str| Keys::starting_with(prefix).end;
+    fn prefix_range_end_matches_etcdctl() {
+        let end = |prefix: &str| KeyRange::from_prefix(prefix).end;
         assert_eq!(end("/billing/"), b"/billing0");
         assert_eq!(end("a\u{7f}"), b"a\x80");
-        assert_eq!(Keys::starting_with("").first, b"\0");
+        assert_eq!(KeyRange::from_prefix("").first, b"\0");
         assert_eq!(end(""), b"\0");
     }
 }

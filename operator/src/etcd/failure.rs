@@ -7,7 +7,8 @@ use std::time::Duration;
 use tonic::Code;
 
 /// User-facing message for calls that etcd rejects because authentication is enabled.
-pub const WANTS_LOGIN: &str = "etcd authentication is enabled, and the operator has no credentials";
+pub const LOGIN_REQUIRED_MESSAGE: &str =
+    "etcd authentication is enabled, and the operator has no credentials";
 
 /// Error from a call to an etcd member. Messages and codes are from etcd's `api/v3rpc/rpctypes/error.go`, verified on
 /// 3.5 and 3.6.
@@ -43,7 +44,7 @@ pub enum CallFailed {
     Compacted,
     /// Authentication is enabled and the call was denied. A denied read still proves quorum: etcd checks permissions
     /// only after the linearizable read is confirmed (`Range` in `v3_server.go`).
-    #[error("{WANTS_LOGIN}")]
+    #[error("{LOGIN_REQUIRED_MESSAGE}")]
     WantsLogin,
     /// The call timed out, there is no leader, or the leader changed. The request may or may not have been applied.
     #[error("timed out after {0:?}, outcome unknown")]
@@ -132,15 +133,15 @@ impl CallFailed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::etcd::QUORUM_DEADLINE;
+    use crate::etcd::QUORUM_CALL_TIMEOUT;
 
-    fn class(code: Code, message: &str) -> &'static str {
+    fn error_label(code: Code, message: &str) -> &'static str {
         let status = tonic::Status::new(code, message);
-        CallFailed::from_status(&status, QUORUM_DEADLINE).label()
+        CallFailed::from_status(&status, QUORUM_CALL_TIMEOUT).label()
     }
 
     #[test]
-    fn etcds_refusals_are_told_apart() {
+    fn etcd_errors_are_classified() {
         for (code, message, expected) in [
             (Code::Unavailable, "etcdserver: unhealthy cluster", "UnhealthyCluster"),
             (
@@ -179,7 +180,7 @@ mod tests {
             (Code::NotFound, "etcdserver: member not found", "MemberNotFound"),
             (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded", "Refused"),
         ] {
-            assert_eq!(class(code, message), expected, "{message}");
+            assert_eq!(error_label(code, message), expected, "{message}");
         }
     }
 }

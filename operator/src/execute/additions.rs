@@ -15,11 +15,11 @@ use serde_json::{Map, Value, json};
 use super::{Executor, WriteFailed};
 use crate::{
     object::Namespaced,
-    resources::{FIELD_MANAGER, drift, pod::TEMPLATE_HASH},
+    resources::{FIELD_MANAGER, drift, pod::TEMPLATE_HASH_ANNOTATION},
 };
 
 /// Defaults that the API server fills in. A default missing from this list only costs an unnecessary dry run.
-const DEFAULTS: [(&str, &str); 14] = [
+const API_SERVER_DEFAULTS: [(&str, &str); 14] = [
     ("apiVersion", r#""v1""#),
     ("defaultMode", "420"),
     ("dnsPolicy", r#""ClusterFirst""#),
@@ -37,7 +37,7 @@ const DEFAULTS: [(&str, &str); 14] = [
 ];
 
 /// Returns the part of an object that only the operator may extend: the pod spec, or the ports of a Service.
-fn part(object: &Value) -> Value {
+fn pod_spec_or_ports(object: &Value) -> Value {
     match &object["spec"]["template"]["spec"] {
         Value::Null => json!({"ports": object["spec"]["ports"]}),
         pod => pod.clone(),
@@ -47,7 +47,7 @@ fn part(object: &Value) -> Value {
 impl Executor<'_> {
     /// Removes manual additions from an object that otherwise matches `wanted`. Returns `true` if there is nothing to
     /// remove, or if a webhook adds them back.
-    pub(super) async fn take_out_additions<K>(
+    pub(super) async fn remove_manual_additions<K>(
         &self,
         live: &K,
         wanted: &Value,
@@ -55,25 +55,27 @@ impl Executor<'_> {
     where
         K: Namespaced,
     {
-        let has = part(&json!(live));
+        let has = pod_spec_or_ports(&json!(live));
         let (name, revision) = (live.name_any(), live.resource_version().unwrap_or_default());
         let object = format!("{} {name}", K::kind(&()));
-        if !says_more(&has, &part(wanted))
-            || self.memory.is_added_by_rule(self.cluster, &object, &has)
-            || self.is_past::<K>(&name, &revision)
+        if !has_extra_fields(&has, &pod_spec_or_ports(wanted))
+            || self.memory.is_added_by_webhook(self.cluster, &object, &has)
+            || self.is_superseded::<K>(&name, &revision)
         {
             return Ok(true);
         }
-        let Some(usual) = self.as_made::<K>(wanted).await.map(|made| part(&made)) else {
+        let Some(usual) =
+            self.dry_run_create::<K>(wanted).await.map(|made| pod_spec_or_ports(&made))
+        else {
             return Ok(true);
         };
         let is_template = !wanted["spec"]["template"].is_null();
         // For Services, remove only extra ports: other controllers may add fields to the operator's ports.
         let without = if is_template { without_additions } else { drift::without_added_items };
-        let Some(change) = change(&has, &without(&has, &usual)) else {
+        let Some(change) = merge_patch(&has, &without(&has, &usual)) else {
             return Ok(true);
         };
-        if !self.is_latest().await? {
+        if !self.is_spec_current().await? {
             return Ok(false);
         }
         let change = if is_template { json!({"template": {"spec": change}}) } else { change };
@@ -81,22 +83,24 @@ impl Executor<'_> {
             "metadata": {"uid": live.uid(), "resourceVersion": revision},
             "spec": change,
         });
-        let Ok(patched) = self.change::<K>(name, Patch::Merge, change, "the object").await? else {
+        let Ok(patched) =
+            self.patch_if_unchanged::<K>(name, Patch::Merge, change, "the object").await?
+        else {
             return Ok(false);
         };
-        let patched = part(&json!(patched));
-        self.note_taken_out(&has, &patched, is_template);
+        let patched = pod_spec_or_ports(&json!(patched));
+        self.record_removed_fields(&has, &patched, is_template);
         // If the additions survived the patch, a webhook adds them on every write. Remember that to avoid a hot loop.
         let is_by_rule = without(&patched, &usual) != patched;
         if is_by_rule {
-            self.memory.adds_by_rule(self.cluster, object, &patched);
+            self.memory.record_webhook_additions(self.cluster, object, &patched);
         }
         Ok(is_by_rule)
     }
 
     /// Replaces the Service's ports or the template's containers with a merge patch. Needed after a port number was
     /// edited manually: an apply would keep that port and be rejected for its duplicate name.
-    pub(super) async fn write_ports<K>(&self, live: &K, wanted: &Value) -> kube::Result<K>
+    pub(super) async fn replace_ports<K>(&self, live: &K, wanted: &Value) -> kube::Result<K>
     where
         K: Namespaced,
     {
@@ -106,26 +110,27 @@ impl Executor<'_> {
         };
         let patch = Patch::Merge(json!({"metadata": {"uid": live.uid()}, "spec": change}));
         let (name, params) = (live.name_any(), PatchParams::apply(FIELD_MANAGER));
-        self.objects::<K>().patch(&name, &params, &patch).await
+        self.namespaced_api::<K>().patch(&name, &params, &patch).await
     }
 
     /// Records the `nodeSelector` keys that an apply removes, since it replaces the whole map. If the template hash is
     /// unchanged, those keys were added manually.
-    pub(super) fn note_nodes(&self, live: &StatefulSet, wanted: &Value) {
+    pub(super) fn record_removed_node_selectors(&self, live: &StatefulSet, wanted: &Value) {
         let live = json!(live);
         let hash = |set: &Value| {
             let annotations = &set["spec"]["template"]["metadata"]["annotations"];
-            annotations[TEMPLATE_HASH].clone()
+            annotations[TEMPLATE_HASH_ANNOTATION].clone()
         };
         if hash(&live) == hash(wanted) {
-            let nodes = |set: &Value| json!({"nodeSelector": part(set)["nodeSelector"]});
-            self.note_taken_out(&nodes(&live), &nodes(wanted), true);
+            let nodes =
+                |set: &Value| json!({"nodeSelector": pod_spec_or_ports(set)["nodeSelector"]});
+            self.record_removed_fields(&nodes(&live), &nodes(wanted), true);
         }
     }
 
-    fn note_taken_out(&self, before: &Value, now: &Value, is_template: bool) {
+    fn record_removed_fields(&self, before: &Value, now: &Value, is_template: bool) {
         let mut gone = Vec::new();
-        removed(before, now, "", &mut gone);
+        collect_removed_paths(before, now, "", &mut gone);
         if is_template && !gone.is_empty() {
             // A cluster has one StatefulSet, changed once per reconcile, so the cell is set at most once.
             let _ = self.taken_out.set(gone);
@@ -133,31 +138,31 @@ impl Executor<'_> {
     }
 
     /// Returns the object as the API server would create it, using a dry run. `None` if the request fails.
-    async fn as_made<K: Namespaced>(&self, wanted: &Value) -> Option<Value> {
+    async fn dry_run_create<K: Namespaced>(&self, wanted: &Value) -> Option<Value> {
         let mut another = wanted.clone();
         let metadata = another["metadata"].as_object_mut()?;
         let name = metadata.remove("name")?;
         metadata.insert("generateName".to_owned(), name);
         let another: K = serde_json::from_value(another).ok()?;
         let params = PostParams { dry_run: true, field_manager: Some(FIELD_MANAGER.to_owned()) };
-        let made = self.objects::<K>().create(&params, &another).await;
+        let made = self.namespaced_api::<K>().create(&params, &another).await;
         made.ok().map(|made| json!(made))
     }
 }
 
 /// Whether `has` contains fields or list items that are neither in `wanted` nor known defaults.
-fn says_more(has: &Value, wanted: &Value) -> bool {
+fn has_extra_fields(has: &Value, wanted: &Value) -> bool {
     match (has, wanted) {
         (Value::Object(has), Value::Object(wanted)) => has.iter().any(|(key, value)| match wanted
             .get(key)
             .filter(|wanted| !wanted.is_null())
         {
-            Some(wanted) => says_more(value, wanted),
+            Some(wanted) => has_extra_fields(value, wanted),
             None => !is_default(key, value),
         }),
         (Value::Array(has), Value::Array(wanted)) => {
             let mut pairs = has.iter().zip(wanted);
-            has.len() > wanted.len() || pairs.any(|(has, wanted)| says_more(has, wanted))
+            has.len() > wanted.len() || pairs.any(|(has, wanted)| has_extra_fields(has, wanted))
         }
         _ => false,
     }
@@ -165,7 +170,7 @@ fn says_more(has: &Value, wanted: &Value) -> bool {
 
 fn is_default(key: &str, value: &Value) -> bool {
     let text = value.to_string();
-    DEFAULTS.iter().any(|(name, default)| *name == key && *default == text)
+    API_SERVER_DEFAULTS.iter().any(|(name, default)| *name == key && *default == text)
 }
 
 /// Returns `has` without the fields and keyed list items that `usual` lacks.
@@ -174,7 +179,7 @@ fn without_additions(has: &Value, usual: &Value) -> Value {
         (Value::Object(has), Value::Object(usual)) => {
             let kept = has.iter().filter_map(|(key, value)| {
                 let usual = usual.get(key)?;
-                let value = match drift::matched(key, value, usual) {
+                let value = match drift::pair_by_merge_key(key, value, usual) {
                     Some(pairs) => pairs
                         .into_iter()
                         .map(|(has, usual)| without_additions(has, usual))
@@ -195,7 +200,7 @@ fn without_additions(has: &Value, usual: &Value) -> Value {
 
 /// Appends to `gone` the paths that are in `has` but not in `kept`, such as `tolerations` or
 /// `containers.etcd.env.DEBUG`.
-fn removed(has: &Value, kept: &Value, place: &str, gone: &mut Vec<String>) {
+fn collect_removed_paths(has: &Value, kept: &Value, place: &str, gone: &mut Vec<String>) {
     let name = |item: &Value| {
         let keys = ["name", "mountPath", "ip", "containerPort", "topologyKey"];
         let key = keys.iter().find_map(|key| item.get(key));
@@ -204,7 +209,7 @@ fn removed(has: &Value, kept: &Value, place: &str, gone: &mut Vec<String>) {
     let mut compare = |key: &str, has: &Value, kept: Option<&Value>| {
         let place = format!("{place}{key}");
         match kept {
-            Some(kept) => removed(has, kept, &format!("{place}."), gone),
+            Some(kept) => collect_removed_paths(has, kept, &format!("{place}."), gone),
             None => gone.push(place),
         }
     };
@@ -226,13 +231,13 @@ fn removed(has: &Value, kept: &Value, place: &str, gone: &mut Vec<String>) {
 }
 
 /// Returns the JSON merge patch (RFC 7386) from `from` to `to`, or `None` if they are equal. Lists are replaced whole.
-fn change(from: &Value, to: &Value) -> Option<Value> {
+fn merge_patch(from: &Value, to: &Value) -> Option<Value> {
     match (from, to) {
         _ if from == to => None,
         (Value::Object(from), Value::Object(to)) => {
             let changes = from.iter().filter_map(|(key, value)| {
                 let change = match to.get(key) {
-                    Some(to) => change(value, to)?,
+                    Some(to) => merge_patch(value, to)?,
                     None => Value::Null,
                 };
                 Some((key.clone(), change))
@@ -248,18 +253,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_added_by_hand_is_removed_by_name_and_what_is_usual_stays() {
+    fn manual_additions_are_removed_and_server_additions_kept() {
         let wanted = json!({"containers": [{"name": "etcd"}]});
         let usual = json!({
             "containers": [{"name": "etcd", "imagePullPolicy": "IfNotPresent"}, {"name": "proxy"}],
             "dnsPolicy": "ClusterFirst", "hostAliases": [{"ip": "10.0.0.1"}],
         });
-        assert!(says_more(&usual, &wanted), "fields added by a webhook count as extra");
-        assert_eq!(change(&usual, &without_additions(&usual, &usual)), None);
+        assert!(has_extra_fields(&usual, &wanted), "fields added by a webhook count as extra");
+        assert_eq!(merge_patch(&usual, &without_additions(&usual, &usual)), None);
         let mut edited = usual.clone();
         edited["hostNetwork"] = json!(true);
         edited["containers"][0]["stdin"] = json!(true);
-        let undone = change(&edited, &without_additions(&edited, &usual));
+        let undone = merge_patch(&edited, &without_additions(&edited, &usual));
         let expected = json!({"hostNetwork": null, "containers": usual["containers"]});
         assert_eq!(undone, Some(expected));
         edited["containers"] =
@@ -268,22 +273,22 @@ mod tests {
         let kept = without_additions(&edited, &usual);
         assert_eq!(kept, usual);
         let mut gone = Vec::new();
-        removed(&edited, &kept, "", &mut gone);
+        collect_removed_paths(&edited, &kept, "", &mut gone);
         let all =
             ["containers.mine", "containers.etcd.env", "containers.etcd.stdin", "hostNetwork"];
         assert_eq!(gone, all);
     }
 
     #[test]
-    fn the_usual_defaults_are_no_reason_to_ask() {
+    fn known_defaults_need_no_dry_run() {
         let wanted = json!({"containers": [{"name": "etcd"}], "volumes": null});
         let mut has = json!({
             "containers": [{"name": "etcd", "terminationMessagePath": "/dev/termination-log"}],
             "restartPolicy": "Always", "schedulerName": "default-scheduler",
         });
-        assert!(!says_more(&has, &wanted));
+        assert!(!has_extra_fields(&has, &wanted));
         has["schedulerName"] = json!("mine");
-        assert!(says_more(&has, &wanted));
+        assert!(has_extra_fields(&has, &wanted));
     }
 
     #[test]

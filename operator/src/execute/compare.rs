@@ -9,15 +9,15 @@ use tracing::{debug, info};
 use super::Executor;
 use crate::{
     api::{DrillStatus, EtcdBackup},
-    backup::drilled,
-    causes::chain,
-    etcd::{CallFailed, Hash, MemberClient},
+    backup::finished_drill_status,
+    causes::error_chain,
+    etcd::{CallFailed, KvHash, MemberClient},
     observe::Observed,
 };
 
 /// Result of comparing a restored cluster with its backup.
 #[derive(Debug, PartialEq, Eq)]
-enum Compared {
+enum HashComparison {
     /// The key hashes match.
     Same,
     /// The restored data differs from the backup. Holds the explanation.
@@ -26,8 +26,8 @@ enum Compared {
     Unknown(String),
 }
 
-const SERVES: &str = "etcd serves the restored backup";
-const COMPACTED: &str = "etcd serves the restored backup, but its keys could not be compared because history was \
+const RESTORED_MESSAGE: &str = "etcd serves the restored backup";
+const COMPACTED_MESSAGE: &str = "etcd serves the restored backup, but its keys could not be compared because history was \
      compacted during the backup";
 
 impl Executor<'_> {
@@ -39,55 +39,67 @@ impl Executor<'_> {
         backup: &str,
     ) -> Option<DrillStatus> {
         let cluster = &self.desired.identity.name;
-        let found = self.compare(observed, backup).await;
+        let found = self.compare_with_backup(observed, backup).await;
         let found = found.inspect_err(|why| {
             debug!(cluster, backup, why, "cannot compare the drill with its backup yet")
         });
         let found = found.ok()?;
         info!(cluster, backup, ?found, "compared the drill with its backup");
         let result = match found {
-            Compared::Same => Ok(None),
-            Compared::Unknown(why) => Ok(Some(why)),
-            Compared::Differs(how) => Err(how),
+            HashComparison::Same => Ok(None),
+            HashComparison::Unknown(why) => Ok(Some(why)),
+            HashComparison::Differs(how) => Err(how),
         };
-        Some(drilled(DrillStatus::default(), backup, result, self.backend.clock.now()))
+        Some(finished_drill_status(
+            DrillStatus::default(),
+            backup,
+            result,
+            self.backend.clock.now(),
+        ))
     }
 
     /// Compares the restored cluster's key hash with the one in the EtcdBackup's status.
-    async fn compare(&self, observed: &Observed, backup: &str) -> Result<Compared, String> {
-        let backups: Api<EtcdBackup> = self.objects();
+    async fn compare_with_backup(
+        &self,
+        observed: &Observed,
+        backup: &str,
+    ) -> Result<HashComparison, String> {
+        let backups: Api<EtcdBackup> = self.namespaced_api();
         let found = backups.get_opt(backup).await;
-        let status = found.map_err(|error| chain(&error))?.and_then(|it| it.status);
+        let status = found.map_err(|error| error_chain(&error))?.and_then(|it| it.status);
         let Some((revision, hash)) = status.as_ref().and_then(|it| it.revision.zip(it.hash)) else {
-            return Ok(Compared::Unknown(format!(
-                "{SERVES}, but its keys could not be compared because EtcdBackup {backup} no \
+            return Ok(HashComparison::Unknown(format!(
+                "{RESTORED_MESSAGE}, but its keys could not be compared because EtcdBackup {backup} no \
                  longer exists"
             )));
         };
-        let (pod, _) = *observed.answering_voters().first().ok_or("no voter is responding")?;
+        let (pod, _) = *observed.responding_voters().first().ok_or("no voter is responding")?;
         let dial = self.backend.etcd.as_ref();
-        let member = self.connections.to(dial, pod).await?;
+        let member = self.connections.connect_to_pod(dial, pod).await?;
         let compacted = status.and_then(|it| it.compact_revision);
-        let restored = match hash_at(&member, revision, compacted).await {
+        let restored = match compact_and_hash(&member, revision, compacted).await {
             Ok(restored) => restored,
-            Err(CallFailed::Compacted) => return Ok(Compared::Unknown(COMPACTED.to_owned())),
+            Err(CallFailed::Compacted) => {
+                return Ok(HashComparison::Unknown(COMPACTED_MESSAGE.to_owned()));
+            }
             Err(CallFailed::Undecided(after)) => {
-                let why = format!("{SERVES}, but comparing its keys timed out after {after:?}");
-                return Ok(Compared::Unknown(why));
+                let why =
+                    format!("{RESTORED_MESSAGE}, but comparing its keys timed out after {after:?}");
+                return Ok(HashComparison::Unknown(why));
             }
             Err(refused @ CallFailed::Refused { code: Code::OutOfRange, .. }) => {
-                return Ok(Compared::Differs(format!(
+                return Ok(HashComparison::Differs(format!(
                     "backup {backup} does not contain revision {revision}: {refused}"
                 )));
             }
-            Err(failed) => return Err(chain(&failed)),
+            Err(failed) => return Err(error_chain(&failed)),
         };
         Ok(if compacted != Some(restored.compact_revision) {
-            Compared::Unknown(COMPACTED.to_owned())
+            HashComparison::Unknown(COMPACTED_MESSAGE.to_owned())
         } else if restored.hash == hash {
-            Compared::Same
+            HashComparison::Same
         } else {
-            Compared::Differs(format!(
+            HashComparison::Differs(format!(
                 "the keys that were restored from {backup} are not those that were backed up: their hash at revision {revision} is {} and was {hash}",
                 restored.hash
             ))
@@ -97,11 +109,11 @@ impl Executor<'_> {
 
 /// Compacts to the backup's compact revision, then hashes the keys at `revision`. A cluster restored from an earlier
 /// backup has more history, and etcd caches hashes, so the compaction must come first.
-async fn hash_at(
+async fn compact_and_hash(
     member: &MemberClient,
     revision: i64,
     compacted: Option<i64>,
-) -> Result<Hash, CallFailed> {
+) -> Result<KvHash, CallFailed> {
     if let Some(to) = compacted.filter(|it| *it > 0) {
         member.compact(to).await?;
     }

@@ -11,8 +11,8 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use crate::{
-    causes::refusal_of,
-    resources::{FIELD_MANAGER, agent_pod::asking_like_members},
+    causes::permanent_rejection,
+    resources::{FIELD_MANAGER, agent_pod::without_default_requests},
 };
 
 /// Creates an object unless it exists, and returns whether it was created. It may exist before the cache shows it, if a
@@ -20,7 +20,7 @@ use crate::{
 ///
 /// # Errors
 /// Any API error other than `AlreadyExists`.
-pub(crate) async fn create_missing<K>(objects: &Api<K>, object: &K) -> kube::Result<bool>
+pub(crate) async fn create_if_missing<K>(objects: &Api<K>, object: &K) -> kube::Result<bool>
 where
     K: Clone + Debug + DeserializeOwned + Serialize,
 {
@@ -37,12 +37,12 @@ where
 ///
 /// # Errors
 /// As for [`create_if_missing`].
-pub(crate) async fn create_rendered<K>(objects: &Api<K>, object: Value) -> kube::Result<bool>
+pub(crate) async fn create_from_json<K>(objects: &Api<K>, object: Value) -> kube::Result<bool>
 where
     K: Clone + Debug + DeserializeOwned + Serialize,
 {
     let object = serde_json::from_value(object).map_err(kube::Error::SerdeError)?;
-    create_missing(objects, &object).await
+    create_if_missing(objects, &object).await
 }
 
 /// Creates an agent pod unless it exists. If the pod is rejected, retries without the CPU and memory requests that
@@ -50,16 +50,16 @@ where
 ///
 /// # Errors
 /// As for [`create_if_missing`].
-pub(crate) async fn create_agent(
+pub(crate) async fn create_agent_pod(
     pods: &Api<Pod>,
     pod: Value,
     members: &ResourceRequirements,
 ) -> kube::Result<bool> {
-    let other = asking_like_members(&pod, members);
-    let made = create_rendered(pods, pod).await;
-    let is_refused = made.as_ref().is_err_and(|it| refusal_of(it).is_some());
+    let other = without_default_requests(&pod, members);
+    let made = create_from_json(pods, pod).await;
+    let is_refused = made.as_ref().is_err_and(|it| permanent_rejection(it).is_some());
     match other.filter(|_| is_refused) {
-        Some(other) => create_rendered(pods, other).await.or(made),
+        Some(other) => create_from_json(pods, other).await.or(made),
         None => made,
     }
 }
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     /// Calls `create_if_missing` against a server that returns 409 with this reason.
-    async fn made(reason: &'static str) -> kube::Result<bool> {
+    async fn create_with_conflict(reason: &'static str) -> kube::Result<bool> {
         let server = tower::service_fn(move |_: Request<Body>| async move {
             let answer = json!({"status": "Failure", "code": 409, "reason": reason, "message": ""});
             let mut response = Response::new(Full::new(Bytes::from(answer.to_string())));
@@ -86,17 +86,20 @@ mod tests {
             Ok::<_, Infallible>(response)
         });
         let objects: Api<ConfigMap> = Api::namespaced(Client::new(server, "n"), "n");
-        create_missing(&objects, &ConfigMap::default()).await
+        create_if_missing(&objects, &ConfigMap::default()).await
     }
 
     #[tokio::test]
-    async fn only_a_name_that_is_taken_means_that_the_object_is_there() {
-        assert!(matches!(made("AlreadyExists").await, Ok(false)));
-        assert!(made("Conflict").await.is_err(), "a conflict means that nothing was created");
+    async fn only_already_exists_means_the_object_exists() {
+        assert!(matches!(create_with_conflict("AlreadyExists").await, Ok(false)));
+        assert!(
+            create_with_conflict("Conflict").await.is_err(),
+            "a conflict means that nothing was created"
+        );
     }
 
     /// Mock API server with a LimitRange whose minimum memory request is also its default.
-    async fn with_a_least_amount(
+    async fn limit_range_server(
         request: Request<Body>,
     ) -> Result<Response<Full<Bytes>>, Infallible> {
         let sent = request.into_body().collect().await;
@@ -117,8 +120,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn where_members_get_in_that_ask_for_nothing_so_do_pods_that_work_for_them() {
-        let client = Client::new(tower::service_fn(with_a_least_amount), "n");
+    async fn rejected_agent_pod_falls_back_to_member_resources() {
+        let client = Client::new(tower::service_fn(limit_range_server), "n");
         let pods: Api<Pod> = Api::namespaced(client, "n");
         let requests = json!({"cpu": "100m", "memory": "128Mi"});
         let pod = json!({
@@ -126,9 +129,9 @@ mod tests {
             "spec": {"containers": [{"name": "agent", "resources": {"requests": requests}}]},
         });
         let silent = ResourceRequirements::default();
-        assert!(matches!(create_agent(&pods, pod.clone(), &silent).await, Ok(true)));
+        assert!(matches!(create_agent_pod(&pods, pod.clone(), &silent).await, Ok(true)));
         let members = json!({"requests": requests});
         let members = serde_json::from_value(members).expect("resources");
-        assert!(create_agent(&pods, pod, &members).await.is_err());
+        assert!(create_agent_pod(&pods, pod, &members).await.is_err());
     }
 }

@@ -29,36 +29,36 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use super::{Executor, Seen, WriteFailed, create_rendered, refused};
+use super::{Executor, ObservedVersion, WriteFailed, create_from_json, write_failed};
 use crate::{
     api::{EtcdClusterStatus, PeerConnections, RetentionPolicy, SpecVersion},
     object::Namespaced,
-    observe::{self, LiveObjects, Observed, Stranger},
+    observe::{self, LiveObjects, Observed, UnownedObject},
     plan::Plan,
     quantity,
     resources::{
-        self, FIELD_MANAGER, FOLLOWED_ANNOTATION,
-        data_of::{DATA_OF, DataOf},
+        self, FIELD_MANAGER, LAST_VALID_SPEC_ANNOTATION,
+        data_of::{MEMBER_ANNOTATION, MemberAnnotation},
         drift, member_config, services,
-        stateful_set::{self, RENDERING},
+        stateful_set::{self, RENDERING_VERSION},
     },
 };
 
 /// The source of the applied objects' member list: etcd's membership or, if that is unknown, the last written
 /// ConfigMap.
-struct Basis<'a> {
+struct MembershipSource<'a> {
     /// Whether the membership was read from etcd.
     is_told: bool,
     /// The members' ConfigMap, from the cache.
     config: Option<&'a ConfigMap>,
     /// Objects with a conflicting name that the cluster does not own. They are never written.
-    strangers: &'a [Stranger],
+    strangers: &'a [UnownedObject],
     /// Cached result of checking `config` against the API server.
     is_latest: OnceCell<bool>,
 }
 
 /// Fragment of the API server's error for an apply whose target was deleted or replaced.
-const NO_MORE: &str = "uid mismatch";
+const UID_MISMATCH_MESSAGE: &str = "uid mismatch";
 
 /// Returns the live StatefulSet's volume claim template, which is immutable.
 fn claim_template(live: &LiveObjects) -> Option<&PersistentVolumeClaim> {
@@ -68,12 +68,15 @@ fn claim_template(live: &LiveObjects) -> Option<&PersistentVolumeClaim> {
 
 /// Whether a PVC records that its member has TLS peer URLs.
 fn has_tls(claim: &PersistentVolumeClaim) -> bool {
-    let data = claim.annotations().get(DATA_OF).and_then(|it| it.parse::<DataOf>().ok());
+    let data = claim
+        .annotations()
+        .get(MEMBER_ANNOTATION)
+        .and_then(|it| it.parse::<MemberAnnotation>().ok());
     data.is_some_and(|it| it.over_tls)
 }
 
-fn fixed_size(live: &LiveObjects) -> Option<&Quantity> {
-    observe::requested(claim_template(live)?)
+fn claim_template_size(live: &LiveObjects) -> Option<&Quantity> {
+    observe::requested_size(claim_template(live)?)
 }
 
 impl Executor<'_> {
@@ -81,7 +84,7 @@ impl Executor<'_> {
     ///
     /// # Errors
     /// [`WriteFailed`]. Completed writes are kept, and the next reconcile continues from there.
-    pub async fn declare(
+    pub async fn apply_objects(
         &self,
         plan: &Plan,
         observed: &Observed,
@@ -90,26 +93,26 @@ impl Executor<'_> {
         if plan.config.is_none() && plan.replicas.is_none() {
             return Ok(());
         }
-        let picture = self.picture(plan, live);
-        if self.memory.is_unchanged(self.cluster, picture) {
+        let picture = self.inputs_fingerprint(plan, live);
+        if self.memory.is_known_in_sync(self.cluster, picture) {
             return Ok(());
         }
-        let basis = Basis {
+        let basis = MembershipSource {
             is_told: observed.membership.members().is_some(),
             config: live.config_map.as_ref(),
             strangers: &observed.strangers,
             is_latest: OnceCell::new(),
         };
-        if self.declare_all(plan, live, &basis).await? {
-            self.memory.nothing_differs(self.cluster, picture);
+        if self.apply_drifted_objects(plan, live, &basis).await? {
+            self.memory.record_in_sync(self.cluster, picture);
         }
         Ok(())
     }
 
     /// Hashes all inputs of the applied objects, including the `resourceVersion` of each live object.
-    fn picture(&self, plan: &Plan, live: &LiveObjects) -> u64 {
+    fn inputs_fingerprint(&self, plan: &Plan, live: &LiveObjects) -> u64 {
         let mut hasher = DefaultHasher::new();
-        SpecVersion::of(self.cluster).hash(&mut hasher);
+        SpecVersion::from_cluster(self.cluster).hash(&mut hasher);
         // The template also depends on more than the spec, such as the trusted CAs.
         self.desired.template_hash.hash(&mut hasher);
         (&plan.config, plan.replicas, plan.protected_voters, plan.keeps_template).hash(&mut hasher);
@@ -129,78 +132,82 @@ impl Executor<'_> {
     }
 
     /// Applies every object that has drifted. Returns `true` if all were already up to date.
-    async fn declare_all(
+    async fn apply_drifted_objects(
         &self,
         plan: &Plan,
         live: &LiveObjects,
-        basis: &Basis<'_>,
+        basis: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let desired = self.desired;
         let (mut as_is, mut refused) = (true, None);
-        for service in [services::peer(desired), services::client(desired)] {
-            match self.declare_service(&service, live, basis).await {
+        for service in [services::peer_service(desired), services::client_service(desired)] {
+            match self.apply_service(&service, live, basis).await {
                 // Report a rejected Service only after all other objects have been applied.
-                Err(failed) if failed.refusal().is_some() => refused = Some(failed),
+                Err(failed) if failed.permanent_rejection().is_some() => refused = Some(failed),
                 declared => as_is &= declared?,
             }
         }
-        let budget = resources::budget(desired, plan.protected_voters);
-        as_is &= self.apply(live.budget.as_ref(), &budget, basis).await?;
-        as_is &= self.declare_policy(live, basis).await?;
+        let budget = resources::pod_disruption_budget(desired, plan.protected_voters);
+        as_is &= self.apply_if_drifted(live.budget.as_ref(), &budget, basis).await?;
+        as_is &= self.apply_network_policy(live, basis).await?;
         if let Some(files) = &plan.config {
             let config = resources::config_map(desired, files);
             let live = live.config_map.as_ref();
             let data = live.and_then(|config| config.data.as_ref());
             // An extra key is also drift: it is the configuration file of a removed member.
             if data == Some(files) {
-                as_is &= self.apply(live, &config, basis).await?;
+                as_is &= self.apply_if_drifted(live, &config, basis).await?;
             } else {
-                self.write(live, &config, basis).await?;
+                self.apply_if_current(live, &config, basis).await?;
                 as_is = false;
             }
         }
         if let Some(replicas) = plan.replicas {
-            if self.volumes_are_small(live) || self.desired.retention == RetentionPolicy::Delete {
-                self.make_claims(plan, live, basis).await?;
+            if self.is_claim_template_too_small(live)
+                || self.desired.retention == RetentionPolicy::Delete
+            {
+                self.create_missing_pvcs(plan, live, basis).await?;
             }
-            as_is &= self.declare_set(replicas, plan.keeps_template, live, basis).await?;
+            as_is &= self.apply_stateful_set(replicas, plan.keeps_template, live, basis).await?;
         }
         refused.map_or(Ok(as_is), Err)
     }
 
-    async fn declare_service(
+    async fn apply_service(
         &self,
         service: &Value,
         live: &LiveObjects,
-        basis: &Basis<'_>,
+        basis: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let name = service["metadata"]["name"].as_str().unwrap_or_default();
         let live = live.services.get(name);
-        let customized = |it: &Service| it.annotations().get(services::CUSTOMIZED).cloned();
-        let wanted = service["metadata"]["annotations"][services::CUSTOMIZED].as_str();
+        let customized =
+            |it: &Service| it.annotations().get(services::CUSTOMIZATION_HASH_ANNOTATION).cloned();
+        let wanted =
+            service["metadata"]["annotations"][services::CUSTOMIZATION_HASH_ANNOTATION].as_str();
         if let Some(live) = live.filter(|it| customized(it).as_deref() != wanted) {
             // Drift detection does not see settings that the user removed from the spec, so force an apply.
-            self.write(Some(live), service, basis).await?;
+            self.apply_if_current(Some(live), service, basis).await?;
             return Ok(false);
         }
-        let says_all = self.apply(live, service, basis).await?;
+        let says_all = self.apply_if_drifted(live, service, basis).await?;
         match live.filter(|_| says_all && basis.strangers.is_empty()) {
-            Some(live) => self.take_out_additions(live, service).await,
+            Some(live) => self.remove_manual_additions(live, service).await,
             None => Ok(says_all),
         }
     }
 
-    async fn declare_policy(
+    async fn apply_network_policy(
         &self,
         live: &LiveObjects,
-        basis: &Basis<'_>,
+        basis: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let Some(known) = &live.policy else {
             return Ok(true);
         };
         if let Some(options) = &self.desired.network_policy {
             let wanted = resources::network_policy::network_policy(self.desired, options);
-            return self.apply(known.as_ref(), &wanted, basis).await;
+            return self.apply_if_drifted(known.as_ref(), &wanted, basis).await;
         }
         let uid = &self.desired.identity.uid;
         let Some(ours) = known.as_ref().filter(|it| observe::is_owned_by(*it, uid)) else {
@@ -210,8 +217,9 @@ impl Executor<'_> {
             return Ok(false);
         }
         let (uid, revision) = (ours.uid().unwrap_or_default(), ours.resource_version());
-        let seen = Seen::new(&uid, revision.as_ref());
-        let deleted = self.delete::<NetworkPolicy>(ours.name_any(), seen, "the NetworkPolicy");
+        let seen = ObservedVersion::new(&uid, revision.as_ref());
+        let deleted =
+            self.delete_if_unchanged::<NetworkPolicy>(ours.name_any(), seen, "the NetworkPolicy");
         deleted.await.map(|it| it.is_ok())
     }
 
@@ -219,16 +227,17 @@ impl Executor<'_> {
     ///
     /// A stale cache may show a cluster that is not yet bootstrapped, so a member that lost its data could bootstrap an
     /// empty one. It may also show removed members, and pods would be created for them.
-    async fn goes_by_the_latest(&self, basis: &Basis<'_>) -> Result<bool, WriteFailed> {
+    async fn is_config_current(&self, basis: &MembershipSource<'_>) -> Result<bool, WriteFailed> {
         if basis.is_told {
             return Ok(true);
         }
         let ask = || async {
             let identity = &self.desired.identity;
-            let (name, owner) = (identity.config_map(), &identity.uid);
-            let configs: Api<ConfigMap> = self.objects();
+            let (name, owner) = (identity.config_map_name(), &identity.uid);
+            let configs: Api<ConfigMap> = self.namespaced_api();
             let config = configs.get_opt(&name).await;
-            let config = config.map_err(|source| refused("read", "ConfigMap", name, source))?;
+            let config =
+                config.map_err(|source| write_failed("read", "ConfigMap", name, source))?;
             // Ignore a ConfigMap left by a deleted cluster of the same name.
             let ours = config.filter(|it| observe::is_owned_by(it, owner));
             let cached = basis.config.and_then(ResourceExt::resource_version);
@@ -239,21 +248,21 @@ impl Executor<'_> {
 
     /// Applies the StatefulSet and returns `true` if no write was needed. A terminating one is skipped, and recreated
     /// once it is gone.
-    async fn declare_set(
+    async fn apply_stateful_set(
         &self,
         replicas: u32,
         keeps_template: bool,
         live: &LiveObjects,
-        basis: &Basis<'_>,
+        basis: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let set = live.stateful_set.as_ref();
         if set.is_some_and(|set| set.metadata.deletion_timestamp.is_some()) {
             return Ok(true);
         }
-        if let Some(set) =
-            set.filter(|set| keeps_template || stateful_set::rendering(set) > RENDERING)
-        {
-            return self.scale_set(set, replicas, basis).await;
+        if let Some(set) = set.filter(|set| {
+            keeps_template || stateful_set::rendering_version(set) > RENDERING_VERSION
+        }) {
+            return self.scale_stateful_set(set, replicas, basis).await;
         }
         let size = &self.desired.storage_size;
         let mut wanted = stateful_set::stateful_set(self.desired, replicas, size);
@@ -261,75 +270,77 @@ impl Executor<'_> {
             wanted["spec"]["volumeClaimTemplates"] = json!([template]);
         }
         // Confirm that the EtcdCluster still exists, or the new pods' PVCs would be orphaned.
-        if set.is_none() && !self.reads_the_same().await? {
+        if set.is_none() && !self.live_spec_matches().await? {
             return Ok(false);
         }
-        let as_is = self.apply(set, &wanted, basis).await?;
+        let as_is = self.apply_if_drifted(set, &wanted, basis).await?;
         if let Some(set) = set.filter(|_| !as_is) {
-            self.note_nodes(set, &wanted);
+            self.record_removed_node_selectors(set, &wanted);
         }
         match set.filter(|_| as_is && basis.strangers.is_empty()) {
-            Some(set) => self.take_out_additions(set, &wanted).await,
+            Some(set) => self.remove_manual_additions(set, &wanted).await,
             None => Ok(as_is),
         }
     }
 
     /// Sets the StatefulSet's replicas without changing its pod template. Used if a newer operator release rendered the
     /// template, or if a change is waiting for a maintenance window.
-    async fn scale_set(
+    async fn scale_stateful_set(
         &self,
         set: &StatefulSet,
         replicas: u32,
-        basis: &Basis<'_>,
+        basis: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let live = set.spec.as_ref().and_then(|spec| spec.replicas);
         // Record the last valid spec even while the pod template stays unchanged.
         let note = self.desired.followed.as_ref();
-        let note = note.filter(|_| stateful_set::rendering(set) <= RENDERING);
+        let note = note.filter(|_| stateful_set::rendering_version(set) <= RENDERING_VERSION);
         let is_noted =
-            note.is_none_or(|note| set.annotations().get(FOLLOWED_ANNOTATION) == Some(note));
+            note.is_none_or(|note| set.annotations().get(LAST_VALID_SPEC_ANNOTATION) == Some(note));
         if live == i32::try_from(replicas).ok() && is_noted {
             return Ok(true);
         }
         if !self.may_write(basis).await? {
             return Ok(false);
         }
-        let mut change = stateful_set::replicas_of(set, replicas);
+        let mut change = stateful_set::replicas_patch(set, replicas);
         if let Some(note) = note {
-            change["metadata"]["annotations"] = json!({FOLLOWED_ANNOTATION: note});
+            change["metadata"]["annotations"] = json!({LAST_VALID_SPEC_ANNOTATION: note});
         }
-        self.patch::<StatefulSet>(set.name_any(), change, "the StatefulSet").await.map(|_| false)
+        self.strategic_patch::<StatefulSet>(set.name_any(), change, "the StatefulSet")
+            .await
+            .map(|_| false)
     }
 
-    fn volumes_are_small(&self, live: &LiveObjects) -> bool {
-        let size = self.volume_size(live.claims.values());
-        fixed_size(live).is_some_and(|fixed| quantity::less(fixed, size))
+    fn is_claim_template_too_small(&self, live: &LiveObjects) -> bool {
+        let size = self.new_volume_size(live.claims.values());
+        claim_template_size(live).is_some_and(|fixed| quantity::is_less(fixed, size))
     }
 
     /// Returns the size for a new PVC: at least that of the existing ones, because the new member receives their
     /// database. PVCs do not shrink with the spec.
-    fn volume_size<'a>(
+    fn new_volume_size<'a>(
         &'a self,
         others: impl Iterator<Item = &'a PersistentVolumeClaim>,
     ) -> &'a Quantity {
-        let sizes = others.filter_map(observe::lasting_size);
+        let sizes = others.filter_map(observe::minimum_size);
         sizes.fold(&self.desired.storage_size, quantity::larger)
     }
 
     /// Pre-creates PVCs that the StatefulSet would create too small or without an owner reference; it adopts existing
     /// ones. Only current members get one, because an early PVC would be mistaken for a removed member's leftover.
-    async fn make_claims(
+    async fn create_missing_pvcs(
         &self,
         plan: &Plan,
         live: &LiveObjects,
-        basis: &Basis<'_>,
+        basis: &MembershipSource<'_>,
     ) -> Result<(), WriteFailed> {
         let identity = &self.desired.identity;
         let members = plan.config.iter().flat_map(BTreeMap::keys);
         let members = members.filter_map(|file| member_config::ordinal_of_file(identity, file));
         let missing: Vec<String> = members
             .filter(|ordinal| !live.claims.contains_key(ordinal))
-            .map(|ordinal| identity.claim(ordinal))
+            .map(|ordinal| identity.pvc_name(ordinal))
             .collect();
         if missing.is_empty() || !self.may_write(basis).await? {
             return Ok(());
@@ -337,26 +348,26 @@ impl Executor<'_> {
         let class =
             claim_template(live).and_then(|it| it.spec.as_ref()?.storage_class_name.clone());
         let class = claim_template(live).map(|_| &class);
-        let size = self.volume_size(live.claims.values());
+        let size = self.new_volume_size(live.claims.values());
         let made = missing.into_iter();
-        let made = made.map(|name| self.make_claim(name, class, size));
+        let made = made.map(|name| self.create_pvc(name, class, size));
         try_join_all(made).await.map(drop)
     }
 
     /// Creates a PVC unless it exists, and returns whether it was created. `class` is the existing PVCs' StorageClass,
     /// if any.
-    pub(super) async fn make_claim(
+    pub(super) async fn create_pvc(
         &self,
         name: String,
         class: Option<&Option<String>>,
         size: &Quantity,
     ) -> Result<bool, WriteFailed> {
-        let mut claim = stateful_set::own_claim(self.desired, name.clone(), size);
+        let mut claim = stateful_set::owned_claim(self.desired, name.clone(), size);
         if let Some(class) = class {
             claim["spec"]["storageClassName"] = json!(class);
         }
-        let made = create_rendered::<PersistentVolumeClaim>(&self.objects(), claim).await;
-        made.map_err(|source| refused("create", "PersistentVolumeClaim", name, source))
+        let made = create_from_json::<PersistentVolumeClaim>(&self.namespaced_api(), claim).await;
+        made.map_err(|source| write_failed("create", "PersistentVolumeClaim", name, source))
     }
 
     /// Updates the PVCs' owner references and metadata to match the retention policy. Runs regardless of the plan,
@@ -367,7 +378,7 @@ impl Executor<'_> {
     ///
     /// # Errors
     /// [`WriteFailed`]. If one PVC update is rejected, the others are still written first.
-    pub async fn own_claims(
+    pub async fn reconcile_pvc_ownership(
         &self,
         live: &LiveObjects,
         status: &EtcdClusterStatus,
@@ -377,7 +388,7 @@ impl Executor<'_> {
         let over_tls = status.tls.as_ref().map(|tls| tls.peers == PeerConnections::Secure);
         let data_of = |claim: &PersistentVolumeClaim| {
             let member = status.members.iter().find(|it| it.volume == claim.metadata.uid)?;
-            let data = DataOf {
+            let data = MemberAnnotation {
                 cluster: status.cluster_id.clone()?,
                 member: member.id.clone(),
                 claim: claim.metadata.uid.clone()?,
@@ -392,26 +403,28 @@ impl Executor<'_> {
         for (ordinal, claim) in &live.claims {
             let is_owned = observe::is_owned_by(claim, &identity.uid);
             let phase = claim.status.as_ref().and_then(|it| it.phase.as_deref());
-            let is_marked = stateful_set::is_marked(claim, &self.desired.claims);
+            let is_marked = stateful_set::has_desired_metadata(claim, &self.desired.claims);
             let may_wait = (delete || is_owned == delete) && phase != Some("Bound");
             let going = claim.metadata.deletion_timestamp.is_some();
-            let said = claim.annotations().get(DATA_OF).cloned();
+            let said = claim.annotations().get(MEMBER_ANNOTATION).cloned();
             let member = data_of(claim).or_else(|| said.clone());
             let as_is = is_owned == delete && is_marked && member == said;
             // For a paused cluster, only remove owner references so that volumes are retained.
             let is_left_alone = self.desired.paused && (delete || !is_owned);
-            if as_is || may_wait || going || is_left_alone || !self.is_latest().await? {
+            if as_is || may_wait || going || is_left_alone || !self.is_spec_current().await? {
                 continue;
             }
             let written = if is_owned && !delete {
-                self.disown(claim).await
+                self.remove_owner_reference(claim).await
             } else {
-                let name = identity.claim(*ordinal);
+                let name = identity.pvc_name(*ordinal);
                 let wanted = stateful_set::claim_ownership(self.desired, &name, member.as_deref());
-                self.put(Some(claim), &wanted).await
+                self.server_side_apply(Some(claim), &wanted).await
             };
             match written {
-                Err(failed) if failed.objection().is_some() => refused = refused.or(Some(failed)),
+                Err(failed) if failed.non_transient_error().is_some() => {
+                    refused = refused.or(Some(failed))
+                }
                 written => written?,
             }
         }
@@ -420,7 +433,10 @@ impl Executor<'_> {
 
     /// Removes the cluster's owner reference from a PVC with a merge patch. Server-side apply cannot remove a reference
     /// that was set at creation (Kubernetes documentation, "Server-Side Apply").
-    async fn disown(&self, claim: &PersistentVolumeClaim) -> Result<(), WriteFailed> {
+    async fn remove_owner_reference(
+        &self,
+        claim: &PersistentVolumeClaim,
+    ) -> Result<(), WriteFailed> {
         let uid = &self.desired.identity.uid;
         let owners = claim.owner_references().iter();
         let others: Vec<_> = owners.filter(|owner| owner.uid != *uid).collect();
@@ -430,15 +446,17 @@ impl Executor<'_> {
             "ownerReferences": others,
         }});
         let (name, what) = (claim.name_any(), "the volume claim");
-        self.change::<PersistentVolumeClaim>(name, Patch::Merge, change, what).await.map(drop)
+        self.patch_if_unchanged::<PersistentVolumeClaim>(name, Patch::Merge, change, what)
+            .await
+            .map(drop)
     }
 
     /// Applies `wanted` if the live object has drifted from it. Returns `true` if no write was needed.
-    async fn apply<K>(
+    async fn apply_if_drifted<K>(
         &self,
         live: Option<&K>,
         wanted: &Value,
-        basis: &Basis<'_>,
+        basis: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed>
     where
         K: Namespaced,
@@ -451,45 +469,49 @@ impl Executor<'_> {
         // Ignore list items added by other field managers, because an apply never removes them.
         let says_all = |live: &K| {
             let live = json!(live);
-            drift::says(&live, wanted)
-                || drift::says(&drift::without_added_items(&live, wanted), wanted)
+            drift::is_in_sync(&live, wanted)
+                || drift::is_in_sync(&drift::without_added_items(&live, wanted), wanted)
         };
         if live.is_some_and(says_all) {
             return Ok(true);
         }
-        self.write(live, wanted, basis).await?;
+        self.apply_if_current(live, wanted, basis).await?;
         Ok(false)
     }
 
-    async fn may_write(&self, basis: &Basis<'_>) -> Result<bool, WriteFailed> {
-        Ok(self.is_latest().await? && self.goes_by_the_latest(basis).await?)
+    async fn may_write(&self, basis: &MembershipSource<'_>) -> Result<bool, WriteFailed> {
+        Ok(self.is_spec_current().await? && self.is_config_current(basis).await?)
     }
 
-    async fn write<K>(
+    async fn apply_if_current<K>(
         &self,
         live: Option<&K>,
         wanted: &Value,
-        basis: &Basis<'_>,
+        basis: &MembershipSource<'_>,
     ) -> Result<(), WriteFailed>
     where
         K: Namespaced,
     {
         if self.may_write(basis).await? {
-            self.put(live, wanted).await?;
+            self.server_side_apply(live, wanted).await?;
         }
         Ok(())
     }
 
     /// Performs a server-side apply, unless the same one was just made and the cache has not caught up. An observed
     /// object that has since been deleted is not recreated, because its cluster may be gone too.
-    async fn put<K>(&self, live: Option<&K>, wanted: &Value) -> Result<(), WriteFailed>
+    async fn server_side_apply<K>(
+        &self,
+        live: Option<&K>,
+        wanted: &Value,
+    ) -> Result<(), WriteFailed>
     where
         K: Namespaced,
     {
         let name = wanted["metadata"]["name"].as_str().unwrap_or_default();
         let object = format!("{} {name}", K::kind(&()));
         let seen = live.and_then(ResourceExt::resource_version);
-        if self.memory.is_applied(self.cluster, &object, wanted, seen.as_deref()) {
+        if self.memory.is_already_applied(self.cluster, &object, wanted, seen.as_deref()) {
             return Ok(());
         }
         let params = PatchParams::apply(FIELD_MANAGER).force();
@@ -498,21 +520,21 @@ impl Executor<'_> {
             to_this_one["metadata"]["uid"] = json!(uid);
         }
         let patch = Patch::Apply(to_this_one);
-        let mut applied = self.objects::<K>().patch(name, &params, &patch).await;
+        let mut applied = self.namespaced_api::<K>().patch(name, &params, &patch).await;
         if let (Err(kube::Error::Api(status)), Some(live)) = (&applied, live)
             && status.code == 422
             && status.message.contains("Duplicate value")
         {
-            applied = self.write_ports(live, wanted).await;
+            applied = self.replace_ports(live, wanted).await;
         }
         if let Err(kube::Error::Api(status)) = &applied
             && status.code == 409
-            && status.message.contains(NO_MORE)
+            && status.message.contains(UID_MISMATCH_MESSAGE)
         {
             return Ok(());
         }
-        applied.map_err(|source| refused("apply", &K::kind(&()), name.to_owned(), source))?;
-        self.memory.applied(self.cluster, object, wanted, seen);
+        applied.map_err(|source| write_failed("apply", &K::kind(&()), name.to_owned(), source))?;
+        self.memory.record_applied(self.cluster, object, wanted, seen);
         Ok(())
     }
 }

@@ -11,71 +11,72 @@ use kube::{
 use serde_json::Value;
 use tracing::info;
 
-use super::{Executor, create_missing};
+use super::{Executor, create_if_missing};
 use crate::{
-    agent::WANTS_IDENTITY,
+    agent::MISSING_IDENTITY_MESSAGE,
     api::{
         Bootstrap, DrillStatus, EtcdBackup, EtcdCluster, PodTemplate, Restore, RetentionPolicy,
         TlsMode,
     },
-    backup::{SCHEDULED, drilled},
-    causes::{chain, refusal_of},
+    backup::{SCHEDULED_ANNOTATION, finished_drill_status},
+    causes::{error_chain, permanent_rejection},
     desired::Desired,
     identity::DRILL_ANNOTATION,
     observe::{Observed, is_owned_by},
     quantity,
-    resources::{agent_pod::is_mesh_label, pod::CONTAINER},
-    validate::repository,
+    resources::{agent_pod::is_mesh_label, pod::ETCD_CONTAINER},
+    validate::image_repository,
     version::EtcdVersion,
 };
 
-const NOTHING_THERE: &str =
+const NO_BACKUP_MESSAGE: &str =
     "this cluster has no completed EtcdBackup to verify a restore against; create a new backup";
 
 impl Executor<'_> {
     /// Starts a drill of `backup` and returns the new drill status, which is `begun` on success.
-    pub(super) async fn begin_drill(
+    pub(super) async fn start_drill(
         &self,
         backup: &str,
         begun: &DrillStatus,
         observed: &Observed,
     ) -> kube::Result<DrillStatus> {
-        let failed =
-            |backup: &str, why| drilled(begun.clone(), backup, Err(why), self.backend.clock.now());
-        let backups: Api<EtcdBackup> = self.objects();
+        let failed = |backup: &str, why| {
+            finished_drill_status(begun.clone(), backup, Err(why), self.backend.clock.now())
+        };
+        let backups: Api<EtcdBackup> = self.namespaced_api();
         let mut there = backups.list(&ListParams::default()).await?.items;
-        if there.iter().any(|it| self.may_prune(it)) {
+        if there.iter().any(|it| self.may_prune_backups(it)) {
             // The drill stays due.
             return Ok(observed.backups.as_ref().map(|it| it.drill.clone()).unwrap_or_default());
         }
-        there.retain(|it| self.is_complete(it));
+        there.retain(|it| self.is_own_completed_backup(it));
         // Fall back to the newest EtcdBackup if the named one has been deleted.
         let named = there.iter().find(|it| it.name_any() == backup);
         let latest =
             || there.iter().max_by_key(|it| it.status.as_ref().and_then(|it| it.completed.clone()));
         let Some(backup) = named.or_else(latest) else {
-            return Ok(failed(backup, NOTHING_THERE.to_owned()));
+            return Ok(failed(backup, NO_BACKUP_MESSAGE.to_owned()));
         };
         let has_keys =
             self.cluster.spec.backup.as_ref().is_some_and(|it| it.identity_secret_ref.is_some());
         if !has_keys && backup.status.as_ref().is_some_and(|it| it.is_encrypted()) {
             let why = format!(
-                "the backup {WANTS_IDENTITY} spec.backup.identitySecretRef, or remove \
+                "the backup {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef, or remove \
                  spec.backup.drill"
             );
             return Ok(failed(&backup.name_any(), why));
         }
-        let clusters: Api<EtcdCluster> = self.objects();
-        let drill = drill_cluster(self.cluster, self.desired, observed, backup);
+        let clusters: Api<EtcdCluster> = self.namespaced_api();
+        let drill = build_drill_cluster(self.cluster, self.desired, observed, backup);
         let (name, backup) = (drill.name_any(), backup.name_any());
-        match create_missing(&clusters, &drill).await {
+        match create_if_missing(&clusters, &drill).await {
             Ok(true) => {
                 info!(cluster = name, backup, "starting a drill (restore test)");
                 return Ok(begun.clone());
             }
             Ok(false) => {}
-            Err(error) if refusal_of(&error).is_some() => {
-                let why = chain(&error);
+            Err(error) if permanent_rejection(&error).is_some() => {
+                let why = error_chain(&error);
                 return Ok(failed(&backup, format!("failed to create EtcdCluster {name}: {why}")));
             }
             Err(error) => return Err(error),
@@ -93,22 +94,22 @@ impl Executor<'_> {
     }
 
     /// Whether `backup` is a completed backup of this cluster.
-    fn is_complete(&self, backup: &EtcdBackup) -> bool {
+    fn is_own_completed_backup(&self, backup: &EtcdBackup) -> bool {
         let own = Some(self.desired.identity.full_name());
         backup.status.as_ref().is_some_and(|it| it.completed.is_some() && it.cluster == own)
     }
 
     /// Whether this scheduled backup may already have a pod that the planner has not seen. Such a pod could prune the
     /// backup that the drill needs.
-    fn may_prune(&self, backup: &EtcdBackup) -> bool {
+    fn may_prune_backups(&self, backup: &EtcdBackup) -> bool {
         backup.spec.cluster_ref.name == self.desired.identity.name
-            && backup.annotations().contains_key(SCHEDULED)
+            && backup.annotations().contains_key(SCHEDULED_ANNOTATION)
             && backup.status.as_ref().is_none_or(|it| !it.phase.is_final() && it.message.is_none())
     }
 }
 
 /// Builds a single-member copy of the cluster `of` that bootstraps from `backup`.
-fn drill_cluster(
+fn build_drill_cluster(
     of: &EtcdCluster,
     desired: &Desired,
     observed: &Observed,
@@ -117,26 +118,26 @@ fn drill_cluster(
     let mut spec = of.spec.clone();
     spec.size = 1;
     // Use the version in effect, because the one in the spec may have been rejected.
-    let (version, image) = match later_minor(backup, desired.version) {
-        Some(later) => (later, repository(&desired.image)),
+    let (version, image) = match newer_backup_version(backup, desired.version) {
+        Some(later) => (later, image_repository(&desired.image)),
         None => (desired.version, desired.image.as_str()),
     };
     spec.version = version.to_string();
     spec.image = image.to_owned();
     // A new cluster gets the current defaults, so set the quota explicitly to fit the source's data.
-    spec.options.quota_backend_bytes = Some(desired.options.quota());
+    spec.options.quota_backend_bytes = Some(desired.options.quota_bytes());
     spec.storage.retention_policy = RetentionPolicy::Delete;
     // Use the actual volume size and class, because a change in the spec may have been rejected.
     let has = observed.status.volume_size.as_ref();
-    if let Some(has) = has.filter(|has| quantity::less(&spec.storage.size, has)) {
+    if let Some(has) = has.filter(|has| quantity::is_less(&spec.storage.size, has)) {
         spec.storage.size = has.clone();
     }
     let class = observed.claims.values().find_map(|claim| claim.class.clone());
     spec.storage.storage_class_name = class.or(spec.storage.storage_class_name);
     let identity_secret_ref = spec.backup.take().and_then(|it| it.identity_secret_ref);
     (spec.maintenance, spec.client_service) = (None, None);
-    without_labels(&mut spec.pod_template);
-    without_publishers(&mut spec.pod_template);
+    remove_labels_and_affinity(&mut spec.pod_template);
+    remove_external_exposure(&mut spec.pod_template);
     let status = backup.status.as_ref();
     if status.is_some_and(|it| it.authentication == Some(true)) {
         // The backup has authentication enabled, even if the source cluster has since disabled it.
@@ -149,9 +150,9 @@ fn drill_cluster(
         tls.dns_names.clear();
     }
     let backup = backup.name_any();
-    let restore = Restore { identity_secret_ref, ..Restore::of_backup(&backup) };
+    let restore = Restore { identity_secret_ref, ..Restore::from_backup(&backup) };
     spec.bootstrap = Some(Bootstrap { restore, join: None });
-    let mut drill = EtcdCluster::new(&desired.identity.drill(), spec);
+    let mut drill = EtcdCluster::new(&desired.identity.drill_cluster_name(), spec);
     drill.metadata = ObjectMeta {
         annotations: Some([(DRILL_ANNOTATION.to_owned(), backup)].into()),
         owner_references: of.controller_owner_ref(&()).map(|it| vec![it]),
@@ -161,15 +162,15 @@ fn drill_cluster(
 }
 
 /// Returns the backup's etcd version if it is too new for `than` to read, as after a downgrade.
-fn later_minor(backup: &EtcdBackup, than: EtcdVersion) -> Option<EtcdVersion> {
+fn newer_backup_version(backup: &EtcdBackup, than: EtcdVersion) -> Option<EtcdVersion> {
     let made = backup.status.as_ref()?.etcd_version.as_ref()?;
-    than.reads_backup_of(made).err().map(|it| it.made)
+    than.check_can_restore(made).err().map(|it| it.made)
 }
 
 /// Removes the user's labels, so that the user's Services, PodDisruptionBudgets and NetworkPolicies do not select the
 /// drill pod. Also removes pod affinity and spread rules, which would then be meaningless or make the pod
 /// unschedulable.
-fn without_labels(template: &mut PodTemplate) {
+fn remove_labels_and_affinity(template: &mut PodTemplate) {
     // Keep the labels that opt pods out of a service mesh.
     template.metadata.labels.retain(|key, _| is_mesh_label(key));
     template.topology_spread_constraints = None;
@@ -181,17 +182,17 @@ fn without_labels(template: &mut PodTemplate) {
 /// Removes settings that may expose the drill pod as a member of the source cluster: host networking, and sidecars and
 /// lifecycle hooks, which may register it externally. Also removes readiness gates, which may need that registration.
 /// Ordinary init containers stay, because etcd may depend on them.
-fn without_publishers(template: &mut PodTemplate) {
+fn remove_external_exposure(template: &mut PodTemplate) {
     let spec = &mut template.spec;
     spec.remove("hostNetwork");
     spec.remove("readinessGates");
     if let Some(Value::Array(containers)) = spec.get_mut("containers") {
-        containers.retain(|it| it["name"] == CONTAINER);
+        containers.retain(|it| it["name"] == ETCD_CONTAINER);
         for etcd in containers.iter_mut().filter_map(Value::as_object_mut) {
             etcd.remove("lifecycle");
         }
     }
-    let mut remaining = vec![Value::from(CONTAINER)];
+    let mut remaining = vec![Value::from(ETCD_CONTAINER)];
     if let Some(Value::Array(containers)) = spec.get_mut("initContainers") {
         containers.retain(|it| it["restartPolicy"] != "Always");
         remaining.extend(containers.iter().map(|it| it["name"].clone()));
@@ -212,7 +213,7 @@ mod tests {
     use crate::validate::validate;
 
     #[test]
-    fn a_drill_has_nothing_that_publishes_members() {
+    fn drill_pod_is_not_exposed_externally() {
         let env = json!([{"name": "GOGC", "value": "50"}]);
         let hook = json!({"postStart": {"exec": {"command": ["/register"]}}});
         let owner = json!({"name": "owner", "image": "busybox"});
@@ -235,8 +236,9 @@ mod tests {
         let backup = json!({"metadata": {"name": "b"}, "spec": {"clusterRef": {"name": "demo"}}});
         let backup = serde_json::from_value(backup).expect("a backup");
         let desired = validate(&cluster, "cluster.local").expect("a valid spec");
-        let template =
-            drill_cluster(&cluster, &desired, &Observed::default(), &backup).spec.pod_template;
+        let template = build_drill_cluster(&cluster, &desired, &Observed::default(), &backup)
+            .spec
+            .pod_template;
         let expected = json!({
             "serviceAccountName": "etcd",
             "initContainers": [owner],

@@ -4,47 +4,47 @@
 use serde_json::Value;
 use tracing::info;
 
-use super::{Executor, create_agent};
+use super::{Executor, create_agent_pod};
 use crate::{
-    causes::refusal_of,
+    causes::permanent_rejection,
     observe::Observed,
     resources::{
-        agent_pod::pulled,
-        follow_pod::{FollowSource, follow_pod, follow_pod_name, with_user_labels},
+        agent_pod::with_pull_policy,
+        follow_pod::{ArchiverPodInputs, archiver_pod, archiver_pod_name, with_user_labels},
     },
 };
 
 impl Executor<'_> {
     /// Renders the log archiver pod. Returns `None` if none is needed or the operator's image is unknown.
-    pub(crate) fn follower(&self, observed: &Observed) -> Option<Value> {
+    pub(crate) fn desired_archiver_pod(&self, observed: &Observed) -> Option<Value> {
         let mut endpoints = observed.status.endpoints.iter();
-        let source = FollowSource {
+        let source = ArchiverPodInputs {
             image: self.agent_image?,
             variables: self.agent_variables,
             options: &observed.backups.as_ref()?.options,
             over_tls: endpoints.any(|url| url.starts_with("https://")),
             recoveries: observed.status.recoveries,
         };
-        follow_pod(self.desired, &source)
+        archiver_pod(self.desired, &source)
     }
 
-    pub(super) async fn follow(&self, observed: &Observed) -> kube::Result<()> {
-        let Some(pod) = self.follower(observed) else {
+    pub(super) async fn create_archiver_pod(&self, observed: &Observed) -> kube::Result<()> {
+        let Some(pod) = self.desired_archiver_pod(observed) else {
             return Ok(());
         };
-        let pod = pulled(pod, self.agent_pull_policy);
+        let pod = with_pull_policy(pod, self.agent_pull_policy);
         let fallback = with_user_labels(&pod, self.desired);
-        let pods = self.objects();
-        let mut created = create_agent(&pods, pod, &self.desired.resources).await;
-        let is_rejected = created.as_ref().is_err_and(|it| refusal_of(it).is_some());
+        let pods = self.namespaced_api();
+        let mut created = create_agent_pod(&pods, pod, &self.desired.resources).await;
+        let is_rejected = created.as_ref().is_err_and(|it| permanent_rejection(it).is_some());
         if let Some(pod) = fallback.filter(|_| is_rejected) {
-            created = create_agent(&pods, pod, &self.desired.resources).await;
+            created = create_agent_pod(&pods, pod, &self.desired.resources).await;
         }
         if created? {
             let identity = &self.desired.identity;
             info!(
                 cluster = identity.name,
-                pod = follow_pod_name(identity),
+                pod = archiver_pod_name(identity),
                 "created the log archiver pod"
             );
         }

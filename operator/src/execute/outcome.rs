@@ -4,7 +4,7 @@
 //! request fails the reconcile.
 
 use crate::{
-    causes::refusal_of,
+    causes::permanent_rejection,
     etcd::CallFailed,
     lease_guard::NotLeading,
     plan::{Action, Waiting},
@@ -18,12 +18,12 @@ pub enum Outcome {
     /// The action succeeded.
     Done(Action),
     /// The action was deferred, for example by an etcd error or a failed precondition, and will be retried.
-    NotNow { action: Action, why: NotNow },
+    NotNow { action: Action, why: DeferReason },
 }
 
 /// The reason why an action was deferred.
 #[derive(Debug, thiserror::Error)]
-pub enum NotNow {
+pub enum DeferReason {
     /// etcd rejected the call or did not respond.
     #[error(transparent)]
     Etcd(#[from] CallFailed),
@@ -65,7 +65,7 @@ pub enum NotNow {
     Stale(&'static str),
 }
 
-impl NotNow {
+impl DeferReason {
     /// A stable label for conditions and metrics.
     #[must_use]
     pub fn label(&self) -> &'static str {
@@ -96,30 +96,30 @@ impl WriteFailed {
     /// Returns the status to report if retrying cannot help, because the request is invalid, exceeds a quota or is
     /// forbidden.
     #[must_use]
-    pub fn refusal(&self) -> Option<Waiting> {
-        refusal_of(&self.source).map(|answer| Waiting::KubernetesRefuses {
-            what: self.what(),
+    pub fn permanent_rejection(&self) -> Option<Waiting> {
+        permanent_rejection(&self.source).map(|answer| Waiting::KubernetesRefuses {
+            what: self.describe_request(),
             why: answer.message.clone(),
         })
     }
 
     /// Returns the attempted operation and the API server's message, unless the error is transient (a conflict or
     /// overload). An unavailable webhook does not count as transient.
-    pub(crate) fn objection(&self) -> Option<(String, String)> {
+    pub(crate) fn non_transient_error(&self) -> Option<(String, String)> {
         match &self.source {
             kube::Error::Api(answer) if ![409, 429, 503, 504].contains(&answer.code) => {
-                Some((self.what(), answer.message.clone()))
+                Some((self.describe_request(), answer.message.clone()))
             }
             _ => None,
         }
     }
 
     /// Whether the failed request was for an object of this kind.
-    pub(crate) fn is_about(&self, kind: &str) -> bool {
+    pub(crate) fn is_for_kind(&self, kind: &str) -> bool {
         self.kind == kind
     }
 
-    fn what(&self) -> String {
+    fn describe_request(&self) -> String {
         format!("{} {} {}", self.verb, self.kind, self.name)
     }
 }

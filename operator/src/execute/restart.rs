@@ -11,18 +11,18 @@ use k8s_openapi::{
 use kube::{Api, ResourceExt, api::PostParams};
 use serde_json::json;
 
-use super::{Executor, NotNow, Seen, WriteFailed, refused};
+use super::{DeferReason, Executor, ObservedVersion, WriteFailed, write_failed};
 use crate::{
-    observe::{Observed, refusal},
-    plan::{Plan, Restart, quorum},
+    observe::{Observed, admission_rejection},
+    plan::{Plan, RestartReason, quorum},
     resources::{pod, stateful_set},
 };
 
 /// Minimum interval between resync requests to the StatefulSet controller, in seconds.
-const ASKED_EVERY: i64 = 30;
+const RESYNC_INTERVAL_SECS: i64 = 30;
 
 /// Fragment of the API server's eviction error when a user's PodDisruptionBudget also selects the pod.
-const TWO_BUDGETS: &str = "more than one PodDisruptionBudget";
+const MULTIPLE_PDBS_MESSAGE: &str = "more than one PodDisruptionBudget";
 
 impl Executor<'_> {
     /// Evicts or deletes a member's pod so that the StatefulSet recreates it. Deferred if the pod has changed since it
@@ -30,27 +30,27 @@ impl Executor<'_> {
     pub(super) async fn restart_pod(
         &self,
         ordinal: u32,
-        seen: Seen<'_>,
-        why: Restart,
+        seen: ObservedVersion<'_>,
+        why: RestartReason,
         plan: &Plan,
         observed: &Observed,
-    ) -> Result<Result<(), NotNow>, WriteFailed> {
+    ) -> Result<Result<(), DeferReason>, WriteFailed> {
         let serves = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
         if why.can_wait()
             && serves
-            && has_room(plan.protected_voters)
+            && pdb_allows_eviction(plan.protected_voters)
             && let Some(evicted) = self.evict(ordinal, seen).await?
         {
             return Ok(evicted);
         }
         let name = self.desired.identity.member(ordinal);
-        self.delete::<Pod>(name, seen, "the pod").await
+        self.delete_if_unchanged::<Pod>(name, seen, "the pod").await
     }
 
     /// Dry-runs the creation of the member's new pod, so that a running pod is not deleted for one that Kubernetes
     /// would reject. Skipped once any pod has the new template. Quota errors are ignored, because deleting the old pod
     /// frees quota.
-    pub(super) async fn try_template(
+    pub(super) async fn dry_run_new_pod(
         &self,
         ordinal: u32,
         observed: &Observed,
@@ -61,15 +61,15 @@ impl Executor<'_> {
             return Ok(());
         }
         let (identity, kube) = (&self.desired.identity, &self.backend.kube);
-        let sets: Api<StatefulSet> = self.objects();
+        let sets: Api<StatefulSet> = self.namespaced_api();
         let Ok(Some(set)) = sets.get_opt(&identity.name).await else {
             return Ok(());
         };
-        let answer = refusal(kube, identity, &set, ordinal, true).await;
+        let answer = admission_rejection(kube, identity, &set, ordinal, true).await;
         match answer.filter(|answer| !answer.message.contains("exceeded quota")) {
             Some(answer) => {
                 let (name, answer) = (identity.member(ordinal), kube::Error::Api(answer));
-                Err(refused("create", "Pod", name, answer))
+                Err(write_failed("create", "Pod", name, answer))
             }
             None => Ok(()),
         }
@@ -80,14 +80,14 @@ impl Executor<'_> {
     async fn evict(
         &self,
         ordinal: u32,
-        seen: Seen<'_>,
-    ) -> Result<Option<Result<(), NotNow>>, WriteFailed> {
+        seen: ObservedVersion<'_>,
+    ) -> Result<Option<Result<(), DeferReason>>, WriteFailed> {
         let name = self.desired.identity.member(ordinal);
         // Check the pod first. The API server charges an eviction to the budget before it checks preconditions, and
         // refunds a failed one only after two minutes.
         let uid = Some(seen.uid.to_owned());
-        if !self.is_still::<Pod>(&name, uid, Some(seen.revision)).await {
-            return Ok(Some(Err(NotNow::Stale("the pod"))));
+        if !self.is_object_unchanged::<Pod>(&name, uid, Some(seen.revision)).await {
+            return Ok(Some(Err(DeferReason::Stale("the pod"))));
         }
         let eviction = json!({
             "apiVersion": "policy/v1",
@@ -95,41 +95,41 @@ impl Executor<'_> {
             "metadata": {"name": name, "namespace": self.desired.identity.namespace},
             "deleteOptions": {"preconditions": {"uid": seen.uid}},
         });
-        let (pods, params) = (self.objects::<Pod>(), PostParams::default());
+        let (pods, params) = (self.namespaced_api::<Pod>(), PostParams::default());
         let answer: kube::Result<Status> =
             pods.create_subresource("eviction", &name, &params, &eviction).await;
         match answer {
             Ok(_) => Ok(Some(Ok(()))),
             Err(kube::Error::Api(status)) => match status.code {
-                429 => Ok(Some(Err(NotNow::BudgetSpent(status.message.clone())))),
-                404 | 409 => Ok(Some(Err(NotNow::Stale("the pod")))),
+                429 => Ok(Some(Err(DeferReason::BudgetSpent(status.message.clone())))),
+                404 | 409 => Ok(Some(Err(DeferReason::Stale("the pod")))),
                 403 => Ok(None),
-                500 if status.message.contains(TWO_BUDGETS) => Ok(None),
-                _ => Err(refused("evict", "Pod", name, kube::Error::Api(status))),
+                500 if status.message.contains(MULTIPLE_PDBS_MESSAGE) => Ok(None),
+                _ => Err(write_failed("evict", "Pod", name, kube::Error::Api(status))),
             },
-            Err(source) => Err(refused("evict", "Pod", name, source)),
+            Err(source) => Err(write_failed("evict", "Pod", name, source)),
         }
     }
 
     pub(super) async fn update_image(
         &self,
         ordinal: u32,
-        seen: Seen<'_>,
+        seen: ObservedVersion<'_>,
         image: &str,
-    ) -> Result<Result<(), NotNow>, WriteFailed> {
+    ) -> Result<Result<(), DeferReason>, WriteFailed> {
         let name = self.desired.identity.member(ordinal);
-        let change = pod::use_image(seen.uid, seen.revision, image);
-        self.patch::<Pod>(name, change, "the pod").await
+        let change = pod::image_patch(seen.uid, seen.revision, image);
+        self.strategic_patch::<Pod>(name, change, "the pod").await
     }
 
     pub(super) async fn resync_pod(
         &self,
         ordinal: u32,
-        seen: Seen<'_>,
-    ) -> Result<Result<(), NotNow>, WriteFailed> {
+        seen: ObservedVersion<'_>,
+    ) -> Result<Result<(), DeferReason>, WriteFailed> {
         let name = self.desired.identity.member(ordinal);
-        let change = pod::wake_up(seen.uid, seen.revision);
-        self.patch::<Pod>(name, change, "the pod").await
+        let change = pod::resync_patch(seen.uid, seen.revision);
+        self.strategic_patch::<Pod>(name, change, "the pod").await
     }
 
     /// Annotates the StatefulSet so that its controller retries creating missing pods immediately. After failures it
@@ -137,17 +137,21 @@ impl Executor<'_> {
     ///
     /// # Errors
     /// [`WriteFailed`].
-    pub async fn ask_for_pods(&self, set: &StatefulSet, now: Timestamp) -> Result<(), WriteFailed> {
-        let round = now.as_second() - now.as_second().rem_euclid(ASKED_EVERY);
+    pub async fn resync_stateful_set(
+        &self,
+        set: &StatefulSet,
+        now: Timestamp,
+    ) -> Result<(), WriteFailed> {
+        let round = now.as_second() - now.as_second().rem_euclid(RESYNC_INTERVAL_SECS);
         let time = Timestamp::from_second(round).unwrap_or(now).to_string();
         let annotations = set.annotations();
-        if annotations.get(stateful_set::LOOK_ANNOTATION) == Some(&time)
-            || !self.is_latest().await?
+        if annotations.get(stateful_set::POD_MISSING_ANNOTATION) == Some(&time)
+            || !self.is_spec_current().await?
         {
             return Ok(());
         }
-        let (name, change) = (set.name_any(), stateful_set::look_at(set, &time));
-        let asked = self.patch::<StatefulSet>(name, change, "the StatefulSet");
+        let (name, change) = (set.name_any(), stateful_set::pod_missing_patch(set, &time));
+        let asked = self.strategic_patch::<StatefulSet>(name, change, "the StatefulSet");
         // A conflict is harmless: any other change also triggers the controller.
         asked.await.map(drop)
     }
@@ -155,7 +159,7 @@ impl Executor<'_> {
 
 /// Whether the PodDisruptionBudget for this many voters can ever allow an eviction. With one or two voters it cannot,
 /// so a requested restart deletes the pod instead.
-fn has_room(voters: u32) -> bool {
+fn pdb_allows_eviction(voters: u32) -> bool {
     let voters = usize::try_from(voters).unwrap_or(usize::MAX);
     quorum(voters) < voters
 }
@@ -164,6 +168,6 @@ fn has_room(voters: u32) -> bool {
 mod tests {
     #[test]
     fn the_disruption_budget_allows_an_eviction_from_three_voters_on() {
-        assert_eq!([1, 2, 3, 5].map(super::has_room), [false, false, true, true]);
+        assert_eq!([1, 2, 3, 5].map(super::pdb_allows_eviction), [false, false, true, true]);
     }
 }

@@ -10,16 +10,19 @@ use kube::{
     api::{Patch, PatchParams},
 };
 
-use super::{Executor, NotNow, Seen, WriteFailed, create_agent, refused};
+use super::{DeferReason, Executor, ObservedVersion, WriteFailed, create_agent_pod, write_failed};
 use crate::{
     api::EtcdCluster,
     identity::RESTORE_ANNOTATION,
-    observe::{Observed, first_data},
-    plan::Restoring,
+    observe::{Observed, first_member_data_dir},
+    plan::RestoreStep,
     resources::{
         FIELD_MANAGER,
-        agent_pod::{pulled, restore_pod, restore_pod_name},
-        stateful_set::{discarded_claim, restored_claim, restoring_claim, taken_claim},
+        agent_pod::{restore_pod, restore_pod_name, with_pull_policy},
+        stateful_set::{
+            adopt_claim_patch, discard_restore_patch, restore_completed_patch,
+            restore_started_patch,
+        },
     },
 };
 
@@ -28,41 +31,44 @@ impl Executor<'_> {
     ///
     /// # Errors
     /// [`WriteFailed`].
-    pub async fn restore(
+    pub async fn execute_restore_step(
         &self,
-        step: &Restoring,
+        step: &RestoreStep,
         observed: &Observed,
-    ) -> Result<Result<(), NotNow>, WriteFailed> {
-        if !self.is_latest().await? || !self.makes_room(observed).await? {
-            return Ok(Err(NotNow::Stale("the EtcdCluster")));
+    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+        if !self.is_spec_current().await? || !self.is_restore_state_current(observed).await? {
+            return Ok(Err(DeferReason::Stale("the EtcdCluster")));
         }
         match step {
-            Restoring::TakeOver { ordinal, claim } => {
+            RestoreStep::TakeOver { ordinal, claim } => {
                 let revision = observed.left.get(ordinal).map(|it| it.revision.as_str());
                 let by = &self.desired.identity.uid;
                 let now = self.backend.clock.now();
-                let change = taken_claim(claim, revision.unwrap_or_default(), by, now);
-                let name = self.desired.identity.claim(*ordinal);
-                self.patch::<PersistentVolumeClaim>(name, change, "the volume claim").await
+                let change = adopt_claim_patch(claim, revision.unwrap_or_default(), by, now);
+                let name = self.desired.identity.pvc_name(*ordinal);
+                self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim")
+                    .await
             }
-            Restoring::Fetch => self.fetch(observed).await,
-            Restoring::Accept { claim, backup } => {
-                let name = self.desired.identity.claim(0);
+            RestoreStep::Fetch => self.start_restore_pod(observed).await,
+            RestoreStep::Accept { claim, backup } => {
+                let name = self.desired.identity.pvc_name(0);
                 let revision = observed.claims.get(&0).map(|it| it.revision.as_str());
                 let view = observed.restore.as_ref();
                 let source = view.and_then(|view| view.source.as_ref().ok());
                 let replaces = source.and_then(|source| source.replaces.as_ref());
                 let saved = source.filter(|source| replaces.is_some() && !source.unsaved);
-                let data = saved.and_then(|_| first_data(&self.desired.identity, observed));
+                let data =
+                    saved.and_then(|_| first_member_data_dir(&self.desired.identity, observed));
                 let revision = revision.unwrap_or_default();
-                let change = restored_claim(claim, revision, backup, replaces, data);
-                self.patch::<PersistentVolumeClaim>(name, change, "the volume claim").await
+                let change = restore_completed_patch(claim, revision, backup, replaces, data);
+                self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim")
+                    .await
             }
-            Restoring::CleanUp { pod } => {
+            RestoreStep::CleanUp { pod } => {
                 let view = observed.restore.as_ref().and_then(|it| it.pod.as_ref());
-                let seen = Seen::new(pod, view.map(|it| &it.revision));
+                let seen = ObservedVersion::new(pod, view.map(|it| &it.revision));
                 let name = restore_pod_name(&self.desired.identity);
-                self.delete::<Pod>(name, seen, "the pod").await
+                self.delete_if_unchanged::<Pod>(name, seen, "the pod").await
             }
         }
     }
@@ -74,36 +80,43 @@ impl Executor<'_> {
         observed: &Observed,
     ) -> kube::Result<()> {
         let revision = observed.claims.get(&0).map(|it| it.revision.as_str());
-        let change = Patch::Merge(discarded_claim(uid, revision.unwrap_or_default()));
-        let (name, params) = (self.desired.identity.claim(0), PatchParams::apply(FIELD_MANAGER));
-        self.objects::<PersistentVolumeClaim>().patch(&name, &params, &change).await.map(drop)
+        let change = Patch::Merge(discard_restore_patch(uid, revision.unwrap_or_default()));
+        let (name, params) = (self.desired.identity.pvc_name(0), PatchParams::apply(FIELD_MANAGER));
+        self.namespaced_api::<PersistentVolumeClaim>()
+            .patch(&name, &params, &change)
+            .await
+            .map(drop)
     }
 
-    async fn fetch(&self, observed: &Observed) -> Result<Result<(), NotNow>, WriteFailed> {
+    async fn start_restore_pod(
+        &self,
+        observed: &Observed,
+    ) -> Result<Result<(), DeferReason>, WriteFailed> {
         let view = observed.restore.as_ref();
         let source = view.and_then(|view| view.source.as_ref().ok());
         // The source is also absent if the agent image is unknown.
         let Some((source, image)) = source.zip(self.agent_image) else {
-            return Ok(Err(NotNow::Stale("the backup")));
+            return Ok(Err(DeferReason::Stale("the backup")));
         };
-        let name = self.desired.identity.claim(0);
+        let name = self.desired.identity.pvc_name(0);
         let claimed = match observed.claims.get(&0) {
             Some(claim) => {
-                let change = restoring_claim(&claim.uid, &claim.revision, &source.backup);
-                self.patch::<PersistentVolumeClaim>(name, change, "the volume claim").await?
+                let change = restore_started_patch(&claim.uid, &claim.revision, &source.backup);
+                self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim")
+                    .await?
             }
-            None if self.make_claim(name, None, &self.desired.storage_size).await? => Ok(()),
-            None => Err(NotNow::Stale("the volume claim")),
+            None if self.create_pvc(name, None, &self.desired.storage_size).await? => Ok(()),
+            None => Err(DeferReason::Stale("the volume claim")),
         };
         if claimed.is_err() {
             return Ok(claimed);
         }
         let now = self.backend.clock.now();
         let pod = restore_pod(self.desired, image, self.agent_variables, source, now);
-        let pod = pulled(pod, self.agent_pull_policy);
+        let pod = with_pull_policy(pod, self.agent_pull_policy);
         let name = restore_pod_name(&self.desired.identity);
-        let made = create_agent(&self.objects(), pod, &self.desired.resources).await;
-        made.map_err(|source| refused("create", "Pod", name, source))?;
+        let made = create_agent_pod(&self.namespaced_api(), pod, &self.desired.resources).await;
+        made.map_err(|source| write_failed("create", "Pod", name, source))?;
         Ok(Ok(()))
     }
 
@@ -111,10 +124,14 @@ impl Executor<'_> {
     ///
     /// # Errors
     /// If the EtcdCluster cannot be read from the API server.
-    pub(super) async fn makes_room(&self, observed: &Observed) -> Result<bool, WriteFailed> {
-        let (clusters, name) = (self.objects::<EtcdCluster>(), &self.desired.identity.name);
+    pub(super) async fn is_restore_state_current(
+        &self,
+        observed: &Observed,
+    ) -> Result<bool, WriteFailed> {
+        let (clusters, name) = (self.namespaced_api::<EtcdCluster>(), &self.desired.identity.name);
         let live = clusters.get_opt(name).await;
-        let live = live.map_err(|source| refused("read", "EtcdCluster", name.clone(), source))?;
+        let live =
+            live.map_err(|source| write_failed("read", "EtcdCluster", name.clone(), source))?;
         let word = |cluster: &EtcdCluster| cluster.annotations().get(RESTORE_ANNOTATION).cloned();
         Ok(live.is_some_and(|live| {
             let id = live.status.as_ref().and_then(|it| it.cluster_id.as_ref());

@@ -5,15 +5,20 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
-use super::{Executor, WriteFailed, create_rendered, refused, write::delete_within};
+use super::{
+    Executor, WriteFailed, create_from_json, write::delete_with_grace_period, write_failed,
+};
 use crate::{
     observe::Observed,
-    plan::{SeedDeletion, Seeding},
+    plan::{SeedDeletion, SeedStep},
     resources::{
         FIELD_MANAGER,
-        pod::wake_up,
-        seed_pod::{FIRST_SEED, InitialCluster, first_seed, limit_patch, seed_pod, seed_pod_name},
-        stateful_set::own_claim,
+        pod::resync_patch,
+        seed_pod::{
+            FIRST_SEED_ANNOTATION, InitialCluster, first_seed_value, limit_patch, seed_pod,
+            seed_pod_name,
+        },
+        stateful_set::owned_claim,
     },
 };
 
@@ -22,15 +27,15 @@ const GRACE_SECONDS: u32 = 1;
 
 impl Executor<'_> {
     /// Carries out one step of the bootstrap.
-    pub(crate) async fn seed(
+    pub(crate) async fn execute_seed_step(
         &self,
-        step: &Seeding,
+        step: &SeedStep,
         observed: &Observed,
     ) -> Result<(), WriteFailed> {
         match step {
-            Seeding::Create { cluster, ordinals } => {
+            SeedStep::Create { cluster, ordinals } => {
                 // A stale cache may show a cluster as new that already serves, so the API server confirms that it has no ID.
-                if self.is_latest().await? && self.makes_room(observed).await? {
+                if self.is_spec_current().await? && self.is_restore_state_current(observed).await? {
                     // In order of their ordinals, so that the scheduler places them as it would place the members.
                     for ordinal in ordinals {
                         self.create_seed(cluster, *ordinal, observed).await?;
@@ -38,27 +43,27 @@ impl Executor<'_> {
                 }
                 Ok(())
             }
-            Seeding::Resync { ordinal } => {
+            SeedStep::Resync { ordinal } => {
                 let Some(seed) = observed.seeds.get(ordinal) else { return Ok(()) };
                 let name = seed_pod_name(&self.desired.identity, *ordinal);
-                let change = wake_up(&seed.pod.uid, &seed.pod.revision);
-                self.patch::<Pod>(name, change, "the seed pod").await.map(drop)
+                let change = resync_patch(&seed.pod.uid, &seed.pod.revision);
+                self.strategic_patch::<Pod>(name, change, "the seed pod").await.map(drop)
             }
-            Seeding::Limit { members } => {
+            SeedStep::Limit { members } => {
                 let Some(claim) = observed.claims.get(&0) else { return Ok(()) };
                 let change = limit_patch(self.desired, &claim.uid, &claim.revision, *members);
-                let name = self.desired.identity.claim(0);
-                self.patch::<PersistentVolumeClaim>(name, change, "the volume claim")
+                let name = self.desired.identity.pvc_name(0);
+                self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim")
                     .await
                     .map(drop)
             }
-            Seeding::Delete { pods, how } => {
+            SeedStep::Delete { pods, how } => {
                 let deletions =
                     pods.iter().map(|(ordinal, uid)| self.delete_seed(*ordinal, uid, *how));
                 try_join_all(deletions).await.map(drop)
             }
             // The status update records the cluster ID, so there is nothing to do here.
-            Seeding::Record { .. } => Ok(()),
+            SeedStep::Record { .. } => Ok(()),
         }
     }
 
@@ -69,20 +74,23 @@ impl Executor<'_> {
         ordinal: u32,
         observed: &Observed,
     ) -> Result<(), WriteFailed> {
-        let (desired, name) = (self.desired, self.desired.identity.claim(ordinal));
+        let (desired, name) = (self.desired, self.desired.identity.pvc_name(ordinal));
         match observed.claims.get(&ordinal) {
             None => {
-                let mut claim = own_claim(desired, name.clone(), &desired.storage_size);
-                claim["metadata"]["annotations"][FIRST_SEED] = json!(first_seed(desired));
+                let mut claim = owned_claim(desired, name.clone(), &desired.storage_size);
+                claim["metadata"]["annotations"][FIRST_SEED_ANNOTATION] =
+                    json!(first_seed_value(desired));
                 let created =
-                    create_rendered::<PersistentVolumeClaim>(&self.objects(), claim).await;
-                created.map(drop).map_err(|it| refused("create", "PersistentVolumeClaim", name, it))
+                    create_from_json::<PersistentVolumeClaim>(&self.namespaced_api(), claim).await;
+                created
+                    .map(drop)
+                    .map_err(|it| write_failed("create", "PersistentVolumeClaim", name, it))
             }
             Some(claim) => {
                 let pod = seed_pod(desired, cluster, ordinal, &claim.uid);
                 let name = seed_pod_name(&desired.identity, ordinal);
-                let created = create_rendered::<Pod>(&self.objects(), pod).await;
-                created.map(drop).map_err(|source| refused("create", "Pod", name, source))
+                let created = create_from_json::<Pod>(&self.namespaced_api(), pod).await;
+                created.map(drop).map_err(|source| write_failed("create", "Pod", name, source))
             }
         }
     }
@@ -95,16 +103,18 @@ impl Executor<'_> {
         uid: &str,
         how: SeedDeletion,
     ) -> Result<(), WriteFailed> {
-        let (pods, name) = (self.objects::<Pod>(), seed_pod_name(&self.desired.identity, ordinal));
+        let (pods, name) =
+            (self.namespaced_api::<Pod>(), seed_pod_name(&self.desired.identity, ordinal));
         let (object, request) = (format!("deletion of {name}"), json!([uid, how as u8]));
         // Rate-limited to once every few seconds: a stale cache may still show the pod, or the API server may reject
         // each attempt.
-        if self.memory.is_applied(self.cluster, &object, &request, None) {
+        if self.memory.is_already_applied(self.cluster, &object, &request, None) {
             return Ok(());
         }
-        self.memory.applied(self.cluster, object, &request, None);
+        self.memory.record_applied(self.cluster, object, &request, None);
         let grace = if how == SeedDeletion::Forced { 0 } else { GRACE_SECONDS };
-        let mut done = delete_within(&pods, &name, Some(uid.to_owned()), Some(grace)).await;
+        let mut done =
+            delete_with_grace_period(&pods, &name, Some(uid.to_owned()), Some(grace)).await;
         if done.is_ok() && how == SeedDeletion::ForMembers {
             let patch = Patch::Merge(json!({"metadata": {"uid": uid, "labels": null}}));
             done = pods.patch(&name, &PatchParams::apply(FIELD_MANAGER), &patch).await.map(drop);
@@ -112,7 +122,7 @@ impl Executor<'_> {
         match done {
             // The pod is gone, or has been replaced by another of the same name.
             Err(kube::Error::Api(answer)) if [404, 409].contains(&answer.code) => Ok(()),
-            done => done.map_err(|source| refused("delete", "Pod", name, source)),
+            done => done.map_err(|source| write_failed("delete", "Pod", name, source)),
         }
     }
 }

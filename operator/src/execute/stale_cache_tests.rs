@@ -7,21 +7,21 @@ use kube::{Client, client::Body, runtime::reflector};
 use serde_json::json;
 use tokio::{sync::OnceCell, time::Instant};
 
-use super::{Executor, NotNow};
+use super::{DeferReason, Executor};
 use crate::{
     api::EtcdCluster,
     backend::{Backend, SystemClock, TcpDial},
     etcd::Member,
     lease_guard::LeaseGuard,
-    memory::Memory,
-    observe::{ClaimView, Connections, Membership, Observed},
-    plan::Question,
+    memory::ReconcileMemory,
+    observe::{ClaimView, ConnectionPool, Membership, Observed},
+    plan::Precondition,
     validate::validate,
 };
 
 /// Checks whether member 1 of two may be removed, while the cache does not yet show that the PVC of member `deleted` is
 /// terminating.
-async fn may_scale_down(deleted: u32) -> Result<(), NotNow> {
+async fn may_scale_down(deleted: u32) -> Result<(), DeferReason> {
     let object = json!({
         "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {"size": 1},
         "metadata": {"name": "demo", "namespace": "n", "uid": "5f3e1c00-1111"},
@@ -30,7 +30,7 @@ async fn may_scale_down(deleted: u32) -> Result<(), NotNow> {
     let desired = validate(&cluster, "cluster.local").expect("a valid spec");
     let claims = [0, 1].map(|ordinal| {
         let deleted_at = (ordinal == deleted).then_some("2026-01-01T00:00:00Z");
-        let name = desired.identity.claim(ordinal);
+        let name = desired.identity.pvc_name(ordinal);
         json!({"metadata": {"name": name, "uid": "u", "deletionTimestamp": deleted_at}})
     });
     let list = json!({"metadata": {}, "items": claims});
@@ -55,23 +55,24 @@ async fn may_scale_down(deleted: u32) -> Result<(), NotNow> {
     let kube = Client::new(server, "n");
     let executor = Executor {
         backend: &Backend { kube, etcd: Arc::new(TcpDial), clock: Arc::new(SystemClock) },
-        connections: &Connections::default(),
-        memory: &Memory::new(reflector::store().0),
+        connections: &ConnectionPool::default(),
+        memory: &ReconcileMemory::new(reflector::store().0),
         cluster: &cluster,
         desired: &desired,
         latest: &OnceCell::new(),
-        lease: &LeaseGuard::unlimited(),
+        lease: &LeaseGuard::disabled(),
         agent_image: None,
         agent_pull_policy: None,
         agent_variables: &BTreeMap::new(),
         taken_out: OnceCell::new(),
     };
-    let answer = executor.ask_all([Question::IsTooMany(1)], Instant::now(), &observed).await;
+    let answer =
+        executor.check_preconditions([Precondition::IsTooMany(1)], Instant::now(), &observed).await;
     answer.expect("the API server answers")
 }
 
 #[tokio::test]
 async fn no_member_is_removed_while_the_pvc_of_a_remaining_one_is_terminating() {
-    assert!(matches!(may_scale_down(0).await, Err(NotNow::Stale(_))));
+    assert!(matches!(may_scale_down(0).await, Err(DeferReason::Stale(_))));
     assert!(may_scale_down(1).await.is_ok());
 }

@@ -7,14 +7,18 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ObjectMeta, Patch, PatchParams};
 use tracing::warn;
 
-use super::{Executor, WriteFailed, create_missing, delete_lost, delete_only};
+use super::{Executor, WriteFailed, create_if_missing, delete_by_uid, force_delete};
 use crate::{
     api::{ClusterReference, DrillStatus, EtcdBackup, EtcdBackupSpec, EtcdCluster},
-    backup::SCHEDULED,
-    causes::{chain, refusal_of},
-    observe::{BEFORE_RESTORE, BEFORE_UPGRADE, Observed, before_restore},
+    backup::SCHEDULED_ANNOTATION,
+    causes::{error_chain, permanent_rejection},
+    observe::{
+        BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, Observed, before_restore_value,
+    },
     plan::{BackupReason, Task},
-    resources::{FIELD_MANAGER, pod::refresh, stateful_set::NOT_PRUNED},
+    resources::{
+        FIELD_MANAGER, pod::refresh_config_patch, stateful_set::ARGOCD_NO_PRUNE_ANNOTATION,
+    },
 };
 
 impl Executor<'_> {
@@ -22,24 +26,24 @@ impl Executor<'_> {
     ///
     /// # Errors
     /// If the EtcdCluster cannot be read from the API server.
-    pub async fn do_tasks(
+    pub async fn run_tasks(
         &self,
         tasks: &[Task],
         observed: &mut Observed,
     ) -> Result<(), WriteFailed> {
-        if tasks.is_empty() || !self.is_latest().await? {
+        if tasks.is_empty() || !self.is_spec_current().await? {
             return Ok(());
         }
         for task in tasks {
-            if let Err(error) = self.do_task(task, observed).await {
-                let (cluster, why) = (&self.desired.identity.name, chain(&error));
+            if let Err(error) = self.run_task(task, observed).await {
+                let (cluster, why) = (&self.desired.identity.name, error_chain(&error));
                 warn!(cluster, %task, why, "task failed and will be retried");
                 match task {
                     Task::BackUp { .. } => {
-                        self.note_failure("create an EtcdBackup", &error, observed)
+                        self.record_task_failure("create an EtcdBackup", &error, observed)
                     }
                     Task::Follow { pod } => {
-                        self.note_failure(&format!("create pod {pod}"), &error, observed);
+                        self.record_task_failure(&format!("create pod {pod}"), &error, observed);
                     }
                     _ => {}
                 }
@@ -50,41 +54,42 @@ impl Executor<'_> {
 
     /// Records a failed task for the status. A rejection is also recorded separately, because not every cluster has a
     /// backup condition.
-    fn note_failure(&self, what: &str, error: &kube::Error, observed: &mut Observed) {
+    fn record_task_failure(&self, what: &str, error: &kube::Error, observed: &mut Observed) {
         if let Some(backups) = &mut observed.backups {
-            let failing = (self.backend.clock.now(), chain(error));
+            let failing = (self.backend.clock.now(), error_chain(error));
             backups.latest.get_or_insert_default().failing = Some(failing);
         }
-        if let Some(answer) = refusal_of(error) {
+        if let Some(answer) = permanent_rejection(error) {
             observed.refused_write = Some((what.to_owned(), answer.message.clone()));
         }
     }
 
-    async fn do_task(&self, task: &Task, observed: &mut Observed) -> kube::Result<()> {
+    async fn run_task(&self, task: &Task, observed: &mut Observed) -> kube::Result<()> {
         match task {
             Task::BackUp { name, why } => {
-                self.back_up(name, why).await?;
+                self.create_backup(name, why).await?;
                 if let (BackupReason::Schedule(time), Some(it)) = (why, &mut observed.backups) {
                     it.scheduled = Some(*time);
                 }
             }
-            Task::Follow { .. } => self.follow(observed).await?,
+            Task::Follow { .. } => self.create_archiver_pod(observed).await?,
             Task::DiscardRestoredData { claim } => {
                 self.discard_restored_data(claim, observed).await?
             }
             Task::StopRestore { pod, uid } | Task::EndFollower { pod, uid, is_lost: false } => {
-                delete_only::<Pod>(&self.objects(), pod, Some(uid.clone())).await?;
+                delete_by_uid::<Pod>(&self.namespaced_api(), pod, Some(uid.clone())).await?;
             }
             Task::EndFollower { pod, uid, .. } => {
-                delete_lost::<Pod>(&self.objects(), pod, uid.clone()).await?;
+                force_delete::<Pod>(&self.namespaced_api(), pod, uid.clone()).await?;
             }
             Task::BeginDrill { backup, status, .. } => {
-                let status = self.begin_drill(backup, status, observed).await?;
+                let status = self.start_drill(backup, status, observed).await?;
                 record_drill(observed, status);
             }
             Task::RecordDrill(status) => record_drill(observed, status.clone()),
             Task::EndDrill { cluster, uid } => {
-                delete_only::<EtcdCluster>(&self.objects(), cluster, Some(uid.clone())).await?;
+                delete_by_uid::<EtcdCluster>(&self.namespaced_api(), cluster, Some(uid.clone()))
+                    .await?;
             }
             Task::RefreshConfig { pod, uid } => self.refresh_config(pod, uid).await?,
             Task::CompareWithBackup(backup) => {
@@ -97,26 +102,30 @@ impl Executor<'_> {
     /// Annotates a pod so that the kubelet refreshes its configuration. Rate-limited, because the cache may lag or a
     /// webhook may reject every pod update.
     async fn refresh_config(&self, pod: &str, uid: &str) -> kube::Result<()> {
-        let (object, change) = (format!("annotation of {pod}"), refresh(uid));
-        if self.memory.is_applied(self.cluster, &object, &change, None) {
+        let (object, change) = (format!("annotation of {pod}"), refresh_config_patch(uid));
+        if self.memory.is_already_applied(self.cluster, &object, &change, None) {
             return Ok(());
         }
-        self.memory.applied(self.cluster, object, &change, None);
+        self.memory.record_applied(self.cluster, object, &change, None);
         let params = PatchParams::apply(FIELD_MANAGER);
-        self.objects::<Pod>().patch(pod, &params, &Patch::Merge(change)).await.map(drop)
+        self.namespaced_api::<Pod>().patch(pod, &params, &Patch::Merge(change)).await.map(drop)
     }
 
     /// Creates an EtcdBackup, annotated with the reason for it. Unless the reason names a store, it uses the cluster's.
-    async fn back_up(&self, name: &str, why: &BackupReason) -> kube::Result<()> {
+    async fn create_backup(&self, name: &str, why: &BackupReason) -> kube::Result<()> {
         let cluster = &self.desired.identity.name;
         let (annotation, value, store) = match why {
             BackupReason::Schedule(time) | BackupReason::Log(time) => {
-                (SCHEDULED, time.to_string(), None)
+                (SCHEDULED_ANNOTATION, time.to_string(), None)
             }
-            BackupReason::Upgrade => (BEFORE_UPGRADE, self.cluster.spec.version.clone(), None),
-            BackupReason::Restore(source) => {
-                (BEFORE_RESTORE, before_restore(source), Some(source.store.clone()))
+            BackupReason::Upgrade => {
+                (BEFORE_UPGRADE_ANNOTATION, self.cluster.spec.version.clone(), None)
             }
+            BackupReason::Restore(source) => (
+                BEFORE_RESTORE_ANNOTATION,
+                before_restore_value(source),
+                Some(source.store.clone()),
+            ),
         };
         let cluster_ref = ClusterReference { name: cluster.clone() };
         let spec = EtcdBackupSpec { cluster_ref, store, refused: Vec::new() };
@@ -127,10 +136,10 @@ impl Executor<'_> {
         };
         backup.metadata = ObjectMeta {
             labels: all(&[("app.kubernetes.io/instance", cluster)]),
-            annotations: all(&[(annotation, &value), NOT_PRUNED]),
+            annotations: all(&[(annotation, &value), ARGOCD_NO_PRUNE_ANNOTATION]),
             ..backup.metadata
         };
-        create_missing(&self.objects(), &backup).await.map(drop)
+        create_if_missing(&self.namespaced_api(), &backup).await.map(drop)
     }
 }
 
@@ -157,14 +166,17 @@ mod tests {
     use crate::{
         backend::{Backend, SystemClock, TcpDial},
         lease_guard::LeaseGuard,
-        memory::Memory,
-        observe::{Backups, Connections},
+        memory::ReconcileMemory,
+        observe::{BackupsView, ConnectionPool},
         validate::validate,
     };
 
     /// Runs `tasks` against an API server that forbids everything. Returns the request methods and the recorded backup
     /// failure.
-    async fn told(tasks: &[Task], is_latest: bool) -> (Vec<Method>, Option<String>) {
+    async fn run_against_forbidding_server(
+        tasks: &[Task],
+        is_latest: bool,
+    ) -> (Vec<Method>, Option<String>) {
         let heard = Arc::new(Mutex::new(Vec::new()));
         let hears = Arc::clone(&heard);
         let server = tower::service_fn(move |request: Request<Body>| {
@@ -182,37 +194,41 @@ mod tests {
         let kube = Client::new(server, "n");
         let executor = Executor {
             backend: &Backend { kube, etcd: Arc::new(TcpDial), clock: Arc::new(SystemClock) },
-            connections: &Connections::default(),
-            memory: &Memory::new(reflector::store().0),
+            connections: &ConnectionPool::default(),
+            memory: &ReconcileMemory::new(reflector::store().0),
             cluster: &cluster,
             desired: &validate(&cluster, "cluster.local").expect("a valid one"),
             latest: &OnceCell::new_with(Some(is_latest)),
-            lease: &LeaseGuard::unlimited(),
+            lease: &LeaseGuard::disabled(),
             agent_image: None,
             agent_pull_policy: None,
             agent_variables: &BTreeMap::new(),
             taken_out: OnceCell::new(),
         };
-        let backups = Some(Backups::default());
+        let backups = Some(BackupsView::default());
         let mut observed = Observed { backups, ..Observed::default() };
-        executor.do_tasks(tasks, &mut observed).await.expect("it was asked before");
+        executor.run_tasks(tasks, &mut observed).await.expect("it was asked before");
         let failing = observed.backups.and_then(|it| it.latest?.failing);
         (heard.lock().expect("one thread").clone(), failing.map(|(_, why)| why))
     }
 
-    fn back_up(name: &str) -> Task {
+    fn backup_task(name: &str) -> Task {
         Task::BackUp { name: name.to_owned(), why: BackupReason::Upgrade }
     }
 
     #[tokio::test]
-    async fn nothing_is_made_for_a_cluster_that_has_changed() {
+    async fn no_task_runs_for_a_stale_cluster() {
         let stop = Task::StopRestore { pod: "p".to_owned(), uid: "u".to_owned() };
-        assert_eq!(told(&[back_up("b"), stop], false).await, (Vec::new(), None));
+        assert_eq!(
+            run_against_forbidding_server(&[backup_task("b"), stop], false).await,
+            (Vec::new(), None)
+        );
     }
 
     #[tokio::test]
-    async fn what_kubernetes_has_against_a_backup_is_told_and_holds_up_no_other() {
-        let (heard, why) = told(&[back_up("one"), back_up("other")], true).await;
+    async fn rejected_backup_is_reported_and_does_not_block_others() {
+        let (heard, why) =
+            run_against_forbidding_server(&[backup_task("one"), backup_task("other")], true).await;
         assert_eq!(heard, [Method::POST, Method::POST]);
         assert!(why.is_some_and(|why| why.contains("not here")));
     }

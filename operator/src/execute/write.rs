@@ -11,29 +11,29 @@ use kube::{
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{Executor, NotNow, WriteFailed, refused};
+use super::{DeferReason, Executor, WriteFailed, write_failed};
 use crate::{object::Namespaced, resources::FIELD_MANAGER};
 
 /// The UID and `resourceVersion` of an observed object, used as write preconditions.
 #[derive(Clone, Copy)]
-pub(super) struct Seen<'a> {
+pub(super) struct ObservedVersion<'a> {
     pub(super) uid: &'a str,
     pub(super) revision: &'a str,
 }
 
-impl<'a> Seen<'a> {
+impl<'a> ObservedVersion<'a> {
     pub(super) fn new(uid: &'a str, revision: Option<&'a String>) -> Self {
         let revision = revision.map(String::as_str).unwrap_or_default();
         Self { uid, revision }
     }
 }
 
-fn is_answer(error: &kube::Error, codes: &[u16]) -> bool {
+fn has_status_code(error: &kube::Error, codes: &[u16]) -> bool {
     matches!(error, kube::Error::Api(answer) if codes.contains(&answer.code))
 }
 
 /// Deletes an object with a UID precondition, so that a replacement with the same name survives.
-pub(crate) async fn delete_only<K>(
+pub(crate) async fn delete_by_uid<K>(
     objects: &Api<K>,
     name: &str,
     uid: Option<String>,
@@ -41,18 +41,18 @@ pub(crate) async fn delete_only<K>(
 where
     K: Namespaced,
 {
-    delete_within(objects, name, uid, None).await
+    delete_with_grace_period(objects, name, uid, None).await
 }
 
 /// Deletes the object with this UID with a grace period of zero. Used when its node is unreachable.
-pub(crate) async fn delete_lost<K>(objects: &Api<K>, name: &str, uid: String) -> kube::Result<()>
+pub(crate) async fn force_delete<K>(objects: &Api<K>, name: &str, uid: String) -> kube::Result<()>
 where
     K: Namespaced,
 {
-    delete_within(objects, name, Some(uid), Some(0)).await
+    delete_with_grace_period(objects, name, Some(uid), Some(0)).await
 }
 
-pub(super) async fn delete_within<K>(
+pub(super) async fn delete_with_grace_period<K>(
     objects: &Api<K>,
     name: &str,
     uid: Option<String>,
@@ -64,7 +64,7 @@ where
     let preconditions = Some(Preconditions { uid, resource_version: None });
     let params = DeleteParams { preconditions, grace_period_seconds, ..DeleteParams::default() };
     match objects.delete(name, &params).await {
-        Err(error) if !is_answer(&error, &[404]) => Err(error),
+        Err(error) if !has_status_code(&error, &[404]) => Err(error),
         _ => Ok(()),
     }
 }
@@ -89,24 +89,24 @@ where
     let params = PatchParams::apply(FIELD_MANAGER).force();
     match objects.patch_status(name, &params, &patch).await {
         Ok(written) => Ok(Some(written)),
-        Err(error) if is_answer(&error, &[404]) => Ok(None),
+        Err(error) if has_status_code(&error, &[404]) => Ok(None),
         Err(error) => Err(error),
     }
 }
 
 impl Executor<'_> {
     /// Deletes an object if its UID and `resourceVersion` still match `seen`. The API server checks this atomically.
-    pub(super) async fn delete<K>(
+    pub(super) async fn delete_if_unchanged<K>(
         &self,
         name: String,
-        seen: Seen<'_>,
+        seen: ObservedVersion<'_>,
         what: &'static str,
-    ) -> Result<Result<(), NotNow>, WriteFailed>
+    ) -> Result<Result<(), DeferReason>, WriteFailed>
     where
         K: Namespaced,
     {
-        if self.is_past::<K>(&name, seen.revision) {
-            return Ok(Err(NotNow::Stale(what)));
+        if self.is_superseded::<K>(&name, seen.revision) {
+            return Ok(Err(DeferReason::Stale(what)));
         }
         let params = DeleteParams {
             preconditions: Some(Preconditions {
@@ -115,76 +115,79 @@ impl Executor<'_> {
             }),
             ..DeleteParams::default()
         };
-        let deleted = self.objects::<K>().delete(&name, &params).await;
+        let deleted = self.namespaced_api::<K>().delete(&name, &params).await;
         let deleted = deleted.map(|_| None::<K>);
-        self.what_came_of("delete", name, seen.revision, deleted, what).map(|it| it.map(drop))
+        self.handle_write_response("delete", name, seen.revision, deleted, what)
+            .map(|it| it.map(drop))
     }
 
     /// Sends a strategic merge patch. `change` must contain the observed UID and `resourceVersion` as preconditions.
-    pub(super) async fn patch<K>(
+    pub(super) async fn strategic_patch<K>(
         &self,
         name: String,
         change: Value,
         what: &'static str,
-    ) -> Result<Result<(), NotNow>, WriteFailed>
+    ) -> Result<Result<(), DeferReason>, WriteFailed>
     where
         K: Namespaced,
     {
         // A strategic merge patch can change one container without replacing the others.
-        self.change::<K>(name, Patch::Strategic, change, what).await.map(|it| it.map(drop))
+        self.patch_if_unchanged::<K>(name, Patch::Strategic, change, what)
+            .await
+            .map(|it| it.map(drop))
     }
 
     /// Sends a patch of the type `how`, with the preconditions contained in `change`, and returns the updated object.
-    pub(super) async fn change<K>(
+    pub(super) async fn patch_if_unchanged<K>(
         &self,
         name: String,
         how: fn(Value) -> Patch<Value>,
         change: Value,
         what: &'static str,
-    ) -> Result<Result<Option<K>, NotNow>, WriteFailed>
+    ) -> Result<Result<Option<K>, DeferReason>, WriteFailed>
     where
         K: Namespaced,
     {
         let seen = change["metadata"]["resourceVersion"].as_str().unwrap_or_default().to_owned();
-        if self.is_past::<K>(&name, &seen) {
-            return Ok(Err(NotNow::Stale(what)));
+        if self.is_superseded::<K>(&name, &seen) {
+            return Ok(Err(DeferReason::Stale(what)));
         }
         let params = PatchParams::apply(FIELD_MANAGER);
-        let patched = self.objects::<K>().patch(&name, &params, &how(change)).await;
-        self.what_came_of("patch", name, &seen, patched.map(Some), what)
+        let patched = self.namespaced_api::<K>().patch(&name, &params, &how(change)).await;
+        self.handle_write_response("patch", name, &seen, patched.map(Some), what)
     }
 
     /// Interprets the response to a conditional write. If the object is now changed or gone, records the observed
     /// `resourceVersion` as superseded, so that a stale cache does not repeat the write.
     #[expect(clippy::result_large_err, reason = "matches the return type of the callers")]
-    fn what_came_of<K>(
+    fn handle_write_response<K>(
         &self,
         verb: &'static str,
         name: String,
         revision: &str,
         answer: kube::Result<Option<K>>,
         what: &'static str,
-    ) -> Result<Result<Option<K>, NotNow>, WriteFailed>
+    ) -> Result<Result<Option<K>, DeferReason>, WriteFailed>
     where
         K: Namespaced,
     {
-        let has_moved = answer.as_ref().is_err_and(|error| is_answer(error, &[404, 409]));
+        let has_moved = answer.as_ref().is_err_and(|error| has_status_code(error, &[404, 409]));
         let is_same = |it: &K| it.resource_version().as_deref() == Some(revision);
         let is_as_it_was = matches!(&answer, Ok(Some(it)) if is_same(it));
         if has_moved || answer.is_ok() && !is_as_it_was {
             let object = format!("{} {name}", K::kind(&()));
-            self.memory.passed(self.cluster, object, revision);
+            self.memory.record_superseded(self.cluster, object, revision);
         }
         match answer {
-            Err(_) if has_moved => Ok(Err(NotNow::Stale(what))),
-            Err(source) => Err(refused(verb, &K::kind(&()), name, source)),
+            Err(_) if has_moved => Ok(Err(DeferReason::Stale(what))),
+            Err(source) => Err(write_failed(verb, &K::kind(&()), name, source)),
             Ok(object) => Ok(Ok(object)),
         }
     }
 
     /// Whether this `resourceVersion` of the object is known to be superseded, which means that the cache is stale.
-    pub(super) fn is_past<K: Namespaced>(&self, name: &str, revision: &str) -> bool {
+    pub(super) fn is_superseded<K: Namespaced>(&self, name: &str, revision: &str) -> bool {
         let object = format!("{} {name}", K::kind(&()));
-        self.memory.is_past(self.cluster, &object, revision)
+        self.memory.is_superseded(self.cluster, &object, revision)
     }
 }

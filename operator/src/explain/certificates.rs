@@ -12,14 +12,14 @@ use crate::{
     backend::{Backend, CONNECT_TIMEOUT},
     identity::CLIENT_PORT,
     observe::Observed,
-    tls::{Shown, TlsClient},
+    tls::{PresentedCertificate, TlsClient},
     validate::Desired,
 };
 
 /// TLS details of one member, as shown by `operator explain`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct TlsSeen {
+pub struct TlsSummary {
     /// Issuer of the member's server certificate. `None` if it presents none or is unreachable.
     pub signer: Option<String>,
     /// Expiry time of the member's server certificate.
@@ -28,9 +28,9 @@ pub struct TlsSeen {
     pub trusts: Option<String>,
 }
 
-pub(super) fn of_member(observed: &Observed, ordinal: u32) -> Option<TlsSeen> {
+pub(super) fn member_tls_summary(observed: &Observed, ordinal: u32) -> Option<TlsSummary> {
     let pod = observed.pods.get(&ordinal)?;
-    (pod.tls.is_some() || pod.accepted.is_some()).then(|| TlsSeen {
+    (pod.tls.is_some() || pod.accepted.is_some()).then(|| TlsSummary {
         signer: None,
         not_after: None,
         trusts: pod.accepted.clone(),
@@ -38,7 +38,7 @@ pub(super) fn of_member(observed: &Observed, ordinal: u32) -> Option<TlsSeen> {
 }
 
 /// Performs a new TLS handshake with each member and adds the presented certificate to `explanation`.
-pub(super) async fn greet(
+pub(super) async fn add_server_certificates(
     explanation: &mut Explanation,
     backend: &Backend,
     client: &TlsClient,
@@ -48,14 +48,14 @@ pub(super) async fn greet(
     let pods = observed.pods.iter();
     let serving = pods.filter(|(_, pod)| pod.tls.is_some() && pod.ip.is_some());
     let shown = join_all(serving.map(async |(ordinal, pod)| {
-        let client = client.afresh();
+        let client = client.clone_for_new_server();
         let address = pod.ip.as_deref().unwrap_or_default();
         let dialled = backend.etcd.dial_tls(address, CLIENT_PORT, &client);
         // Connection errors are ignored: the member's status line already reports them.
         let _ = timeout(CONNECT_TIMEOUT, dialled).await;
-        (desired.identity.member(*ordinal), client.shown().cloned())
+        (desired.identity.member(*ordinal), client.presented_certificate().cloned())
     }));
-    let shown: BTreeMap<String, Option<Shown>> = shown.await.into_iter().collect();
+    let shown: BTreeMap<String, Option<PresentedCertificate>> = shown.await.into_iter().collect();
     for member in &mut explanation.members {
         if let (Some(tls), Some(Some(shown))) = (&mut member.tls, shown.get(&member.name)) {
             tls.signer = Some(shown.signer.clone());

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Explanation, MemberSeen, TlsSeen};
+use super::{Explanation, MemberSummary, TlsSummary};
 
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -21,7 +21,7 @@ impl fmt::Display for Explanation {
                 gate.healthy,
                 gate.voters,
                 gate.quorum,
-                margin(gate.healthy, gate.quorum)
+                describe_quorum_margin(gate.healthy, gate.quorum)
             )?,
             None => writeln!(f, "quorum      unknown: no majority is responding")?,
         }
@@ -48,7 +48,7 @@ impl fmt::Display for Explanation {
     }
 }
 
-fn margin(healthy: usize, quorum: usize) -> String {
+fn describe_quorum_margin(healthy: usize, quorum: usize) -> String {
     match healthy.checked_sub(quorum) {
         Some(0) => "no further failure tolerated".to_owned(),
         Some(margin) => format!("{margin} more can fail"),
@@ -56,7 +56,7 @@ fn margin(healthy: usize, quorum: usize) -> String {
     }
 }
 
-fn write_member(f: &mut fmt::Formatter<'_>, member: &MemberSeen) -> fmt::Result {
+fn write_member(f: &mut fmt::Formatter<'_>, member: &MemberSummary) -> fmt::Result {
     let id = member.id.as_deref().unwrap_or("-");
     let health = match member.healthy {
         Some(true) => ", healthy",
@@ -70,7 +70,7 @@ fn write_member(f: &mut fmt::Formatter<'_>, member: &MemberSeen) -> fmt::Result 
     member.tls.as_ref().map_or(Ok(()), |tls| write_tls(f, tls))
 }
 
-fn write_tls(f: &mut fmt::Formatter<'_>, tls: &TlsSeen) -> fmt::Result {
+fn write_tls(f: &mut fmt::Formatter<'_>, tls: &TlsSummary) -> fmt::Result {
     let shows = match (&tls.signer, tls.not_after) {
         (Some(signer), Some(end)) => format!("a certificate issued by {signer}, valid until {end}"),
         _ => "no certificate".to_owned(),

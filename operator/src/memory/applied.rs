@@ -14,17 +14,17 @@ use std::{
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::Memory;
+use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
 /// How long a write is remembered. Watches normally lag by milliseconds, but much longer on an overloaded API server,
 /// which this spares most repeated writes.
-const REMEMBERED: Duration = Duration::from_secs(5);
+const RECENT_WRITE_TTL: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
-pub(super) struct Notes {
+pub(super) struct RecentWrites {
     /// Recently applied objects, keyed by `KIND NAME`.
-    lately: BTreeMap<String, Applied>,
+    lately: BTreeMap<String, AppliedObject>,
     /// The recently superseded `resourceVersion` of each object, keyed by `KIND NAME`.
     past: BTreeMap<String, (String, Instant)>,
     /// Fingerprint of the inputs at the last check that found no drift. Rendering and comparing objects is most of the
@@ -34,105 +34,110 @@ pub(super) struct Notes {
     by_rule: BTreeMap<String, u64>,
 }
 
-struct Applied {
+struct AppliedObject {
     content: u64,
     /// The cached `resourceVersion` at the time of the write, or `None` if the object was not in the cache.
     seen: Option<String>,
     at: Instant,
 }
 
-impl Notes {
-    pub(super) fn forget_old(&mut self) {
-        self.lately.retain(|_, it| it.at.elapsed() < REMEMBERED);
+impl RecentWrites {
+    pub(super) fn prune_expired(&mut self) {
+        self.lately.retain(|_, it| it.at.elapsed() < RECENT_WRITE_TTL);
         // These expire too, because the API server can report a spurious conflict.
-        self.past.retain(|_, (_, at)| at.elapsed() < REMEMBERED);
-        give_back(&mut self.lately);
-        give_back(&mut self.past);
+        self.past.retain(|_, (_, at)| at.elapsed() < RECENT_WRITE_TTL);
+        free_if_empty(&mut self.lately);
+        free_if_empty(&mut self.past);
     }
 }
 
 /// Frees an empty map's allocation. An emptied `BTreeMap` keeps a node for eleven entries, and these maps are almost
 /// always empty.
-fn give_back<K, V>(map: &mut BTreeMap<K, V>) {
+fn free_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
     if map.is_empty() {
         *map = BTreeMap::new();
     }
 }
 
-impl Memory {
+impl ReconcileMemory {
     /// Whether a webhook is known to add this `part`'s extra fields back as soon as they are removed. `object` is `KIND
     /// NAME`.
     #[must_use]
-    pub fn is_added_by_rule(&self, cluster: &EtcdCluster, object: &str, part: &Value) -> bool {
-        self.with(cluster, |notes| notes.applied.by_rule.get(object) == Some(&hash(part)))
+    pub fn is_added_by_webhook(&self, cluster: &EtcdCluster, object: &str, part: &Value) -> bool {
+        self.with_cluster(cluster, |notes| {
+            notes.applied.by_rule.get(object) == Some(&content_hash(part))
+        })
     }
 
     /// Records that a webhook added the extra fields in `part` back after their removal.
-    pub fn adds_by_rule(&self, cluster: &EtcdCluster, object: String, part: &Value) {
-        self.with(cluster, |notes| notes.applied.by_rule.insert(object, hash(part)));
+    pub fn record_webhook_additions(&self, cluster: &EtcdCluster, object: String, part: &Value) {
+        self.with_cluster(cluster, |notes| {
+            notes.applied.by_rule.insert(object, content_hash(part))
+        });
     }
 
     /// Whether `wanted` was recently applied to `object` and the cache still shows the same `resourceVersion`, `seen`.
     #[must_use]
-    pub fn is_applied(
+    pub fn is_already_applied(
         &self,
         cluster: &EtcdCluster,
         object: &str,
         wanted: &Value,
         seen: Option<&str>,
     ) -> bool {
-        self.with(cluster, |notes| {
+        self.with_cluster(cluster, |notes| {
             let applied = notes.applied.lately.get(object);
-            applied.is_some_and(|it| it.seen.as_deref() == seen && it.content == hash(wanted))
+            applied
+                .is_some_and(|it| it.seen.as_deref() == seen && it.content == content_hash(wanted))
         })
     }
 
     /// Whether `object` (`KIND NAME`) was recently applied, with any content.
     #[must_use]
-    pub fn was_applied_lately(&self, cluster: &EtcdCluster, object: &str) -> bool {
-        self.with(cluster, |notes| notes.applied.lately.contains_key(object))
+    pub fn was_recently_applied(&self, cluster: &EtcdCluster, object: &str) -> bool {
+        self.with_cluster(cluster, |notes| notes.applied.lately.contains_key(object))
     }
 
     /// Records that `wanted` was applied to `object` while the cache showed the `resourceVersion` `seen`.
-    pub fn applied(
+    pub fn record_applied(
         &self,
         cluster: &EtcdCluster,
         object: String,
         wanted: &Value,
         seen: Option<String>,
     ) {
-        let applied = Applied { content: hash(wanted), seen, at: Instant::now() };
-        self.with(cluster, |notes| notes.applied.lately.insert(object, applied));
+        let applied = AppliedObject { content: content_hash(wanted), seen, at: Instant::now() };
+        self.with_cluster(cluster, |notes| notes.applied.lately.insert(object, applied));
     }
 
     /// Whether this `resourceVersion` of `object` (`KIND NAME`) is known to be superseded.
     #[must_use]
-    pub fn is_past(&self, cluster: &EtcdCluster, object: &str, revision: &str) -> bool {
-        self.with(cluster, |notes| {
+    pub fn is_superseded(&self, cluster: &EtcdCluster, object: &str, revision: &str) -> bool {
+        self.with_cluster(cluster, |notes| {
             let past = notes.applied.past.get(object);
             past.is_some_and(|(past, _)| past == revision)
         })
     }
 
     /// Records that this `resourceVersion` of `object` has been superseded.
-    pub fn passed(&self, cluster: &EtcdCluster, object: String, revision: &str) {
+    pub fn record_superseded(&self, cluster: &EtcdCluster, object: String, revision: &str) {
         let past = (revision.to_owned(), Instant::now());
-        self.with(cluster, |notes| notes.applied.past.insert(object, past));
+        self.with_cluster(cluster, |notes| notes.applied.past.insert(object, past));
     }
 
     /// Whether the last check that found no drift had this input fingerprint.
     #[must_use]
-    pub fn is_unchanged(&self, cluster: &EtcdCluster, picture: u64) -> bool {
-        self.with(cluster, |notes| notes.applied.unchanged == Some(picture))
+    pub fn is_known_in_sync(&self, cluster: &EtcdCluster, picture: u64) -> bool {
+        self.with_cluster(cluster, |notes| notes.applied.unchanged == Some(picture))
     }
 
     /// Records that no object had drifted for this input fingerprint.
-    pub fn nothing_differs(&self, cluster: &EtcdCluster, picture: u64) {
-        self.with(cluster, |notes| notes.applied.unchanged = Some(picture));
+    pub fn record_in_sync(&self, cluster: &EtcdCluster, picture: u64) {
+        self.with_cluster(cluster, |notes| notes.applied.unchanged = Some(picture));
     }
 }
 
-fn hash(content: &Value) -> u64 {
+fn content_hash(content: &Value) -> u64 {
     let mut hasher = DefaultHasher::new();
     content.to_string().hash(&mut hasher);
     hasher.finish()
@@ -144,28 +149,28 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::memory::tests::cluster;
+    use crate::memory::tests::test_cluster;
 
     #[tokio::test(start_paused = true)]
-    async fn only_the_same_write_to_the_same_object_is_held_back_and_not_for_long() {
+    async fn only_identical_recent_writes_are_suppressed() {
         let (store, mut writer) = reflector::store();
-        let demo = cluster("demo", "1");
+        let demo = test_cluster("demo", "1");
         writer.apply_watcher_event(&Event::Apply(demo.clone()));
-        let (memory, one, other) = (Memory::new(store), json!({"a": 1}), json!({"a": 2}));
-        memory.applied(&demo, "Service demo".to_owned(), &one, Some("7".to_owned()));
-        let holds = |content, seen| memory.is_applied(&demo, "Service demo", content, seen);
+        let (memory, one, other) = (ReconcileMemory::new(store), json!({"a": 1}), json!({"a": 2}));
+        memory.record_applied(&demo, "Service demo".to_owned(), &one, Some("7".to_owned()));
+        let holds = |content, seen| memory.is_already_applied(&demo, "Service demo", content, seen);
         assert!(holds(&one, Some("7")));
         assert!(!holds(&other, Some("7")));
         assert!(!holds(&one, Some("8")), "the object was changed externally");
         assert!(!holds(&one, None), "the object was deleted externally");
-        assert!(!memory.is_applied(&demo, "Service else", &one, Some("7")));
-        assert!(memory.was_applied_lately(&demo, "Service demo"));
-        memory.passed(&demo, "Pod demo-0".to_owned(), "7");
-        assert!(memory.is_past(&demo, "Pod demo-0", "7"));
-        assert!(!memory.is_past(&demo, "Pod demo-0", "8"));
-        tokio::time::advance(REMEMBERED).await;
+        assert!(!memory.is_already_applied(&demo, "Service else", &one, Some("7")));
+        assert!(memory.was_recently_applied(&demo, "Service demo"));
+        memory.record_superseded(&demo, "Pod demo-0".to_owned(), "7");
+        assert!(memory.is_superseded(&demo, "Pod demo-0", "7"));
+        assert!(!memory.is_superseded(&demo, "Pod demo-0", "8"));
+        tokio::time::advance(RECENT_WRITE_TTL).await;
         assert!(!holds(&one, Some("7")));
-        assert!(!memory.was_applied_lately(&demo, "Service demo"));
-        assert!(!memory.is_past(&demo, "Pod demo-0", "7"));
+        assert!(!memory.was_recently_applied(&demo, "Service demo"));
+        assert!(!memory.is_superseded(&demo, "Pod demo-0", "7"));
     }
 }

@@ -8,39 +8,44 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Memory;
+use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
 /// The initial requeue delay.
-const SHORTEST: Duration = Duration::from_millis(100);
+const MIN_DELAY: Duration = Duration::from_millis(100);
 /// Each delay is the total wait so far divided by this, so delays grow by 5 % and the end of a wait is noticed at most
 /// 5 % late.
-const PART: u32 = 20;
+const BACKOFF_DIVISOR: u32 = 20;
 
-pub(super) struct Wait {
+pub(super) struct CurrentWait {
     what: String,
     since: Instant,
 }
 
-impl Memory {
+impl ReconcileMemory {
     /// Returns the delay before the next reconcile of a cluster that is waiting for `what`, at most `longest`.
     #[must_use]
-    pub fn pause(&self, cluster: &EtcdCluster, what: String, longest: Duration) -> Duration {
+    pub fn next_backoff_delay(
+        &self,
+        cluster: &EtcdCluster,
+        what: String,
+        longest: Duration,
+    ) -> Duration {
         let what = format!("{what} {}", cluster.metadata.generation.unwrap_or_default());
         let now = Instant::now();
-        let waited = self.with(cluster, |notes| {
+        let waited = self.with_cluster(cluster, |notes| {
             let known = notes.wait.take().filter(|wait| wait.what == what);
-            let wait = notes.wait.insert(known.unwrap_or(Wait { what, since: now }));
+            let wait = notes.wait.insert(known.unwrap_or(CurrentWait { what, since: now }));
             now.duration_since(wait.since)
         });
-        let pause = (waited / PART).max(SHORTEST);
+        let pause = (waited / BACKOFF_DIVISOR).max(MIN_DELAY);
         // Add jitter, so that clusters waiting on the same outage do not all retry at once.
         pause.mul_f64(0.9 + 0.2 * fastrand::f64()).min(longest)
     }
 
     /// Resets the cluster's backoff when it is no longer waiting.
     pub fn reset_backoff(&self, cluster: &EtcdCluster) {
-        self.with(cluster, |notes| notes.wait = None);
+        self.with_cluster(cluster, |notes| notes.wait = None);
     }
 }
 
@@ -49,31 +54,31 @@ mod tests {
     use kube::runtime::{reflector, watcher::Event};
 
     use super::*;
-    use crate::memory::tests::cluster;
+    use crate::memory::tests::test_cluster;
 
-    const LONGEST: Duration = Duration::from_secs(8);
+    const MAX_DELAY: Duration = Duration::from_secs(8);
 
     #[tokio::test(start_paused = true)]
-    async fn pauses_grow_to_the_bound_and_begin_anew_with_anything_else() {
+    async fn delay_grows_to_the_limit_and_resets_for_a_new_reason() {
         let (store, mut writer) = reflector::store();
-        let demo = cluster("demo", "1");
+        let demo = test_cluster("demo", "1");
         writer.apply_watcher_event(&Event::Apply(demo.clone()));
-        let memory = Memory::new(store);
+        let memory = ReconcileMemory::new(store);
         let mut looks = 0;
         let began = Instant::now();
         let mut pause = Duration::ZERO;
         while began.elapsed() < Duration::from_secs(3600) {
-            pause = memory.pause(&demo, "etcd".to_owned(), LONGEST);
+            pause = memory.next_backoff_delay(&demo, "etcd".to_owned(), MAX_DELAY);
             tokio::time::sleep(pause).await;
             looks += 1;
         }
-        assert!(pause > Duration::from_secs(7) && pause <= LONGEST, "{pause:?}");
+        assert!(pause > Duration::from_secs(7) && pause <= MAX_DELAY, "{pause:?}");
         assert!((400..700).contains(&looks), "{looks} reconciles in an hour");
-        let anew = memory.pause(&demo, "a learner".to_owned(), LONGEST);
-        assert!(anew < SHORTEST * 2, "{anew:?}");
+        let anew = memory.next_backoff_delay(&demo, "a learner".to_owned(), MAX_DELAY);
+        assert!(anew < MIN_DELAY * 2, "{anew:?}");
         tokio::time::sleep(Duration::from_secs(60)).await;
         memory.reset_backoff(&demo);
-        let anew = memory.pause(&demo, "a learner".to_owned(), LONGEST);
-        assert!(anew < SHORTEST * 2, "{anew:?}");
+        let anew = memory.next_backoff_delay(&demo, "a learner".to_owned(), MAX_DELAY);
+        assert!(anew < MIN_DELAY * 2, "{anew:?}");
     }
 }

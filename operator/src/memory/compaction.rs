@@ -7,32 +7,32 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tokio::time::Instant;
 
-use super::Memory;
-use crate::{api::EtcdCluster, etcd::Database};
+use super::ReconcileMemory;
+use crate::{api::EtcdCluster, etcd::DatabaseStatus};
 
 /// A compaction counts as finished once no database has shrunk for this long. Longer than an idle cluster's reconcile
 /// interval.
-const STEADY_FOR: Duration = Duration::from_secs(10);
+const STABLE_PERIOD: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
-pub(super) struct Notes {
+pub(super) struct CompactionTracker {
     /// Bytes in use, by ordinal.
     in_use: BTreeMap<u32, i64>,
     /// When a database last shrank, or when tracking began.
     steady: Option<Instant>,
 }
 
-impl Memory {
+impl ReconcileMemory {
     /// Records each database's in-use size and returns whether any has shrunk recently.
     #[must_use]
     pub fn is_compacting(
         &self,
         cluster: &EtcdCluster,
-        databases: &BTreeMap<u32, Database>,
+        databases: &BTreeMap<u32, DatabaseStatus>,
     ) -> bool {
-        self.with(cluster, |notes| {
+        self.with_cluster(cluster, |notes| {
             let notes = &mut notes.compaction;
-            let is_less = |(ordinal, database): (&u32, &Database)| {
+            let is_less = |(ordinal, database): (&u32, &DatabaseStatus)| {
                 let before = notes.in_use.insert(*ordinal, database.in_use);
                 before.is_some_and(|before| database.in_use < before)
             };
@@ -41,7 +41,7 @@ impl Memory {
             let now = Instant::now();
             let steady = notes.steady.filter(|_| !emptier).unwrap_or(now);
             notes.steady = Some(steady);
-            now.duration_since(steady) < STEADY_FOR
+            now.duration_since(steady) < STABLE_PERIOD
         })
     }
 }
@@ -51,25 +51,25 @@ mod tests {
     use kube::runtime::{reflector, watcher::Event};
 
     use super::*;
-    use crate::memory::tests::cluster;
+    use crate::memory::tests::test_cluster;
 
     #[tokio::test(start_paused = true)]
-    async fn a_compaction_is_over_once_no_database_becomes_emptier() {
+    async fn compaction_ends_once_no_database_shrinks() {
         let (store, mut writer) = reflector::store();
-        let demo = cluster("demo", "1");
+        let demo = test_cluster("demo", "1");
         writer.apply_watcher_event(&Event::Apply(demo.clone()));
-        let memory = Memory::new(store);
+        let memory = ReconcileMemory::new(store);
         let is_compacting = |sizes: [i64; 2]| {
-            let database = |in_use| Database { in_use, ..Database::default() };
+            let database = |in_use| DatabaseStatus { in_use, ..DatabaseStatus::default() };
             memory.is_compacting(&demo, &(0..).zip(sizes.map(database)).collect())
         };
         assert!(is_compacting([900, 900]), "a compaction is assumed at first");
-        tokio::time::advance(STEADY_FOR).await;
+        tokio::time::advance(STABLE_PERIOD).await;
         assert!(!is_compacting([900, 950]));
         assert!(is_compacting([950, 500]));
-        tokio::time::advance(STEADY_FOR / 2).await;
+        tokio::time::advance(STABLE_PERIOD / 2).await;
         assert!(is_compacting([300, 500]));
-        tokio::time::advance(STEADY_FOR).await;
+        tokio::time::advance(STABLE_PERIOD).await;
         assert!(!is_compacting([300, 500]));
     }
 }

@@ -7,14 +7,14 @@ use std::{collections::BTreeSet, time::Duration};
 
 use tokio::time::Instant;
 
-use super::Memory;
+use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
-const GOOD_FOR: Duration = Duration::from_secs(300);
+const VERDICT_TTL: Duration = Duration::from_secs(300);
 
 /// The result of comparing the members' data hashes after a CORRUPT alarm.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Corruption {
+pub enum CorruptionVerdict {
     /// There is no alarm, or the hashes have not been compared yet.
     #[default]
     NotAsked,
@@ -26,40 +26,40 @@ pub enum Corruption {
     Of(BTreeSet<u64>),
 }
 
-impl Corruption {
+impl CorruptionVerdict {
     /// Whether the member with this ID was found to be corrupt.
     #[must_use]
-    pub fn is_of(&self, id: u64) -> bool {
+    pub fn is_member_corrupt(&self, id: u64) -> bool {
         matches!(self, Self::Of(members) if members.contains(&id))
     }
 }
 
-pub(super) struct Known {
-    corruption: Corruption,
+pub(super) struct CachedVerdict {
+    corruption: CorruptionVerdict,
     since: Instant,
 }
 
-impl Memory {
+impl ReconcileMemory {
     /// Returns the cached comparison result, or `NotAsked` if there is none or it has expired.
     #[must_use]
-    pub fn corruption(&self, cluster: &EtcdCluster) -> Corruption {
-        self.with(cluster, |notes| {
+    pub fn cached_corruption_verdict(&self, cluster: &EtcdCluster) -> CorruptionVerdict {
+        self.with_cluster(cluster, |notes| {
             let known = notes.corruption.as_ref();
-            let known = known.filter(|it| it.since.elapsed() < GOOD_FOR);
-            known.map_or(Corruption::NotAsked, |it| it.corruption.clone())
+            let known = known.filter(|it| it.since.elapsed() < VERDICT_TTL);
+            known.map_or(CorruptionVerdict::NotAsked, |it| it.corruption.clone())
         })
     }
 
     /// Caches a comparison result. A result without corrupt members is not cached, because the next alarm may be real.
-    pub fn know_corruption(&self, cluster: &EtcdCluster, corruption: &Corruption) {
-        self.with(cluster, |notes| match corruption {
-            Corruption::NotAsked | Corruption::Nobody => notes.corruption = None,
+    pub fn cache_corruption_verdict(&self, cluster: &EtcdCluster, corruption: &CorruptionVerdict) {
+        self.with_cluster(cluster, |notes| match corruption {
+            CorruptionVerdict::NotAsked | CorruptionVerdict::Nobody => notes.corruption = None,
             _ => {
                 let known = notes.corruption.take();
                 let known = known.filter(|it| it.corruption == *corruption);
                 notes.corruption = known.or_else(|| {
                     let (corruption, since) = (corruption.clone(), Instant::now());
-                    Some(Box::new(Known { corruption, since }))
+                    Some(Box::new(CachedVerdict { corruption, since }))
                 });
             }
         });

@@ -23,8 +23,8 @@ mod status;
 mod turns;
 mod users;
 
-pub use corruption::Corruption;
-pub use users::UsersLook;
+pub use corruption::CorruptionVerdict;
+pub use users::UserSyncOutcome;
 
 use std::{
     collections::BTreeMap,
@@ -39,60 +39,64 @@ use kube::{
 use crate::api::EtcdCluster;
 
 /// A cluster's namespace and name.
-type Key = (String, String);
+type ClusterKey = (String, String);
 
 /// In-memory state of all clusters, kept between reconciles to avoid repeated requests.
-pub struct Memory {
+pub struct ReconcileMemory {
     alive: Store<EtcdCluster>,
     /// Boxed, because about half of a `BTreeMap`'s slots are empty.
-    clusters: Mutex<BTreeMap<Key, Box<Notes>>>,
+    clusters: Mutex<BTreeMap<ClusterKey, Box<ClusterMemory>>>,
 }
 
 #[derive(Default)]
-struct Notes {
-    status: status::Notes,
-    applied: applied::Notes,
-    wait: Option<backoff::Wait>,
-    turn: Option<turns::Turn>,
-    certificates: Option<certificates::Known>,
-    users: Option<users::Known>,
-    compaction: compaction::Notes,
-    corruption: Option<Box<corruption::Known>>,
-    refused: Option<Box<refusal::Refused>>,
+struct ClusterMemory {
+    status: status::StatusMemory,
+    applied: applied::RecentWrites,
+    wait: Option<backoff::CurrentWait>,
+    turn: Option<turns::RolloutSlot>,
+    certificates: Option<certificates::CachedCertificates>,
+    users: Option<users::LastUsersCheck>,
+    compaction: compaction::CompactionTracker,
+    corruption: Option<Box<corruption::CachedVerdict>>,
+    refused: Option<Box<refusal::RejectedWrite>>,
 }
 
-impl Memory {
+impl ReconcileMemory {
     /// Creates an empty memory. A cluster's state is kept for as long as the cluster is in the `alive` cache.
     #[must_use]
     pub fn new(alive: Store<EtcdCluster>) -> Self {
         Self { alive, clusters: Mutex::default() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, Box<Notes>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterKey, Box<ClusterMemory>>> {
         let mut clusters = self.clusters.lock().unwrap_or_else(PoisonError::into_inner);
         if clusters.len() > self.alive.len() {
-            self.forget_gone(&mut clusters);
+            self.prune_deleted_clusters(&mut clusters);
         }
         clusters
     }
 
-    fn forget_gone(&self, clusters: &mut BTreeMap<Key, Box<Notes>>) {
+    fn prune_deleted_clusters(&self, clusters: &mut BTreeMap<ClusterKey, Box<ClusterMemory>>) {
         clusters.retain(|(namespace, name), _| {
             let cluster = ObjectRef::new(name).within(namespace);
             self.alive.get(&cluster).is_some()
         });
     }
 
-    fn with<T>(&self, cluster: &EtcdCluster, look: impl FnOnce(&mut Notes) -> T) -> T {
+    fn with_cluster<T>(
+        &self,
+        cluster: &EtcdCluster,
+        look: impl FnOnce(&mut ClusterMemory) -> T,
+    ) -> T {
         let mut clusters = self.lock();
-        let notes = clusters.entry(key(cluster)).or_default();
-        notes.status.forget_old();
-        notes.applied.forget_old();
+        let notes = clusters.entry(cluster_key(cluster)).or_default();
+        notes.status.prune_expired();
+        notes.applied.prune_expired();
         look(notes)
     }
 }
 
-fn key(cluster: &EtcdCluster) -> Key {
+fn cluster_key(cluster: &EtcdCluster) -> ClusterKey {
     (cluster.namespace().unwrap_or_default(), cluster.name_any())
 }
 
@@ -105,7 +109,7 @@ mod tests {
     use super::*;
 
     /// Returns a minimal EtcdCluster with this name and `resourceVersion`.
-    pub(super) fn cluster(name: &str, version: &str) -> EtcdCluster {
+    pub(super) fn test_cluster(name: &str, version: &str) -> EtcdCluster {
         let cluster = serde_json::json!({
             "apiVersion": "etcd.etcd.io/v1alpha1",
             "kind": "EtcdCluster",
@@ -116,13 +120,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn clusters_that_are_gone_are_forgotten() {
+    async fn state_of_deleted_clusters_is_pruned() {
         let (store, mut writer) = reflector::store();
-        writer.apply_watcher_event(&Event::Apply(cluster("demo", "1")));
-        let memory = Memory::new(store);
+        writer.apply_watcher_event(&Event::Apply(test_cluster("demo", "1")));
+        let memory = ReconcileMemory::new(store);
         for name in ["demo", "gone", "gone-too"] {
             let longest = Duration::from_secs(8);
-            let _ = memory.pause(&cluster(name, "1"), "etcd".to_owned(), longest);
+            let _ = memory.next_backoff_delay(&test_cluster(name, "1"), "etcd".to_owned(), longest);
         }
         assert_eq!(memory.lock().len(), 1);
     }

@@ -4,34 +4,36 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Memory;
+use super::ReconcileMemory;
 use crate::api::{EtcdCluster, SpecVersion};
 
 /// Delay before a rejected write is retried, in case the policy that rejected it has changed.
-const REMEMBERED: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
-pub(super) struct Refused {
+pub(super) struct RejectedWrite {
     spec: SpecVersion,
     /// The attempted operation and the API server's message.
     write: (String, String),
     at: Instant,
 }
 
-impl Memory {
+impl ReconcileMemory {
     /// Returns the operation and message of a write that was recently rejected for this version of the spec.
     #[must_use]
-    pub fn refused_lately(&self, cluster: &EtcdCluster) -> Option<(String, String)> {
-        self.with(cluster, |notes| {
+    pub fn recent_rejection(&self, cluster: &EtcdCluster) -> Option<(String, String)> {
+        self.with_cluster(cluster, |notes| {
             let known = notes.refused.as_ref()?;
-            let counts = known.spec == SpecVersion::of(cluster) && known.at.elapsed() < REMEMBERED;
+            let counts = known.spec == SpecVersion::from_cluster(cluster)
+                && known.at.elapsed() < RETRY_DELAY;
             counts.then(|| known.write.clone())
         })
     }
 
     /// Records a rejected write as its operation and the API server's message.
-    pub fn refused(&self, cluster: &EtcdCluster, write: (String, String)) {
-        let refused = Refused { spec: SpecVersion::of(cluster), write, at: Instant::now() };
-        self.with(cluster, |notes| notes.refused = Some(Box::new(refused)));
+    pub fn record_rejection(&self, cluster: &EtcdCluster, write: (String, String)) {
+        let refused =
+            RejectedWrite { spec: SpecVersion::from_cluster(cluster), write, at: Instant::now() };
+        self.with_cluster(cluster, |notes| notes.refused = Some(Box::new(refused)));
     }
 }
 
@@ -40,21 +42,22 @@ mod tests {
     use kube::runtime::{reflector, watcher::Event};
 
     use super::*;
-    use crate::memory::tests::cluster;
+    use crate::memory::tests::test_cluster;
 
     #[tokio::test(start_paused = true)]
-    async fn what_was_refused_is_tried_again_after_a_while_or_for_another_spec() {
+    async fn rejected_write_is_retried_after_a_delay_or_spec_change() {
         let (store, mut writer) = reflector::store();
-        let demo = cluster("demo", "1");
+        let demo = test_cluster("demo", "1");
         writer.apply_watcher_event(&Event::Apply(demo.clone()));
-        let (memory, write) = (Memory::new(store), ("patch c".to_owned(), "small".to_owned()));
-        assert_eq!(memory.refused_lately(&demo), None);
-        memory.refused(&demo, write.clone());
-        assert_eq!(memory.refused_lately(&demo), Some(write));
+        let (memory, write) =
+            (ReconcileMemory::new(store), ("patch c".to_owned(), "small".to_owned()));
+        assert_eq!(memory.recent_rejection(&demo), None);
+        memory.record_rejection(&demo, write.clone());
+        assert_eq!(memory.recent_rejection(&demo), Some(write));
         let mut edited = demo.clone();
         edited.metadata.generation = Some(2);
-        assert_eq!(memory.refused_lately(&edited), None);
-        tokio::time::advance(REMEMBERED).await;
-        assert_eq!(memory.refused_lately(&demo), None);
+        assert_eq!(memory.recent_rejection(&edited), None);
+        tokio::time::advance(RETRY_DELAY).await;
+        assert_eq!(memory.recent_rejection(&demo), None);
     }
 }

@@ -27,27 +27,27 @@ use crate::{
 };
 
 /// A cluster's namespace and name.
-type Key = (String, String);
+type ClusterKey = (String, String);
 
 #[derive(Default)]
-pub(super) struct Clusters(Mutex<Known>);
+pub(super) struct ClusterCollector(Mutex<CollectorState>);
 
 #[derive(Default)]
-struct Known {
+struct CollectorState {
     /// Caches of the clusters that exist, one for each namespace that is watched.
     alive: Vec<Store<EtcdCluster>>,
-    clusters: BTreeMap<Key, Series>,
+    clusters: BTreeMap<ClusterKey, ClusterSeries>,
 }
 
-struct Series {
+struct ClusterSeries {
     /// When the last successful reconcile ended or, if there was none, when the first one started.
     success: Instant,
     /// Error class of the last reconcile, if it failed.
     failure: Option<String>,
-    look: Option<Look>,
+    look: Option<ClusterGauges>,
 }
 
-struct Look {
+struct ClusterGauges {
     wanted: u32,
     phase: String,
     waiting: Option<&'static str>,
@@ -71,26 +71,26 @@ struct Look {
     certificate_ends: Option<i64>,
 }
 
-impl fmt::Debug for Clusters {
+impl fmt::Debug for ClusterCollector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Clusters").field(&self.lock().clusters.keys()).finish()
     }
 }
 
-impl Clusters {
-    pub(super) fn follow(&self, clusters: Vec<Store<EtcdCluster>>) {
+impl ClusterCollector {
+    pub(super) fn set_stores(&self, clusters: Vec<Store<EtcdCluster>>) {
         self.lock().alive = clusters;
     }
 
-    pub(super) fn forget(&self) {
-        *self.lock() = Known::default();
+    pub(super) fn clear(&self) {
+        *self.lock() = CollectorState::default();
     }
 
-    pub(super) fn known(&self, cluster: &EtcdCluster) {
-        self.lock().series(key(cluster));
+    pub(super) fn register_cluster(&self, cluster: &EtcdCluster) {
+        self.lock().series_entry(cluster_key(cluster));
     }
 
-    pub(super) fn looked(
+    pub(super) fn record_observation(
         &self,
         desired: &Desired,
         observed: &Observed,
@@ -99,37 +99,38 @@ impl Clusters {
     ) {
         let identity = &desired.identity;
         let key = (identity.namespace.clone(), identity.name.clone());
-        self.lock().series(key).look = Some(Look::of(desired, observed, plan, status));
+        self.lock().series_entry(key).look =
+            Some(ClusterGauges::from_observation(desired, observed, plan, status));
     }
 
-    pub(super) fn succeeded(&self, cluster: &EtcdCluster) {
+    pub(super) fn record_success(&self, cluster: &EtcdCluster) {
         let mut known = self.lock();
-        let series = known.series(key(cluster));
+        let series = known.series_entry(cluster_key(cluster));
         series.success = Instant::now();
         series.failure = None;
     }
 
-    pub(super) fn failed(&self, cluster: &EtcdCluster, class: &str) -> bool {
+    pub(super) fn record_failure(&self, cluster: &EtcdCluster, class: &str) -> bool {
         let mut known = self.lock();
-        let before = known.series(key(cluster)).failure.replace(class.to_owned());
+        let before = known.series_entry(cluster_key(cluster)).failure.replace(class.to_owned());
         before.as_deref() != Some(class)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Known> {
+    fn lock(&self) -> MutexGuard<'_, CollectorState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Known {
-    fn series(&mut self, key: Key) -> &mut Series {
-        self.clusters.entry(key).or_insert_with(|| Series {
+impl CollectorState {
+    fn series_entry(&mut self, key: ClusterKey) -> &mut ClusterSeries {
+        self.clusters.entry(key).or_insert_with(|| ClusterSeries {
             success: Instant::now(),
             failure: None,
             look: None,
         })
     }
 
-    fn forget_gone(&mut self) {
+    fn prune_deleted_clusters(&mut self) {
         if self.alive.is_empty() {
             return;
         }
@@ -141,8 +142,13 @@ impl Known {
     }
 }
 
-impl Look {
-    fn of(desired: &Desired, observed: &Observed, plan: &Plan, status: &EtcdClusterStatus) -> Self {
+impl ClusterGauges {
+    fn from_observation(
+        desired: &Desired,
+        observed: &Observed,
+        plan: &Plan,
+        status: &EtcdClusterStatus,
+    ) -> Self {
         let mut members = BTreeMap::new();
         for member in &status.members {
             let role = format!("{:?}", member.role).to_lowercase();
@@ -158,13 +164,13 @@ impl Look {
             quorum_margin: quorum_margin(desired, observed, status),
             members,
             learner_lag: learner_lag(desired, observed),
-            quota_used: quota_used(desired, observed),
-            backed_up: holds(status, BACKED_UP),
+            quota_used: quota_used_ratio(desired, observed),
+            backed_up: is_condition_true(status, BACKED_UP),
             writes_stored: status
                 .backup
                 .as_ref()
                 .and_then(|it| Some(it.continuous.as_ref()?.following)),
-            certificates_valid: holds(status, CERTIFICATES_VALID),
+            certificates_valid: is_condition_true(status, CERTIFICATES_VALID),
             certificate_ends: status
                 .tls
                 .as_ref()
@@ -177,14 +183,14 @@ impl Look {
     }
 }
 
-fn quota_used(desired: &Desired, observed: &Observed) -> Option<f64> {
+fn quota_used_ratio(desired: &Desired, observed: &Observed) -> Option<f64> {
     let reports = observed.reports.values().flatten();
     let largest = reports.map(|report| report.db_size).max()?;
-    Some(largest as f64 / desired.options.quota() as f64)
+    Some(largest as f64 / desired.options.quota_bytes() as f64)
 }
 
 /// Whether the condition of this type is `True`. `None` if it is absent.
-fn holds(status: &EtcdClusterStatus, kind: &str) -> Option<bool> {
+fn is_condition_true(status: &EtcdClusterStatus, kind: &str) -> Option<bool> {
     let mut conditions = status.conditions.iter();
     let condition = conditions.find(|it| it.type_ == kind)?;
     Some(condition.status == "True")
@@ -199,15 +205,15 @@ fn quorum_margin(
     let (healthy, voters) = match observed.membership.members() {
         Some(members) => {
             let gate = Gate::new(observed, members);
-            (gate.healthy(), gate.voters())
+            (gate.healthy_count(), gate.voter_count())
         }
-        None if observed.membership.is_confirmed() => {
+        None if observed.membership.is_quorum_confirmed() => {
             let voters = status.members.iter().filter(|it| !it.learner);
             (voters.clone().filter(|it| it.healthy).count(), voters.count())
         }
         // The cluster is stopped, or has migrated to external members.
         None if desired.size == 0 => return None,
-        None if status.awaits_first_members() => return None,
+        None if status.is_awaiting_first_members() => return None,
         // Without a quorum read, no member is known to be healthy.
         None => (0, status.members.iter().filter(|it| !it.learner).count()),
     };
@@ -229,17 +235,17 @@ fn learner_lag(desired: &Desired, observed: &Observed) -> BTreeMap<String, u64> 
         .collect()
 }
 
-fn key(cluster: &EtcdCluster) -> Key {
+fn cluster_key(cluster: &EtcdCluster) -> ClusterKey {
     (cluster.namespace().unwrap_or_default(), cluster.name_any())
 }
 
 type Label = (&'static str, String);
 
 /// Name, help text and getter of a gauge with at most one value per cluster.
-type Promise = (&'static str, &'static str, fn(&Look) -> Option<i64>);
+type GaugeDefinition = (&'static str, &'static str, fn(&ClusterGauges) -> Option<i64>);
 
 /// The per-cluster gauges for backups and certificates.
-const PROMISES: [Promise; 5] = [
+const BACKUP_AND_TLS_GAUGES: [GaugeDefinition; 5] = [
     ("cluster_backed_up", "1 if the latest backup is recent enough, otherwise 0", |look| {
         look.backed_up.map(i64::from)
     }),
@@ -263,52 +269,52 @@ const PROMISES: [Promise; 5] = [
     ),
 ];
 
-impl Collector for Clusters {
+impl Collector for ClusterCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut known = self.lock();
-        known.forget_gone();
-        let mut family = |name: &str, help: &str, values: &dyn Fn(&Series) -> Values| {
+        known.prune_deleted_clusters();
+        let mut family = |name: &str, help: &str, values: &dyn Fn(&ClusterSeries) -> Samples| {
             encode_family(&mut encoder, name, help, &known.clusters, values)
         };
         family(
             "cluster_seconds_since_successful_pass",
             "Seconds since the cluster was last reconciled successfully",
-            &|series| one(series.success.elapsed().as_secs_f64()),
+            &|series| single_sample(series.success.elapsed().as_secs_f64()),
         )?;
         family(
             "cluster_quorum_margin",
             "Number of healthy voters that can fail without losing quorum; negative if quorum \
              is lost",
-            &looked(|look| if_any(look.quorum_margin)),
+            &with_gauges(|look| optional_sample(look.quorum_margin)),
         )?;
         family(
             "cluster_members_wanted",
             "Requested number of members",
-            &looked(|look| one(f64::from(look.wanted))),
+            &with_gauges(|look| single_sample(f64::from(look.wanted))),
         )?;
-        family("cluster_members", "Members by role and health", &looked(members))?;
+        family("cluster_members", "Members by role and health", &with_gauges(member_samples))?;
         family(
             "cluster_learner_lag_entries",
             "Number of Raft log entries by which a learner lags behind the leader",
-            &looked(lags),
+            &with_gauges(learner_lag_samples),
         )?;
         family(
             "cluster_quota_used_ratio",
             "Size of the largest database divided by its quota; at 1 etcd rejects writes",
-            &looked(|look| look.quota_used.map_or_else(Vec::new, one)),
+            &with_gauges(|look| look.quota_used.map_or_else(Vec::new, single_sample)),
         )?;
-        for (name, help, value) in PROMISES {
-            family(name, help, &looked(|look| if_any(value(look))))?;
+        for (name, help, value) in BACKUP_AND_TLS_GAUGES {
+            family(name, help, &with_gauges(|look| optional_sample(value(look))))?;
         }
         family(
             "cluster_phase",
             "1 for the current phase of the cluster",
-            &looked(|look| vec![(vec![("phase", look.phase.clone())], 1.0)]),
+            &with_gauges(|look| vec![(vec![("phase", look.phase.clone())], 1.0)]),
         )?;
         family(
             "cluster_waiting",
             "1 for the reason why the operator is waiting",
-            &looked(|look| {
+            &with_gauges(|look| {
                 let waiting = look.waiting.iter();
                 waiting.map(|it| (vec![("reason", (*it).to_owned())], 1.0)).collect()
             }),
@@ -317,21 +323,21 @@ impl Collector for Clusters {
 }
 
 /// The samples of one metric for one cluster, each with its additional labels.
-type Values = Vec<(Vec<Label>, f64)>;
+type Samples = Vec<(Vec<Label>, f64)>;
 
-fn one(value: f64) -> Values {
+fn single_sample(value: f64) -> Samples {
     vec![(Vec::new(), value)]
 }
 
-fn if_any(value: Option<i64>) -> Values {
-    value.map_or_else(Vec::new, |value| one(value as f64))
+fn optional_sample(value: Option<i64>) -> Samples {
+    value.map_or_else(Vec::new, |value| single_sample(value as f64))
 }
 
-fn looked(values: impl Fn(&Look) -> Values) -> impl Fn(&Series) -> Values {
+fn with_gauges(values: impl Fn(&ClusterGauges) -> Samples) -> impl Fn(&ClusterSeries) -> Samples {
     move |series| series.look.as_ref().map(&values).unwrap_or_default()
 }
 
-fn members(look: &Look) -> Values {
+fn member_samples(look: &ClusterGauges) -> Samples {
     let members = look.members.iter();
     members
         .map(|((role, healthy), count)| {
@@ -341,7 +347,7 @@ fn members(look: &Look) -> Values {
         .collect()
 }
 
-fn lags(look: &Look) -> Values {
+fn learner_lag_samples(look: &ClusterGauges) -> Samples {
     let lags = look.learner_lag.iter();
     lags.map(|(member, lag)| (vec![("member", member.clone())], *lag as f64)).collect()
 }
@@ -350,8 +356,8 @@ fn encode_family(
     encoder: &mut DescriptorEncoder<'_>,
     name: &str,
     help: &str,
-    clusters: &BTreeMap<Key, Series>,
-    values: &dyn Fn(&Series) -> Values,
+    clusters: &BTreeMap<ClusterKey, ClusterSeries>,
+    values: &dyn Fn(&ClusterSeries) -> Samples,
 ) -> fmt::Result {
     let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
     for ((namespace, name), series) in clusters {

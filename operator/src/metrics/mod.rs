@@ -30,15 +30,15 @@ use crate::{
     validate::Desired,
 };
 
-use clusters::Clusters;
-pub use requests::CountRequests;
+use clusters::ClusterCollector;
+pub use requests::CountRequestsLayer;
 
 /// Content type of the output of [`Metrics::encode_text`].
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// The operator's overall state, as reported by `/readyz`.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub enum Standing {
+pub enum OperatorState {
     /// The operator has not reached the API server yet.
     #[default]
     Starting,
@@ -50,7 +50,7 @@ pub enum Standing {
     Unable(String),
 }
 
-impl Standing {
+impl OperatorState {
     /// Whether the operator is leading or standing by.
     #[must_use]
     pub fn is_ready(&self) -> bool {
@@ -60,7 +60,7 @@ impl Standing {
 
 /// A missing or outdated CRD that limits what the operator can do.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lacking {
+pub struct CrdProblem {
     /// Description of the problem and how to fix it.
     pub why: String,
     /// Whether a CRD is missing entirely, which makes the operator unready.
@@ -68,7 +68,7 @@ pub struct Lacking {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct DefinitionLabels {
+struct CrdLabels {
     crd: String,
 }
 
@@ -90,32 +90,33 @@ struct RequestLabels {
 
 /// Handle to all of the operator's metrics. Clones share the same series.
 #[derive(Clone, Debug)]
-pub struct Metrics(Arc<Inner>);
+pub struct Metrics(Arc<MetricsInner>);
 
 #[derive(Debug)]
-struct Inner {
-    clusters: Arc<Clusters>,
+struct MetricsInner {
+    clusters: Arc<ClusterCollector>,
     actions: Family<ActionLabels, Histogram>,
     reconciles: Histogram,
     errors: Family<ErrorLabels, Counter>,
     requests: Family<RequestLabels, Counter>,
     leading: Gauge,
-    definitions: Family<DefinitionLabels, Gauge>,
-    lacking: Mutex<Option<Lacking>>,
-    standing: Mutex<Standing>,
+    definitions: Family<CrdLabels, Gauge>,
+    lacking: Mutex<Option<CrdProblem>>,
+    standing: Mutex<OperatorState>,
     registry: Registry,
 }
 
 /// Returns a histogram with buckets from 5 ms to 40 s, which covers a reconcile that hits every timeout.
-fn seconds() -> Histogram {
+fn duration_histogram() -> Histogram {
     Histogram::new(exponential_buckets(0.005, 2.0, 14))
 }
 
 impl Default for Metrics {
     fn default() -> Self {
-        let clusters = Arc::<Clusters>::default();
-        let actions = Family::new_with_constructor(seconds as fn() -> Histogram);
-        let (reconciles, errors, requests) = (seconds(), Family::default(), Family::default());
+        let clusters = Arc::<ClusterCollector>::default();
+        let actions = Family::new_with_constructor(duration_histogram as fn() -> Histogram);
+        let (reconciles, errors, requests) =
+            (duration_histogram(), Family::default(), Family::default());
         let leading = Gauge::default();
         let mut registry = Registry::with_prefix("etcd_operator");
         registry.register_collector(Box::new(Arc::clone(&clusters)));
@@ -138,7 +139,7 @@ impl Default for Metrics {
             "1 if the CustomResourceDefinition is installed and up to date, otherwise 0",
             definitions.clone(),
         );
-        Self(Arc::new(Inner {
+        Self(Arc::new(MetricsInner {
             clusters,
             actions,
             reconciles,
@@ -166,83 +167,83 @@ impl Metrics {
 
     /// Returns the operator's overall state.
     #[must_use]
-    pub fn standing(&self) -> Standing {
-        self.lock().clone()
+    pub fn standing(&self) -> OperatorState {
+        self.lock_state().clone()
     }
 
     /// Returns the current problem with the CRDs, if any.
     #[must_use]
-    pub fn lacking(&self) -> Option<Lacking> {
+    pub fn crd_problem(&self) -> Option<CrdProblem> {
         let lacking = self.0.lacking.lock();
         lacking.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub(crate) fn lacks(&self, what: Option<Lacking>) {
+    pub(crate) fn set_crd_problem(&self, what: Option<CrdProblem>) {
         let lacking = self.0.lacking.lock();
         *lacking.unwrap_or_else(PoisonError::into_inner) = what;
     }
 
     /// Records whether a CRD is installed and up to date.
-    pub(crate) fn defines(&self, crd: &str, is_current: bool) {
+    pub(crate) fn set_crd_up_to_date(&self, crd: &str, is_current: bool) {
         let crd = crd.to_owned();
-        let gauge = self.0.definitions.get_or_create(&DefinitionLabels { crd });
+        let gauge = self.0.definitions.get_or_create(&CrdLabels { crd });
         gauge.set(i64::from(is_current));
     }
 
-    pub(crate) fn stands(&self, standing: Standing) {
-        let leading = standing == Standing::Leading;
+    pub(crate) fn set_operator_state(&self, standing: OperatorState) {
+        let leading = standing == OperatorState::Leading;
         self.0.leading.set(i64::from(leading));
         if !leading {
-            self.0.clusters.forget();
+            self.0.clusters.clear();
         }
-        *self.lock() = standing;
+        *self.lock_state() = standing;
     }
 
     /// Restricts per-cluster series to the clusters in these caches.
-    pub(crate) fn follow(&self, clusters: Vec<Store<EtcdCluster>>) {
-        self.0.clusters.follow(clusters);
+    pub(crate) fn set_cluster_stores(&self, clusters: Vec<Store<EtcdCluster>>) {
+        self.0.clusters.set_stores(clusters);
     }
 
     /// Records that a reconcile of the cluster has started.
-    pub(crate) fn reconcile_began(&self, cluster: &EtcdCluster) {
-        self.0.clusters.known(cluster);
+    pub(crate) fn record_reconcile_start(&self, cluster: &EtcdCluster) {
+        self.0.clusters.register_cluster(cluster);
     }
 
     /// Updates a cluster's gauges from the latest observation, plan and status.
-    pub(crate) fn looked(
+    pub(crate) fn record_observation(
         &self,
         desired: &Desired,
         observed: &Observed,
         plan: &Plan,
         status: &EtcdClusterStatus,
     ) {
-        self.0.clusters.looked(desired, observed, plan, status);
+        self.0.clusters.record_observation(desired, observed, plan, status);
     }
 
-    pub(crate) fn reconcile_succeeded(&self, cluster: &EtcdCluster, took: Duration) {
+    pub(crate) fn record_reconcile_success(&self, cluster: &EtcdCluster, took: Duration) {
         self.0.reconciles.observe(took.as_secs_f64());
-        self.0.clusters.succeeded(cluster);
+        self.0.clusters.record_success(cluster);
     }
 
     /// Records a failed reconcile. Returns `true` if the previous reconcile succeeded or failed with another error
     /// class.
-    pub(crate) fn reconcile_failed(&self, cluster: &EtcdCluster, class: &str) -> bool {
-        self.failed(class);
-        self.0.clusters.failed(cluster, class)
+    pub(crate) fn record_reconcile_failure(&self, cluster: &EtcdCluster, class: &str) -> bool {
+        self.count_error(class);
+        self.0.clusters.record_failure(cluster, class)
     }
 
-    pub(crate) fn failed(&self, class: &str) {
+    pub(crate) fn count_error(&self, class: &str) {
         let class = class.to_owned();
         self.0.errors.get_or_create(&ErrorLabels { class }).inc();
     }
 
-    pub(crate) fn acted(&self, action: &'static str, took: Duration) {
+    pub(crate) fn record_action(&self, action: &'static str, took: Duration) {
         let labels = ActionLabels { action };
         let histogram = self.0.actions.get_or_create(&labels);
         histogram.observe(took.as_secs_f64());
     }
 
-    fn lock(&self) -> MutexGuard<'_, Standing> {
+    fn lock_state(&self) -> MutexGuard<'_, OperatorState> {
         self.0.standing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

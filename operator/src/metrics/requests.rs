@@ -11,11 +11,11 @@ use super::{Metrics, RequestLabels};
 
 /// Tower layer that counts a Kubernetes client's requests.
 #[derive(Clone, Debug)]
-pub struct CountRequests(Metrics);
+pub struct CountRequestsLayer(Metrics);
 
 /// The service produced by [`CountRequestsLayer`].
 #[derive(Clone, Debug)]
-pub struct Counted<S> {
+pub struct CountRequestsService<S> {
     inner: S,
     metrics: Metrics,
 }
@@ -23,20 +23,20 @@ pub struct Counted<S> {
 impl Metrics {
     /// Returns a layer that counts a Kubernetes client's requests in these metrics.
     #[must_use]
-    pub fn count_requests(&self) -> CountRequests {
-        CountRequests(self.clone())
+    pub fn request_counter_layer(&self) -> CountRequestsLayer {
+        CountRequestsLayer(self.clone())
     }
 }
 
-impl<S> Layer<S> for CountRequests {
-    type Service = Counted<S>;
+impl<S> Layer<S> for CountRequestsLayer {
+    type Service = CountRequestsService<S>;
 
-    fn layer(&self, inner: S) -> Counted<S> {
-        Counted { inner, metrics: self.0.clone() }
+    fn layer(&self, inner: S) -> CountRequestsService<S> {
+        CountRequestsService { inner, metrics: self.0.clone() }
     }
 }
 
-impl<S, A, B> Service<Request<A>> for Counted<S>
+impl<S, A, B> Service<Request<A>> for CountRequestsService<S>
 where
     S: Service<Request<A>, Response = Response<B>>,
     S::Future: Send + 'static,

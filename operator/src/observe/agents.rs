@@ -9,15 +9,15 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, PodStatus};
 use kube::ResourceExt;
 
-use self::reader::unreadable;
+use self::reader::data_dir_read_error;
 use super::views;
 use crate::resources::{
-    agent_pod::{AGENT, COPY, ETCDUTL, RESTORE},
-    image_check::IMAGE_CHECK,
+    agent_pod::{AGENT_CONTAINER, COPY_CONTAINER, ETCDUTL_PATH, RESTORE_CONTAINER},
+    image_check::IMAGE_CHECK_CONTAINER,
 };
 
 /// Message for an etcd image that cannot restore backups because it lacks `etcdutl`.
-pub const NO_ETCDUTL: &str =
+pub const NO_ETCDUTL_MESSAGE: &str =
     "the image of the members has no etcdutl, without which no backup can be restored";
 
 /// The observed state of a run-to-completion agent pod, such as a backup or restore pod.
@@ -62,7 +62,7 @@ pub enum AgentState {
 
 /// Extracts the state of an agent pod.
 #[must_use]
-pub fn agent_pod(pod: &Pod) -> AgentPod {
+pub fn agent_pod_view(pod: &Pod) -> AgentPod {
     AgentPod {
         name: pod.name_any(),
         uid: pod.uid().unwrap_or_default(),
@@ -71,67 +71,71 @@ pub fn agent_pod(pod: &Pod) -> AgentPod {
         terminating: pod.metadata.deletion_timestamp.is_some(),
         gone_by: pod.metadata.deletion_timestamp.as_ref().map(|it| it.0),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
-        state: pod.status.as_ref().map_or(AgentState::Running { trouble: None }, state),
+        state: pod.status.as_ref().map_or(AgentState::Running { trouble: None }, agent_state),
     }
 }
 
-fn state(status: &PodStatus) -> AgentState {
+fn agent_state(status: &PodStatus) -> AgentState {
     let phase = status.phase.as_deref();
     let main = status.container_statuses.iter().flatten();
-    let mut main = main.filter(|it| is_ours(it)).filter_map(ended);
+    let mut main = main.filter(|it| is_operator_container(it)).filter_map(terminated_state);
     let is_done = main.any(|it| it.exit_code == 0);
-    let mut own = containers(status).filter(|it| is_ours(it));
-    let has_failed = own.any(|it| ended(it).is_some_and(|it| it.exit_code != 0));
+    let mut own = container_statuses(status).filter(|it| is_operator_container(it));
+    let has_failed = own.any(|it| terminated_state(it).is_some_and(|it| it.exit_code != 0));
     let from_outside = phase == Some("Failed") && status.reason.is_some();
     if phase == Some("Succeeded") || is_done && !from_outside {
-        AgentState::Succeeded { message: last_words(status) }
+        AgentState::Succeeded { message: agent_termination_message(status) }
     } else if phase == Some("Failed") || has_failed {
-        AgentState::Failed { message: why_failed(status), finished: finished(status) }
+        AgentState::Failed { message: pod_failure_message(status), finished: finish_time(status) }
     } else {
-        AgentState::Running { trouble: trouble(status) }
+        AgentState::Running { trouble: blocked_reason(status) }
     }
 }
 
 /// Returns all container statuses in execution order, init containers first.
-fn containers(status: &PodStatus) -> impl DoubleEndedIterator<Item = &ContainerStatus> {
+fn container_statuses(status: &PodStatus) -> impl DoubleEndedIterator<Item = &ContainerStatus> {
     let first = status.init_container_statuses.iter().flatten();
     first.chain(status.container_statuses.iter().flatten())
 }
 
-fn is_ours(container: &ContainerStatus) -> bool {
-    [COPY, AGENT, RESTORE, IMAGE_CHECK].contains(&container.name.as_str())
+fn is_operator_container(container: &ContainerStatus) -> bool {
+    [COPY_CONTAINER, AGENT_CONTAINER, RESTORE_CONTAINER, IMAGE_CHECK_CONTAINER]
+        .contains(&container.name.as_str())
 }
 
-fn ended(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+fn terminated_state(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     container.state.as_ref()?.terminated.as_ref()
 }
 
 /// Whether the pod's agent container is running, and so may be reading from a member.
-pub(super) fn is_at_work(pod: &Pod) -> bool {
-    let mut all = pod.status.iter().flat_map(containers);
-    all.any(|it| it.name == AGENT && it.state.as_ref().is_some_and(|it| it.running.is_some()))
+pub(super) fn is_agent_running(pod: &Pod) -> bool {
+    let mut all = pod.status.iter().flat_map(container_statuses);
+    all.any(|it| {
+        it.name == AGENT_CONTAINER && it.state.as_ref().is_some_and(|it| it.running.is_some())
+    })
 }
 
-fn last_words(status: &PodStatus) -> String {
-    let own = containers(status).filter(|it| it.name == AGENT);
-    let mut words = own.filter_map(|it| ended(it)?.message.clone());
+fn agent_termination_message(status: &PodStatus) -> String {
+    let own = container_statuses(status).filter(|it| it.name == AGENT_CONTAINER);
+    let mut words = own.filter_map(|it| terminated_state(it)?.message.clone());
     words.find(|it| !it.is_empty()).unwrap_or_default()
 }
 
 /// Explains why the pod failed. Prefers Kubernetes' reason (eviction, deadline), then the operator's containers, then
 /// other containers.
-fn why_failed(status: &PodStatus) -> String {
+fn pod_failure_message(status: &PodStatus) -> String {
     let by_kubernetes = status.reason.as_ref().map(|reason| {
         let message = status.message.clone().unwrap_or_default();
         format!("{reason}: {message}")
     });
-    let (own, others): (Vec<_>, Vec<_>) = containers(status).partition(|it| is_ours(it));
-    let mut by_itself = own.into_iter().chain(others).filter_map(words_of_failure);
+    let (own, others): (Vec<_>, Vec<_>) =
+        container_statuses(status).partition(|it| is_operator_container(it));
+    let mut by_itself = own.into_iter().chain(others).filter_map(container_failure_message);
     by_kubernetes.or_else(|| by_itself.next()).unwrap_or_else(|| "its pod has failed".to_owned())
 }
 
-fn words_of_failure(container: &ContainerStatus) -> Option<String> {
-    let ended = ended(container).filter(|it| it.exit_code != 0)?;
+fn container_failure_message(container: &ContainerStatus) -> Option<String> {
+    let ended = terminated_state(container).filter(|it| it.exit_code != 0)?;
     let message = ended.message.as_deref().unwrap_or_default().trim();
     Some(match message {
         "" => format!(
@@ -140,45 +144,47 @@ fn words_of_failure(container: &ContainerStatus) -> Option<String> {
             ended.exit_code,
             ended.reason.as_deref().unwrap_or("no reason given")
         ),
-        message => explained(message.to_owned()),
+        message => with_etcdutl_hint(message.to_owned()),
     })
 }
 
 /// Whether a message quotes the container runtime's error for an image without etcdutl. Each runtime words it differently.
-pub(crate) fn lacks_etcdutl(message: &str) -> bool {
-    message.contains(ETCDUTL) && ["no such file", "not found"].iter().any(|it| message.contains(it))
+pub(crate) fn is_missing_etcdutl_error(message: &str) -> bool {
+    message.contains(ETCDUTL_PATH)
+        && ["no such file", "not found"].iter().any(|it| message.contains(it))
 }
 
-fn explained(message: String) -> String {
-    if lacks_etcdutl(&message) {
+fn with_etcdutl_hint(message: String) -> String {
+    if is_missing_etcdutl_error(&message) {
         return format!(
-            "{NO_ETCDUTL}: set spec.image to an image that includes it, such as the official \
+            "{NO_ETCDUTL_MESSAGE}: set spec.image to an image that includes it, such as the official \
              etcd image ({message})"
         );
     }
     message
 }
 
-fn finished(status: &PodStatus) -> Option<Timestamp> {
-    let own = containers(status).filter(|it| is_ours(it));
-    let times = own.filter_map(|it| Some(ended(it)?.finished_at.as_ref()?.0));
+fn finish_time(status: &PodStatus) -> Option<Timestamp> {
+    let own = container_statuses(status).filter(|it| is_operator_container(it));
+    let times = own.filter_map(|it| Some(terminated_state(it)?.finished_at.as_ref()?.0));
     times.max()
 }
 
 /// Returns the reason why a pod is blocked. Normal startup states are ignored, as are other containers once one of the
 /// operator's is running.
-fn trouble(status: &PodStatus) -> Option<String> {
-    if let Some(why) = unreadable(status) {
+fn blocked_reason(status: &PodStatus) -> Option<String> {
+    if let Some(why) = data_dir_read_error(status) {
         return Some(why);
     }
     let runs = |it: &ContainerStatus| it.state.as_ref().is_some_and(|it| it.running.is_some());
-    if containers(status).any(|it| is_ours(it) && runs(it)) {
+    if container_statuses(status).any(|it| is_operator_container(it) && runs(it)) {
         return None;
     }
-    let waiting = containers(status).filter_map(|it| views::waiting(it.state.as_ref()?));
+    let waiting =
+        container_statuses(status).filter_map(|it| views::waiting_message(it.state.as_ref()?));
     let normal = ["ContainerCreating", "PodInitializing"];
     let mut waiting = waiting.filter(|it| !normal.contains(&it.as_str()));
-    views::unscheduled(status).or_else(|| waiting.next().map(explained))
+    views::unschedulable_message(status).or_else(|| waiting.next().map(with_etcdutl_hint))
 }
 
 #[cfg(test)]
@@ -187,13 +193,13 @@ mod tests {
 
     use super::*;
 
-    fn state(status: Value) -> AgentState {
+    fn state_from_json(status: Value) -> AgentState {
         let pod = json!({"metadata": {"name": "a"}, "spec": {"containers": []}, "status": status});
-        agent_pod(&serde_json::from_value(pod).expect("a pod")).state
+        agent_pod_view(&serde_json::from_value(pod).expect("a pod")).state
     }
 
     #[test]
-    fn what_a_mesh_has_added_says_nothing_of_the_work() {
+    fn mesh_sidecar_does_not_affect_the_agent_state() {
         let container = |name: &str, state: Value| {
             json!({
                 "name": name, "image": "", "imageID": "", "ready": false, "restartCount": 0,
@@ -204,7 +210,7 @@ mod tests {
         let runs = json!({"running": {}});
         let with = |phase: &str, own: Value, proxy: Value| {
             let all = [container("istio-proxy", proxy), container("agent", own)];
-            state(json!({"phase": phase, "containerStatuses": all}))
+            state_from_json(json!({"phase": phase, "containerStatuses": all}))
         };
         let done = AgentState::Succeeded { message: "{}".to_owned() };
         let failed = AgentState::Failed { message: "no bucket".to_owned(), finished: None };
@@ -219,38 +225,38 @@ mod tests {
             "phase": "Running", "initContainerStatuses": [container("agent", ended(0, "{}"))],
             "containerStatuses": [container("restore", json!({"running": {}}))],
         });
-        assert_eq!(state(fetched), works);
+        assert_eq!(state_from_json(fetched), works);
     }
 
     #[test]
-    fn an_image_without_etcdutl_is_told_as_the_cause() {
+    fn missing_etcdutl_is_reported_as_the_cause() {
         let words = "exec: \"/usr/local/bin/etcdutl\": stat /usr/local/bin/etcdutl: no such file or directory";
         let ended = json!({
             "name": "restore", "image": "", "imageID": "", "ready": false, "restartCount": 0,
             "state": {"terminated": {"exitCode": 128, "reason": "StartError", "message": words}},
         });
         let AgentState::Failed { message, .. } =
-            state(json!({"phase": "Failed", "containerStatuses": [ended]}))
+            state_from_json(json!({"phase": "Failed", "containerStatuses": [ended]}))
         else {
             panic!("expected the pod to have failed")
         };
-        assert!(message.starts_with(NO_ETCDUTL), "{message}");
+        assert!(message.starts_with(NO_ETCDUTL_MESSAGE), "{message}");
     }
 
     #[test]
-    fn a_pod_tells_how_it_ended_or_what_it_waits_for() {
+    fn agent_state_reports_failure_or_blocked_reason() {
         let ended = |code: i32, message: &str| {
             json!([{
                 "name": "agent", "image": "", "imageID": "", "ready": false, "restartCount": 0,
                 "state": {"terminated": {"exitCode": code, "message": message, "reason": "Error"}},
             }])
         };
-        let failed = |status: Value| match state(status) {
+        let failed = |status: Value| match state_from_json(status) {
             AgentState::Failed { message, .. } => message,
             other => panic!("{other:?}"),
         };
         let done = json!({"phase": "Succeeded", "containerStatuses": ended(0, "{}")});
-        assert_eq!(state(done), AgentState::Succeeded { message: "{}".to_owned() });
+        assert_eq!(state_from_json(done), AgentState::Succeeded { message: "{}".to_owned() });
         let status = json!({"phase": "Failed", "initContainerStatuses": ended(1, "no bucket\n")});
         assert_eq!(failed(status), "no bucket");
         let status = json!({"phase": "Failed", "containerStatuses": ended(137, "")});
@@ -265,7 +271,7 @@ mod tests {
         };
         let trouble =
             |trouble: Option<&str>| AgentState::Running { trouble: trouble.map(str::to_owned) };
-        assert_eq!(state(waiting("PodInitializing")), trouble(None));
-        assert_eq!(state(waiting("ErrImagePull")), trouble(Some("ErrImagePull")));
+        assert_eq!(state_from_json(waiting("PodInitializing")), trouble(None));
+        assert_eq!(state_from_json(waiting("ErrImagePull")), trouble(Some("ErrImagePull")));
     }
 }

@@ -9,7 +9,7 @@ use crate::{api::BackupWaitReason, desired::RestoreSource};
 
 /// Whether the restore may proceed without a backup of the current data. `is_saved` is whether that backup is complete,
 /// and `reason` is why it is not.
-pub(super) fn may_go_without(
+pub(super) fn may_skip_backup(
     is_saved: bool,
     reason: Option<BackupWaitReason>,
     source: &RestoreSource,
@@ -28,22 +28,22 @@ mod tests {
     use super::*;
     use crate::{api::MemberStatus, observe::StatefulSetView};
 
-    fn goes(reason: Option<BackupWaitReason>, is_encrypted: bool, healthy: bool) -> bool {
+    fn may_skip(reason: Option<BackupWaitReason>, is_encrypted: bool, healthy: bool) -> bool {
         let set = StatefulSetView { replicas: 1, ..StatefulSetView::default() };
         let mut observed = Observed { stateful_set: Some(set), ..Observed::default() };
         observed.status.members = vec![MemberStatus { healthy, ..MemberStatus::default() }];
         let source = RestoreSource { is_encrypted, ..RestoreSource::default() };
-        may_go_without(false, reason, &source, &observed)
+        may_skip_backup(false, reason, &source, &observed)
     }
 
     #[test]
-    fn serving_members_are_not_stopped_until_the_keys_are_known_to_fit() {
+    fn serving_members_are_not_stopped_until_keys_are_verified() {
         use BackupWaitReason::*;
-        assert!(goes(None, false, true) && goes(None, true, false));
-        assert!(!goes(None, true, true));
-        assert!(!goes(Some(NoHealthyMember), true, true));
-        assert!(!goes(Some(RestoreSourceUnusable), false, false));
-        assert!(goes(Some(UploadFailed), true, true));
-        assert!(goes(Some(MemberUnavailable), true, true));
+        assert!(may_skip(None, false, true) && may_skip(None, true, false));
+        assert!(!may_skip(None, true, true));
+        assert!(!may_skip(Some(NoHealthyMember), true, true));
+        assert!(!may_skip(Some(RestoreSourceUnusable), false, false));
+        assert!(may_skip(Some(UploadFailed), true, true));
+        assert!(may_skip(Some(MemberUnavailable), true, true));
     }
 }

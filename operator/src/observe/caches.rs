@@ -21,19 +21,19 @@ use kube::{
 use tokio::sync::Notify;
 
 use super::{
-    AgentPod, AgentState, Follower, LatestBackups, LiveObjects, Observed, Packed, PodView,
-    agent_pod,
-    kept_claims::{is_of_another, volumes_of},
-    seeds::seeds,
+    AgentPod, AgentState, ArchiverView, LatestBackups, LiveObjects, Observed, Packed, PodView,
+    agent_pod_view,
+    kept_claims::{belongs_to_other_cluster, claim_prefix_of},
+    seeds::seed_views,
     strangers, views,
 };
 use crate::{
     api::{EtcdCluster, EtcdUser},
-    identity::{Identity, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
+    identity::{ClusterIdentity, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
     object::Namespaced,
     resources::{
-        agent_pod::{PEER_URL, restore_pod_name},
-        follow_pod::follow_pod_name,
+        agent_pod::{PEER_URL_ANNOTATION, restore_pod_name},
+        follow_pod::archiver_pod_name,
         tls,
     },
 };
@@ -59,7 +59,7 @@ pub struct Stores {
 }
 
 /// One cluster's state in Kubernetes, before any etcd member has been queried.
-pub struct Objects {
+pub struct ClusterObjects {
     /// The planner's view of the objects.
     pub observed: Observed,
     /// The full objects, for drift detection.
@@ -77,7 +77,7 @@ pub type CachesSynced = Shared<BoxFuture<'static, Result<(), CachesClosed>>>;
 impl Stores {
     /// Returns a future that completes once the required caches have synced. All waiters must use clones of one such
     /// future, because kube wakes only the last task that waits on a store.
-    pub fn filled(&self) -> CachesSynced {
+    pub fn wait_until_synced(&self) -> CachesSynced {
         let stores = self.clone();
         let filled = async move {
             let all = futures::try_join!(
@@ -96,16 +96,20 @@ impl Stores {
     /// Returns the cluster's cached objects. Leftovers of a deleted cluster with the same name stay visible, so that
     /// they can be updated or waited for, but their members and configuration are not attributed to this cluster.
     #[must_use]
-    pub fn objects(&self, identity: &Identity, cluster: &EtcdCluster) -> Objects {
-        let is_new = !cluster.has_begun();
+    pub fn cluster_objects(
+        &self,
+        identity: &ClusterIdentity,
+        cluster: &EtcdCluster,
+    ) -> ClusterObjects {
+        let is_new = !cluster.is_bootstrapped();
         let given = cluster.annotations().get(USE_VOLUMES_ANNOTATION).filter(|_| is_new);
-        let live = self.live_with(identity, given);
+        let live = self.live_objects_with_adoption(identity, given);
         let may_begin = cluster.annotations().get(START_EMPTY_ANNOTATION);
         let earlier = strangers::earlier_clusters;
         let earlier = if is_new { earlier(&self.claims, identity) } else { Vec::new() };
         let mut earlier = earlier.into_iter();
         let seen = |claims: &BTreeMap<u32, PersistentVolumeClaim>| {
-            let seen = claims.iter().map(|(o, claim)| (*o, views::claim(claim, identity)));
+            let seen = claims.iter().map(|(o, claim)| (*o, views::claim_view(claim, identity)));
             seen.collect()
         };
         let given = given.is_some_and(|_| !live.left.is_empty());
@@ -114,35 +118,46 @@ impl Stores {
                 .next()
                 .filter(|it| !given && may_begin.map(|it| it.trim()) != Some(&it.uid)),
             still_earlier: earlier.collect(),
-            pods: self.pods_of(identity),
-            seeds: seeds(identity, |name| read(&self.pods, name, &identity.namespace)),
+            pods: self.member_pods(identity),
+            seeds: seed_views(identity, |name| get_shared(&self.pods, name, &identity.namespace)),
             claims: seen(&live.claims),
-            left: live.left.iter().map(|(o, claim)| (*o, views::left(claim, identity))).collect(),
-            stateful_set: live.stateful_set.as_ref().map(|set| views::stateful_set(set, identity)),
+            left: live
+                .left
+                .iter()
+                .map(|(o, claim)| (*o, views::leftover_claim_view(claim, identity)))
+                .collect(),
+            stateful_set: live
+                .stateful_set
+                .as_ref()
+                .map(|set| views::stateful_set_view(set, identity)),
             config: live
                 .config_map
                 .as_ref()
-                .filter(|config| views::owned(*config, identity))
+                .filter(|config| views::is_owned_by_cluster(*config, identity))
                 .map(|config| config.data.clone().unwrap_or_default()),
             status: cluster.status.clone().unwrap_or_default(),
             ..Observed::default()
         };
-        Objects { observed, live }
+        ClusterObjects { observed, live }
     }
 
     /// Returns the agent pod with this name, if the cluster owns it.
     #[must_use]
-    pub fn agent_pod(&self, name: &str, identity: &Identity) -> Option<AgentPod> {
-        let pod = read(&self.pods, name, &identity.namespace)?;
-        views::owned(&*pod, identity).then(|| agent_pod(&pod))
+    pub fn agent_pod(&self, name: &str, identity: &ClusterIdentity) -> Option<AgentPod> {
+        let pod = get_shared(&self.pods, name, &identity.namespace)?;
+        views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))
     }
 
     /// Returns the restore pod. If `spec.tls` has since changed the peer URL, no member can use its result, so it
     /// counts as failed.
-    pub(crate) fn restore_pod(&self, identity: &Identity) -> Option<AgentPod> {
-        let pod = read(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
-        let mut view = views::owned(&*pod, identity).then(|| agent_pod(&pod))?;
-        if pod.annotations().get(PEER_URL).is_some_and(|url| *url != identity.peer_url(0)) {
+    pub(crate) fn restore_pod(&self, identity: &ClusterIdentity) -> Option<AgentPod> {
+        let pod = get_shared(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
+        let mut view = views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))?;
+        if pod
+            .annotations()
+            .get(PEER_URL_ANNOTATION)
+            .is_some_and(|url| *url != identity.peer_url(0))
+        {
             let message =
                 "spec.tls changed the peer URL during the restore; the operator retries it"
                     .to_owned();
@@ -152,46 +167,53 @@ impl Stores {
     }
 
     /// Returns the cluster's log archiver pod.
-    pub(crate) fn follower(&self, identity: &Identity) -> Option<Follower> {
-        let pod = read(&self.pods, &follow_pod_name(identity), &identity.namespace)?;
-        views::owned(&*pod, identity).then(|| Follower::of(&pod))
+    pub(crate) fn archiver_pod(&self, identity: &ClusterIdentity) -> Option<ArchiverView> {
+        let pod = get_shared(&self.pods, &archiver_pod_name(identity), &identity.namespace)?;
+        views::is_owned_by_cluster(&*pod, identity).then(|| ArchiverView::from_pod(&pod))
     }
 
     /// Returns the StatefulSet with this name, regardless of its owner.
     pub(crate) fn stateful_set(&self, name: &str, namespace: &str) -> Option<Arc<StatefulSet>> {
-        read(&self.stateful_sets, name, namespace)
+        get_shared(&self.stateful_sets, name, namespace)
     }
 
     /// Whether a backup pod is currently reading or storing a snapshot of the cluster.
     #[must_use]
-    pub fn is_backed_up(&self, identity: &Identity) -> bool {
-        self.latest_backups.is_read(identity)
+    pub fn is_backup_running(&self, identity: &ClusterIdentity) -> bool {
+        self.latest_backups.is_backup_running(identity)
     }
 
     /// Returns the objects that have the cluster's object names, regardless of their owner.
-    pub(crate) fn live(&self, identity: &Identity) -> LiveObjects {
-        self.live_with(identity, None)
+    pub(crate) fn live_objects(&self, identity: &ClusterIdentity) -> LiveObjects {
+        self.live_objects_with_adoption(identity, None)
     }
 
     /// Like [`Self::live_objects`], but also finds the PVCs of the earlier cluster with the UID `given`, which the user
     /// approved for adoption.
-    fn live_with(&self, identity: &Identity, given: Option<&String>) -> LiveObjects {
+    fn live_objects_with_adoption(
+        &self,
+        identity: &ClusterIdentity,
+        given: Option<&String>,
+    ) -> LiveObjects {
         let namespace = identity.namespace.as_str();
-        let stateful_set = get(&self.stateful_sets, &identity.name, namespace);
-        let volumes = self.volumes(identity, stateful_set.as_ref(), given);
-        let named = Identity { volumes: volumes.clone(), ..identity.clone() };
-        let claims = (0..=crate::api::MAX_SIZE)
-            .filter_map(|o| Some((o, get(&self.claims, &named.claim(o), namespace)?)));
-        let (claims, left) = claims.partition(|(_, claim)| !is_of_another(claim, identity));
+        let stateful_set = get_cloned(&self.stateful_sets, &identity.name, namespace);
+        let volumes = self.volume_name(identity, stateful_set.as_ref(), given);
+        let named = ClusterIdentity { volumes: volumes.clone(), ..identity.clone() };
+        let claims = (0..=crate::api::MAX_CLUSTER_SIZE)
+            .filter_map(|o| Some((o, get_cloned(&self.claims, &named.pvc_name(o), namespace)?)));
+        let (claims, left) =
+            claims.partition(|(_, claim)| !belongs_to_other_cluster(claim, identity));
         LiveObjects {
-            config_map: get(&self.config_maps, &identity.config_map(), namespace),
+            config_map: get_cloned(&self.config_maps, &identity.config_map_name(), namespace),
             stateful_set,
-            services: [identity.peer_service(), identity.client_service()]
+            services: [identity.peer_service_name(), identity.client_service_name()]
                 .into_iter()
-                .filter_map(|name| Some((name.clone(), get(&self.services, &name, namespace)?)))
+                .filter_map(|name| {
+                    Some((name.clone(), get_cloned(&self.services, &name, namespace)?))
+                })
                 .collect(),
-            budget: get(&self.budgets, &identity.name, namespace),
-            policy: self.policy(identity),
+            budget: get_cloned(&self.budgets, &identity.name, namespace),
+            policy: self.network_policy(identity),
             claims,
             left,
             volumes,
@@ -200,33 +222,33 @@ impl Stores {
 
     /// Returns the cluster's volume name: from its StatefulSet, or else from the PVCs that it has adopted or is about
     /// to adopt.
-    fn volumes(
+    fn volume_name(
         &self,
-        identity: &Identity,
+        identity: &ClusterIdentity,
         set: Option<&StatefulSet>,
         given: Option<&String>,
     ) -> Option<String> {
-        match set.filter(|set| views::owned(*set, identity)) {
+        match set.filter(|set| views::is_owned_by_cluster(*set, identity)) {
             Some(set) => {
                 let templates = set.spec.as_ref()?.volume_claim_templates.as_ref()?;
                 templates.first()?.metadata.name.clone()
             }
             None => {
-                let of = |uid| volumes_of(&self.claims, identity, uid);
+                let of = |uid| claim_prefix_of(&self.claims, identity, uid);
                 of(&identity.uid).or_else(|| of(given?.trim()))
             }
         }
     }
 
     /// Returns the cluster's NetworkPolicy: `None` until the cache has synced, `Some(None)` if there is none.
-    fn policy(&self, identity: &Identity) -> Option<Option<NetworkPolicy>> {
+    fn network_policy(&self, identity: &ClusterIdentity) -> Option<Option<NetworkPolicy>> {
         self.policies.wait_until_ready().now_or_never()?.ok()?;
-        Some(get(&self.policies, &identity.name, &identity.namespace))
+        Some(get_cloned(&self.policies, &identity.name, &identity.namespace))
     }
 
     /// Returns the cluster's EtcdUsers, sorted by name. `None` until the cache has synced.
     #[must_use]
-    pub fn users_of(&self, identity: &Identity) -> Option<Vec<Arc<EtcdUser>>> {
+    pub fn etcd_users(&self, identity: &ClusterIdentity) -> Option<Vec<Arc<EtcdUser>>> {
         self.users.wait_until_ready().now_or_never()?.ok()?;
         let is_theirs = |user: &Arc<EtcdUser>| {
             user.spec.cluster_ref.name == identity.name
@@ -240,17 +262,17 @@ impl Stores {
     }
 
     /// Returns the name of the trusted CA bundle in the StatefulSet's pod template.
-    pub(crate) fn accepted(&self, identity: &Identity) -> Option<String> {
-        let set = get(&self.stateful_sets, &identity.name, &identity.namespace)?;
+    pub(crate) fn template_ca_bundle(&self, identity: &ClusterIdentity) -> Option<String> {
+        let set = get_cloned(&self.stateful_sets, &identity.name, &identity.namespace)?;
         let annotations = set.spec?.template.metadata?.annotations?;
-        annotations.get(tls::ACCEPTED).cloned()
+        annotations.get(tls::CA_BUNDLE_ANNOTATION).cloned()
     }
 
     /// The members' pods, by ordinal.
     #[must_use]
-    pub fn pods_of(&self, identity: &Identity) -> BTreeMap<u32, PodView> {
+    pub fn member_pods(&self, identity: &ClusterIdentity) -> BTreeMap<u32, PodView> {
         let namespace = identity.namespace.as_str();
-        views::pods(identity, |name| read(&self.pods, name, namespace))
+        views::pod_views(identity, |name| get_shared(&self.pods, name, namespace))
     }
 }
 
@@ -259,35 +281,35 @@ impl Stores {
 ///
 /// # Errors
 /// If an API request fails.
-pub(crate) async fn with_unseen<'a>(
+pub(crate) async fn fetch_uncached_objects<'a>(
     live: &'a LiveObjects,
     cluster: &EtcdCluster,
-    identity: &Identity,
+    identity: &ClusterIdentity,
     kube: &Client,
 ) -> kube::Result<Cow<'a, LiveObjects>> {
-    if live.stateful_set.is_some() || live.config_map.is_some() || !cluster.has_begun() {
+    if live.stateful_set.is_some() || live.config_map.is_some() || !cluster.is_bootstrapped() {
         return Ok(Cow::Borrowed(live));
     }
     let sets = Api::namespaced(kube.clone(), &identity.namespace);
     let configs = Api::namespaced(kube.clone(), &identity.namespace);
     Ok(Cow::Owned(LiveObjects {
         stateful_set: sets.get_opt(&identity.name).await?,
-        config_map: configs.get_opt(&identity.config_map()).await?,
+        config_map: configs.get_opt(&identity.config_map_name()).await?,
         ..live.clone()
     }))
 }
 
-fn get<K>(store: &Store<Packed<K>>, name: &str, namespace: &str) -> Option<K>
+fn get_cloned<K>(store: &Store<Packed<K>>, name: &str, namespace: &str) -> Option<K>
 where
     K: Namespaced + Send + Sync + 'static,
 {
-    read(store, name, namespace).map(Arc::unwrap_or_clone)
+    get_shared(store, name, namespace).map(Arc::unwrap_or_clone)
 }
 
 /// Returns a shared reference to a cached object, for callers that do not need an owned copy.
-fn read<K>(store: &Store<Packed<K>>, name: &str, namespace: &str) -> Option<Arc<K>>
+fn get_shared<K>(store: &Store<Packed<K>>, name: &str, namespace: &str) -> Option<Arc<K>>
 where
     K: Namespaced + Send + Sync + 'static,
 {
-    store.get(&ObjectRef::new(name).within(namespace)).map(|found| found.read())
+    store.get(&ObjectRef::new(name).within(namespace)).map(|found| found.unpack_cached())
 }

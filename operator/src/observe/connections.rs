@@ -10,21 +10,21 @@ use std::{
 
 use tokio::time::{Instant, timeout};
 
-use super::{PodView, others::address};
+use super::{PodView, others::parse_endpoint};
 use crate::{
     backend::{CONNECT_TIMEOUT, Dial},
-    causes::chain,
+    causes::error_chain,
     etcd::{CallFailed, MemberClient},
     identity::CLIENT_PORT,
     tls::TlsClient,
 };
 
 /// Maximum number of pooled connections. Each uses 60 KiB, mostly HTTP/2 buffers; an evicted one costs a new handshake.
-const KEPT: usize = 64;
+const MAX_POOLED_CONNECTIONS: usize = 64;
 
 /// The address at which a member is reached.
 #[derive(Clone, Copy, Debug)]
-pub enum Door<'a> {
+pub enum MemberEndpoint<'a> {
     /// A managed member, reached at its pod's IP address.
     Pod(&'a PodView),
     /// An external member, reached at its client URL.
@@ -35,9 +35,9 @@ pub enum Door<'a> {
 ///
 /// Connections are keyed by pod UID, so a recreated pod never reuses its predecessor's connection.
 #[derive(Clone, Default)]
-pub struct Connections {
+pub struct ConnectionPool {
     /// Connections keyed by pod UID, or by URL for external members.
-    by_pod: Arc<Mutex<BTreeMap<String, Open>>>,
+    by_pod: Arc<Mutex<BTreeMap<String, PooledConnection>>>,
     /// The client configuration for members that serve TLS.
     tls: Option<TlsClient>,
     /// Whether the cluster's members may also serve clients without TLS.
@@ -46,7 +46,7 @@ pub struct Connections {
     home: Option<String>,
 }
 
-struct Open {
+struct PooledConnection {
     /// The IP address or URL that was dialled.
     address: String,
     client: MemberClient,
@@ -54,23 +54,23 @@ struct Open {
     used: Instant,
 }
 
-impl Connections {
+impl ConnectionPool {
     /// Returns a handle to the same pool with one cluster's TLS settings. `may_be_plain` allows falling back to
     /// plaintext.
     #[must_use]
-    pub fn over_tls(&self, tls: Option<TlsClient>, may_be_plain: bool) -> Self {
+    pub fn with_tls(&self, tls: Option<TlsClient>, may_be_plain: bool) -> Self {
         Self { by_pod: Arc::clone(&self.by_pod), tls, may_be_plain, home: self.home.clone() }
     }
 
     /// Sets the namespace and domain for resolving short host names, which external members may advertise.
     #[must_use]
-    pub fn within(self, namespace: &str, domain: &str) -> Self {
+    pub fn with_search_domain(self, namespace: &str, domain: &str) -> Self {
         Self { home: Some(format!("{namespace}.svc.{domain}")), ..self }
     }
 
     /// Returns the names to try for `host`: for a short name, first qualified with the cluster's namespace, then as
     /// given.
-    pub(super) fn full_names(&self, host: &str) -> Vec<String> {
+    pub(super) fn host_candidates(&self, host: &str) -> Vec<String> {
         let is_short = host.parse::<IpAddr>().is_err() && host.matches('.').count() < 2;
         let home = self.home.as_ref().filter(|_| is_short && host != "localhost");
         let full = home.map(|home| format!("{host}.{home}"));
@@ -78,7 +78,7 @@ impl Connections {
     }
 
     /// Returns the pool key for a URL. It includes the namespace, because a short name resolves differently in each.
-    fn key_of(&self, url: &str) -> String {
+    fn url_key(&self, url: &str) -> String {
         [self.home.as_deref().unwrap_or_default(), " ", url].concat()
     }
 
@@ -86,24 +86,28 @@ impl Connections {
     ///
     /// # Errors
     /// A user-facing message if the pod is unreachable.
-    pub async fn to(&self, dial: &dyn Dial, pod: &PodView) -> Result<MemberClient, String> {
+    pub async fn connect_to_pod(
+        &self,
+        dial: &dyn Dial,
+        pod: &PodView,
+    ) -> Result<MemberClient, String> {
         let address = pod.ip.as_deref().ok_or("the pod has no IP address yet")?;
-        if let Some(client) = self.known(pod, address) {
+        if let Some(client) = self.pooled_client(pod, address) {
             return Ok(client);
         }
-        let dialled = self.dial(dial, pod, address);
+        let dialled = self.dial_pod(dial, pod, address);
         let (client, over_tls) = match timeout(CONNECT_TIMEOUT, dialled).await {
             Ok(Ok(dialled)) => dialled,
             Ok(Err(why)) => return Err(why),
             Err(_) => return Err(format!("connection timed out after {CONNECT_TIMEOUT:?}")),
         };
-        let open = Open {
+        let open = PooledConnection {
             address: address.to_owned(),
             client: client.clone(),
             over_tls,
             used: Instant::now(),
         };
-        self.keep(pod.uid.clone(), open);
+        self.insert_connection(pod.uid.clone(), open);
         Ok(client)
     }
 
@@ -111,10 +115,14 @@ impl Connections {
     ///
     /// # Errors
     /// A user-facing message if the member is unreachable.
-    pub async fn through(&self, dial: &dyn Dial, door: Door<'_>) -> Result<MemberClient, String> {
+    pub async fn connect(
+        &self,
+        dial: &dyn Dial,
+        door: MemberEndpoint<'_>,
+    ) -> Result<MemberClient, String> {
         match door {
-            Door::Pod(pod) => self.to(dial, pod).await,
-            Door::Url(url) => self.at(dial, url).await,
+            MemberEndpoint::Pod(pod) => self.connect_to_pod(dial, pod).await,
+            MemberEndpoint::Url(url) => self.connect_to_url(dial, url).await,
         }
     }
 
@@ -122,9 +130,9 @@ impl Connections {
     ///
     /// # Errors
     /// A user-facing message if the member is unreachable.
-    pub async fn at(&self, dial: &dyn Dial, url: &str) -> Result<MemberClient, String> {
-        let (over_tls, host, port) = address(url)?;
-        let (names, key) = (self.full_names(&host), self.key_of(url));
+    pub async fn connect_to_url(&self, dial: &dyn Dial, url: &str) -> Result<MemberClient, String> {
+        let (over_tls, host, port) = parse_endpoint(url)?;
+        let (names, key) = (self.host_candidates(&host), self.url_key(url));
         if let Some(open) = self.lock().get_mut(&key) {
             open.used = Instant::now();
             return Ok(open.client.clone());
@@ -151,23 +159,24 @@ impl Connections {
             "it uses TLS, and the operator has no certificate for it; bootstrap the cluster \
              from a snapshot of it instead (spec.bootstrap.restore)",
         )?;
-        let client = client.map_err(|error| format!("cannot connect: {}", chain(&error)))?;
+        let client = client.map_err(|error| format!("cannot connect: {}", error_chain(&error)))?;
         let client = MemberClient::new(client);
         let address = url.to_owned();
-        let open = Open { address, client: client.clone(), over_tls, used: Instant::now() };
-        self.keep(key, open);
+        let open =
+            PooledConnection { address, client: client.clone(), over_tls, used: Instant::now() };
+        self.insert_connection(key, open);
         Ok(client)
     }
 
     /// Dials a pod and returns the client and whether it uses TLS. May try both modes, because a restarted container
     /// can load the configuration of an older or newer pod template.
-    async fn dial(
+    async fn dial_pod(
         &self,
         dial: &dyn Dial,
         pod: &PodView,
         address: &str,
     ) -> Result<(MemberClient, bool), String> {
-        let words = |error| format!("cannot connect: {}", chain(&error));
+        let words = |error| format!("cannot connect: {}", error_chain(&error));
         let secure = async || {
             let tls = self.tls.as_ref();
             let tls = tls.ok_or("the operator has no certificate to connect with")?;
@@ -196,22 +205,22 @@ impl Connections {
     }
 
     /// Whether the member accepts only TLS although its pod was created without TLS.
-    pub(super) fn is_locked(&self, pod: &PodView) -> bool {
+    pub(super) fn requires_unexpected_tls(&self, pod: &PodView) -> bool {
         let open = self.lock();
         pod.tls.is_none() && open.get(&pod.uid).is_some_and(|open| open.over_tls)
     }
 
-    fn known(&self, pod: &PodView, address: &str) -> Option<MemberClient> {
+    fn pooled_client(&self, pod: &PodView, address: &str) -> Option<MemberClient> {
         let mut connections = self.lock();
         let open = connections.get_mut(&pod.uid)?;
         open.used = Instant::now();
         (open.address == address).then(|| open.client.clone())
     }
 
-    fn keep(&self, uid: String, open: Open) {
+    fn insert_connection(&self, uid: String, open: PooledConnection) {
         let mut connections = self.lock();
         connections.insert(uid, open);
-        if connections.len() > KEPT {
+        if connections.len() > MAX_POOLED_CONNECTIONS {
             let unused = connections.iter().min_by_key(|(_, open)| open.used);
             let unused = unused.map(|(uid, _)| uid.clone());
             unused.and_then(|uid| connections.remove(&uid));
@@ -219,16 +228,16 @@ impl Connections {
     }
 
     /// Drops the connection to a pod after a failure, so that the next use dials again.
-    pub fn forget(&self, pod: &PodView) {
+    pub fn evict_pod_connection(&self, pod: &PodView) {
         self.lock().remove(&pod.uid);
     }
 
     /// Drops the connection to the member at this URL.
-    pub(super) fn forget_at(&self, url: &str) {
-        self.lock().remove(&self.key_of(url));
+    pub(super) fn evict_url_connection(&self, url: &str) {
+        self.lock().remove(&self.url_key(url));
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, Open>> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, PooledConnection>> {
         self.by_pod.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -243,13 +252,13 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
-    use crate::{api::TlsMode, backend::BoxFuture, tls::Signers};
+    use crate::{api::TlsMode, backend::BoxFuture, tls::ClusterCas};
 
     /// Mock dialer that counts dials and returns lazily connecting clients.
     #[derive(Default)]
-    struct Dialled(AtomicUsize);
+    struct CountingDialer(AtomicUsize);
 
-    impl Dial for Dialled {
+    impl Dial for CountingDialer {
         fn dial(&self, _: &str, _: u16) -> BoxFuture<'_, Result<Client, Error>> {
             self.0.fetch_add(1, Ordering::Relaxed);
             let channel = Endpoint::from_static("http://127.0.0.1:1").connect_lazy();
@@ -257,7 +266,7 @@ mod tests {
         }
     }
 
-    fn pod(number: usize) -> PodView {
+    fn test_pod(number: usize) -> PodView {
         PodView {
             uid: format!("pod {number}"),
             ip: Some("127.0.0.1".to_owned()),
@@ -267,27 +276,27 @@ mod tests {
 
     /// The container has restarted with the configuration of the next pod template.
     #[tokio::test]
-    async fn a_member_whose_pod_had_tls_may_serve_without_it_already() {
+    async fn tls_pod_falls_back_to_plaintext_only_if_allowed() {
         let names = ["demo.n.svc".to_owned()];
-        let signers = Signers::new("demo", Timestamp::UNIX_EPOCH).expect("authorities");
+        let signers = ClusterCas::new("demo", Timestamp::UNIX_EPOCH).expect("authorities");
         let authority = signers.clients.current.certificate;
         let tls = TlsClient::new(&[authority], None, &names[0]).expect("a client");
-        let mut pod = pod(0);
+        let mut pod = test_pod(0);
         pod.tls = Some(TlsMode::Required);
         let answers = async |may_be_plain| {
-            let connections = Connections::default().over_tls(Some(tls.clone()), may_be_plain);
-            connections.to(&Dialled::default(), &pod).await.is_ok()
+            let connections = ConnectionPool::default().with_tls(Some(tls.clone()), may_be_plain);
+            connections.connect_to_pod(&CountingDialer::default(), &pod).await.is_ok()
         };
         assert!(answers(true).await);
         assert!(!answers(false).await, "no plaintext fallback when TLS is required");
     }
 
     /// Mock dialer for a member that accepts only TLS.
-    struct Locked;
+    struct TlsOnlyDialer;
 
-    impl Dial for Locked {
+    impl Dial for TlsOnlyDialer {
         fn dial(&self, _: &str, _: u16) -> BoxFuture<'_, Result<Client, Error>> {
-            Box::pin(async { Dialled::default().dial("", 0).await })
+            Box::pin(async { CountingDialer::default().dial("", 0).await })
         }
 
         fn dial_tls(
@@ -301,33 +310,37 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_member_whose_pod_does_without_tls_may_ask_for_it() {
+    async fn plaintext_pod_that_requires_tls_is_detected() {
         let names = ["demo.n.svc".to_owned()];
-        let signers = Signers::new("demo", Timestamp::UNIX_EPOCH).expect("authorities");
+        let signers = ClusterCas::new("demo", Timestamp::UNIX_EPOCH).expect("authorities");
         let authority = signers.clients.current.certificate;
         let tls = TlsClient::new(&[authority], None, &names[0]).expect("a client");
-        let connections = Connections::default().over_tls(Some(tls), true);
-        let (locked, open) = (pod(0), pod(1));
-        assert!(connections.to(&Locked, &locked).await.is_ok());
-        assert!(connections.is_locked(&locked));
-        assert!(connections.to(&Dialled::default(), &open).await.is_ok());
-        assert!(!connections.is_locked(&open));
+        let connections = ConnectionPool::default().with_tls(Some(tls), true);
+        let (locked, open) = (test_pod(0), test_pod(1));
+        assert!(connections.connect_to_pod(&TlsOnlyDialer, &locked).await.is_ok());
+        assert!(connections.requires_unexpected_tls(&locked));
+        assert!(connections.connect_to_pod(&CountingDialer::default(), &open).await.is_ok());
+        assert!(!connections.requires_unexpected_tls(&open));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_connections_that_were_used_last_are_kept() {
-        let (connections, dial) = (Connections::default(), Dialled::default());
+    async fn least_recently_used_connection_is_evicted() {
+        let (connections, dial) = (ConnectionPool::default(), CountingDialer::default());
         let look_at = async |number| {
             tokio::time::advance(std::time::Duration::from_secs(1)).await;
-            connections.to(&dial, &pod(number)).await.unwrap();
+            connections.connect_to_pod(&dial, &test_pod(number)).await.unwrap();
             dial.0.load(Ordering::Relaxed)
         };
-        for number in 0..KEPT {
+        for number in 0..MAX_POOLED_CONNECTIONS {
             look_at(number).await;
         }
-        assert_eq!(look_at(0).await, KEPT, "known");
-        assert_eq!(look_at(KEPT).await, KEPT + 1, "exceeds the pool size");
-        assert_eq!(look_at(0).await, KEPT + 1, "recently used, so still pooled");
-        assert_eq!(look_at(1).await, KEPT + 2, "evicted, so dialled again");
+        assert_eq!(look_at(0).await, MAX_POOLED_CONNECTIONS, "known");
+        assert_eq!(
+            look_at(MAX_POOLED_CONNECTIONS).await,
+            MAX_POOLED_CONNECTIONS + 1,
+            "exceeds the pool size"
+        );
+        assert_eq!(look_at(0).await, MAX_POOLED_CONNECTIONS + 1, "recently used, so still pooled");
+        assert_eq!(look_at(1).await, MAX_POOLED_CONNECTIONS + 2, "evicted, so dialled again");
     }
 }

@@ -9,8 +9,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{Connections, Observed};
-pub use crate::memory::Corruption;
+use super::{ConnectionPool, Observed};
+pub use crate::memory::CorruptionVerdict;
 use crate::{
     backend::Dial,
     etcd::{MemberClient, MemberReport},
@@ -19,7 +19,7 @@ use crate::{
 
 /// A fingerprint of a member's key-value store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Contents {
+struct StoreFingerprint {
     revision: i64,
     compact_revision: i64,
     hash: u32,
@@ -27,75 +27,76 @@ struct Contents {
 
 /// Returns which members are corrupt. Compares hashes only if there is an alarm and the cached result no longer
 /// applies.
-pub(super) async fn corruption(
+pub(super) async fn check_corruption(
     observed: &Observed,
     dial: &dyn Dial,
-    connections: &Connections,
-) -> Corruption {
+    connections: &ConnectionPool,
+) -> CorruptionVerdict {
     let mut reports = observed.reports.values().flatten();
-    if !reports.any(MemberReport::has_corrupt_alarm_of_unknown) {
-        return Corruption::NotAsked;
+    if !reports.any(MemberReport::has_any_corrupt_alarm) {
+        return CorruptionVerdict::NotAsked;
     }
     let members = observed.membership.members().unwrap_or_default();
     let voters: Vec<u64> = members.iter().filter(|it| !it.learner).map(|it| it.id).collect();
     match &observed.corruption {
-        Corruption::Unclear => return Corruption::Unclear,
-        Corruption::Of(known) if known.iter().all(|id| voters.contains(id)) => {
+        CorruptionVerdict::Unclear => return CorruptionVerdict::Unclear,
+        CorruptionVerdict::Of(known) if known.iter().all(|id| voters.contains(id)) => {
             return observed.corruption.clone();
         }
         _ => {}
     }
     let mut found = Vec::new();
-    for (pod, report) in observed.answering_voters() {
-        if let Ok(member) = connections.to(dial, pod).await
-            && let Some(contents) = contents(&member).await
+    for (pod, report) in observed.responding_voters() {
+        if let Ok(member) = connections.connect_to_pod(dial, pod).await
+            && let Some(contents) = read_fingerprint(&member).await
         {
             found.push((report.member_id, contents));
         }
     }
     // Drop results whose revision has since changed: a write in between would make the earlier members look different.
     let mut still = Vec::new();
-    for (pod, report) in observed.answering_voters() {
+    for (pod, report) in observed.responding_voters() {
         let known = found.iter().find(|(id, _)| *id == report.member_id);
         if let Some((id, contents)) = known
-            && let Ok(member) = connections.to(dial, pod).await
+            && let Ok(member) = connections.connect_to_pod(dial, pod).await
             && member.revision().await.ok() == Some(contents.revision)
         {
             still.push((*id, *contents));
         }
     }
-    judge(&voters, &still)
+    find_corrupt_members(&voters, &still)
 }
 
 /// Hashes a member's keys. Returns `None` on failure or if a write happened meanwhile, which is possible if the alarm
 /// was just disarmed.
-async fn contents(member: &MemberClient) -> Option<Contents> {
+async fn read_fingerprint(member: &MemberClient) -> Option<StoreFingerprint> {
     let revision = member.revision().await.ok()?;
     // Revision 0 means the current one. If asked for exactly the compact revision, etcd would use the previous
     // compaction.
     let now = 0;
     let hash = member.hash(now).await.ok()?;
     let is_same = member.revision().await.ok()? == revision;
-    is_same.then_some(Contents {
+    is_same.then_some(StoreFingerprint {
         revision,
         compact_revision: hash.compact_revision,
         hash: hash.hash,
     })
 }
 
-fn judge(voters: &[u64], found: &[(u64, Contents)]) -> Corruption {
+fn find_corrupt_members(voters: &[u64], found: &[(u64, StoreFingerprint)]) -> CorruptionVerdict {
     let found = || found.iter().filter(|(id, _)| voters.contains(id));
-    let agree = |with: &Contents| found().filter(|(_, it)| it == with).count();
+    let agree = |with: &StoreFingerprint| found().filter(|(_, it)| it == with).count();
     let Some((_, sound)) = found().find(|(_, it)| agree(it) >= quorum(voters.len())) else {
-        return Corruption::Unclear;
+        return CorruptionVerdict::Unclear;
     };
     if agree(sound) == voters.len() {
-        return Corruption::Nobody;
+        return CorruptionVerdict::Nobody;
     }
     // A different revision also counts: a member that lost or duplicated a write stays at one permanently.
-    let differs = |it: &Contents| it != sound && it.compact_revision == sound.compact_revision;
+    let differs =
+        |it: &StoreFingerprint| it != sound && it.compact_revision == sound.compact_revision;
     let wrong: BTreeSet<u64> = found().filter(|(_, it)| differs(it)).map(|(id, _)| *id).collect();
-    if wrong.is_empty() { Corruption::Unclear } else { Corruption::Of(wrong) }
+    if wrong.is_empty() { CorruptionVerdict::Unclear } else { CorruptionVerdict::Of(wrong) }
 }
 
 #[cfg(test)]
@@ -103,35 +104,35 @@ mod tests {
     use super::*;
 
     /// Compares members with these `(hash, compact revision)` pairs. A hash of 0 means no response.
-    fn wrong(told: &[(u32, i64)]) -> Corruption {
+    fn verdict_for(told: &[(u32, i64)]) -> CorruptionVerdict {
         let voters: Vec<u64> = (1..).take(told.len()).collect();
         let found = voters.iter().copied().zip(told);
         let found = found.filter(|(_, (hash, _))| *hash != 0);
         let found = found.map(|(id, (hash, compact_revision))| {
             let contents =
-                Contents { revision: 9, compact_revision: *compact_revision, hash: *hash };
+                StoreFingerprint { revision: 9, compact_revision: *compact_revision, hash: *hash };
             (id, contents)
         });
-        judge(&voters, &found.collect::<Vec<_>>())
+        find_corrupt_members(&voters, &found.collect::<Vec<_>>())
     }
 
     #[test]
-    fn a_majority_that_has_the_same_tells_whose_data_is_wrong() {
-        let third = Corruption::Of([3].into());
-        assert_eq!(wrong(&[(1, 5), (1, 5), (2, 5)]), third);
-        assert_eq!(wrong(&[(1, 5), (1, 5), (2, 5), (0, 0), (1, 5)]), third);
-        assert_eq!(wrong(&[(1, 5), (1, 5), (1, 5)]), Corruption::Nobody);
+    fn agreeing_majority_identifies_corrupt_members() {
+        let third = CorruptionVerdict::Of([3].into());
+        assert_eq!(verdict_for(&[(1, 5), (1, 5), (2, 5)]), third);
+        assert_eq!(verdict_for(&[(1, 5), (1, 5), (2, 5), (0, 0), (1, 5)]), third);
+        assert_eq!(verdict_for(&[(1, 5), (1, 5), (1, 5)]), CorruptionVerdict::Nobody);
     }
 
     #[test]
-    fn a_member_that_has_lost_a_write_is_at_another_revision() {
-        let contents = |revision, hash| Contents { revision, compact_revision: 5, hash };
+    fn member_at_another_revision_is_corrupt() {
+        let contents = |revision, hash| StoreFingerprint { revision, compact_revision: 5, hash };
         let found = [(1, contents(9, 1)), (2, contents(9, 1)), (3, contents(8, 2))];
-        assert_eq!(judge(&[1, 2, 3], &found), Corruption::Of([3].into()));
+        assert_eq!(find_corrupt_members(&[1, 2, 3], &found), CorruptionVerdict::Of([3].into()));
     }
 
     #[test]
-    fn without_one_nobody_does() {
+    fn ambiguous_hashes_are_inconclusive() {
         for told in [
             &[(1, 5), (2, 5)][..],
             &[(1, 5), (2, 5), (3, 5)],
@@ -139,7 +140,7 @@ mod tests {
             &[(1, 5), (1, 5), (0, 0)],
             &[(1, 5), (1, 5), (2, 4)],
         ] {
-            assert_eq!(wrong(told), Corruption::Unclear, "{told:?}");
+            assert_eq!(verdict_for(told), CorruptionVerdict::Unclear, "{told:?}");
         }
     }
 }

@@ -8,7 +8,7 @@ use kube::ResourceExt;
 use super::is_owned_by;
 use crate::{
     api::{DEGRADED, EtcdCluster},
-    identity::{DRILL_ANNOTATION, Identity},
+    identity::{ClusterIdentity, DRILL_ANNOTATION},
 };
 
 /// The temporary EtcdCluster of a drill (restore test).
@@ -29,7 +29,7 @@ pub struct DrillCluster {
 
 impl DrillCluster {
     /// Returns `None` unless `cluster` is a drill cluster owned by `identity`.
-    pub(crate) fn of(cluster: &EtcdCluster, identity: &Identity) -> Option<Self> {
+    pub(crate) fn from_cluster(cluster: &EtcdCluster, identity: &ClusterIdentity) -> Option<Self> {
         let backup = cluster.annotations().get(DRILL_ANNOTATION)?;
         if !is_owned_by(cluster, &identity.uid) {
             return None;
@@ -59,8 +59,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_cluster_that_belongs_to_this_one_is_a_drill_of_its_backups() {
-        let identity = Identity { uid: "ours".to_owned(), ..Identity::example() };
+    fn drill_cluster_with_another_owner_is_ignored() {
+        let identity = ClusterIdentity { uid: "ours".to_owned(), ..ClusterIdentity::example() };
         let seen = |owner: &str| {
             let cluster = json!({
                 "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {},
@@ -74,7 +74,7 @@ mod tests {
                 },
             });
             let cluster: EtcdCluster = serde_json::from_value(cluster).expect("a cluster");
-            DrillCluster::of(&cluster, &identity).map(|it| it.backup)
+            DrillCluster::from_cluster(&cluster, &identity).map(|it| it.backup)
         };
         assert_eq!(seen("ours").as_deref(), Some("b"));
         assert_eq!(seen("theirs"), None);

@@ -9,18 +9,18 @@ use kube::ResourceExt;
 
 use super::Stores;
 use crate::{
-    agent::{WANTS_BACKUP, WANTS_POD},
+    agent::{EXIT_NEEDS_BACKUP, EXIT_NEEDS_NEW_POD},
     api::{BACKED_UP, ContinuousStatus, EtcdClusterStatus},
-    identity::Identity,
-    resources::{agent_pod::AGENT, follow_pod::MADE_FROM},
+    identity::ClusterIdentity,
+    resources::{agent_pod::AGENT_CONTAINER, follow_pod::POD_HASH_ANNOTATION},
 };
 
 /// The minimum time for which the agent stays ready once it has become ready.
-const SHORTEST_READINESS: SignedDuration = SignedDuration::from_secs(15);
+const MIN_READY_PERIOD: SignedDuration = SignedDuration::from_secs(15);
 
 /// The state of the log archiver pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Follower {
+pub struct ArchiverView {
     pub uid: String,
     /// The pod's `deletionTimestamp`. On an unreachable node the pod stays past that time and still reports ready.
     pub gone_by: Option<Timestamp>,
@@ -40,11 +40,11 @@ pub struct Follower {
     pub ip: Option<String>,
 }
 
-impl Follower {
-    pub(super) fn of(pod: &Pod) -> Self {
+impl ArchiverView {
+    pub(super) fn from_pod(pod: &Pod) -> Self {
         let status = pod.status.clone().unwrap_or_default();
         let mut containers = status.container_statuses.iter().flatten();
-        let own = containers.find(|it| it.name == AGENT);
+        let own = containers.find(|it| it.name == AGENT_CONTAINER);
         let running = own.and_then(|it| it.state.as_ref()?.running.as_ref());
         let gone_by = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);
         let follows = gone_by.is_none() && own.is_some_and(|it| it.ready);
@@ -55,22 +55,22 @@ impl Follower {
         // The previous container's exit is outdated once the running one has been ready.
         let started = running.and_then(|it| it.started_at.as_ref());
         let was_ready = started.zip(changed).is_some_and(|(started, changed)| {
-            changed.0.duration_since(started.0) >= SHORTEST_READINESS
+            changed.0.duration_since(started.0) >= MIN_READY_PERIOD
         });
-        let ended = own.and_then(ended).filter(|_| !follows && !was_ready);
-        let wants_backup = ended.filter(|it| it.exit_code == i32::from(WANTS_BACKUP));
+        let ended = own.and_then(last_termination).filter(|_| !follows && !was_ready);
+        let wants_backup = ended.filter(|it| it.exit_code == i32::from(EXIT_NEEDS_BACKUP));
         Self {
             uid: pod.uid().unwrap_or_default(),
             gone_by,
             ip: status.pod_ip.clone().filter(|_| running.is_some()),
-            made_from: pod.annotations().get(MADE_FROM).cloned(),
+            made_from: pod.annotations().get(POD_HASH_ANNOTATION).cloned(),
             silent_since: gone_by.or(changed.map(|it| it.0)).or(created).filter(|_| !follows),
             why: ended
                 .and_then(|it| it.message.clone())
-                .or_else(|| super::views::unscheduled(&status))
+                .or_else(|| super::views::unschedulable_message(&status))
                 .filter(|_| !follows),
             outdated_since: created
-                .filter(|_| ended.is_some_and(|it| it.exit_code == i32::from(WANTS_POD))),
+                .filter(|_| ended.is_some_and(|it| it.exit_code == i32::from(EXIT_NEEDS_NEW_POD))),
             is_over: ["Failed", "Succeeded"].map(Some).contains(&status.phase.as_deref()),
             wants_backup: wants_backup.and_then(|it| it.started_at.as_ref()).map(|it| it.0),
         }
@@ -79,9 +79,9 @@ impl Follower {
 
 /// The observed state of a cluster's continuous backup.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct LogView {
+pub struct ContinuousBackupView {
     /// The log archiver pod, if it exists.
-    pub follower: Option<Follower>,
+    pub follower: Option<ArchiverView>,
     /// Hash of the inputs that the archiver pod should be rendered from. `None` while the pod cannot be rendered.
     pub made_from: Option<String>,
     /// The current `status.backup.continuous`.
@@ -92,17 +92,17 @@ pub struct LogView {
     pub was_behind: bool,
 }
 
-impl LogView {
+impl ContinuousBackupView {
     /// Reason of the `BackedUp` condition while writes are not being stored.
     pub(crate) const FALLING_BEHIND: &str = "FallingBehind";
 
-    pub(super) fn of(
+    pub(super) fn from_stores(
         stores: &Stores,
-        identity: &Identity,
+        identity: &ClusterIdentity,
         is_wanted: bool,
         status: &EtcdClusterStatus,
     ) -> Self {
-        let follower = stores.follower(identity).filter(|_| is_wanted);
+        let follower = stores.archiver_pod(identity).filter(|_| is_wanted);
         let mut conditions = status.conditions.iter();
         Self {
             stalled_since: stores.latest_backups.track_stall(
@@ -120,7 +120,7 @@ impl LogView {
 }
 
 /// Returns the container's most recent termination.
-fn ended(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+fn last_termination(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     let states = [container.state.as_ref(), container.last_state.as_ref()];
     states.into_iter().flatten().find_map(|it| it.terminated.as_ref())
 }
@@ -131,7 +131,7 @@ mod tests {
 
     use super::*;
 
-    fn seen(container: Value) -> Follower {
+    fn view_with_container(container: Value) -> ArchiverView {
         let mut status = json!({"name": "agent", "image": "", "imageID": "", "restartCount": 1});
         for (field, value) in container.as_object().expect("fields") {
             status[field] = value.clone();
@@ -146,28 +146,36 @@ mod tests {
                 "conditions": [{"type": "ContainersReady", "status": "x", "lastTransitionTime": time}],
             },
         });
-        Follower::of(&serde_json::from_value(pod).expect("a pod"))
+        ArchiverView::from_pod(&serde_json::from_value(pod).expect("a pod"))
     }
 
     #[test]
-    fn what_a_follower_said_last_counts_until_it_follows_again() {
+    fn last_exit_counts_until_the_archiver_is_ready_again() {
         let at = |text: &str| text.parse::<Timestamp>().ok();
         let ended = |code: u8| {
             let (started, message) = ("2026-12-20T10:02:00Z", "a full backup is needed");
             json!({"terminated": {"exitCode": code, "startedAt": started, "message": message}})
         };
-        let again = seen(json!({"ready": false, "state": {"running": {}}, "lastState": ended(3)}));
+        let again = view_with_container(
+            json!({"ready": false, "state": {"running": {}}, "lastState": ended(3)}),
+        );
         assert_eq!(again.wants_backup, at("2026-12-20T10:02:00Z"));
         assert_eq!(again.silent_since, at("2026-12-20T10:03:00Z"));
         assert_eq!(again.why.as_deref(), Some("a full backup is needed"));
-        assert_eq!(seen(json!({"ready": false, "state": ended(1)})).wants_backup, None);
-        let without_identity = seen(json!({"ready": false, "state": ended(4)}));
+        assert_eq!(
+            view_with_container(json!({"ready": false, "state": ended(1)})).wants_backup,
+            None
+        );
+        let without_identity = view_with_container(json!({"ready": false, "state": ended(4)}));
         assert_eq!(without_identity.outdated_since, at("2026-12-20T10:00:00Z"));
-        let follows = seen(json!({"ready": true, "state": {"running": {}}, "lastState": ended(3)}));
+        let follows = view_with_container(
+            json!({"ready": true, "state": {"running": {}}, "lastState": ended(3)}),
+        );
         assert_eq!((follows.silent_since, follows.why), (None, None));
         assert_eq!(follows.wants_backup, None);
         let running = json!({"running": {"startedAt": "2026-12-20T10:02:10Z"}});
-        let was_ready = seen(json!({"ready": false, "state": running, "lastState": ended(3)}));
+        let was_ready =
+            view_with_container(json!({"ready": false, "state": running, "lastState": ended(3)}));
         assert_eq!((was_ready.wants_backup, was_ready.why), (None, None));
     }
 }

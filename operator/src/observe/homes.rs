@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{
 };
 use kube::{Api, Client, ResourceExt, api::ListParams, core::PartialObjectMeta};
 
-use super::{ClaimView, Home, Observed, PodView};
+use super::{ClaimView, Observed, PodView, VolumeReachability};
 
 impl ClaimView {
     /// Whether a PersistentVolume was assigned to the PVC. Until then no pod can have mounted it.
@@ -19,25 +19,25 @@ impl ClaimView {
 
 /// Sets `home` on the PVC of each pod that is unschedulable because of its volume. Makes no API calls in a healthy
 /// cluster.
-pub async fn find_homes(kube: &Client, observed: &mut Observed) {
+pub async fn observe_volume_topology(kube: &Client, observed: &mut Observed) {
     let stuck: Vec<u32> = observed
         .pods
         .iter()
-        .filter(|(_, pod)| waits_for_its_volume(pod))
+        .filter(|(_, pod)| is_blocked_by_volume(pod))
         .map(|(ordinal, _)| *ordinal)
         .collect();
     for ordinal in stuck {
         if let Some(claim) = observed.claims.get_mut(&ordinal)
-            && claim.home == Home::Unknown
+            && claim.home == VolumeReachability::Unknown
             && let Some(volume) = &claim.volume
         {
-            claim.home = home(kube, volume).await;
+            claim.home = lookup_volume_topology(kube, volume).await;
         }
     }
 }
 
 /// Whether the pod has no node and the scheduler's message mentions a volume.
-fn waits_for_its_volume(pod: &PodView) -> bool {
+fn is_blocked_by_volume(pod: &PodView) -> bool {
     let trouble = pod.trouble.as_deref().unwrap_or_default();
     pod.node.is_none() && trouble.to_lowercase().contains("volume")
 }
@@ -55,12 +55,12 @@ pub async fn forget_deleted_volumes(kube: &Client, names: &mut Vec<String>) {
 }
 
 /// Looks up whether the named PersistentVolume exists and can still be mounted on some node.
-pub async fn home(kube: &Client, volume: &str) -> Home {
+pub async fn lookup_volume_topology(kube: &Client, volume: &str) -> VolumeReachability {
     let volumes: Api<PersistentVolume> = Api::all(kube.clone());
     let volume = match volumes.get_opt(volume).await {
         Ok(Some(volume)) => volume,
-        Ok(None) => return Home::Gone,
-        Err(_) => return Home::Unknown,
+        Ok(None) => return VolumeReachability::Gone,
+        Err(_) => return VolumeReachability::Unknown,
     };
     let terms = volume
         .spec
@@ -68,31 +68,39 @@ pub async fn home(kube: &Client, volume: &str) -> Home {
         .map(|required| required.node_selector_terms)
         .unwrap_or_default();
     if terms.is_empty() {
-        return Home::There;
+        return VolumeReachability::There;
     }
     let nodes: Api<Node> = Api::all(kube.clone());
     // List only metadata: a Node lists all of its images, so a few thousand would exceed the operator's memory limit.
     match nodes.list_metadata(&ListParams::default()).await {
-        Ok(nodes) => among(&terms, &nodes.items),
-        Err(_) => Home::Unknown,
+        Ok(nodes) => topology_for_nodes(&terms, &nodes.items),
+        Err(_) => VolumeReachability::Unknown,
     }
 }
 
-fn among(terms: &[NodeSelectorTerm], nodes: &[PartialObjectMeta<Node>]) -> Home {
-    let found = nodes.iter().any(|node| terms.iter().any(|term| matches(term, node)));
-    if found || !terms.iter().all(is_bound_to_machines) { Home::There } else { Home::Gone }
+fn topology_for_nodes(
+    terms: &[NodeSelectorTerm],
+    nodes: &[PartialObjectMeta<Node>],
+) -> VolumeReachability {
+    let found = nodes.iter().any(|node| terms.iter().any(|term| term_matches_node(term, node)));
+    if found || !terms.iter().all(is_pinned_to_nodes) {
+        VolumeReachability::There
+    } else {
+        VolumeReachability::Gone
+    }
 }
 
 /// Whether the node meets all requirements of `term` (Kubernetes API reference, `NodeSelector`).
-fn matches(term: &NodeSelectorTerm, node: &PartialObjectMeta<Node>) -> bool {
+fn term_matches_node(term: &NodeSelectorTerm, node: &PartialObjectMeta<Node>) -> bool {
     let labels = term.match_expressions.iter().flatten();
     let fields = term.match_fields.iter().flatten();
-    let mut labels = labels.map(|it| holds(it, node.labels().get(&it.key).map(String::as_str)));
-    let mut fields = fields.map(|it| holds(it, node.metadata.name.as_deref()));
+    let mut labels =
+        labels.map(|it| requirement_matches(it, node.labels().get(&it.key).map(String::as_str)));
+    let mut fields = fields.map(|it| requirement_matches(it, node.metadata.name.as_deref()));
     labels.all(|holds| holds) && fields.all(|holds| holds)
 }
 
-fn holds(requirement: &NodeSelectorRequirement, value: Option<&str>) -> bool {
+fn requirement_matches(requirement: &NodeSelectorRequirement, value: Option<&str>) -> bool {
     let mut values = requirement.values.iter().flatten();
     match requirement.operator.as_str() {
         "In" => value.is_some_and(|value| values.any(|it| it == value)),
@@ -106,7 +114,7 @@ fn holds(requirement: &NodeSelectorRequirement, value: Option<&str>) -> bool {
 
 /// Whether `term` selects individual nodes. CSI drivers use their own labels for that, such as
 /// `topology.topolvm.io/node`. Other labels (zone, rack) outlive their nodes.
-fn is_bound_to_machines(term: &NodeSelectorTerm) -> bool {
+fn is_pinned_to_nodes(term: &NodeSelectorTerm) -> bool {
     let names_one = |it: &NodeSelectorRequirement| {
         let label = it.key.rsplit('/').next().unwrap_or_default();
         it.operator == "In" && (label.contains("host") || label.contains("node"))
@@ -133,29 +141,33 @@ mod tests {
         .expect("a node")
     }
 
-    fn bound_to(key: &str, value: &str) -> Vec<NodeSelectorTerm> {
+    fn affinity_terms(key: &str, value: &str) -> Vec<NodeSelectorTerm> {
         let term =
             json!([{"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]}]);
         serde_json::from_value(term).expect("terms")
     }
 
     #[test]
-    fn a_volume_on_a_machine_is_gone_with_it_and_one_in_a_zone_waits_for_the_next_node() {
+    fn local_volume_is_lost_with_its_node_but_zonal_volume_is_not() {
         let nodes = [node("a", "1"), node("b", "2")];
         for (key, value, home) in [
-            ("kubernetes.io/hostname", "a", Home::There),
-            ("kubernetes.io/hostname", "c", Home::Gone),
-            ("topology.topolvm.io/node", "c", Home::Gone),
-            ("topology.kubernetes.io/zone", "1", Home::There),
-            ("topology.kubernetes.io/zone", "3", Home::There),
-            ("topology.ebs.csi.aws.com/zone", "3", Home::There),
+            ("kubernetes.io/hostname", "a", VolumeReachability::There),
+            ("kubernetes.io/hostname", "c", VolumeReachability::Gone),
+            ("topology.topolvm.io/node", "c", VolumeReachability::Gone),
+            ("topology.kubernetes.io/zone", "1", VolumeReachability::There),
+            ("topology.kubernetes.io/zone", "3", VolumeReachability::There),
+            ("topology.ebs.csi.aws.com/zone", "3", VolumeReachability::There),
         ] {
-            assert_eq!(among(&bound_to(key, value), &nodes), home, "{key}={value}");
+            assert_eq!(
+                topology_for_nodes(&affinity_terms(key, value), &nodes),
+                home,
+                "{key}={value}"
+            );
         }
     }
 
     #[tokio::test]
-    async fn of_nodes_only_their_names_and_labels_are_read() {
+    async fn only_node_metadata_is_listed() {
         let server = tower::service_fn(|request: Request<Body>| async move {
             let accepts = request.headers().get(ACCEPT).cloned();
             let accepts = accepts.map(|it| it.to_str().unwrap_or_default().to_owned());
@@ -164,7 +176,7 @@ mod tests {
                 "/api/v1/persistentvolumes/v" => json!({
                     "metadata": {"name": "v"},
                     "spec": {"nodeAffinity": {"required": {
-                        "nodeSelectorTerms": bound_to("kubernetes.io/hostname", "a"),
+                        "nodeSelectorTerms": affinity_terms("kubernetes.io/hostname", "a"),
                     }}},
                 }),
                 "/api/v1/nodes" if is_cut => json!({"metadata": {}, "items": [node("a", "1")]}),
@@ -173,14 +185,14 @@ mod tests {
             Ok::<_, Infallible>(Response::new(Body::from(object.to_string().into_bytes())))
         });
         let kube = Client::new(server, "n");
-        assert_eq!(home(&kube, "v").await, Home::There);
+        assert_eq!(lookup_volume_topology(&kube, "v").await, VolumeReachability::There);
     }
 
     #[test]
-    fn one_of_several_places_is_enough() {
-        let mut terms = bound_to("kubernetes.io/hostname", "c");
-        terms.extend(bound_to("kubernetes.io/hostname", "b"));
-        assert_eq!(among(&terms, &[node("b", "2")]), Home::There);
-        assert_eq!(among(&terms, &[node("a", "1")]), Home::Gone);
+    fn one_matching_term_is_enough() {
+        let mut terms = affinity_terms("kubernetes.io/hostname", "c");
+        terms.extend(affinity_terms("kubernetes.io/hostname", "b"));
+        assert_eq!(topology_for_nodes(&terms, &[node("b", "2")]), VolumeReachability::There);
+        assert_eq!(topology_for_nodes(&terms, &[node("a", "1")]), VolumeReachability::Gone);
     }
 }

@@ -15,76 +15,78 @@ use kube::{
     runtime::{reflector::Store, watcher::Event},
 };
 
-use super::{Follower, agents::is_at_work};
+use super::{ArchiverView, agents::is_agent_running};
 use crate::{
     api::EtcdBackup,
-    identity::Identity,
+    identity::ClusterIdentity,
     resources::{agent_pod::cluster_of_backup, follow_pod::log_backup_prefix},
 };
 
 /// Annotation that marks the backup taken before a minor version change of etcd.
-pub const BEFORE_UPGRADE: &str = "etcd.etcd.io/before-upgrade";
+pub const BEFORE_UPGRADE_ANNOTATION: &str = "etcd.etcd.io/before-upgrade";
 
 /// Namespace and name of a cluster.
-type Key = (String, String);
+type ObjectKey = (String, String);
 
 /// Shared record of the latest backup of every cluster.
 #[derive(Clone, Default)]
 pub struct LatestBackups {
-    known: Arc<Mutex<Known>>,
+    known: Arc<Mutex<TrackerState>>,
     /// Cache of the backup pods.
     pods: Arc<OnceLock<Store<Pod>>>,
 }
 
 #[derive(Default)]
-struct Known {
-    clusters: BTreeMap<Key, Latest>,
+struct TrackerState {
+    clusters: BTreeMap<ObjectKey, LatestBackup>,
     /// Namespaces and names of the EtcdBackups seen so far in the current relist.
-    listed: BTreeSet<Key>,
+    listed: BTreeSet<ObjectKey>,
     /// Per cluster, its UID and the time at which its continuous backup stopped storing writes.
-    stalls: BTreeMap<Key, (String, Timestamp)>,
+    stalls: BTreeMap<ObjectKey, (String, Timestamp)>,
 }
 
 impl LatestBackups {
     /// Records the current state of an EtcdBackup.
-    pub fn see(&self, backup: &EtcdBackup) {
-        self.lock().latest(backup).see(backup);
+    pub fn record_backup(&self, backup: &EtcdBackup) {
+        self.lock().cluster_entry(backup).record_backup(backup);
     }
 
     /// Applies an event from the EtcdBackup watch.
-    pub fn hear(&self, event: &Event<EtcdBackup>) {
+    pub fn apply_event(&self, event: &Event<EtcdBackup>) {
         let mut known = self.lock();
         match event {
-            Event::Apply(backup) => known.latest(backup).see(backup),
-            Event::Delete(backup) => known.latest(backup).miss(backup),
+            Event::Apply(backup) => known.cluster_entry(backup).record_backup(backup),
+            Event::Delete(backup) => known.cluster_entry(backup).record_deletion(backup),
             Event::Init => known.listed.clear(),
             Event::InitApply(backup) => {
                 let key = (backup.namespace().unwrap_or_default(), backup.name_any());
                 known.listed.insert(key);
-                known.latest(backup).see(backup);
+                known.cluster_entry(backup).record_backup(backup);
             }
             Event::InitDone => {
                 let listed = std::mem::take(&mut known.listed);
                 for ((namespace, _), latest) in &mut known.clusters {
-                    latest.keep(|name| listed.contains(&(namespace.clone(), name.to_owned())));
+                    latest.prune_deleted_upgrades(|name| {
+                        listed.contains(&(namespace.clone(), name.to_owned()))
+                    });
                 }
             }
         }
     }
 
     /// Sets the cache of backup pods.
-    pub(crate) fn look_at(&self, pods: Store<Pod>) {
+    pub(crate) fn set_pod_cache(&self, pods: Store<Pod>) {
         // This is called only once.
         let _ = self.pods.set(pods);
     }
 
     /// Whether a backup pod is reading or uploading a snapshot of this cluster.
-    pub(super) fn is_read(&self, identity: &Identity) -> bool {
+    pub(super) fn is_backup_running(&self, identity: &ClusterIdentity) -> bool {
         let pods = self.pods.get().map(Store::state).unwrap_or_default();
         pods.iter().any(|pod| {
             cluster_of_backup(pod) == Some(&identity.name)
                 && pod.metadata.namespace.as_ref() == Some(&identity.namespace)
-                && is_at_work(pod)
+                && is_agent_running(pod)
         })
     }
 
@@ -92,9 +94,9 @@ impl LatestBackups {
     /// replacements.
     pub(super) fn track_stall(
         &self,
-        identity: &Identity,
+        identity: &ClusterIdentity,
         is_wanted: bool,
-        pod: Option<&Follower>,
+        pod: Option<&ArchiverView>,
     ) -> Option<Timestamp> {
         let key = (identity.namespace.clone(), identity.name.clone());
         let stalls = &mut self.lock().stalls;
@@ -107,30 +109,30 @@ impl LatestBackups {
         Some(since)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Known> {
+    fn lock(&self) -> MutexGuard<'_, TrackerState> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the cluster's latest backup. Backups of an earlier cluster with the same name do not count.
     #[must_use]
-    pub fn of(&self, identity: &Identity) -> Option<Latest> {
+    pub fn for_cluster(&self, identity: &ClusterIdentity) -> Option<LatestBackup> {
         let key = (identity.namespace.clone(), identity.name.clone());
         let mut latest = self.lock().clusters.get(&key)?.clone();
         let own = identity.full_name();
         if latest.cluster.as_ref().is_some_and(|it| *it != own) {
-            latest = Latest {
+            latest = LatestBackup {
                 failing: latest.failing,
                 upgrades: latest.upgrades,
                 deleted: latest.deleted,
-                ..Latest::default()
+                ..LatestBackup::default()
             };
         }
         Some(latest)
     }
 }
 
-impl Known {
-    fn latest(&mut self, backup: &EtcdBackup) -> &mut Latest {
+impl TrackerState {
+    fn cluster_entry(&mut self, backup: &EtcdBackup) -> &mut LatestBackup {
         let cluster = backup.spec.cluster_ref.name.clone();
         let key = (backup.namespace().unwrap_or_default(), cluster);
         self.clusters.entry(key).or_default()
@@ -139,7 +141,7 @@ impl Known {
 
 /// The state of a pre-upgrade backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BeforeUpgrade {
+pub struct PreUpgradeBackup {
     /// Creation time of the EtcdBackup.
     pub created: Timestamp,
     /// Whether the backup has completed.
@@ -148,7 +150,7 @@ pub struct BeforeUpgrade {
 
 /// The latest complete backup of a cluster, and any failure since.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Latest {
+pub struct LatestBackup {
     /// The cluster that was backed up, as `NAMESPACE/NAME/UID`.
     pub cluster: Option<String>,
     /// Name of the latest complete backup.
@@ -164,7 +166,7 @@ pub struct Latest {
     /// Name and attempt count of the most recently started backup, while it is running.
     pub begun: Option<(String, u32)>,
     /// Pre-upgrade backups, by name.
-    pub upgrades: BTreeMap<String, BeforeUpgrade>,
+    pub upgrades: BTreeMap<String, PreUpgradeBackup>,
     /// Names of pre-upgrade backups that were deleted before they completed. A name is not reused, because the store
     /// may hold partial data under it.
     pub deleted: BTreeSet<String>,
@@ -176,9 +178,9 @@ pub struct Latest {
     pub last_other: Option<Timestamp>,
 }
 
-impl Latest {
+impl LatestBackup {
     /// Records the current state of an EtcdBackup. The order of calls does not matter.
-    pub fn see(&mut self, backup: &EtcdBackup) {
+    pub fn record_backup(&mut self, backup: &EtcdBackup) {
         let (Some(status), Some(created)) =
             (&backup.status, backup.metadata.creation_timestamp.as_ref().map(|it| it.0))
         else {
@@ -196,9 +198,9 @@ impl Latest {
         } else {
             self.begun.take_if(|(begun, _)| *begun == name);
         }
-        if backup.annotations().contains_key(BEFORE_UPGRADE) {
+        if backup.annotations().contains_key(BEFORE_UPGRADE_ANNOTATION) {
             let is_complete = status.completed.is_some();
-            let seen = BeforeUpgrade { created, is_complete };
+            let seen = PreUpgradeBackup { created, is_complete };
             self.upgrades.insert(backup.name_any(), seen);
         }
         // An EtcdBackup that was recreated without its status may have completed long before its creation time.
@@ -225,10 +227,10 @@ impl Latest {
     }
 
     /// Records the deletion of an EtcdBackup.
-    fn miss(&mut self, backup: &EtcdBackup) {
+    fn record_deletion(&mut self, backup: &EtcdBackup) {
         let name = backup.name_any();
         self.begun.take_if(|(begun, _)| *begun == name);
-        self.keep(|other| other != name);
+        self.prune_deleted_upgrades(|other| other != name);
         let status = backup.status.as_ref();
         let (Some(created), false) = (
             backup.creation_timestamp().map(|it| it.0),
@@ -247,7 +249,7 @@ impl Latest {
     }
 
     /// Drops incomplete pre-upgrade backups that no longer exist, so that the upgrade stops waiting for them.
-    fn keep(&mut self, is_there: impl Fn(&str) -> bool) {
+    fn prune_deleted_upgrades(&mut self, is_there: impl Fn(&str) -> bool) {
         let deleted = &mut self.deleted;
         self.upgrades.retain(|name, backup| {
             let stays = backup.is_complete || is_there(name);
@@ -275,9 +277,9 @@ mod tests {
         serde_json::from_value(backup).expect("a backup")
     }
 
-    fn seen(backups: &[EtcdBackup]) -> Latest {
-        let mut latest = Latest::default();
-        backups.iter().for_each(|backup| latest.see(backup));
+    fn latest_of(backups: &[EtcdBackup]) -> LatestBackup {
+        let mut latest = LatestBackup::default();
+        backups.iter().for_each(|backup| latest.record_backup(backup));
         latest
     }
 
@@ -290,20 +292,21 @@ mod tests {
         let before = backup("c", "2026-12-20T05:00:00Z", failed.clone());
         let after = backup("d", "2026-12-20T12:00:00Z", failed);
         let all = [old, new, before, after];
-        let latest = seen(&all);
+        let latest = latest_of(&all);
         assert_eq!(latest.name.as_deref(), Some("b"));
         assert_eq!(latest.failing.as_ref().map(|it| it.1.as_str()), Some("no bucket"));
         let mut other_way = all.clone();
         other_way.reverse();
-        assert_eq!(seen(&other_way), latest);
-        assert_eq!(seen(&all[..3]).failing, None, "something has succeeded since");
+        assert_eq!(latest_of(&other_way), latest);
+        assert_eq!(latest_of(&all[..3]).failing, None, "something has succeeded since");
     }
 
     #[test]
     fn an_upgrade_does_not_wait_for_a_backup_that_was_deleted() {
         let made = |name: &str, status| {
             let mut made = backup(name, "2026-12-20T06:00:00Z", status);
-            made.annotations_mut().insert(BEFORE_UPGRADE.to_owned(), "3.6.16".to_owned());
+            made.annotations_mut()
+                .insert(BEFORE_UPGRADE_ANNOTATION.to_owned(), "3.6.16".to_owned());
             made
         };
         let failed = made("failed", json!({"phase": "Failed", "message": "no bucket"}));
@@ -317,24 +320,24 @@ mod tests {
             upgrades.into_keys().collect::<Vec<_>>()
         };
         for backup in [&failed, &lost, &done] {
-            known.hear(&Event::Apply(backup.clone()));
+            known.apply_event(&Event::Apply(backup.clone()));
         }
         assert_eq!(upgrades(), ["done", "failed", "lost"]);
-        known.hear(&Event::Delete(failed));
-        known.hear(&Event::Delete(done));
+        known.apply_event(&Event::Delete(failed));
+        known.apply_event(&Event::Delete(done));
         assert_eq!(upgrades(), ["done", "lost"], "a complete backup stays in the store");
         // Deleted while the watch was disconnected.
-        known.hear(&Event::Init);
-        known.hear(&Event::InitDone);
+        known.apply_event(&Event::Init);
+        known.apply_event(&Event::InitDone);
         assert_eq!(upgrades(), ["done"]);
     }
 
     #[test]
-    fn a_member_is_read_while_the_container_of_a_backup_runs() {
-        let identity = Identity::example();
+    fn backup_is_running_while_its_container_runs() {
+        let identity = ClusterIdentity::example();
         let (store, mut writer) = kube::runtime::reflector::store();
         let known = LatestBackups::default();
-        known.look_at(store);
+        known.set_pod_cache(store);
         for (state, is_read) in [("waiting", false), ("running", true), ("terminated", false)] {
             let pod: Pod = serde_json::from_value(json!({
                 "metadata": {"name": "b-1-backup", "namespace": "n", "labels": {"app.kubernetes.io/instance": "demo"}},
@@ -345,45 +348,46 @@ mod tests {
             }))
             .expect("a pod");
             writer.apply_watcher_event(&Event::Apply(pod));
-            assert_eq!(known.is_read(&identity), is_read, "{state}");
+            assert_eq!(known.is_backup_running(&identity), is_read, "{state}");
         }
     }
 
     #[test]
-    fn a_backup_that_vanishes_before_its_end_is_told() {
+    fn backup_deleted_before_completion_is_reported() {
         let running = json!({"phase": "Running", "attempts": 1});
-        let mut latest = Latest::default();
-        latest.miss(&backup("a", "2026-12-20T06:00:00Z", running));
+        let mut latest = LatestBackup::default();
+        latest.record_deletion(&backup("a", "2026-12-20T06:00:00Z", running));
         let told = latest.failing.clone().map(|it| it.1).unwrap_or_default();
         assert!(told.contains("EtcdBackup a was deleted"), "{told}");
         let done = json!({"phase": "Completed", "completed": "2026-12-20T12:01:00Z"});
-        latest.see(&backup("b", "2026-12-20T12:00:00Z", done.clone()));
+        latest.record_backup(&backup("b", "2026-12-20T12:00:00Z", done.clone()));
         assert_eq!(latest.failing, None);
-        latest.miss(&backup("b", "2026-12-20T12:00:00Z", done));
+        latest.record_deletion(&backup("b", "2026-12-20T12:00:00Z", done));
         assert_eq!((latest.failing, latest.name.as_deref()), (None, Some("b")));
     }
 
     #[test]
-    fn backups_for_the_log_are_counted_since_the_last_other_one() {
+    fn archiver_backups_are_counted_since_the_last_regular_backup() {
         let done = json!({"completed": "2026-12-20T09:00:00Z"});
         let mut all = [("demo-log-a", 5), ("demo-b", 6), ("demo-log-c", 7), ("demo-log-d", 8)]
             .map(|(name, hour)| backup(name, &format!("2026-12-20T0{hour}:00:00Z"), done.clone()));
-        assert_eq!(seen(&all).for_log.len(), 2);
+        assert_eq!(latest_of(&all).for_log.len(), 2);
         all.reverse();
-        assert_eq!(seen(&all).for_log.len(), 2);
+        assert_eq!(latest_of(&all).for_log.len(), 2);
     }
 
     #[test]
-    fn a_stall_outlasts_its_pod_until_writes_are_stored_or_not_wanted() {
-        let identity = Identity::example();
+    fn stall_is_tracked_across_pods_until_archiving_resumes_or_is_disabled() {
+        let identity = ClusterIdentity::example();
         let at = |second| Timestamp::from_second(second).ok();
-        let silent = |second| Some(Follower { silent_since: at(second), ..Follower::default() });
+        let silent =
+            |second| Some(ArchiverView { silent_since: at(second), ..ArchiverView::default() });
         let known = LatestBackups::default();
         for (is_wanted, pod, expected) in [
             (true, silent(1), at(1)),
             (true, None, at(1)),
             (true, silent(80), at(1)),
-            (true, Some(Follower::default()), None),
+            (true, Some(ArchiverView::default()), None),
             (true, silent(200), at(200)),
             (false, None, None),
             (true, silent(300), at(300)),
@@ -405,8 +409,8 @@ mod tests {
         };
         let (waited, overtook) = (backup("waited", 1, 9, 68), backup("overtook", 2, 8, 54));
         for order in [[&waited, &overtook], [&overtook, &waited]] {
-            let mut latest = Latest::default();
-            order.into_iter().for_each(|it| latest.see(it));
+            let mut latest = LatestBackup::default();
+            order.into_iter().for_each(|it| latest.record_backup(it));
             assert_eq!((latest.name.as_deref(), latest.revision), (Some("waited"), Some(68)));
         }
     }

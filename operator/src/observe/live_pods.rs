@@ -10,20 +10,20 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, Client, ResourceExt, api::ListParams};
 
 use super::{PodView, views};
-use crate::identity::Identity;
+use crate::identity::ClusterIdentity;
 
 /// Lists the member pods from the API server, by ordinal.
 ///
 /// # Errors
 ///
 /// Fails if the list request fails.
-pub async fn live_pods(
+pub async fn list_live_pods(
     kube: &Client,
-    identity: &Identity,
+    identity: &ClusterIdentity,
 ) -> Result<BTreeMap<u32, PodView>, kube::Error> {
     let api: Api<Pod> = Api::namespaced(kube.clone(), &identity.namespace);
     let ours = ListParams::default().labels(&identity.selector());
     let pods = api.list(&ours).await?.items;
     let named = |name: &str| pods.iter().find(|pod| pod.name_any() == name).cloned();
-    Ok(views::pods(identity, named))
+    Ok(views::pod_views(identity, named))
 }

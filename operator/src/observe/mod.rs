@@ -43,37 +43,41 @@ use k8s_openapi::{
 
 use crate::{
     api::{DrillStatus, EtcdClusterStatus, MemberStatus, TlsMode},
-    desired::{Desired, Listeners},
-    etcd::{Database, Member, MemberReport},
-    identity::Identity,
-    last_words::LastWords,
-    resources::data_of::DataOf,
+    desired::{Desired, PeerListeners},
+    etcd::{DatabaseStatus, Member, MemberReport},
+    identity::ClusterIdentity,
+    last_words::ExitCause,
+    resources::data_of::MemberAnnotation,
     tls::CertificatesState,
 };
 
-pub(crate) use agents::lacks_etcdutl;
-pub use agents::{AgentPod, AgentState, NO_ETCDUTL, agent_pod};
-pub use backups::Backups;
-pub(crate) use caches::with_unseen;
-pub use caches::{CachesClosed, CachesSynced, Objects, Stores};
-pub use connections::{Connections, Door};
-pub use corruption::Corruption;
+pub(crate) use agents::is_missing_etcdutl_error;
+pub use agents::{AgentPod, AgentState, NO_ETCDUTL_MESSAGE, agent_pod_view};
+pub use backups::BackupsView;
+pub(crate) use caches::fetch_uncached_objects;
+pub use caches::{CachesClosed, CachesSynced, ClusterObjects, Stores};
+pub use connections::{ConnectionPool, MemberEndpoint};
+pub use corruption::CorruptionVerdict;
 pub use drills::DrillCluster;
-pub use follower::{Follower, LogView};
-pub use homes::{find_homes, forget_deleted_volumes, home};
-pub use latest_backup::{BEFORE_UPGRADE, BeforeUpgrade, Latest, LatestBackups};
-pub use live_pods::live_pods;
-pub use look::{observe, receiving};
-pub(crate) use others::dismissed;
-pub use others::{Host, HostCluster, HostMember, Others};
+pub use follower::{ArchiverView, ContinuousBackupView};
+pub use homes::{forget_deleted_volumes, lookup_volume_topology, observe_volume_topology};
+pub use latest_backup::{BEFORE_UPGRADE_ANNOTATION, LatestBackup, LatestBackups, PreUpgradeBackup};
+pub use live_pods::list_live_pods;
+pub use look::{members_receiving_snapshot, observe};
+pub(crate) use others::approved_removals;
+pub use others::{ExternalMembers, JoinTarget, JoinTargetCluster, JoinTargetMember};
 pub use packed::{Packed, Packer};
-pub use refusals::refusal;
-pub use restores::{BEFORE_RESTORE, First, RestoreRequest, RestoreView, Restores};
-pub(crate) use restores::{OUTAGE, before_restore, first_data, has_begun};
+pub use refusals::admission_rejection;
+pub use restores::{
+    BEFORE_RESTORE_ANNOTATION, PreRestoreBackup, RestoreRequest, RestoreResolver, RestoreView,
+};
+pub(crate) use restores::{
+    OUTAGE_PREFIX, before_restore_value, first_member_data_dir, has_restore_started,
+};
 pub use seeds::SeedView;
-pub use strangers::{EarlierCluster, Stranger, foreign_pods, strangers};
-pub(crate) use strangers::{foreign_pods_named, other_operator};
-pub(crate) use views::{capacity, is_owned_by, lasting_size, requested};
+pub use strangers::{EarlierCluster, UnownedObject, find_unowned_objects, find_unowned_pods};
+pub(crate) use strangers::{detect_other_operator, find_unowned_pods_named};
+pub(crate) use views::{capacity, is_owned_by, minimum_size, requested_size};
 
 /// A snapshot of one cluster's observed state.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -96,7 +100,7 @@ pub struct Observed {
     /// `reports`.
     pub second_cluster: Option<u64>,
     /// Database status of each responding member, by ordinal.
-    pub databases: BTreeMap<u32, Database>,
+    pub databases: BTreeMap<u32, DatabaseStatus>,
     /// Whether a compaction appears to be running, because a database's in-use size is shrinking.
     pub is_compacting: bool,
     /// The applied index, read from metrics, of each member that runs but does not serve clients, by ordinal. A
@@ -109,7 +113,7 @@ pub struct Observed {
     /// The last revision in the continuous backup. Collected only while the membership is unknown.
     pub logged_revision: Option<i64>,
     /// The result of comparing the members' data after a CORRUPT alarm.
-    pub corruption: Corruption,
+    pub corruption: CorruptionVerdict,
     /// Ordinals of learners that are receiving a database snapshot and do not serve clients yet.
     pub receiving: BTreeSet<u32>,
     /// The API server's message for each pod that it refuses to create, by ordinal.
@@ -121,9 +125,9 @@ pub struct Observed {
     /// etcd's member list, or the reason why it is unknown.
     pub membership: Membership,
     /// External members, which this operator does not run.
-    pub others: Others,
+    pub others: ExternalMembers,
     /// Objects that have a name the cluster needs but belong to another owner.
-    pub strangers: Vec<Stranger>,
+    pub strangers: Vec<UnownedObject>,
     /// The previous cluster with this name, if its PVCs still exist and the user has not approved adopting or ignoring
     /// them. Checked only before bootstrap.
     pub earlier: Option<EarlierCluster>,
@@ -136,7 +140,7 @@ pub struct Observed {
     /// Whether a backup pod is currently reading or storing a snapshot of the cluster.
     pub is_backed_up: bool,
     /// The state of the cluster's backups, if `spec.backup` is set.
-    pub backups: Option<Backups>,
+    pub backups: Option<BackupsView>,
     /// The temporary cluster of a running drill (restore test).
     pub drill: Option<DrillCluster>,
     /// Name of the EtcdBackup under test, if this cluster is itself a drill cluster.
@@ -144,7 +148,7 @@ pub struct Observed {
     /// A leftover restore pod, if no restore is requested any more.
     pub unwanted_restore: Option<AgentPod>,
     /// A leftover log archiver pod, if continuous backup is no longer needed.
-    pub unwanted_follower: Option<Follower>,
+    pub unwanted_follower: Option<ArchiverView>,
     /// The state of the cluster's certificates, if it uses TLS.
     pub certificates: Option<CertificatesState>,
     /// For a drill cluster, the result of comparing it with its backup in this reconcile.
@@ -208,7 +212,7 @@ pub struct PodView {
     /// The etcd container's restart count.
     pub restarts: u32,
     /// The etcd container's last termination, if any.
-    pub last_exit: Option<Exit>,
+    pub last_exit: Option<ContainerExit>,
     /// The template hash that the operator recorded in the pod.
     pub template: Option<String>,
     /// The etcd image in the pod's spec.
@@ -218,7 +222,7 @@ pub struct PodView {
     /// The member's client TLS mode. `None` if it does not serve clients over TLS.
     pub tls: Option<TlsMode>,
     /// The member's peer listeners.
-    pub peers: Listeners,
+    pub peers: PeerListeners,
     /// Name of the ConfigMap with the CAs that the member trusts.
     pub accepted: Option<String>,
     /// Whether the member requires TLS although its pod was created without it, because it started with the
@@ -233,7 +237,7 @@ pub struct PodView {
 impl PodView {
     /// Whether the etcd container is running and the pod is not being deleted.
     #[must_use]
-    pub fn runs_on(&self) -> bool {
+    pub fn is_active(&self) -> bool {
         self.running && !self.terminating
     }
 
@@ -246,7 +250,7 @@ impl PodView {
 
 /// Details of a container's termination.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Exit {
+pub struct ContainerExit {
     pub code: i32,
     /// The kubelet's termination reason, such as `Error`, `Completed` or `OOMKilled`.
     pub reason: String,
@@ -279,9 +283,9 @@ pub struct ClaimView {
     /// Name of the StorageClass.
     pub class: Option<String>,
     /// Whether any node can mount the volume.
-    pub home: Home,
+    pub home: VolumeReachability,
     /// How a quorum recovery chose to retain the data on this PVC, if it did.
-    pub kept: Option<Kept>,
+    pub kept: Option<DataRetention>,
     /// Name of the backup that was restored onto this PVC.
     pub restored: Option<String>,
     /// For an in-place restore, the ID of the etcd cluster that the restored data replaces.
@@ -291,7 +295,7 @@ pub struct ClaimView {
     /// Whether the EtcdCluster owns the PVC, so that both are deleted together.
     pub owned: bool,
     /// The cluster and member whose data the PVC holds, according to its annotation.
-    pub data_of: Option<DataOf>,
+    pub data_of: Option<MemberAnnotation>,
     /// The size and pod template that the cluster had, if the PVC was created to bootstrap it.
     pub first_seed: Option<String>,
     /// A reduced number of initial members, if not all seed pods could start.
@@ -300,7 +304,7 @@ pub struct ClaimView {
 
 /// How a member's data is retained after a quorum recovery that excluded the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kept {
+pub enum DataRetention {
     /// The PersistentVolume is retained when the PVC is deleted.
     Volume,
     /// The operator may not patch PersistentVolumes, so the PVC is kept. The next member shares the volume, using its
@@ -310,7 +314,7 @@ pub enum Kept {
 
 /// Whether any node can mount a volume, now or in the future.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Home {
+pub enum VolumeReachability {
     /// Not checked, or the operator lacks permission to check.
     #[default]
     Unknown,
@@ -379,7 +383,7 @@ impl Membership {
 
     /// Whether a quorum has just confirmed a read.
     #[must_use]
-    pub fn is_confirmed(&self) -> bool {
+    pub fn is_quorum_confirmed(&self) -> bool {
         matches!(self, Self::Known { .. } | Self::Withheld)
     }
 }
@@ -388,7 +392,7 @@ impl Observed {
     /// Returns the status of the member with this ordinal, if it responded. A responding member is running, even if the
     /// kubelet's pod status lags.
     #[must_use]
-    pub fn answer_of(&self, ordinal: u32) -> Option<&MemberReport> {
+    pub fn report_by_ordinal(&self, ordinal: u32) -> Option<&MemberReport> {
         self.reports.get(&ordinal)?.as_ref().ok()
     }
 
@@ -398,7 +402,7 @@ impl Observed {
     }
 
     /// Returns the revision from this member's metrics, which are read only while there is no quorum.
-    pub(crate) fn revision_of(&self, ordinal: u32) -> Option<i64> {
+    pub(crate) fn revision_from_metrics(&self, ordinal: u32) -> Option<i64> {
         i64::try_from(*self.revisions.get(&ordinal)?).ok()
     }
 
@@ -416,7 +420,7 @@ impl Observed {
     /// Returns the managed voters that responded, with their pods. The leader comes first, because it need not forward
     /// requests.
     #[must_use]
-    pub fn answering_voters(&self) -> Vec<(&PodView, &MemberReport)> {
+    pub fn responding_voters(&self) -> Vec<(&PodView, &MemberReport)> {
         let leader = self.leader();
         let mut voters: Vec<_> = self
             .reports
@@ -430,12 +434,12 @@ impl Observed {
 
     /// Returns all voters that responded, including external ones, with their endpoints. The leader comes first.
     #[must_use]
-    pub fn voters_to_ask(&self) -> Vec<(Door<'_>, &MemberReport)> {
-        let ours = self.answering_voters().into_iter();
-        let ours = ours.map(|(pod, report)| (Door::Pod(pod), report));
+    pub fn responding_voter_endpoints(&self) -> Vec<(MemberEndpoint<'_>, &MemberReport)> {
+        let ours = self.responding_voters().into_iter();
+        let ours = ours.map(|(pod, report)| (MemberEndpoint::Pod(pod), report));
         let others = self.others.answers.iter().filter_map(|(url, answer)| {
             let report = answer.as_ref().ok().filter(|report| !report.learner)?;
-            Some((Door::Url(url), report))
+            Some((MemberEndpoint::Url(url), report))
         });
         let leader = self.leader();
         let mut all: Vec<_> = ours.chain(others).collect();
@@ -445,13 +449,16 @@ impl Observed {
 
     /// Returns the entry of `status.members` for this member ID.
     #[must_use]
-    pub fn recorded(&self, id: u64) -> Option<&MemberStatus> {
+    pub fn recorded_member(&self, id: u64) -> Option<&MemberStatus> {
         let id = format!("{id:x}");
         self.status.members.iter().find(|member| member.id == id)
     }
 
     /// Returns the external members listed in `status.members`, whether or not they currently respond.
-    pub fn recorded_others(&self, identity: &Identity) -> impl Iterator<Item = &MemberStatus> {
+    pub fn recorded_external_members(
+        &self,
+        identity: &ClusterIdentity,
+    ) -> impl Iterator<Item = &MemberStatus> {
         let members = self.status.members.iter();
         members.filter(|it| identity.ordinal_of_name(&it.name).is_none())
     }
@@ -459,15 +466,15 @@ impl Observed {
     /// Whether any external member is a voter. If none responds, those listed in the `remove-members` annotation are
     /// not counted, because without quorum they can never be removed.
     #[must_use]
-    pub fn others_vote(&self, identity: &Identity) -> bool {
+    pub fn has_external_voters(&self, identity: &ClusterIdentity) -> bool {
         let any_answers = self.others.reports().next().is_some();
-        self.recorded_others(identity)
-            .any(|it| !it.learner && (any_answers || !self.others.is_dismissed(it)))
+        self.recorded_external_members(identity)
+            .any(|it| !it.learner && (any_answers || !self.others.is_removal_approved(it)))
     }
 
     /// Returns a user-facing explanation of why the member with this ordinal is not responding.
     #[must_use]
-    pub fn silence(&self, ordinal: u32) -> String {
+    pub fn unresponsive_reason(&self, ordinal: u32) -> String {
         let Some(pod) = self.pods.get(&ordinal) else {
             let (mut strangers, suffix) = (self.strangers.iter(), format!("-{ordinal}"));
             let in_the_way = strangers.find(|it| it.kind == "Pod" && it.name.ends_with(&suffix));
@@ -487,12 +494,12 @@ impl Observed {
                 None => "its pod is being deleted".to_owned(),
             };
         }
-        if let Some(conflict) = foreign::port_conflict(pod) {
+        if let Some(conflict) = foreign::port_conflict_message(pod) {
             return conflict;
         }
         if let Some(trouble) = &pod.trouble {
             let words = pod.last_exit.as_ref().filter(|_| !pod.running);
-            let words = words.and_then(|exit| LastWords::of(&exit.message));
+            let words = words.and_then(|exit| ExitCause::of(&exit.message));
             return match words {
                 Some(words) => format!("{words}: {trouble}"),
                 None => trouble.clone(),
@@ -507,7 +514,7 @@ impl Observed {
 
     /// Returns a user-facing explanation of why an external member is not responding.
     #[must_use]
-    pub fn silence_of_other(&self, member: &Member) -> String {
+    pub fn external_unresponsive_reason(&self, member: &Member) -> String {
         let mut answers = member.client_urls.iter().map(|url| (url, self.others.answers.get(url)));
         match answers.next() {
             None => "it advertises no client URL".to_owned(),

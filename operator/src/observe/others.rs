@@ -10,22 +10,22 @@ use kube::ResourceExt;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    Connections, Observed,
-    look::{NoAnswer, REPORT_WITHIN, STRAGGLER_WITHIN},
+    ConnectionPool, Observed,
+    look::{STATUS_TIMEOUT, STRAGGLER_TIMEOUT, StatusError},
 };
 use crate::{
     api::{EtcdCluster, MemberStatus},
     backend::Dial,
-    causes::chain,
+    causes::error_chain,
     etcd::{Member, MemberReport},
-    identity::{Identity, METRICS_PORT, REMOVE_MEMBERS_ANNOTATION},
-    page::{labelled, metric},
+    identity::{ClusterIdentity, METRICS_PORT, REMOVE_MEMBERS_ANNOTATION},
+    page::{parse_labelled_metric, parse_metric},
     quorum::quorum,
 };
 
 /// The observed state of the members that this operator does not run.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Others {
+pub struct ExternalMembers {
     /// Client URLs of the external members.
     pub urls: BTreeSet<String>,
     /// Status report or error, by client URL.
@@ -37,33 +37,33 @@ pub struct Others {
     /// Whether the leader's peer connections could not be read, so that `unreached` is unknown.
     pub reach_is_unknown: bool,
     /// The cluster to join, until this cluster has joined it.
-    pub host: Option<Host>,
+    pub host: Option<JoinTarget>,
 }
 
 /// The existing etcd cluster that `spec.bootstrap.join` names.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Host {
+pub struct JoinTarget {
     /// Client URLs from `spec.bootstrap.join.endpoints`.
     pub endpoints: Vec<String>,
     /// The cluster found at the endpoints, or why none was found.
-    pub found: Result<HostCluster, String>,
+    pub found: Result<JoinTargetCluster, String>,
 }
 
 /// The observed state of a running etcd cluster that is to be joined.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct HostCluster {
+pub struct JoinTargetCluster {
     /// The etcd cluster ID.
     pub id: u64,
     pub members: Vec<Member>,
     /// Status or error of each member, by member ID.
-    pub says: BTreeMap<u64, Result<HostMember, String>>,
+    pub says: BTreeMap<u64, Result<JoinTargetMember, String>>,
     /// Whether etcd authentication is enabled.
     pub authenticates: bool,
 }
 
 /// The observed state of one member of a cluster that is to be joined.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HostMember {
+pub struct JoinTargetMember {
     /// The member's status report.
     pub report: MemberReport,
     /// The member's backend quota in bytes. Some etcd releases do not report it.
@@ -73,7 +73,7 @@ pub struct HostMember {
 }
 
 /// Parses the member IDs in the `remove-members` annotation. Empty if the annotation is for another cluster.
-pub(crate) fn dismissed(cluster: &EtcdCluster) -> BTreeSet<u64> {
+pub(crate) fn approved_removals(cluster: &EtcdCluster) -> BTreeSet<u64> {
     let word = cluster.annotations().get(REMOVE_MEMBERS_ANNOTATION);
     let uid = cluster.uid().unwrap_or_default();
     let word = word.and_then(|word| word.trim().split_once('/'));
@@ -82,12 +82,12 @@ pub(crate) fn dismissed(cluster: &EtcdCluster) -> BTreeSet<u64> {
     ids.filter_map(|id| u64::from_str_radix(id, 16).ok()).collect()
 }
 
-impl Others {
+impl ExternalMembers {
     /// Collects the known client URLs of external members, without querying them. Empty once all of this operator's
     /// members have left.
-    pub(crate) fn of(cluster: &EtcdCluster, observed: &Observed) -> Self {
+    pub(crate) fn from_cluster(cluster: &EtcdCluster, observed: &Observed) -> Self {
         let join = cluster.spec.bootstrap.as_ref().and_then(|it| it.join.as_ref());
-        let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| Host {
+        let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| JoinTarget {
             endpoints: join.endpoints.clone(),
             found: Err("it has not been queried yet".to_owned()),
         });
@@ -103,7 +103,7 @@ impl Others {
         let urls = members.flat_map(|it| &it.endpoints).chain(found).filter(|_| !has_left);
         Self {
             urls: urls.cloned().collect(),
-            dismissed: dismissed(cluster),
+            dismissed: approved_removals(cluster),
             host,
             ..Self::default()
         }
@@ -115,54 +115,55 @@ impl Others {
     }
 
     /// Whether the `remove-members` annotation names this member.
-    pub(crate) fn is_dismissed(&self, member: &MemberStatus) -> bool {
+    pub(crate) fn is_removal_approved(&self, member: &MemberStatus) -> bool {
         u64::from_str_radix(&member.id, 16).is_ok_and(|id| self.dismissed.contains(&id))
     }
 }
 
 /// Whether `status.guest` may have been pruned while external members had the majority. An older CRD prunes that field
 /// together with the members' `endpoints`, which a majority of voters never lacks otherwise.
-pub(super) fn is_guest_pruned(identity: &Identity, observed: &Observed) -> bool {
+pub(super) fn is_guest_pruned(identity: &ClusterIdentity, observed: &Observed) -> bool {
     let voters = observed.status.members.iter().filter(|it| !it.learner).count();
-    let external = observed.recorded_others(identity).filter(|it| !it.learner);
+    let external = observed.recorded_external_members(identity).filter(|it| !it.learner);
     external.filter(|it| it.endpoints.is_empty()).count() >= quorum(voters)
 }
 
 /// Fetches the status at each URL. A member may have several URLs, so the timeout is shortened once `members` distinct
 /// members have responded.
-pub(super) async fn ask(
+pub(super) async fn fetch_statuses(
     urls: &BTreeSet<String>,
     members: usize,
     dial: &dyn Dial,
-    connections: &Connections,
-) -> BTreeMap<String, Result<MemberReport, NoAnswer>> {
-    let asked = urls.iter().map(async |url| (url.clone(), report(url, dial, connections).await));
+    connections: &ConnectionPool,
+) -> BTreeMap<String, Result<MemberReport, StatusError>> {
+    let asked =
+        urls.iter().map(async |url| (url.clone(), fetch_status(url, dial, connections).await));
     let mut asked: FuturesUnordered<_> = asked.collect();
     let mut answers: BTreeMap<_, _> =
-        urls.iter().map(|url| (url.clone(), Err(NoAnswer::Timeout))).collect();
-    let (mut found, mut deadline) = (BTreeSet::new(), Instant::now() + REPORT_WITHIN);
+        urls.iter().map(|url| (url.clone(), Err(StatusError::Timeout))).collect();
+    let (mut found, mut deadline) = (BTreeSet::new(), Instant::now() + STATUS_TIMEOUT);
     while let Ok(Some((url, answer))) = timeout_at(deadline, asked.next()).await {
         found.extend(answer.as_ref().ok().map(|it: &MemberReport| it.member_id));
         answers.insert(url, answer);
         if found.len() >= members {
-            deadline = deadline.min(Instant::now() + STRAGGLER_WITHIN);
+            deadline = deadline.min(Instant::now() + STRAGGLER_TIMEOUT);
         }
     }
     answers
 }
 
-async fn report(
+async fn fetch_status(
     url: &str,
     dial: &dyn Dial,
-    connections: &Connections,
-) -> Result<MemberReport, NoAnswer> {
+    connections: &ConnectionPool,
+) -> Result<MemberReport, StatusError> {
     let asked = async {
-        let client = connections.at(dial, url).await.map_err(NoAnswer::Failed)?;
-        Ok(client.report().await?)
+        let client = connections.connect_to_url(dial, url).await.map_err(StatusError::Failed)?;
+        Ok(client.member_report().await?)
     };
-    let answer = timeout(REPORT_WITHIN, asked).await.unwrap_or(Err(NoAnswer::Timeout));
+    let answer = timeout(STATUS_TIMEOUT, asked).await.unwrap_or(Err(StatusError::Timeout));
     if answer.is_err() {
-        connections.forget_at(url);
+        connections.evict_url_connection(url);
     }
     answer
 }
@@ -172,13 +173,13 @@ async fn report(
 /// # Errors
 ///
 /// Returns a message for the user if the endpoints belong to different clusters, or none reaches a member with quorum.
-pub(super) async fn look_at(
+pub(super) async fn observe_join_target(
     endpoints: &[String],
     dial: &dyn Dial,
-    connections: &Connections,
-) -> Result<HostCluster, String> {
+    connections: &ConnectionPool,
+) -> Result<JoinTargetCluster, String> {
     let endpoints: BTreeSet<String> = endpoints.iter().cloned().collect();
-    let answers = ask(&endpoints, endpoints.len(), dial, connections).await;
+    let answers = fetch_statuses(&endpoints, endpoints.len(), dial, connections).await;
     let clusters: BTreeSet<u64> = answers.values().flatten().map(|it| it.cluster_id).collect();
     if clusters.len() > 1 {
         let ids: Vec<String> = clusters.iter().map(|id| format!("{id:x}")).collect();
@@ -186,10 +187,10 @@ pub(super) async fn look_at(
     }
     let mut why = "spec.bootstrap.join.endpoints is empty".to_owned();
     for (url, answer) in &answers {
-        if *answer == Err(NoAnswer::LoginRequired) {
-            return Ok(HostCluster { authenticates: true, ..HostCluster::default() });
+        if *answer == Err(StatusError::LoginRequired) {
+            return Ok(JoinTargetCluster { authenticates: true, ..JoinTargetCluster::default() });
         }
-        match found_at(url, answer, &endpoints, dial, connections).await {
+        match fetch_cluster_at(url, answer, &endpoints, dial, connections).await {
             Ok(found) => return Ok(found),
             Err(error) => why = format!("{url}: {error}"),
         }
@@ -197,38 +198,40 @@ pub(super) async fn look_at(
     Err(why)
 }
 
-async fn found_at(
+async fn fetch_cluster_at(
     url: &str,
-    answer: &Result<MemberReport, NoAnswer>,
+    answer: &Result<MemberReport, StatusError>,
     endpoints: &BTreeSet<String>,
     dial: &dyn Dial,
-    connections: &Connections,
-) -> Result<HostCluster, String> {
+    connections: &ConnectionPool,
+) -> Result<JoinTargetCluster, String> {
     let report = answer.as_ref().map_err(ToString::to_string)?;
-    let client = connections.at(dial, url).await?;
-    let members = client.membership().await.map_err(|failed| chain(&failed))?;
-    let authenticates = client.authentication_is_on().await.map_err(|failed| chain(&failed))?;
-    let says = members.iter().map(async |it| (it.id, says(it, endpoints, dial, connections).await));
+    let client = connections.connect_to_url(dial, url).await?;
+    let members = client.membership().await.map_err(|failed| error_chain(&failed))?;
+    let authenticates = client.is_auth_enabled().await.map_err(|failed| error_chain(&failed))?;
+    let says = members
+        .iter()
+        .map(async |it| (it.id, fetch_member_details(it, endpoints, dial, connections).await));
     let says = join_all(says).await.into_iter().collect();
-    Ok(HostCluster { id: report.cluster_id, members, says, authenticates })
+    Ok(JoinTargetCluster { id: report.cluster_id, members, says, authenticates })
 }
 
 /// Fetches a member's status and quota, trying its advertised client URLs and then the join endpoints.
-async fn says(
+async fn fetch_member_details(
     member: &Member,
     endpoints: &BTreeSet<String>,
     dial: &dyn Dial,
-    connections: &Connections,
-) -> Result<HostMember, String> {
+    connections: &ConnectionPool,
+) -> Result<JoinTargetMember, String> {
     let mut why = "it advertises no client URL".to_owned();
     for url in member.client_urls.iter().chain(endpoints) {
         let asked = async {
-            let client = connections.at(dial, url).await?;
-            client.status().await.map_err(|failed| chain(&failed))
+            let client = connections.connect_to_url(dial, url).await?;
+            client.status().await.map_err(|failed| error_chain(&failed))
         };
-        let answer = timeout(REPORT_WITHIN, asked).await;
+        let answer = timeout(STATUS_TIMEOUT, asked).await;
         if !matches!(answer, Ok(Ok(_))) {
-            connections.forget_at(url);
+            connections.evict_url_connection(url);
         }
         match answer {
             Ok(Ok((report, _))) if report.member_id != member.id => {
@@ -238,11 +241,11 @@ async fn says(
             }
             Ok(Ok((report, database))) => {
                 let told = Some(database.quota).filter(|quota| *quota > 0);
-                let page = page_at(url, dial, connections).await;
+                let page = fetch_metrics_at(url, dial, connections).await;
                 let serves_metrics = page.is_some();
-                let counted = page.and_then(|page| metric(&page, QUOTA));
+                let counted = page.and_then(|page| parse_metric(&page, QUOTA_METRIC));
                 let counted = counted.and_then(|it| i64::try_from(it).ok());
-                return Ok(HostMember { report, quota: told.or(counted), serves_metrics });
+                return Ok(JoinTargetMember { report, quota: told.or(counted), serves_metrics });
             }
             Ok(Err(error)) => why = format!("{url}: {error}"),
             Err(_) => why = format!("{url}: request timed out"),
@@ -252,14 +255,18 @@ async fn says(
 }
 
 /// Metric for a member's backend quota in bytes.
-const QUOTA: &str = "etcd_server_quota_backend_bytes";
+const QUOTA_METRIC: &str = "etcd_server_quota_backend_bytes";
 /// Metric that shows, per peer, whether the member is connected to it.
-const CONNECTED: &str = "etcd_network_active_peers";
+const ACTIVE_PEERS_METRIC: &str = "etcd_network_active_peers";
 
 /// Fetches `/metrics` from a member's client URL.
-async fn page_at(url: &str, dial: &dyn Dial, connections: &Connections) -> Option<String> {
-    let (_, host, port) = address(url).ok()?;
-    for host in connections.full_names(&host) {
+async fn fetch_metrics_at(
+    url: &str,
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> Option<String> {
+    let (_, host, port) = parse_endpoint(url).ok()?;
+    for host in connections.host_candidates(&host) {
         // A proxy or a TLS listener may answer with an error page.
         if let Ok(page) = dial.page(&host, port, "/metrics").await
             && page.contains("etcd_server_")
@@ -275,11 +282,11 @@ async fn page_at(url: &str, dial: &dyn Dial, connections: &Connections) -> Optio
 ///
 /// etcd promotes such a learner anyway and then counts it towards quorum. It rejects new members while such a voter
 /// exists.
-pub(super) async fn unreached(
-    identity: &Identity,
+pub(super) async fn unreachable_from_leader(
+    identity: &ClusterIdentity,
     observed: &Observed,
     dial: &dyn Dial,
-    connections: &Connections,
+    connections: &ConnectionPool,
 ) -> Option<BTreeSet<u64>> {
     let members = observed.membership.members().unwrap_or_default();
     let is_in_doubt = |member: &&Member| {
@@ -293,18 +300,18 @@ pub(super) async fn unreached(
     if in_doubt.is_empty() || observed.others.urls.is_empty() {
         return Some(BTreeSet::new());
     }
-    let page = page_of_leader(observed, dial, connections).await?;
+    let page = fetch_leader_metrics(observed, dial, connections).await?;
     let is_reached = |id: &u64| {
         let label = format!("Remote=\"{id:x}\"");
-        labelled(&page, CONNECTED, &label).is_some_and(|count| count > 0)
+        parse_labelled_metric(&page, ACTIVE_PEERS_METRIC, &label).is_some_and(|count| count > 0)
     };
     Some(in_doubt.into_iter().filter(|id| !is_reached(id)).collect())
 }
 
-async fn page_of_leader(
+async fn fetch_leader_metrics(
     observed: &Observed,
     dial: &dyn Dial,
-    connections: &Connections,
+    connections: &ConnectionPool,
 ) -> Option<String> {
     let leader = observed.leader();
     let leads = |answer: &Result<MemberReport, String>| {
@@ -312,7 +319,7 @@ async fn page_of_leader(
     };
     let mut others = observed.others.answers.iter();
     if let Some((url, _)) = others.find(|(_, answer)| leads(answer)) {
-        return page_at(url, dial, connections).await;
+        return fetch_metrics_at(url, dial, connections).await;
     }
     let (ordinal, _) = observed.reports.iter().find(|(_, answer)| leads(answer))?;
     let ip = observed.pods.get(ordinal)?.ip.as_deref()?;
@@ -320,7 +327,7 @@ async fn page_of_leader(
 }
 
 /// Parses a client URL into whether it uses TLS, its host and its port.
-pub(super) fn address(url: &str) -> Result<(bool, String, u16), String> {
+pub(super) fn parse_endpoint(url: &str) -> Result<(bool, String, u16), String> {
     let wrong =
         || format!("{url:?} is not a valid etcd endpoint: use the form http://etcd.shop.svc:2379");
     let parsed: http::Uri = url.trim().parse().map_err(|_| wrong())?;
@@ -339,20 +346,20 @@ mod tests {
 
     #[test]
     fn an_address_has_a_scheme_a_host_and_a_port() {
-        let read = |url| address(url).ok();
+        let read = |url| parse_endpoint(url).ok();
         assert_eq!(read("http://etcd.shop.svc:2379"), Some((false, "etcd.shop.svc".into(), 2379)));
         assert_eq!(read(" https://[fd00::1]:4001"), Some((true, "fd00::1".into(), 4001)));
         for wrong in ["etcd.shop.svc:2379", "http://etcd", "ftp://a:1", ""] {
-            assert!(address(wrong).is_err_and(|why| why.contains("http://")), "{wrong}");
+            assert!(parse_endpoint(wrong).is_err_and(|why| why.contains("http://")), "{wrong}");
         }
     }
 
     #[test]
     fn an_external_majority_without_endpoints_shows_a_pruned_status() {
-        let identity = Identity {
+        let identity = ClusterIdentity {
             namespace: "default".to_owned(),
             uid: "5f3e1c00-1111".to_owned(),
-            ..Identity::example()
+            ..ClusterIdentity::example()
         };
         let is_pruned = |names: &[&str], endpoints: &[String]| {
             let mut observed = Observed::default();
@@ -370,14 +377,14 @@ mod tests {
     }
 
     #[test]
-    fn members_are_named_by_their_ids_however_they_are_set_apart() {
+    fn member_ids_are_parsed_with_any_separator() {
         let named = |word: &str| {
             let cluster = serde_json::json!({
                 "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {},
                 "metadata": {"name": "demo", "uid": "5f3e1c00-1111",
                     "annotations": {REMOVE_MEMBERS_ANNOTATION: word}},
             });
-            dismissed(&serde_json::from_value(cluster).expect("a cluster"))
+            approved_removals(&serde_json::from_value(cluster).expect("a cluster"))
         };
         let both = BTreeSet::from([0x9f6c_83a4_152a_2d98, 0xac6d]);
         assert_eq!(named("5f3e1c00/9f6c83a4152a2d98,ac6d"), both);

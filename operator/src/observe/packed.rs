@@ -19,7 +19,7 @@ use kube::{Resource, ResourceExt, runtime::reflector::Lookup};
 use serde::{Serialize, de::DeserializeOwned};
 
 /// Number of objects per kind that stay unpacked: the pods of the largest cluster, plus a few.
-const UNPACKED: usize = 16;
+const MAX_UNPACKED: usize = 16;
 
 /// A Kubernetes object of kind `K`, stored as compressed JSON.
 #[derive(Clone, Debug)]
@@ -29,13 +29,13 @@ pub struct Packed<K> {
     packed: Box<[u8]>,
     /// Sequence number, unique within the object's `Packer`.
     number: u64,
-    common: Arc<Common>,
+    common: Arc<SharedPackerState>,
     kind: PhantomData<fn() -> K>,
 }
 
 /// State shared by all objects of one `Packer`.
 #[derive(Debug)]
-struct Common {
+struct SharedPackerState {
     /// The compression dictionary: the JSON of the first object packed.
     example: Box<[u8]>,
     /// Recently read objects with their sequence numbers, most recent first.
@@ -45,7 +45,7 @@ struct Common {
 /// Compresses objects of one kind, using the first object as the dictionary.
 #[derive(Debug, Default)]
 pub struct Packer {
-    common: OnceLock<Arc<Common>>,
+    common: OnceLock<Arc<SharedPackerState>>,
     count: AtomicU64,
 }
 
@@ -58,7 +58,10 @@ impl Packer {
     pub fn pack<K: Resource<DynamicType = ()> + Serialize>(&self, object: &K) -> Packed<K> {
         let text = serde_json::to_vec(object).expect("Kubernetes objects serialize to JSON");
         let common = self.common.get_or_init(|| {
-            Arc::new(Common { example: text.as_slice().into(), unpacked: Mutex::default() })
+            Arc::new(SharedPackerState {
+                example: text.as_slice().into(),
+                unpacked: Mutex::default(),
+            })
         });
         Packed {
             name: object.name_any().into(),
@@ -95,7 +98,7 @@ impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> Packed<K> {
     }
 
     /// Returns the object, unpacking it only if it was not read recently.
-    pub(crate) fn read(&self) -> Arc<K>
+    pub(crate) fn unpack_cached(&self) -> Arc<K>
     where
         K: Send + Sync + 'static,
     {
@@ -107,7 +110,7 @@ impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> Packed<K> {
         };
         let object: Arc<K> = known.unwrap_or_else(|| Arc::new(self.unpack()));
         let mut unpacked = lock();
-        unpacked.truncate(UNPACKED - 1);
+        unpacked.truncate(MAX_UNPACKED - 1);
         unpacked.push_front((self.number, object.clone()));
         object
     }
@@ -159,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_unpacked_is_what_was_packed() {
+    fn pack_and_unpack_round_trip() {
         let set: StatefulSet = serde_json::from_value(json!({
             "metadata": {"name": "a", "namespace": "b", "uid": "c", "resourceVersion": "7"},
             "spec": {"replicas": 3, "selector": {}, "serviceName": "a-peer", "template": {}},
@@ -173,24 +176,24 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_lately_stays_unpacked_and_is_not_taken_for_its_successor() {
+    fn recent_reads_are_cached_per_object_version() {
         let packer = Packer::default();
         let version = |replicas: usize| {
             let set = json!({"metadata": {"name": "a"}, "status": {"replicas": replicas}});
             packer.pack(&serde_json::from_value::<StatefulSet>(set).unwrap())
         };
         let first = version(0);
-        let read = first.read();
-        assert!(Arc::ptr_eq(&read, &first.read()));
-        for later in (1..=UNPACKED).map(version) {
-            assert_eq!(*later.read(), later.unpack());
+        let read = first.unpack_cached();
+        assert!(Arc::ptr_eq(&read, &first.unpack_cached()));
+        for later in (1..=MAX_UNPACKED).map(version) {
+            assert_eq!(*later.unpack_cached(), later.unpack());
         }
         assert_eq!(Arc::strong_count(&read), 1, "evicted from the cache");
-        assert_eq!(first.read(), read);
+        assert_eq!(first.unpack_cached(), read);
     }
 
     #[test]
-    fn objects_of_a_kind_share_what_they_have_in_common() {
+    fn objects_of_a_kind_share_a_dictionary() {
         let set = |name: &str| -> StatefulSet {
             let labels: Value = (0..20).map(|n| (format!("label-{n}"), json!("x"))).collect();
             let metadata = json!({"name": name, "uid": format!("of-{name}"), "labels": labels});

@@ -17,49 +17,55 @@ use kube::{
     core::{ObjectMeta, Status},
 };
 
-use crate::{causes::refusal_of, identity::Identity, object::Namespaced};
+use crate::{causes::permanent_rejection, identity::ClusterIdentity, object::Namespaced};
 
 /// Returns the API server's rejection of the pod or PVC that the StatefulSet would create for `ordinal`. `None` if both
 /// are admitted, or if the dry run is not allowed.
-pub async fn refusal(
+pub async fn admission_rejection(
     kube: &Client,
-    identity: &Identity,
+    identity: &ClusterIdentity,
     set: &StatefulSet,
     ordinal: u32,
     has_claim: bool,
 ) -> Option<Box<Status>> {
     if !has_claim {
-        let claim = claim(identity, set, ordinal)?;
+        let claim = build_claim(identity, set, ordinal)?;
         if let Some(answer) = dry_run(kube, identity, &claim).await {
             return Some(answer);
         }
     }
-    dry_run(kube, identity, &pod(identity, set, ordinal)?).await
+    dry_run(kube, identity, &build_pod(identity, set, ordinal)?).await
 }
 
 /// Builds the PVC as the StatefulSet controller does (`getPersistentVolumeClaims` in its `stateful_set_utils.go`).
-fn claim(identity: &Identity, set: &StatefulSet, ordinal: u32) -> Option<PersistentVolumeClaim> {
+fn build_claim(
+    identity: &ClusterIdentity,
+    set: &StatefulSet,
+    ordinal: u32,
+) -> Option<PersistentVolumeClaim> {
     let templates = set.spec.as_ref()?.volume_claim_templates.as_ref()?;
     let mut claim = templates.first()?.clone();
-    claim.metadata.name = Some(identity.claim(ordinal));
+    claim.metadata.name = Some(identity.pvc_name(ordinal));
     Some(claim)
 }
 
 /// Builds the pod as the StatefulSet controller does. A name conflict with an existing pod is reported only after all
 /// admission checks.
-fn pod(identity: &Identity, set: &StatefulSet, ordinal: u32) -> Option<Pod> {
+fn build_pod(identity: &ClusterIdentity, set: &StatefulSet, ordinal: u32) -> Option<Pod> {
     let template = set.spec.as_ref()?.template.clone();
     let mut spec = template.spec?;
-    let source =
-        PersistentVolumeClaimVolumeSource { claim_name: identity.claim(ordinal), read_only: None };
+    let source = PersistentVolumeClaimVolumeSource {
+        claim_name: identity.pvc_name(ordinal),
+        read_only: None,
+    };
     spec.volumes.get_or_insert_default().push(Volume {
-        name: identity.volume(),
+        name: identity.volume_name(),
         persistent_volume_claim: Some(source),
         ..Volume::default()
     });
     let metadata = ObjectMeta {
         name: Some(identity.member(ordinal)),
-        owner_references: Some(vec![owner(set)?]),
+        owner_references: Some(vec![owner_reference(set)?]),
         ..template.metadata.unwrap_or_default()
     };
     Some(Pod { metadata, spec: Some(spec), status: None })
@@ -67,24 +73,24 @@ fn pod(identity: &Identity, set: &StatefulSet, ordinal: u32) -> Option<Pod> {
 
 /// Returns the owner reference without `blockOwnerDeletion`, which requires permission on the StatefulSet's finalizers
 /// (Kubernetes documentation, "Admission Control", `OwnerReferencesPermissionEnforcement`).
-fn owner(set: &StatefulSet) -> Option<OwnerReference> {
+fn owner_reference(set: &StatefulSet) -> Option<OwnerReference> {
     let mut owner = set.controller_owner_ref(&())?;
     owner.block_owner_deletion = None;
     Some(owner)
 }
 
 /// Fragments of errors that reject the dry run itself, and so say nothing about the object.
-const NO_ANSWERS: [&str; 2] = ["cannot create resource", "does not support dry run"];
+const INCONCLUSIVE_ERRORS: [&str; 2] = ["cannot create resource", "does not support dry run"];
 
-async fn dry_run<K>(kube: &Client, identity: &Identity, object: &K) -> Option<Box<Status>>
+async fn dry_run<K>(kube: &Client, identity: &ClusterIdentity, object: &K) -> Option<Box<Status>>
 where
     K: Namespaced,
 {
     let api: Api<K> = Api::namespaced(kube.clone(), &identity.namespace);
     let params = PostParams { dry_run: true, ..PostParams::default() };
     let error = api.create(&params, object).await.err()?;
-    let answer = refusal_of(&error)?;
-    let mut no_answers = NO_ANSWERS.iter();
+    let answer = permanent_rejection(&error)?;
+    let mut no_answers = INCONCLUSIVE_ERRORS.iter();
     let says_nothing = no_answers.any(|words| answer.message.contains(words));
     (!says_nothing).then(|| Box::new(answer.clone()))
 }
@@ -101,7 +107,7 @@ mod tests {
     use super::*;
 
     /// Returns the rejection message for the next pod, from a mock API server that applies `rule`.
-    async fn said(rule: fn(&Value) -> Option<(u16, &'static str)>) -> Option<String> {
+    async fn rejection_message(rule: fn(&Value) -> Option<(u16, &'static str)>) -> Option<String> {
         let server = tower::service_fn(move |request: Request<Body>| async move {
             let pod = request.into_body().collect().await.expect("a pod").to_bytes();
             let pod = serde_json::from_slice(&pod).expect("JSON");
@@ -114,13 +120,13 @@ mod tests {
             *response.status_mut() = StatusCode::from_u16(code).expect("a code");
             Ok::<_, Infallible>(response)
         });
-        let identity = Identity::example();
+        let identity = ClusterIdentity::example();
         let set = serde_json::from_value(json!({
             "metadata": {"name": "demo", "uid": "s"},
             "spec": {"selector": {}, "serviceName": "demo", "template": {"spec": {"containers": []}}},
         }));
         let (set, kube) = (set.expect("a StatefulSet"), Client::new(server, "n"));
-        let answer = refusal(&kube, &identity, &set, 0, true).await;
+        let answer = admission_rejection(&kube, &identity, &set, 0, true).await;
         answer.map(|answer| answer.message)
     }
 
@@ -132,17 +138,17 @@ mod tests {
             let blocks = !owner["blockOwnerDeletion"].is_null();
             (!is_owned || blocks).then_some((403, "Bare Pods are not allowed"))
         };
-        assert_eq!(said(bare).await, None);
-        let quota = said(|_| Some((403, "exceeded quota: full"))).await;
+        assert_eq!(rejection_message(bare).await, None);
+        let quota = rejection_message(|_| Some((403, "exceeded quota: full"))).await;
         assert_eq!(quota.as_deref(), Some("exceeded quota: full"));
     }
 
     #[tokio::test]
-    async fn a_webhook_that_knows_no_dry_runs_says_nothing_of_the_pod() {
+    async fn webhook_without_dry_run_support_is_not_a_rejection() {
         let webhook = |_: &Value| {
             let words = "admission webhook \"w.example\" does not support dry run";
             Some((400, words))
         };
-        assert_eq!(said(webhook).await, None);
+        assert_eq!(rejection_message(webhook).await, None);
     }
 }

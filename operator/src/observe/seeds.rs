@@ -8,23 +8,23 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt;
 use tokio::time::timeout;
 
-use super::{PodView, look::STRAGGLER_WITHIN, views};
+use super::{PodView, look::STRAGGLER_TIMEOUT, views};
 use crate::{
-    api::MAX_SIZE,
+    api::MAX_CLUSTER_SIZE,
     backend::Dial,
-    identity::{Identity, METRICS_PORT},
-    last_words::LastWords,
-    page::{labelled, metric},
+    identity::{ClusterIdentity, METRICS_PORT},
+    last_words::ExitCause,
+    page::{parse_labelled_metric, parse_metric},
     resources::{
-        pod::CONTAINER,
-        seed_pod::{SEED_INPUTS, SEED_MEMBER, seed_pod_name},
+        pod::ETCD_CONTAINER,
+        seed_pod::{SEED_INPUTS_ANNOTATION, SEED_MEMBER_ANNOTATION, seed_pod_name},
     },
 };
 
-const WAL_SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds_count";
+const WAL_SYNCS_METRIC: &str = "etcd_disk_wal_fsync_duration_seconds_count";
 
 /// The maximum number of characters of a container's last log line that a condition quotes.
-const LONGEST_CAUSE: usize = 300;
+const MAX_CAUSE_LENGTH: usize = 300;
 
 /// The state of a seed pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,32 +45,41 @@ pub struct SeedView {
 }
 
 /// The cluster's seed pods by ordinal.
-pub(super) fn seeds<P: Borrow<Pod>>(
-    identity: &Identity,
+pub(super) fn seed_views<P: Borrow<Pod>>(
+    identity: &ClusterIdentity,
     named: impl Fn(&str) -> Option<P>,
 ) -> BTreeMap<u32, SeedView> {
-    let found = (0..MAX_SIZE).filter_map(|ordinal| {
+    let found = (0..MAX_CLUSTER_SIZE).filter_map(|ordinal| {
         let pod = named(&seed_pod_name(identity, ordinal))?;
-        views::owned(pod.borrow(), identity).then(|| (ordinal, seed(pod.borrow())))
+        views::is_owned_by_cluster(pod.borrow(), identity)
+            .then(|| (ordinal, seed_view(pod.borrow())))
     });
     found.collect()
 }
 
-fn seed(pod: &Pod) -> SeedView {
-    let inputs = pod.annotations().get(SEED_INPUTS).cloned();
-    let stripped =
-        || format!("its annotation {SEED_INPUTS} was removed: exempt it from admission policies");
+fn seed_view(pod: &Pod) -> SeedView {
+    let inputs = pod.annotations().get(SEED_INPUTS_ANNOTATION).cloned();
+    let stripped = || {
+        format!(
+            "its annotation {SEED_INPUTS_ANNOTATION} was removed: exempt it from admission policies"
+        )
+    };
     let deleted = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);
-    let view = views::pod(pod);
+    let view = views::pod_view(pod);
     SeedView {
-        member: pod.annotations().get(SEED_MEMBER).and_then(|id| u64::from_str_radix(id, 16).ok()),
+        member: pod
+            .annotations()
+            .get(SEED_MEMBER_ANNOTATION)
+            .and_then(|id| u64::from_str_radix(id, 16).ok()),
         has_data: view.ready,
         pod: view,
         // etcd exits with an error when its pod is deleted.
-        failure: failure(pod)
+        failure: failure_message(pod)
             .or_else(|| inputs.is_none().then(stripped))
             .filter(|_| deleted.is_none()),
-        ended: exits(pod).filter_map(|(_, exit)| Some(exit.finished_at.as_ref()?.0)).max(),
+        ended: terminated_containers(pod)
+            .filter_map(|(_, exit)| Some(exit.finished_at.as_ref()?.0))
+            .max(),
         gone_by: deleted.filter(|_| pod.metadata.deletion_grace_period_seconds != Some(0)),
         inputs,
     }
@@ -78,12 +87,12 @@ fn seed(pod: &Pod) -> SeedView {
 
 /// Updates `has_data` from the metrics of running seed pods. Metrics show the data directory up to a second before the
 /// readiness probe does, and prove that it is on disk. Readiness is the fallback for unreachable pods.
-pub(super) async fn probe(seeds: &mut BTreeMap<u32, SeedView>, dial: &dyn Dial) {
-    let running = seeds.values_mut().filter(|seed| seed.pod.runs_on());
+pub(super) async fn probe_data_dirs(seeds: &mut BTreeMap<u32, SeedView>, dial: &dyn Dial) {
+    let running = seeds.values_mut().filter(|seed| seed.pod.is_active());
     join_all(running.map(async |seed| {
         let Some((ip, member)) = seed.pod.ip.as_deref().zip(seed.member) else { return };
         let page = dial.page(ip, METRICS_PORT, "/metrics");
-        if let Ok(Ok(metrics)) = timeout(STRAGGLER_WITHIN, page).await {
+        if let Ok(Ok(metrics)) = timeout(STRAGGLER_TIMEOUT, page).await {
             seed.has_data = has_bootstrapped(&metrics, member);
         }
     }))
@@ -94,32 +103,32 @@ pub(super) async fn probe(seeds: &mut BTreeMap<u32, SeedView>, dial: &dyn Dial) 
 /// node may answer.
 fn has_bootstrapped(metrics: &str, member: u64) -> bool {
     // etcd syncs twice to create the write-ahead log, and a third time for the membership. 3.6 applies entries before that.
-    labelled(metrics, "etcd_server_id", &format!("server_id=\"{member:x}\"")).is_some()
-        && metric(metrics, WAL_SYNCS).is_some_and(|syncs| syncs >= 3)
+    parse_labelled_metric(metrics, "etcd_server_id", &format!("server_id=\"{member:x}\"")).is_some()
+        && parse_metric(metrics, WAL_SYNCS_METRIC).is_some_and(|syncs| syncs >= 3)
 }
 
 /// Returns the name and termination state of each container that has exited.
-fn exits(pod: &Pod) -> impl Iterator<Item = (&String, &ContainerStateTerminated)> {
+fn terminated_containers(pod: &Pod) -> impl Iterator<Item = (&String, &ContainerStateTerminated)> {
     let statuses = pod.status.iter();
     let all =
         statuses.flat_map(|it| it.init_container_statuses.iter().chain(&it.container_statuses));
     all.flatten().filter_map(|it| Some((&it.name, it.state.as_ref()?.terminated.as_ref()?)))
 }
 
-fn failure(pod: &Pod) -> Option<String> {
+fn failure_message(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
     let has_failed = status.phase.as_deref() == Some("Failed");
-    let etcd = exits(pod).find(|(name, _)| *name == CONTAINER);
-    let other = || exits(pod).find(|(_, exit)| has_failed && exit.exit_code != 0);
+    let etcd = terminated_containers(pod).find(|(name, _)| *name == ETCD_CONTAINER);
+    let other = || terminated_containers(pod).find(|(_, exit)| has_failed && exit.exit_code != 0);
     let Some((name, exit)) = etcd.or_else(other) else {
         let message = status.message.as_deref().unwrap_or("the pod has failed");
         return has_failed.then(|| message.to_owned());
     };
     let log = exit.message.as_deref().unwrap_or_default();
     let last_line = log.lines().last().or(exit.reason.as_deref()).unwrap_or_default();
-    let cause = match LastWords::of(log) {
+    let cause = match ExitCause::of(log) {
         Some(words) => words.to_string(),
-        None => last_line.chars().take(LONGEST_CAUSE).collect(),
+        None => last_line.chars().take(MAX_CAUSE_LENGTH).collect(),
     };
     Some(format!("container {name} exited with code {}: {cause}", exit.exit_code))
 }
@@ -132,8 +141,9 @@ mod tests {
 
     #[test]
     fn metrics_count_only_from_the_seed_itself_once_it_has_saved_the_membership() {
-        let metrics =
-            |id, syncs| format!("etcd_server_id{{server_id=\"{id}\"}} 1\n{WAL_SYNCS} {syncs}\n");
+        let metrics = |id, syncs| {
+            format!("etcd_server_id{{server_id=\"{id}\"}} 1\n{WAL_SYNCS_METRIC} {syncs}\n")
+        };
         assert!(has_bootstrapped(&metrics("a1", 3), 0xa1));
         assert!(!has_bootstrapped(&metrics("a1", 2), 0xa1));
         assert!(!has_bootstrapped(&metrics("b2", 3), 0xa1));
@@ -142,12 +152,12 @@ mod tests {
     #[test]
     fn a_seed_that_exits_because_it_is_deleted_has_not_failed() {
         let exited = json!({
-            "name": CONTAINER, "image": "etcd", "imageID": "", "ready": false, "restartCount": 0,
+            "name": ETCD_CONTAINER, "image": "etcd", "imageID": "", "ready": false, "restartCount": 0,
             "state": {"terminated": {"exitCode": 2}},
         });
         let failure = |metadata| {
             let pod = json!({"metadata": metadata, "status": {"containerStatuses": [exited]}});
-            seed(&serde_json::from_value(pod).expect("a pod")).failure
+            seed_view(&serde_json::from_value(pod).expect("a pod")).failure
         };
         assert!(failure(json!({})).is_some_and(|it| it.contains("code 2")));
         assert_eq!(failure(json!({"deletionTimestamp": "2026-12-20T06:00:00Z"})), None);

@@ -21,18 +21,18 @@ use kube::{
 
 use super::{
     LiveObjects, Packed, is_owned_by,
-    kept_claims::{is_kept, of_this_name, since},
+    kept_claims::{claims_by_cluster_name, is_retained, owned_since},
 };
 use crate::{
-    api::{EtcdCluster, MAX_SIZE},
+    api::{EtcdCluster, MAX_CLUSTER_SIZE},
     desired::Desired,
-    identity::{CLUSTER_UID, Identity, START_EMPTY_ANNOTATION},
+    identity::{CLUSTER_UID_LABEL, ClusterIdentity, START_EMPTY_ANNOTATION},
     object::Namespaced,
 };
 
 /// An object that has a name the cluster needs, but is not owned by the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stranger {
+pub struct UnownedObject {
     pub kind: String,
     pub name: String,
     /// Description of the object's owner, for messages.
@@ -40,7 +40,7 @@ pub struct Stranger {
 }
 
 /// Label on the PVCs of `etcd-k8s-operator`, another operator with an EtcdCluster kind in the same API group.
-const OTHERS_CLAIM: &str = "etcd.etcd.io/cluster";
+const OTHER_OPERATOR_LABEL: &str = "etcd.etcd.io/cluster";
 
 /// Resources that another operator has created for an EtcdCluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,12 +54,12 @@ pub(crate) enum OtherOperator {
 impl OtherOperator {
     /// Returns the other operator's PVC name prefix, which is also the `start-empty` annotation value that ignores
     /// those PVCs.
-    fn prefix(cluster: &str) -> String {
+    fn claim_prefix(cluster: &str) -> String {
         format!("data-{cluster}")
     }
 
     /// Returns a message that describes the resources and how to migrate.
-    pub(crate) fn in_words(&self, namespace: &str, name: &str) -> String {
+    pub(crate) fn describe(&self, namespace: &str, name: &str) -> String {
         let way = "save its data with `etcdctl snapshot save` and restore that file into an \
              EtcdCluster with another name (spec.bootstrap.restore)";
         let join = format!(
@@ -77,7 +77,7 @@ impl OtherOperator {
                  start empty: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
                  {START_EMPTY_ANNOTATION}={}`",
                 claims.join(", "),
-                Self::prefix(name)
+                Self::claim_prefix(name)
             ),
         }
     }
@@ -85,27 +85,29 @@ impl OtherOperator {
 
 /// Detects whether another operator manages or has managed this EtcdCluster. The first status write would drop that
 /// operator's spec fields.
-pub(crate) fn other_operator(
+pub(crate) fn detect_other_operator(
     cluster: &EtcdCluster,
     set: Option<&StatefulSet>,
     claims: &Store<Packed<PersistentVolumeClaim>>,
 ) -> Option<OtherOperator> {
     let uid = cluster.metadata.uid.as_ref()?;
     let is_others =
-        |set: &StatefulSet| is_owned_by(set, uid) && !set.labels().contains_key(CLUSTER_UID);
+        |set: &StatefulSet| is_owned_by(set, uid) && !set.labels().contains_key(CLUSTER_UID_LABEL);
     if set.is_some_and(is_others) {
         return Some(OtherOperator::Members);
     }
-    let prefix = OtherOperator::prefix(&cluster.name_any());
-    if cluster.has_begun() || cluster.annotations().get(START_EMPTY_ANNOTATION) == Some(&prefix) {
+    let prefix = OtherOperator::claim_prefix(&cluster.name_any());
+    if cluster.is_bootstrapped()
+        || cluster.annotations().get(START_EMPTY_ANNOTATION) == Some(&prefix)
+    {
         return None;
     }
     let namespace = cluster.metadata.namespace.clone().unwrap_or_default();
-    let named = (0..=MAX_SIZE).filter_map(|ordinal| {
+    let named = (0..=MAX_CLUSTER_SIZE).filter_map(|ordinal| {
         let name = format!("{prefix}-{ordinal}");
         claims.get(&ObjectRef::new(&name).within(&namespace))
     });
-    let others = named.filter(|claim| claim.unpack().labels().contains_key(OTHERS_CLAIM));
+    let others = named.filter(|claim| claim.unpack().labels().contains_key(OTHER_OPERATOR_LABEL));
     let names: Vec<String> =
         others.filter_map(|it| Some(Lookup::name(it.as_ref())?.into_owned())).collect();
     (!names.is_empty()).then_some(OtherOperator::Volumes(names))
@@ -125,27 +127,27 @@ pub struct EarlierCluster {
 /// # Errors
 ///
 /// Fails if an API request fails.
-pub async fn strangers(
+pub async fn find_unowned_objects(
     kube: &Client,
     desired: &Desired,
     live: &LiveObjects,
     is_ours: &(dyn Fn(&str) -> bool + Sync),
-) -> Result<Vec<Stranger>, kube::Error> {
+) -> Result<Vec<UnownedObject>, kube::Error> {
     let identity = &desired.identity;
-    let look = Look { kube, identity, is_ours };
-    let [peers, clients] = [identity.peer_service(), identity.client_service()];
-    let config = identity.config_map();
+    let look = OwnershipChecker { kube, identity, is_ours };
+    let [peers, clients] = [identity.peer_service_name(), identity.client_service_name()];
+    let config = identity.config_map_name();
     let found = futures::try_join!(
-        look.at::<StatefulSet>(live.stateful_set.as_ref(), &identity.name),
-        look.at::<ConfigMap>(live.config_map.as_ref(), &config),
-        look.at::<Service>(live.services.get(&peers), &peers),
-        look.at::<Service>(live.services.get(&clients), &clients),
-        look.at::<PodDisruptionBudget>(live.budget.as_ref(), &identity.name),
+        look.check_object::<StatefulSet>(live.stateful_set.as_ref(), &identity.name),
+        look.check_object::<ConfigMap>(live.config_map.as_ref(), &config),
+        look.check_object::<Service>(live.services.get(&peers), &peers),
+        look.check_object::<Service>(live.services.get(&clients), &clients),
+        look.check_object::<PodDisruptionBudget>(live.budget.as_ref(), &identity.name),
     )?;
     let (set, config, peers, clients, budget) = found;
     // If NetworkPolicies cannot be listed, the operator writes none, so none can conflict.
     let policy = match live.policy.as_ref().filter(|_| desired.network_policy.is_some()) {
-        Some(cached) => look.at::<NetworkPolicy>(cached.as_ref(), &identity.name).await?,
+        Some(cached) => look.check_object::<NetworkPolicy>(cached.as_ref(), &identity.name).await?,
         None => None,
     };
     Ok([set, config, peers, clients, budget, policy].into_iter().flatten().collect())
@@ -157,64 +159,70 @@ pub async fn strangers(
 /// # Errors
 ///
 /// Fails if an API request fails.
-pub async fn foreign_pods(
+pub async fn find_unowned_pods(
     kube: &Client,
-    identity: &Identity,
+    identity: &ClusterIdentity,
     missing: &[u32],
-) -> Result<Vec<Stranger>, kube::Error> {
-    foreign_pods_named(kube, identity, missing.iter().map(|it| identity.member(*it)).collect())
+) -> Result<Vec<UnownedObject>, kube::Error> {
+    find_unowned_pods_named(kube, identity, missing.iter().map(|it| identity.member(*it)).collect())
         .await
 }
 
 /// Finds unowned pods with any of these names.
-pub(crate) async fn foreign_pods_named(
+pub(crate) async fn find_unowned_pods_named(
     kube: &Client,
-    identity: &Identity,
+    identity: &ClusterIdentity,
     names: Vec<String>,
-) -> Result<Vec<Stranger>, kube::Error> {
+) -> Result<Vec<UnownedObject>, kube::Error> {
     let mut found = Vec::new();
     for name in names {
         let pods: Api<Pod> = Api::namespaced(kube.clone(), &identity.namespace);
         let pod = pods.get_opt(&name).await?;
-        let ours = |pod: &Pod| pod.labels().get(CLUSTER_UID) == Some(&identity.uid);
-        found.extend(pod.filter(|pod| !ours(pod)).and_then(|pod| judge(identity, &pod, &name)));
+        let ours = |pod: &Pod| pod.labels().get(CLUSTER_UID_LABEL) == Some(&identity.uid);
+        found.extend(
+            pod.filter(|pod| !ours(pod)).and_then(|pod| check_ownership(identity, &pod, &name)),
+        );
     }
     Ok(found)
 }
 
-struct Look<'a> {
+struct OwnershipChecker<'a> {
     kube: &'a Client,
-    identity: &'a Identity,
+    identity: &'a ClusterIdentity,
     is_ours: &'a (dyn Fn(&str) -> bool + Sync),
 }
 
-impl Look<'_> {
-    async fn at<K>(&self, cached: Option<&K>, name: &str) -> Result<Option<Stranger>, kube::Error>
+impl OwnershipChecker<'_> {
+    async fn check_object<K>(
+        &self,
+        cached: Option<&K>,
+        name: &str,
+    ) -> Result<Option<UnownedObject>, kube::Error>
     where
         K: Namespaced,
     {
         if let Some(cached) = cached {
-            return Ok(judge(self.identity, cached, name));
+            return Ok(check_ownership(self.identity, cached, name));
         }
         if (self.is_ours)(&format!("{} {name}", K::kind(&()))) {
             return Ok(None);
         }
         let api: Api<K> = Api::namespaced(self.kube.clone(), &self.identity.namespace);
         let found = api.get_opt(name).await?;
-        Ok(found.and_then(|found| judge(self.identity, &found, name)))
+        Ok(found.and_then(|found| check_ownership(self.identity, &found, name)))
     }
 }
 
-fn judge<K: Resource<DynamicType = ()>>(
-    identity: &Identity,
+fn check_ownership<K: Resource<DynamicType = ()>>(
+    identity: &ClusterIdentity,
     object: &K,
     name: &str,
-) -> Option<Stranger> {
+) -> Option<UnownedObject> {
     let owners = object.owner_references();
-    if owners.iter().any(|owner| is_cluster(owner, identity)) {
+    if owners.iter().any(|owner| is_same_name_cluster(owner, identity)) {
         return None;
     }
-    let owner = match (owners.first(), object.labels().get(CLUSTER_UID)) {
+    let owner = match (owners.first(), object.labels().get(CLUSTER_UID_LABEL)) {
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
         (None, Some(uid)) => format!(
             "an earlier EtcdCluster {} with UID {uid}, which was deleted with \
@@ -225,12 +233,12 @@ fn judge<K: Resource<DynamicType = ()>>(
         ),
         (None, None) => "an unknown owner".to_owned(),
     };
-    Some(Stranger { kind: K::kind(&()).into_owned(), name: name.to_owned(), owner })
+    Some(UnownedObject { kind: K::kind(&()).into_owned(), name: name.to_owned(), owner })
 }
 
 /// Whether `owner` is this EtcdCluster or an earlier one with the same name. Other operators use the same kind in other
 /// API groups.
-fn is_cluster(owner: &OwnerReference, identity: &Identity) -> bool {
+fn is_same_name_cluster(owner: &OwnerReference, identity: &ClusterIdentity) -> bool {
     let group = owner.api_version.split('/').next();
     group == Some(&*<EtcdCluster as Resource>::group(&()))
         && owner.kind == <EtcdCluster as Resource>::kind(&())
@@ -242,14 +250,15 @@ fn is_cluster(owner: &OwnerReference, identity: &Identity) -> bool {
 #[must_use]
 pub(super) fn earlier_clusters(
     claims: &Store<Packed<PersistentVolumeClaim>>,
-    identity: &Identity,
+    identity: &ClusterIdentity,
 ) -> Vec<EarlierCluster> {
-    let kept = of_this_name(claims, identity).filter(|(_, claim)| is_kept(claim, identity));
+    let kept =
+        claims_by_cluster_name(claims, identity).filter(|(_, claim)| is_retained(claim, identity));
     let mut kept: Vec<_> = kept.collect();
-    kept.sort_by_key(|(_, claim)| Reverse(since(claim)));
+    kept.sort_by_key(|(_, claim)| Reverse(owned_since(claim)));
     let mut clusters: Vec<(String, EarlierCluster)> = Vec::new();
     for (volumes, claim) in kept {
-        let Some(uid) = claim.labels().get(CLUSTER_UID).cloned() else { continue };
+        let Some(uid) = claim.labels().get(CLUSTER_UID_LABEL).cloned() else { continue };
         match clusters.iter_mut().find(|(name, _)| *name == volumes) {
             Some((_, cluster)) => cluster.claims.push(claim.name_any()),
             None => {
@@ -273,14 +282,14 @@ mod tests {
 
     #[test]
     fn a_cluster_of_another_group_is_another_owner() {
-        let identity = Identity { uid: "u-1".to_owned(), ..Identity::example() };
+        let identity = ClusterIdentity { uid: "u-1".to_owned(), ..ClusterIdentity::example() };
         let owned = |api_version: &str| {
             let owner = json!({
                 "apiVersion": api_version, "kind": "EtcdCluster", "name": "demo", "uid": "u-0",
             });
             let set = json!({"metadata": {"name": "demo", "ownerReferences": [owner]}});
             let set: StatefulSet = serde_json::from_value(set).expect("a StatefulSet");
-            judge(&identity, &set, "demo")
+            check_ownership(&identity, &set, "demo")
         };
         assert_eq!(owned("etcd.etcd.io/v1alpha1"), None);
         assert_eq!(owned("etcd.etcd.io/v1"), None, "of a later release");

@@ -16,42 +16,47 @@ use k8s_openapi::{
 };
 use kube::{Resource, ResourceExt};
 
-use super::{ClaimView, Exit, Home, Kept, PodView, StatefulSetView};
+use super::{
+    ClaimView, ContainerExit, DataRetention, PodView, StatefulSetView, VolumeReachability,
+};
 use crate::{
-    api::MAX_SIZE,
-    identity::{CLUSTER_UID, Identity, RESTART_ANNOTATION},
+    api::MAX_CLUSTER_SIZE,
+    identity::{CLUSTER_UID_LABEL, ClusterIdentity, RESTART_ANNOTATION},
     quantity,
     resources::{
-        data_of::DATA_OF,
-        pod::{CONTAINER, REFRESH_ANNOTATION, RESYNC_ANNOTATION, TEMPLATE_HASH},
+        data_of::MEMBER_ANNOTATION,
+        pod::{ETCD_CONTAINER, REFRESH_ANNOTATION, RESYNC_ANNOTATION, TEMPLATE_HASH_ANNOTATION},
         rendering,
-        seed_pod::{FIRST_SEED, SEED_LIMIT},
-        stateful_set::{BACKED_UP, KEPT, KEPT_CLAIM, REPLACES, RESTORED},
+        seed_pod::{FIRST_SEED_ANNOTATION, SEED_LIMIT_ANNOTATION},
+        stateful_set::{
+            BACKED_UP_DATA_ANNOTATION, KEPT_ANNOTATION, KEPT_CLAIM, REPLACES_CLUSTER_ANNOTATION,
+            RESTORED_ANNOTATION,
+        },
         tls,
     },
 };
 
 /// Returns the member pods by ordinal, ignoring pods left by a deleted cluster with the same name.
-pub(super) fn pods<P: Borrow<Pod>>(
-    identity: &Identity,
+pub(super) fn pod_views<P: Borrow<Pod>>(
+    identity: &ClusterIdentity,
     named: impl Fn(&str) -> Option<P>,
 ) -> BTreeMap<u32, PodView> {
-    let is_ours = |it: &Pod| it.labels().get(CLUSTER_UID) == Some(&identity.uid);
-    let found = (0..=MAX_SIZE).filter_map(|ordinal| {
+    let is_ours = |it: &Pod| it.labels().get(CLUSTER_UID_LABEL) == Some(&identity.uid);
+    let found = (0..=MAX_CLUSTER_SIZE).filter_map(|ordinal| {
         let it = named(&identity.member(ordinal)).filter(|it| is_ours(it.borrow()))?;
-        Some((ordinal, pod(it.borrow())))
+        Some((ordinal, pod_view(it.borrow())))
     });
     found.collect()
 }
 
-pub(super) fn pod(pod: &Pod) -> PodView {
+pub(super) fn pod_view(pod: &Pod) -> PodView {
     let status = pod.status.as_ref();
     let container = status
         .and_then(|status| status.container_statuses.as_ref())
-        .and_then(|statuses| statuses.iter().find(|container| container.name == CONTAINER));
+        .and_then(|statuses| statuses.iter().find(|container| container.name == ETCD_CONTAINER));
     let state = container.and_then(|container| container.state.as_ref());
-    let waiting = state.and_then(waiting);
-    let unscheduled = status.and_then(unscheduled);
+    let waiting = state.and_then(waiting_message);
+    let unscheduled = status.and_then(unschedulable_message);
     PodView {
         uid: pod.uid().unwrap_or_default(),
         revision: pod.resource_version().unwrap_or_default(),
@@ -61,7 +66,7 @@ pub(super) fn pod(pod: &Pod) -> PodView {
         running: state.is_some_and(|state| state.running.is_some()),
         trouble: unscheduled.or(waiting),
         ready: container.is_some_and(|container| container.ready),
-        withdrawn: withdrawn(status, container),
+        withdrawn: readiness_lost_at(status, container),
         started: state
             .and_then(|state| state.running.as_ref())
             .and_then(|running| running.started_at.as_ref())
@@ -73,12 +78,12 @@ pub(super) fn pod(pod: &Pod) -> PodView {
         restarts: container
             .map_or(0, |container| u32::try_from(container.restart_count).unwrap_or(0)),
         last_exit: container.and_then(last_exit),
-        template: pod.annotations().get(TEMPLATE_HASH).cloned(),
-        image: image(pod.spec.as_ref()),
-        rendering: rendering::rendering_in(pod.metadata.annotations.as_ref()),
-        tls: pod.annotations().get(tls::MODE).map(|it| tls::mode(it)),
-        peers: tls::listeners(pod.annotations().get(tls::PEERS)),
-        accepted: pod.annotations().get(tls::ACCEPTED).cloned(),
+        template: pod.annotations().get(TEMPLATE_HASH_ANNOTATION).cloned(),
+        image: etcd_image(pod.spec.as_ref()),
+        rendering: rendering::version_from_annotations(pod.metadata.annotations.as_ref()),
+        tls: pod.annotations().get(tls::TLS_MODE_ANNOTATION).map(|it| tls::parse_tls_mode(it)),
+        peers: tls::parse_listeners(pod.annotations().get(tls::PEER_LISTENERS_ANNOTATION)),
+        accepted: pod.annotations().get(tls::CA_BUNDLE_ANNOTATION).cloned(),
         misconfigured: false,
         is_served: status
             .and_then(|it| it.conditions.as_ref())
@@ -87,13 +92,13 @@ pub(super) fn pod(pod: &Pod) -> PodView {
     }
 }
 
-fn image(spec: Option<&PodSpec>) -> Option<String> {
+fn etcd_image(spec: Option<&PodSpec>) -> Option<String> {
     let mut containers = spec?.containers.iter();
-    containers.find(|it| it.name == CONTAINER)?.image.clone()
+    containers.find(|it| it.name == ETCD_CONTAINER)?.image.clone()
 }
 
 /// Returns the kubelet's reason and message for a waiting container.
-pub(super) fn waiting(state: &ContainerState) -> Option<String> {
+pub(super) fn waiting_message(state: &ContainerState) -> Option<String> {
     let waiting = state.waiting.as_ref()?;
     let reason = waiting.reason.clone()?;
     Some(match &waiting.message {
@@ -103,7 +108,7 @@ pub(super) fn waiting(state: &ContainerState) -> Option<String> {
 }
 
 /// Returns the scheduler's reason and message for an unschedulable pod.
-pub(super) fn unscheduled(status: &PodStatus) -> Option<String> {
+pub(super) fn unschedulable_message(status: &PodStatus) -> Option<String> {
     let mut conditions = status.conditions.iter().flatten();
     let scheduled = conditions.find(|it| it.type_ == "PodScheduled")?;
     (scheduled.status == "False").then(|| {
@@ -114,7 +119,10 @@ pub(super) fn unscheduled(status: &PodStatus) -> Option<String> {
 
 /// Returns when the running etcd container lost readiness. Both timestamps come from the kubelet, so clock skew does
 /// not matter. A pod made unready by the node controller or a sidecar does not count.
-fn withdrawn(status: Option<&PodStatus>, container: Option<&ContainerStatus>) -> Option<Timestamp> {
+fn readiness_lost_at(
+    status: Option<&PodStatus>,
+    container: Option<&ContainerStatus>,
+) -> Option<Timestamp> {
     let state = container.filter(|it| !it.ready)?.state.as_ref();
     let conditions = status.and_then(|status| status.conditions.as_ref());
     let ready = conditions.and_then(|all| all.iter().find(|it| it.type_ == "Ready"));
@@ -125,12 +133,12 @@ fn withdrawn(status: Option<&PodStatus>, container: Option<&ContainerStatus>) ->
 }
 
 /// Returns the container's last exit: from `state` until it is restarted, then from `lastState`.
-fn last_exit(container: &ContainerStatus) -> Option<Exit> {
+fn last_exit(container: &ContainerStatus) -> Option<ContainerExit> {
     let ended = |state: Option<&ContainerState>| state.and_then(|state| state.terminated.clone());
     let exit = ended(container.state.as_ref()).or_else(|| ended(container.last_state.as_ref()))?;
     let (began, ended) = (exit.started_at, exit.finished_at.map(|time| time.0));
     let ran = began.zip(ended).map(|(began, ended)| ended.duration_since(began.0));
-    Some(Exit {
+    Some(ContainerExit {
         code: exit.exit_code,
         reason: exit.reason.unwrap_or_default(),
         message: exit.message.unwrap_or_default(),
@@ -139,7 +147,7 @@ fn last_exit(container: &ContainerStatus) -> Option<Exit> {
     })
 }
 
-pub(super) fn claim(claim: &PersistentVolumeClaim, identity: &Identity) -> ClaimView {
+pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdentity) -> ClaimView {
     let phase = claim.status.as_ref().and_then(|it| it.phase.as_deref());
     ClaimView {
         uid: claim.uid().unwrap_or_default(),
@@ -147,30 +155,37 @@ pub(super) fn claim(claim: &PersistentVolumeClaim, identity: &Identity) -> Claim
         created: claim.creation_timestamp().map(|created| created.0),
         terminating: claim.metadata.deletion_timestamp.is_some(),
         bound: phase == Some("Bound"),
-        requested: requested(claim).cloned(),
+        requested: requested_size(claim).cloned(),
         capacity: capacity(claim).cloned(),
         volume: claim.spec.as_ref().and_then(|it| it.volume_name.clone()),
         class: claim.spec.as_ref().and_then(|it| it.storage_class_name.clone()),
         // `Lost` means that the PVC's volume no longer exists.
-        home: if phase == Some("Lost") { Home::Gone } else { Home::Unknown },
-        owned: owned(claim, identity),
-        restored: claim.annotations().get(RESTORED).cloned(),
-        replaces: claim.annotations().get(REPLACES).cloned(),
-        backed_up: claim.annotations().get(BACKED_UP).cloned(),
-        data_of: claim.annotations().get(DATA_OF).and_then(|it| it.parse().ok()),
-        first_seed: claim.annotations().get(FIRST_SEED).cloned(),
-        seed_limit: claim.annotations().get(SEED_LIMIT).cloned(),
-        kept: claim.annotations().get(KEPT).map(|how| match how.as_str() {
-            KEPT_CLAIM => Kept::Claim,
-            _ => Kept::Volume,
+        home: if phase == Some("Lost") {
+            VolumeReachability::Gone
+        } else {
+            VolumeReachability::Unknown
+        },
+        owned: is_owned_by_cluster(claim, identity),
+        restored: claim.annotations().get(RESTORED_ANNOTATION).cloned(),
+        replaces: claim.annotations().get(REPLACES_CLUSTER_ANNOTATION).cloned(),
+        backed_up: claim.annotations().get(BACKED_UP_DATA_ANNOTATION).cloned(),
+        data_of: claim.annotations().get(MEMBER_ANNOTATION).and_then(|it| it.parse().ok()),
+        first_seed: claim.annotations().get(FIRST_SEED_ANNOTATION).cloned(),
+        seed_limit: claim.annotations().get(SEED_LIMIT_ANNOTATION).cloned(),
+        kept: claim.annotations().get(KEPT_ANNOTATION).map(|how| match how.as_str() {
+            KEPT_CLAIM => DataRetention::Claim,
+            _ => DataRetention::Volume,
         }),
     }
 }
 
 /// Builds the view of a PVC left by another cluster. `owned` is set if it has any owner, because it is deleted with
 /// that owner.
-pub(super) fn left(left: &PersistentVolumeClaim, identity: &Identity) -> ClaimView {
-    ClaimView { owned: !left.owner_references().is_empty(), ..claim(left, identity) }
+pub(super) fn leftover_claim_view(
+    left: &PersistentVolumeClaim,
+    identity: &ClusterIdentity,
+) -> ClaimView {
+    ClaimView { owned: !left.owner_references().is_empty(), ..claim_view(left, identity) }
 }
 
 /// Returns the PVC's actual capacity.
@@ -179,18 +194,18 @@ pub(crate) fn capacity(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
 }
 
 /// Returns the storage request of a PVC or PVC template.
-pub(crate) fn requested(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
+pub(crate) fn requested_size(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
     let resources = claim.spec.as_ref()?.resources.as_ref()?;
     resources.requests.as_ref()?.get("storage")
 }
 
 /// Returns the size below which a PVC cannot shrink: the smaller of its capacity and its request. A pre-provisioned
 /// disk may exceed the request, and a failed expansion may be reverted.
-pub(crate) fn lasting_size(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
-    Some(quantity::smaller(capacity(claim)?, requested(claim)?))
+pub(crate) fn minimum_size(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
+    Some(quantity::smaller(capacity(claim)?, requested_size(claim)?))
 }
 
-pub(super) fn owned(object: &impl Resource, identity: &Identity) -> bool {
+pub(super) fn is_owned_by_cluster(object: &impl Resource, identity: &ClusterIdentity) -> bool {
     is_owned_by(object, &identity.uid)
 }
 
@@ -199,7 +214,7 @@ pub(crate) fn is_owned_by(object: &impl Resource, uid: &str) -> bool {
     object.owner_references().iter().any(|it| it.uid == uid)
 }
 
-pub(super) fn stateful_set(set: &StatefulSet, identity: &Identity) -> StatefulSetView {
+pub(super) fn stateful_set_view(set: &StatefulSet, identity: &ClusterIdentity) -> StatefulSetView {
     let spec = set.spec.as_ref();
     let replicas = spec.and_then(|spec| spec.replicas).unwrap_or(1);
     let template = spec.and_then(|spec| spec.template.metadata.as_ref());
@@ -209,12 +224,13 @@ pub(super) fn stateful_set(set: &StatefulSet, identity: &Identity) -> StatefulSe
         revision: set.resource_version().unwrap_or_default(),
         replicas: u32::try_from(replicas).unwrap_or(0),
         terminating: set.metadata.deletion_timestamp.is_some(),
-        template: template
-            .and_then(|metadata| metadata.annotations.as_ref()?.get(TEMPLATE_HASH).cloned()),
-        image: image(spec.and_then(|spec| spec.template.spec.as_ref())),
+        template: template.and_then(|metadata| {
+            metadata.annotations.as_ref()?.get(TEMPLATE_HASH_ANNOTATION).cloned()
+        }),
+        image: etcd_image(spec.and_then(|spec| spec.template.spec.as_ref())),
         up_to_date: seen >= set.metadata.generation,
-        owned: owned(set, identity),
-        rendering: rendering::rendering(set),
+        owned: is_owned_by_cluster(set, identity),
+        rendering: rendering::rendering_version(set),
         asks_for_restarts: template.is_some_and(|metadata| {
             let annotations = metadata.annotations.as_ref();
             annotations.is_some_and(|all| all.contains_key(RESTART_ANNOTATION))

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use super::Damage;
+use super::DataLoss;
 use crate::version::EtcdVersion;
 
 /// A change to the cluster. A plan has at most one.
@@ -39,7 +39,7 @@ pub enum Action {
         /// The etcd member ID.
         id: u64,
         /// Why the member is removed.
-        why: Removal,
+        why: RemovalReason,
     },
     /// Transfer leadership to or from an external member.
     PassLeadership {
@@ -73,7 +73,7 @@ pub enum Action {
         /// UID of the pod, so that a replacement with the same name is not deleted.
         uid: String,
         /// Why the pod is restarted.
-        why: Restart,
+        why: RestartReason,
     },
     /// Update the image of a non-running pod in place. Recreating the pod would delete its terminating PVC.
     UpdateImage {
@@ -143,7 +143,7 @@ pub enum Action {
 
 /// Why a pod is restarted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Restart {
+pub enum RestartReason {
     /// The pod was created from an outdated template.
     Outdated,
     /// The user requested a restart with an annotation.
@@ -175,7 +175,7 @@ pub enum Restart {
 
 /// Why a member is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Removal {
+pub enum RemovalReason {
     /// The desired size is smaller.
     ScaleDown,
     /// The learner did not start or catch up in time. It is added again afterwards.
@@ -183,7 +183,7 @@ pub enum Removal {
     /// The learner took the ID of the previous member with its ordinal. It is added again afterwards.
     LearnerMisled,
     /// The member's data is lost. It is added again afterwards.
-    DataLost(Damage),
+    DataLost(DataLoss),
 }
 
 impl Action {
@@ -235,7 +235,7 @@ impl Action {
     }
 }
 
-impl Restart {
+impl RestartReason {
     /// Whether the restart is not a repair, so that it can wait until the other members are healthy.
     #[must_use]
     pub fn can_wait(self) -> bool {
@@ -263,7 +263,7 @@ impl Restart {
     }
 }
 
-impl fmt::Display for Restart {
+impl fmt::Display for RestartReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Outdated => "its template is outdated",
@@ -286,7 +286,7 @@ impl fmt::Display for Restart {
 
 impl Action {
     /// Formats the maintenance actions: alarms, defragmentation and downgrades.
-    fn write_upkeep(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_maintenance(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::DisarmAlarm { id: 0 } => {
                 f.write_str("disarm the CORRUPT alarm, since all members have the same data")
@@ -326,19 +326,19 @@ impl fmt::Display for Action {
             Self::RemoveOther { id, name } => {
                 write!(f, "remove external member {name} ({id:x}), as requested by the annotation")
             }
-            Self::RemoveMember { ordinal, why: Removal::ScaleDown, .. } => {
+            Self::RemoveMember { ordinal, why: RemovalReason::ScaleDown, .. } => {
                 write!(f, "remove member {ordinal}")
             }
-            Self::RemoveMember { ordinal, why: Removal::LearnerLate, .. } => {
+            Self::RemoveMember { ordinal, why: RemovalReason::LearnerLate, .. } => {
                 write!(f, "remove learner {ordinal}, which missed its deadline")
             }
-            Self::RemoveMember { ordinal, why: Removal::LearnerMisled, .. } => {
+            Self::RemoveMember { ordinal, why: RemovalReason::LearnerMisled, .. } => {
                 write!(
                     f,
                     "remove learner {ordinal}, which started with the ID of the previous member"
                 )
             }
-            Self::RemoveMember { ordinal, why: Removal::DataLost(damage), .. } => {
+            Self::RemoveMember { ordinal, why: RemovalReason::DataLost(damage), .. } => {
                 write!(f, "remove member {ordinal} to replace it: {damage}")
             }
             Self::UpdatePeerUrl { ordinal, secure, .. } => {
@@ -367,7 +367,7 @@ impl fmt::Display for Action {
                  copy of some writes; when it is no longer needed, set its \
                  persistentVolumeReclaimPolicy to Delete"
             ),
-            other => other.write_upkeep(f),
+            other => other.fmt_maintenance(f),
         }
     }
 }

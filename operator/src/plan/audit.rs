@@ -4,17 +4,17 @@
 
 use std::collections::BTreeSet;
 
-use super::{Action, Damage, Plan, Removal, Restart};
+use super::{Action, DataLoss, Plan, RemovalReason, RestartReason};
 use crate::{
-    desired::Listeners,
+    desired::PeerListeners,
     etcd::Member,
-    observe::{First, Membership, Observed},
+    observe::{Membership, Observed, PreRestoreBackup},
     validate::Desired,
 };
 
 /// A safety rule that a plan violates.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Finding {
+pub enum AuditFinding {
     /// The plan takes an action while the membership is unknown.
     #[error("{0} is planned while the membership is unknown")]
     Blind(String),
@@ -112,7 +112,7 @@ pub enum Finding {
 
 /// Returns every safety rule that the plan violates.
 #[must_use]
-pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Finding> {
+pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFinding> {
     let mut findings = Vec::new();
     let bootstrapped = observed.status.cluster_id.is_some()
         || matches!(observed.membership, Membership::Known { .. });
@@ -122,20 +122,20 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Finding
         .flat_map(|files| files.values())
         .any(|file| file.contains("initial-cluster-state: new"));
     if bootstrapped && writes_new {
-        findings.push(Finding::SecondBirth);
+        findings.push(AuditFinding::SecondBirth);
     }
-    findings.extend(forced(desired, observed, plan));
-    findings.extend(data_goes(desired, observed, plan));
+    findings.extend(check_force_new_cluster(desired, observed, plan));
+    findings.extend(check_pod_deletions(desired, observed, plan));
     match observed.membership.members() {
         None => {
             // During a forced start, all other pods belong to former members.
-            let forcing = [Restart::ForceNewCluster, Restart::EarlierMember];
+            let forcing = [RestartReason::ForceNewCluster, RestartReason::EarlierMember];
             match &plan.action {
                 Some(Action::RestartPod { why, .. })
-                    if forcing.contains(why) && forces(observed) => {}
+                    if forcing.contains(why) && has_forced_config(observed) => {}
                 Some(action) if is_harmless(observed, action) => {}
-                Some(action) if lets_a_member_in(desired, observed, action) => {}
-                Some(action) => findings.push(Finding::Blind(action.to_string())),
+                Some(action) if is_lost_ca_restart(desired, observed, action) => {}
+                Some(action) => findings.push(AuditFinding::Blind(action.to_string())),
                 None => {}
             }
         }
@@ -145,17 +145,17 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Finding
                 .flat_map(|m| m.peer_urls.iter())
                 .filter_map(|url| desired.identity.ordinal_of_url(url))
                 .collect();
-            findings.extend(pods(desired, observed, plan, &ordinals));
-            findings.extend(volume(plan, &ordinals));
-            findings.extend(listener(observed, plan));
-            findings.extend(removal(observed, plan));
-            findings.extend(restart(desired, observed, plan));
-            findings.extend(rollout(observed, members, plan));
-            findings.extend(promotion(observed, plan));
-            findings.extend(beside_others(desired, observed, members, plan));
-            findings.extend(unproven(observed, plan));
-            findings.extend(copies(desired, observed, plan));
-            findings.extend(beside_forced(desired, observed, members, plan));
+            findings.extend(check_replicas(desired, observed, plan, &ordinals));
+            findings.extend(check_claim_deletion(plan, &ordinals));
+            findings.extend(check_peer_listener(observed, plan));
+            findings.extend(check_removal(observed, plan));
+            findings.extend(check_restart(desired, observed, plan));
+            findings.extend(check_rollout(observed, members, plan));
+            findings.extend(check_promotion(observed, plan));
+            findings.extend(check_external_members(desired, observed, members, plan));
+            findings.extend(check_data_loss_evidence(observed, plan));
+            findings.extend(check_data_copies(desired, observed, plan));
+            findings.extend(check_action_during_recovery(desired, observed, members, plan));
         }
     }
     findings
@@ -175,8 +175,8 @@ fn is_harmless(observed: &Observed, action: &Action) -> bool {
 
 /// Whether the action restarts a member that trusts only lost CAs, while every other pod is ready or has the current
 /// CAs.
-fn lets_a_member_in(desired: &Desired, observed: &Observed, action: &Action) -> bool {
-    let Action::RestartPod { ordinal, why: Restart::Locked, .. } = action else {
+fn is_lost_ca_restart(desired: &Desired, observed: &Observed, action: &Action) -> bool {
+    let Action::RestartPod { ordinal, why: RestartReason::Locked, .. } = action else {
         return false;
     };
     let useless = observed.certificates.iter().flat_map(|it| &it.useless);
@@ -186,55 +186,55 @@ fn lets_a_member_in(desired: &Desired, observed: &Observed, action: &Action) -> 
     is_locked && others.all(|(_, pod)| pod.ready || pod.accepted == desired.accepted)
 }
 
-fn pods(
+fn check_replicas(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
     ordinals: &BTreeSet<u32>,
-) -> Option<Finding> {
+) -> Option<AuditFinding> {
     let replicas = plan.replicas.filter(|_| desired.size > 0)?;
-    if replicas == 0 && makes_room(observed) {
+    if replicas == 0 && is_restore_ready(observed) {
         return None;
     }
     let ordinal = *ordinals.iter().find(|ordinal| **ordinal >= replicas)?;
-    Some(Finding::PodsBelowMembers { replicas, ordinal })
+    Some(AuditFinding::PodsBelowMembers { replicas, ordinal })
 }
 
 /// Whether an in-place restore is requested for this cluster and its pre-restore backup is done.
-fn makes_room(observed: &Observed) -> bool {
+fn is_restore_ready(observed: &Observed) -> bool {
     let view = observed.restore.as_ref();
     view.is_some_and(|view| {
         let replaces = view.source.as_ref().ok().and_then(|it| it.replaces.as_ref());
         replaces.is_some()
             && replaces == observed.status.cluster_id.as_ref()
-            && view.first == First::Done
+            && view.first == PreRestoreBackup::Done
     })
 }
 
 /// Checks that a running pod listens on its new peer URL. A recreated pod listens on both URLs.
-fn listener(observed: &Observed, plan: &Plan) -> Option<Finding> {
+fn check_peer_listener(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let Some(Action::UpdatePeerUrl { ordinal, secure, .. }) = plan.action else {
         return None;
     };
     let pod = observed.pods.get(&ordinal).filter(|pod| pod.running)?;
     let deaf = match pod.peers {
-        Listeners::Plain => secure,
-        Listeners::Both => false,
-        Listeners::Secure => !secure,
+        PeerListeners::Plain => secure,
+        PeerListeners::Both => false,
+        PeerListeners::Secure => !secure,
     };
-    deaf.then_some(Finding::NoListener(ordinal))
+    deaf.then_some(AuditFinding::NoListener(ordinal))
 }
 
-fn volume(plan: &Plan, ordinals: &BTreeSet<u32>) -> Option<Finding> {
+fn check_claim_deletion(plan: &Plan, ordinals: &BTreeSet<u32>) -> Option<AuditFinding> {
     match plan.action {
         Some(Action::DeleteClaim { ordinal, .. }) if ordinals.contains(&ordinal) => {
-            Some(Finding::MembersVolume(ordinal))
+            Some(AuditFinding::MembersVolume(ordinal))
         }
         _ => None,
     }
 }
 
-fn promotion(observed: &Observed, plan: &Plan) -> Option<Finding> {
+fn check_promotion(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let Some(Action::Promote { id, .. }) = plan.action else {
         return None;
     };
@@ -247,20 +247,20 @@ fn promotion(observed: &Observed, plan: &Plan) -> Option<Finding> {
             observed.report_of(member.id).is_some_and(|report| report.leader.is_some()),
         );
     }
-    (2 * left <= voters).then_some(Finding::Promotion { id, left, voters })
+    (2 * left <= voters).then_some(AuditFinding::Promotion { id, left, voters })
 }
 
 /// Checks that external members are neither removed nor deprived of their majority without approval.
-fn beside_others(
+fn check_external_members(
     desired: &Desired,
     observed: &Observed,
     members: &[Member],
     plan: &Plan,
-) -> Option<Finding> {
+) -> Option<AuditFinding> {
     let dismissed = &observed.others.dismissed;
     match plan.action {
         Some(Action::RemoveOther { id, .. }) => {
-            (!dismissed.contains(&id)).then_some(Finding::NotDismissed(id))
+            (!dismissed.contains(&id)).then_some(AuditFinding::NotDismissed(id))
         }
         Some(Action::Promote { id, .. }) if observed.status.guest => {
             let voters = members.iter().filter(|it| !it.learner);
@@ -269,22 +269,27 @@ fn beside_others(
             let others = voters.filter(|it| !ours(it)).count();
             let mut theirs = members.iter().filter(|it| !ours(it));
             let is_told = theirs.all(|it| dismissed.contains(&it.id));
-            (others > 0 && !is_told && 2 * others <= all).then_some(Finding::TakesTheMajority(id))
+            (others > 0 && !is_told && 2 * others <= all)
+                .then_some(AuditFinding::TakesTheMajority(id))
         }
         _ => None,
     }
 }
 
-const FORCE: &str = "force-new-cluster: true";
+const FORCE_NEW_CLUSTER: &str = "force-new-cluster: true";
 
-fn forces(observed: &Observed) -> bool {
+fn has_forced_config(observed: &Observed) -> bool {
     let files = observed.config.iter().flat_map(|files| files.values());
-    files.into_iter().any(|file| file.contains(FORCE))
+    files.into_iter().any(|file| file.contains(FORCE_NEW_CLUSTER))
 }
 
-fn forced(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Finding> {
+fn check_force_new_cluster(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+) -> Option<AuditFinding> {
     let files = plan.config.as_ref()?;
-    if !files.values().any(|file| file.contains(FORCE)) {
+    if !files.values().any(|file| file.contains(FORCE_NEW_CLUSTER)) {
         return None;
     }
     let voters = observed.status.members.iter().filter(|m| !m.learner);
@@ -297,28 +302,29 @@ fn forced(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Finding
     let next = observed.status.recoveries + observed.status.unused_approvals + 1;
     let word = observed.status.cluster_id.as_ref().map(|id| format!("{id}/{next}"));
     if observed.membership.members().is_some() {
-        Some(Finding::Forced("while the cluster has quorum"))
-    } else if !forces(observed) && 2 * lead > all {
-        Some(Finding::Forced("while most members see a leader"))
+        Some(AuditFinding::Forced("while the cluster has quorum"))
+    } else if !has_forced_config(observed) && 2 * lead > all {
+        Some(AuditFinding::Forced("while most members see a leader"))
     } else if files.len() != 1 {
-        Some(Finding::Forced("for several members at once"))
-    } else if !forces(observed) && (word.is_none() || desired.recovery_token != word) {
-        Some(Finding::Forced("without the user's approval"))
+        Some(AuditFinding::Forced("for several members at once"))
+    } else if !has_forced_config(observed) && (word.is_none() || desired.recovery_token != word) {
+        Some(AuditFinding::Forced("without the user's approval"))
     } else {
         None
     }
 }
 
-fn unproven(observed: &Observed, plan: &Plan) -> Option<Finding> {
-    let Some(Action::RemoveMember { ordinal, id, why: Removal::DataLost(_) }) = plan.action else {
+fn check_data_loss_evidence(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
+    let Some(Action::RemoveMember { ordinal, id, why: RemovalReason::DataLost(_) }) = plan.action
+    else {
         return None;
     };
     observed.report_of(id)?;
-    (!observed.corruption.is_of(id) && has_its_volume(observed, ordinal, id))
-        .then_some(Finding::Unproven(id))
+    (!observed.corruption.is_member_corrupt(id) && has_recorded_volume(observed, ordinal, id))
+        .then_some(AuditFinding::Unproven(id))
 }
 
-fn has_its_volume(observed: &Observed, ordinal: u32, id: u64) -> bool {
+fn has_recorded_volume(observed: &Observed, ordinal: u32, id: u64) -> bool {
     let mut records = observed.status.members.iter();
     let record = records.find(|it| u64::from_str_radix(&it.id, 16) == Ok(id));
     let known = record.and_then(|it| it.volume.as_ref());
@@ -327,9 +333,10 @@ fn has_its_volume(observed: &Observed, ordinal: u32, id: u64) -> bool {
 }
 
 /// Checks that replacing a serving member leaves at least the desired number of copies of the data.
-fn copies(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Finding> {
-    let Some(Action::RemoveMember { id, why: Removal::DataLost(Damage::VolumeGoing), .. }) =
-        plan.action
+fn check_data_copies(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
+    let Some(Action::RemoveMember {
+        id, why: RemovalReason::DataLost(DataLoss::VolumeGoing), ..
+    }) = plan.action
     else {
         return None;
     };
@@ -339,12 +346,16 @@ fn copies(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Finding
     let left = voters.filter(|member| observed.report_of(member.id).is_some());
     let left = u32::try_from(left.count()).unwrap_or(u32::MAX);
     let wanted = desired.size;
-    (left < wanted).then_some(Finding::Copies { id, left, wanted })
+    (left < wanted).then_some(AuditFinding::Copies { id, left, wanted })
 }
 
 /// Checks that no pod is deleted while it is all that keeps a member's terminating PVC alive. A pod that never ran is
 /// exempt: it cannot be scheduled with such a PVC.
-fn data_goes(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Finding> {
+fn check_pod_deletions(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+) -> Option<AuditFinding> {
     let stops = plan.replicas == Some(0) && desired.size == 0;
     let there = observed.pods.iter().filter(|(_, pod)| !pod.terminating);
     let stopped = there.map(|(ordinal, _)| *ordinal).filter(|_| stops);
@@ -353,10 +364,14 @@ fn data_goes(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Find
         _ => None,
     };
     let mut ended = stopped.chain(restarted);
-    ended.find_map(|ordinal| data_goes_with(desired, observed, ordinal))
+    ended.find_map(|ordinal| check_pod_deletion(desired, observed, ordinal))
 }
 
-fn data_goes_with(desired: &Desired, observed: &Observed, ordinal: u32) -> Option<Finding> {
+fn check_pod_deletion(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+) -> Option<AuditFinding> {
     let claim = observed.claims.get(&ordinal).filter(|it| it.terminating)?;
     let pod = observed.pods.get(&ordinal)?;
     if !pod.running && pod.last_exit.is_none() {
@@ -371,41 +386,41 @@ fn data_goes_with(desired: &Desired, observed: &Observed, ordinal: u32) -> Optio
     let mut records = observed.status.members.iter();
     let has_data = records
         .any(|it| it.name == name && it.volume.as_ref() == Some(&claim.uid) && is_member(&it.id));
-    has_data.then_some(Finding::DataGoesWithPod(ordinal))
+    has_data.then_some(AuditFinding::DataGoesWithPod(ordinal))
 }
 
 /// Checks that the membership does not change while a member runs with `force-new-cluster`. A member whose PVC was
 /// deleted is exempt: it cannot be restarted, and has to be replaced.
-fn beside_forced(
+fn check_action_during_recovery(
     desired: &Desired,
     observed: &Observed,
     members: &[Member],
     plan: &Plan,
-) -> Option<Finding> {
+) -> Option<AuditFinding> {
     let runs = members.iter().any(|member| {
         let ordinal = desired.identity.ordinal_of_member(&member.peer_urls);
         member.name.contains(".recovery-")
-            && ordinal.is_none_or(|it| has_its_volume(observed, it, member.id))
+            && ordinal.is_none_or(|it| has_recorded_volume(observed, it, member.id))
     });
     let action = plan.action.as_ref().filter(|_| runs)?;
     let harmless = matches!(
         action,
         Action::KeepVolume { .. }
             | Action::GrowVolume { .. }
-            | Action::RestartPod { why: Restart::RecoveryOver, .. }
+            | Action::RestartPod { why: RestartReason::RecoveryOver, .. }
     );
-    (!harmless).then(|| Finding::BesideForced(action.to_string()))
+    (!harmless).then(|| AuditFinding::BesideForced(action.to_string()))
 }
 
-fn restart(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Finding> {
+fn check_restart(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let Some(Action::RestartPod { ordinal, uid, .. }) = &plan.action else {
         return None;
     };
     if observed.pods.get(ordinal).map(|pod| &pod.uid) != Some(uid) {
-        return Some(Finding::UnseenPod(*ordinal));
+        return Some(AuditFinding::UnseenPod(*ordinal));
     }
     let action = plan.action.as_ref();
-    if action.is_some_and(|action| lets_a_member_in(desired, observed, action)) {
+    if action.is_some_and(|action| is_lost_ca_restart(desired, observed, action)) {
         return None;
     }
     let answers = |id| observed.report_of(id).is_some_and(|report| report.leader.is_some());
@@ -416,17 +431,20 @@ fn restart(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Findin
         voters.filter(|member| !member.learner).partition(|member| own(member));
     let sound = own.iter().any(|member| answers(member.id));
     let silent = others.iter().find(|member| !answers(member.id))?.id;
-    sound.then_some(Finding::RestartBesideSick { ordinal: *ordinal, silent })
+    sound.then_some(AuditFinding::RestartBesideSick { ordinal: *ordinal, silent })
 }
 
 /// Checks that a rollout restarts no healthy voter that is the leader, and none while a learner is joining.
-fn rollout(observed: &Observed, members: &[Member], plan: &Plan) -> Option<Finding> {
-    let Some(Action::RestartPod { ordinal, why: Restart::Outdated | Restart::Requested, .. }) =
-        plan.action
+fn check_rollout(observed: &Observed, members: &[Member], plan: &Plan) -> Option<AuditFinding> {
+    let Some(Action::RestartPod {
+        ordinal,
+        why: RestartReason::Outdated | RestartReason::Requested,
+        ..
+    }) = plan.action
     else {
         return None;
     };
-    let report = observed.answer_of(ordinal)?;
+    let report = observed.report_by_ordinal(ordinal)?;
     let serves = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
     let sound = report.leader.is_some() && report.errors.is_empty();
     if !(serves && sound) || report.learner {
@@ -435,15 +453,15 @@ fn rollout(observed: &Observed, members: &[Member], plan: &Plan) -> Option<Findi
     let learner = members.iter().any(|member| member.learner);
     let voters = members.iter().filter(|member| !member.learner).count();
     if learner {
-        Some(Finding::RestartBesideLearner(ordinal))
+        Some(AuditFinding::RestartBesideLearner(ordinal))
     } else if voters > 1 && observed.leader() == Some(report.member_id) {
-        Some(Finding::LeaderRestarted(ordinal))
+        Some(AuditFinding::LeaderRestarted(ordinal))
     } else {
         None
     }
 }
 
-fn removal(observed: &Observed, plan: &Plan) -> Option<Finding> {
+fn check_removal(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let (Some(Action::RemoveMember { id, .. }) | Some(Action::RemoveOther { id, .. })) =
         plan.action
     else {
@@ -457,5 +475,5 @@ fn removal(observed: &Observed, plan: &Plan) -> Option<Finding> {
         voters += 1;
         left += usize::from(observed.report_of(member.id).is_some_and(|r| r.leader.is_some()));
     }
-    (removed_votes && 2 * left <= voters).then_some(Finding::Quorum { id, left, voters })
+    (removed_votes && 2 * left <= voters).then_some(AuditFinding::Quorum { id, left, voters })
 }

@@ -5,16 +5,16 @@
 
 use jiff::Timestamp;
 
-use super::{BackupReason, Plan, Task, Waiting, follow, is_closed, lost_restore};
+use super::{BackupReason, Plan, Task, Waiting, follow, is_window_closed, lost_restore};
 use crate::{
     agent::LATEST_TARGET,
-    backup::{DrillStep, drill, due},
-    observe::{Backups, First, Membership, Observed, RestoreView},
+    backup::{DrillStep, due_backup, plan_drill},
+    observe::{BackupsView, Membership, Observed, PreRestoreBackup, RestoreView},
     validate::Desired,
 };
 
 /// Returns the backup, restore and drill tasks that accompany `plan`.
-pub(super) fn tasks(
+pub(super) fn backup_tasks(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
@@ -29,17 +29,18 @@ pub(super) fn tasks(
     let is_blocked = matches!(plan.waiting, Some(Waiting::RestorePending { fault: true, .. }));
     let has_source = observed.restore.as_ref().is_some_and(|it| it.source.is_ok());
     let is_pinned = is_restoring
-        || has_source && (!is_blocked || super::restore_request::recorded(observed).is_some());
+        || has_source
+            && (!is_blocked || super::restore_request::current_request_status(observed).is_some());
     let all = [
-        for_drill(desired, observed, plan, now),
+        drill_task(desired, observed, plan, now),
         stop_restore(observed),
         discard_restored_data(desired, observed),
-        before_restore(desired, observed, plan),
+        pre_restore_backup(desired, observed, plan),
         // A pre-upgrade backup taken now would be stale when the maintenance window opens.
-        backups.filter(|_| !is_closed(desired, observed, now)).and_then(before_upgrade),
-        backups.filter(|_| !is_pinned).and_then(|it| scheduled(desired, it, now)),
-        follow::follow(desired, observed, is_restoring, now),
-        compare(observed, plan),
+        backups.filter(|_| !is_window_closed(desired, observed, now)).and_then(pre_upgrade_backup),
+        backups.filter(|_| !is_pinned).and_then(|it| scheduled_backup(desired, it, now)),
+        follow::archiver_task(desired, observed, is_restoring, now),
+        compare_with_backup(observed, plan),
     ];
     all.into_iter().flatten().collect()
 }
@@ -65,10 +66,10 @@ fn discard_restored_data(desired: &Desired, observed: &Observed) -> Option<Task>
 }
 
 /// Backs up the current data before an in-place restore, to the store of the restore's source.
-fn before_restore(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Task> {
+fn pre_restore_backup(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Task> {
     let cannot = matches!(plan.waiting, Some(Waiting::RestorePending { fault: true, .. }));
     match observed.restore.as_ref().filter(|_| !cannot && desired.size > 0)? {
-        RestoreView { source: Ok(source), first: First::Make(name), .. } => {
+        RestoreView { source: Ok(source), first: PreRestoreBackup::Make(name), .. } => {
             let why = BackupReason::Restore(Box::new(source.clone()));
             Some(Task::BackUp { name: name.clone(), why })
         }
@@ -76,22 +77,22 @@ fn before_restore(desired: &Desired, observed: &Observed, plan: &Plan) -> Option
     }
 }
 
-fn before_upgrade(backups: &Backups) -> Option<Task> {
+fn pre_upgrade_backup(backups: &BackupsView) -> Option<Task> {
     let latest = backups.latest.as_ref();
     let is_there = |name: &&String| latest.is_some_and(|it| it.upgrades.contains_key(*name));
     let name = backups.before_upgrade.as_ref().filter(|name| !is_there(name))?;
     Some(Task::BackUp { name: name.clone(), why: BackupReason::Upgrade })
 }
 
-fn scheduled(desired: &Desired, backups: &Backups, now: Timestamp) -> Option<Task> {
-    let due = due(&desired.identity.name, backups, now)?;
+fn scheduled_backup(desired: &Desired, backups: &BackupsView, now: Timestamp) -> Option<Task> {
+    let due = due_backup(&desired.identity.name, backups, now)?;
     Some(Task::BackUp { name: due.name, why: BackupReason::Schedule(due.time) })
 }
 
 /// Returns the next drill task. A drill uses this cluster's image, so it waits until that image runs here: a pull
 /// failure would otherwise be blamed on the backup.
-fn for_drill(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestamp) -> Option<Task> {
-    let (cluster, there) = (|| desired.identity.drill(), observed.drill.as_ref());
+fn drill_task(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestamp) -> Option<Task> {
+    let (cluster, there) = (|| desired.identity.drill_cluster_name(), observed.drill.as_ref());
     let end = || {
         let there = there.filter(|it| !it.terminating)?;
         Some(Task::EndDrill { cluster: cluster(), uid: there.uid.clone() })
@@ -102,9 +103,10 @@ fn for_drill(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestamp
     };
     let mut pods = observed.pods.values();
     let runs_it = pods.all(|pod| pod.image.as_ref() == Some(&desired.image));
-    let may_go_on = |it: &Waiting| it.is_for_good() || runs_it && it.is_scheduled();
+    let may_go_on =
+        |it: &Waiting| it.is_spec_rejected() || runs_it && it.awaits_maintenance_window();
     let is_settled = plan.action.is_none() && plan.waiting.as_ref().is_none_or(may_go_on);
-    match drill(backups, there, now) {
+    match plan_drill(backups, there, now) {
         (DrillStep::Wait, status) => (status != backups.drill).then_some(Task::RecordDrill(status)),
         (DrillStep::CleanUp, _) => end(),
         (DrillStep::Begin { backup }, status) => {
@@ -117,7 +119,7 @@ fn for_drill(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestamp
 }
 
 /// Compares a drill cluster with its backup once it serves. The result goes into its status.
-fn compare(observed: &Observed, plan: &Plan) -> Option<Task> {
+fn compare_with_backup(observed: &Observed, plan: &Plan) -> Option<Task> {
     let serves = observed.membership.members().is_some() && plan.waiting.is_none();
     let is_told = observed.status.backup.is_some();
     let backup = observed.proves.as_ref().filter(|_| serves && !is_told)?;

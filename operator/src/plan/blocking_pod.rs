@@ -9,23 +9,23 @@
 
 use std::collections::BTreeSet;
 
-use super::{Action, Cluster, Restart, replace};
+use super::{Action, Cluster, RestartReason, replace};
 use crate::{observe::Observed, resources::member_config, validate::Desired};
 
 /// Restarts the pod that blocks the creation of a member's pod, if any.
-pub(super) fn remove(cluster: &Cluster<'_>) -> Option<Action> {
-    in_the_way(cluster.observed, &cluster.members.keys().copied().collect())
+pub(super) fn restart_blocking_pod(cluster: &Cluster<'_>) -> Option<Action> {
+    blocking_pod_action(cluster.observed, &cluster.members.keys().copied().collect())
 }
 
 /// Restarts the blocking pod while the membership is unknown, which that pod may have caused. Every ordinal with a
 /// configuration file counts as a member.
-pub(super) fn remove_blindly(desired: &Desired, observed: &Observed) -> Option<Action> {
+pub(super) fn restart_without_quorum(desired: &Desired, observed: &Observed) -> Option<Action> {
     let files = observed.config.iter().flat_map(|files| files.keys());
     let members = files.filter_map(|name| member_config::ordinal_of_file(&desired.identity, name));
-    (desired.size > 0).then(|| in_the_way(observed, &members.collect()))?
+    (desired.size > 0).then(|| blocking_pod_action(observed, &members.collect()))?
 }
 
-fn in_the_way(observed: &Observed, members: &BTreeSet<u32>) -> Option<Action> {
+fn blocking_pod_action(observed: &Observed, members: &BTreeSet<u32>) -> Option<Action> {
     let mut from_above = members.iter().rev();
     let without_pod = from_above.find(|ordinal| !observed.pods.contains_key(ordinal))?;
     let mut below = observed.pods.range(..without_pod);
@@ -37,5 +37,5 @@ fn in_the_way(observed: &Observed, members: &BTreeSet<u32>) -> Option<Action> {
             && !members.contains(ordinal)
             && claim.is_some_and(|claim| claim.terminating)
     })?;
-    replace::restart(observed, *ordinal, Restart::VolumeGone)
+    replace::restart_pod_action(observed, *ordinal, RestartReason::VolumeGone)
 }

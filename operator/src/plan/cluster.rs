@@ -10,7 +10,7 @@ use crate::{etcd::Member, observe::Observed, validate::Desired};
 
 /// The maximum number of log entries that a member may lag and still count as caught up. etcd promotes at 90 % of the
 /// leader's index; this avoids calls that it would reject.
-pub(super) const CLOSE_ENOUGH: u64 = 1000;
+pub(super) const MAX_LAG_ENTRIES: u64 = 1000;
 
 /// A cluster whose membership is known, with each managed member mapped to its ordinal.
 pub(super) struct Cluster<'a> {
@@ -24,7 +24,7 @@ pub(super) struct Cluster<'a> {
 
 impl<'a> Cluster<'a> {
     /// Returns `None` if `list` is empty, two members share an ordinal, or a managed member has an unexpected peer URL.
-    pub(super) fn of(
+    pub(super) fn from_membership(
         desired: &'a Desired,
         observed: &'a Observed,
         list: &'a [Member],
@@ -32,7 +32,7 @@ impl<'a> Cluster<'a> {
         let (mut members, mut others) = (BTreeMap::new(), Vec::new());
         let is_in_a_pod = |id| observed.reports.values().flatten().any(|it| it.member_id == id);
         let was_ours = |id| {
-            let known = observed.recorded(id);
+            let known = observed.recorded_member(id);
             known.is_some_and(|it| desired.identity.ordinal_of_name(&it.name).is_some())
         };
         for member in list {
@@ -49,25 +49,25 @@ impl<'a> Cluster<'a> {
     }
 
     /// Returns the external voters.
-    pub(super) fn other_voters(&self) -> impl Iterator<Item = &'a Member> + '_ {
+    pub(super) fn external_voters(&self) -> impl Iterator<Item = &'a Member> + '_ {
         self.others.iter().copied().filter(|member| !member.learner)
     }
 
     /// Returns the number of StatefulSet replicas that the managed members need.
-    pub(super) fn pods(&self) -> u32 {
+    pub(super) fn required_replicas(&self) -> u32 {
         self.highest_ordinal().map_or(0, |highest| highest + 1)
     }
 
-    pub(super) fn ids(&self) -> BTreeMap<u32, u64> {
+    pub(super) fn member_ids(&self) -> BTreeMap<u32, u64> {
         self.members.iter().map(|(ordinal, member)| (*ordinal, member.id)).collect()
     }
 
     /// Returns the ordinals of members that have started at least once. That includes a learner that passed its startup
     /// probe but has not published its URLs: it may be promoted at any time, and must not restart without its data.
-    pub(super) fn started(&self) -> BTreeSet<u32> {
+    pub(super) fn started_ordinals(&self) -> BTreeSet<u32> {
         let members = self.members.iter();
         let started = members.filter(|(ordinal, member)| {
-            member.started() || self.is_seeded(member) || self.runs(**ordinal)
+            member.has_started() || self.is_seeded(member) || self.is_running(**ordinal)
         });
         started.map(|(ordinal, _)| *ordinal).collect()
     }
@@ -75,11 +75,12 @@ impl<'a> Cluster<'a> {
     /// Whether a voter has a recorded volume. An initial member has data on it, and may have voted, before it publishes
     /// its URLs.
     pub(super) fn is_seeded(&self, member: &Member) -> bool {
-        !member.learner && self.observed.recorded(member.id).is_some_and(|it| it.volume.is_some())
+        !member.learner
+            && self.observed.recorded_member(member.id).is_some_and(|it| it.volume.is_some())
     }
 
     /// Whether the member's pod is running and has passed its startup probe, which shows that it has joined.
-    pub(super) fn runs(&self, ordinal: u32) -> bool {
+    pub(super) fn is_running(&self, ordinal: u32) -> bool {
         let pod = self.observed.pods.get(&ordinal);
         pod.is_some_and(|pod| pod.running && pod.joined && !pod.terminating)
     }
@@ -97,7 +98,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Whether members still have to be added, promoted or removed.
-    pub(super) fn is_changing(&self) -> bool {
+    pub(super) fn is_resizing(&self) -> bool {
         self.has_learners() || self.voter_count() != self.desired.size
     }
 
@@ -110,39 +111,41 @@ impl<'a> Cluster<'a> {
         self.members.keys().next_back().copied()
     }
 
-    pub(super) fn name_of(&self, id: u64) -> String {
+    pub(super) fn member_name(&self, id: u64) -> String {
         let found = self.members.iter().find(|(_, member)| member.id == id);
         let other = self.others.iter().find(|it| it.id == id);
         match (found, other) {
             (Some((ordinal, _)), _) => self.desired.identity.member(*ordinal),
-            (None, Some(other)) => self.desired.identity.name_of_other(other.id, &other.name),
+            (None, Some(other)) => {
+                self.desired.identity.external_member_name(other.id, &other.name)
+            }
             (None, None) => format!("{id:x}"),
         }
     }
 
-    pub(super) fn trouble_of(&self, ordinal: u32) -> Option<String> {
+    pub(super) fn pod_problem(&self, ordinal: u32) -> Option<String> {
         self.observed.pods.get(&ordinal).and_then(|pod| pod.trouble.clone())
     }
 
-    fn is_withdrawn(&self, ordinal: u32) -> bool {
+    fn has_lost_readiness(&self, ordinal: u32) -> bool {
         let pod = self.observed.pods.get(&ordinal);
         pod.is_some_and(|pod| pod.withdrawn.is_some())
     }
 
-    pub(super) fn why_unhealthy(&self, id: u64) -> String {
+    pub(super) fn unhealthy_reason(&self, id: u64) -> String {
         let found = self.members.iter().find(|(_, member)| member.id == id);
         match (self.observed.report_of(id), found) {
-            (Some(_), _) if self.observed.corruption.is_of(id) => {
+            (Some(_), _) if self.observed.corruption.is_member_corrupt(id) => {
                 "its data differs from that of the other members".to_owned()
             }
-            (Some(_), Some((ordinal, _))) if self.is_withdrawn(*ordinal) => {
+            (Some(_), Some((ordinal, _))) if self.has_lost_readiness(*ordinal) => {
                 "it responds, but fails linearizable reads".to_owned()
             }
             (Some(report), _) if report.leader.is_none() => "it has no leader".to_owned(),
             (Some(_), _) => "it reports a different leader than the other members".to_owned(),
-            (None, Some((ordinal, _))) => self.observed.silence(*ordinal),
+            (None, Some((ordinal, _))) => self.observed.unresponsive_reason(*ordinal),
             (None, None) => match self.others.iter().find(|it| it.id == id) {
-                Some(other) => self.observed.silence_of_other(other),
+                Some(other) => self.observed.external_unresponsive_reason(other),
                 None => "it is not in the membership".to_owned(),
             },
         }

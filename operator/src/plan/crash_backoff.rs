@@ -8,36 +8,41 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Action, Restart, approval, damage, replace};
+use super::{Action, RestartReason, approval, damage, replace};
 use crate::{
     observe::{Observed, PodView},
     validate::Desired,
 };
 
 /// A container that ran this long counts as having started successfully. This also limits how often a pod is recreated.
-const RAN_WELL: SignedDuration = SignedDuration::from_secs(10);
+const MIN_RUN_PERIOD: SignedDuration = SignedDuration::from_secs(10);
 /// A container that is still down this long after its exit is in back-off.
-const AT_ONCE: SignedDuration = SignedDuration::from_secs(3);
+const MAX_RESTART_DELAY: SignedDuration = SignedDuration::from_secs(3);
 /// A scheduled pod without an IP address at this age may be in the kubelet's volume back-off. Creation times have
 /// one-second resolution.
-const LOOKED_TOO_EARLY: SignedDuration = SignedDuration::from_secs(2);
+const RESYNC_DELAY: SignedDuration = SignedDuration::from_secs(2);
 /// Exit codes of a process killed by SIGKILL or SIGTERM.
-const KILLED: [i32; 2] = [137, 143];
+const KILLED_EXIT_CODES: [i32; 2] = [137, 143];
 
 /// Recreates a pod whose killed container is in back-off. The kubelet tracks back-off per pod.
-pub(super) fn release(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Action> {
-    if desired.size == 0 || approval::is_told(observed) {
+pub(super) fn skip_backoff(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Action> {
+    if desired.size == 0 || approval::is_forced_start_configured(observed) {
         return None;
     }
     let mut pods = observed.pods.iter();
-    let (ordinal, _) =
-        pods.find(|(it, pod)| is_held_back(pod, now) && observed.answer_of(**it).is_none())?;
-    replace::restart(observed, *ordinal, Restart::HeldBack)
+    let (ordinal, _) = pods.find(|(it, pod)| {
+        is_killed_and_backing_off(pod, now) && observed.report_by_ordinal(**it).is_none()
+    })?;
+    replace::restart_pod_action(observed, *ordinal, RestartReason::HeldBack)
 }
 
 /// Triggers a resync of a pod that the kubelet saw just before its PVC was bound. The kubelet retries only after 10 to
 /// 15 s (`backOffPeriod` in its `pod_workers.go`), or when the pod changes.
-pub(super) fn wake(observed: &Observed, now: Timestamp) -> Option<Action> {
+pub(super) fn resync_stuck_pod(observed: &Observed, now: Timestamp) -> Option<Action> {
     let mut pods = observed.pods.iter();
     // A seed pod has bound such a PVC before any member existed.
     let is_seeded =
@@ -60,20 +65,22 @@ pub(super) fn needs_resync(
     is_stuck
         && !pod.resynced
         && claim.is_some_and(|claim| claim.bound && !claim.terminating)
-        && age.is_some_and(|age| age >= LOOKED_TOO_EARLY)
+        && age.is_some_and(|age| age >= RESYNC_DELAY)
 }
 
 /// Whether a container that ran normally was killed and is in back-off. The kubelet reports `CrashLoopBackOff` 10 s or
 /// more late, so this also infers it from the delay: a restart without back-off takes a second.
-fn is_held_back(pod: &PodView, now: Timestamp) -> bool {
+fn is_killed_and_backing_off(pod: &PodView, now: Timestamp) -> bool {
     let Some(exit) = pod.last_exit.as_ref().filter(|_| !pod.running) else {
         return false;
     };
     let waits = match &pod.trouble {
-        Some(_) => damage::loops(pod),
-        None => exit.finished.is_some_and(|finished| now.duration_since(finished) >= AT_ONCE),
+        Some(_) => damage::is_crash_looping(pod),
+        None => {
+            exit.finished.is_some_and(|finished| now.duration_since(finished) >= MAX_RESTART_DELAY)
+        }
     };
-    let killed = KILLED.contains(&exit.code) && exit.reason != "OOMKilled";
-    let ran_well = exit.ran.is_some_and(|ran| ran >= RAN_WELL);
+    let killed = KILLED_EXIT_CODES.contains(&exit.code) && exit.reason != "OOMKilled";
+    let ran_well = exit.ran.is_some_and(|ran| ran >= MIN_RUN_PERIOD);
     waits && killed && ran_well && !pod.terminating
 }

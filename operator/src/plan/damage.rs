@@ -10,18 +10,18 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     etcd::MemberReport,
-    last_words::LastWords,
-    observe::{ClaimView, Home, Observed, PodView},
-    validate::release,
+    last_words::ExitCause,
+    observe::{ClaimView, Observed, PodView, VolumeReachability},
+    validate::version_from_image,
     version::EtcdVersion,
 };
 
 /// How long to wait for a volume that no node can mount. The node may be replaced under the same name.
-const UNREACHABLE_FOR: SignedDuration = SignedDuration::from_mins(1);
+const UNMOUNTABLE_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// The evidence that a member's data is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Damage {
+pub enum DataLoss {
     /// The PVC is missing, or is not the one on which the member last responded.
     VolumeReplaced,
     /// The PVC is being deleted. Either no pod uses it, or the member still serves and is replaced first.
@@ -29,7 +29,7 @@ pub enum Damage {
     /// No node can mount the member's volume.
     VolumeUnreachable,
     /// etcd's termination message shows that the data is lost.
-    Said(LastWords),
+    Said(ExitCause),
     /// The member's data hash differs from the majority's.
     Corrupt,
     /// The volume was rolled back to before a downgrade, so the member's etcd release cannot read it.
@@ -39,7 +39,7 @@ pub enum Damage {
     BegunAgain,
 }
 
-impl fmt::Display for Damage {
+impl fmt::Display for DataLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::VolumeReplaced => f.write_str("the volume with its data is gone"),
@@ -58,22 +58,27 @@ impl fmt::Display for Damage {
     }
 }
 
-impl Damage {
+impl DataLoss {
     /// Whether this evidence proves that the member once had data, even if it never published its URLs. A learner that
     /// loses acknowledged entries can never start again under its ID.
-    pub(super) fn tells_of_earlier_data(self) -> bool {
-        let words = [LastWords::LogLost, LastWords::LogCorrupt, LastWords::DatabaseCorrupt];
+    pub(super) fn implies_earlier_data(self) -> bool {
+        let words = [ExitCause::LogLost, ExitCause::LogCorrupt, ExitCause::DatabaseCorrupt];
         matches!(self, Self::Said(said) if words.contains(&said))
     }
 }
 
 /// Returns the evidence that the member with this ordinal and ID has lost its data, if any.
-pub(super) fn of(observed: &Observed, ordinal: u32, id: u64, now: Timestamp) -> Option<Damage> {
+pub(super) fn detect_data_loss(
+    observed: &Observed,
+    ordinal: u32,
+    id: u64,
+    now: Timestamp,
+) -> Option<DataLoss> {
     if observed.report_of(id).is_some() {
-        return observed.corruption.is_of(id).then_some(Damage::Corrupt);
+        return observed.corruption.is_member_corrupt(id).then_some(DataLoss::Corrupt);
     }
     let claim = observed.claims.get(&ordinal);
-    let before = observed.recorded(id);
+    let before = observed.recorded_member(id);
     let silent = |at_least| {
         let since = before.and_then(|member| member.last_seen.as_ref()).map(|it| it.0);
         // An initial member has a seeded volume before it has ever responded.
@@ -87,32 +92,34 @@ pub(super) fn of(observed: &Observed, ordinal: u32, id: u64, now: Timestamp) -> 
     };
     let held = observed.pods.get(&ordinal).is_some_and(holds_its_volume);
     if claim.is_some_and(|claim| claim.terminating) && !held {
-        return Some(Damage::VolumeGoing);
+        return Some(DataLoss::VolumeGoing);
     }
     let known = before.and_then(|member| member.volume.as_ref());
     if known.is_some_and(|known| claim.is_none_or(|claim| claim.uid != *known)) {
-        return Some(Damage::VolumeReplaced);
+        return Some(DataLoss::VolumeReplaced);
     }
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating)?;
-    if no_node_can_mount(pod, claim) && silent(UNREACHABLE_FOR) {
-        return Some(Damage::VolumeUnreachable);
+    if is_volume_unmountable(pod, claim) && silent(UNMOUNTABLE_TIMEOUT) {
+        return Some(DataLoss::VolumeUnreachable);
     }
     // The last exit is irrelevant once the container runs again.
     if pod.running {
         return None;
     }
     // A single failure may be a disk that was mounted late. The next start then finds its data.
-    let again = pod.restarts > 0 || loops(pod);
-    match words(pod).filter(|_| again)? {
-        LastWords::LeftBehind => has_cluster_release(observed, pod).then_some(Damage::NewerFormat),
-        words => words.tell_of_a_loss().then_some(Damage::Said(words)),
+    let again = pod.restarts > 0 || is_crash_looping(pod);
+    match last_exit_cause(pod).filter(|_| again)? {
+        ExitCause::LeftBehind => {
+            runs_cluster_release(observed, pod).then_some(DataLoss::NewerFormat)
+        }
+        words => words.tell_of_a_loss().then_some(DataLoss::Said(words)),
     }
 }
 
 /// Whether the cluster has quorum and no member runs a later minor release than this pod. If etcd in the pod then
 /// reports being too old, the cause must be its own data.
-fn has_cluster_release(observed: &Observed, pod: &PodView) -> bool {
-    let Some(own) = pod.image.as_deref().and_then(release) else {
+fn runs_cluster_release(observed: &Observed, pod: &PodView) -> bool {
+    let Some(own) = pod.image.as_deref().and_then(version_from_image) else {
         return false;
     };
     let is_not_later = |it: &MemberReport| {
@@ -128,12 +135,12 @@ fn holds_its_volume(pod: &PodView) -> bool {
 }
 
 /// Returns the exit cause parsed from the container's termination message.
-pub(super) fn words(pod: &PodView) -> Option<LastWords> {
-    LastWords::of(&pod.last_exit.as_ref()?.message)
+pub(super) fn last_exit_cause(pod: &PodView) -> Option<ExitCause> {
+    ExitCause::of(&pod.last_exit.as_ref()?.message)
 }
 
 /// Whether the kubelet reports `CrashLoopBackOff` for the pod.
-pub(super) fn loops(pod: &PodView) -> bool {
+pub(super) fn is_crash_looping(pod: &PodView) -> bool {
     let trouble = pod.trouble.as_ref();
     trouble.is_some_and(|trouble| trouble.starts_with("CrashLoopBackOff"))
 }
@@ -143,14 +150,14 @@ pub(super) fn loops(pod: &PodView) -> bool {
 /// Uses `ClaimView::home` if the operator can read volumes and nodes. Otherwise parses the scheduler's message: the
 /// node is gone if volume affinity rules out every node. An unreachable node is counted under its taint instead. The
 /// wording changed in Kubernetes 1.33.
-fn no_node_can_mount(pod: &PodView, claim: Option<&ClaimView>) -> bool {
+fn is_volume_unmountable(pod: &PodView, claim: Option<&ClaimView>) -> bool {
     let Some(text) = pod.trouble.as_deref() else {
         return false;
     };
     match claim.map(|claim| claim.home) {
-        Some(Home::Gone) => return true,
-        Some(Home::There) => return false,
-        Some(Home::Unknown) | None => {}
+        Some(VolumeReachability::Gone) => return true,
+        Some(VolumeReachability::There) => return false,
+        Some(VolumeReachability::Unknown) | None => {}
     }
     if text.contains("bound to non-existent persistentvolume") {
         return true;
@@ -169,7 +176,7 @@ fn no_node_can_mount(pod: &PodView, claim: Option<&ClaimView>) -> bool {
 mod tests {
     use super::*;
 
-    fn pending(message: &str) -> PodView {
+    fn unschedulable_pod(message: &str) -> PodView {
         PodView { trouble: Some(format!("Unschedulable: {message}")), ..PodView::default() }
     }
 
@@ -180,7 +187,7 @@ mod tests {
             "0/2 nodes are available: 2 node(s) didn't match PersistentVolume's node affinity.",
             "0/4 nodes are available: persistentvolumeclaim \"c\" bound to non-existent persistentvolume \"v\".",
         ] {
-            assert!(no_node_can_mount(&pending(lost), None), "{lost}");
+            assert!(is_volume_unmountable(&unschedulable_pod(lost), None), "{lost}");
         }
         for kept in [
             "0/3 nodes are available: 1 node(s) had untolerated taint {node.kubernetes.io/unreachable: }, 2 node(s) had volume node affinity conflict.",
@@ -188,19 +195,21 @@ mod tests {
             "0/3 nodes are available: 3 Insufficient memory.",
             "running PreBind plugin \"VolumeBinding\": binding volumes: timed out",
         ] {
-            assert!(!no_node_can_mount(&pending(kept), None), "{kept}");
+            assert!(!is_volume_unmountable(&unschedulable_pod(kept), None), "{kept}");
         }
     }
 
     #[test]
-    fn what_is_known_of_the_volumes_home_counts_for_more_than_the_schedulers_words() {
-        let tainted = pending(
+    fn volume_topology_overrides_the_scheduler_message() {
+        let tainted = unschedulable_pod(
             "0/4 nodes are available: 1 node(s) had untolerated taint(s), 3 node(s) didn't match PersistentVolume's node affinity.",
         );
-        let all = pending("0/2 nodes are available: 2 node(s) had volume node affinity conflict.");
+        let all = unschedulable_pod(
+            "0/2 nodes are available: 2 node(s) had volume node affinity conflict.",
+        );
         let at = |home| ClaimView { home, ..ClaimView::default() };
-        assert!(no_node_can_mount(&tainted, Some(&at(Home::Gone))));
-        assert!(!no_node_can_mount(&tainted, Some(&at(Home::Unknown))));
-        assert!(!no_node_can_mount(&all, Some(&at(Home::There))));
+        assert!(is_volume_unmountable(&tainted, Some(&at(VolumeReachability::Gone))));
+        assert!(!is_volume_unmountable(&tainted, Some(&at(VolumeReachability::Unknown))));
+        assert!(!is_volume_unmountable(&all, Some(&at(VolumeReachability::There))));
     }
 }

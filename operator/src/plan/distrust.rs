@@ -4,34 +4,34 @@
 //! while all others are ready or already restarted. Restarted members cannot connect to the remaining ones, so the
 //! cluster has no leader for a few seconds, until a majority has restarted.
 
-use super::{Action, Restart, evacuate::takes_data_along, quorum, rollout};
+use super::{Action, RestartReason, evacuate::loses_data_with_pod, quorum, rollout};
 use crate::{
     observe::{Observed, PodView},
     validate::Desired,
 };
 
 /// Whether a member trusts only CAs whose keys are gone, so that it rejects every new client.
-pub(super) fn locks_clients_out(observed: &Observed) -> bool {
-    observed.pods.values().any(|pod| is_locked(observed, pod))
+pub(super) fn has_member_with_lost_ca(observed: &Observed) -> bool {
+    observed.pods.values().any(|pod| trusts_only_lost_cas(observed, pod))
 }
 
-pub(super) fn is_locked(observed: &Observed, pod: &PodView) -> bool {
+pub(super) fn trusts_only_lost_cas(observed: &Observed, pod: &PodView) -> bool {
     let mut useless = observed.certificates.iter().flat_map(|it| &it.useless);
     !pod.terminating && useless.any(|it| pod.accepted.as_ref() == Some(it))
 }
 
 /// Returns the members with a lost CA that cannot be restarted, because their PVCs would be deleted with their pods.
-fn on_deleted_claims(desired: &Desired, observed: &Observed) -> Vec<u32> {
-    let locked = observed.pods.iter().filter(|(_, pod)| is_locked(observed, pod));
+fn unrestartable_members(desired: &Desired, observed: &Observed) -> Vec<u32> {
+    let locked = observed.pods.iter().filter(|(_, pod)| trusts_only_lost_cas(observed, pod));
     locked
         .map(|(ordinal, _)| *ordinal)
-        .filter(|it| takes_data_along(desired, observed, *it))
+        .filter(|it| loses_data_with_pod(desired, observed, *it))
         .collect()
 }
 
 /// Restarts the next member that trusts only lost CAs.
-pub(super) fn renew(desired: &Desired, observed: &Observed) -> Option<Action> {
-    let pinned = on_deleted_claims(desired, observed);
+pub(super) fn restart_next_member(desired: &Desired, observed: &Observed) -> Option<Action> {
+    let pinned = unrestartable_members(desired, observed);
     // If the restarted members are no majority, they would be isolated, and new writes would reach only the deleted
     // volumes.
     let voters = observed.status.members.iter().filter(|it| !it.learner).count();
@@ -46,15 +46,15 @@ pub(super) fn renew(desired: &Desired, observed: &Observed) -> Option<Action> {
         let name = desired.identity.member(*ordinal);
         let is_voter = observed.status.members.iter().any(|it| it.name == name && !it.learner);
         // A learner with the new CA exits until the voters trust it too.
-        (pod.runs_on() || !is_voter) && (pod.ready || pod.accepted == desired.accepted)
+        (pod.is_active() || !is_voter) && (pod.ready || pod.accepted == desired.accepted)
     };
     let (ordinal, pod) = observed.pods.iter().rev().find(|(ordinal, pod)| {
         let mut others = observed.pods.iter().filter(|(other, _)| other != ordinal);
-        is_locked(observed, pod) && !pinned.contains(ordinal) && others.all(can_be_left)
+        trusts_only_lost_cas(observed, pod) && !pinned.contains(ordinal) && others.all(can_be_left)
     })?;
-    rollout::restart(desired, observed, *ordinal).map(|_| Action::RestartPod {
+    rollout::restart_outdated_pod(desired, observed, *ordinal).map(|_| Action::RestartPod {
         ordinal: *ordinal,
         uid: pod.uid.clone(),
-        why: Restart::Locked,
+        why: RestartReason::Locked,
     })
 }

@@ -6,43 +6,52 @@
 use jiff::Timestamp;
 
 use super::{
-    Action, Cluster, Step, Waiting,
-    database_format::{format_of, target, unprepared},
+    Action, Cluster, RuleOutcome, Waiting,
+    database_format::{describe_format_wait, downgrade_target, incompatible_format},
     maintenance, rollout,
-    waiting::rollout_of,
+    waiting::describe_rollout,
 };
 use crate::{
     observe::Observed,
-    validate::{Desired, downgraded, release},
+    validate::{Desired, apply_downgrade, version_from_image},
 };
 
 /// Enables the downgrade in etcd once all members are healthy, and cancels it if the spec returns to the later version.
-pub(super) fn prepare(cluster: &Cluster<'_>, now: Timestamp) -> Step {
+pub(super) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
     if !cluster.others.is_empty() {
-        return Step::Settled;
+        return RuleOutcome::Settled;
     }
     let Some(downgrade) = &desired.downgrade else {
         let is_taken_back =
-            target(observed).is_some_and(|to| desired.version.is_later_minor_than(to));
-        return if is_taken_back { Step::Act(Action::CancelDowngrade) } else { Step::Settled };
+            downgrade_target(observed).is_some_and(|to| desired.version.is_later_minor_than(to));
+        return if is_taken_back {
+            RuleOutcome::Act(Action::CancelDowngrade)
+        } else {
+            RuleOutcome::Settled
+        };
     };
-    if cluster.is_changing() {
-        return Step::Settled;
+    if cluster.is_resizing() {
+        return RuleOutcome::Settled;
     }
     let to = downgrade.to;
     let change = (desired.version.to_string(), to.to_string());
-    if target(observed).is_none()
-        && let Some(waiting) = maintenance::wait(desired, observed, now, rollout_of(Some(&change)))
+    if downgrade_target(observed).is_none()
+        && let Some(waiting) =
+            maintenance::wait_for_window(desired, observed, now, describe_rollout(Some(&change)))
     {
-        return Step::Wait(waiting);
+        return RuleOutcome::Wait(waiting);
     }
-    let why = match rollout::unfit(cluster).or_else(|| rollout::unsaved(observed)) {
+    let why = match rollout::disruption_blocker(cluster)
+        .or_else(|| rollout::upgrade_backup_blocker(observed))
+    {
         Some(why) => why,
-        None if target(observed).is_none() => return Step::Act(Action::EnableDowngrade { to }),
-        None => format_of(to),
+        None if downgrade_target(observed).is_none() => {
+            return RuleOutcome::Act(Action::EnableDowngrade { to });
+        }
+        None => describe_format_wait(to),
     };
-    Step::Wait(Waiting::Rollout {
+    RuleOutcome::Wait(Waiting::Rollout {
         change: Some(change),
         done: 0,
         total: cluster.members.len(),
@@ -54,18 +63,19 @@ pub(super) fn prepare(cluster: &Cluster<'_>, now: Timestamp) -> Step {
 
 /// Whether all databases are converted, so that members may restart on the earlier release. Once the pod template has
 /// that release, an unresponsive member is assumed to be restarting. With one or two members, that also loses quorum.
-pub(crate) fn is_prepared(desired: &Desired, observed: &Observed) -> bool {
+pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> bool {
     let Some(downgrade) = &desired.downgrade else {
         return false;
     };
     let has_begun = observed.stateful_set.as_ref().is_some_and(|set| {
-        set.image.as_deref().and_then(release) == Some(downgrade.to)
-            || set.template.as_ref() == Some(&downgraded(desired.clone()).template_hash)
+        set.image.as_deref().and_then(version_from_image) == Some(downgrade.to)
+            || set.template.as_ref() == Some(&apply_downgrade(desired.clone()).template_hash)
     });
     let members = observed.membership.members();
     let all_answer =
         members.is_some_and(|all| all.iter().all(|it| observed.report_of(it.id).is_some()));
     // The databases of external members are not prepared, and a new member of the earlier release could not join them.
-    let has_external = observed.recorded_others(&desired.identity).next().is_some();
-    (has_begun || all_answer && !has_external) && unprepared(observed, downgrade.to).is_none()
+    let has_external = observed.recorded_external_members(&desired.identity).next().is_some();
+    (has_begun || all_answer && !has_external)
+        && incompatible_format(observed, downgrade.to).is_none()
 }

@@ -13,7 +13,7 @@ use crate::{
 /// The error returned when a step would leave too few healthy voters.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{healthy} healthy of {voters} voters would be left, {needed} are needed")]
-pub struct Refusal {
+pub struct QuorumError {
     /// Number of healthy voters after the step.
     pub healthy: usize,
     /// Number of voters after the step.
@@ -35,15 +35,15 @@ impl Gate {
     #[must_use]
     pub fn new(observed: &Observed, members: &[Member]) -> Self {
         let leader = observed.leader();
-        let staying = staying_members(observed);
+        let staying = serving_members(observed);
         let voters = members
             .iter()
             .filter(|member| !member.learner)
             .map(|member| {
                 let report = observed.report_of(member.id);
-                let healthy = report.is_some_and(|report| healthy(report, leader))
+                let healthy = report.is_some_and(|report| agrees_on_leader(report, leader))
                     && staying.contains(&member.id)
-                    && !observed.corruption.is_of(member.id);
+                    && !observed.corruption.is_member_corrupt(member.id);
                 (member.id, healthy)
             })
             .collect();
@@ -62,13 +62,13 @@ impl Gate {
 
     /// Returns the number of healthy voters.
     #[must_use]
-    pub fn healthy(&self) -> usize {
+    pub fn healthy_count(&self) -> usize {
         self.voters.values().filter(|healthy| **healthy).count()
     }
 
     /// Returns the number of voters.
     #[must_use]
-    pub fn voters(&self) -> usize {
+    pub fn voter_count(&self) -> usize {
         self.voters.len()
     }
 
@@ -79,14 +79,14 @@ impl Gate {
     }
 
     /// Returns the IDs of the unhealthy voters.
-    pub fn sick(&self) -> impl Iterator<Item = u64> + '_ {
+    pub fn unhealthy_voters(&self) -> impl Iterator<Item = u64> + '_ {
         self.voters.iter().filter(|(_, healthy)| !**healthy).map(|(id, _)| *id)
     }
 
     /// Whether a majority of the voters is healthy.
     #[must_use]
     pub fn has_quorum(&self) -> bool {
-        self.healthy() >= quorum(self.voters())
+        self.healthy_count() >= quorum(self.voter_count())
     }
 
     /// Checks that this member can be removed.
@@ -94,10 +94,10 @@ impl Gate {
     /// # Errors
     ///
     /// Fails if the remaining healthy voters would be no quorum.
-    pub fn removal(&self, id: u64) -> Result<(), Refusal> {
+    pub fn check_removal(&self, id: u64) -> Result<(), QuorumError> {
         let leaving = usize::from(self.voters.contains_key(&id));
         let sound = usize::from(self.is_healthy(id));
-        Self::judge(self.healthy() - sound, self.voters() - leaving)
+        Self::check_quorum(self.healthy_count() - sound, self.voter_count() - leaving)
     }
 
     /// Checks that a responsive learner can be promoted.
@@ -105,8 +105,8 @@ impl Gate {
     /// # Errors
     ///
     /// Fails if the healthy voters, including the new one, would be no quorum.
-    pub fn promotion(&self) -> Result<(), Refusal> {
-        Self::judge(self.healthy() + 1, self.voters() + 1)
+    pub fn check_promotion(&self) -> Result<(), QuorumError> {
+        Self::check_quorum(self.healthy_count() + 1, self.voter_count() + 1)
     }
 
     /// Checks that a learner that does not respond yet can be promoted.
@@ -114,8 +114,8 @@ impl Gate {
     /// # Errors
     ///
     /// Fails if the current healthy voters would be no quorum of the larger cluster.
-    pub fn promotion_unseen(&self) -> Result<(), Refusal> {
-        Self::judge(self.healthy(), self.voters() + 1)
+    pub fn check_unresponsive_promotion(&self) -> Result<(), QuorumError> {
+        Self::check_quorum(self.healthy_count(), self.voter_count() + 1)
     }
 
     /// Checks that this voter's pod can be restarted for a spec change. A voter without a leader always can. With three
@@ -124,20 +124,20 @@ impl Gate {
     /// # Errors
     ///
     /// Fails if the voter has a leader and another voter is unhealthy.
-    pub fn restart(&self, id: u64) -> Result<(), Refusal> {
-        let others = self.voters() - usize::from(self.voters.contains_key(&id));
-        let sound = self.healthy() - usize::from(self.is_healthy(id));
+    pub fn check_restart(&self, id: u64) -> Result<(), QuorumError> {
+        let others = self.voter_count() - usize::from(self.voters.contains_key(&id));
+        let sound = self.healthy_count() - usize::from(self.is_healthy(id));
         if !self.counted_on.contains(&id) || sound == others {
             return Ok(());
         }
-        Err(Refusal { healthy: sound, voters: self.voters(), needed: others })
+        Err(QuorumError { healthy: sound, voters: self.voter_count(), needed: others })
     }
 
     /// Whether an unhealthy voter may be restarted to repair it. A voter that sees a leader still counts towards
     /// quorum, even if it is not ready, so it is restarted only while all other voters see a leader too.
     #[must_use]
     pub fn can_restart_unhealthy(&self, id: u64) -> bool {
-        !self.counted_on.contains(&id) || self.counted_on.len() == self.voters()
+        !self.counted_on.contains(&id) || self.counted_on.len() == self.voter_count()
     }
 
     /// Checks that this voter can be stopped indefinitely.
@@ -145,17 +145,20 @@ impl Gate {
     /// # Errors
     ///
     /// Fails if it cannot be restarted, or the remaining healthy voters would be no quorum.
-    pub fn stop(&self, id: u64) -> Result<(), Refusal> {
-        self.restart(id)?;
-        Self::judge(self.healthy() - usize::from(self.is_healthy(id)), self.voters())
+    pub fn check_stop(&self, id: u64) -> Result<(), QuorumError> {
+        self.check_restart(id)?;
+        Self::check_quorum(
+            self.healthy_count() - usize::from(self.is_healthy(id)),
+            self.voter_count(),
+        )
     }
 
-    fn judge(healthy: usize, voters: usize) -> Result<(), Refusal> {
+    fn check_quorum(healthy: usize, voters: usize) -> Result<(), QuorumError> {
         let needed = quorum(voters);
         if voters > 0 && healthy >= needed {
             Ok(())
         } else {
-            Err(Refusal { healthy, voters, needed })
+            Err(QuorumError { healthy, voters, needed })
         }
     }
 }
@@ -165,20 +168,20 @@ impl Gate {
 /// A healthy voter must also serve reads (see `serving_members`): after a partition heals, it may receive heartbeats
 /// while its own messages wait for a TCP retransmission (seen for 14 s on 3.5.21). A `NOSPACE` alarm is ignored,
 /// because every member reports it.
-fn healthy(report: &MemberReport, leader: Option<u64>) -> bool {
+fn agrees_on_leader(report: &MemberReport, leader: Option<u64>) -> bool {
     report.leader.is_some() && report.leader == leader
 }
 
 /// Returns the IDs of responsive members whose pods are not terminating and have not lost readiness. Readiness is
 /// ignored during a `CORRUPT` alarm, which fails every member's probe (`activeAlarmCheck` in etcd's `health.go`).
-fn staying_members(observed: &Observed) -> BTreeSet<u64> {
+fn serving_members(observed: &Observed) -> BTreeSet<u64> {
     let mut reports = observed.all_reports();
     let alarmed = reports.any(|report| report.errors.iter().any(|it| it.contains("CORRUPT")));
     observed
         .pods
         .iter()
         .filter(|(_, pod)| !pod.terminating && (alarmed || pod.withdrawn.is_none()))
-        .filter_map(|(ordinal, _)| Some(observed.answer_of(*ordinal)?.member_id))
+        .filter_map(|(ordinal, _)| Some(observed.report_by_ordinal(*ordinal)?.member_id))
         .chain(observed.others.reports().map(|report| report.member_id))
         .collect()
 }
@@ -194,32 +197,32 @@ mod tests {
     }
 
     #[test]
-    fn the_last_voter_is_never_let_go() {
-        assert!(gate(&[true]).removal(1).is_err());
+    fn last_voter_is_never_removed() {
+        assert!(gate(&[true]).check_removal(1).is_err());
     }
 
     #[test]
-    fn a_healthy_voter_stays_while_another_is_sick_and_needed() {
-        assert!(gate(&[true, true, false]).removal(1).is_err());
-        assert!(gate(&[true, true, false]).removal(3).is_ok());
-        assert!(gate(&[true, true, true]).removal(1).is_ok());
+    fn healthy_voter_is_not_removed_if_quorum_needs_it() {
+        assert!(gate(&[true, true, false]).check_removal(1).is_err());
+        assert!(gate(&[true, true, false]).check_removal(3).is_ok());
+        assert!(gate(&[true, true, true]).check_removal(1).is_ok());
     }
 
     #[test]
     fn a_healthy_voter_is_restarted_only_while_all_others_are_healthy() {
-        assert!(gate(&[true, true, true]).restart(1).is_ok());
-        assert!(gate(&[true]).restart(1).is_ok());
-        assert!(gate(&[true, true, true, true, false]).restart(1).is_err());
-        assert!(gate(&[true, true, true, true, false]).restart(5).is_ok());
+        assert!(gate(&[true, true, true]).check_restart(1).is_ok());
+        assert!(gate(&[true]).check_restart(1).is_ok());
+        assert!(gate(&[true, true, true, true, false]).check_restart(1).is_err());
+        assert!(gate(&[true, true, true, true, false]).check_restart(5).is_ok());
     }
 
     #[test]
     fn promotion_keeps_a_majority_of_healthy_voters() {
-        assert!(gate(&[true]).promotion().is_ok());
-        assert!(gate(&[true, true, false]).promotion().is_ok());
-        assert!(gate(&[true, false, false]).promotion().is_err());
-        assert!(gate(&[true]).promotion_unseen().is_err());
-        assert!(gate(&[true, true]).promotion_unseen().is_ok());
-        assert!(gate(&[true, true, false]).promotion_unseen().is_err());
+        assert!(gate(&[true]).check_promotion().is_ok());
+        assert!(gate(&[true, true, false]).check_promotion().is_ok());
+        assert!(gate(&[true, false, false]).check_promotion().is_err());
+        assert!(gate(&[true]).check_unresponsive_promotion().is_err());
+        assert!(gate(&[true, true]).check_unresponsive_promotion().is_ok());
+        assert!(gate(&[true, true, false]).check_unresponsive_promotion().is_err());
     }
 }

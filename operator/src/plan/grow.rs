@@ -6,86 +6,100 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Action, Cluster, Removal, Step, Waiting, cluster::CLOSE_ENOUGH, database_format, evacuate,
-    fence, join, moves, others,
+    Action, Cluster, RemovalReason, RuleOutcome, Waiting, cluster::MAX_LAG_ENTRIES,
+    database_format, evacuate, fence, join, moves, others,
 };
 use crate::{etcd::Member, validate::Desired, version::EtcdVersion};
 
 /// A learner that makes no progress for this long is removed and added again, because it blocks all other membership
 /// changes.
-pub(crate) const LEARNER_DEADLINE: SignedDuration = SignedDuration::from_mins(5);
+pub(crate) const LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 /// The message with which etcd exits when its member ID has been removed.
-const REMOVED: &str = "the member has been permanently removed from the cluster";
+const MEMBER_REMOVED_MESSAGE: &str = "the member has been permanently removed from the cluster";
 
 /// Resolution of Kubernetes creation timestamps.
-const WHOLE_SECONDS: SignedDuration = SignedDuration::from_secs(1);
+const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 
 /// A learner older than this is promoted without waiting for a second one. etcd's own rule (voters connected for 5 s)
 /// does not explain rejecting the second for so long.
-const PATIENCE_FOR_A_SECOND: SignedDuration = SignedDuration::from_secs(15);
+const SECOND_LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 
 /// Promotes a learner that is ready, removes one that is late or not needed, or returns the reason for waiting.
-pub(super) fn settle_learners(cluster: &Cluster<'_>, now: Timestamp) -> Step {
+pub(super) fn reconcile_learners(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let desired = cluster.desired;
     let mut first_wait = None;
     for (ordinal, member) in cluster.learners() {
-        if ordinal >= desired.size && !evacuate::needs_another(cluster) {
-            return remove(ordinal, member, Removal::ScaleDown);
+        if ordinal >= desired.size && !evacuate::needs_replacement(cluster) {
+            return remove_learner(ordinal, member, RemovalReason::ScaleDown);
         }
-        if let Some(second) = second_learner(desired, cluster, now) {
-            return Step::Act(second);
+        if let Some(second) = add_second_learner(desired, cluster, now) {
+            return RuleOutcome::Act(second);
         }
-        match promote(cluster, ordinal, member, now) {
-            Step::Wait(waiting) => first_wait = first_wait.or(Some(waiting)),
+        match try_promote(cluster, ordinal, member, now) {
+            RuleOutcome::Wait(waiting) => first_wait = first_wait.or(Some(waiting)),
             decided => return decided,
         }
     }
-    first_wait.map_or(Step::Settled, Step::Wait)
+    first_wait.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
 }
 
-fn promote(cluster: &Cluster<'_>, ordinal: u32, member: &Member, now: Timestamp) -> Step {
+fn try_promote(
+    cluster: &Cluster<'_>,
+    ordinal: u32,
+    member: &Member,
+    now: Timestamp,
+) -> RuleOutcome {
     let name = cluster.desired.identity.member(ordinal);
     // With external members, a caught-up learner may have to wait for the user's approval.
     let (others, serves) = (&cluster.observed.others, cluster.observed.report_of(member.id));
     let is_reached = !others.unreached.contains(&member.id);
-    let waits = member.started() && serves.is_some() && is_reached && !cluster.others.is_empty();
-    if is_late(cluster, ordinal, member.id, now) && !waits {
-        return remove(ordinal, member, Removal::LearnerLate);
+    let waits =
+        member.has_started() && serves.is_some() && is_reached && !cluster.others.is_empty();
+    if has_learner_timed_out(cluster, ordinal, member.id, now) && !waits {
+        return remove_learner(ordinal, member, RemovalReason::LearnerLate);
     }
-    if took_itself_for_another(cluster, ordinal, member) {
-        return remove(ordinal, member, Removal::LearnerMisled);
+    if has_stale_member_id(cluster, ordinal, member) {
+        return remove_learner(ordinal, member, RemovalReason::LearnerMisled);
     }
     let report = match cluster.observed.report_of(member.id) {
-        Some(report) if member.started() => report,
-        _ => return promote_unseen(cluster, ordinal, member),
+        Some(report) if member.has_started() => report,
+        _ => return promote_unresponsive(cluster, ordinal, member),
     };
     let leader = cluster.observed.leader().and_then(|id| cluster.observed.report_of(id));
     let behind = leader.map_or(0, |leader| leader.raft_index.saturating_sub(report.applied_index));
-    if behind > CLOSE_ENOUGH {
-        return Step::Wait(Waiting::LearnerBehind { member: name, entries: behind });
+    if behind > MAX_LAG_ENTRIES {
+        return RuleOutcome::Wait(Waiting::LearnerBehind { member: name, entries: behind });
     }
-    if let Some(trouble) = out_of_reach(cluster, ordinal, member.id, now) {
-        return Step::Wait(Waiting::LearnerStarting { member: name, trouble: Some(trouble) });
+    if let Some(trouble) = unreachable_reason(cluster, ordinal, member.id, now) {
+        return RuleOutcome::Wait(Waiting::LearnerStarting {
+            member: name,
+            trouble: Some(trouble),
+        });
     }
-    if others::need_their_majority(cluster) {
-        return Step::Settled;
+    if others::would_lose_own_quorum(cluster) {
+        return RuleOutcome::Settled;
     }
-    match cluster.gate.promotion() {
-        Ok(()) => Step::Act(Action::Promote { ordinal, id: member.id }),
+    match cluster.gate.check_promotion() {
+        Ok(()) => RuleOutcome::Act(Action::Promote { ordinal, id: member.id }),
         Err(refusal) => {
-            Step::Wait(Waiting::QuorumAtRisk { step: format!("promote {name}"), refusal })
+            RuleOutcome::Wait(Waiting::QuorumAtRisk { step: format!("promote {name}"), refusal })
         }
     }
 }
 
 /// Time after which the leader's dial to a peer times out. Until then, an incoming connection alone makes the peer
 /// appear reachable.
-const DIALS_WITHIN: SignedDuration = SignedDuration::from_secs(3);
+const PEER_DIAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
 /// Returns why the leader may be unable to reach the learner. etcd would promote a learner whose connections work only
 /// outbound.
-fn out_of_reach(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Timestamp) -> Option<String> {
+fn unreachable_reason(
+    cluster: &Cluster<'_>,
+    ordinal: u32,
+    id: u64,
+    now: Timestamp,
+) -> Option<String> {
     let others = &cluster.observed.others;
     let url = cluster.desired.identity.peer_url(ordinal);
     if others.unreached.contains(&id) {
@@ -95,12 +109,12 @@ fn out_of_reach(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Timestamp) ->
     if let Some(leader) = external_leader.filter(|_| others.reach_is_unknown) {
         return Some(format!(
             "the leader is {}; {}",
-            cluster.name_of(leader.id),
-            join::NEEDS_METRICS
+            cluster.member_name(leader.id),
+            join::NEEDS_METRICS_MESSAGE
         ));
     }
     let started = cluster.observed.pods.get(&ordinal).and_then(|pod| pod.started);
-    let is_young = started.is_none_or(|it| now.duration_since(it) < DIALS_WITHIN);
+    let is_young = started.is_none_or(|it| now.duration_since(it) < PEER_DIAL_TIMEOUT);
     let is_unknown = others.reach_is_unknown || is_young;
     (!cluster.others.is_empty() && is_unknown)
         .then(|| format!("waiting to confirm that the leader reaches it at {url}"))
@@ -108,34 +122,34 @@ fn out_of_reach(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Timestamp) ->
 
 /// Whether the learner has exceeded `LEARNER_TIMEOUT`, measured from its last progress because its pod may be missing
 /// or recreated. A learner that is receiving a snapshot or waiting for a node is exempt: it would only start over.
-fn is_late(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Timestamp) -> bool {
+fn has_learner_timed_out(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Timestamp) -> bool {
     let pod = cluster.observed.pods.get(&ordinal);
     let waits = pod.and_then(|pod| pod.trouble.as_deref());
     let waits = waits.is_some_and(|trouble| trouble.starts_with("Unschedulable"));
     let since = learner_since(cluster, id).or_else(|| pod?.created);
-    let long = since.is_some_and(|since| now.duration_since(since) > LEARNER_DEADLINE);
+    let long = since.is_some_and(|since| now.duration_since(since) > LEARNER_TIMEOUT);
     long && !waits && !cluster.observed.receiving.contains(&ordinal)
 }
 
 fn learner_since(cluster: &Cluster<'_>, id: u64) -> Option<Timestamp> {
-    let since = cluster.observed.recorded(id)?.learner_since.as_ref()?;
+    let since = cluster.observed.recorded_member(id)?.learner_since.as_ref()?;
     Some(since.0)
 }
 
 /// Whether the learner started with the ID of the removed member that had its URL. A new member gets its ID from any
 /// peer's member list, which may be stale. It persists that ID and then exits at every start
 /// (`GetClusterFromRemotePeers` in etcd's `cluster_util.go`).
-fn took_itself_for_another(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> bool {
+fn has_stale_member_id(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> bool {
     let pod = cluster.observed.pods.get(&ordinal);
     let pod = pod.filter(|pod| !pod.running);
     let exit = pod.and_then(|pod| pod.last_exit.as_ref());
-    let says_so = exit.is_some_and(|exit| exit.message.contains(REMOVED));
+    let says_so = exit.is_some_and(|exit| exit.message.contains(MEMBER_REMOVED_MESSAGE));
     // The previous member's pod exits with the same message, correctly.
     let created = pod.and_then(|pod| pod.created);
     let is_its_own = learner_since(cluster, member.id)
         .zip(created)
-        .is_some_and(|(since, created)| since.duration_since(created) < WHOLE_SECONDS);
-    !member.started() && says_so && is_its_own
+        .is_some_and(|(since, created)| since.duration_since(created) < TIMESTAMP_RESOLUTION);
+    !member.has_started() && says_so && is_its_own
 }
 
 /// Promotes a running learner that does not serve clients yet, if the other voters keep quorum without it. The leader
@@ -144,35 +158,40 @@ fn took_itself_for_another(cluster: &Cluster<'_>, ordinal: u32, member: &Member)
 /// A learner that catches up from a snapshot serves only seven seconds later: the entry that publishes its URLs is
 /// inside the snapshot, so it times out and publishes again. From 3.6 on, this happens in every cluster with more than
 /// a hundred entries (`compactRaftLog` and `memorySnapshotCount` in etcd's `server.go`).
-fn promote_unseen(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Step {
+fn promote_unresponsive(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> RuleOutcome {
     let is_alone = cluster.others.is_empty();
-    if is_alone && cluster.runs(ordinal) && cluster.gate.promotion_unseen().is_ok() {
-        return Step::Act(Action::Promote { ordinal, id: member.id });
+    if is_alone
+        && cluster.is_running(ordinal)
+        && cluster.gate.check_unresponsive_promotion().is_ok()
+    {
+        return RuleOutcome::Act(Action::Promote { ordinal, id: member.id });
     }
-    Step::Wait(Waiting::LearnerStarting {
+    RuleOutcome::Wait(Waiting::LearnerStarting {
         member: cluster.desired.identity.member(ordinal),
-        trouble: cluster.trouble_of(ordinal),
+        trouble: cluster.pod_problem(ordinal),
     })
 }
 
 /// Adds a second learner if etcd allows it, every voter is healthy, and the first learner has joined. Members that
 /// start together wait for each other's names.
-fn second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
+fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
     let learners: Vec<_> = cluster.learners().collect();
     let wanted = usize::try_from(desired.size).unwrap_or(usize::MAX);
     let fits = learners.len() < learner_limit(desired, cluster) && cluster.members.len() < wanted;
-    let first_joined =
-        learners.iter().all(|(ordinal, learner)| learner.started() || cluster.runs(*ordinal));
+    let first_joined = learners
+        .iter()
+        .all(|(ordinal, learner)| learner.has_started() || cluster.is_running(*ordinal));
     let first_is_young = learners.iter().all(|(ordinal, _)| {
         let created = cluster.observed.pods.get(ordinal).and_then(|pod| pod.created);
-        created.is_none_or(|created| now.duration_since(created) <= PATIENCE_FOR_A_SECOND)
+        created.is_none_or(|created| now.duration_since(created) <= SECOND_LEARNER_TIMEOUT)
     });
-    if !fits || !first_joined || !first_is_young || cluster.gate.sick().next().is_some() {
+    if !fits || !first_joined || !first_is_young || cluster.gate.unhealthy_voters().next().is_some()
+    {
         return None;
     }
-    match moves::add(cluster) {
-        Step::Act(action) => Some(action),
-        Step::Wait(_) | Step::Settled => None,
+    match moves::add_learner(cluster) {
+        RuleOutcome::Act(action) => Some(action),
+        RuleOutcome::Wait(_) | RuleOutcome::Settled => None,
     }
 }
 
@@ -184,7 +203,7 @@ fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
         return 1;
     }
     let back_to = desired.downgrade.as_ref().map(|it| it.to);
-    let back_to = back_to.or_else(|| database_format::target(cluster.observed));
+    let back_to = back_to.or_else(|| database_format::downgrade_target(cluster.observed));
     let of_voter = |member: &Member| {
         let report = cluster.observed.report_of(member.id)?;
         let version: EtcdVersion = report.version.parse().ok()?;
@@ -196,30 +215,30 @@ fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
         .min()
         .unwrap_or(1)
         .min(back_to.unwrap_or(desired.version).learner_limit())
-        .min(desired.defaults.learners())
+        .min(desired.defaults.max_learners())
 }
 
 /// Adds the next missing member if no other membership change is in progress.
-pub(super) fn grow(cluster: &Cluster<'_>) -> Step {
+pub(super) fn add_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
     let desired = cluster.desired;
     let complete = (0..desired.size).all(|ordinal| cluster.members.contains_key(&ordinal));
     let too_many = cluster.voter_count() > desired.size;
     if complete || too_many || cluster.has_learners() {
-        return Step::Settled;
+        return RuleOutcome::Settled;
     }
-    if let Some(waiting) = fence::holds(cluster) {
-        return Step::Wait(waiting);
+    if let Some(waiting) = fence::wait_while_fenced(cluster) {
+        return RuleOutcome::Wait(waiting);
     }
     if !cluster.gate.has_quorum() {
-        return Step::Wait(Waiting::MembershipUnknown {
+        return RuleOutcome::Wait(Waiting::MembershipUnknown {
             why: "too few voters are healthy".to_owned(),
             trouble: None,
             advice: None,
         });
     }
-    moves::add(cluster)
+    moves::add_learner(cluster)
 }
 
-fn remove(ordinal: u32, member: &Member, why: Removal) -> Step {
-    Step::Act(Action::RemoveMember { ordinal, id: member.id, why })
+fn remove_learner(ordinal: u32, member: &Member, why: RemovalReason) -> RuleOutcome {
+    RuleOutcome::Act(Action::RemoveMember { ordinal, id: member.id, why })
 }

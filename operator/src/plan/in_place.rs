@@ -8,8 +8,8 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Plan, Question, Waiting, evacuate, fence, first_trouble, lost_restore, quorum, recover,
-    refused_pod, restore, rollout::unavailable_since, take_back,
+    Plan, Precondition, Waiting, evacuate, fence, first_pod_problem, lost_restore,
+    pod_creation_rejected, quorum, recover, restore, rollout::unavailable_since, take_back,
 };
 use crate::{
     api::BackupWaitReason::{
@@ -19,7 +19,7 @@ use crate::{
     etcd::Member,
     identity::RESTORE_ANNOTATION,
     legacy,
-    observe::{First, Membership, Observed, has_begun},
+    observe::{Membership, Observed, PreRestoreBackup, has_restore_started},
     validate::Desired,
 };
 
@@ -28,14 +28,16 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Op
     if desired.size == 0 || observed.status.cluster_id.is_none() {
         return None;
     }
-    if successor(desired, observed).is_some() {
+    if restored_cluster_id(desired, observed).is_some() {
         // The next status write records the new cluster ID, which completes the restore.
-        return Some(restore::waiting(None, None, false));
+        return Some(restore::restoring_plan(None, None, false));
     }
-    let lost = || lost_restore::await_request(desired, observed);
-    if has_begun(&desired.identity, observed) {
+    let lost = || lost_restore::wait_for_new_request(desired, observed);
+    if has_restore_started(&desired.identity, observed) {
         let reverted = take_back::plan(desired, observed);
-        return reverted.or_else(lost).or_else(|| Some(start(desired, observed, now)));
+        return reverted
+            .or_else(lost)
+            .or_else(|| Some(start_restored_member(desired, observed, now)));
     }
     if let Some(waiting) = lost() {
         return Some(waiting);
@@ -53,66 +55,69 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Op
         && (!runs || is_between_clusters(desired, observed))
     {
         // Members that were stopped for the restore must not restart because of a transient API error.
-        return Some(restore::waiting(None, view.source.clone().err(), false));
+        return Some(restore::restoring_plan(None, view.source.clone().err(), false));
     }
-    let source = approved(desired, observed)?;
+    let source = approved_source(desired, observed)?;
     if runs {
         if source.unsaved
-            && let Some(keep) = recover::keep_deleted(desired, observed, None)
+            && let Some(keep) = recover::retain_deleted_volume(desired, observed, None)
         {
-            return Some(Plan { action: Some(keep), ..restore::waiting(None, None, false) });
+            return Some(Plan { action: Some(keep), ..restore::restoring_plan(None, None, false) });
         }
-        return Some(stop(desired, observed));
+        return Some(stop_all_members(desired, observed));
     }
-    if let Some(trouble) = in_the_way(desired, observed) {
+    if let Some(trouble) = describe_blocking_pod(desired, observed) {
         let since = unavailable_since(&observed.status);
-        let lasts = since.is_some_and(|since| now.duration_since(since) >= STOPS_WITHIN);
-        return Some(with_way_back(restore::waiting(None, Some(trouble), lasts)));
+        let lasts = since.is_some_and(|since| now.duration_since(since) >= STOP_TIMEOUT);
+        return Some(with_abort_hint(restore::restoring_plan(None, Some(trouble), lasts)));
     }
     if source.unsaved
-        && let Some(keep) = recover::set_aside(desired, observed, 0)
+        && let Some(keep) = recover::retain_other_volumes(desired, observed, 0)
     {
-        return Some(Plan { action: Some(keep), ..restore::waiting(None, None, false) });
+        return Some(Plan { action: Some(keep), ..restore::restoring_plan(None, None, false) });
     }
     let claim = observed.claims.get(&0).filter(|it| !it.terminating);
     let replaces = source.replaces.as_ref();
-    let is_there = claim.is_some_and(|claim| restore::has(claim, &source.backup, replaces));
+    let is_there =
+        claim.is_some_and(|claim| restore::has_restored_backup(claim, &source.backup, replaces));
     let pod = observed.restore.as_ref()?.pod.as_ref();
-    Some(with_way_back(match (pod, is_there) {
-        (Some(pod), true) => restore::tidy(pod, now),
-        (Some(pod), false) => restore::follow(pod, observed, now),
-        (None, true) => start(desired, observed, now),
-        (None, false) => restore::again(Some(restore::Restoring::Fetch), observed),
+    Some(with_abort_hint(match (pod, is_there) {
+        (Some(pod), true) => restore::delete_restore_pod(pod, now),
+        (Some(pod), false) => restore::track_restore_pod(pod, observed, now),
+        (None, true) => start_restored_member(desired, observed, now),
+        (None, false) => restore::plan_next_attempt(Some(restore::RestoreStep::Fetch), observed),
     }))
 }
 
 /// Whether the configuration names the restored member, and that member does not serve.
 fn is_between_clusters(desired: &Desired, observed: &Observed) -> bool {
-    lost_restore::started_ids(desired, observed).is_some() && !observed.membership.is_confirmed()
+    lost_restore::configured_restore_ids(desired, observed).is_some()
+        && !observed.membership.is_quorum_confirmed()
 }
 
 /// Stops all members. After a failed start, the old configuration comes back, so that the user can still withdraw the request.
-fn stop(desired: &Desired, observed: &Observed) -> Plan {
+fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
     let is_retry = is_between_clusters(desired, observed);
-    let config = Some(recover::recorded(desired, observed)).filter(|it| is_retry && !it.is_empty());
-    Plan { config, replicas: Some(0), ..restore::waiting(None, None, false) }
+    let config = Some(recover::config_from_status(desired, observed))
+        .filter(|it| is_retry && !it.is_empty());
+    Plan { config, replicas: Some(0), ..restore::restoring_plan(None, None, false) }
 }
 
 /// Returns the precondition to confirm before a serving cluster stops for a restore. The caches may not show a deleted
 /// PVC yet.
-pub(crate) fn asked_before_restore(plan: &Plan, observed: &Observed) -> Option<Question> {
+pub(crate) fn restore_precondition(plan: &Plan, observed: &Observed) -> Option<Precondition> {
     let stops = plan.replicas == Some(0) && matches!(plan.waiting, Some(Waiting::Restoring { .. }));
-    (stops && observed.membership.is_confirmed()).then_some(Question::MayStop)
+    (stops && observed.membership.is_quorum_confirmed()).then_some(Precondition::MayStop)
 }
 
 /// Pods that take longer than this to stop are reported as a fault.
-const STOPS_WITHIN: SignedDuration = SignedDuration::from_mins(5);
+const STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 /// Advice appended when the restored member fails to start.
-const WAY_ON: &str = "; fix the spec and the pod will be recreated";
+const FIX_SPEC_HINT: &str = "; fix the spec and the pod will be recreated";
 
 /// Appends to a fault message how to abort the restore and restart the old cluster.
-fn with_way_back(mut plan: Plan) -> Plan {
+fn with_abort_hint(mut plan: Plan) -> Plan {
     if let Some(Waiting::Restoring { trouble: Some(trouble), fault: true }) = &mut plan.waiting {
         trouble.push_str("; to have the cluster start as it was, remove the annotation ");
         trouble.push_str(RESTORE_ANNOTATION);
@@ -120,32 +125,40 @@ fn with_way_back(mut plan: Plan) -> Plan {
     plan
 }
 
-fn start(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
-    let refused = || refused_pod(desired, observed).map(|it| it.to_string());
-    let trouble = first_trouble(desired, observed).or_else(refused);
+fn start_restored_member(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+    let refused = || pod_creation_rejected(desired, observed).map(|it| it.to_string());
+    let trouble = first_pod_problem(desired, observed).or_else(refused);
     let created = observed.pods.get(&0).and_then(|pod| pod.created);
-    let is_late = created.is_none_or(|it| now.duration_since(it) >= restore::STARTS_WITHIN);
-    let fault = trouble.is_some() && is_late && take_back::does_not_start(observed);
-    let way_on = if fault { WAY_ON } else { "" };
+    let is_late = created.is_none_or(|it| now.duration_since(it) >= restore::POD_START_TIMEOUT);
+    let fault = trouble.is_some() && is_late && take_back::is_first_member_failing(observed);
+    let way_on = if fault { FIX_SPEC_HINT } else { "" };
     let trouble = trouble.map(|trouble| format!("{trouble}{way_on}"));
-    with_way_back(Plan {
+    with_abort_hint(Plan {
         waiting: Some(Waiting::Restoring { trouble, fault }),
-        ..restore::start(desired, observed)
+        ..restore::start_first_member(desired, observed)
     })
 }
 
 /// Returns the source of the restore once the members may be stopped for it.
-pub(super) fn approved<'a>(desired: &Desired, observed: &'a Observed) -> Option<&'a RestoreSource> {
+pub(super) fn approved_source<'a>(
+    desired: &Desired,
+    observed: &'a Observed,
+) -> Option<&'a RestoreSource> {
     let view = observed.restore.as_ref()?;
     let source = view.source.as_ref().ok()?;
     let is_for_this = source.replaces.is_some() && source.replaces == observed.status.cluster_id;
-    let may = view.first == First::Done && unfit(desired, observed, source).is_none();
+    let may = view.first == PreRestoreBackup::Done
+        && blocking_reason(desired, observed, source).is_none();
     (is_for_this && may).then_some(source)
 }
 
 /// Returns why the restore cannot proceed, if anything blocks it. Some checks apply only while members run, because
 /// restarting stopped members would not help.
-fn unfit(desired: &Desired, observed: &Observed, source: &RestoreSource) -> Option<String> {
+fn blocking_reason(
+    desired: &Desired,
+    observed: &Observed,
+    source: &RestoreSource,
+) -> Option<String> {
     let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
     let refused = observed.refused_write.as_ref().filter(|_| runs);
     let refused =
@@ -153,15 +166,15 @@ fn unfit(desired: &Desired, observed: &Observed, source: &RestoreSource) -> Opti
     let is_other = |it: &Member| desired.identity.ordinal_of_member(&it.peer_urls).is_none();
     let has_others = match observed.membership.members() {
         Some(members) => members.iter().any(is_other),
-        None => observed.others_vote(&desired.identity),
+        None => observed.has_external_voters(&desired.identity),
     };
-    if runs && fence::is_anybody(desired, observed) {
+    if runs && fence::is_any_fenced(desired, observed) {
         let why = "a member is fenced by the annotation etcd.etcd.io/fenced, and the restore would \
              change its volume: remove the annotation first";
         return Some(why.to_owned());
     }
-    let serves = runs && observed.membership.is_confirmed();
-    if let Some(member) = evacuate::going(desired, observed).filter(|_| serves) {
+    let serves = runs && observed.membership.is_quorum_confirmed();
+    if let Some(member) = evacuate::member_on_deleted_claim(desired, observed).filter(|_| serves) {
         return Some(format!(
             "the PVC of {member} was deleted, and stopping its pod would delete its data: the member is replaced first"
         ));
@@ -171,31 +184,31 @@ fn unfit(desired: &Desired, observed: &Observed, source: &RestoreSource) -> Opti
              them first";
         return Some(why.to_owned());
     }
-    restore::lacks_room(desired, observed, source).or_else(refused)
+    restore::check_backup_fits(desired, observed, source).or_else(refused)
 }
 
 /// Advice appended while the pre-restore backup may be running.
-const STOP_WRITING: &str =
+const STOP_WRITES_HINT: &str =
     "; stop all writes: anything written after the snapshot is taken will be lost";
 
 /// Returns why a requested in-place restore has not started yet.
-pub(super) fn pending(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+pub(super) fn pending_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     observed.status.cluster_id.as_ref()?;
     let view = observed.restore.as_ref().filter(|_| desired.size > 0)?;
     let refused = match &view.source {
         Err(why) => Some(why.clone()),
-        Ok(source) => unfit(desired, observed, source),
+        Ok(source) => blocking_reason(desired, observed, source),
     };
     if let Some(why) = refused {
         return Some(Waiting::RestorePending { why, fault: !observed.is_restore_source_unknown() });
     }
     let (why, fault) = match &view.first {
-        First::Done => return None,
-        First::Make(name) => (
-            format!("EtcdBackup {name} of the current data must complete first{STOP_WRITING}"),
+        PreRestoreBackup::Done => return None,
+        PreRestoreBackup::Make(name) => (
+            format!("EtcdBackup {name} of the current data must complete first{STOP_WRITES_HINT}"),
             false,
         ),
-        First::Awaited { name, message, failed } => {
+        PreRestoreBackup::Awaited { name, message, failed } => {
             let state = if *failed { "has failed" } else { "must complete first" };
             let reason = observed.restore_request.as_ref().and_then(|it| it.backup_reason);
             let reason = reason.or(message.as_deref().map(legacy::backup_wait_reason));
@@ -210,7 +223,7 @@ pub(super) fn pending(desired: &Desired, observed: &Observed) -> Option<Waiting>
                 false => "",
             };
             let why = message.as_ref().map(|message| format!(" ({message}){advice}"));
-            let why = why.unwrap_or_else(|| STOP_WRITING.to_owned());
+            let why = why.unwrap_or_else(|| STOP_WRITES_HINT.to_owned());
             (format!("EtcdBackup {name} of the current data {state}{why}"), *failed || cannot)
         }
     };
@@ -218,17 +231,17 @@ pub(super) fn pending(desired: &Desired, observed: &Observed) -> Option<Waiting>
 }
 
 /// Returns the ID of the restored cluster once it serves, while the status still has the old ID.
-pub(crate) fn successor(desired: &Desired, observed: &Observed) -> Option<u64> {
+pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Option<u64> {
     let Membership::Known { cluster_id, .. } = &observed.membership else {
         return None;
     };
-    let (expected, _) = lost_restore::started_ids(desired, observed)?;
+    let (expected, _) = lost_restore::configured_restore_ids(desired, observed)?;
     (*cluster_id == expected).then_some(expected)
 }
 
 /// Describes a remaining pod that blocks the restore. Pods stuck terminating on a lost node are ignored if they are no
 /// majority and do not include member 0, whose volume receives the backup.
-fn in_the_way(desired: &Desired, observed: &Observed) -> Option<String> {
+fn describe_blocking_pod(desired: &Desired, observed: &Observed) -> Option<String> {
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let few = observed.pods.len() < quorum(voters.count());
     let mut pods = observed.pods.iter();

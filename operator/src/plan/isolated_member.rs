@@ -10,36 +10,41 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Action, Cluster, Restart, approval, quorum, replace};
+use super::{Action, Cluster, RestartReason, approval, quorum, replace};
 use crate::{observe::Observed, validate::Desired};
 
 /// The minimum time without a leader before a member is restarted. Exceeds a default election and the recovery from a
 /// brief partition.
-const STRANDED_FOR: SignedDuration = SignedDuration::from_secs(10);
+const MIN_ISOLATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
 /// Returns how long a member may be leaderless before it is restarted. An election takes one to two election timeouts,
 /// and as long again after a split vote.
-fn patience(desired: &Desired) -> SignedDuration {
-    STRANDED_FOR.max(SignedDuration::from_millis(desired.options.election_ms().saturating_mul(4)))
+fn isolation_timeout(desired: &Desired) -> SignedDuration {
+    MIN_ISOLATION_TIMEOUT
+        .max(SignedDuration::from_millis(desired.options.effective_election_ms().saturating_mul(4)))
 }
 
 /// Restarts a voter that is isolated while the rest of the cluster has quorum.
-pub(super) fn rejoin(cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
-    let (mut voters, patience) = (cluster.voters(), patience(cluster.desired));
+pub(super) fn restart_isolated_voter(cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
+    let (mut voters, patience) = (cluster.voters(), isolation_timeout(cluster.desired));
     let (ordinal, _) =
-        voters.find(|(ordinal, _)| is_stranded(cluster.observed, *ordinal, now, patience))?;
-    replace::restart(cluster.observed, ordinal, Restart::Stranded)
+        voters.find(|(ordinal, _)| is_isolated(cluster.observed, *ordinal, now, patience))?;
+    replace::restart_pod_action(cluster.observed, ordinal, RestartReason::Stranded)
 }
 
 /// Restarts one isolated voter when a majority is running but has no leader. A restarted member reconnects to all
 /// peers, so the next restart waits for the effect.
-pub(super) fn reunite(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Action> {
-    if desired.size == 0 || approval::is_told(observed) {
+pub(super) fn restart_without_quorum(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Action> {
+    if desired.size == 0 || approval::is_forced_start_configured(observed) {
         return None;
     }
-    let patience = patience(desired);
+    let patience = isolation_timeout(desired);
     let voters = observed.status.members.iter().filter(|it| !it.learner);
-    let answering = observed.answering_voters();
+    let answering = observed.responding_voters();
     let enough = answering.len() >= quorum(voters.count()).max(2);
     let leaderless = answering.iter().all(|(_, report)| report.leader.is_none());
     let settled = observed.pods.values().all(|pod| {
@@ -51,11 +56,11 @@ pub(super) fn reunite(desired: &Desired, observed: &Observed, now: Timestamp) ->
         return None;
     }
     let mut ordinals = observed.pods.keys().rev();
-    let ordinal = ordinals.find(|ordinal| is_stranded(observed, **ordinal, now, patience))?;
-    replace::restart(observed, *ordinal, Restart::Stranded)
+    let ordinal = ordinals.find(|ordinal| is_isolated(observed, **ordinal, now, patience))?;
+    replace::restart_pod_action(observed, *ordinal, RestartReason::Stranded)
 }
 
-fn is_stranded(
+fn is_isolated(
     observed: &Observed,
     ordinal: u32,
     now: Timestamp,
@@ -63,7 +68,7 @@ fn is_stranded(
 ) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating);
     let since = pod.and_then(|pod| pod.withdrawn);
-    let answer = observed.answer_of(ordinal);
+    let answer = observed.report_by_ordinal(ordinal);
     let alone = answer.is_some_and(|it| it.leader.is_none() && !it.learner);
     alone && since.is_some_and(|since| now.duration_since(since) >= patience)
 }

@@ -8,9 +8,9 @@ use std::net::IpAddr;
 
 use super::{Plan, Waiting, bootstrap};
 use crate::{
-    defaults::{room_for_databases, volume_for},
+    defaults::{database_capacity_bytes, required_volume_bytes},
     etcd::Member,
-    observe::{HostCluster, HostMember, Observed},
+    observe::{JoinTargetCluster, JoinTargetMember, Observed},
     quantity,
     validate::Desired,
     version::EtcdVersion,
@@ -18,36 +18,38 @@ use crate::{
 
 /// The first 3.5 patch release whose learners fail the readiness probe. With earlier ones, clients would be routed to a
 /// learner that awaits approval.
-const LEARNERS_WAIT_ASIDE: u16 = 19;
+const MIN_PATCH_FOR_3_5: u16 = 19;
 
 /// Message for a member whose metrics cannot be read. Only the leader's metrics show whether it reaches a learner, and
 /// any voter may become the leader.
-pub(super) const NEEDS_METRICS: &str = "the operator cannot read /metrics at its client URL, and needs that to promote a learner safely: serve that URL over plain HTTP and without --listen-client-http-urls";
+pub(super) const NEEDS_METRICS_MESSAGE: &str = "the operator cannot read /metrics at its client URL, and needs that to promote a learner safely: serve that URL over plain HTTP and without --listen-client-http-urls";
 
 /// Returns a plan that accepts or rejects the join. `None` if no join is requested.
 pub(super) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let host = observed.others.host.as_ref()?;
-    if let Some(earlier) = bootstrap::beside(desired, observed) {
+    if let Some(earlier) = bootstrap::wait_for_earlier_volumes(desired, observed) {
         return Some(Plan::wait(earlier));
     }
     let found = host.found.as_ref().map_err(Clone::clone);
-    let checked = found.and_then(|it| refused(desired, it).map_or(Ok(it), Err));
+    let checked = found.and_then(|it| rejection_reason(desired, it).map_or(Ok(it), Err));
     Some(Plan::wait(match checked {
-        Ok(cluster) => Waiting::Joining { cluster: cluster.id, others: names(&cluster.members) },
+        Ok(cluster) => {
+            Waiting::Joining { cluster: cluster.id, others: member_names(&cluster.members) }
+        }
         Err(why) => Waiting::JoinRefused { endpoints: host.endpoints.join(", "), why },
     }))
 }
 
-fn names(members: &[Member]) -> String {
-    members.iter().map(name).collect::<Vec<_>>().join(", ")
+fn member_names(members: &[Member]) -> String {
+    members.iter().map(display_name).collect::<Vec<_>>().join(", ")
 }
 
-fn name(member: &Member) -> String {
+fn display_name(member: &Member) -> String {
     if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() }
 }
 
 /// Returns why the cluster cannot be joined, with the remedy.
-fn refused(desired: &Desired, host: &HostCluster) -> Option<String> {
+fn rejection_reason(desired: &Desired, host: &JoinTargetCluster) -> Option<String> {
     if host.authenticates {
         return Some(
             "it has authentication enabled, and the new members have no credentials: run \
@@ -55,27 +57,27 @@ fn refused(desired: &Desired, host: &HostCluster) -> Option<String> {
                 .to_owned(),
         );
     }
-    if !desired.serves_plain() {
+    if !desired.allows_plaintext() {
         let why = "its clients connect without TLS, which the new members would reject: set \
              spec.tls.mode to Preferred until all clients have moved";
         return Some(why.to_owned());
     }
     if (desired.version.major, desired.version.minor) == (3, 5)
-        && desired.version.patch < LEARNERS_WAIT_ASIDE
+        && desired.version.patch < MIN_PATCH_FOR_3_5
     {
         return Some(format!(
-            "set spec.version to 3.5.{LEARNERS_WAIT_ASIDE} or later: with earlier releases, \
+            "set spec.version to 3.5.{MIN_PATCH_FOR_3_5} or later: with earlier releases, \
              clients are routed to learners that cannot serve them"
         ));
     }
     let of_members = host.members.iter().find_map(|member| {
-        let why = unfit(desired, host, member)?;
-        Some(format!("{}: {why}", name(member)))
+        let why = member_problem(desired, host, member)?;
+        Some(format!("{}: {why}", display_name(member)))
     });
-    of_members.or_else(|| too_large(desired, host))
+    of_members.or_else(|| capacity_problem(desired, host))
 }
 
-fn unfit(desired: &Desired, host: &HostCluster, member: &Member) -> Option<String> {
+fn member_problem(desired: &Desired, host: &JoinTargetCluster, member: &Member) -> Option<String> {
     let identity = &desired.identity;
     if let Some(url) = member.peer_urls.iter().find(|url| url.starts_with("https://")) {
         return Some(format!(
@@ -91,7 +93,7 @@ fn unfit(desired: &Desired, host: &HostCluster, member: &Member) -> Option<Strin
              this name, run {leave}; otherwise give this EtcdCluster another name"
         ));
     }
-    if let Some(url) = member.peer_urls.iter().find(|url| is_at_home(url)) {
+    if let Some(url) = member.peer_urls.iter().find(|url| is_loopback_url(url)) {
         return Some(format!(
             "it advertises the peer URL {url}, which other hosts cannot reach: make it listen \
              on an address of its host (--listen-peer-urls), and run `etcdctl member update {:x} \
@@ -105,7 +107,7 @@ fn unfit(desired: &Desired, host: &HostCluster, member: &Member) -> Option<Strin
                 .to_owned(),
         );
     }
-    let HostMember { report, serves_metrics, .. } = match host.says.get(&member.id) {
+    let JoinTargetMember { report, serves_metrics, .. } = match host.says.get(&member.id) {
         Some(Ok(says)) => says,
         Some(Err(why)) => {
             return Some(format!(
@@ -121,18 +123,18 @@ fn unfit(desired: &Desired, host: &HostCluster, member: &Member) -> Option<Strin
         return Some(format!("it reports {}: fix that first", error.trim()));
     }
     if !serves_metrics {
-        return Some(format!("{NEEDS_METRICS}, or restore a snapshot instead"));
+        return Some(format!("{NEEDS_METRICS_MESSAGE}, or restore a snapshot instead"));
     }
-    incompatible_version(desired, &report.version)
+    version_problem(desired, &report.version)
 }
 
-fn incompatible_version(desired: &Desired, version: &str) -> Option<String> {
+fn version_problem(desired: &Desired, version: &str) -> Option<String> {
     let Ok(runs) = version.parse::<EtcdVersion>() else {
         return Some(format!(
             "it reports the version {version:?}, which is not a valid etcd version"
         ));
     };
-    if let Err(faulty) = runs.check() {
+    if let Err(faulty) = runs.check_known_bugs() {
         let least = faulty.least;
         return Some(format!(
             "it runs etcd {runs}, which has known bugs that can lose members or data: upgrade \
@@ -150,7 +152,7 @@ fn incompatible_version(desired: &Desired, version: &str) -> Option<String> {
 }
 
 /// Whether the URL's host is `localhost`, a loopback address or the unspecified address.
-fn is_at_home(url: &str) -> bool {
+fn is_loopback_url(url: &str) -> bool {
     let parsed = url.parse::<http::Uri>().ok();
     let host = parsed.as_ref().and_then(http::Uri::host).unwrap_or_default();
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
@@ -159,7 +161,7 @@ fn is_at_home(url: &str) -> bool {
 
 /// Checks that the new members' quota and volumes can hold the database. Otherwise a `NOSPACE` alarm would block writes
 /// in the whole cluster.
-fn too_large(desired: &Desired, host: &HostCluster) -> Option<String> {
+fn capacity_problem(desired: &Desired, host: &JoinTargetCluster) -> Option<String> {
     let says = || host.says.values().flatten();
     let is_said = desired.options.quota_backend_bytes.is_some();
     if !is_said && says().any(|it| it.quota.is_none()) {
@@ -169,7 +171,7 @@ fn too_large(desired: &Desired, host: &HostCluster) -> Option<String> {
     }
     let quota = says().filter_map(|it| it.quota).max().unwrap_or_default();
     let size = says().map(|it| it.report.db_size).max().unwrap_or_default();
-    let (needed, ours) = (quota.max(size), desired.options.quota());
+    let (needed, ours) = (quota.max(size), desired.options.quota_bytes());
     if ours < needed {
         return Some(format!(
             "its database can grow to {} MiB, but the new members' quota is {} MiB: set \
@@ -178,9 +180,9 @@ fn too_large(desired: &Desired, host: &HostCluster) -> Option<String> {
             ours >> 20
         ));
     }
-    let room = room_for_databases(quantity::units(&desired.storage_size)?);
+    let room = database_capacity_bytes(quantity::to_units(&desired.storage_size)?);
     (room < 2 * i128::from(size)).then(|| {
-        let mebibytes = (volume_for(size) >> 20) + 1;
+        let mebibytes = (required_volume_bytes(size) >> 20) + 1;
         format!(
             "its database takes {} MiB: set spec.storage.size to {mebibytes}Mi or more",
             size >> 20

@@ -6,16 +6,16 @@ use std::{cmp::Reverse, fmt};
 
 use jiff::Timestamp;
 
-use super::{Damage, damage, evacuate, quorum, recover::hex};
+use super::{DataLoss, damage, evacuate, quorum, recover::parse_member_id};
 use crate::{api::MemberStatus, observe::Observed, validate::Desired};
 
 /// The state of the last known voters of a cluster without quorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Loss {
+pub struct QuorumLoss {
     /// Number of voters in the last known membership.
     pub voters: usize,
     /// Names of the voters whose data is lost, with the evidence.
-    pub lost: Vec<(String, Damage)>,
+    pub lost: Vec<(String, DataLoss)>,
     /// Names of the unresponsive voters, with the reason. Their data may still exist.
     pub silent: Vec<(String, String)>,
     /// Voters that run with their data, the most up to date first.
@@ -54,36 +54,38 @@ impl LearnerCopy {
     pub(super) fn newest(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Self> {
         let learners = observed.status.members.iter().filter(|it| it.learner);
         let copies = learners.filter_map(|member| {
-            let (ordinal, id) = (desired.identity.ordinal_of_name(&member.name)?, hex(&member.id)?);
+            let (ordinal, id) =
+                (desired.identity.ordinal_of_name(&member.name)?, parse_member_id(&member.id)?);
             // The status records a volume once the member has answered on it.
             let has_received_data = member.volume.is_some()
                 || observed.report_of(id).is_some()
                 || observed.unserved.get(&ordinal).is_some_and(|applied| *applied > 0);
-            let revision = observed.revision_of(ordinal);
-            (has_received_data && damage::of(observed, ordinal, id, now).is_none())
+            let revision = observed.revision_from_metrics(ordinal);
+            (has_received_data && damage::detect_data_loss(observed, ordinal, id, now).is_none())
                 .then_some(Self { ordinal, id, revision })
         });
         copies.max_by_key(|it| (it.revision, Reverse(it.ordinal)))
     }
 }
 
-impl Loss {
-    pub(super) fn of(desired: &Desired, observed: &Observed, now: Timestamp) -> Self {
+impl QuorumLoss {
+    pub(super) fn from_observed(desired: &Desired, observed: &Observed, now: Timestamp) -> Self {
         let mut loss = Self::default();
         for member in observed.status.members.iter().filter(|m| !m.learner) {
             loss.voters += 1;
-            loss.judge(desired, observed, member, now);
+            loss.classify_voter(desired, observed, member, now);
         }
         // Committed entries form one sequence, so the member with the most has all that the others have, whatever its
         // term.
-        let revision = |it: &Survivor| observed.revision_of(it.ordinal);
-        let is_pinned = |it: &Survivor| evacuate::takes_data_along(desired, observed, it.ordinal);
+        let revision = |it: &Survivor| observed.revision_from_metrics(it.ordinal);
+        let is_pinned =
+            |it: &Survivor| evacuate::loses_data_with_pod(desired, observed, it.ordinal);
         let survivors = &mut loss.survivors;
         survivors.sort_by_key(|it| (Reverse((revision(it), it.index)), is_pinned(it), it.ordinal));
         loss
     }
 
-    fn judge(
+    fn classify_voter(
         &mut self,
         desired: &Desired,
         observed: &Observed,
@@ -91,16 +93,17 @@ impl Loss {
         now: Timestamp,
     ) {
         let name = member.name.clone();
-        let (Some(ordinal), Some(id)) = (desired.identity.ordinal_of_name(&name), hex(&member.id))
+        let (Some(ordinal), Some(id)) =
+            (desired.identity.ordinal_of_name(&name), parse_member_id(&member.id))
         else {
-            return match hex(&member.id).and_then(|id| observed.report_of(id)) {
+            return match parse_member_id(&member.id).and_then(|id| observed.report_of(id)) {
                 Some(_) => self.external += 1,
                 None => self.silent.push((name, "external".to_owned())),
             };
         };
         let report = observed.report_of(id);
         self.led += usize::from(report.is_some_and(|report| report.leader.is_some()));
-        if let Some(damage) = damage::of(observed, ordinal, id, now) {
+        if let Some(damage) = damage::detect_data_loss(observed, ordinal, id, now) {
             return self.lost.push((name, damage));
         }
         let knows = report.map(|report| (Some(report.term), report.raft_index));
@@ -109,17 +112,17 @@ impl Loss {
             Some((term, index)) => {
                 self.survivors.push(Survivor { ordinal, member: name, id, term, index })
             }
-            None => self.silent.push((name, observed.silence(ordinal))),
+            None => self.silent.push((name, observed.unresponsive_reason(ordinal))),
         }
     }
 
     /// Whether so many voters have lost their data that quorum can never return.
-    pub(super) fn for_good(&self) -> bool {
+    pub(super) fn is_permanent(&self) -> bool {
         self.voters > 0 && self.voters - self.lost.len() < quorum(self.voters)
     }
 }
 
-impl fmt::Display for Loss {
+impl fmt::Display for QuorumLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut parts = Vec::new();
         for (member, damage) in &self.lost {

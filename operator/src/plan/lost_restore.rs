@@ -7,32 +7,39 @@ use jiff::Timestamp;
 
 use super::{
     Plan, damage,
-    recovery_advice::{SAVE_FIRST, request_at},
+    recovery_advice::{SAVE_DATA_FIRST_HINT, restore_request_at},
     restore,
     restore_request::outage_start,
 };
 use crate::{
     desired::RestoreSource,
     observe::{Observed, PodView},
-    resources::{member_config, stateful_set::DISCARDED},
+    resources::{member_config, stateful_set::DISCARDED_RESTORE_MARKER},
     validate::Desired,
 };
 
 /// Returns a waiting plan if the restored data is lost and the user has not requested another attempt.
-pub(super) fn await_request(desired: &Desired, observed: &Observed) -> Option<Plan> {
-    let (source, pod) = lost(desired, observed)?;
+pub(super) fn wait_for_new_request(desired: &Desired, observed: &Observed) -> Option<Plan> {
+    let (source, pod) = detect_lost_restore(desired, observed)?;
     let member = desired.identity.member(0);
-    if pod.is_some_and(PodView::runs_on) && observed.claims.get(&0).is_some_and(|it| it.terminating)
+    if pod.is_some_and(PodView::is_active)
+        && observed.claims.get(&0).is_some_and(|it| it.terminating)
     {
         // The operator cannot reach the member, which may be serving from the only copy.
-        return Some(restore::waiting(None, Some(format!("{member}: {SAVE_FIRST}")), true));
+        return Some(restore::restoring_plan(
+            None,
+            Some(format!("{member}: {SAVE_DATA_FIRST_HINT}")),
+            true,
+        ));
     }
-    if is_requested_since(observed, pod) {
+    if has_new_request(observed, pod) {
         return None;
     }
-    let request = stamp(observed, pod).map(|time| request_at(&source.backup, observed, time));
-    let advice =
-        request.iter().map(|it| format!("; to restore again: {}", it.command(&desired.identity)));
+    let request = request_timestamp(observed, pod)
+        .map(|time| restore_request_at(&source.backup, observed, time));
+    let advice = request
+        .iter()
+        .map(|it| format!("; to restore again: {}", it.kubectl_command(&desired.identity)));
     let trouble = format!(
         "{member} lost its data after the restore, and any writes since then are lost{}",
         advice.collect::<String>()
@@ -41,21 +48,22 @@ pub(super) fn await_request(desired: &Desired, observed: &Observed) -> Option<Pl
         // After a scale to 0 there is no pod whose creation time the request could name.
         replicas: observed.pods.is_empty().then_some(1),
         approvals: request.into_iter().collect(),
-        ..restore::waiting(None, Some(trouble), true)
+        ..restore::restoring_plan(None, Some(trouble), true)
     })
 }
 
 /// Whether the restored data is lost, and the user has asked to restore it again.
 pub(super) fn is_retry_approved(desired: &Desired, observed: &Observed) -> bool {
-    lost(desired, observed).is_some_and(|(_, pod)| is_requested_since(observed, pod))
+    detect_lost_restore(desired, observed).is_some_and(|(_, pod)| has_new_request(observed, pod))
 }
 
 /// Returns the IDs of the restored cluster and its member, if the configuration names that member.
-pub(super) fn started_ids(desired: &Desired, observed: &Observed) -> Option<(u64, u64)> {
+pub(super) fn configured_restore_ids(desired: &Desired, observed: &Observed) -> Option<(u64, u64)> {
     let replaces = observed.status.cluster_id.as_ref()?;
     let on_claim = observed.claims.get(&0).and_then(|it| it.restored.as_deref());
     let requested = observed.restore_request.as_ref().and_then(|it| it.value.split('/').nth(1));
-    let requested = source(observed).map(|it| it.backup.as_str()).or(requested.map(str::trim));
+    let requested =
+        restore_source(observed).map(|it| it.backup.as_str()).or(requested.map(str::trim));
     let mut ids = on_claim
         .into_iter()
         .chain(requested)
@@ -64,37 +72,38 @@ pub(super) fn started_ids(desired: &Desired, observed: &Observed) -> Option<(u64
     ids.find(|(_, member)| member_config::member_id(file) == Some(*member))
 }
 
-fn source(observed: &Observed) -> Option<&RestoreSource> {
+fn restore_source(observed: &Observed) -> Option<&RestoreSource> {
     observed.restore.as_ref()?.source.as_ref().ok()
 }
 
 /// Returns the source of the restore and the member's pod, if the member was started and its data is gone.
-fn lost<'a>(
+fn detect_lost_restore<'a>(
     desired: &Desired,
     observed: &'a Observed,
 ) -> Option<(&'a RestoreSource, Option<&'a PodView>)> {
-    let (source, (_, member)) = (source(observed)?, started_ids(desired, observed)?);
+    let (source, (_, member)) =
+        (restore_source(observed)?, configured_restore_ids(desired, observed)?);
     let pod = observed.pods.get(&0).filter(|pod| !pod.terminating);
     let claim = observed.claims.get(&0).filter(|it| !it.terminating);
     let is_lost = match claim.and_then(|it| it.restored.as_deref()) {
-        Some(DISCARDED) => false,
+        Some(DISCARDED_RESTORE_MARKER) => false,
         // A single failure may be a volume that was mounted late.
         Some(_) => pod
             .filter(|pod| !pod.running && pod.restarts > 0)
-            .and_then(damage::words)
+            .and_then(damage::last_exit_cause)
             .is_some_and(|words| words.tell_of_a_loss()),
         None => true,
     };
     (is_lost && observed.report_of(member).is_none()).then_some((source, pod))
 }
 
-fn is_requested_since(observed: &Observed, pod: Option<&PodView>) -> bool {
+fn has_new_request(observed: &Observed, pod: Option<&PodView>) -> bool {
     let requested = observed.restore_request.as_ref().and_then(|it| it.outage);
-    requested.is_some() && requested == stamp(observed, pod)
+    requested.is_some() && requested == request_timestamp(observed, pod)
 }
 
 /// Returns the timestamp that a new request must name: the pod's creation time, but not before the outage began. If the
 /// operator's clock is ahead, the request would otherwise be rejected as one for an earlier outage.
-fn stamp(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
+fn request_timestamp(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
     Some(pod?.created?).max(outage_start(observed))
 }

@@ -7,62 +7,62 @@ use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 use super::{Waiting, rollout::is_outdated};
 use crate::{
     api::WindowState, etcd::MemberReport, identity::MAINTENANCE_ANNOTATION, observe::Observed,
-    resources::stateful_set::RENDERING, validate::Desired,
+    resources::stateful_set::RENDERING_VERSION, validate::Desired,
 };
 
 /// How long a maintenance approval stays valid.
-const APPROVED_FOR: SignedDuration = SignedDuration::from_hours(24);
+const APPROVAL_VALIDITY_PERIOD: SignedDuration = SignedDuration::from_hours(24);
 
 /// Whether the maintenance window is closed, so that healthy members must not be disrupted.
-pub(crate) fn is_closed(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
-    state(desired, observed, now) != WindowState::Open
+pub(crate) fn is_window_closed(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+    effective_window_state(desired, observed, now) != WindowState::Open
 }
 
 /// Returns the window state, which is always open during a `NOSPACE` alarm because freeing space is a repair.
-fn state(desired: &Desired, observed: &Observed, now: Timestamp) -> WindowState {
+fn effective_window_state(desired: &Desired, observed: &Observed, now: Timestamp) -> WindowState {
     let is_full = observed.all_reports().any(MemberReport::has_space_alarm);
-    if is_full { WindowState::Open } else { window(desired, now) }
+    if is_full { WindowState::Open } else { window_state(desired, now) }
 }
 
 /// Whether neither a window nor an approval allows maintenance now.
 pub(super) fn is_outside_window(desired: &Desired, now: Timestamp) -> bool {
-    window(desired, now) != WindowState::Open
+    window_state(desired, now) != WindowState::Open
 }
 
-fn window(desired: &Desired, now: Timestamp) -> WindowState {
+fn window_state(desired: &Desired, now: Timestamp) -> WindowState {
     let windows = desired.maintenance.as_ref().filter(|_| !is_approved(desired, now));
-    windows.map_or(WindowState::Open, |windows| windows.at(now))
+    windows.map_or(WindowState::Open, |windows| windows.state_at(now))
 }
 
 /// Returns the reason for waiting if the maintenance window is closed. `what` describes the deferred work.
-pub(super) fn wait(
+pub(super) fn wait_for_window(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
     what: String,
 ) -> Option<Waiting> {
-    let WindowState::Closed(opens) = state(desired, observed, now) else {
+    let WindowState::Closed(opens) = effective_window_state(desired, observed, now) else {
         return None;
     };
     let word = desired.approved_at.as_ref();
-    let unread = word.filter(|word| approved_at(word).is_none()).cloned();
+    let unread = word.filter(|word| parse_approval_time(word).is_none()).cloned();
     let (name, namespace) = (&desired.identity.name, &desired.identity.namespace);
     let word = format!(
         "`kubectl annotate etcdcluster {name} -n {namespace} --overwrite {MAINTENANCE_ANNOTATION}=$(date -u +%FT%TZ)`"
     );
     // Differences that come from a new operator release are not a spec edit.
     let mut pods = observed.pods.values();
-    let is_edited = pods.any(|pod| is_outdated(desired, pod) && pod.rendering == RENDERING);
+    let is_edited = pods.any(|pod| is_outdated(desired, pod) && pod.rendering == RENDERING_VERSION);
     Some(Waiting::OutsideWindow { what, opens, word, unread, is_edited })
 }
 
 fn is_approved(desired: &Desired, now: Timestamp) -> bool {
-    let since = desired.approved_at.as_deref().and_then(approved_at);
-    since.is_some_and(|since| since <= now && now.duration_since(since) < APPROVED_FOR)
+    let since = desired.approved_at.as_deref().and_then(parse_approval_time);
+    since.is_some_and(|since| since <= now && now.duration_since(since) < APPROVAL_VALIDITY_PERIOD)
 }
 
 /// Parses the approval annotation: a timestamp, or a date or date-time in UTC.
-fn approved_at(word: &str) -> Option<Timestamp> {
+fn parse_approval_time(word: &str) -> Option<Timestamp> {
     let word = word.trim();
     let in_utc = || {
         let time = word.parse::<DateTime>().ok()?;
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn an_approval_is_a_time_or_a_day() {
-        let read = |word: &str| approved_at(word).map(|it| it.to_string());
+        let read = |word: &str| parse_approval_time(word).map(|it| it.to_string());
         let evening = Some("2026-12-24T18:00:00Z".to_owned());
         for word in ["2026-12-24T18:00:00Z", " 2026-12-24T19:00:00+01:00 ", "2026-12-24 18:00"] {
             assert_eq!(read(word), evening, "{word}");

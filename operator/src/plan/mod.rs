@@ -58,34 +58,34 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 pub use crate::{quorum::quorum, resources::seed_pod::InitialCluster};
-pub use action::{Action, Removal, Restart};
-pub(crate) use approval::{is_late, last_index};
-pub use damage::Damage;
-pub(crate) use downgrade::is_prepared;
-pub(crate) use evacuate::{going, going_reason};
-pub use gate::{Gate, Refusal};
-pub(crate) use grow::LEARNER_DEADLINE;
-pub(crate) use in_place::{asked_before_restore, successor};
-pub use loss::{Loss, Survivor};
-pub(crate) use maintenance::is_closed;
+pub use action::{Action, RemovalReason, RestartReason};
+pub(crate) use approval::{highest_commit_index, is_approval_expired};
+pub use damage::DataLoss;
+pub(crate) use downgrade::is_downgrade_prepared;
+pub(crate) use evacuate::{deleted_claim_waiting, member_on_deleted_claim};
+pub use gate::{Gate, QuorumError};
+pub(crate) use grow::LEARNER_TIMEOUT;
+pub(crate) use in_place::{restore_precondition, restored_cluster_id};
+pub use loss::{QuorumLoss, Survivor};
+pub(crate) use maintenance::is_window_closed;
 pub use pending_approvals::Approval;
 pub(crate) use pending_approvals::pending_approvals;
-pub use question::Question;
+pub use question::Precondition;
 
-pub use restore::Restoring;
-pub(crate) use rollout::is_made_by_newer;
+pub use restore::RestoreStep;
+pub(crate) use rollout::is_rendered_by_newer_operator;
 pub use rules::rule_names;
-pub use seed::{SeedDeletion, Seeding};
+pub use seed::{SeedDeletion, SeedStep};
 pub(crate) use take_back::is_reverting;
 pub use task::{BackupReason, Task};
-pub(crate) use volumes::{are_growing, largest_volume};
+pub(crate) use volumes::{are_volumes_expanding, largest_volume_size};
 pub use waiting::Waiting;
 
 use cluster::Cluster;
-use rules::Step;
+use rules::RuleOutcome;
 
 use crate::{
-    etcd::{Member, MemberReport, WANTS_LOGIN},
+    etcd::{LOGIN_REQUIRED_MESSAGE, Member, MemberReport},
     observe::{Membership, Observed},
     resources::member_config,
     validate::Desired,
@@ -107,9 +107,9 @@ pub struct Plan {
     /// The action that would be taken if the cluster were not paused.
     pub on_hold: Option<Action>,
     /// The next step in restoring a backup.
-    pub restoring: Option<Restoring>,
+    pub restoring: Option<RestoreStep>,
     /// The next step in the bootstrap of an empty cluster.
-    pub seeding: Option<Seeding>,
+    pub seeding: Option<SeedStep>,
     /// Why the last restore attempt failed.
     pub restore_failure: Option<String>,
     /// The annotations that the advice in `waiting` asks the user to set.
@@ -128,29 +128,31 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     if desired.deleting {
         return Plan::default();
     }
-    if observed.restore.is_some() && restore_request::rejection(desired, observed, now).is_some() {
+    if observed.restore.is_some()
+        && restore_request::rejection_message(desired, observed, now).is_some()
+    {
         return plan(desired, &Observed { restore: None, ..observed.clone() }, now);
     }
-    let mut plan = for_members(desired, observed, now);
+    let mut plan = plan_members(desired, observed, now);
     if !bootstrap::needs_seeds(&plan, observed) {
-        plan.seeding = seed::clean_up(observed);
+        plan.seeding = seed::delete_all_seed_pods(observed);
     }
-    let mut tasks = backups::tasks(desired, observed, &plan, now);
-    let refresh = bootstrap::refresh_first_file(desired, observed, now);
-    tasks.extend(refresh.or_else(|| recover::refresh_forced_file(desired, observed)));
+    let mut tasks = backups::backup_tasks(desired, observed, &plan, now);
+    let refresh = bootstrap::refresh_bootstrap_config(desired, observed, now);
+    tasks.extend(refresh.or_else(|| recover::refresh_forced_config(desired, observed)));
     let keeps_template = effective::keeps_template(desired, observed, now);
     let mut plan = Plan { tasks, keeps_template, ..plan };
     if let (true, Some(live)) = (keeps_template, &observed.config) {
         // Pods with the old template must keep getting settings that work with it.
         plan.config = plan.config.map(|files| member_config::with_live_settings(files, live));
     }
-    if desired.paused { on_hold(plan) } else { plan }
+    if desired.paused { paused_plan(plan) } else { plan }
 }
 
 /// Reduces a plan for a paused cluster to its status information and the tasks that do not touch members.
-fn on_hold(plan: Plan) -> Plan {
+fn paused_plan(plan: Plan) -> Plan {
     Plan {
-        tasks: plan.tasks.into_iter().filter(|task| !task.is_for_members()).collect(),
+        tasks: plan.tasks.into_iter().filter(|task| !task.affects_members()).collect(),
         on_hold: plan.action,
         waiting: plan.waiting,
         approvals: plan.approvals,
@@ -160,115 +162,125 @@ fn on_hold(plan: Plan) -> Plan {
     }
 }
 
-fn for_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     if let Some(stranger) = observed.strangers.first()
-        && !bootstrap::happened(observed)
+        && !bootstrap::is_bootstrapped(observed)
     {
-        return Plan::wait(Waiting::NotOurs(stranger.clone())).by(rules::SPARE_OTHERS);
+        return Plan::wait(Waiting::NotOurs(stranger.clone())).with_rule(rules::SPARE_OTHERS);
     }
     if observed.stateful_set.as_ref().is_some_and(|set| !set.owned) {
         return Plan::wait(Waiting::Leftovers {
             member: desired.identity.name.clone(),
             what: "StatefulSet",
         })
-        .by(rules::SPARE_OTHERS);
+        .with_rule(rules::SPARE_OTHERS);
     }
     let mut plan = match in_place::plan(desired, observed, now) {
-        Some(plan) => looked_after(plan, desired, observed, now).by(rules::RESTORE_IN_PLACE),
-        None => match evacuate::before_the_stop(desired, observed) {
-            Some(first) => by_membership(&first, observed, now),
-            None => as_it_is(desired, observed, now),
+        Some(plan) => {
+            with_pod_repairs(plan, desired, observed, now).with_rule(rules::RESTORE_IN_PLACE)
+        }
+        None => match evacuate::desired_before_stop(desired, observed) {
+            Some(first) => plan_by_membership(&first, observed, now),
+            None => plan_normal_operation(desired, observed, now),
         },
     };
-    if plan.waiting.as_ref().is_some_and(Waiting::is_for_a_pod) {
-        plan.waiting = refused_pod(desired, observed).or(plan.waiting);
+    if plan.waiting.as_ref().is_some_and(Waiting::awaits_pod) {
+        plan.waiting = pod_creation_rejected(desired, observed).or(plan.waiting);
     }
     plan
 }
 
 /// Keeps the pod repair rules running during an in-place restore, so that a spec edit can fix a member that fails to
 /// start.
-fn looked_after(plan: Plan, desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+fn with_pod_repairs(plan: Plan, desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let is_idle = plan.action.is_none() && plan.restoring.is_none();
     if !is_idle || observed.membership.members().is_some() {
         return plan;
     }
-    plan.with(rules::cure(desired, observed, now))
+    plan.with_action(rules::repair_without_quorum(desired, observed, now))
 }
 
 /// Plans normal operation. If an in-place restore is pending, its reason for waiting takes precedence.
-fn as_it_is(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
-    let plan = by_membership(desired, observed, now);
-    match in_place::pending(desired, observed) {
-        Some(waiting) => Plan { waiting: Some(waiting), ..plan }.by(rules::RESTORE_IN_PLACE),
+fn plan_normal_operation(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+    let plan = plan_by_membership(desired, observed, now);
+    match in_place::pending_reason(desired, observed) {
+        Some(waiting) => Plan { waiting: Some(waiting), ..plan }.with_rule(rules::RESTORE_IN_PLACE),
         None => plan,
     }
 }
 
-fn by_membership(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+fn plan_by_membership(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     match &observed.membership {
         Membership::Known { cluster_id, members } => {
-            known(desired, observed, now, *cluster_id, members)
+            plan_known_membership(desired, observed, now, *cluster_id, members)
         }
-        Membership::Unknown { why } => without_majority(desired, observed, now, why),
-        Membership::Withheld if desired.size > 0 => withheld(desired, observed, now),
-        Membership::Withheld => without_majority(desired, observed, now, WANTS_LOGIN),
-        Membership::NotAsked => without_majority(desired, observed, now, "no member runs"),
+        Membership::Unknown { why } => plan_without_quorum(desired, observed, now, why),
+        Membership::Withheld if desired.size > 0 => plan_login_required(desired, observed, now),
+        Membership::Withheld => plan_without_quorum(desired, observed, now, LOGIN_REQUIRED_MESSAGE),
+        Membership::NotAsked => plan_without_quorum(desired, observed, now, "no member runs"),
     }
 }
 
 /// Plans for a cluster whose membership cannot be read without etcd credentials. Only Kubernetes-side repairs are made.
-fn withheld(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
-    Plan::wait(Waiting::LoginRequired).with(rules::cure(desired, observed, now))
+fn plan_login_required(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+    Plan::wait(Waiting::LoginRequired)
+        .with_action(rules::repair_without_quorum(desired, observed, now))
 }
 
 /// Plans for a cluster without quorum, adding repairs that are safe without it.
-fn without_majority(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
-    let mut plan = unknown(desired, observed, now, why);
+fn plan_without_quorum(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
+    let mut plan = plan_unknown_membership(desired, observed, now, why);
     let begun = plan.action.take();
     let ordinal = begun.as_ref().and_then(Action::ordinal);
-    let spared = begun.map(|action| evacuate::spare(desired, observed, action));
+    let spared = begun.map(|action| evacuate::guard_deleted_claim(desired, observed, action));
     if let Some(ordinal) = ordinal.filter(|_| matches!(spared, Some(Err(_))))
         && let Some(Waiting::Recovering { trouble, .. }) = &mut plan.waiting
     {
-        let advice = recovery_advice::for_doomed(desired, observed, ordinal, now);
+        let advice = recovery_advice::deleted_claim_advice(desired, observed, ordinal, now);
         (*trouble, plan.approvals) = (Some(advice.message), advice.approvals);
     }
     match spared {
         Some(Ok(action)) => Plan { action: Some(action), ..plan },
-        _ => plan.with(rules::cure(desired, observed, now)),
+        _ => plan.with_action(rules::repair_without_quorum(desired, observed, now)),
     }
 }
 
 /// Chooses between recovery, bootstrap and stopping while the membership is unknown.
-fn unknown(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
-    let happened = bootstrap::happened(observed);
+fn plan_unknown_membership(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+    why: &str,
+) -> Plan {
+    let happened = bootstrap::is_bootstrapped(observed);
     if desired.size > 0 && happened {
         let plan = recover::plan(desired, observed, now, why);
-        return bootstrap::first_start(plan, desired, observed).by(rules::RECOVER);
+        return bootstrap::report_first_start(plan, desired, observed).with_rule(rules::RECOVER);
     }
     if desired.size > 0
         && let Some(plan) = take_over::plan(desired, observed)
     {
-        return plan.by(rules::BEGIN);
+        return plan.with_rule(rules::BEGIN);
     }
     if desired.size > 0
         && let Some(plan) = join::plan(desired, observed)
     {
-        return plan.by(rules::BEGIN);
+        return plan.with_rule(rules::BEGIN);
     }
-    if desired.size > 0 && (observed.restore.is_some() || bootstrap::restored(observed).is_some()) {
-        return restore::plan(desired, observed, now).by(rules::BEGIN);
+    if desired.size > 0
+        && (observed.restore.is_some() || bootstrap::restored_backup(observed).is_some())
+    {
+        return restore::plan(desired, observed, now).with_rule(rules::BEGIN);
     }
     if desired.size > 0 || (!happened && observed.stateful_set.is_none()) {
-        return bootstrap::plan(desired, observed, now).by(rules::BEGIN);
+        return bootstrap::plan(desired, observed, now).with_rule(rules::BEGIN);
     }
     let files = observed.config.as_ref().map_or(0, BTreeMap::len);
     let live = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
-    if live > 0 && observed.others_vote(&desired.identity) {
+    if live > 0 && observed.has_external_voters(&desired.identity) {
         // Stopping all pods at once could cost the external members their quorum. Wait, and then remove members one by
         // one.
-        let (trouble, why) = (first_trouble(desired, observed), why.to_owned());
+        let (trouble, why) = (first_pod_problem(desired, observed), why.to_owned());
         return Plan {
             protected_voters: u32::try_from(files).unwrap_or(u32::MAX),
             ..Plan::wait(Waiting::MembershipUnknown { why, trouble, advice: None })
@@ -282,7 +294,7 @@ fn unknown(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) ->
     }
 }
 
-fn known(
+fn plan_known_membership(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -294,23 +306,24 @@ fn known(
     if let Some(expected) = expected.filter(|expected| *expected != found) {
         return Plan::wait(Waiting::OtherCluster { expected: expected.to_owned(), found });
     }
-    if others::have_begun_anew(observed, members) {
+    if others::were_bootstrapped_again(observed, members) {
         let why = "the external members do not list this cluster's members and have less data: they \
              were probably bootstrapped again without their volumes; stop them, or point clients \
              at this cluster";
         let (trouble, advice) = (None, None);
         return Plan::wait(Waiting::MembershipUnknown { why: why.to_owned(), trouble, advice });
     }
-    let Some(cluster) = Cluster::of(desired, observed, members) else {
-        return moved_member(desired, observed, members);
+    let Some(cluster) = Cluster::from_membership(desired, observed, members) else {
+        return plan_unexpected_peer_urls(desired, observed, members);
     };
-    if let Some(waiting) = recover::uncounted(&cluster) {
+    if let Some(waiting) = recover::wait_until_recorded(&cluster) {
         return Plan::wait(waiting);
     }
     let files = || {
-        let (ids, started) = (cluster.ids(), cluster.started());
-        let files = member_config::files_beside(desired, &ids, &started, &cluster.others);
-        fence::stopped(&cluster, files)
+        let (ids, started) = (cluster.member_ids(), cluster.started_ordinals());
+        let files =
+            member_config::files_with_external_members(desired, &ids, &started, &cluster.others);
+        fence::apply_fences(&cluster, files)
     };
     // With external members, size 0 removes our members and leaves the cluster running.
     if desired.size == 0 && cluster.others.is_empty() {
@@ -324,8 +337,8 @@ fn known(
     }
     let mut plan = Plan {
         config: Some(files()),
-        replicas: Some(cluster.pods()),
-        protected_voters: match observed.status.guest && others::go_on_alone(&cluster) {
+        replicas: Some(cluster.required_replicas()),
+        protected_voters: match observed.status.guest && others::have_own_quorum(&cluster) {
             // The external members keep quorum without ours.
             true => 1,
             false => cluster.voter_count().max(desired.size),
@@ -335,20 +348,20 @@ fn known(
     let (step, rule) = rules::next_step(&cluster, now);
     plan.rule = rule;
     match step {
-        Step::Act(action) => return Plan { action: Some(action), ..plan },
-        Step::Wait(waiting) => {
+        RuleOutcome::Act(action) => return Plan { action: Some(action), ..plan },
+        RuleOutcome::Wait(waiting) => {
             plan.approvals.extend(others::offered_removal(&cluster, &waiting));
             plan.waiting = Some(waiting);
         }
-        Step::Settled => {}
+        RuleOutcome::Settled => {}
     }
-    plan.waiting = evacuate::irreparable(desired, observed).or(plan.waiting);
-    plan.with(rules::grow_volumes(desired, observed))
+    plan.waiting = evacuate::manual_repair_advice(desired, observed).or(plan.waiting);
+    plan.with_action(rules::grow_volumes(desired, observed))
 }
 
 /// Plans for a member with an unexpected or duplicate peer URL. The membership is left unchanged, and the members keep
 /// their pods.
-fn moved_member(desired: &Desired, observed: &Observed, members: &[Member]) -> Plan {
+fn plan_unexpected_peer_urls(desired: &Desired, observed: &Observed, members: &[Member]) -> Plan {
     let pod_of = |id| {
         let runs =
             |answer: &Result<MemberReport, _>| answer.as_ref().is_ok_and(|it| it.member_id == id);
@@ -364,12 +377,12 @@ fn moved_member(desired: &Desired, observed: &Observed, members: &[Member]) -> P
     Plan {
         replicas: (desired.size > 0).then_some(pods),
         protected_voters: u32::try_from(members.len()).unwrap_or(u32::MAX),
-        waiting: Some(Waiting::ForeignMember { peer_urls: foreign_urls(desired, members) }),
+        waiting: Some(Waiting::ForeignMember { peer_urls: foreign_peer_urls(desired, members) }),
         ..Plan::default()
     }
 }
 
-fn foreign_urls(desired: &Desired, members: &[Member]) -> Vec<String> {
+fn foreign_peer_urls(desired: &Desired, members: &[Member]) -> Vec<String> {
     members
         .iter()
         .filter(|member| {
@@ -380,16 +393,17 @@ fn foreign_urls(desired: &Desired, members: &[Member]) -> Vec<String> {
         .collect()
 }
 
-fn first_trouble(desired: &Desired, observed: &Observed) -> Option<String> {
+fn first_pod_problem(desired: &Desired, observed: &Observed) -> Option<String> {
     observed.pods.iter().find_map(|(ordinal, pod)| {
         pod.trouble.as_ref()?;
-        let (member, why) = (desired.identity.member(*ordinal), observed.silence(*ordinal));
+        let (member, why) =
+            (desired.identity.member(*ordinal), observed.unresponsive_reason(*ordinal));
         Some(format!("{member}: {why}"))
     })
 }
 
 /// Returns the reason for waiting if Kubernetes rejects the creation of a member's pod.
-fn refused_pod(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+fn pod_creation_rejected(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let (ordinal, why) = observed.refused_pods.first_key_value()?;
     Some(Waiting::KubernetesRefuses {
         what: format!("create Pod {}", desired.identity.member(*ordinal)),
@@ -403,12 +417,12 @@ impl Plan {
     }
 
     /// Sets the rule name, unless a more specific rule has set it.
-    fn by(self, rule: &'static str) -> Self {
+    fn with_rule(self, rule: &'static str) -> Self {
         Self { rule: self.rule.or(Some(rule)), ..self }
     }
 
     /// Sets the action and its rule name, if there is one.
-    fn with(self, decided: Option<(Action, &'static str)>) -> Self {
+    fn with_action(self, decided: Option<(Action, &'static str)>) -> Self {
         match decided {
             Some((action, rule)) => Self { action: Some(action), rule: Some(rule), ..self },
             None => self,

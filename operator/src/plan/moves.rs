@@ -2,17 +2,20 @@
 //!
 //! Invariants: a leader transfers leadership before it is removed.
 
-use super::{Action, Cluster, Refusal, Step, Waiting, others};
+use super::{Action, Cluster, QuorumError, RuleOutcome, Waiting, others};
 
 /// Adds a learner at the lowest free ordinal. Above the highest member, it first waits until the previous pod and PVC
 /// are gone. In a gap between members, the old PVC is deleted when the pod restarts.
-pub(super) fn add(cluster: &Cluster<'_>) -> Step {
-    if let Some(waiting) = others::blocking_voter(cluster) {
-        return Step::Wait(waiting);
+pub(super) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
+    if let Some(waiting) = others::wait_for_down_voter(cluster) {
+        return RuleOutcome::Wait(waiting);
     }
     let ordinal = (0..).find(|o| !cluster.members.contains_key(o)).unwrap_or(0);
     let leftover = |what| {
-        Step::Wait(Waiting::Leftovers { member: cluster.desired.identity.member(ordinal), what })
+        RuleOutcome::Wait(Waiting::Leftovers {
+            member: cluster.desired.identity.member(ordinal),
+            what,
+        })
     };
     let is_above = cluster.highest_ordinal().is_none_or(|highest| ordinal > highest);
     if cluster.observed.pods.contains_key(&ordinal) && is_above {
@@ -22,20 +25,24 @@ pub(super) fn add(cluster: &Cluster<'_>) -> Step {
     if is_above && claim.is_some_and(|claim| claim.terminating) {
         return leftover("volume");
     }
-    Step::Act(Action::AddLearner { ordinal })
+    RuleOutcome::Act(Action::AddLearner { ordinal })
 }
 
 /// Checks that a member can be removed. A responsive member is removed only while all other voters are healthy.
-pub(super) fn may_go(cluster: &Cluster<'_>, id: u64) -> Result<(), Refusal> {
-    cluster.gate.removal(id)?;
-    cluster.gate.restart(id)
+pub(super) fn check_can_remove(cluster: &Cluster<'_>, id: u64) -> Result<(), QuorumError> {
+    cluster.gate.check_removal(id)?;
+    cluster.gate.check_restart(id)
 }
 
 /// Transfers leadership to the best other healthy voter, if there is one. When scaling to 0, an external voter is
 /// preferred.
-pub(super) fn hand_over(cluster: &Cluster<'_>, from: u32, leaving: u64) -> Option<Action> {
+pub(super) fn transfer_leadership(
+    cluster: &Cluster<'_>,
+    from: u32,
+    leaving: u64,
+) -> Option<Action> {
     if cluster.desired.size == 0
-        && let Some(action) = pass_to_external(cluster, from)
+        && let Some(action) = transfer_to_external(cluster, from)
     {
         return Some(action);
     }
@@ -44,10 +51,10 @@ pub(super) fn hand_over(cluster: &Cluster<'_>, from: u32, leaving: u64) -> Optio
 }
 
 /// Moves leadership to a healthy voter that this operator does not run.
-pub(super) fn pass_to_external(cluster: &Cluster<'_>, from: u32) -> Option<Action> {
-    let other = cluster.other_voters().find(|it| cluster.gate.is_healthy(it.id))?;
+pub(super) fn transfer_to_external(cluster: &Cluster<'_>, from: u32) -> Option<Action> {
+    let other = cluster.external_voters().find(|it| cluster.gate.is_healthy(it.id))?;
     let from = cluster.desired.identity.member(from);
-    Some(Action::PassLeadership { from, to: cluster.name_of(other.id), id: other.id })
+    Some(Action::PassLeadership { from, to: cluster.member_name(other.id), id: other.id })
 }
 
 /// Returns the ordinal and ID of the healthy voter with the highest applied index. Ties go to the lowest ordinal, which

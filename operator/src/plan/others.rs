@@ -5,104 +5,113 @@
 //! they keep a quorum of their own until the user approves their removal, so a partition or deleting the EtcdCluster
 //! does not affect them.
 
-use super::{Action, Approval, Cluster, Step, Waiting, moves, quorum, recovery_advice::Advice};
+use super::{
+    Action, Approval, Cluster, RuleOutcome, Waiting, moves, quorum, recovery_advice::Advice,
+};
 use crate::{
     etcd::Member,
-    identity::{Identity, REMOVE_MEMBERS_ANNOTATION},
+    identity::{ClusterIdentity, REMOVE_MEMBERS_ANNOTATION},
     observe::Observed,
 };
 
 /// Returns the `remove-members` annotation that approves removing these member IDs.
-fn removal(identity: &Identity, ids: impl Iterator<Item = String>) -> Approval {
+fn removal_approval(identity: &ClusterIdentity, ids: impl Iterator<Item = String>) -> Approval {
     let value = format!("{}/{}", identity.short_uid(), ids.collect::<Vec<_>>().join(","));
     Approval { annotation: REMOVE_MEMBERS_ANNOTATION, value }
 }
 
-fn removal_of(cluster: &Cluster<'_>, members: &[&Member]) -> Approval {
-    removal(&cluster.desired.identity, members.iter().map(|it| format!("{:x}", it.id)))
+fn removal_approval_for(cluster: &Cluster<'_>, members: &[&Member]) -> Approval {
+    removal_approval(&cluster.desired.identity, members.iter().map(|it| format!("{:x}", it.id)))
 }
 
-fn word_for(cluster: &Cluster<'_>, members: &[&Member]) -> String {
-    removal_of(cluster, members).command(&cluster.desired.identity)
+fn removal_command(cluster: &Cluster<'_>, members: &[&Member]) -> String {
+    removal_approval_for(cluster, members).kubectl_command(&cluster.desired.identity)
 }
 
 /// Returns the removal approval that this waiting reason offers to the user, if any.
 pub(super) fn offered_removal(cluster: &Cluster<'_>, waiting: &Waiting) -> Option<Approval> {
     match waiting {
         Waiting::OthersStay { .. } | Waiting::OtherMembers { .. } => {
-            Some(removal_of(cluster, &cluster.others))
+            Some(removal_approval_for(cluster, &cluster.others))
         }
         Waiting::VoterUnhealthy { member, .. } => {
-            let external = cluster.others.iter().find(|it| cluster.name_of(it.id) == *member)?;
-            Some(removal_of(cluster, &[external]))
+            let external =
+                cluster.others.iter().find(|it| cluster.member_name(it.id) == *member)?;
+            Some(removal_approval_for(cluster, &[external]))
         }
         _ => None,
     }
 }
 
 /// Returns the external members whose removal the user has not approved.
-fn staying<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Member> {
+fn staying_members<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Member> {
     let named = &cluster.observed.others.dismissed;
     cluster.others.clone().into_iter().filter(|it| !named.contains(&it.id))
 }
 
 /// Whether the remaining healthy external members are a quorum without this operator's members.
-pub(super) fn go_on_alone(cluster: &Cluster<'_>) -> bool {
-    let healthy = staying(cluster).filter(|it| cluster.gate.is_healthy(it.id));
-    healthy.count() >= quorum(cluster.gate.voters())
+pub(super) fn have_own_quorum(cluster: &Cluster<'_>) -> bool {
+    let healthy = staying_members(cluster).filter(|it| cluster.gate.is_healthy(it.id));
+    healthy.count() >= quorum(cluster.gate.voter_count())
 }
 
 /// Whether promoting another managed member would leave the external members of a joined cluster without their own
 /// quorum.
-pub(super) fn need_their_majority(cluster: &Cluster<'_>) -> bool {
-    let healthy = staying(cluster).filter(|it| cluster.gate.is_healthy(it.id));
-    let is_guest = cluster.observed.status.guest && staying(cluster).next().is_some();
-    is_guest && healthy.count() < quorum(cluster.gate.voters() + 1)
+pub(super) fn would_lose_own_quorum(cluster: &Cluster<'_>) -> bool {
+    let healthy = staying_members(cluster).filter(|it| cluster.gate.is_healthy(it.id));
+    let is_guest = cluster.observed.status.guest && staying_members(cluster).next().is_some();
+    is_guest && healthy.count() < quorum(cluster.gate.voter_count() + 1)
 }
 
 /// Removes the next external member that is approved for removal: unhealthy ones first, the leader last. A healthy one
 /// waits until the managed voters are healthy and, if all external members leave, at the desired size.
-pub(super) fn dismiss(cluster: &Cluster<'_>) -> Step {
+pub(super) fn remove_next_approved(cluster: &Cluster<'_>) -> RuleOutcome {
     let (leader, named) = (cluster.observed.leader(), &cluster.observed.others.dismissed);
     let dismissed = cluster.others.iter().filter(|it| named.contains(&it.id));
     let next =
         dismissed.min_by_key(|it| (cluster.gate.is_healthy(it.id), Some(it.id) == leader, it.id));
     let Some(member) = next.filter(|_| cluster.desired.size > 0) else {
-        return Step::Settled;
+        return RuleOutcome::Settled;
     };
-    let (name, is_healthy) = (cluster.name_of(member.id), cluster.gate.is_healthy(member.id));
-    if is_healthy && staying(cluster).next().is_none() && cluster.is_changing() {
-        return Step::Settled;
+    let (name, is_healthy) = (cluster.member_name(member.id), cluster.gate.is_healthy(member.id));
+    if is_healthy && staying_members(cluster).next().is_none() && cluster.is_resizing() {
+        return RuleOutcome::Settled;
     }
     let mut ours = cluster.voters();
     if let Some((_, sick)) = ours.find(|(_, it)| is_healthy && !cluster.gate.is_healthy(it.id)) {
         let why =
-            format!("{}; {name} is removed once it is healthy", cluster.why_unhealthy(sick.id));
-        return Step::Wait(Waiting::VoterUnhealthy { member: cluster.name_of(sick.id), why });
+            format!("{}; {name} is removed once it is healthy", cluster.unhealthy_reason(sick.id));
+        return RuleOutcome::Wait(Waiting::VoterUnhealthy {
+            member: cluster.member_name(sick.id),
+            why,
+        });
     }
-    if let Err(refusal) = moves::may_go(cluster, member.id) {
-        return Step::Wait(Waiting::QuorumAtRisk { step: format!("remove {name}"), refusal });
+    if let Err(refusal) = moves::check_can_remove(cluster, member.id) {
+        return RuleOutcome::Wait(Waiting::QuorumAtRisk {
+            step: format!("remove {name}"),
+            refusal,
+        });
     }
     if Some(member.id) == leader
         && let Some((to, id)) = moves::next_leader(cluster, member.id)
     {
         let to = cluster.desired.identity.member(to);
-        return Step::Act(Action::PassLeadership { from: name, to, id });
+        return RuleOutcome::Act(Action::PassLeadership { from: name, to, id });
     }
-    Step::Act(Action::RemoveOther { id: member.id, name })
+    RuleOutcome::Act(Action::RemoveOther { id: member.id, name })
 }
 
 /// Returns the reason for waiting if scaling to 0 would leave the data with fewer external voters than there are
 /// managed ones.
-pub(super) fn are_too_few(cluster: &Cluster<'_>) -> Option<Waiting> {
-    let (ours, others) = (cluster.voters().count(), cluster.other_voters().count());
+pub(super) fn wait_if_too_few(cluster: &Cluster<'_>) -> Option<Waiting> {
+    let (ours, others) = (cluster.voters().count(), cluster.external_voters().count());
     let is_so = cluster.desired.size == 0 && others < ours;
     is_so.then_some(Waiting::OthersTooFew { others, ours })
 }
 
 /// Whether the external members were bootstrapped again, for example without their volumes. The cluster ID does not
 /// show this: the same flags give the same ID.
-pub(super) fn have_begun_anew(observed: &Observed, members: &[Member]) -> bool {
+pub(super) fn were_bootstrapped_again(observed: &Observed, members: &[Member]) -> bool {
     let ours = observed.reports.values().flatten();
     let unknown = ours.filter(|it| members.iter().all(|member| member.id != it.member_id));
     let known =
@@ -114,49 +123,52 @@ pub(super) fn have_begun_anew(observed: &Observed, members: &[Member]) -> bool {
 
 /// Returns the condition that a version change waits for while external members run another minor release. Members on
 /// the later release would keep those on the earlier one from restarting.
-pub(super) fn hold_back_a_release(cluster: &Cluster<'_>) -> Option<String> {
+pub(super) fn version_change_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let wanted = cluster.desired.version;
     let reports = cluster.others.iter().filter_map(|it| cluster.observed.report_of(it.id));
     let mut versions = reports.filter_map(|it| it.version.parse().ok());
     let differs =
         versions.any(|it| wanted.is_later_minor_than(it) || it.is_later_minor_than(wanted));
-    differs.then(|| format!("the external members ({}) have been removed", names(cluster)))
+    differs.then(|| {
+        format!("the external members ({}) have been removed", external_member_names(cluster))
+    })
 }
 
 /// Returns advice on how to remove an unresponsive external member.
-pub(super) fn way_out(cluster: &Cluster<'_>, id: u64) -> Option<String> {
+pub(super) fn removal_advice(cluster: &Cluster<'_>, id: u64) -> Option<String> {
     let member = cluster.others.iter().find(|it| it.id == id)?;
-    let word = word_for(cluster, &[member]);
+    let word = removal_command(cluster, &[member]);
     Some(format!("it is an external member; if it is permanently gone, remove it: {word}"))
 }
 
 /// Reports the external members and how to remove them, unless a removal is already approved.
-pub(super) fn tell(cluster: &Cluster<'_>) -> Step {
+pub(super) fn report_external_members(cluster: &Cluster<'_>) -> RuleOutcome {
     let named = &cluster.observed.others.dismissed;
     if cluster.others.is_empty() || cluster.others.iter().any(|it| named.contains(&it.id)) {
-        return Step::Settled;
+        return RuleOutcome::Settled;
     }
-    let (others, word) = (names(cluster), word_for(cluster, &cluster.others));
-    Step::Wait(if cluster.observed.status.guest {
+    let (others, word) =
+        (external_member_names(cluster), removal_command(cluster, &cluster.others));
+    RuleOutcome::Wait(if cluster.observed.status.guest {
         let votes = cluster.voters().next().is_some();
-        let alone = go_on_alone(cluster);
+        let alone = have_own_quorum(cluster);
         Waiting::OthersStay { others, word, votes, alone }
     } else {
         Waiting::OtherMembers { others, word }
     })
 }
 
-fn names(cluster: &Cluster<'_>) -> String {
-    let names = cluster.others.iter().map(|it| cluster.name_of(it.id));
+fn external_member_names(cluster: &Cluster<'_>) -> String {
+    let names = cluster.others.iter().map(|it| cluster.member_name(it.id));
     names.collect::<Vec<_>>().join(", ")
 }
 
 /// Returns the advice that replaces a quorum recovery while the external members of a joined cluster may still be
 /// serving. A recovery would shut them down once the two sides reconnect.
-pub(super) fn may_serve_elsewhere(identity: &Identity, observed: &Observed) -> Option<Advice> {
+pub(super) fn partition_advice(identity: &ClusterIdentity, observed: &Observed) -> Option<Advice> {
     let (names, approval) =
-        removal_of_voters(identity, observed).filter(|_| observed.status.guest)?;
-    let word = approval.command(identity);
+        voter_removal_approval(identity, observed).filter(|_| observed.status.guest)?;
+    let word = approval.kubectl_command(identity);
     let message = format!(
         "the external members ({names}) may be serving without this operator's members: restore \
          the network connection between them. Only if they will never start again, confirm that \
@@ -167,26 +179,27 @@ pub(super) fn may_serve_elsewhere(identity: &Identity, observed: &Observed) -> O
 
 /// Returns the names of the external voters in the status and the annotation that removes them, unless it already names
 /// them all. The new value replaces the current one, so it repeats the members named there.
-pub(super) fn removal_of_voters(
-    identity: &Identity,
+pub(super) fn voter_removal_approval(
+    identity: &ClusterIdentity,
     observed: &Observed,
 ) -> Option<(String, Approval)> {
-    let voters = || observed.recorded_others(identity).filter(|it| !it.learner);
-    let names = voters().filter(|it| !observed.others.is_dismissed(it)).map(|it| it.name.as_str());
+    let voters = || observed.recorded_external_members(identity).filter(|it| !it.learner);
+    let names =
+        voters().filter(|it| !observed.others.is_removal_approved(it)).map(|it| it.name.as_str());
     let names: Vec<&str> = names.collect();
-    let approval = removal(identity, voters().map(|it| it.id.clone()));
+    let approval = removal_approval(identity, voters().map(|it| it.id.clone()));
     (!names.is_empty()).then(|| (names.join(", "), approval))
 }
 
 /// Returns the reason for waiting if an external voter is down: etcd then rejects new members, and only the user can
 /// repair or remove it. A voter that only the operator cannot reach blocks nothing.
-pub(super) fn blocking_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
+pub(super) fn wait_for_down_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
     let observed = cluster.observed;
     let is_down =
         |id| observed.others.unreached.contains(&id) || observed.others.dismissed.contains(&id);
-    let mut voters = cluster.other_voters().map(|it| it.id);
+    let mut voters = cluster.external_voters().map(|it| it.id);
     let id = voters.find(|id| observed.report_of(*id).is_none() && is_down(*id))?;
-    let (why, way_out) = (cluster.why_unhealthy(id), way_out(cluster, id)?);
+    let (why, way_out) = (cluster.unhealthy_reason(id), removal_advice(cluster, id)?);
     let why = format!("{why}; etcd rejects new members until it is back; {way_out}");
-    Some(Waiting::VoterUnhealthy { member: cluster.name_of(id), why })
+    Some(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
 }

@@ -4,45 +4,51 @@
 //! consistent list of URLs. etcd applies a new URL immediately and keeps existing connections (`UpdatePeer` in its
 //! `rafthttp`), so no messages are lost.
 
-use super::{Action, Cluster, Step, Waiting};
-use crate::{desired::Listeners, etcd::Member};
+use super::{Action, Cluster, RuleOutcome, Waiting};
+use crate::{desired::PeerListeners, etcd::Member};
 
 /// Updates the next member's peer URL, the leader's last.
-pub(super) fn switch(cluster: &Cluster<'_>) -> Step {
+pub(super) fn update_next_url(cluster: &Cluster<'_>) -> RuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
     if !cluster.others.is_empty() {
         // External members cannot follow a change of scheme.
-        return Step::Settled;
+        return RuleOutcome::Settled;
     }
     let leader = observed.leader();
-    let next = pending(cluster).min_by_key(|(_, it)| Some(it.id) == leader);
+    let next = members_with_outdated_url(cluster).min_by_key(|(_, it)| Some(it.id) == leader);
     // Before 3.5.31 and 3.6.12, updating a learner's peer URL turns it into a voter.
     let Some((ordinal, member)) = next.filter(|_| cluster.learners().next().is_none()) else {
-        return Step::Settled;
+        return RuleOutcome::Settled;
     };
-    let has_begun = pending(cluster).count() < cluster.members.len();
+    let has_begun = members_with_outdated_url(cluster).count() < cluster.members.len();
     let listens = |ordinal: &u32| {
         let pod = observed.pods.get(ordinal);
-        pod.is_some_and(|pod| pod.runs_on() && pod.peers == Listeners::Both)
+        pod.is_some_and(|pod| pod.is_active() && pod.peers == PeerListeners::Both)
     };
     let all_listen = cluster.members.iter().all(|(ordinal, _)| listens(ordinal));
-    let may_begin = all_listen && cluster.gate.sick().next().is_none();
+    let may_begin = all_listen && cluster.gate.unhealthy_voters().next().is_none();
     if !has_begun && !may_begin {
-        return Step::Settled;
+        return RuleOutcome::Settled;
     }
-    Step::Act(Action::UpdatePeerUrl { ordinal, id: member.id, secure: desired.tls.is_some() })
+    RuleOutcome::Act(Action::UpdatePeerUrl {
+        ordinal,
+        id: member.id,
+        secure: desired.tls.is_some(),
+    })
 }
 
 /// Reports a rollout in progress while peer URLs still differ from the spec. Between the two rounds of restarts, all
 /// pods already match their template.
-pub(super) fn wait(cluster: &Cluster<'_>) -> Step {
-    let Some((next, _)) = pending(cluster).next().filter(|_| cluster.others.is_empty()) else {
-        return Step::Settled;
+pub(super) fn wait_for_url_updates(cluster: &Cluster<'_>) -> RuleOutcome {
+    let Some((next, _)) =
+        members_with_outdated_url(cluster).next().filter(|_| cluster.others.is_empty())
+    else {
+        return RuleOutcome::Settled;
     };
     let total = cluster.members.len();
-    Step::Wait(Waiting::Rollout {
+    RuleOutcome::Wait(Waiting::Rollout {
         change: None,
-        done: total - pending(cluster).count(),
+        done: total - members_with_outdated_url(cluster).count(),
         total,
         next: cluster.desired.identity.member(next),
         asked: false,
@@ -51,7 +57,9 @@ pub(super) fn wait(cluster: &Cluster<'_>) -> Step {
 }
 
 /// Returns the members whose peer URL scheme differs from the desired one.
-fn pending<'a>(cluster: &'a Cluster<'_>) -> impl Iterator<Item = (u32, &'a Member)> {
+fn members_with_outdated_url<'a>(
+    cluster: &'a Cluster<'_>,
+) -> impl Iterator<Item = (u32, &'a Member)> {
     let secure = cluster.desired.tls.is_some();
     let members = cluster.members.iter().map(|(ordinal, it)| (*ordinal, *it));
     members.filter(move |(_, member)| {

@@ -3,7 +3,9 @@
 use super::{Plan, Waiting};
 use crate::{
     api::PendingApproval,
-    identity::{Identity, MAINTENANCE_ANNOTATION, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
+    identity::{
+        ClusterIdentity, MAINTENANCE_ANNOTATION, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION,
+    },
 };
 
 /// An annotation that the user can set to approve a step.
@@ -17,8 +19,9 @@ pub struct Approval {
 
 impl Approval {
     /// Returns the `kubectl annotate` command that sets the annotation, in backticks.
-    pub(super) fn command(&self, identity: &Identity) -> String {
-        let (Self { annotation, value }, Identity { name, namespace, .. }) = (self, identity);
+    pub(super) fn kubectl_command(&self, identity: &ClusterIdentity) -> String {
+        let (Self { annotation, value }, ClusterIdentity { name, namespace, .. }) =
+            (self, identity);
         format!(
             "`kubectl annotate etcdcluster {name} -n {namespace} --overwrite {annotation}={value}`"
         )

@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use super::{Action, Damage, Plan, Removal, Restart};
+use super::{Action, DataLoss, Plan, RemovalReason, RestartReason};
 use crate::{
     observe::{ClaimView, Observed},
     validate::Desired,
@@ -12,11 +12,11 @@ use crate::{
 
 /// A condition that must still hold immediately before a step is executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Question {
+pub enum Precondition {
     /// The desired size still requires removing the member with this ID, and the other members keep their PVCs.
     IsTooMany(u64),
     /// The evidence that the member with this ordinal has lost its data is unchanged.
-    IsLost(u32, Damage),
+    IsLost(u32, DataLoss),
     /// The user still approves removing the external member with this ID, and all other members have a leader.
     IsDismissed(u64),
     /// All members except the one with this ordinal still have a leader.
@@ -35,7 +35,7 @@ pub enum Question {
     MakesRoom,
 }
 
-impl fmt::Display for Question {
+impl fmt::Display for Precondition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::IsTooMany(_) => {
@@ -59,11 +59,15 @@ impl fmt::Display for Question {
 impl Plan {
     /// Returns the precondition for stopping all pods at once, if the plan does that.
     #[must_use]
-    pub fn asked_before_a_stop(&self, desired: &Desired, observed: &Observed) -> Option<Question> {
+    pub fn stop_precondition(
+        &self,
+        desired: &Desired,
+        observed: &Observed,
+    ) -> Option<Precondition> {
         let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
         match (self.replicas, desired.size) {
-            (Some(0), 0) => runs.then_some(Question::MayStop),
-            (Some(0), _) => Some(Question::MakesRoom),
+            (Some(0), 0) => runs.then_some(Precondition::MayStop),
+            (Some(0), _) => Some(Precondition::MakesRoom),
             _ => None,
         }
     }
@@ -72,20 +76,24 @@ impl Plan {
 impl Action {
     /// Returns the preconditions to confirm before this action is executed.
     #[must_use]
-    pub fn asked_before(&self, observed: &Observed) -> Vec<Question> {
+    pub fn preconditions(&self, observed: &Observed) -> Vec<Precondition> {
         let all = match self {
             Self::RemoveMember { ordinal, id, why } => {
                 let cause = match why {
-                    Removal::ScaleDown => Some(Question::IsTooMany(*id)),
-                    Removal::DataLost(damage) => Some(Question::IsLost(*ordinal, *damage)),
+                    RemovalReason::ScaleDown => Some(Precondition::IsTooMany(*id)),
+                    RemovalReason::DataLost(damage) => {
+                        Some(Precondition::IsLost(*ordinal, *damage))
+                    }
                     _ => None,
                 };
-                vec![cause, Some(Question::OthersAnswer(*ordinal))]
+                vec![cause, Some(Precondition::OthersAnswer(*ordinal))]
             }
-            Self::AddLearner { .. } => before_adding(observed),
-            Self::RemoveOther { id, .. } => vec![Some(Question::IsDismissed(*id))],
-            Self::Defragment { ordinal, .. } => vec![Some(Question::OthersAnswer(*ordinal))],
-            Self::RestartPod { ordinal, why, .. } => before_restart(*ordinal, *why, observed),
+            Self::AddLearner { .. } => add_learner_preconditions(observed),
+            Self::RemoveOther { id, .. } => vec![Some(Precondition::IsDismissed(*id))],
+            Self::Defragment { ordinal, .. } => vec![Some(Precondition::OthersAnswer(*ordinal))],
+            Self::RestartPod { ordinal, why, .. } => {
+                restart_preconditions(*ordinal, *why, observed)
+            }
             _ => Vec::new(),
         };
         all.into_iter().flatten().collect()
@@ -94,28 +102,33 @@ impl Action {
 
 /// Returns the preconditions for adding a learner. A member that serves without a usable PVC gets a replacement, but
 /// the PVC cache may only be lagging.
-fn before_adding(observed: &Observed) -> Vec<Option<Question>> {
-    let serving = observed.pods.keys().filter(|ordinal| observed.answer_of(**ordinal).is_some());
+fn add_learner_preconditions(observed: &Observed) -> Vec<Option<Precondition>> {
+    let serving =
+        observed.pods.keys().filter(|ordinal| observed.report_by_ordinal(**ordinal).is_some());
     let question = |ordinal: &u32| {
         let is_usable = observed.claims.get(ordinal).is_some_and(ClaimView::has_volume);
-        (!is_usable).then_some(Question::LacksClaim(*ordinal))
+        (!is_usable).then_some(Precondition::LacksClaim(*ordinal))
     };
     serving.map(question).collect()
 }
 
 /// Returns the preconditions for a restart. The node is not checked if the pod is already down, or during a quorum
 /// recovery.
-fn before_restart(ordinal: u32, why: Restart, observed: &Observed) -> Vec<Option<Question>> {
+fn restart_preconditions(
+    ordinal: u32,
+    why: RestartReason,
+    observed: &Observed,
+) -> Vec<Option<Precondition>> {
     let (pod, is_outdated) = (observed.pods.get(&ordinal), why.can_wait());
-    let is_needed = matches!(why, Restart::ForceNewCluster | Restart::RecoveryOver);
+    let is_needed = matches!(why, RestartReason::ForceNewCluster | RestartReason::RecoveryOver);
     let runs = pod.filter(|pod| pod.running && !is_needed);
     let serves = is_outdated && pod.is_some_and(|pod| pod.ready);
     vec![
-        (why == Restart::VolumeGone).then_some(Question::LacksClaim(ordinal)),
-        runs.and_then(|pod| pod.node.clone()).map(Question::IsOpen),
-        serves.then_some(Question::MayBeMade(ordinal)),
+        (why == RestartReason::VolumeGone).then_some(Precondition::LacksClaim(ordinal)),
+        runs.and_then(|pod| pod.node.clone()).map(Precondition::IsOpen),
+        serves.then_some(Precondition::MayBeMade(ordinal)),
         // The last request to the API server before the restart: a PVC that is deleted after it loses its data.
-        is_outdated.then_some(Question::KeepsVolume(ordinal)),
-        serves.then_some(Question::OthersAnswer(ordinal)),
+        is_outdated.then_some(Precondition::KeepsVolume(ordinal)),
+        serves.then_some(Precondition::OthersAnswer(ordinal)),
     ]
 }

@@ -17,13 +17,15 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Action, Cluster, Loss, Plan, Restart, Step, Survivor, Task, Waiting,
-    approval::{is_another_outage, is_told, right_word, silent_long_enough},
-    bootstrap::REFRESHED_WITHIN,
+    Action, Cluster, Plan, QuorumLoss, RestartReason, RuleOutcome, Survivor, Task, Waiting,
+    approval::{
+        expected_approval, is_forced_start_configured, is_new_outage, is_outage_long_enough,
+    },
+    bootstrap::CONFIG_REFRESH_PERIOD,
     damage,
-    evacuate::takes_data_along,
-    fence, first_trouble, others, quorum,
-    recovery_advice::{Advice, advice, for_doomed},
+    evacuate::loses_data_with_pod,
+    fence, first_pod_problem, others, quorum,
+    recovery_advice::{Advice, deleted_claim_advice, quorum_loss_advice},
     rollout,
 };
 use crate::{
@@ -34,62 +36,63 @@ use crate::{
 
 /// A survivor that has run this long without a leader was started without `force-new-cluster`. With the flag, it leads
 /// within two seconds.
-const LEADS_WITHIN: SignedDuration = SignedDuration::from_secs(10);
+const ELECTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
 /// A survivor that has run this long without serving read its configuration before `force-new-cluster` was added.
-const SERVES_WITHIN: SignedDuration = SignedDuration::from_mins(1);
+const SERVING_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// Time for a restarted survivor to publish its member name, which it does as soon as it leads.
-const NAMED_WITHIN: SignedDuration = SignedDuration::from_secs(5);
+const NAME_PUBLISH_DELAY: SignedDuration = SignedDuration::from_secs(5);
 
 /// Plans for a bootstrapped cluster that has no quorum: starts an approved recovery, or waits and gives advice.
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
     let replicas = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
-    if let Some(plan) = under_way(desired, observed, now) {
+    if let Some(plan) = continue_recovery(desired, observed, now) {
         return plan;
     }
-    let loss = Loss::of(desired, observed, now);
+    let loss = QuorumLoss::from_observed(desired, observed, now);
     let led = loss.led >= quorum(loss.voters);
-    let elsewhere = others::may_serve_elsewhere(&desired.identity, observed);
+    let elsewhere = others::partition_advice(&desired.identity, observed);
     let may_act = !led
         && elsewhere.is_none()
         && observed.others.reports().next().is_none()
-        && (loss.for_good() || silent_long_enough(observed, now));
-    let right = right_word(&observed.status);
-    let is_given = desired.recovery_token == right && !is_another_outage(observed);
+        && (loss.is_permanent() || is_outage_long_enough(observed, now));
+    let right = expected_approval(&observed.status);
+    let is_given = desired.recovery_token == right && !is_new_outage(observed);
     if let (true, Some(survivor)) = (may_act && is_given, loss.survivors.first()) {
         let (ordinal, id) = (survivor.ordinal, survivor.id);
         let unserved = observed.report_of(id).is_none();
         let pod = observed.pods.get(&ordinal).filter(|_| unserved);
         let earlier = pod.map(|pod| pod.uid.as_str());
-        return start_alone(desired, observed, ordinal, id, earlier);
+        return plan_forced_start(desired, observed, ordinal, id, earlier);
     }
-    let config = files(desired, observed);
+    let config = config_without_quorum(desired, observed);
     let from_files =
         config.keys().filter_map(|file| member_config::ordinal_of_file(&desired.identity, file));
     let pods = from_files.max().map_or(0, |highest| highest + 1);
     let survivor = loss.survivors.first().filter(|_| may_act);
-    let is_doomed = |it: &Survivor| takes_data_along(desired, observed, it.ordinal);
+    let is_doomed = |it: &Survivor| loses_data_with_pod(desired, observed, it.ordinal);
     let has_advice = may_act || elsewhere.is_some();
     let Advice { message: advice, approvals } = match survivor.filter(|it| is_doomed(it)) {
         Some(survivor) => {
-            let advice = for_doomed(desired, observed, survivor.ordinal, now);
+            let advice = deleted_claim_advice(desired, observed, survivor.ordinal, now);
             Advice { message: format!("{}: {}", survivor.member, advice.message), ..advice }
         }
-        None => elsewhere
-            .unwrap_or_else(|| advice(desired, observed, &loss, right.filter(|_| may_act), now)),
+        None => elsewhere.unwrap_or_else(|| {
+            quorum_loss_advice(desired, observed, &loss, right.filter(|_| may_act), now)
+        }),
     };
     Plan {
-        approvals: if has_advice || loss.for_good() { approvals } else { Vec::new() },
+        approvals: if has_advice || loss.is_permanent() { approvals } else { Vec::new() },
         protected_voters: u32::try_from(config.len()).unwrap_or(u32::MAX),
         // After size 0 or a deleted StatefulSet, start a pod for every configuration file.
         replicas: Some(replicas.max(pods)),
-        waiting: Some(if loss.for_good() {
+        waiting: Some(if loss.is_permanent() {
             Waiting::QuorumLost { loss, advice }
         } else {
             Waiting::MembershipUnknown {
                 why: why.to_owned(),
-                trouble: first_trouble(desired, observed),
+                trouble: first_pod_problem(desired, observed),
                 advice: has_advice.then_some(advice),
             }
         }),
@@ -99,39 +102,43 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp, why: 
 }
 
 /// Plans stage 2 of a recovery in progress. `None` if there is none, or if it has failed and its approval is used up.
-fn under_way(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
-    let (ordinal, id) = begun(desired, observed)?;
-    if has_lost_its_survivor(desired, observed, now) {
+fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
+    let (ordinal, id) = configured_survivor(desired, observed)?;
+    if has_survivor_lost_data(desired, observed, now) {
         // The status uses up the approval first. It was for this survivor, and must not start a recovery from another.
-        return (desired.recovery_token == right_word(&observed.status)).then(|| {
+        return (desired.recovery_token == expected_approval(&observed.status)).then(|| {
             let member = desired.identity.member(ordinal);
-            Plan::wait(Waiting::Recovering { member, trouble: Some(observed.silence(ordinal)) })
+            Plan::wait(Waiting::Recovering {
+                member,
+                trouble: Some(observed.unresponsive_reason(ordinal)),
+            })
         });
     }
     let replicas = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
-    let earlier = earlier_pod(observed);
-    let mut plan = start_alone(desired, observed, ordinal, id, earlier);
+    let earlier = pre_recovery_pod_uid(observed);
+    let mut plan = plan_forced_start(desired, observed, ordinal, id, earlier);
     plan.replicas = Some(replicas.max(ordinal + 1));
-    plan.action = set_aside(desired, observed, ordinal)
-        .or_else(|| restart_to_force(observed, ordinal, id, earlier, now))
-        .or_else(|| dismiss(observed, ordinal));
+    plan.action = retain_other_volumes(desired, observed, ordinal)
+        .or_else(|| restart_with_force_flag(observed, ordinal, id, earlier, now))
+        .or_else(|| restart_stale_member(observed, ordinal));
     Some(plan)
 }
 
 /// Whether the member that an approved recovery starts from has lost its data, so that the recovery can never finish.
-pub(super) fn has_lost_its_survivor(
+pub(super) fn has_survivor_lost_data(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
 ) -> bool {
     let is_lost = |(ordinal, id)| {
-        observed.report_of(id).is_none() && damage::of(observed, ordinal, id, now).is_some()
+        observed.report_of(id).is_none()
+            && damage::detect_data_loss(observed, ordinal, id, now).is_some()
     };
-    begun(desired, observed).is_some_and(is_lost)
+    configured_survivor(desired, observed).is_some_and(is_lost)
 }
 
 /// Stage 1: configures only the survivor, with `force-new-cluster`.
-fn start_alone(
+fn plan_forced_start(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
@@ -140,10 +147,10 @@ fn start_alone(
 ) -> Plan {
     let recovery = observed.status.recoveries + 1;
     let member = desired.identity.member(ordinal);
-    let file = member_config::forced_file(desired, ordinal, id, recovery);
+    let file = member_config::force_new_cluster_file(desired, ordinal, id, recovery);
     Plan {
         config: Some(match earlier_pod {
-            Some(pod) => member_config::in_place_of(file, pod),
+            Some(pod) => member_config::with_previous_pod(file, pod),
             None => file,
         }),
         protected_voters: 1,
@@ -156,13 +163,13 @@ fn start_alone(
 }
 
 /// Returns the UID of the survivor's pod from before `force-new-cluster` was configured, if the file records it.
-fn earlier_pod(observed: &Observed) -> Option<&str> {
+fn pre_recovery_pod_uid(observed: &Observed) -> Option<&str> {
     let mut files = observed.config.iter().flat_map(BTreeMap::values);
-    files.find_map(|file| member_config::earlier_pod(file))
+    files.find_map(|file| member_config::previous_pod_uid(file))
 }
 
 /// Stage 2: restarts the survivor if its process was started without `force-new-cluster`.
-fn restart_to_force(
+fn restart_with_force_flag(
     observed: &Observed,
     ordinal: u32,
     id: u64,
@@ -172,10 +179,10 @@ fn restart_to_force(
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating)?;
     let ran = pod.started.map(|started| now.duration_since(started));
     let is_old = match (observed.report_of(id), ran) {
-        (Some(report), Some(ran)) => report.leader.is_none() && ran >= LEADS_WITHIN,
+        (Some(report), Some(ran)) => report.leader.is_none() && ran >= ELECTION_TIMEOUT,
         // It would serve if it had read the new file. Replaying a large log may take a while.
         (None, Some(ran)) => {
-            earlier_pod == Some(pod.uid.as_str()) || (pod.joined && ran >= SERVES_WITHIN)
+            earlier_pod == Some(pod.uid.as_str()) || (pod.joined && ran >= SERVING_TIMEOUT)
         }
         // The configuration may need something that only the current pod template has, such as a mount.
         (None, None) => rollout::predates_template(observed, pod),
@@ -184,13 +191,13 @@ fn restart_to_force(
     is_old.then(|| Action::RestartPod {
         ordinal,
         uid: pod.uid.clone(),
-        why: Restart::ForceNewCluster,
+        why: RestartReason::ForceNewCluster,
     })
 }
 
 /// Restarts a pod that still runs a member from before the recovery. Such members could regain a majority of the old
 /// cluster and accept writes that would be lost. The new pod has no configuration until its member is added again.
-fn dismiss(observed: &Observed, survivor: u32) -> Option<Action> {
+fn restart_stale_member(observed: &Observed, survivor: u32) -> Option<Action> {
     let mut pods = observed.pods.iter();
     let (ordinal, pod) = pods.find(|(ordinal, pod)| {
         let claim = observed.claims.get(ordinal);
@@ -200,13 +207,13 @@ fn dismiss(observed: &Observed, survivor: u32) -> Option<Action> {
     Some(Action::RestartPod {
         ordinal: *ordinal,
         uid: pod.uid.clone(),
-        why: Restart::EarlierMember,
+        why: RestartReason::EarlierMember,
     })
 }
 
 /// Stage 3, first half: waits until the status counts the recovery, so that the approval cannot be used twice.
-pub(super) fn uncounted(cluster: &Cluster<'_>) -> Option<Waiting> {
-    let (ordinal, _, recovery) = recovering(cluster)?;
+pub(super) fn wait_until_recorded(cluster: &Cluster<'_>) -> Option<Waiting> {
+    let (ordinal, _, recovery) = force_started_member(cluster)?;
     let counted = cluster.observed.status.recoveries >= recovery;
     (!counted).then(|| Waiting::Recovering {
         member: cluster.desired.identity.member(ordinal),
@@ -215,64 +222,70 @@ pub(super) fn uncounted(cluster: &Cluster<'_>) -> Option<Waiting> {
 }
 
 /// Returns the ordinal, ID and recovery number of the member that was started with `force-new-cluster`.
-fn recovering(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
+fn force_started_member(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
     cluster.members.iter().find_map(|(ordinal, member)| {
-        let recovery = cluster.desired.identity.recovery_of_name(&member.name)?;
+        let recovery = cluster.desired.identity.parse_recovery_number(&member.name)?;
         Some((*ordinal, member.id, recovery))
     })
 }
 
 /// Stage 3, second half: restarts the survivor without `force-new-cluster`.
-pub(super) fn finish(cluster: &Cluster<'_>, now: Timestamp) -> Step {
-    let Some((ordinal, id, _)) = recovering(cluster) else {
-        return Step::Settled;
+pub(super) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
+    let Some((ordinal, id, _)) = force_started_member(cluster) else {
+        return RuleOutcome::Settled;
     };
     let member = cluster.desired.identity.member(ordinal);
-    if takes_data_along(cluster.desired, cluster.observed, ordinal) {
+    if loses_data_with_pod(cluster.desired, cluster.observed, ordinal) {
         // A restart would delete the only copy of the data. Once its file has lost the flag, the member is replaced instead.
         let recovered = cluster.observed.status.recovered_at.as_ref();
         let is_refreshed = cluster.observed.pods.get(&ordinal).is_some_and(|pod| pod.refreshed)
-            || recovered.is_some_and(|it| now.duration_since(it.0) > REFRESHED_WITHIN);
+            || recovered.is_some_and(|it| now.duration_since(it.0) > CONFIG_REFRESH_PERIOD);
         return if is_refreshed {
-            Step::Settled
+            RuleOutcome::Settled
         } else {
-            Step::Wait(Waiting::Recovering { member, trouble: None })
+            RuleOutcome::Wait(Waiting::Recovering { member, trouble: None })
         };
     }
     // The survivor is the only member, unless one was added manually.
-    if let Err(refusal) = cluster.gate.restart(id) {
+    if let Err(refusal) = cluster.gate.check_restart(id) {
         let step = format!("restart {member} without force-new-cluster");
-        return Step::Wait(Waiting::QuorumAtRisk { step, refusal });
+        return RuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
     }
     let pod = cluster.observed.pods.get(&ordinal);
     let named = pod.filter(|pod| !pod.terminating).filter(|pod| {
         let started = pod.started;
-        started.is_some_and(|started| now.duration_since(started) >= NAMED_WITHIN)
+        started.is_some_and(|started| now.duration_since(started) >= NAME_PUBLISH_DELAY)
     });
     match named {
-        Some(pod) => Step::Act(Action::RestartPod {
+        Some(pod) => RuleOutcome::Act(Action::RestartPod {
             ordinal,
             uid: pod.uid.clone(),
-            why: Restart::RecoveryOver,
+            why: RestartReason::RecoveryOver,
         }),
-        None => Step::Wait(Waiting::Recovering { member, trouble: cluster.trouble_of(ordinal) }),
+        None => {
+            RuleOutcome::Wait(Waiting::Recovering { member, trouble: cluster.pod_problem(ordinal) })
+        }
     }
 }
 
 /// Makes the kubelet replace the file with `force-new-cluster` in a pod that cannot be restarted. If its container crashed, that
 /// file would remove the members that have joined since.
-pub(super) fn refresh_forced_file(desired: &Desired, observed: &Observed) -> Option<Task> {
-    let cluster = Cluster::of(desired, observed, observed.membership.members()?)?;
-    let (ordinal, ..) = recovering(&cluster)?;
+pub(super) fn refresh_forced_config(desired: &Desired, observed: &Observed) -> Option<Task> {
+    let cluster = Cluster::from_membership(desired, observed, observed.membership.members()?)?;
+    let (ordinal, ..) = force_started_member(&cluster)?;
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.refreshed && !pod.terminating)?;
-    (takes_data_along(desired, observed, ordinal) && !is_told(observed)).then(|| {
-        Task::RefreshConfig { pod: desired.identity.member(ordinal), uid: pod.uid.clone() }
-    })
+    (loses_data_with_pod(desired, observed, ordinal) && !is_forced_start_configured(observed)).then(
+        || Task::RefreshConfig { pod: desired.identity.member(ordinal), uid: pod.uid.clone() },
+    )
 }
 
 /// Retains the next volume of a member other than the survivor, so that the user can still retrieve writes that the
 /// survivor lacks.
-pub(super) fn set_aside(desired: &Desired, observed: &Observed, survivor: u32) -> Option<Action> {
+pub(super) fn retain_other_volumes(
+    desired: &Desired,
+    observed: &Observed,
+    survivor: u32,
+) -> Option<Action> {
     // After a stale cache, the status may not record the member's PVC. Assume that it is this one.
     let holds_data = |ordinal: u32, claim: &ClaimView| {
         let name = desired.identity.member(ordinal);
@@ -283,26 +296,26 @@ pub(super) fn set_aside(desired: &Desired, observed: &Observed, survivor: u32) -
     // An unbound PVC holds no data.
     let mut undecided = others.filter(|(_, it)| it.kept.is_none() && !it.terminating && it.bound);
     let found = undecided.find(|(ordinal, claim)| holds_data(**ordinal, claim));
-    let found = found.map(|(ordinal, claim)| keep(*ordinal, claim));
-    found.or_else(|| keep_deleted(desired, observed, Some(survivor)))
+    let found = found.map(|(ordinal, claim)| retain_volume(*ordinal, claim));
+    found.or_else(|| retain_deleted_volume(desired, observed, Some(survivor)))
 }
 
 /// Retains the volume of a deleted PVC, which Kubernetes would delete as soon as the member's pod stops.
-pub(super) fn keep_deleted(
+pub(super) fn retain_deleted_volume(
     desired: &Desired,
     observed: &Observed,
     except: Option<u32>,
 ) -> Option<Action> {
     let (ordinal, claim) = observed.claims.iter().find(|(ordinal, claim)| {
         let is_at_risk = claim.terminating && claim.bound && claim.kept.is_none();
-        is_at_risk && except != Some(**ordinal) && takes_data_along(desired, observed, **ordinal)
+        is_at_risk && except != Some(**ordinal) && loses_data_with_pod(desired, observed, **ordinal)
     })?;
-    Some(keep(*ordinal, claim))
+    Some(retain_volume(*ordinal, claim))
 }
 
 /// Retains the volumes left by a recovery under the first operator release, which retained none, unless they are
 /// already being deleted.
-pub(super) fn keep_leftovers(cluster: &Cluster<'_>) -> Option<Action> {
+pub(super) fn retain_leftover_volume(cluster: &Cluster<'_>) -> Option<Action> {
     let status = &cluster.observed.status;
     if status.recoveries <= status.settled_recoveries || cluster.members.len() != 1 {
         return None;
@@ -312,10 +325,10 @@ pub(super) fn keep_leftovers(cluster: &Cluster<'_>) -> Option<Action> {
         let is_left = !cluster.members.contains_key(ordinal) && claim.bound;
         is_left && claim.kept.is_none() && !claim.terminating
     })?;
-    Some(keep(*ordinal, claim))
+    Some(retain_volume(*ordinal, claim))
 }
 
-pub(super) fn keep(ordinal: u32, claim: &ClaimView) -> Action {
+pub(super) fn retain_volume(ordinal: u32, claim: &ClaimView) -> Action {
     Action::KeepVolume {
         ordinal,
         uid: claim.uid.clone(),
@@ -324,10 +337,10 @@ pub(super) fn keep(ordinal: u32, claim: &ClaimView) -> Action {
 }
 
 /// Returns the ordinal and ID of the member that is configured with `force-new-cluster` for an unfinished recovery.
-fn begun(desired: &Desired, observed: &Observed) -> Option<(u32, u64)> {
+fn configured_survivor(desired: &Desired, observed: &Observed) -> Option<(u32, u64)> {
     let identity = &desired.identity;
     observed.config.as_ref()?.iter().find_map(|(name, file)| {
-        let recovery = identity.recovery_of_name(member_config::member_name(file)?)?;
+        let recovery = identity.parse_recovery_number(member_config::member_name(file)?)?;
         let current = recovery == observed.status.recoveries + 1;
         let ordinal = member_config::ordinal_of_file(identity, name)?;
         Some((ordinal, member_config::member_id(file)?)).filter(|_| current)
@@ -336,7 +349,7 @@ fn begun(desired: &Desired, observed: &Observed) -> Option<(u32, u64)> {
 
 /// Returns the current configuration files without bootstrap flags and with the desired settings, because pods are also
 /// recreated without quorum. A file that is missing, invalid or from a finished recovery is rebuilt from the status.
-fn files(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
+fn config_without_quorum(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
     let mut files = observed.config.clone().unwrap_or_default();
     files.retain(|name, file| {
         let ours = member_config::ordinal_of_file(&desired.identity, name).is_some();
@@ -345,31 +358,35 @@ fn files(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
     });
     for (name, file) in &mut files {
         let ordinal = member_config::ordinal_of_file(&desired.identity, name);
-        let joining = member_config::joining(file);
+        let joining = member_config::with_existing_state(file);
         let wanted = ordinal.and_then(|it| {
-            let wanted = member_config::with_settings(desired, it, &joining)?;
-            Some(fence::still_stopped(desired, it, &joining, wanted))
+            let wanted = member_config::with_desired_settings(desired, it, &joining)?;
+            Some(fence::preserve_fence(desired, it, &joining, wanted))
         });
         *file = wanted.unwrap_or(joining);
     }
-    for (name, file) in recorded(desired, observed) {
+    for (name, file) in config_from_status(desired, observed) {
         files.entry(name).or_insert(file);
     }
     files
 }
 
 /// Builds configuration files for the voters in the status, so that they restart with their recorded IDs.
-pub(super) fn recorded(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
+pub(super) fn config_from_status(
+    desired: &Desired,
+    observed: &Observed,
+) -> BTreeMap<String, String> {
     let voters = observed.status.members.iter().filter(|m| !m.learner);
     let files = voters.filter_map(|member| {
         let ordinal = desired.identity.ordinal_of_name(&member.name)?;
         let name = member_config::file_name(&desired.identity, ordinal);
-        let file = member_config::started_file(desired, ordinal, hex(&member.id)?);
+        let file =
+            member_config::started_member_file(desired, ordinal, parse_member_id(&member.id)?);
         Some((name, file))
     });
     files.collect()
 }
 
-pub(super) fn hex(id: &str) -> Option<u64> {
+pub(super) fn parse_member_id(id: &str) -> Option<u64> {
     u64::from_str_radix(id, 16).ok()
 }

@@ -6,22 +6,22 @@
 use jiff::Timestamp;
 
 use super::{
-    Approval, Loss, Survivor, evacuate::takes_data_along, loss::LearnerCopy, others,
+    Approval, QuorumLoss, Survivor, evacuate::loses_data_with_pod, loss::LearnerCopy, others,
     restore_request::outage_start,
 };
 use crate::{
     agent::LATEST_TARGET,
     etcd::MemberReport,
-    identity::{DATA_MOUNT, Identity, RECOVERY_ANNOTATION, RESTORE_ANNOTATION, data_dir},
-    observe::{OUTAGE, Observed},
-    restorable::{Copies, Restorable, Source},
+    identity::{ClusterIdentity, DATA_MOUNT, RECOVERY_ANNOTATION, RESTORE_ANNOTATION, data_dir},
+    observe::{OUTAGE_PREFIX, Observed},
+    restorable::{DataCopies, RecoverySource, RestorableRevisions},
     validate::Desired,
 };
 
-const NEVER_SERVED: &str = ". The operator has never seen this cluster serve: if no client has used it, delete the EtcdCluster and its PVCs, and create it again";
+const NEVER_SERVED_HINT: &str = ". The operator has never seen this cluster serve: if no client has used it, delete the EtcdCluster and its PVCs, and create it again";
 
 /// Advice for a member that cannot be restarted because its PVC was deleted.
-pub(super) const SAVE_FIRST: &str = "its PVC was deleted, so deleting its pod deletes its data: do not delete the pod before \
+pub(super) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, so deleting its pod deletes its data: do not delete the pod before \
      you have saved the data with `etcdctl snapshot save` or, if that gets no answer, copied \
      `member/snap/db` out of its data dir";
 
@@ -34,68 +34,73 @@ pub(super) struct Advice {
 
 /// Returns the advice for a cluster without quorum. `approval` is the annotation value that would approve a recovery
 /// now, if one may start.
-pub(super) fn advice(
+pub(super) fn quorum_loss_advice(
     desired: &Desired,
     observed: &Observed,
-    loss: &Loss,
+    loss: &QuorumLoss,
     approval: Option<String>,
     now: Timestamp,
 ) -> Advice {
     let learner = LearnerCopy::newest(desired, observed, now).filter(|_| approval.is_some());
     if let Some((survivor, approval)) = loss.survivors.first().zip(approval) {
-        let mut advice = with_survivor(desired, observed, survivor, approval, now);
+        let mut advice = advice_with_survivor(desired, observed, survivor, approval, now);
         if let Some(learner) = learner.filter(|it| is_ahead_of(it, survivor, observed)) {
-            let steps = restore_learner(desired, observed, &learner);
+            let steps = learner_restore_advice(desired, observed, &learner);
             advice.message = format!("{steps}. The alternative loses more: {}", advice.message);
         }
         return advice;
     }
-    if let Some(message) = from_external(observed, loss) {
+    if let Some(message) = external_survivor_advice(observed, loss) {
         return Advice { message, ..Advice::default() };
     }
-    let waiting = await_silent_voters(&desired.identity, observed, loss, learner.is_some());
+    let waiting = unresponsive_voter_advice(&desired.identity, observed, loss, learner.is_some());
     let Some(mut advice) = waiting else {
-        return without_survivor(desired, observed, learner.as_ref(), now);
+        return advice_without_survivor(desired, observed, learner.as_ref(), now);
     };
     // The cluster cannot be stopped until the user confirms the loss of the external members.
     if let Some(learner) = learner.filter(|_| advice.approvals.is_empty()) {
-        let steps = restore_learner(desired, observed, &learner);
+        let steps = learner_restore_advice(desired, observed, &learner);
         advice.message = format!("{}; {steps}", advice.message);
     }
     advice
 }
 
 /// The advice for a survivor whose PVC was deleted, so that it cannot be restarted with its data.
-pub(super) fn for_doomed(
+pub(super) fn deleted_claim_advice(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
     now: Timestamp,
 ) -> Advice {
-    let revision = observed.revision_of(ordinal);
-    let stored = Restorable::of(in_store(observed)).in_store();
+    let revision = observed.revision_from_metrics(ordinal);
+    let stored = RestorableRevisions::from_copies(copies_in_store(observed)).highest_in_store();
     let stored = stored.filter(|stored| revision.is_some_and(|it| it <= *stored));
-    let Some((stored, restore)) = stored.zip(restore(observed, now)) else {
+    let Some((stored, restore)) = stored.zip(restore_latest_request(observed, now)) else {
         return Advice {
-            message: save_and_delete(desired, observed, ordinal),
+            message: save_data_advice(desired, observed, ordinal),
             ..Advice::default()
         };
     };
     let message = format!(
         "its PVC was deleted, so it cannot be restarted. The backup store has all of its writes: restore revision {stored} with {}{}",
-        restore.command(&desired.identity),
-        fence_others(&desired.identity, observed)
+        restore.kubectl_command(&desired.identity),
+        external_members_warning(&desired.identity, observed)
     );
-    after_removal(&desired.identity, observed, Advice { message, approvals: vec![restore] })
+    prepend_external_removal(
+        &desired.identity,
+        observed,
+        Advice { message, approvals: vec![restore] },
+    )
 }
 
 /// Explains how to save the data of a member whose PVC was deleted. The command that deletes its pod is included only
 /// if another volume or a backup remains.
-pub(super) fn save_and_delete(desired: &Desired, observed: &Observed, ordinal: u32) -> String {
-    let Identity { namespace, .. } = &desired.identity;
+pub(super) fn save_data_advice(desired: &Desired, observed: &Observed, ordinal: u32) -> String {
+    let ClusterIdentity { namespace, .. } = &desired.identity;
     let has_lasting_copy = |it: &u32| {
-        let has_data = observed.answer_of(*it).is_some() || observed.unserved.contains_key(it);
-        has_data && !takes_data_along(desired, observed, *it)
+        let has_data =
+            observed.report_by_ordinal(*it).is_some() || observed.unserved.contains_key(it);
+        has_data && !loses_data_with_pod(desired, observed, *it)
     };
     let has_backup = observed
         .backups
@@ -103,18 +108,22 @@ pub(super) fn save_and_delete(desired: &Desired, observed: &Observed, ordinal: u
         .and_then(|it| it.latest.as_ref())
         .is_some_and(|it| it.name.is_some());
     if !has_backup && !observed.pods.keys().any(has_lasting_copy) {
-        return SAVE_FIRST.to_owned();
+        return SAVE_DATA_FIRST_HINT.to_owned();
     }
     let member = desired.identity.member(ordinal);
     format!(
-        "{SAVE_FIRST}. To continue without it, and lose any writes that only it has: `kubectl delete pod {member} -n {namespace}`"
+        "{SAVE_DATA_FIRST_HINT}. To continue without it, and lose any writes that only it has: `kubectl delete pod {member} -n {namespace}`"
     )
 }
 
 /// Prepends the step that removes the external voters, because a restore does not start while they exist.
-fn after_removal(identity: &Identity, observed: &Observed, mut advice: Advice) -> Advice {
-    if let Some((names, removal)) = others::removal_of_voters(identity, observed) {
-        let command = removal.command(identity);
+fn prepend_external_removal(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+    mut advice: Advice,
+) -> Advice {
+    if let Some((names, removal)) = others::voter_removal_approval(identity, observed) {
+        let command = removal.kubectl_command(identity);
         advice.message = format!(
             "first confirm the permanent loss of {names}: {command}. Then: {}",
             advice.message
@@ -125,7 +134,7 @@ fn after_removal(identity: &Identity, observed: &Observed, mut advice: Advice) -
 }
 
 /// The advice while an external member answers. A recovery beside it could end in a split brain.
-fn from_external(observed: &Observed, loss: &Loss) -> Option<String> {
+fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<String> {
     let is_our_voter = |report: &&MemberReport| {
         !report.learner && observed.status.cluster_id == Some(format!("{:x}", report.cluster_id))
     };
@@ -144,7 +153,7 @@ fn from_external(observed: &Observed, loss: &Loss) -> Option<String> {
     // The external member chooses this URL, and the user pastes the command into a shell.
     let is_plain = url.chars().all(|it| it.is_ascii_alphanumeric() || ":/.-_[]".contains(it));
     let url = format!("'{}'", if is_plain { url } else { "MEMBER_CLIENT_URL" });
-    let stored = Restorable::of(in_store(observed)).in_store();
+    let stored = RestorableRevisions::from_copies(copies_in_store(observed)).highest_in_store();
     let stored =
         stored.map(|it| format!(" (the backup store has revision {it})")).unwrap_or_default();
     Some(format!(
@@ -156,10 +165,10 @@ fn from_external(observed: &Observed, loss: &Loss) -> Option<String> {
 
 /// The advice while a voter that does not answer may still have the data. An external member counts until the user has
 /// named it in the `remove-members` annotation.
-fn await_silent_voters(
-    identity: &Identity,
+fn unresponsive_voter_advice(
+    identity: &ClusterIdentity,
     observed: &Observed,
-    loss: &Loss,
+    loss: &QuorumLoss,
     has_learner: bool,
 ) -> Option<Advice> {
     let silent = loss.silent.iter().find(|(member, _)| identity.ordinal_of_name(member).is_some());
@@ -168,9 +177,9 @@ fn await_silent_voters(
         steps.push(format!("{member} still has its volume: bring back its node"));
     }
     // Giving up on external members helps only if that leaves a backup or a learner to continue with.
-    let external = others::removal_of_voters(identity, observed);
+    let external = others::voter_removal_approval(identity, observed);
     if let Some((names, removal)) = external.filter(|_| silent.is_none() || has_learner) {
-        let command = removal.command(identity);
+        let command = removal.kubectl_command(identity);
         steps.push(format!(
             "bring back the external members ({names}), or confirm that they will never start again: {command}"
         ));
@@ -182,21 +191,21 @@ fn await_silent_voters(
 }
 
 fn is_ahead_of(learner: &LearnerCopy, survivor: &Survivor, observed: &Observed) -> bool {
-    let revision = observed.revision_of(survivor.ordinal);
-    let stored = Restorable::of(in_store(observed)).in_store();
+    let revision = observed.revision_from_metrics(survivor.ordinal);
+    let stored = RestorableRevisions::from_copies(copies_in_store(observed)).highest_in_store();
     revision.is_some() && learner.revision > revision.max(stored)
 }
 
 /// Explains how to restore a learner's database file, which works whether or not the learner serves clients.
-fn restore_learner(desired: &Desired, observed: &Observed, learner: &LearnerCopy) -> String {
-    let identity @ Identity { name, namespace, .. } = &desired.identity;
+fn learner_restore_advice(desired: &Desired, observed: &Observed, learner: &LearnerCopy) -> String {
+    let identity @ ClusterIdentity { name, namespace, .. } = &desired.identity;
     let revision = learner.revision.map_or("unknown".to_owned(), |it| it.to_string());
     let member = identity.member(learner.ordinal);
     let copy = format!("the learner {member} has a copy of the data (revision {revision})");
     if observed.claims.get(&learner.ordinal).is_some_and(|claim| claim.terminating) {
-        return format!("{copy}, but {SAVE_FIRST}");
+        return format!("{copy}, but {SAVE_DATA_FIRST_HINT}");
     }
-    let (claim, directory) = (identity.claim(learner.ordinal), data_dir(learner.id));
+    let (claim, directory) = (identity.pvc_name(learner.ordinal), data_dir(learner.id));
     let directory = directory.trim_start_matches(DATA_MOUNT).trim_start_matches('/');
     format!(
         "{copy}, but etcd cannot restart a cluster from a learner. If the voters cannot be brought back, run `kubectl scale \
@@ -205,27 +214,31 @@ fn restore_learner(desired: &Desired, observed: &Observed, learner: &LearnerCopy
     )
 }
 
-fn without_survivor(
+fn advice_without_survivor(
     desired: &Desired,
     observed: &Observed,
     learner: Option<&LearnerCopy>,
     now: Timestamp,
 ) -> Advice {
-    let restore = restore(observed, now);
-    let any = request("BACKUP", observed, now);
-    let revision = Restorable::of(in_store(observed)).in_store().filter(|_| knows_log(observed));
+    let restore = restore_latest_request(observed, now);
+    let any = restore_request_for("BACKUP", observed, now);
+    let revision = RestorableRevisions::from_copies(copies_in_store(observed))
+        .highest_in_store()
+        .filter(|_| is_archived_revision_known(observed));
     let what = match (&restore, revision) {
         (Some(_), Some(revision)) => format!("restore revision {revision} from the backup store"),
         (Some(_), None) => "restore the latest state in the backup store".to_owned(),
         (None, _) => "restore an EtcdBackup".to_owned(),
     };
-    let command = restore.as_ref().unwrap_or(&any).command(&desired.identity);
-    let fence = fence_others(&desired.identity, observed);
+    let command = restore.as_ref().unwrap_or(&any).kubectl_command(&desired.identity);
+    let fence = external_members_warning(&desired.identity, observed);
     let from_store = format!("{what}, which keeps the volumes: {command}{fence}");
-    let message = match learner.map(|it| (it.revision, restore_learner(desired, observed, it))) {
+    let message = match learner
+        .map(|it| (it.revision, learner_restore_advice(desired, observed, it)))
+    {
         None => format!(
             "no member with data answers: bring back a node or a volume of one, or {from_store}{}",
-            if has_never_served(observed) { NEVER_SERVED } else { "" }
+            if has_never_served(observed) { NEVER_SERVED_HINT } else { "" }
         ),
         Some((_, steps)) if restore.is_none() => format!("no voter with data answers; {steps}"),
         Some((Some(copied), steps)) if Some(copied) <= revision => {
@@ -241,7 +254,7 @@ fn has_never_served(observed: &Observed) -> bool {
     observed.status.members.iter().all(|it| it.version.is_none() && it.last_seen.is_none())
 }
 
-fn with_survivor(
+fn advice_with_survivor(
     desired: &Desired,
     observed: &Observed,
     survivor: &Survivor,
@@ -250,27 +263,33 @@ fn with_survivor(
 ) -> Advice {
     let (identity, member) = (&desired.identity, &survivor.member);
     let recovery = Approval { annotation: RECOVERY_ANNOTATION, value: approval };
-    let recover = format!("{}{}", recovery.command(identity), fence_others(identity, observed));
-    let revision = observed.revision_of(survivor.ordinal);
-    let restorable =
-        Restorable::of(Copies { volumes: revision.into_iter().collect(), ..in_store(observed) });
+    let recover = format!(
+        "{}{}",
+        recovery.kubectl_command(identity),
+        external_members_warning(identity, observed)
+    );
+    let revision = observed.revision_from_metrics(survivor.ordinal);
+    let restorable = RestorableRevisions::from_copies(DataCopies {
+        volumes: revision.into_iter().collect(),
+        ..copies_in_store(observed)
+    });
     let start = format!("{}if they cannot be brought back", warnings(desired, observed));
-    if let (Some(revision), Some((stored, Source::Store)), Some(restore)) =
-        (revision, restorable.highest(), restore(observed, now))
+    if let (Some(revision), Some((stored, RecoverySource::Store)), Some(restore)) =
+        (revision, restorable.highest_revision(), restore_latest_request(observed, now))
     {
         let message = format!(
             "{start}, restore revision {stored} from the backup store: {}. {member} has only revision {revision}; to \
              recover from {member} alone and lose the writes after that: {recover}",
-            restore.command(identity)
+            restore.kubectl_command(identity)
         );
-        return after_removal(
+        return prepend_external_removal(
             identity,
             observed,
             Advice { message, approvals: vec![restore, recovery] },
         );
     }
-    let compared = match (revision, restorable.in_store()) {
-        _ if !knows_log(observed) => {
+    let compared = match (revision, restorable.highest_in_store()) {
+        _ if !is_archived_revision_known(observed) => {
             " (the continuous backup may have more: its pod does not answer)".to_owned()
         }
         (Some(revision), Some(stored)) => {
@@ -288,7 +307,7 @@ fn with_survivor(
 }
 
 /// Returns the revisions of the current history that the backup store is known to have, without reading the store.
-fn in_store(observed: &Observed) -> Copies {
+fn copies_in_store(observed: &Observed) -> DataCopies {
     let (status, latest) =
         (&observed.status, observed.backups.as_ref().and_then(|it| it.latest.as_ref()));
     // A backup from before the last recovery may have a higher revision, but lacks every write since.
@@ -296,39 +315,39 @@ fn in_store(observed: &Observed) -> Copies {
         |time| status.recoveries == 0 || status.recovered_at.as_ref().is_some_and(|it| it.0 < time);
     let snapshot = latest.filter(|it| it.time.is_some_and(is_current)).and_then(|it| it.revision);
     // The agent reports how far it can restore from the store, so that revision counts like a snapshot.
-    Copies {
+    DataCopies {
         snapshots: snapshot.into_iter().chain(observed.logged_revision).collect(),
-        ..Copies::default()
+        ..DataCopies::default()
     }
 }
 
 /// Whether the last revision of the continuous backup is known, or there is no continuous backup.
-fn knows_log(observed: &Observed) -> bool {
+fn is_archived_revision_known(observed: &Observed) -> bool {
     observed.logged_revision.is_some()
         || observed.backups.as_ref().is_none_or(|it| it.options.continuous.is_none())
 }
 
 /// Returns the `restore` annotation that restores the latest state, if the cluster has a backup.
-fn restore(observed: &Observed, now: Timestamp) -> Option<Approval> {
+fn restore_latest_request(observed: &Observed, now: Timestamp) -> Option<Approval> {
     let latest = observed.backups.as_ref()?.latest.as_ref()?;
     let name = latest.name.as_deref()?;
     let is_elsewhere = latest.has_own_store && latest.revision > observed.logged_revision;
-    Some(request(if is_elsewhere { name } else { LATEST_TARGET }, observed, now))
+    Some(restore_request_for(if is_elsewhere { name } else { LATEST_TARGET }, observed, now))
 }
 
 /// Returns a `restore` annotation limited to this outage, so that applying it late does not roll back a cluster that
 /// serves again.
-fn request(target: &str, observed: &Observed, now: Timestamp) -> Approval {
-    request_at(target, observed, outage_start(observed).unwrap_or(now))
+fn restore_request_for(target: &str, observed: &Observed, now: Timestamp) -> Approval {
+    restore_request_at(target, observed, outage_start(observed).unwrap_or(now))
 }
 
 /// Returns a `restore` annotation limited to the outage that had begun by the time `outage`.
-pub(super) fn request_at(target: &str, observed: &Observed, outage: Timestamp) -> Approval {
+pub(super) fn restore_request_at(target: &str, observed: &Observed, outage: Timestamp) -> Approval {
     let cluster = observed.status.cluster_id.as_deref().unwrap_or("ID");
     let outage = outage.strftime("%Y%m%dT%H%M%SZ");
     Approval {
         annotation: RESTORE_ANNOTATION,
-        value: format!("{cluster}/{target}/anyway/{OUTAGE}{outage}"),
+        value: format!("{cluster}/{target}/anyway/{OUTAGE_PREFIX}{outage}"),
     }
 }
 
@@ -345,8 +364,9 @@ fn warnings(desired: &Desired, observed: &Observed) -> String {
 
 /// Returns a warning to stop the external members first. They could form their own majority beside the recovered
 /// cluster.
-fn fence_others(identity: &Identity, observed: &Observed) -> String {
-    let names: Vec<&str> = observed.recorded_others(identity).map(|it| it.name.as_str()).collect();
+fn external_members_warning(identity: &ClusterIdentity, observed: &Observed) -> String {
+    let names: Vec<&str> =
+        observed.recorded_external_members(identity).map(|it| it.name.as_str()).collect();
     if names.is_empty() {
         return String::new();
     }

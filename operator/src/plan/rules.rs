@@ -13,79 +13,97 @@ use super::{
 use crate::{observe::Observed, validate::Desired};
 
 /// The result of one planner rule: an action, a reason to wait, or nothing to do.
-pub(super) enum Step {
+pub(super) enum RuleOutcome {
     Act(Action),
     Wait(Waiting),
     Settled,
 }
 
 /// A planner rule that runs while the membership is known.
-type Known = fn(&Cluster<'_>, Timestamp) -> Step;
+type QuorumRule = fn(&Cluster<'_>, Timestamp) -> RuleOutcome;
 /// A planner rule that runs without quorum. It may only take harmless actions that could end the outage.
-type Unknown = fn(&Desired, &Observed, Timestamp) -> Option<Action>;
+type NoQuorumRule = fn(&Desired, &Observed, Timestamp) -> Option<Action>;
 
 /// The rules in priority order: repairs, changes in progress, replacements, scale-up, scale-down, and, once the
 /// membership is stable, rolling restarts and defragmentation.
-const RULES: [(&str, Known, Option<Unknown>); 23] = [
+const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
     (
         "restart pods that their members cannot use",
-        replace::refresh_pods,
-        Some(replace::refresh_blindly),
+        replace::restart_unusable_pod,
+        Some(replace::restart_unusable_pod_without_quorum),
     ),
     (
         "restart pods that are in the way of a member's",
-        |cluster, _| act(blocking_pod::remove(cluster)),
-        Some(|desired, observed, _| blocking_pod::remove_blindly(desired, observed)),
+        |cluster, _| outcome_from_action(blocking_pod::restart_blocking_pod(cluster)),
+        Some(|desired, observed, _| blocking_pod::restart_without_quorum(desired, observed)),
     ),
     (
         "restart members that are outdated and of no use",
-        rollout::restart_broken,
-        Some(rollout::restart_broken_blindly),
+        rollout::restart_broken_member,
+        Some(rollout::restart_broken_without_quorum),
     ),
     (
         "restart members that trust nobody who signs",
-        |cluster, _| act(distrust::renew(cluster.desired, cluster.observed)),
-        Some(|desired, observed, _| distrust::renew(desired, observed)),
+        |cluster, _| {
+            outcome_from_action(distrust::restart_next_member(cluster.desired, cluster.observed))
+        },
+        Some(|desired, observed, _| distrust::restart_next_member(desired, observed)),
     ),
     (
         "spare members the back-off of their container",
-        |cluster, now| act(crash_backoff::release(cluster.desired, cluster.observed, now)),
-        Some(crash_backoff::release),
+        |cluster, now| {
+            outcome_from_action(crash_backoff::skip_backoff(cluster.desired, cluster.observed, now))
+        },
+        Some(crash_backoff::skip_backoff),
     ),
     (
         "start members that were stopped on demand",
-        |cluster, _| act(fence::release(cluster.desired, cluster.observed)),
-        Some(|desired, observed, _| fence::release(desired, observed)),
+        |cluster, _| {
+            outcome_from_action(fence::restart_unfenced(cluster.desired, cluster.observed))
+        },
+        Some(|desired, observed, _| fence::restart_unfenced(desired, observed)),
     ),
     (
         "have the kubelet look at a pod again",
-        |cluster, now| act(crash_backoff::wake(cluster.observed, now)),
-        Some(|_, observed, now| crash_backoff::wake(observed, now)),
+        |cluster, now| outcome_from_action(crash_backoff::resync_stuck_pod(cluster.observed, now)),
+        Some(|_, observed, now| crash_backoff::resync_stuck_pod(observed, now)),
     ),
     (
         "end a wait of new members for each other",
-        |cluster, now| act(startup_deadlock::end(cluster, now)),
+        |cluster, now| outcome_from_action(startup_deadlock::break_deadlock(cluster, now)),
         None,
     ),
     (
         "restart members that have lost touch with the others",
-        |cluster, now| act(isolated_member::rejoin(cluster, now)),
-        Some(isolated_member::reunite),
+        |cluster, now| outcome_from_action(isolated_member::restart_isolated_voter(cluster, now)),
+        Some(isolated_member::restart_without_quorum),
     ),
-    ("promote learners", grow::settle_learners, None),
-    ("replace members whose data is lost", replace::replace, None),
+    ("promote learners", grow::reconcile_learners, None),
+    ("replace members whose data is lost", replace::remove_member_with_lost_data, None),
     ("clear alarms of corrupt data", |cluster, _| replace::clear_corrupt_alarm(cluster), None),
-    ("delete volumes of members that have left", |cluster, _| shrink::clean_up(cluster), None),
-    ("change how members reach each other", |cluster, _| peers::switch(cluster), None),
+    (
+        "delete volumes of members that have left",
+        |cluster, _| shrink::delete_leftover_claim(cluster),
+        None,
+    ),
+    ("change how members reach each other", |cluster, _| peers::update_next_url(cluster), None),
     ("replace members whose volume is going", |cluster, _| evacuate::evacuate(cluster), None),
-    ("add members", |cluster, _| grow::grow(cluster), None),
-    ("remove members", shrink::shrink, None),
-    ("remove members that somebody else runs", |cluster, _| others::dismiss(cluster), None),
-    ("stop members on demand", |cluster, _| fence::stop(cluster), None),
-    ("restart outdated members", rollout::advance, None),
-    ("prepare databases for an earlier release", downgrade::prepare, None),
-    ("make room in databases", space::reclaim, None),
-    ("wait until members reach each other as wanted", |cluster, _| peers::wait(cluster), None),
+    ("add members", |cluster, _| grow::add_next_member(cluster), None),
+    ("remove members", shrink::remove_surplus_member, None),
+    (
+        "remove members that somebody else runs",
+        |cluster, _| others::remove_next_approved(cluster),
+        None,
+    ),
+    ("stop members on demand", |cluster, _| fence::stop_next_member(cluster), None),
+    ("restart outdated members", rollout::restart_next_outdated_member, None),
+    ("prepare databases for an earlier release", downgrade::prepare_downgrade, None),
+    ("make room in databases", space::reclaim_space, None),
+    (
+        "wait until members reach each other as wanted",
+        |cluster, _| peers::wait_for_url_updates(cluster),
+        None,
+    ),
 ];
 
 /// Defines a constant for each rule outside [`RULES`], and lists them for [`rule_names`].
@@ -110,45 +128,48 @@ pub fn rule_names() -> impl Iterator<Item = &'static str> {
     OTHER_RULES.iter().copied().chain(RULES.into_iter().map(|(name, ..)| name))
 }
 
-fn act(action: Option<Action>) -> Step {
-    action.map_or(Step::Settled, Step::Act)
+fn outcome_from_action(action: Option<Action>) -> RuleOutcome {
+    action.map_or(RuleOutcome::Settled, RuleOutcome::Act)
 }
 
 /// Returns the first action that any rule proposes, or else the first reason to wait, with the name of that rule.
-pub(super) fn next_step(cluster: &Cluster<'_>, now: Timestamp) -> (Step, Option<&'static str>) {
+pub(super) fn next_step(
+    cluster: &Cluster<'_>,
+    now: Timestamp,
+) -> (RuleOutcome, Option<&'static str>) {
     let (desired, observed) = (cluster.desired, cluster.observed);
-    let spare = |action| evacuate::spare(desired, observed, action);
-    match recover::finish(cluster, now) {
-        Step::Settled => {}
-        Step::Act(action) => {
-            return (spare(action).map_or_else(Step::Wait, Step::Act), Some(RECOVER));
+    let spare = |action| evacuate::guard_deleted_claim(desired, observed, action);
+    match recover::finish_recovery(cluster, now) {
+        RuleOutcome::Settled => {}
+        RuleOutcome::Act(action) => {
+            return (spare(action).map_or_else(RuleOutcome::Wait, RuleOutcome::Act), Some(RECOVER));
         }
-        wait @ Step::Wait(_) => return (wait, Some(RECOVER)),
+        wait @ RuleOutcome::Wait(_) => return (wait, Some(RECOVER)),
     }
     let mut waiting = None;
     for (name, rule, _) in RULES {
         match rule(cluster, now) {
-            Step::Act(action) => match spare(action) {
-                Ok(action) => return (Step::Act(action), Some(name)),
+            RuleOutcome::Act(action) => match spare(action) {
+                Ok(action) => return (RuleOutcome::Act(action), Some(name)),
                 Err(reason) => waiting = waiting.or(Some((reason, name))),
             },
-            Step::Wait(reason) => waiting = waiting.or(Some((reason, name))),
-            Step::Settled => {}
+            RuleOutcome::Wait(reason) => waiting = waiting.or(Some((reason, name))),
+            RuleOutcome::Settled => {}
         }
     }
     if let Some((reason, name)) = waiting {
-        return (Step::Wait(reason), Some(name));
+        return (RuleOutcome::Wait(reason), Some(name));
     }
-    let settled = match (sick_voter(cluster), refused(desired, observed)) {
-        (Step::Settled, Step::Settled) => others::tell(cluster),
-        (Step::Settled, decided) | (decided, _) => decided,
+    let settled = match (report_unhealthy_voter(cluster), report_rejected_spec(desired, observed)) {
+        (RuleOutcome::Settled, RuleOutcome::Settled) => others::report_external_members(cluster),
+        (RuleOutcome::Settled, decided) | (decided, _) => decided,
     };
     (settled, None)
 }
 
 /// Returns the first repair action that is safe without quorum, with the name of its rule. Falls back to volume
 /// expansion, which waits for nothing.
-pub(super) fn cure(
+pub(super) fn repair_without_quorum(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -156,7 +177,7 @@ pub(super) fn cure(
     let mut rules = RULES.into_iter().filter_map(|(name, _, unknown)| Some((name, unknown?)));
     let found = rules.find_map(|(name, rule)| {
         let action = rule(desired, observed, now)?;
-        evacuate::spare(desired, observed, action).ok().map(|action| (action, name))
+        evacuate::guard_deleted_claim(desired, observed, action).ok().map(|action| (action, name))
     });
     found.or_else(|| grow_volumes(desired, observed))
 }
@@ -165,31 +186,32 @@ pub(super) fn grow_volumes(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<(Action, &'static str)> {
-    volumes::grow(desired, observed).map(|action| (action, GROW_VOLUMES))
+    volumes::expand_next_volume(desired, observed).map(|action| (action, GROW_VOLUMES))
 }
 
 /// Reports a spec that cannot be applied, or a conflicting unowned object, when no rule has anything to do.
-fn refused(desired: &Desired, observed: &Observed) -> Step {
+fn report_rejected_spec(desired: &Desired, observed: &Observed) -> RuleOutcome {
     let version = desired.version_refused.map(Waiting::VersionRefused);
     let why = desired.refused.clone();
     let version = version.or(why.map(|why| Waiting::SpecRefused { why }));
     let strangers = || observed.strangers.first().cloned().map(Waiting::NotOurs);
-    let waiting = version.or_else(|| volumes::refused(desired, observed)).or_else(strangers);
-    waiting.map_or(Step::Settled, Step::Wait)
+    let waiting =
+        version.or_else(|| volumes::check_storage_change(desired, observed)).or_else(strangers);
+    waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
 }
 
 /// Reports an unhealthy voter when no rule has anything to do.
-fn sick_voter(cluster: &Cluster<'_>) -> Step {
-    let sick = cluster.gate.sick().next();
-    if let Some(waiting) = sick.and_then(|_| fence::holds(cluster)) {
-        return Step::Wait(waiting);
+fn report_unhealthy_voter(cluster: &Cluster<'_>) -> RuleOutcome {
+    let sick = cluster.gate.unhealthy_voters().next();
+    if let Some(waiting) = sick.and_then(|_| fence::wait_while_fenced(cluster)) {
+        return RuleOutcome::Wait(waiting);
     }
     match sick {
         Some(id) => {
-            let why = [Some(cluster.why_unhealthy(id)), others::way_out(cluster, id)];
+            let why = [Some(cluster.unhealthy_reason(id)), others::removal_advice(cluster, id)];
             let why = why.into_iter().flatten().collect::<Vec<_>>().join("; ");
-            Step::Wait(Waiting::VoterUnhealthy { member: cluster.name_of(id), why })
+            RuleOutcome::Wait(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
         }
-        None => Step::Settled,
+        None => RuleOutcome::Settled,
     }
 }

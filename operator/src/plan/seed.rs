@@ -20,24 +20,24 @@ use crate::{
 };
 
 /// How long the bootstrap waits for a scheduled seed pod once a majority of volumes is seeded.
-const WAIT_FOR_SCHEDULED: SignedDuration = SignedDuration::from_mins(1);
+const SCHEDULED_SEED_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 /// How long the bootstrap waits for an unschedulable, rejected or failed seed pod once a majority of volumes is seeded.
-const WAIT_FOR_OTHERS: SignedDuration = SignedDuration::from_secs(10);
+const BLOCKED_SEED_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
 /// The minimum time that a failed seed pod is kept before a retry, so that the user can read its error.
-const RETRY_AFTER: SignedDuration = SignedDuration::from_secs(10);
-const RETRY_AT_MOST_AFTER: SignedDuration = SignedDuration::from_mins(5);
+const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
+const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
 /// The extra time that seed pods get before a kubelet resync is triggered. A needless resync delays the pod's deletion
 /// by a second.
 const RESYNC_DELAY: SignedDuration = SignedDuration::from_secs(1);
 
 /// A pod that is still terminating this long after its grace period is on an unreachable node.
-const GONE_WITHIN: SignedDuration = SignedDuration::from_secs(30);
+const TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
 /// The next step in the bootstrap of an empty cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Seeding {
+pub enum SeedStep {
     /// Create the missing objects for these ordinals: first the PVC, then the seed pod.
     Create {
         /// The cluster being bootstrapped.
@@ -83,7 +83,7 @@ pub enum SeedDeletion {
     Forced,
 }
 
-impl fmt::Display for Seeding {
+impl fmt::Display for SeedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Create { cluster, .. } => {
@@ -102,10 +102,10 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
     let annotations = observed.claims.values().map(|claim| claim.first_seed.as_deref());
     let limit = observed.claims.get(&0).and_then(|claim| claim.seed_limit.as_deref());
     let cluster = InitialCluster::new(desired, annotations, limit);
-    let first = FirstMembers { desired, observed, cluster, now };
-    let (wanted, seeded) = (first.cluster.members, first.seeded().count());
+    let first = SeedPlanner { desired, observed, cluster, now };
+    let (wanted, seeded) = (first.cluster.members, first.seeded_pods().count());
     let progress = format!("{seeded} of {wanted} volumes are seeded");
-    let trouble = Some(match first.trouble() {
+    let trouble = Some(match first.problem_message() {
         Some(trouble) => format!("{progress}; {trouble}"),
         None => progress,
     });
@@ -114,86 +114,90 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
 }
 
 /// Deletes all seed pods, if there are any.
-pub(super) fn clean_up(observed: &Observed) -> Option<Seeding> {
+pub(super) fn delete_all_seed_pods(observed: &Observed) -> Option<SeedStep> {
     let seeds = observed.seeds.iter();
     match observed.status.cluster_id {
-        Some(_) => delete(seeds, SeedDeletion::ForMembers),
-        None => delete(seeds.filter(|(_, it)| !it.pod.terminating), SeedDeletion::Graceful),
+        Some(_) => delete_seed_pods(seeds, SeedDeletion::ForMembers),
+        None => {
+            delete_seed_pods(seeds.filter(|(_, it)| !it.pod.terminating), SeedDeletion::Graceful)
+        }
     }
 }
 
-fn delete<'a>(
+fn delete_seed_pods<'a>(
     seeds: impl Iterator<Item = (&'a u32, &'a SeedView)>,
     how: SeedDeletion,
-) -> Option<Seeding> {
+) -> Option<SeedStep> {
     let pods: BTreeMap<_, _> = seeds.map(|(ordinal, it)| (*ordinal, it.pod.uid.clone())).collect();
-    (!pods.is_empty()).then_some(Seeding::Delete { pods, how })
+    (!pods.is_empty()).then_some(SeedStep::Delete { pods, how })
 }
 
-struct FirstMembers<'a> {
+struct SeedPlanner<'a> {
     desired: &'a Desired,
     observed: &'a Observed,
     cluster: InitialCluster,
     now: Timestamp,
 }
 
-impl FirstMembers<'_> {
-    fn next_step(&self) -> Option<Seeding> {
+impl SeedPlanner<'_> {
+    fn next_step(&self) -> Option<SeedStep> {
         let seeds = self.observed.seeds.iter();
-        let useless = seeds.clone().filter(|(ordinal, seed)| self.is_useless(**ordinal, seed));
-        let is_overdue = |by| self.now.duration_since(by) >= GONE_WITHIN;
+        let useless =
+            seeds.clone().filter(|(ordinal, seed)| self.should_delete_seed(**ordinal, seed));
+        let is_overdue = |by| self.now.duration_since(by) >= TERMINATION_TIMEOUT;
         let stuck = seeds.filter(|(_, seed)| seed.gone_by.is_some_and(is_overdue));
-        self.record()
-            .or_else(|| self.limit())
-            .or_else(|| delete(useless, SeedDeletion::Graceful))
-            .or_else(|| delete(stuck, SeedDeletion::Forced))
-            .or_else(|| self.resync())
-            .or_else(|| self.create())
+        self.record_cluster()
+            .or_else(|| self.reduce_initial_size())
+            .or_else(|| delete_seed_pods(useless, SeedDeletion::Graceful))
+            .or_else(|| delete_seed_pods(stuck, SeedDeletion::Forced))
+            .or_else(|| self.resync_stuck_pod())
+            .or_else(|| self.create_missing_seeds())
     }
 
-    fn record(&self) -> Option<Seeding> {
-        let seeded = self.seeded().filter_map(|(it, _)| Some((it, self.claim(it)?.uid.clone())));
+    fn record_cluster(&self) -> Option<SeedStep> {
+        let seeded =
+            self.seeded_pods().filter_map(|(it, _)| Some((it, self.claim(it)?.uid.clone())));
         let volumes: BTreeMap<u32, String> = seeded.collect();
         let is_complete = u32::try_from(volumes.len()) == Ok(self.cluster.members);
-        is_complete.then(|| Seeding::Record { cluster: self.cluster.clone(), volumes })
+        is_complete.then(|| SeedStep::Record { cluster: self.cluster.clone(), volumes })
     }
 
     /// Gives up on seed pods that do not start, if the seeded ones are a majority of the desired size. Starting
     /// unseeded members instead is unsafe: the scheduler could give them the nodes that the seeded volumes are bound
     /// to.
-    fn limit(&self) -> Option<Seeding> {
-        let seeded: BTreeMap<u32, &SeedView> = self.seeded().collect();
+    fn reduce_initial_size(&self) -> Option<SeedStep> {
+        let seeded: BTreeMap<u32, &SeedView> = self.seeded_pods().collect();
         let mut others = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
         let is_starting = others.any(|(_, it)| it.pod.node.is_some() && it.failure.is_none());
-        let patience = if is_starting { WAIT_FOR_SCHEDULED } else { WAIT_FOR_OTHERS };
+        let patience = if is_starting { SCHEDULED_SEED_TIMEOUT } else { BLOCKED_SEED_TIMEOUT };
         let latest = seeded.values().filter_map(|seed| seed.pod.started).max()?;
         let is_majority = seeded.len() >= quorum(usize::try_from(self.desired.size).ok()?);
         let members = u32::try_from(seeded.len()).ok()?;
         let can_be_recorded = self.claim(0).is_some();
         (is_majority && can_be_recorded && self.now.duration_since(latest) >= patience)
-            .then_some(Seeding::Limit { members })
+            .then_some(SeedStep::Limit { members })
     }
 
-    fn resync(&self) -> Option<Seeding> {
+    fn resync_stuck_pod(&self) -> Option<SeedStep> {
         let mut seeds = self.observed.seeds.iter();
         let now = self.now - RESYNC_DELAY;
         let stuck = seeds.find(|(it, seed)| needs_resync(self.observed, **it, &seed.pod, now));
-        stuck.map(|(ordinal, _)| Seeding::Resync { ordinal: *ordinal })
+        stuck.map(|(ordinal, _)| SeedStep::Resync { ordinal: *ordinal })
     }
 
-    fn create(&self) -> Option<Seeding> {
+    fn create_missing_seeds(&self) -> Option<SeedStep> {
         let Observed { seeds, claims, .. } = self.observed;
         let is_blocked =
             |it: &u32| seeds.contains_key(it) || claims.get(it).is_some_and(|it| it.terminating);
         let ordinals: Vec<u32> = (0..self.cluster.members).filter(|it| !is_blocked(it)).collect();
-        (!ordinals.is_empty()).then(|| Seeding::Create { cluster: self.cluster.clone(), ordinals })
+        (!ordinals.is_empty()).then(|| SeedStep::Create { cluster: self.cluster.clone(), ordinals })
     }
 
     /// The seed pods that have created their data directory.
-    fn seeded(&self) -> impl Iterator<Item = (u32, &SeedView)> {
+    fn seeded_pods(&self) -> impl Iterator<Item = (u32, &SeedView)> {
         let seeds = self.observed.seeds.iter().map(|(ordinal, seed)| (*ordinal, seed));
         seeds.filter(|(ordinal, seed)| {
-            seed.has_data && !seed.pod.terminating && self.is_current(*ordinal, seed)
+            seed.has_data && !seed.pod.terminating && self.is_seed_up_to_date(*ordinal, seed)
         })
     }
 
@@ -203,13 +207,13 @@ impl FirstMembers<'_> {
         claim.filter(|it| !it.terminating && ordinal < self.cluster.members)
     }
 
-    fn is_current(&self, ordinal: u32, seed: &SeedView) -> bool {
+    fn is_seed_up_to_date(&self, ordinal: u32, seed: &SeedView) -> bool {
         let inputs = self.claim(ordinal).map(|it| self.cluster.inputs(self.desired, &it.uid));
         inputs.is_some() && seed.inputs == inputs
     }
 
-    fn is_useless(&self, ordinal: u32, seed: &SeedView) -> bool {
-        let is_outdated = seed.inputs.is_some() && !self.is_current(ordinal, seed);
+    fn should_delete_seed(&self, ordinal: u32, seed: &SeedView) -> bool {
+        let is_outdated = seed.inputs.is_some() && !self.is_seed_up_to_date(ordinal, seed);
         let has_failed = seed.failure.is_some() && self.may_retry(ordinal, seed);
         (is_outdated || has_failed) && !seed.pod.terminating
     }
@@ -219,22 +223,22 @@ impl FirstMembers<'_> {
     fn may_retry(&self, ordinal: u32, seed: &SeedView) -> bool {
         let Some(ended) = seed.ended.max(seed.pod.created) else { return true };
         let began = self.claim(ordinal).and_then(|claim| claim.created).unwrap_or(ended);
-        let pause = ended.duration_since(began).clamp(RETRY_AFTER, RETRY_AT_MOST_AFTER);
+        let pause = ended.duration_since(began).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY);
         self.now.duration_since(ended) >= pause
     }
 
     /// Returns the first seed pod failure, or else the first reason why a seed pod is not running.
-    fn trouble(&self) -> Option<String> {
+    fn problem_message(&self) -> Option<String> {
         let name = |ordinal| seed_pod_name(&self.desired.identity, ordinal);
         let failure = self.observed.seeds.iter().find_map(|(ordinal, seed)| {
             Some(format!("{}: {}", name(*ordinal), seed.failure.as_ref()?))
         });
-        failure.or_else(|| (0..self.cluster.members).find_map(|it| self.obstacle(it)))
+        failure.or_else(|| (0..self.cluster.members).find_map(|it| self.blocked_reason(it)))
     }
 
-    fn obstacle(&self, ordinal: u32) -> Option<String> {
+    fn blocked_reason(&self, ordinal: u32) -> Option<String> {
         let identity = &self.desired.identity;
-        let (claim, claim_name) = (self.observed.claims.get(&ordinal)?, identity.claim(ordinal));
+        let (claim, claim_name) = (self.observed.claims.get(&ordinal)?, identity.pvc_name(ordinal));
         if claim.terminating {
             return Some(format!("PVC {claim_name} is being deleted"));
         }

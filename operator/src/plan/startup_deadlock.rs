@@ -9,26 +9,26 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Action, Cluster, Restart, replace};
+use super::{Action, Cluster, RestartReason, replace};
 
 /// New members that have not joined after this time are deadlocked. Longer than an empty member takes to start once all
 /// DNS names resolve.
-const PATIENCE: SignedDuration = SignedDuration::from_secs(3);
+const JOIN_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
 /// Restarts the deadlocked member with the highest ordinal, which breaks the connections that the others are blocked
 /// on.
-pub(super) fn end(cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
+pub(super) fn break_deadlock(cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
     let observed = cluster.observed;
     let starting = cluster.members.iter().filter_map(|(ordinal, member)| {
         let pod = observed.pods.get(ordinal)?;
-        let joins = pod.runs_on() && !pod.joined;
-        let is_new = !member.started() && observed.report_of(member.id).is_none();
+        let joins = pod.is_active() && !pod.joined;
+        let is_new = !member.has_started() && observed.report_of(member.id).is_none();
         (joins && is_new).then_some((*ordinal, pod.started))
     });
     let starting: Vec<(u32, Option<Timestamp>)> = starting.collect();
     let patient = starting
         .iter()
-        .all(|(_, since)| since.is_some_and(|since| now.duration_since(since) >= PATIENCE));
+        .all(|(_, since)| since.is_some_and(|since| now.duration_since(since) >= JOIN_TIMEOUT));
     let (last, _) = starting.last().filter(|_| starting.len() > 1 && patient)?;
-    replace::restart(observed, *last, Restart::Standoff)
+    replace::restart_pod_action(observed, *last, RestartReason::Standoff)
 }

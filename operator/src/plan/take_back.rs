@@ -8,13 +8,13 @@ use super::{Plan, recover, restore};
 use crate::{
     api::RestorePhase,
     legacy,
-    observe::{Observed, has_begun},
+    observe::{Observed, has_restore_started},
     validate::Desired,
 };
 
 /// The status message while a restore is being aborted. `legacy::is_reverting` matches this text when the CRD lacks
 /// `status.restore`.
-const TAKEN_BACK: &str =
+const REVERTING_MESSAGE: &str =
     "taken back: the cluster starts as it was once the first member has stopped";
 
 /// Plans the next step of aborting the restore. Returns `None` unless the restore is being aborted.
@@ -22,20 +22,20 @@ pub(super) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
     if !is_reverting(desired, observed) {
         return None;
     }
-    let is_gone = is_stopping(observed) && observed.pods.is_empty() && is_told(observed);
-    let before = recover::recorded(desired, observed);
+    let is_gone = is_stopping(observed) && observed.pods.is_empty() && is_abort_recorded(observed);
+    let before = recover::config_from_status(desired, observed);
     Some(Plan {
         config: (is_gone && !before.is_empty()).then_some(before),
         replicas: Some(0),
-        ..restore::waiting(None, Some(TAKEN_BACK.to_owned()), false)
+        ..restore::restoring_plan(None, Some(REVERTING_MESSAGE.to_owned()), false)
     })
 }
 
 /// Whether the user has withdrawn a restore whose first member does not run.
 pub(crate) fn is_reverting(desired: &Desired, observed: &Observed) -> bool {
-    has_begun(&desired.identity, observed)
-        && is_wanted(observed)
-        && (is_stopping(observed) || does_not_start(observed))
+    has_restore_started(&desired.identity, observed)
+        && is_abort_requested(observed)
+        && (is_stopping(observed) || is_first_member_failing(observed))
 }
 
 fn is_stopping(observed: &Observed) -> bool {
@@ -44,7 +44,7 @@ fn is_stopping(observed: &Observed) -> bool {
 }
 
 /// Whether the first member fails to start on the restored data.
-pub(super) fn does_not_start(observed: &Observed) -> bool {
+pub(super) fn is_first_member_failing(observed: &Observed) -> bool {
     match observed.pods.get(&0) {
         Some(pod) => pod.trouble.is_some() && !pod.joined && !pod.ready,
         None => observed.refused_pods.contains_key(&0),
@@ -52,7 +52,7 @@ pub(super) fn does_not_start(observed: &Observed) -> bool {
 }
 
 /// Whether the restore annotation was removed or names another backup.
-fn is_wanted(observed: &Observed) -> bool {
+fn is_abort_requested(observed: &Observed) -> bool {
     let Some(view) = &observed.restore else {
         return true;
     };
@@ -61,7 +61,7 @@ fn is_wanted(observed: &Observed) -> bool {
     named.zip(restored).is_some_and(|(named, restored)| named != restored)
 }
 
-fn is_told(observed: &Observed) -> bool {
+fn is_abort_recorded(observed: &Observed) -> bool {
     match &observed.status.restore {
         Some(restore) => restore.phase == RestorePhase::Reverting,
         None => legacy::is_reverting(&observed.status),

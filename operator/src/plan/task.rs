@@ -88,7 +88,7 @@ pub enum BackupReason {
 
 impl Task {
     /// Whether the task prepares, applies or reverts a change to the members.
-    pub(super) fn is_for_members(&self) -> bool {
+    pub(super) fn affects_members(&self) -> bool {
         match self {
             Self::StopRestore { .. } | Self::RefreshConfig { .. } => true,
             Self::BackUp { why, .. } => {

@@ -7,22 +7,21 @@ use std::fmt;
 
 use jiff::Timestamp;
 
-use super::{Loss, Refusal};
+use super::{QuorumError, QuorumLoss};
 use crate::{
-    api::FENCED,
-    etcd::WANTS_LOGIN,
+    api::FENCED_ANNOTATION,
+    etcd::LOGIN_REQUIRED_MESSAGE,
     identity::{START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
-    observe::{EarlierCluster, Stranger},
-    version::{EtcdVersion, PathRefused},
+    observe::{EarlierCluster, UnownedObject},
+    version::{EtcdVersion, VersionChangeError},
 };
 
 /// The message for a restore that is proceeding normally. Any details follow in parentheses.
-const RESTORED: &str = "the backup is being restored";
+const RESTORING_MESSAGE: &str = "the backup is being restored";
 /// The message for a restore that has a problem. `legacy::restore_failure` matches this text.
-const NOT_RESTORED: &str = "the backup is not restored yet";
+const RESTORE_FAULT_MESSAGE: &str = "the backup is not restored yet";
 
 /// The reason why the planner cannot make progress right now.
-#[expect(missing_docs, reason = "the messages in `describe` explain most fields")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
     /// The volumes of the initial members are being seeded, or those members are starting.
@@ -34,7 +33,7 @@ pub enum Waiting {
     /// No majority of members responds. `advice` is set once the outage has lasted for a while.
     MembershipUnknown { why: String, trouble: Option<String>, advice: Option<String> },
     /// Quorum is permanently lost.
-    QuorumLost { loss: Loss, advice: String },
+    QuorumLost { loss: QuorumLoss, advice: String },
     /// The cluster is being rebuilt from one surviving member.
     Recovering { member: String, trouble: Option<String> },
     /// A learner's pod is starting.
@@ -42,7 +41,7 @@ pub enum Waiting {
     /// A learner has not caught up with the leader's log.
     LearnerBehind { member: String, entries: u64 },
     /// The safety gate rejected a step because it would endanger quorum.
-    QuorumAtRisk { step: String, refusal: Refusal },
+    QuorumAtRisk { step: String, refusal: QuorumError },
     /// The pod or volume of a removed member must be deleted first.
     Leftovers { member: String, what: &'static str },
     /// A member's PVC was deleted. Deleting the pod would destroy the data, so the pod is left alone.
@@ -77,7 +76,7 @@ pub enum Waiting {
     /// A member needs defragmentation, but a precondition is not met yet.
     Defragmentation { member: String, why: String },
     /// etcd cannot be upgraded or downgraded to `spec.version`.
-    VersionRefused(PathRefused),
+    VersionRefused(VersionChangeError),
     /// The spec is invalid for a reason that has no variant of its own.
     SpecRefused { why: String },
     /// The spec asks for smaller volumes, but volumes cannot shrink.
@@ -110,7 +109,7 @@ pub enum Waiting {
     /// The pods belong to another etcd cluster than the one in the status.
     OtherCluster { expected: String, found: String },
     /// An object that the cluster needs already exists and has another owner.
-    NotOurs(Stranger),
+    NotOurs(UnownedObject),
     /// Volumes of one or more earlier clusters with this name exist, and the user must choose whether to use them.
     EarlierCluster {
         name: String,
@@ -129,7 +128,7 @@ pub enum Waiting {
 
 /// The category of a wait, which decides how it is reported in the conditions.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum WaitCategory {
     /// A normal step of an operation.
     Step,
     /// A normal step that ends once a member's pod is running.
@@ -148,52 +147,58 @@ impl Waiting {
     /// Returns the stable reason used in conditions and metrics.
     #[must_use]
     pub fn reason(&self) -> &'static str {
-        self.told(|_| ()).0
+        self.describe(|_| ()).0
     }
 
     /// Whether this wait is reported as a fault rather than as a normal step.
     #[must_use]
     pub fn is_fault(&self) -> bool {
-        matches!(self.told(|_| ()).1, Kind::Sick | Kind::Fault | Kind::Refused)
+        matches!(
+            self.describe(|_| ()).1,
+            WaitCategory::Sick | WaitCategory::Fault | WaitCategory::Refused
+        )
     }
 
     /// Whether the spec cannot be applied, so that the cluster stays unchanged until the user acts.
     #[must_use]
-    pub fn is_for_good(&self) -> bool {
-        self.told(|_| ()).1 == Kind::Refused
+    pub fn is_spec_rejected(&self) -> bool {
+        self.describe(|_| ()).1 == WaitCategory::Refused
     }
 
     /// Whether the remaining work only waits for a maintenance window.
     #[must_use]
-    pub fn is_scheduled(&self) -> bool {
-        self.told(|_| ()).1 == Kind::Scheduled
+    pub fn awaits_maintenance_window(&self) -> bool {
+        self.describe(|_| ()).1 == WaitCategory::Scheduled
     }
 
     /// Whether this wait may end once a member's pod is running.
-    pub(crate) fn is_for_a_pod(&self) -> bool {
-        matches!(self.told(|_| ()).1, Kind::Start | Kind::Sick)
+    pub(crate) fn awaits_pod(&self) -> bool {
+        matches!(self.describe(|_| ()).1, WaitCategory::Start | WaitCategory::Sick)
     }
 
     /// Returns the condition reason, the category, and the result of calling `write` on the message. The callback
     /// avoids formatting for callers that need no message.
     #[expect(clippy::too_many_lines, reason = "one arm for each reason")]
-    fn told<T>(&self, write: impl FnOnce(fmt::Arguments<'_>) -> T) -> (&'static str, Kind, T) {
+    fn describe<T>(
+        &self,
+        write: impl FnOnce(fmt::Arguments<'_>) -> T,
+    ) -> (&'static str, WaitCategory, T) {
         macro_rules! words {
             ($($words:tt)*) => { write(format_args!($($words)*)) };
         }
-        let fault_if = |fault: &bool| if *fault { Kind::Fault } else { Kind::Step };
+        let fault_if = |fault: &bool| if *fault { WaitCategory::Fault } else { WaitCategory::Step };
         match self {
             Self::FirstMembers { answering, wanted, trouble } => (
                 "FirstMembersStarting",
-                Kind::Start,
+                WaitCategory::Start,
                 words!(
                     "{answering} of {wanted} initial members are responding{}",
-                    because(trouble)
+                    parenthesized(trouble)
                 ),
             ),
             Self::Restoring { trouble, fault } => {
-                let what = if *fault { NOT_RESTORED } else { RESTORED };
-                ("Restoring", fault_if(fault), words!("{what}{}", because(trouble)))
+                let what = if *fault { RESTORE_FAULT_MESSAGE } else { RESTORING_MESSAGE };
+                ("Restoring", fault_if(fault), words!("{what}{}", parenthesized(trouble)))
             }
             Self::RestorePending { why, fault } => (
                 "RestorePending",
@@ -202,63 +207,67 @@ impl Waiting {
             ),
             Self::MembershipUnknown { why, trouble, advice } => (
                 "MembershipUnknown",
-                Kind::Fault,
+                WaitCategory::Fault,
                 words!(
                     "no majority of members is responding, so the operator makes no changes \
                      until quorum returns: {why}{}{}",
-                    because(trouble),
+                    parenthesized(trouble),
                     advice.as_ref().map_or_else(String::new, |advice| format!("; {advice}"))
                 ),
             ),
-            Self::QuorumLost { loss, advice } => {
-                ("QuorumLost", Kind::Fault, words!("quorum is permanently lost: {loss}; {advice}"))
-            }
+            Self::QuorumLost { loss, advice } => (
+                "QuorumLost",
+                WaitCategory::Fault,
+                words!("quorum is permanently lost: {loss}; {advice}"),
+            ),
             Self::Recovering { member, trouble } => (
                 "Recovering",
-                Kind::Fault,
+                WaitCategory::Fault,
                 words!(
                     "recovering lost quorum from {member}, as requested by the annotation{}",
-                    because(trouble)
+                    parenthesized(trouble)
                 ),
             ),
             Self::LearnerStarting { member, trouble } => (
                 "LearnerStarting",
-                Kind::Start,
-                words!("learner {member} has not started yet{}", because(trouble)),
+                WaitCategory::Start,
+                words!("learner {member} has not started yet{}", parenthesized(trouble)),
             ),
             Self::LearnerBehind { member, entries } => {
-                let entries = rounded(*entries);
+                let entries = round_to_leading_digit(*entries);
                 let message =
                     words!("learner {member} is about {entries} log entries behind the leader");
-                ("LearnerBehind", Kind::Step, message)
+                ("LearnerBehind", WaitCategory::Step, message)
             }
             Self::QuorumAtRisk { step, refusal } => {
-                ("QuorumAtRisk", Kind::Fault, words!("not safe to {step}: {refusal}"))
+                ("QuorumAtRisk", WaitCategory::Fault, words!("not safe to {step}: {refusal}"))
             }
             Self::Leftovers { member, what } => (
                 "WaitingForCleanup",
-                Kind::Step,
+                WaitCategory::Step,
                 words!("the {what} of the previous {member} is still being deleted"),
             ),
             Self::VolumeGoing { member } => (
                 "VolumeClaimTerminating",
-                Kind::Fault,
+                WaitCategory::Fault,
                 words!(
                     "the PVC of {member} was deleted: do not delete the pod, or its data will \
                      be lost; the operator adds another member first, then replaces this one"
                 ),
             ),
-            Self::VoterUnhealthy { member, why } => {
-                ("MemberUnhealthy", Kind::Sick, words!("member {member} is not healthy: {why}"))
-            }
+            Self::VoterUnhealthy { member, why } => (
+                "MemberUnhealthy",
+                WaitCategory::Sick,
+                words!("member {member} is not healthy: {why}"),
+            ),
             Self::Rollout { next, asked: true, why, .. } => {
                 let message =
                     words!("{next} will be restarted, as requested by its annotation, once {why}");
-                ("RollingOut", Kind::Step, message)
+                ("RollingOut", WaitCategory::Step, message)
             }
             Self::OutsideWindow { what, opens, word, unread, .. } => (
                 "OutsideWindow",
-                Kind::Scheduled,
+                WaitCategory::Scheduled,
                 words!(
                     "{what} is waiting for {}; to run it now: {word}{}",
                     match opens {
@@ -273,20 +282,22 @@ impl Waiting {
                 ),
             ),
             Self::Rollout { change, done, total, next, why, .. } => {
-                let what = rollout_of(change.as_ref());
+                let what = describe_rollout(change.as_ref());
                 let message = words!("{what}: {done} of {total} done, {next} is next once {why}");
-                ("RollingOut", Kind::Step, message)
+                ("RollingOut", WaitCategory::Step, message)
             }
             Self::Defragmentation { member, why } => (
                 "DefragmentationPending",
-                Kind::Step,
+                WaitCategory::Step,
                 words!("{member} will be defragmented once {why}"),
             ),
-            Self::VersionRefused(refused) => (refused.reason(), Kind::Refused, words!("{refused}")),
-            Self::SpecRefused { why } => ("InvalidSpec", Kind::Refused, words!("{why}")),
+            Self::VersionRefused(refused) => {
+                (refused.reason(), WaitCategory::Refused, words!("{refused}"))
+            }
+            Self::SpecRefused { why } => ("InvalidSpec", WaitCategory::Refused, words!("{why}")),
             Self::VolumeShrinkRefused { wanted, has } => (
                 "VolumeShrinkRefused",
-                Kind::Refused,
+                WaitCategory::Refused,
                 words!(
                     "volumes cannot shrink from {has} to {wanted}; set spec.storage.size to \
                      {has} or more"
@@ -294,7 +305,7 @@ impl Waiting {
             ),
             Self::StorageClassRefused { wanted, has } => (
                 "StorageClassRefused",
-                Kind::Refused,
+                WaitCategory::Refused,
                 words!(
                     "the StorageClass of existing volumes cannot change from {has} to {wanted}; \
                      set spec.storage.storageClassName to {has}"
@@ -307,19 +318,21 @@ impl Waiting {
                     ""
                 };
                 let message = words!(
-                    "{member} is stopped because the annotation {FENCED} lists it{size}; remove \
+                    "{member} is stopped because the annotation {FENCED_ANNOTATION} lists it{size}; remove \
                      it from the annotation to start it again"
                 );
-                ("Fenced", Kind::Fault, message)
+                ("Fenced", WaitCategory::Fault, message)
             }
             Self::NotFenced { member, why } => (
                 "FencingRefused",
-                Kind::Refused,
-                words!("{member} is not stopped, although the annotation {FENCED} lists it: {why}"),
+                WaitCategory::Refused,
+                words!(
+                    "{member} is not stopped, although the annotation {FENCED_ANNOTATION} lists it: {why}"
+                ),
             ),
             Self::NewerOperator => (
                 "ManagedByNewerOperator",
-                Kind::Step,
+                WaitCategory::Step,
                 words!(
                     "a newer operator release rendered this cluster's pods, so this release \
                      manages the members but leaves the pod template unchanged; stop the older \
@@ -328,11 +341,11 @@ impl Waiting {
                 ),
             ),
             Self::Stopping => {
-                ("Stopping", Kind::Step, words!("pods are stopping, volumes are kept"))
+                ("Stopping", WaitCategory::Step, words!("pods are stopping, volumes are kept"))
             }
             Self::ForeignMember { peer_urls } => (
                 "ForeignMember",
-                Kind::Fault,
+                WaitCategory::Fault,
                 words!(
                     "a managed member has peer URLs that are duplicated or that this operator \
                      did not assign ({peer_urls:?}): remove it with `etcdctl member remove`, and \
@@ -341,17 +354,17 @@ impl Waiting {
             ),
             Self::JoinRefused { endpoints, why } => (
                 "JoinRefused",
-                Kind::Fault,
+                WaitCategory::Fault,
                 words!("cannot join the cluster at {endpoints} yet, and has not changed it: {why}"),
             ),
             Self::Joining { cluster, others } => (
                 "Joining",
-                Kind::Step,
+                WaitCategory::Step,
                 words!("joining cluster {cluster:x} with the members {others}"),
             ),
             Self::OthersStay { others, word, votes: true, alone } => (
                 "OthersStay",
-                Kind::Step,
+                WaitCategory::Step,
                 words!(
                     "joined the existing cluster{}. Next: point clients at this cluster, make \
                      sure {others} will not be restarted, then remove them: {word}",
@@ -364,7 +377,7 @@ impl Waiting {
             ),
             Self::OthersStay { others, word, votes: false, .. } => (
                 "OthersStay",
-                Kind::Step,
+                WaitCategory::Step,
                 words!(
                     "the new member has all data, but serves requests only once the removal of \
                      {others} is approved. Make sure that member will not be restarted, remove \
@@ -373,7 +386,7 @@ impl Waiting {
             ),
             Self::OtherMembers { others, word } => (
                 "OtherMembers",
-                Kind::Fault,
+                WaitCategory::Fault,
                 words!(
                     "the cluster has external members ({others}), which count toward quorum but \
                      are not managed by the operator. To hand the cluster over to them, set \
@@ -382,7 +395,7 @@ impl Waiting {
             ),
             Self::OthersTooFew { others, ours } => (
                 "OthersTooFew",
-                Kind::Fault,
+                WaitCategory::Fault,
                 words!(
                     "spec.size is 0, which hands the cluster over to its external voters, but \
                      only {others} would replace {ours} managed members: add external voters, or \
@@ -393,16 +406,16 @@ impl Waiting {
             ),
             Self::OtherCluster { expected, found } => (
                 "ClusterIDMismatch",
-                Kind::Fault,
+                WaitCategory::Fault,
                 words!(
                     "the pods belong to etcd cluster {found}, but the status records cluster \
                      {expected}, so the operator makes no changes; restore the right volumes, or \
                      create an EtcdCluster with another name for a new cluster"
                 ),
             ),
-            Self::NotOurs(Stranger { kind, name, owner }) => (
+            Self::NotOurs(UnownedObject { kind, name, owner }) => (
                 if kind == "StatefulSet" { "StatefulSetNotOwned" } else { "ObjectNotOwned" },
-                Kind::Refused,
+                WaitCategory::Refused,
                 words!(
                     "a {kind} named {name} already exists and belongs to {owner}, so the \
                      operator leaves it unchanged and creates nothing; give this EtcdCluster \
@@ -411,26 +424,26 @@ impl Waiting {
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
                 "EarlierClusterKept",
-                Kind::Fault,
-                words!("{}", choice_of_volumes(name, namespace, earlier, others, *size)),
+                WaitCategory::Fault,
+                words!("{}", earlier_volumes_message(name, namespace, earlier, others, *size)),
             ),
             Self::VolumesNotTaken { name, why } => (
                 "EarlierClusterKept",
-                Kind::Fault,
+                WaitCategory::Fault,
                 words!("{name} has not adopted the volumes of the earlier cluster yet: {why}"),
             ),
             Self::LoginRequired => (
                 "LoginRequired",
-                Kind::Fault,
+                WaitCategory::Fault,
                 words!(
-                    "{WANTS_LOGIN}: the cluster serves requests but cannot be scaled, upgraded \
+                    "{LOGIN_REQUIRED_MESSAGE}: the cluster serves requests but cannot be scaled, upgraded \
                      or repaired; for such a change, run `etcdctl auth disable` and enable \
                      authentication again afterwards"
                 ),
             ),
             Self::KubernetesRefuses { what, why } => (
                 "KubernetesRefuses",
-                Kind::Fault,
+                WaitCategory::Fault,
                 words!(
                     "Kubernetes refuses to {what}: {why}; change the spec, or the policy that \
                      forbids it"
@@ -442,27 +455,27 @@ impl Waiting {
 
 impl fmt::Display for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.told(|message| f.write_fmt(message)).2
+        self.describe(|message| f.write_fmt(message)).2
     }
 }
 
-fn because(trouble: &Option<String>) -> String {
+fn parenthesized(trouble: &Option<String>) -> String {
     trouble.as_ref().map_or_else(String::new, |trouble| format!(" ({trouble})"))
 }
 
 /// Describes a rollout for status messages: an upgrade, a downgrade or a spec change.
-pub(super) fn rollout_of(change: Option<&(String, String)>) -> String {
+pub(super) fn describe_rollout(change: Option<&(String, String)>) -> String {
     let Some((from, to)) = change else {
         return "rolling out the changed spec".to_owned();
     };
     let read = |text: &String| text.parse::<EtcdVersion>().ok();
     let verb = if read(to) < read(from) { "downgrading" } else { "upgrading" };
-    let caution = read(to).and_then(EtcdVersion::caution).map(str::to_owned);
-    format!("{verb} from {from} to {to}{}", because(&caution))
+    let caution = read(to).and_then(EtcdVersion::known_issue_warning).map(str::to_owned);
+    format!("{verb} from {from} to {to}{}", parenthesized(&caution))
 }
 
 /// Returns the message that asks the user to adopt the volumes of an earlier cluster or to start without them.
-fn choice_of_volumes(
+fn earlier_volumes_message(
     name: &str,
     namespace: &str,
     EarlierCluster { uid, claims }: &EarlierCluster,
@@ -490,7 +503,7 @@ fn choice_of_volumes(
 }
 
 /// Rounds down to one significant digit, so that a changing number does not cause a status write on every reconcile.
-fn rounded(number: u64) -> u64 {
+fn round_to_leading_digit(number: u64) -> u64 {
     let mut unit: u64 = 1;
     while number / unit >= 10 {
         unit *= 10;

@@ -6,17 +6,17 @@
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-use super::{AVAILABLE, DEGRADED, PROGRESSING, READY, others, whole_seconds};
+use super::{AVAILABLE, DEGRADED, PROGRESSING, READY, others, truncate_to_seconds};
 use crate::{
     api::{
-        BACKED_UP, BOOTSTRAPPING, CERTIFICATES_VALID, Defragmentation, JOINING, MOVED_OUT, PAUSED,
-        Phase, QUORUM_LOST, RESTORE_REJECTED, RESTORING, RESUMING, STOPPED,
+        BACKED_UP, BOOTSTRAPPING, CERTIFICATES_VALID, Defragmentation, JOINING, MOVED_OUT,
+        PAUSED_ANNOTATION, Phase, QUORUM_LOST, RESTORE_REJECTED, RESTORING, RESUMING, STOPPED,
     },
     backup,
     etcd::MemberReport,
-    execute::{NotNow, Outcome},
-    last_words::LastWords,
-    observe::{Corruption, Membership, Observed, PodView},
+    execute::{DeferReason, Outcome},
+    last_words::ExitCause,
+    observe::{CorruptionVerdict, Membership, Observed, PodView},
     plan::{self, Gate, Plan, Waiting},
     quantity,
     tls::CertificatesState,
@@ -24,9 +24,9 @@ use crate::{
 };
 
 /// A member that takes longer than this to start, including the image pull, is reported as a problem.
-const STARTS_WITHIN: SignedDuration = SignedDuration::from_mins(1);
+const MEMBER_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
-pub(super) fn conditions(
+pub(super) fn compute_conditions(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
@@ -35,67 +35,72 @@ pub(super) fn conditions(
     phase: Phase,
     now: Timestamp,
 ) -> Vec<Condition> {
-    let available = available(desired, observed, plan, gate, now);
+    let available = available_condition(desired, observed, plan, gate, now);
     let is_running = phase == Phase::Running && available.status == "True";
-    let refusal = refusal(desired, observed, plan, outcome, now);
-    let ready = match refusal.or_else(|| deleted_claim(desired, observed)).filter(|_| is_running) {
-        Some((reason, message)) => truth(READY, false, reason, message),
-        None if is_running && plan::are_growing(desired, observed) => {
+    let refusal = rejected_change_reason(desired, observed, plan, outcome, now);
+    let ready = match refusal
+        .or_else(|| deleted_claim_reason(desired, observed))
+        .filter(|_| is_running)
+    {
+        Some((reason, message)) => new_condition(READY, false, reason, message),
+        None if is_running && plan::are_volumes_expanding(desired, observed) => {
             let message = "volumes are being resized".to_owned();
-            truth(READY, false, "Resizing", message)
+            new_condition(READY, false, "Resizing", message)
         }
         None => match &plan.waiting {
             Some(waiting @ Waiting::OthersStay { .. }) => {
                 let message = "removing the external members needs your approval: see the condition \
                      Progressing";
-                truth(READY, false, waiting.reason(), message.to_owned())
+                new_condition(READY, false, waiting.reason(), message.to_owned())
             }
             // A script that waits for Ready must not restart its clients just before all members stop.
             Some(waiting @ (Waiting::RestorePending { .. } | Waiting::Restoring { .. }))
                 if is_running =>
             {
-                truth(READY, false, waiting.reason(), waiting.to_string())
+                new_condition(READY, false, waiting.reason(), waiting.to_string())
             }
             Some(waiting @ Waiting::OutsideWindow { is_edited: true, .. }) if is_running => {
-                truth(READY, false, waiting.reason(), waiting.to_string())
+                new_condition(READY, false, waiting.reason(), waiting.to_string())
             }
-            Some(waiting) if is_running && waiting.is_scheduled() => {
+            Some(waiting) if is_running && waiting.awaits_maintenance_window() => {
                 let message = "the cluster is available, and pending work is waiting for its maintenance \
                      window: see the condition Progressing";
-                Condition { message: message.to_owned(), ..ready(phase, true) }
+                Condition { message: message.to_owned(), ..ready_condition(phase, true) }
             }
-            _ => ready(phase, available.status == "True"),
+            _ => ready_condition(phase, available.status == "True"),
         },
     };
     let mut all = vec![
         available,
-        progressing(desired, plan, outcome),
-        degraded(desired, observed, plan, outcome, gate, now),
+        progressing_condition(desired, plan, outcome),
+        degraded_condition(desired, observed, plan, outcome, gate, now),
         ready,
     ];
     let backed_up = observed.backups.as_ref();
-    let backed_up = backed_up.and_then(|backups| backup::condition(backups, now));
-    all.extend(backed_up.map(|(holds, reason, message)| truth(BACKED_UP, holds, reason, message)));
-    all.extend(observed.certificates.as_ref().map(|it| certificates(it, now)));
-    stamp(&observed.status.conditions, all, desired.generation, now)
+    let backed_up = backed_up.and_then(|backups| backup::backed_up_condition(backups, now));
+    all.extend(
+        backed_up.map(|(holds, reason, message)| new_condition(BACKED_UP, holds, reason, message)),
+    );
+    all.extend(observed.certificates.as_ref().map(|it| certificates_condition(it, now)));
+    set_transition_times(&observed.status.conditions, all, desired.generation, now)
 }
 
 /// Returns the condition reason and message for a requested change that was rejected, if any.
-fn refusal(
+fn rejected_change_reason(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
     outcome: &Outcome,
     now: Timestamp,
 ) -> Option<(&'static str, String)> {
-    if let Some(why) = plan::restore_request::rejection(desired, observed, now) {
+    if let Some(why) = plan::restore_request::rejection_message(desired, observed, now) {
         return Some((RESTORE_REJECTED, why));
     }
-    if let Outcome::NotNow { why: why @ NotNow::VolumeNotGrown(_), .. } = outcome {
+    if let Outcome::NotNow { why: why @ DeferReason::VolumeNotGrown(_), .. } = outcome {
         return Some((why.label(), why.to_string()));
     }
     let told = |waiting: &Waiting| (waiting.reason(), waiting.to_string());
-    let waiting = plan.waiting.as_ref().filter(|it| it.is_for_good());
+    let waiting = plan.waiting.as_ref().filter(|it| it.is_spec_rejected());
     waiting.map(told).or_else(|| {
         let (what, why) = observed.refused_write.clone()?;
         Some(told(&Waiting::KubernetesRefuses { what, why }))
@@ -103,13 +108,13 @@ fn refusal(
 }
 
 /// Returns the condition reason and message while a member whose PVC was deleted waits for its replacement.
-fn deleted_claim(desired: &Desired, observed: &Observed) -> Option<(&'static str, String)> {
-    let waiting = plan::going_reason(desired, observed)?;
+fn deleted_claim_reason(desired: &Desired, observed: &Observed) -> Option<(&'static str, String)> {
+    let waiting = plan::deleted_claim_waiting(desired, observed)?;
     Some((waiting.reason(), waiting.to_string()))
 }
 
-fn certificates(state: &CertificatesState, now: Timestamp) -> Condition {
-    let valid = |holds, reason, message| truth(CERTIFICATES_VALID, holds, reason, message);
+fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Condition {
+    let valid = |holds, reason, message| new_condition(CERTIFICATES_VALID, holds, reason, message);
     match (&state.trouble, state.not_after) {
         (Some(why), None) => valid(
             false,
@@ -117,7 +122,8 @@ fn certificates(state: &CertificatesState, now: Timestamp) -> Condition {
             format!("clients are served without TLS because there is no certificate: {why}"),
         ),
         (_, Some(end)) if end <= now => {
-            let message = format!("the members' certificate expired at {}", whole_seconds(end));
+            let message =
+                format!("the members' certificate expired at {}", truncate_to_seconds(end));
             valid(false, "Expired", message)
         }
         (Some(why), Some(_)) => {
@@ -133,7 +139,7 @@ fn certificates(state: &CertificatesState, now: Timestamp) -> Condition {
 
 /// Computes `Ready` from the phase, so that it causes no status writes of its own. A briefly unavailable member affects
 /// only `Degraded`.
-pub(super) fn ready(phase: Phase, available: bool) -> Condition {
+pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
     let message = match phase {
         Phase::Running if available => "the cluster matches its spec",
         Phase::Running => "the cluster is not serving requests",
@@ -145,17 +151,17 @@ pub(super) fn ready(phase: Phase, available: bool) -> Condition {
         Phase::Deleting => "the cluster is being deleted",
     };
     let holds = phase == Phase::Stopped || phase == Phase::Running && available;
-    truth(READY, holds, &format!("{phase:?}"), message.to_owned())
+    new_condition(READY, holds, &format!("{phase:?}"), message.to_owned())
 }
 
 /// Whether the cluster is scaled to 0. It keeps running while stopping its pods would lose data, or while its members
 /// are leaving an external cluster.
-fn stands_still(desired: &Desired, observed: &Observed) -> bool {
-    let leaves = others::have_votes(desired, observed) && !observed.pods.is_empty();
-    desired.size == 0 && plan::going(desired, observed).is_none() && !leaves
+fn is_stopped(desired: &Desired, observed: &Observed) -> bool {
+    let leaves = others::has_external_voters(desired, observed) && !observed.pods.is_empty();
+    desired.size == 0 && plan::member_on_deleted_claim(desired, observed).is_none() && !leaves
 }
 
-fn available(
+fn available_condition(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
@@ -164,12 +170,13 @@ fn available(
 ) -> Condition {
     if desired.deleting {
         let message = "the cluster is being deleted".to_owned();
-        return truth(AVAILABLE, false, "Deleting", message);
+        return new_condition(AVAILABLE, false, "Deleting", message);
     }
-    if stands_still(desired, observed) {
+    if is_stopped(desired, observed) {
         // Members that were stopped without quorum are still in the membership.
-        let have_left = observed.membership.is_confirmed()
-            || observed.recorded_others(&desired.identity).count() == observed.status.members.len();
+        let have_left = observed.membership.is_quorum_confirmed()
+            || observed.recorded_external_members(&desired.identity).count()
+                == observed.status.members.len();
         if observed.status.guest && have_left {
             let others = observed.status.members.iter().flat_map(|it| it.endpoints.clone());
             let others = others.collect::<Vec<_>>().join(", ");
@@ -177,7 +184,7 @@ fn available(
                 "size is 0: the managed members have left, and external members serve the \
                  cluster: {others}"
             );
-            return truth(AVAILABLE, false, MOVED_OUT, message);
+            return new_condition(AVAILABLE, false, MOVED_OUT, message);
         }
         let mut claims = observed.claims.values();
         let has_data = claims.any(|claim| !claim.terminating) || observed.status.members.is_empty();
@@ -186,29 +193,33 @@ fn available(
         } else {
             "size is 0, and the PVCs are gone: the data is lost unless there is a backup"
         };
-        return truth(AVAILABLE, false, STOPPED, message.to_owned());
+        return new_condition(AVAILABLE, false, STOPPED, message.to_owned());
     }
-    if others::have_votes(desired, observed) && others::own_voters(desired, observed, gate).1 == 0 {
+    if others::has_external_voters(desired, observed)
+        && others::managed_voter_counts(desired, observed, gate).1 == 0
+    {
         let message = "the managed members are not voters yet and serve no requests; only the external \
              members do";
-        return truth(AVAILABLE, false, JOINING, message.to_owned());
+        return new_condition(AVAILABLE, false, JOINING, message.to_owned());
     }
     match &observed.membership {
         // The membership is known because a majority has just confirmed a read.
-        Membership::Known { .. } | Membership::Withheld => match full(desired, observed) {
-            None => truth(
-                AVAILABLE,
-                true,
-                "QuorumHealthy",
-                "a majority of voters is responding".to_owned(),
-            ),
-            Some(message) => truth(AVAILABLE, false, "NoSpace", message),
-        },
+        Membership::Known { .. } | Membership::Withheld => {
+            match no_space_message(desired, observed) {
+                None => new_condition(
+                    AVAILABLE,
+                    true,
+                    "QuorumHealthy",
+                    "a majority of voters is responding".to_owned(),
+                ),
+                Some(message) => new_condition(AVAILABLE, false, "NoSpace", message),
+            }
+        }
         Membership::Unknown { .. } | Membership::NotAsked => {
             let reason = match observed.status.cluster_id {
                 Some(_) if matches!(plan.waiting, Some(Waiting::Restoring { .. })) => RESTORING,
                 Some(_) if is_first_start(observed, plan) => BOOTSTRAPPING,
-                Some(_) if resumes(observed, now) => RESUMING,
+                Some(_) if is_resuming(observed, now) => RESUMING,
                 Some(_) => QUORUM_LOST,
                 None => BOOTSTRAPPING,
             };
@@ -216,7 +227,7 @@ fn available(
                 Some(waiting) => waiting.to_string(),
                 None => "no member can confirm that the cluster has quorum".to_owned(),
             };
-            truth(AVAILABLE, false, reason, message)
+            new_condition(AVAILABLE, false, reason, message)
         }
     }
 }
@@ -225,27 +236,27 @@ fn available(
 fn is_first_start(observed: &Observed, plan: &Plan) -> bool {
     let is_lost =
         matches!(plan.waiting, Some(Waiting::QuorumLost { .. } | Waiting::Recovering { .. }));
-    observed.status.cluster_id.is_none() || observed.status.awaits_first_members() && !is_lost
+    observed.status.cluster_id.is_none() || observed.status.is_awaiting_first_members() && !is_lost
 }
 
 /// Whether the cluster is scaling up from 0 and its pods are younger than `MEMBER_START_TIMEOUT`. Quorum is not
 /// reported as lost until then.
-fn resumes(observed: &Observed, now: Timestamp) -> bool {
+fn is_resuming(observed: &Observed, now: Timestamp) -> bool {
     let mut conditions = observed.status.conditions.iter();
     let stopped = conditions
         .any(|it| it.type_ == AVAILABLE && [STOPPED, RESUMING].contains(&it.reason.as_str()));
     let mut created = observed.pods.values().filter_map(|pod| pod.created);
-    stopped && created.all(|it| now.duration_since(it) < STARTS_WITHIN)
+    stopped && created.all(|it| now.duration_since(it) < MEMBER_START_TIMEOUT)
 }
 
 /// Returns the condition message if a `NOSPACE` alarm blocks writes (etcd documentation, "Maintenance", space quota).
-fn full(desired: &Desired, observed: &Observed) -> Option<String> {
+fn no_space_message(desired: &Desired, observed: &Observed) -> Option<String> {
     let mut reports = observed.reports.iter();
     let (ordinal, _) =
         reports.find(|(_, report)| report.iter().any(MemberReport::has_space_alarm))?;
     let member = desired.identity.member(*ordinal);
-    let quota = desired.options.quota() >> 20;
-    let way_out = desired.defaults.larger_quota();
+    let quota = desired.options.quota_bytes() >> 20;
+    let way_out = desired.defaults.raise_quota_advice();
     let rest = match desired.defragmentation {
         Defragmentation::Automatic if desired.version.defragments_safely() => {
             "the operator defragments members and disarms the alarm"
@@ -258,46 +269,53 @@ fn full(desired: &Desired, observed: &Observed) -> Option<String> {
     };
     Some(format!(
         "the database of {member} has reached its quota of {quota} MiB, and etcd rejects \
-         writes: {way_out}, or delete keys and run `{COMPACT}`; then {rest}"
+         writes: {way_out}, or delete keys and run `{COMPACT_COMMAND}`; then {rest}"
     ))
 }
 
 /// The shell command that compacts etcd's history up to the current revision.
-const COMPACT: &str =
+const COMPACT_COMMAND: &str =
     "etcdctl compact $(etcdctl get . --count-only -w fields | awk '/Revision/ {print $3}')";
 
-fn progressing(desired: &Desired, plan: &Plan, outcome: &Outcome) -> Condition {
+fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &Outcome) -> Condition {
     if desired.paused && !desired.deleting {
-        return paused(plan);
+        return paused_condition(plan);
     }
     match (outcome, &plan.waiting) {
         (Outcome::NotNow { action, why }, _) => {
-            truth(PROGRESSING, true, why.label(), format!("trying to {action}: {why}"))
+            new_condition(PROGRESSING, true, why.label(), format!("trying to {action}: {why}"))
         }
-        (Outcome::Done(action), _) => truth(PROGRESSING, true, action.reason(), action.to_string()),
-        (Outcome::Nothing, Some(waiting)) => waits(PROGRESSING, true, waiting),
+        (Outcome::Done(action), _) => {
+            new_condition(PROGRESSING, true, action.reason(), action.to_string())
+        }
+        (Outcome::Nothing, Some(waiting)) => condition_from_waiting(PROGRESSING, true, waiting),
         (Outcome::Nothing, None) => match &plan.action {
-            Some(next) => truth(PROGRESSING, true, next.reason(), format!("about to {next}")),
-            None => {
-                truth(PROGRESSING, false, "UpToDate", "the cluster matches its spec".to_owned())
+            Some(next) => {
+                new_condition(PROGRESSING, true, next.reason(), format!("about to {next}"))
             }
+            None => new_condition(
+                PROGRESSING,
+                false,
+                "UpToDate",
+                "the cluster matches its spec".to_owned(),
+            ),
         },
     }
 }
 
 /// Computes `Progressing` for a paused cluster. The message names the next action, so that the user can decide whether
 /// to resume.
-fn paused(plan: &Plan) -> Condition {
+fn paused_condition(plan: &Plan) -> Condition {
     let next = plan.on_hold.as_ref().map(|next| format!("the operator would {next}"));
     let next = next.or_else(|| plan.waiting.as_ref().map(ToString::to_string));
     let message = format!(
-        "the annotation {PAUSED} stops the operator from changing members{}",
+        "the annotation {PAUSED_ANNOTATION} stops the operator from changing members{}",
         next.as_ref().map_or_else(String::new, |next| format!("; without it, {next}"))
     );
-    truth(PROGRESSING, next.is_some(), "Paused", message)
+    new_condition(PROGRESSING, next.is_some(), "Paused", message)
 }
 
-fn degraded(
+fn degraded_condition(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
@@ -305,54 +323,54 @@ fn degraded(
     gate: &Gate,
     now: Timestamp,
 ) -> Condition {
-    if desired.deleting || stands_still(desired, observed) {
+    if desired.deleting || is_stopped(desired, observed) {
         let message = "the cluster is scaled to 0 or being deleted".to_owned();
-        return truth(DEGRADED, false, "UpToDate", message);
+        return new_condition(DEGRADED, false, "UpToDate", message);
     }
     if let Some(waiting @ Waiting::Restoring { fault, .. }) = &plan.waiting {
-        return waits(DEGRADED, *fault, waiting);
+        return condition_from_waiting(DEGRADED, *fault, waiting);
     }
-    if is_corrupt_somewhere(observed) {
-        return truth(DEGRADED, true, "DataCorrupt", CORRUPT.to_owned());
+    if has_unattributed_corruption(observed) {
+        return new_condition(DEGRADED, true, "DataCorrupt", CORRUPTION_MESSAGE.to_owned());
     }
-    if is_first_start(observed, plan) && !observed.membership.is_confirmed() {
-        return begins(observed, plan, now);
+    if is_first_start(observed, plan) && !observed.membership.is_quorum_confirmed() {
+        return first_start_condition(observed, plan, now);
     }
-    let sick = gate.sick().count();
+    let sick = gate.unhealthy_voters().count();
     let fault = plan.waiting.as_ref().filter(|waiting| waiting.is_fault());
-    let only_sick = fault.is_none_or(Waiting::is_for_a_pod);
-    if sick > 0 && only_sick && are_new(observed, now) {
-        let message = format!("{sick} of {} initial members are starting", gate.voters());
-        return truth(DEGRADED, false, "Starting", message);
+    let only_sick = fault.is_none_or(Waiting::awaits_pod);
+    if sick > 0 && only_sick && are_initial_pods_new(observed, now) {
+        let message = format!("{sick} of {} initial members are starting", gate.voter_count());
+        return new_condition(DEGRADED, false, "Starting", message);
     }
     if let Some(waiting) = fault {
-        return waits(DEGRADED, true, waiting);
+        return condition_from_waiting(DEGRADED, true, waiting);
     }
-    if let Some(waiting) = plan::going_reason(desired, observed) {
-        return waits(DEGRADED, true, &waiting);
+    if let Some(waiting) = plan::deleted_claim_waiting(desired, observed) {
+        return condition_from_waiting(DEGRADED, true, &waiting);
     }
     if sick > 0 {
-        let message = format!("{sick} of {} voters are unhealthy", gate.voters());
-        return truth(DEGRADED, true, "MemberUnhealthy", message);
+        let message = format!("{sick} of {} voters are unhealthy", gate.voter_count());
+        return new_condition(DEGRADED, true, "MemberUnhealthy", message);
     }
-    if let Some(message) = full(desired, observed) {
-        return truth(DEGRADED, true, "NoSpace", message);
+    if let Some(message) = no_space_message(desired, observed) {
+        return new_condition(DEGRADED, true, "NoSpace", message);
     }
-    if let Some((reason, message)) = refusal(desired, observed, plan, outcome, now) {
-        return truth(DEGRADED, true, reason, message);
+    if let Some((reason, message)) = rejected_change_reason(desired, observed, plan, outcome, now) {
+        return new_condition(DEGRADED, true, reason, message);
     }
-    if let Some(message) = too_large(desired, observed) {
-        return truth(DEGRADED, true, "QuotaAboveVolume", message);
+    if let Some(message) = quota_above_volume_message(desired, observed) {
+        return new_condition(DEGRADED, true, "QuotaAboveVolume", message);
     }
-    truth(DEGRADED, false, "AllHealthy", "every voter is healthy".to_owned())
+    new_condition(DEGRADED, false, "AllHealthy", "every voter is healthy".to_owned())
 }
 
 /// Returns a warning if the user's quota exceeds the smallest volume. The disk would fill up, and the member crash,
 /// before etcd enforces the quota.
-fn too_large(desired: &Desired, observed: &Observed) -> Option<String> {
+fn quota_above_volume_message(desired: &Desired, observed: &Observed) -> Option<String> {
     let quota = desired.options.quota_backend_bytes?;
     let claims = observed.claims.values();
-    let sizes = claims.filter_map(|claim| quantity::units(claim.capacity.as_ref()?));
+    let sizes = claims.filter_map(|claim| quantity::to_units(claim.capacity.as_ref()?));
     let smallest = sizes.min().filter(|size| i128::from(quota) > *size)?;
     Some(format!(
         "spec.options.quotaBackendBytes is {} MiB, but the smallest volume has {} MiB: it will \
@@ -365,13 +383,13 @@ fn too_large(desired: &Desired, observed: &Observed) -> Option<String> {
 
 /// Computes `Degraded` during the first start. Members get `MEMBER_START_TIMEOUT`, unless one has already exited with a
 /// known error.
-fn begins(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
+fn first_start_condition(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
     let lacks_something = |pod: &PodView| {
         let exit = pod.last_exit.as_ref().filter(|_| !pod.running);
-        exit.is_some_and(|exit| LastWords::of(&exit.message).is_some())
+        exit.is_some_and(|exit| ExitCause::of(&exit.message).is_some())
     };
     let is_old = |created: Option<Timestamp>| {
-        created.is_some_and(|created| now.duration_since(created) >= STARTS_WITHIN)
+        created.is_some_and(|created| now.duration_since(created) >= MEMBER_START_TIMEOUT)
     };
     let is_stuck = observed.pods.values().any(|pod| is_old(pod.created) || lacks_something(pod))
         || observed.seeds.values().any(|seed| seed.failure.is_some())
@@ -379,24 +397,25 @@ fn begins(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
         || observed.status.cluster_id.is_none()
             && observed.claims.values().any(|it| it.first_seed.is_some() && is_old(it.created));
     match plan.waiting.as_ref().filter(|it| it.is_fault() || is_stuck) {
-        Some(waiting) => waits(DEGRADED, true, waiting),
+        Some(waiting) => condition_from_waiting(DEGRADED, true, waiting),
         None => {
             let message = "the initial members are starting".to_owned();
-            truth(DEGRADED, false, "Starting", message)
+            new_condition(DEGRADED, false, "Starting", message)
         }
     }
 }
 
 /// Whether the members' data differs and no majority identifies the corrupt member. An identified member is replaced
 /// instead.
-fn is_corrupt_somewhere(observed: &Observed) -> bool {
-    let is_unclear = matches!(observed.corruption, Corruption::NotAsked | Corruption::Unclear);
-    is_unclear && observed.all_reports().any(MemberReport::has_corrupt_alarm_of_unknown)
+fn has_unattributed_corruption(observed: &Observed) -> bool {
+    let is_unclear =
+        matches!(observed.corruption, CorruptionVerdict::NotAsked | CorruptionVerdict::Unclear);
+    is_unclear && observed.all_reports().any(MemberReport::has_any_corrupt_alarm)
 }
 
 /// The message for corruption that no majority can attribute. Any member may have the correct data, so none must be
 /// deleted.
-const CORRUPT: &str = "etcd rejects writes because the members' data differs and no majority agrees: do not \
+const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs and no majority agrees: do not \
      delete any member. Once all respond, one that differs from a majority is replaced. \
      Otherwise restore an earlier backup (`kubectl get etcdbackups`, annotation \
      etcd.etcd.io/restore), or save each member's data with `etcdctl snapshot save` and allow \
@@ -404,18 +423,18 @@ const CORRUPT: &str = "etcd rejects writes because the members' data differs and
 
 /// Whether the cluster is being created and all its pods are new. A majority responds before the remaining members have
 /// started.
-fn are_new(observed: &Observed, now: Timestamp) -> bool {
+fn are_initial_pods_new(observed: &Observed, now: Timestamp) -> bool {
     let mut created = observed.pods.values().map(|pod| pod.created);
     observed.status.phase == Phase::Creating
-        && created.all(|it| it.is_some_and(|it| now.duration_since(it) < STARTS_WITHIN))
+        && created.all(|it| it.is_some_and(|it| now.duration_since(it) < MEMBER_START_TIMEOUT))
 }
 
 /// Builds a condition with the reason and message of `waiting`.
-pub(super) fn waits(kind: &str, holds: bool, waiting: &Waiting) -> Condition {
-    truth(kind, holds, waiting.reason(), waiting.to_string())
+pub(super) fn condition_from_waiting(kind: &str, holds: bool, waiting: &Waiting) -> Condition {
+    new_condition(kind, holds, waiting.reason(), waiting.to_string())
 }
 
-pub(crate) fn truth(kind: &str, holds: bool, reason: &str, message: String) -> Condition {
+pub(crate) fn new_condition(kind: &str, holds: bool, reason: &str, message: String) -> Condition {
     Condition {
         type_: kind.to_owned(),
         status: if holds { "True" } else { "False" }.to_owned(),
@@ -428,13 +447,13 @@ pub(crate) fn truth(kind: &str, holds: bool, reason: &str, message: String) -> C
 
 /// Sets `observedGeneration` and `lastTransitionTime` on the conditions. The time is kept from `previous` unless the
 /// condition's status changed.
-pub(crate) fn stamp(
+pub(crate) fn set_transition_times(
     previous: &[Condition],
     conditions: Vec<Condition>,
     generation: Option<i64>,
     now: Timestamp,
 ) -> Vec<Condition> {
-    let now = whole_seconds(now);
+    let now = truncate_to_seconds(now);
     conditions
         .into_iter()
         .map(|mut condition| {

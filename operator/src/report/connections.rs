@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::whole_seconds;
+use super::truncate_to_seconds;
 use crate::{
     api::{PeerConnections, TlsMode, TlsStatus},
     observe::Observed,
@@ -13,8 +13,8 @@ use crate::{
 };
 
 /// Returns the client URLs: `https` if every member serves TLS, and `http` if every member still accepts plaintext.
-pub(super) fn endpoints(desired: &Desired, observed: &Observed) -> Vec<String> {
-    let plain = desired.identity.endpoint();
+pub(super) fn client_endpoints(desired: &Desired, observed: &Observed) -> Vec<String> {
+    let plain = desired.identity.client_endpoint();
     let secure = plain.replacen("http://", "https://", 1);
     let modes = || observed.pods.values().map(|pod| pod.tls);
     let all_secure = modes().all(|mode| mode.is_some());
@@ -30,19 +30,19 @@ pub(super) fn endpoints(desired: &Desired, observed: &Observed) -> Vec<String> {
 }
 
 /// Computes `status.tls`. Returns `None` if there is no usable certificate.
-pub(super) fn tls(desired: &Desired, observed: &Observed) -> Option<TlsStatus> {
+pub(super) fn tls_status(desired: &Desired, observed: &Observed) -> Option<TlsStatus> {
     let not_after = observed.certificates.as_ref()?.not_after?;
     Some(TlsStatus {
-        client_secret_name: Some(desired.identity.client_tls_secret()),
-        not_after: Some(Time(whole_seconds(not_after))),
-        peers: peers(desired, observed),
+        client_secret_name: Some(desired.identity.client_tls_secret_name()),
+        not_after: Some(Time(truncate_to_seconds(not_after))),
+        peers: peer_connections(desired, observed),
     })
 }
 
 /// Returns whether peer connections use TLS, according to the membership. Falls back to the previous status, then to
 /// the members' configuration files, then to the desired state.
 #[must_use]
-pub fn peers(desired: &Desired, observed: &Observed) -> PeerConnections {
+pub fn peer_connections(desired: &Desired, observed: &Observed) -> PeerConnections {
     let identity = &desired.identity;
     let told = observed.membership.members().map(|members| {
         let urls = members.iter().flat_map(|member| &member.peer_urls);

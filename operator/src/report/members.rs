@@ -8,17 +8,17 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::whole_seconds;
+use super::truncate_to_seconds;
 use crate::{
     api::{MemberRole, MemberStatus},
     etcd::Member,
-    identity::Identity,
+    identity::ClusterIdentity,
     observe::{ClaimView, Membership, Observed},
     plan::{Gate, InitialCluster},
     validate::Desired,
 };
 
-pub(super) fn statuses(
+pub(super) fn compute_statuses(
     desired: &Desired,
     observed: &Observed,
     gate: &Gate,
@@ -30,8 +30,8 @@ pub(super) fn statuses(
             .members
             .iter()
             .map(|member| match observed.membership {
-                Membership::Withheld => without_login(desired, observed, member, now),
-                _ => without_majority(&desired.identity, observed, member, now),
+                Membership::Withheld => status_from_readiness(desired, observed, member, now),
+                _ => status_without_quorum(&desired.identity, observed, member, now),
             })
             .collect();
     };
@@ -48,8 +48,8 @@ pub(super) fn statuses(
 
 /// Returns the statuses of a new cluster's initial members, before any has started. `volumes` holds the UIDs of their
 /// PVCs.
-pub(super) fn seeded(
-    identity: &Identity,
+pub(super) fn seeded_member_statuses(
+    identity: &ClusterIdentity,
     cluster: &InitialCluster,
     volumes: &BTreeMap<u32, String>,
 ) -> Vec<MemberStatus> {
@@ -81,7 +81,7 @@ fn member_status(
     let id = format!("{:x}", member.id);
     let before = observed.status.members.iter().find(|old| old.id == id);
     let db_size = report
-        .map(|report| about(report.db_size, before.and_then(|before| before.db_size)))
+        .map(|report| debounce_db_size(report.db_size, before.and_then(|before| before.db_size)))
         .or_else(|| before.and_then(|before| before.db_size));
     // A learner whose database is growing is slow, not stuck.
     let gets_on = before.is_some_and(|before| db_size > before.db_size);
@@ -92,7 +92,7 @@ fn member_status(
     MemberStatus {
         name: match ordinal {
             Some(ordinal) => desired.identity.member(ordinal),
-            None => desired.identity.name_of_other(member.id, &member.name),
+            None => desired.identity.external_member_name(member.id, &member.name),
         },
         id,
         role,
@@ -102,7 +102,7 @@ fn member_status(
         learner_since: member.learner.then(|| {
             let known = before.and_then(|before| before.learner_since.clone());
             let known = known.filter(|_| !gets_on);
-            known.unwrap_or_else(|| Time(whole_seconds(now)))
+            known.unwrap_or_else(|| Time(truncate_to_seconds(now)))
         }),
         volume: answered_on.map(|claim| claim.uid.clone()).or(recorded),
         // Kept while the member is unreachable, because upgrades are validated against every member's version.
@@ -111,8 +111,8 @@ fn member_status(
             .or_else(|| before.and_then(|before| before.version.clone())),
         db_size,
         message: (!healthy).then(|| match ordinal {
-            Some(ordinal) => observed.silence(ordinal),
-            None => observed.silence_of_other(member),
+            Some(ordinal) => observed.unresponsive_reason(ordinal),
+            None => observed.external_unresponsive_reason(member),
         }),
         endpoints: if ordinal.is_none() { member.client_urls.clone() } else { Vec::new() },
         began_again: observed.second_cluster == Some(member.id),
@@ -139,12 +139,12 @@ fn last_seen(before: Option<&MemberStatus>, answers: bool, now: Timestamp) -> Op
     // A member that has never responded has no `lastSeen`.
     let before = before.filter(|before| before.version.is_some())?;
     let known = before.last_seen.clone();
-    known.or_else(|| Some(Time(whole_seconds(now))))
+    known.or_else(|| Some(Time(truncate_to_seconds(now))))
 }
 
 /// Updates a member's previous status while the membership is unknown. No member counts as healthy without quorum.
-pub(super) fn without_majority(
-    identity: &Identity,
+pub(super) fn status_without_quorum(
+    identity: &ClusterIdentity,
     observed: &Observed,
     member: &MemberStatus,
     now: Timestamp,
@@ -156,13 +156,13 @@ pub(super) fn without_majority(
     }
     let is_it = |id: u64| format!("{id:x}") == member.id;
     let answers = match ordinal {
-        Some(ordinal) => observed.answer_of(ordinal).is_some(),
+        Some(ordinal) => observed.report_by_ordinal(ordinal).is_some(),
         None => observed.others.reports().any(|it| is_it(it.member_id)),
     };
     let message = if answers {
         Some("the member responds but has no quorum".to_owned())
     } else {
-        ordinal.map(|ordinal| observed.silence(ordinal))
+        ordinal.map(|ordinal| observed.unresponsive_reason(ordinal))
     };
     MemberStatus {
         role: MemberRole::Unknown,
@@ -175,7 +175,7 @@ pub(super) fn without_majority(
 }
 
 /// Updates a member's previous status from its pod's readiness, for when etcd requires a login that the operator lacks.
-fn without_login(
+fn status_from_readiness(
     desired: &Desired,
     observed: &Observed,
     member: &MemberStatus,
@@ -188,17 +188,17 @@ fn without_login(
         role: MemberRole::Unknown,
         healthy,
         last_seen: last_seen(Some(member), healthy, now),
-        message: ordinal.filter(|_| !healthy).map(|it| observed.silence(it)),
+        message: ordinal.filter(|_| !healthy).map(|it| observed.unresponsive_reason(it)),
         ..member.clone()
     }
 }
 
 /// Returns the previously reported database size until the real one differs by 10 % and 1 MiB, to avoid a status write
 /// on every reconcile.
-fn about(size: i64, told: Option<i64>) -> i64 {
-    const LEAST: i64 = 1 << 20;
+fn debounce_db_size(size: i64, told: Option<i64>) -> i64 {
+    const MIN_CHANGE_BYTES: i64 = 1 << 20;
     match told {
-        Some(told) if (size - told).abs() < LEAST.max(told / 10) => told,
+        Some(told) if (size - told).abs() < MIN_CHANGE_BYTES.max(told / 10) => told,
         _ => size,
     }
 }

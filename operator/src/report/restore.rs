@@ -3,9 +3,9 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::whole_seconds;
+use super::truncate_to_seconds;
 use crate::{
-    agent::Success,
+    agent::SuccessMessage,
     api::{RestorePhase, RestoreStatus},
     observe::{AgentState, Observed},
     plan::{Plan, Waiting, is_reverting, restore_request},
@@ -13,14 +13,14 @@ use crate::{
 };
 
 /// Computes `status.restore`. `cluster_id` is the cluster ID in the new status.
-pub(super) fn status(
+pub(super) fn restore_status(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
     cluster_id: Option<&String>,
     now: Timestamp,
 ) -> Option<RestoreStatus> {
-    let (previous, time) = (observed.status.restore.clone(), Some(Time(whole_seconds(now))));
+    let (previous, time) = (observed.status.restore.clone(), Some(Time(truncate_to_seconds(now))));
     // A restore gives the cluster a new ID, or its first one.
     let has_new_id = cluster_id != observed.status.cluster_id.as_ref();
     if let Some(restore) =
@@ -31,8 +31,8 @@ pub(super) fn status(
     }
     let request = observed.restore_request.as_ref().map(|it| it.value.clone());
     let new = RestoreStatus { request, requested_at: time.clone(), ..RestoreStatus::default() };
-    if let Some(why) = restore_request::rejection(desired, observed, now) {
-        let restore = restore_request::recorded(observed).cloned().unwrap_or(new);
+    if let Some(why) = restore_request::rejection_message(desired, observed, now) {
+        let restore = restore_request::current_request_status(observed).cloned().unwrap_or(new);
         return Some(RestoreStatus {
             phase: RestorePhase::Rejected,
             message: Some(why),
@@ -43,24 +43,31 @@ pub(super) fn status(
     let has_started =
         |it: &RestoreStatus| matches!(it.phase, RestorePhase::Restoring | RestorePhase::Reverting);
     let started = previous.clone().filter(|it| has_started(it) && new.request.is_none());
-    let current = restore_request::recorded(observed).cloned().or(started.clone()).unwrap_or(new);
+    let current = restore_request::current_request_status(observed)
+        .cloned()
+        .or(started.clone())
+        .unwrap_or(new);
     let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
     match &plan.waiting {
         Some(Waiting::Restoring { .. }) if !(desired.paused && runs) || has_started(&current) => {
-            Some(in_progress(desired, observed, plan, current))
+            Some(in_progress_status(desired, observed, plan, current))
         }
         Some(Waiting::RestorePending { why, fault: true }) => {
             let blocked_since = current.blocked_since.clone().or(time);
-            Some(RestoreStatus { blocked_since, message: Some(why.clone()), ..pending(current) })
+            Some(RestoreStatus {
+                blocked_since,
+                message: Some(why.clone()),
+                ..pending_status(current)
+            })
         }
-        _ if observed.restore_request.is_some() => Some(pending(current)),
+        _ if observed.restore_request.is_some() => Some(pending_status(current)),
         // A new cluster is waiting for something other than its restore.
         _ if cluster_id.is_none() => started,
         _ => previous.filter(|it| it.phase == RestorePhase::Completed),
     }
 }
 
-fn pending(restore: RestoreStatus) -> RestoreStatus {
+fn pending_status(restore: RestoreStatus) -> RestoreStatus {
     RestoreStatus {
         request: restore.request,
         requested_at: restore.requested_at,
@@ -68,7 +75,7 @@ fn pending(restore: RestoreStatus) -> RestoreStatus {
     }
 }
 
-fn in_progress(
+fn in_progress_status(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
@@ -82,13 +89,15 @@ fn in_progress(
     let restore = RestoreStatus { phase, blocked_since: None, ..restore };
     let pod = observed.restore.as_ref().and_then(|it| it.pod.as_ref());
     let reached = pod.and_then(|pod| match &pod.state {
-        AgentState::Succeeded { message } => serde_json::from_str::<Success>(message).ok()?.reached,
+        AgentState::Succeeded { message } => {
+            serde_json::from_str::<SuccessMessage>(message).ok()?.reached
+        }
         _ => None,
     });
     match reached {
         Some(reached) => RestoreStatus {
             revision: Some(reached.revision),
-            time: reached.time.map(|it| Time(whole_seconds(it))),
+            time: reached.time.map(|it| Time(truncate_to_seconds(it))),
             message: (!reached.skipped.is_empty()).then(|| {
                 let names = reached.skipped.join(", ");
                 format!("an older backup and the log were used, because the store has no snapshot of {names}")

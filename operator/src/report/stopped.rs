@@ -12,20 +12,20 @@ use super::{
 };
 use crate::{
     api::{EtcdClusterStatus, MemberRole, MemberStatus, Phase, QUORUM_LOST},
-    identity::Identity,
+    identity::ClusterIdentity,
     observe::PodView,
     plan::{Waiting, quorum},
     validate::Desired,
 };
 
 // Stopped members are reported from the cluster's identity alone, because an invalid spec has no `Desired`.
-impl AsRef<Identity> for Desired {
-    fn as_ref(&self) -> &Identity {
+impl AsRef<ClusterIdentity> for Desired {
+    fn as_ref(&self) -> &ClusterIdentity {
         &self.identity
     }
 }
 
-impl AsRef<Self> for Identity {
+impl AsRef<Self> for ClusterIdentity {
     fn as_ref(&self) -> &Self {
         self
     }
@@ -33,34 +33,34 @@ impl AsRef<Self> for Identity {
 
 /// Whether the status reports the cluster as available although too few voters are running for quorum.
 #[must_use]
-pub fn lacks_majority(
-    cluster: &impl AsRef<Identity>,
+pub fn has_unreported_quorum_loss(
+    cluster: &impl AsRef<ClusterIdentity>,
     status: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
 ) -> bool {
-    let (running, voters) = voters(cluster.as_ref(), status, pods);
+    let (running, voters) = count_running_voters(cluster.as_ref(), status, pods);
     is_available(status) && running < quorum(voters)
 }
 
 /// Returns the previous status, updated to report quorum loss. The next full reconcile adds the details.
 #[must_use]
-pub fn without_majority(
-    cluster: &impl AsRef<Identity>,
+pub fn quorum_lost_status(
+    cluster: &impl AsRef<ClusterIdentity>,
     previous: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
     now: Timestamp,
 ) -> EtcdClusterStatus {
-    let (running, voters) = voters(cluster.as_ref(), previous, pods);
+    let (running, voters) = count_running_voters(cluster.as_ref(), previous, pods);
     let waiting = Waiting::MembershipUnknown {
         why: format!("{running} of {voters} voters are running, and {} are needed", quorum(voters)),
         trouble: None,
         advice: None,
     };
     let mut news = vec![
-        conditions::truth(AVAILABLE, false, QUORUM_LOST, waiting.to_string()),
-        conditions::waits(PROGRESSING, true, &waiting),
-        conditions::waits(DEGRADED, true, &waiting),
-        conditions::ready(Phase::Failed, false),
+        conditions::new_condition(AVAILABLE, false, QUORUM_LOST, waiting.to_string()),
+        conditions::condition_from_waiting(PROGRESSING, true, &waiting),
+        conditions::condition_from_waiting(DEGRADED, true, &waiting),
+        conditions::ready_condition(Phase::Failed, false),
     ];
     let others = previous.conditions.iter();
     let others =
@@ -68,18 +68,18 @@ pub fn without_majority(
     news.extend(others.cloned());
     let generation = previous.observed_generation;
     let marked = mark_stopped_members(cluster, previous, pods, now);
-    let members = marked.members.iter().cloned().map(of_no_majority);
+    let members = marked.members.iter().cloned().map(mark_without_quorum);
     EtcdClusterStatus {
         phase: Phase::Failed,
-        conditions: conditions::stamp(&previous.conditions, news, generation, now),
+        conditions: conditions::set_transition_times(&previous.conditions, news, generation, now),
         ..with_members(&marked, members.collect())
     }
 }
 
 /// Returns the number of running voters and of all voters. A recreated pod counts only once it has served, because it
 /// may have a different volume.
-fn voters(
-    identity: &Identity,
+fn count_running_voters(
+    identity: &ClusterIdentity,
     status: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
 ) -> (usize, usize) {
@@ -92,12 +92,12 @@ fn voters(
         }
         let pod = ordinal.and_then(|ordinal| pods.get(&ordinal));
         let has_served = |pod: &PodView| member.healthy || pod.ready || pod.withdrawn.is_some();
-        pod.is_some_and(|pod| pod.runs_on() && has_served(pod))
+        pod.is_some_and(|pod| pod.is_active() && has_served(pod))
     };
     (voters.clone().filter(runs).count(), voters.count())
 }
 
-fn of_no_majority(member: MemberStatus) -> MemberStatus {
+fn mark_without_quorum(member: MemberStatus) -> MemberStatus {
     if !member.healthy {
         return member;
     }

@@ -23,29 +23,36 @@ pub struct Transition {
 /// Returns the reportable changes from `before` to `after`.
 #[must_use]
 pub fn transitions(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Vec<Transition> {
-    let available = availability(condition(before, AVAILABLE), condition(after, AVAILABLE));
-    let degraded = health(before, after);
-    let unused = unused_approval(before, after);
-    let backups = backups(before, after);
-    let certificates = certificates(before, after);
+    let available = availability_transition(
+        find_condition(before, AVAILABLE),
+        find_condition(after, AVAILABLE),
+    );
+    let degraded = health_transition(before, after);
+    let unused = unused_approval_transition(before, after);
+    let backups = backup_transition(before, after);
+    let certificates = certificate_transition(before, after);
     available.into_iter().chain(degraded).chain(unused).chain(backups).chain(certificates).collect()
 }
 
 /// Reports a change of the backup condition. Its first appearance is ignored, because a new cluster has no backup yet.
-fn backups(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Option<Transition> {
-    let (was, is) = (condition(before, BACKED_UP)?, condition(after, BACKED_UP)?);
-    (was.status != is.status).then(|| turned(is, ["BackupMissing", "BackedUp"]))
+fn backup_transition(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Option<Transition> {
+    let (was, is) = (find_condition(before, BACKED_UP)?, find_condition(after, BACKED_UP)?);
+    (was.status != is.status).then(|| transition_from_condition(is, ["BackupMissing", "BackedUp"]))
 }
 
-fn certificates(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Option<Transition> {
-    let is = condition(after, CERTIFICATES_VALID)?;
-    let was_valid = condition(before, CERTIFICATES_VALID).is_none_or(|was| was.status == "True");
+fn certificate_transition(
+    before: &EtcdClusterStatus,
+    after: &EtcdClusterStatus,
+) -> Option<Transition> {
+    let is = find_condition(after, CERTIFICATES_VALID)?;
+    let was_valid =
+        find_condition(before, CERTIFICATES_VALID).is_none_or(|was| was.status == "True");
     let reasons = ["CertificateRefused", "CertificateAccepted"];
-    (was_valid != (is.status == "True")).then(|| turned(is, reasons))
+    (was_valid != (is.status == "True")).then(|| transition_from_condition(is, reasons))
 }
 
 /// Builds the transition for a changed condition, with the reason `bad` if it is now false and `good` if it is true.
-fn turned(is: &Condition, [bad, good]: [&str; 2]) -> Transition {
+fn transition_from_condition(is: &Condition, [bad, good]: [&str; 2]) -> Transition {
     let fault = is.status != "True";
     Transition {
         fault,
@@ -55,7 +62,10 @@ fn turned(is: &Condition, [bad, good]: [&str; 2]) -> Transition {
     }
 }
 
-fn unused_approval(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Option<Transition> {
+fn unused_approval_transition(
+    before: &EtcdClusterStatus,
+    after: &EtcdClusterStatus,
+) -> Option<Transition> {
     (after.unused_approvals > before.unused_approvals).then(|| Transition {
         fault: false,
         reason: "ApprovalUnused".to_owned(),
@@ -69,7 +79,10 @@ fn unused_approval(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Opt
 /// The reason of the `Available` condition during bootstrap. The first release wrote `NotFormed` instead.
 const BOOTSTRAPPING: &str = "Bootstrapping";
 
-fn availability(before: Option<&Condition>, after: Option<&Condition>) -> Option<Transition> {
+fn availability_transition(
+    before: Option<&Condition>,
+    after: Option<&Condition>,
+) -> Option<Transition> {
     let after = after?;
     let was = before.map_or(BOOTSTRAPPING, |before| before.reason.as_str());
     if was == after.reason {
@@ -95,10 +108,10 @@ fn availability(before: Option<&Condition>, after: Option<&Condition>) -> Option
     }
 }
 
-fn health(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Option<Transition> {
-    let now = condition(after, DEGRADED)?;
-    let was = condition(before, DEGRADED).filter(|was| was.status == "True");
-    let lost = condition(after, AVAILABLE).is_some_and(|it| it.reason == "QuorumLost");
+fn health_transition(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Option<Transition> {
+    let now = find_condition(after, DEGRADED)?;
+    let was = find_condition(before, DEGRADED).filter(|was| was.status == "True");
+    let lost = find_condition(after, AVAILABLE).is_some_and(|it| it.reason == "QuorumLost");
     if now.status != "True" {
         return was.map(|_| Transition {
             fault: false,
@@ -107,8 +120,8 @@ fn health(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Option<Trans
             member: None,
         });
     }
-    let sick = sick_voter(after);
-    let was_sick = sick_voter(before);
+    let sick = first_unhealthy_voter(after);
+    let was_sick = first_unhealthy_voter(before);
     let same_reason = was.is_some_and(|was| was.reason == now.reason);
     let same = same_reason && sick == was_sick;
     // Quorum loss has its own event, so the unhealthy members are not reported separately.
@@ -120,13 +133,13 @@ fn health(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Option<Trans
     })
 }
 
-fn sick_voter(status: &EtcdClusterStatus) -> Option<&str> {
+fn first_unhealthy_voter(status: &EtcdClusterStatus) -> Option<&str> {
     let mut members = status.members.iter();
     let sick = members.find(|member| !member.healthy && !member.learner);
     sick.map(|member| member.name.as_str())
 }
 
-fn condition<'a>(status: &'a EtcdClusterStatus, kind: &str) -> Option<&'a Condition> {
+fn find_condition<'a>(status: &'a EtcdClusterStatus, kind: &str) -> Option<&'a Condition> {
     let mut conditions = status.conditions.iter();
     conditions.find(|condition| condition.type_ == kind)
 }

@@ -5,31 +5,31 @@
 
 use serde_json::{Value, json};
 
-use super::agent_pod::{AGENT, push};
+use super::agent_pod::{AGENT_CONTAINER, push_to_array};
 use crate::{
     agent::KEYS_MOUNT,
     api::{BackupOptions, SecretReference},
 };
 
 /// Returns the `--recipient` arguments with the public keys that an agent encrypts backups to.
-pub(crate) fn recipients(options: &BackupOptions) -> Vec<String> {
+pub(crate) fn recipient_args(options: &BackupOptions) -> Vec<String> {
     let keys = options.encryption.iter().flat_map(|it| &it.recipients);
     keys.flat_map(|key| ["--recipient".to_owned(), key.clone()]).collect()
 }
 
 /// Mounts every file of the Secret into the pod's agent container as a decryption key.
-pub(crate) fn hand_keys(pod: &mut Value, secret: Option<&SecretReference>) {
+pub(crate) fn mount_decryption_keys(pod: &mut Value, secret: Option<&SecretReference>) {
     let Some(secret) = secret else { return };
     // The volume is optional: a pod blocked on a missing Secret reports it only in events, while the agent gives advice
     // and may not need a key.
     let secret = json!({"secretName": secret.name, "optional": true});
-    push(&mut pod["spec"]["volumes"], json!({"name": "keys", "secret": secret}));
+    push_to_array(&mut pod["spec"]["volumes"], json!({"name": "keys", "secret": secret}));
     for place in ["initContainers", "containers"] {
         let containers = pod["spec"].get_mut(place).and_then(Value::as_array_mut);
-        for agent in containers.into_iter().flatten().filter(|it| it["name"] == AGENT) {
+        for agent in containers.into_iter().flatten().filter(|it| it["name"] == AGENT_CONTAINER) {
             let mount = json!({"name": "keys", "mountPath": KEYS_MOUNT, "readOnly": true});
-            push(&mut agent["volumeMounts"], mount);
-            push(&mut agent["args"], json!(format!("--identity={KEYS_MOUNT}")));
+            push_to_array(&mut agent["volumeMounts"], mount);
+            push_to_array(&mut agent["args"], json!(format!("--identity={KEYS_MOUNT}")));
         }
     }
 }

@@ -13,31 +13,34 @@ use k8s_openapi::{
 use serde_json::{Value, json};
 
 use super::{
-    NOT_COPIED,
-    agent_identity::identified,
-    agent_keys::hand_keys,
-    agent_template as template, metadata_of_members,
-    pod::{confined, extend, on_linux, scheduling, security_context},
+    VELERO_EXCLUDE_LABEL,
+    agent_identity::with_workload_identity,
+    agent_keys::mount_decryption_keys,
+    agent_template as template, member_object_metadata,
+    pod::{
+        insert_optional_fields, restricted_security_context, scheduling_fields, security_context,
+        select_linux_nodes,
+    },
     tls,
 };
 use crate::{
-    agent::{COPIED, LATEST, SNAPSHOT, STAGING, STORE_MOUNT},
-    api::{EtcdBackup, PodTemplate, STORE_AUTHORITIES, STORE_AUTHORITIES_FILE, Store},
+    agent::{COPIED_DATA_DIR, LATEST_BACKUP, SNAPSHOT_FILE, STAGING_DIR, STORE_MOUNT},
+    api::{EtcdBackup, PodTemplate, STORE_CA_FILE, STORE_CA_KEY, Store},
     desired::{Desired, RestoreSource},
-    identity::{DATA_MOUNT, Identity, data_dir},
-    moment::MARK,
+    identity::{ClusterIdentity, DATA_MOUNT, data_dir},
+    moment::TARGET_PREFIX,
 };
 
 /// The name of the agent container, whose termination message carries the result.
-pub const AGENT: &str = "agent";
+pub const AGENT_CONTAINER: &str = "agent";
 /// The name of the container that runs `etcdutl snapshot restore` to create a data directory.
-pub const RESTORE: &str = "restore";
+pub const RESTORE_CONTAINER: &str = "restore";
 /// The name of the init container that copies an existing data directory.
-pub const COPY: &str = "copy";
+pub const COPY_CONTAINER: &str = "copy";
 /// The loopback port on which a temporary etcd serves the copied data directory.
-const COPY_PORT: u16 = 12379;
+const COPY_READER_PORT: u16 = 12379;
 /// The path of `etcdutl` in the etcd image.
-pub(crate) const ETCDUTL: &str = "/usr/local/bin/etcdutl";
+pub(crate) const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
 /// The pod label with the name of the EtcdBackup that the pod belongs to.
 pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
 /// The pod label with the name of the cluster being backed up. The usual instance label is omitted if the members'
@@ -45,37 +48,38 @@ pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
 pub(crate) const CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
 
 /// The annotation of a restore pod with the peer URL from which etcd derives the restored member's ID.
-pub(crate) const PEER_URL: &str = "etcd.etcd.io/peer-url";
-pub(super) const INSTANCE: &str = "app.kubernetes.io/instance";
+pub(crate) const PEER_URL_ANNOTATION: &str = "etcd.etcd.io/peer-url";
+pub(super) const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
 /// Returns the name of the cluster that a backup pod reads. Pods of earlier releases have only the instance label.
 pub(crate) fn cluster_of_backup(pod: &Pod) -> Option<&String> {
     let labels = pod.metadata.labels.as_ref()?;
-    labels.get(CLUSTER_LABEL).or_else(|| labels.get(INSTANCE))
+    labels.get(CLUSTER_LABEL).or_else(|| labels.get(INSTANCE_LABEL))
 }
 
 /// The `activeDeadlineSeconds` of agent pods. Uploading gigabytes over a slow link can take hours.
-const ENDED_AFTER: u32 = 6 * 3600;
+const ACTIVE_DEADLINE_SECONDS: u32 = 6 * 3600;
 
 /// The taints of a failed node. Agent pods tolerate them only briefly instead of the default five minutes, because a
 /// replacement can simply start over.
-const LOST_NODE: [&str; 2] = ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
-const LEAVES_AFTER: i64 = 30;
+const FAILED_NODE_TAINTS: [&str; 2] =
+    ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
+const FAILED_NODE_TOLERATION_SECONDS: i64 = 30;
 
 /// The mount path of the backup store's CA bundle.
-const AUTHORITIES_MOUNT: &str = "/store";
+const STORE_CA_MOUNT: &str = "/store";
 
-pub use super::agent_template::with_room;
-pub(crate) use super::agent_template::{asking_like_members, is_mesh_label};
+pub use super::agent_template::with_snapshot_storage;
+pub(crate) use super::agent_template::{is_mesh_label, without_default_requests};
 
 /// The inputs for rendering a backup pod.
-pub struct BackupSource<'a> {
+pub struct BackupPodInputs<'a> {
     /// The operator's image, which contains the backup agent.
     pub image: &'a str,
     /// Environment variables besides the credentials.
     pub variables: &'a BTreeMap<String, String>,
     /// The cluster to back up.
-    pub cluster: &'a Identity,
+    pub cluster: &'a ClusterIdentity,
     /// The ordinal of the member to take the snapshot from.
     pub member: u32,
     /// The store that the backup is written to.
@@ -99,21 +103,21 @@ pub fn backup_pod_name(backup: &str, attempt: u32) -> String {
 
 /// Returns the pod name that earlier builds used for a backup attempt.
 #[must_use]
-pub fn earlier_backup_pod_name(backup: &str, attempt: u32) -> String {
+pub fn legacy_backup_pod_name(backup: &str, attempt: u32) -> String {
     format!("{backup}-{attempt}")
 }
 
 /// Renders the pod for one attempt of a backup.
 #[must_use]
-pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupSource<'_>) -> Value {
+pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupPodInputs<'_>) -> Value {
     let name = backup.metadata.name.as_deref().unwrap_or_default();
     let cluster = from.cluster;
-    let time = backup.asked_at().map(|it| it.to_string()).unwrap_or_default();
-    let mut arguments = words([
+    let time = backup.requested_at().map(|it| it.to_string()).unwrap_or_default();
+    let mut arguments = to_strings([
         "agent",
         "backup",
         "--member",
-        &cluster.host(from.member),
+        &cluster.member_host(from.member),
         "--store",
         &json!(from.store).to_string(),
         "--cluster",
@@ -124,12 +128,12 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupSource<'_>) ->
         &time,
     ]);
     arguments.extend(from.more.iter().cloned());
-    let resources = template::resources(from.resources);
-    let mut container = container(from.image, &arguments, from.store, resources);
-    let tls = from.tls.as_deref().map(tls::environment);
+    let resources = template::agent_resources(from.resources);
+    let mut container = agent_container(from.image, &arguments, from.store, resources);
+    let tls = from.tls.as_deref().map(tls::agent_env_vars);
     let tls = tls.into_iter().flatten();
-    for variable in tls.chain(plain(from.variables)) {
-        push(&mut container["env"], variable);
+    for variable in tls.chain(literal_env_vars(from.variables)) {
+        push_to_array(&mut container["env"], variable);
     }
     let mut pod = json!({
         "apiVersion": "v1",
@@ -137,16 +141,16 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupSource<'_>) ->
         "metadata": {
             "name": backup_pod_name(name, attempt),
             "namespace": cluster.namespace,
-            "labels": template::labels_beside(
+            "labels": template::labels_alongside_members(
                 from.template,
-                labels(
+                agent_labels(
                     "etcd-backup",
                     &cluster.name,
                     [(BACKUP_LABEL, name), (CLUSTER_LABEL, &cluster.name)],
                 ),
                 &cluster.labels(),
             ),
-            "annotations": template::annotations(from.template).collect::<BTreeMap<_, _>>(),
+            "annotations": template::inherited_annotations(from.template).collect::<BTreeMap<_, _>>(),
             "ownerReferences": [{
                 "apiVersion": "etcd.etcd.io/v1alpha1",
                 "kind": "EtcdBackup",
@@ -156,17 +160,17 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupSource<'_>) ->
                 "blockOwnerDeletion": true,
             }],
         },
-        "spec": spec(from.template, from.store),
+        "spec": base_pod_spec(from.template, from.store),
     });
     pod["spec"]["containers"] = json!([container]);
-    let affinity = template::affinity_beside(from.template);
-    extend(&mut pod["spec"], [("affinity", affinity)]);
-    identified(pod, from.store)
+    let affinity = template::preferred_node_affinity(from.template);
+    insert_optional_fields(&mut pod["spec"], [("affinity", affinity)]);
+    with_workload_identity(pod, from.store)
 }
 
 /// Name of the pod that restores a cluster.
 #[must_use]
-pub fn restore_pod_name(identity: &Identity) -> String {
+pub fn restore_pod_name(identity: &ClusterIdentity) -> String {
     format!("{}-restore", identity.name)
 }
 
@@ -185,36 +189,36 @@ pub fn restore_pod(
     let dir = data_dir(member);
     let arguments = fetch_arguments(desired, from, &dir, now);
     let data = json!({"name": "data", "mountPath": DATA_MOUNT});
-    let resources = with_room(&desired.resources, from.size);
-    let of_agent = template::resources(&resources);
-    let mut fetch = container(image, &arguments, &from.store, of_agent);
-    push(&mut fetch["volumeMounts"], data.clone());
-    for variable in plain(variables) {
-        push(&mut fetch["env"], variable);
+    let resources = with_snapshot_storage(&desired.resources, from.size);
+    let of_agent = template::agent_resources(&resources);
+    let mut fetch = agent_container(image, &arguments, &from.store, of_agent);
+    push_to_array(&mut fetch["volumeMounts"], data.clone());
+    for variable in literal_env_vars(variables) {
+        push_to_array(&mut fetch["env"], variable);
     }
     let restore = json!({
-        "name": RESTORE,
+        "name": RESTORE_CONTAINER,
         "image": desired.image,
-        "command": [ETCDUTL],
+        "command": [ETCDUTL_PATH],
         "args": restore_arguments(identity, from, &dir),
         "resources": resources,
-        "securityContext": confined(),
+        "securityContext": restricted_security_context(),
         "terminationMessagePolicy": "FallbackToLogsOnError",
-        "volumeMounts": [{"name": "staging", "mountPath": STAGING}, data],
+        "volumeMounts": [{"name": "staging", "mountPath": STAGING_DIR}, data],
     });
-    let mut metadata = metadata_of_members(desired, &restore_pod_name(identity));
+    let mut metadata = member_object_metadata(desired, &restore_pod_name(identity));
     let user = &desired.pod_template;
-    let labels = template::labels(user, labels("etcd-restore", &identity.name, []));
-    for (key, value) in template::annotations(user) {
+    let labels = template::merged_labels(user, agent_labels("etcd-restore", &identity.name, []));
+    for (key, value) in template::inherited_annotations(user) {
         metadata["annotations"][key] = json!(value);
     }
-    metadata["annotations"][PEER_URL] = json!(identity.peer_url(0));
+    metadata["annotations"][PEER_URL_ANNOTATION] = json!(identity.peer_url(0));
     // Otherwise `kubectl logs` defaults to the restore container, which is still waiting for the agent.
-    metadata["annotations"]["kubectl.kubernetes.io/default-container"] = json!(AGENT);
-    let mut spec = spec(user, &from.store);
-    let affinity = template::affinity_of_first(user, &labels, &identity.labels());
+    metadata["annotations"]["kubectl.kubernetes.io/default-container"] = json!(AGENT_CONTAINER);
+    let mut spec = base_pod_spec(user, &from.store);
+    let affinity = template::restore_pod_affinity(user, &labels, &identity.labels());
     let spread = user.topology_spread_constraints.as_ref();
-    extend(
+    insert_optional_fields(
         &mut spec,
         [
             ("affinity", affinity.map(|it| json!(it))),
@@ -222,44 +226,49 @@ pub fn restore_pod(
         ],
     );
     metadata["labels"] = json!(labels);
-    push(
+    push_to_array(
         &mut spec["volumes"],
-        json!({"name": "data", "persistentVolumeClaim": {"claimName": identity.claim(0)}}),
+        json!({"name": "data", "persistentVolumeClaim": {"claimName": identity.pvc_name(0)}}),
     );
     spec["initContainers"] = match from.is_data_dir {
         true => {
-            let of_agent = template::resources(&with_room(&desired.resources, from.size));
-            json!([copy(image, from, of_agent), reader(desired, from.size), fetch])
+            let of_agent =
+                template::agent_resources(&with_snapshot_storage(&desired.resources, from.size));
+            json!([
+                copy_container(image, from, of_agent),
+                copy_reader_container(desired, from.size),
+                fetch
+            ])
         }
         false => json!([fetch]),
     };
     spec["containers"] = json!([restore]);
     let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
-    hand_keys(&mut pod, from.keys.as_ref());
-    identified(pod, &from.store)
+    mount_decryption_keys(&mut pod, from.keys.as_ref());
+    with_workload_identity(pod, &from.store)
 }
 
 /// Renders the container that copies a data directory into the staging volume, because etcd modifies the directory that
 /// it opens.
-fn copy(image: &str, from: &RestoreSource, resources: Value) -> Value {
+fn copy_container(image: &str, from: &RestoreSource, resources: Value) -> Value {
     let store = json!(from.store).to_string();
-    let arguments = words(["agent", "copy", "--store", &store, "--folder", &from.backup]);
-    let mut copy = container(image, &arguments, &from.store, resources);
-    copy["name"] = json!(COPY);
+    let arguments = to_strings(["agent", "copy", "--store", &store, "--folder", &from.backup]);
+    let mut copy = agent_container(image, &arguments, &from.store, resources);
+    copy["name"] = json!(COPY_CONTAINER);
     copy
 }
 
 /// The resource requests of the temporary etcd that serves a copied data directory.
-const LITTLE: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
+const COPY_READER_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
 /// Renders an etcd sidecar that replays the copied data directory's WAL and serves the result to the agent. A dead
 /// proxy keeps it from dialing the members named in that WAL, which may still be running.
-fn reader(desired: &Desired, size: Option<i64>) -> Value {
-    let (clients, peers) = (COPY_PORT, COPY_PORT + 1);
+fn copy_reader_container(desired: &Desired, size: Option<i64>) -> Value {
+    let (clients, peers) = (COPY_READER_PORT, COPY_READER_PORT + 1);
     let [clients, peers] = [clients, peers].map(|port| format!("http://127.0.0.1:{port}"));
     let flags = [
         "--name=copy".to_owned(),
-        format!("--data-dir={STAGING}/{COPIED}"),
+        format!("--data-dir={STAGING_DIR}/{COPIED_DATA_DIR}"),
         "--force-new-cluster".to_owned(),
         format!("--listen-client-urls={clients}"),
         format!("--advertise-client-urls={clients}"),
@@ -270,12 +279,14 @@ fn reader(desired: &Desired, size: Option<i64>) -> Value {
         "--quota-backend-bytes=-1".to_owned(),
     ];
     let proxies =
-        super::seed_pod::NO_ROUTE.map(|(name, value)| json!({"name": name, "value": value}));
-    let mut resources = with_room(&desired.resources, size);
+        super::seed_pod::DEAD_PROXY_ENV.map(|(name, value)| json!({"name": name, "value": value}));
+    let mut resources = with_snapshot_storage(&desired.resources, size);
     // It runs alongside the restore container, which already requests as much as a member.
     let requests = resources.requests.get_or_insert_default();
     requests.retain(|name, _| name == "ephemeral-storage");
-    requests.extend(LITTLE.map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned()))));
+    requests.extend(
+        COPY_READER_REQUESTS.map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned()))),
+    );
     json!({
         "name": "etcd",
         "image": desired.image,
@@ -283,20 +294,22 @@ fn reader(desired: &Desired, size: Option<i64>) -> Value {
         "command": ["/usr/local/bin/etcd"],
         "args": flags,
         "env": proxies,
-        "resources": template::resources(&resources),
+        "resources": template::agent_resources(&resources),
         "terminationMessagePolicy": "FallbackToLogsOnError",
-        "securityContext": confined(),
-        "volumeMounts": [{"name": "staging", "mountPath": STAGING}],
+        "securityContext": restricted_security_context(),
+        "volumeMounts": [{"name": "staging", "mountPath": STAGING_DIR}],
     })
 }
 
 /// Sets `imagePullPolicy`, if given, on the containers that run the operator's image.
 #[must_use]
-pub fn pulled(mut pod: Value, policy: Option<&str>) -> Value {
+pub fn with_pull_policy(mut pod: Value, policy: Option<&str>) -> Value {
     let Some(policy) = policy else { return pod };
     for place in ["initContainers", "containers"] {
         let containers = pod["spec"][place].as_array_mut().into_iter().flatten();
-        for container in containers.filter(|it| it["name"] == AGENT || it["name"] == COPY) {
+        for container in
+            containers.filter(|it| it["name"] == AGENT_CONTAINER || it["name"] == COPY_CONTAINER)
+        {
             container["imagePullPolicy"] = json!(policy);
         }
     }
@@ -310,7 +323,7 @@ fn fetch_arguments(
     now: Timestamp,
 ) -> Vec<String> {
     let folder = dir.strip_prefix(DATA_MOUNT).map(|it| it.trim_matches('/').to_owned());
-    let mut arguments = words([
+    let mut arguments = to_strings([
         "agent",
         "fetch",
         "--store",
@@ -318,25 +331,33 @@ fn fetch_arguments(
         "--version",
         &desired.version.to_string(),
         "--quota",
-        &desired.options.quota().to_string(),
+        &desired.options.quota_bytes().to_string(),
         "--data-dir",
         &folder.unwrap_or_default(),
     ]);
     arguments.extend(if from.is_data_dir {
-        words(["--file", &from.backup, "--served-at", &COPY_PORT.to_string()]).into_iter()
+        to_strings(["--file", &from.backup, "--served-at", &COPY_READER_PORT.to_string()])
+            .into_iter()
     } else if from.is_file {
-        words(["--file", &from.backup]).into_iter()
+        to_strings(["--file", &from.backup]).into_iter()
     } else {
         // A point-in-time target is not a backup name in the store, but it identifies the restored data on the volume.
-        match from.backup.starts_with(MARK) {
-            true => words(["--cluster", &from.cluster, "--from", LATEST, "--named", &from.backup])
-                .into_iter(),
-            false => words(["--cluster", &from.cluster, "--from", &from.backup]).into_iter(),
+        match from.backup.starts_with(TARGET_PREFIX) {
+            true => to_strings([
+                "--cluster",
+                &from.cluster,
+                "--from",
+                LATEST_BACKUP,
+                "--named",
+                &from.backup,
+            ])
+            .into_iter(),
+            false => to_strings(["--cluster", &from.cluster, "--from", &from.backup]).into_iter(),
         }
     });
     let backed_up = from.backed_up.iter();
     arguments.extend(backed_up.flat_map(|dir| ["--backed-up".to_owned(), dir.clone()]));
-    let certificates = desired.asks_for_certificates();
+    let certificates = desired.requires_client_certificates();
     let flags = [
         ("--by-name", from.by_name),
         ("--certificates", certificates),
@@ -345,26 +366,30 @@ fn fetch_arguments(
     let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
     arguments.extend(flags.map(|(flag, _)| flag.to_owned()));
     if let Some(to) = from.to {
-        arguments.extend(words(["--to", &to.to_string()]));
+        arguments.extend(to_strings(["--to", &to.to_string()]));
     }
     // The restore replays the log on top of an earlier backup.
     if from.through_log {
-        arguments.extend(words(["--named", &from.backup]));
+        arguments.extend(to_strings(["--named", &from.backup]));
     }
     // Start above any revision that clients may have seen, even after earlier restores: no etcd sustains 10,000 writes
     // per second. The value has 14 digits because Lua's JSON rounds longer ones, and a watch from a rounded revision
     // misses events. Drills keep the exact revision, because they compare it.
     if !from.exact {
         let begin_at = (now.as_microsecond() / 100).to_string();
-        arguments.extend(words(["--begin-at", &begin_at]));
+        arguments.extend(to_strings(["--begin-at", &begin_at]));
     }
     arguments
 }
 
-fn restore_arguments(identity: &Identity, from: &RestoreSource, data_dir: &str) -> Vec<String> {
+fn restore_arguments(
+    identity: &ClusterIdentity,
+    from: &RestoreSource,
+    data_dir: &str,
+) -> Vec<String> {
     let (name, url) = (identity.member(0), identity.peer_url(0));
-    let snapshot = format!("{STAGING}/{SNAPSHOT}");
-    words([
+    let snapshot = format!("{STAGING_DIR}/{SNAPSHOT_FILE}");
+    to_strings([
         "snapshot",
         "restore",
         &snapshot,
@@ -381,111 +406,116 @@ fn restore_arguments(identity: &Identity, from: &RestoreSource, data_dir: &str) 
     ])
 }
 
-pub(super) fn words<const N: usize>(words: [&str; N]) -> Vec<String> {
+pub(super) fn to_strings<const N: usize>(words: [&str; N]) -> Vec<String> {
     words.map(str::to_owned).into()
 }
 
-pub(super) fn push(list: &mut Value, item: Value) {
+pub(super) fn push_to_array(list: &mut Value, item: Value) {
     if let Some(list) = list.as_array_mut() {
         list.push(item);
     }
 }
 
-pub(super) fn labels<const N: usize>(
+pub(super) fn agent_labels<const N: usize>(
     what: &str,
     cluster: &str,
     more: [(&str, &str); N],
 ) -> BTreeMap<String, String> {
     let common = [
         ("app.kubernetes.io/name", what),
-        (INSTANCE, cluster),
+        (INSTANCE_LABEL, cluster),
         ("app.kubernetes.io/managed-by", "etcd-operator"),
         // A pod restored by Velero would repeat its work.
-        (NOT_COPIED, "true"),
+        (VELERO_EXCLUDE_LABEL, "true"),
     ];
     let all = common.into_iter().chain(more);
     all.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-pub(super) fn spec(members: &PodTemplate, store: &Store) -> Value {
+pub(super) fn base_pod_spec(members: &PodTemplate, store: &Store) -> Value {
     let mut spec = json!({
         "restartPolicy": "Never",
-        "activeDeadlineSeconds": ENDED_AFTER,
+        "activeDeadlineSeconds": ACTIVE_DEADLINE_SECONDS,
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
         "securityContext": security_context(members),
-        "readinessGates": template::never_ready(),
+        "readinessGates": template::never_ready_gates(),
         "volumes": [{"name": "staging", "emptyDir": {}}],
     });
     if let Some(volume) = &store.volume {
         let claim = json!({"claimName": volume.claim_name});
-        push(&mut spec["volumes"], json!({"name": "backups", "persistentVolumeClaim": claim}));
+        push_to_array(
+            &mut spec["volumes"],
+            json!({"name": "backups", "persistentVolumeClaim": claim}),
+        );
     }
     if let Some((secret, _)) = store.credentials() {
-        let file = json!([{"key": STORE_AUTHORITIES, "path": STORE_AUTHORITIES}]);
+        let file = json!([{"key": STORE_CA_KEY, "path": STORE_CA_KEY}]);
         let secret = json!({"secretName": secret, "optional": true, "items": file});
-        push(&mut spec["volumes"], json!({"name": "store", "secret": secret}));
+        push_to_array(&mut spec["volumes"], json!({"name": "store", "secret": secret}));
     }
-    extend(&mut spec, scheduling(members));
-    on_linux(&mut spec["nodeSelector"]);
+    insert_optional_fields(&mut spec, scheduling_fields(members));
+    select_linux_nodes(&mut spec["nodeSelector"]);
     let mut tolerations = members.tolerations.clone();
-    tolerations.extend(LOST_NODE.map(|taint| Toleration {
+    tolerations.extend(FAILED_NODE_TAINTS.map(|taint| Toleration {
         key: Some(taint.to_owned()),
         operator: Some("Exists".to_owned()),
         effect: Some("NoExecute".to_owned()),
-        toleration_seconds: Some(LEAVES_AFTER),
+        toleration_seconds: Some(FAILED_NODE_TOLERATION_SECONDS),
         ..Toleration::default()
     }));
     spec["tolerations"] = json!(tolerations);
     spec
 }
 
-pub(super) fn container(
+pub(super) fn agent_container(
     image: &str,
     arguments: &[String],
     store: &Store,
     resources: Value,
 ) -> Value {
-    let mut mounts = json!([{"name": "staging", "mountPath": STAGING}]);
+    let mut mounts = json!([{"name": "staging", "mountPath": STAGING_DIR}]);
     if store.volume.is_some() {
-        push(&mut mounts, json!({"name": "backups", "mountPath": STORE_MOUNT}));
+        push_to_array(&mut mounts, json!({"name": "backups", "mountPath": STORE_MOUNT}));
     }
     if store.credentials().is_some() {
-        let mount = json!({"name": "store", "mountPath": AUTHORITIES_MOUNT, "readOnly": true});
-        push(&mut mounts, mount);
+        let mount = json!({"name": "store", "mountPath": STORE_CA_MOUNT, "readOnly": true});
+        push_to_array(&mut mounts, mount);
     }
     json!({
-        "name": AGENT,
+        "name": AGENT_CONTAINER,
         "image": image,
         "command": ["/operator"],
-        "args": arguments.iter().map(|it| literal(it)).collect::<Vec<_>>(),
-        "env": credentials(store),
+        "args": arguments.iter().map(|it| escape_dollars(it)).collect::<Vec<_>>(),
+        "env": credential_env_vars(store),
         "resources": resources,
-        "securityContext": confined(),
+        "securityContext": restricted_security_context(),
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": mounts,
     })
 }
 
 /// Escapes `$` as `$$`, so that Kubernetes does not expand `$(NAME)` as a variable.
-fn literal(text: &str) -> String {
+fn escape_dollars(text: &str) -> String {
     text.replace('$', "$$")
 }
 
-pub(super) fn plain(variables: &BTreeMap<String, String>) -> impl Iterator<Item = Value> {
+pub(super) fn literal_env_vars(
+    variables: &BTreeMap<String, String>,
+) -> impl Iterator<Item = Value> {
     let variable =
-        |(name, value): (&String, &String)| json!({"name": name, "value": literal(value)});
+        |(name, value): (&String, &String)| json!({"name": name, "value": escape_dollars(value)});
     variables.iter().map(variable)
 }
 
-fn credentials(store: &Store) -> Vec<Value> {
+fn credential_env_vars(store: &Store) -> Vec<Value> {
     let (secret, keys) = store.credentials().unwrap_or_default();
     let variable = |it: &crate::api::Credential| {
         let source = json!({"name": secret, "key": it.key, "optional": it.optional});
         json!({"name": it.variable, "valueFrom": {"secretKeyRef": source}})
     };
-    let authorities = format!("{AUTHORITIES_MOUNT}/{STORE_AUTHORITIES}");
-    let authorities = json!({"name": STORE_AUTHORITIES_FILE, "value": authorities});
+    let authorities = format!("{STORE_CA_MOUNT}/{STORE_CA_KEY}");
+    let authorities = json!({"name": STORE_CA_FILE, "value": authorities});
     let authorities = (!keys.is_empty()).then_some(authorities);
     keys.iter().map(variable).chain(authorities).collect()
 }
@@ -495,7 +525,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn proxies_are_those_of_the_operator_and_of_the_stores_own_secret() {
+    fn backup_pod_gets_proxies_from_operator_and_store_secret() {
         let backup: EtcdBackup = serde_json::from_value(json!({
             "metadata": {"name": "b", "uid": "u"}, "spec": {"clusterRef": {"name": "demo"}},
         }))
@@ -505,10 +535,10 @@ mod tests {
         let pod = backup_pod(
             &backup,
             1,
-            &BackupSource {
+            &BackupPodInputs {
                 image: "operator",
                 variables: &BTreeMap::from([("HTTPS_PROXY".to_owned(), proxy)]),
-                cluster: &Identity {
+                cluster: &ClusterIdentity {
                     name: "demo".to_owned(),
                     namespace: "shop".to_owned(),
                     uid: "u".to_owned(),

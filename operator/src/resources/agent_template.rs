@@ -12,25 +12,25 @@ use k8s_openapi::{
 use kube::core::{Expression, Selector, SelectorExt};
 use serde_json::{Value, json};
 
-use super::{agent_pod::INSTANCE, pod::CONTAINER};
+use super::{agent_pod::INSTANCE_LABEL, pod::ETCD_CONTAINER};
 use crate::{api::PodTemplate, quantity::larger};
 
 type Labels = BTreeMap<String, String>;
 
 /// A readiness gate condition that is never set, so that the pod never becomes ready.
-const GATE: &str = "etcd.etcd.io/member";
+const NEVER_READY_CONDITION: &str = "etcd.etcd.io/member";
 
 /// The prefix of the labels by which the operator finds its pods.
-const OURS: &str = "etcd.etcd.io/";
+const OPERATOR_LABEL_PREFIX: &str = "etcd.etcd.io/";
 
-const DISK: &str = "ephemeral-storage";
+const EPHEMERAL_STORAGE: &str = "ephemeral-storage";
 
-pub(super) fn never_ready() -> Value {
-    json!([{"conditionType": GATE}])
+pub(super) fn never_ready_gates() -> Value {
+    json!([{"conditionType": NEVER_READY_CONDITION}])
 }
 
 /// Returns all of the user's pod labels, overridden by `own`.
-pub(super) fn labels(template: &PodTemplate, own: Labels) -> Labels {
+pub(super) fn merged_labels(template: &PodTemplate, own: Labels) -> Labels {
     let mut labels = template.metadata.labels.clone();
     labels.extend(own);
     labels
@@ -42,13 +42,17 @@ pub(super) fn labels(template: &PodTemplate, own: Labels) -> Labels {
 /// PodDisruptionBudget would count the pod as an unready member and block drains. Labels that the members'
 /// anti-affinity selects are dropped too, even the operator's own, or the pod and the members would keep each other off
 /// their nodes.
-pub(super) fn labels_beside(template: &PodTemplate, own: Labels, member: &Labels) -> Labels {
+pub(super) fn labels_alongside_members(
+    template: &PodTemplate,
+    own: Labels,
+    member: &Labels,
+) -> Labels {
     let mut beside = template.metadata.labels.clone();
-    beside.retain(|key, _| is_asked_for(key));
+    beside.retain(|key, _| is_tool_label(key));
     beside.extend(own.clone());
-    let selected = scheduling_matches(template, member);
-    let all = labels(template, own);
-    for (key, value) in all.iter().filter(|(key, _)| !key.starts_with(OURS)) {
+    let selected = selector_match_counter(template, member);
+    let all = merged_labels(template, own);
+    for (key, value) in all.iter().filter(|(key, _)| !key.starts_with(OPERATOR_LABEL_PREFIX)) {
         let mut other = beside.clone();
         // A selector may also match the absence of a label.
         if other.remove(key).is_none() {
@@ -63,23 +67,27 @@ pub(super) fn labels_beside(template: &PodTemplate, own: Labels, member: &Labels
 
 /// Returns a function that counts the selectors in the members' affinity and spread constraints that match a set of
 /// labels.
-fn scheduling_matches(
+fn selector_match_counter(
     template: &PodTemplate,
     member: &Labels,
 ) -> impl Fn(&Labels) -> usize + use<> {
-    let (member, mut selectors) = (labels(template, member.clone()), Vec::new());
-    selectors_in(&json!(template.affinity), &member, &mut selectors);
-    selectors_in(&json!(template.topology_spread_constraints), &member, &mut selectors);
+    let (member, mut selectors) = (merged_labels(template, member.clone()), Vec::new());
+    collect_selectors(&json!(template.affinity), &member, &mut selectors);
+    collect_selectors(&json!(template.topology_spread_constraints), &member, &mut selectors);
     move |labels| selectors.iter().filter(|it| it.matches(labels)).count()
 }
 
 /// Returns the labels for a pod that may become ready, without any that a user's Service could select members by.
 /// Returns `None` if the members' anti-affinity would then keep the pod off their nodes.
-pub(super) fn labels_apart(template: &PodTemplate, own: Labels, member: &Labels) -> Option<Labels> {
-    let beside = labels_beside(template, own.clone(), member);
+pub(super) fn labels_for_ready_pod(
+    template: &PodTemplate,
+    own: Labels,
+    member: &Labels,
+) -> Option<Labels> {
+    let beside = labels_alongside_members(template, own.clone(), member);
     let mut apart = beside.clone();
-    apart.retain(|key, _| key != INSTANCE && (own.contains_key(key) || is_mesh_label(key)));
-    let selected = scheduling_matches(template, member);
+    apart.retain(|key, _| key != INSTANCE_LABEL && (own.contains_key(key) || is_mesh_label(key)));
+    let selected = selector_match_counter(template, member);
     (selected(&apart) <= selected(&beside)).then_some(apart)
 }
 
@@ -90,14 +98,14 @@ pub(crate) fn is_mesh_label(key: &str) -> bool {
 
 /// Whether a label is meant for a tool, judging by its domain prefix. `app.kubernetes.io` and `helm.sh` do not count,
 /// because they are general-purpose selector labels.
-fn is_asked_for(key: &str) -> bool {
+fn is_tool_label(key: &str) -> bool {
     let domain = key.split_once('/').map(|(domain, _)| domain);
     domain.is_some_and(|it| !["app.kubernetes.io", "helm.sh"].contains(&it))
 }
 
 /// Collects all label selectors in a part of a pod spec, resolving `matchLabelKeys` and `mismatchLabelKeys` with the
 /// member's labels.
-fn selectors_in(part: &Value, member: &Labels, found: &mut Vec<Selector>) {
+fn collect_selectors(part: &Value, member: &Labels, found: &mut Vec<Selector>) {
     let selector = part.get("labelSelector").cloned();
     let selector = selector.and_then(|it| serde_json::from_value::<LabelSelector>(it).ok());
     if let Some(mut selector) = selector.and_then(|it| Selector::try_from(it).ok()) {
@@ -113,25 +121,29 @@ fn selectors_in(part: &Value, member: &Labels, found: &mut Vec<Selector>) {
         found.push(selector);
     }
     match part {
-        Value::Object(fields) => fields.values().for_each(|it| selectors_in(it, member, found)),
-        Value::Array(items) => items.iter().for_each(|it| selectors_in(it, member, found)),
+        Value::Object(fields) => {
+            fields.values().for_each(|it| collect_selectors(it, member, found))
+        }
+        Value::Array(items) => items.iter().for_each(|it| collect_selectors(it, member, found)),
         _ => {}
     }
 }
 
 /// The domains of annotations that apply only to members: metrics scraping and volume backup hooks.
-const FOR_MEMBERS: [&str; 3] = ["prometheus.io", "velero.io", "k8up.io"];
+const MEMBER_ONLY_DOMAINS: [&str; 3] = ["prometheus.io", "velero.io", "k8up.io"];
 
 /// Returns the user's pod annotations, except those about a member's container, ports or data.
-pub(super) fn annotations(template: &PodTemplate) -> impl Iterator<Item = (&String, &String)> {
+pub(super) fn inherited_annotations(
+    template: &PodTemplate,
+) -> impl Iterator<Item = (&String, &String)> {
     let of_members = |key: &str| {
         let (domain, name) = key.split_once('/').unwrap_or_default();
         let is_of = |tool: &str| {
             let before = domain.strip_suffix(tool);
             before.is_some_and(|it| it.is_empty() || it.ends_with('.'))
         };
-        FOR_MEMBERS.iter().any(|it| is_of(it))
-            || domain.starts_with("container.") && name == CONTAINER
+        MEMBER_ONLY_DOMAINS.iter().any(|it| is_of(it))
+            || domain.starts_with("container.") && name == ETCD_CONTAINER
     };
     let all = template.metadata.annotations.iter();
     all.filter(move |(key, _)| !of_members(key))
@@ -139,12 +151,12 @@ pub(super) fn annotations(template: &PodTemplate) -> impl Iterator<Item = (&Stri
 
 /// Returns the affinity of the restore pod. It keeps the member's constraints, because the volume is provisioned where
 /// the pod runs. Required affinity to other members is dropped, because none exists yet.
-pub(super) fn affinity_of_first(
+pub(super) fn restore_pod_affinity(
     template: &PodTemplate,
     own: &Labels,
     member: &Labels,
 ) -> Option<Affinity> {
-    let member = labels(template, member.clone());
+    let member = merged_labels(template, member.clone());
     let mut affinity = template.affinity.clone()?;
     let wants_members = |term: &PodAffinityTerm| {
         let selector = term.label_selector.clone().unwrap_or_default();
@@ -161,7 +173,7 @@ pub(super) fn affinity_of_first(
 
 /// Turns the members' required node affinity into a preference. It cannot be required, because the backup volume may be
 /// on another node.
-pub(super) fn affinity_beside(template: &PodTemplate) -> Option<Value> {
+pub(super) fn preferred_node_affinity(template: &PodTemplate) -> Option<Value> {
     let nodes = template.affinity.as_ref()?.node_affinity.as_ref()?;
     let required = nodes.required_during_scheduling_ignored_during_execution.as_ref()?;
     let preferred = required.node_selector_terms.iter();
@@ -172,7 +184,7 @@ pub(super) fn affinity_beside(template: &PodTemplate) -> Option<Value> {
 
 /// Returns the resources of an agent container: the same as a member's, so that a LimitRange that admits members admits
 /// it too. As in Kubernetes, a missing request defaults to the limit.
-pub(super) fn resources(members: &ResourceRequirements) -> Value {
+pub(super) fn agent_resources(members: &ResourceRequirements) -> Value {
     let limits = members.limits.clone().unwrap_or_default();
     let requests = members.requests.clone().unwrap_or_default();
     let of_members = |name: &str| requests.get(name).or_else(|| limits.get(name)).cloned();
@@ -181,14 +193,17 @@ pub(super) fn resources(members: &ResourceRequirements) -> Value {
         let usual = || Quantity(usual.to_owned());
         (name, of_members(name).unwrap_or_else(usual))
     });
-    let disk = requests.get(DISK).map(|it| (DISK, it.clone()));
+    let disk = requests.get(EPHEMERAL_STORAGE).map(|it| (EPHEMERAL_STORAGE, it.clone()));
     let wanted = wanted.into_iter().chain(disk);
     json!({"requests": wanted.collect::<BTreeMap<_, _>>(), "limits": limits})
 }
 
 /// Returns the pod without the default CPU and memory requests that members do not have, so that the namespace's own
 /// defaults apply. Returns `None` if there are none.
-pub(crate) fn asking_like_members(pod: &Value, members: &ResourceRequirements) -> Option<Value> {
+pub(crate) fn without_default_requests(
+    pod: &Value,
+    members: &ResourceRequirements,
+) -> Option<Value> {
     let own = [&members.requests, &members.limits].map(|it| it.iter().flatten());
     let own: Vec<_> = own.into_iter().flatten().map(|(name, _)| name).collect();
     let usual = ["cpu", "memory"].into_iter();
@@ -209,11 +224,15 @@ pub(crate) fn asking_like_members(pod: &Value, members: &ResourceRequirements) -
 /// Nothing is added if the members specify no ephemeral storage: some nodes do not track it and reject any request, and
 /// a namespace may have a limit that the request would exceed.
 #[must_use]
-pub fn with_room(members: &ResourceRequirements, snapshot: Option<i64>) -> ResourceRequirements {
+pub fn with_snapshot_storage(
+    members: &ResourceRequirements,
+    snapshot: Option<i64>,
+) -> ResourceRequirements {
     let mut resources = members.clone();
     let limits = resources.limits.get_or_insert_default();
     let requests = resources.requests.get_or_insert_default();
-    let (limit, request) = (limits.remove(DISK), requests.get(DISK).cloned());
+    let (limit, request) =
+        (limits.remove(EPHEMERAL_STORAGE), requests.get(EPHEMERAL_STORAGE).cloned());
     let Some(snapshot) = snapshot.filter(|_| limit.is_some() || request.is_some()) else {
         return resources;
     };
@@ -223,8 +242,8 @@ pub fn with_room(members: &ResourceRequirements, snapshot: Option<i64>) -> Resou
     // The database may grow in the meantime.
     let most = amount(snapshot * 3 + (64 << 20));
     let most = limit.map_or(most.clone(), |it| larger(&it, &most).clone());
-    limits.insert(DISK.to_owned(), larger(&most, &request).clone());
-    requests.insert(DISK.to_owned(), request);
+    limits.insert(EPHEMERAL_STORAGE.to_owned(), larger(&most, &request).clone());
+    requests.insert(EPHEMERAL_STORAGE.to_owned(), request);
     resources
 }
 

@@ -4,14 +4,14 @@
 use std::{fmt, str::FromStr};
 
 /// The PVC annotation that records which member's data the volume holds.
-pub(crate) const DATA_OF: &str = "etcd.etcd.io/member";
+pub(crate) const MEMBER_ANNOTATION: &str = "etcd.etcd.io/member";
 
 /// The suffix of the annotation value if the cluster uses peer TLS.
-const OVER_TLS: &str = "tls";
+const PEER_TLS_SUFFIX: &str = "tls";
 
 /// The member whose data a volume holds, as recorded in an annotation on its PVC.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DataOf {
+pub struct MemberAnnotation {
     /// The etcd cluster ID in hexadecimal.
     pub cluster: String,
     /// The member ID in hexadecimal, which is also the name of the data directory.
@@ -24,32 +24,32 @@ pub struct DataOf {
     pub over_tls: bool,
 }
 
-impl fmt::Display for DataOf {
+impl fmt::Display for MemberAnnotation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { cluster, member, claim, version, over_tls } = self;
         write!(f, "{cluster}/{member}/{claim}/{version}")?;
-        if *over_tls { write!(f, "/{OVER_TLS}") } else { Ok(()) }
+        if *over_tls { write!(f, "/{PEER_TLS_SUFFIX}") } else { Ok(()) }
     }
 }
 
 /// The error for a malformed member annotation on a PVC.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a valid member annotation")]
-pub struct NoMember(String);
+pub struct InvalidMemberAnnotation(String);
 
-impl FromStr for DataOf {
-    type Err = NoMember;
+impl FromStr for MemberAnnotation {
+    type Err = InvalidMemberAnnotation;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let parts: Vec<&str> = text.trim().split('/').collect();
         let is_id = |text: &str| u64::from_str_radix(text, 16).is_ok();
-        let ([cluster, member, claim, version] | [cluster, member, claim, version, OVER_TLS]) =
-            parts.as_slice()
+        let ([cluster, member, claim, version]
+        | [cluster, member, claim, version, PEER_TLS_SUFFIX]) = parts.as_slice()
         else {
-            return Err(NoMember(text.to_owned()));
+            return Err(InvalidMemberAnnotation(text.to_owned()));
         };
         if !is_id(cluster) || !is_id(member) {
-            return Err(NoMember(text.to_owned()));
+            return Err(InvalidMemberAnnotation(text.to_owned()));
         }
         let over_tls = parts.len() > 4;
         let [cluster, member, claim, version] =
@@ -63,17 +63,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read() {
+    fn parses_and_prints_annotation() {
         for text in [
             "9d3f0c1b2a4e5f60/8e9e05c52164694d/u-1/3.6.17",
             "9d3f0c1b2a4e5f60/8e9e05c5/u-1/3.6.17/tls",
         ] {
-            let read: DataOf = text.parse().expect("a member");
+            let read: MemberAnnotation = text.parse().expect("a member");
             assert_eq!(read.to_string(), text);
         }
         for text in ["", "8e9e05c52164694d", "9d3f0c1b2a4e5f60/8e9e05c5", "demo/demo-0/u-1/3.6.17"]
         {
-            assert!(text.parse::<DataOf>().is_err(), "{text}");
+            assert!(text.parse::<MemberAnnotation>().is_err(), "{text}");
         }
     }
 }

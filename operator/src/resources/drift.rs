@@ -9,14 +9,15 @@ use crate::quantity;
 /// Whether `live` has every field of `wanted`. NetworkPolicy ingress rules are compared in both directions, because an
 /// omitted field changes their meaning.
 #[must_use]
-pub fn says(live: &Value, wanted: &Value) -> bool {
-    covers(live, wanted) && covers(&wanted["spec"]["ingress"], &live["spec"]["ingress"])
+pub fn is_in_sync(live: &Value, wanted: &Value) -> bool {
+    contains_fields(live, wanted)
+        && contains_fields(&wanted["spec"]["ingress"], &live["spec"]["ingress"])
 }
 
 /// Whether `live` has every field of `wanted` with the same value. Maps may have extra keys. Lists must have the same
 /// length, because an extra container or port is drift.
 #[must_use]
-pub fn covers(live: &Value, wanted: &Value) -> bool {
+pub fn contains_fields(live: &Value, wanted: &Value) -> bool {
     match (live, wanted) {
         (Value::Object(live), Value::Object(wanted)) => wanted.iter().all(|(key, wanted)| {
             let live = live.get(key).unwrap_or(&Value::Null);
@@ -35,14 +36,14 @@ pub fn covers(live: &Value, wanted: &Value) -> bool {
                     "limits" | "requests" | "overhead",
                     Value::Object(live),
                     Value::Object(wanted),
-                ) => same_amounts(live, wanted),
-                ("sizeLimit" | "divisor", live, wanted) => same_amount(live, wanted),
-                _ => covers(live, wanted),
+                ) => are_quantities_equal(live, wanted),
+                ("sizeLimit" | "divisor", live, wanted) => is_quantity_equal(live, wanted),
+                _ => contains_fields(live, wanted),
             }
         }),
         (Value::Array(live), Value::Array(wanted)) => {
             live.len() == wanted.len()
-                && live.iter().zip(wanted).all(|(live, wanted)| covers(live, wanted))
+                && live.iter().zip(wanted).all(|(live, wanted)| contains_fields(live, wanted))
         }
         // The API server leaves empty maps and lists out.
         (Value::Null, Value::Object(wanted)) => wanted.is_empty(),
@@ -53,7 +54,7 @@ pub fn covers(live: &Value, wanted: &Value) -> bool {
 
 /// The merge keys of list fields (`x-kubernetes-list-map-keys`). Server-side apply keeps items of these lists that it
 /// does not mention. A port has either `port` or `containerPort`.
-const KEYED: [(&str, &[&str]); 11] = [
+const LIST_MERGE_KEYS: [(&str, &[&str]); 11] = [
     ("containers", &["name"]),
     ("env", &["name"]),
     ("hostAliases", &["ip"]),
@@ -69,12 +70,12 @@ const KEYED: [(&str, &[&str]); 11] = [
 
 /// Pairs each of `items` with the entry of `others` that has the same merge keys. Returns `None` if `list` has no merge
 /// keys.
-pub(crate) fn matched<'a>(
+pub(crate) fn pair_by_merge_key<'a>(
     list: &str,
     items: &'a Value,
     others: &'a Value,
 ) -> Option<Vec<(&'a Value, &'a Value)>> {
-    let (_, keys) = KEYED.iter().find(|(name, _)| *name == list)?;
+    let (_, keys) = LIST_MERGE_KEYS.iter().find(|(name, _)| *name == list)?;
     let (items, others) = (items.as_array()?, others.as_array()?);
     let is_same = |one: &Value, other: &Value| keys.iter().all(|key| one[key] == other[key]);
     let pair = |item: &'a Value| Some((item, others.iter().find(|other| is_same(item, other))?));
@@ -90,7 +91,7 @@ pub fn without_added_items(live: &Value, wanted: &Value) -> Value {
     };
     let fields = fields.iter().map(|(key, live)| {
         let wanted = &wanted[key];
-        let kept = match matched(key, wanted, live) {
+        let kept = match pair_by_merge_key(key, wanted, live) {
             Some(pairs) => {
                 pairs.into_iter().map(|(wanted, live)| without_added_items(live, wanted)).collect()
             }
@@ -102,14 +103,16 @@ pub fn without_added_items(live: &Value, wanted: &Value) -> Value {
 }
 
 /// Compares maps of quantities by value, because the API server normalizes them: `1024Mi` is read back as `1Gi`.
-fn same_amounts(live: &Map<String, Value>, wanted: &Map<String, Value>) -> bool {
-    wanted.iter().all(|(key, wanted)| same_amount(live.get(key).unwrap_or(&Value::Null), wanted))
+fn are_quantities_equal(live: &Map<String, Value>, wanted: &Map<String, Value>) -> bool {
+    wanted
+        .iter()
+        .all(|(key, wanted)| is_quantity_equal(live.get(key).unwrap_or(&Value::Null), wanted))
 }
 
-fn same_amount(live: &Value, wanted: &Value) -> bool {
+fn is_quantity_equal(live: &Value, wanted: &Value) -> bool {
     let amount = |value: &Value| {
         let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        quantity::thousandths(&Quantity(text))
+        quantity::to_thousandths(&Quantity(text))
     };
     live == wanted || (amount(live).is_some() && amount(live) == amount(wanted))
 }
@@ -161,55 +164,55 @@ mod tests {
     #[test]
     fn defaults_set_by_the_server_are_no_drift() {
         let live = json!({"spec": {"replicas": 3, "revisionHistoryLimit": 10}});
-        assert!(covers(&live, &json!({"spec": {"replicas": 3}})));
+        assert!(contains_fields(&live, &json!({"spec": {"replicas": 3}})));
     }
 
     #[test]
     fn an_edited_field_and_an_extra_container_are_drift() {
         let live = json!({"replicas": 5, "containers": [{"name": "etcd"}, {"name": "x"}]});
-        assert!(!covers(&live, &json!({"replicas": 3})));
-        assert!(!covers(&live, &json!({"containers": [{"name": "etcd"}]})));
+        assert!(!contains_fields(&live, &json!({"replicas": 3})));
+        assert!(!contains_fields(&live, &json!({"containers": [{"name": "etcd"}]})));
     }
 
     #[test]
-    fn an_item_that_an_apply_would_leave_is_told_from_one_that_it_changes() {
+    fn added_list_items_are_distinguished_from_changed_ones() {
         let pod = |containers: Value| json!({"spec": {"containers": containers}});
         let etcd = json!({"name": "etcd", "args": ["a"], "env": [{"name": "A", "value": "1"}]});
         let mut more = etcd.clone();
         more["env"] = json!([{"name": "B"}, {"name": "A", "value": "1"}]);
         let (wanted, live) = (pod(json!([etcd])), pod(json!([{"name": "proxy"}, more])));
-        assert!(!covers(&live, &wanted));
-        assert!(covers(&without_added_items(&live, &wanted), &wanted));
+        assert!(!contains_fields(&live, &wanted));
+        assert!(contains_fields(&without_added_items(&live, &wanted), &wanted));
         for (field, value) in [("args", json!(["a", "b"])), ("env", json!([{"name": "A"}]))] {
             let mut other = etcd.clone();
             other[field] = value;
             let live = pod(json!([other]));
-            assert!(!covers(&without_added_items(&live, &wanted), &wanted));
+            assert!(!contains_fields(&without_added_items(&live, &wanted), &wanted));
         }
     }
 
     #[test]
-    fn an_amount_in_other_words_is_no_drift() {
+    fn equivalent_quantity_is_not_drift() {
         let live = json!({"resources": {"limits": {"memory": "1Gi", "cpu": "500m"}}});
         let wanted =
             |memory: &str| json!({"resources": {"limits": {"memory": memory, "cpu": "0.5"}}});
-        assert!(covers(&live, &wanted("1024Mi")));
-        assert!(!covers(&live, &wanted("1G")));
+        assert!(contains_fields(&live, &wanted("1024Mi")));
+        assert!(!contains_fields(&live, &wanted("1G")));
     }
 
     #[test]
-    fn a_selector_with_a_key_more_is_drift() {
+    fn extra_selector_key_is_drift() {
         let service = |selector: Value| json!({"spec": {"selector": selector}});
         let ours = service(json!({"app": "demo"}));
-        assert!(covers(&ours, &ours));
-        assert!(!covers(&service(json!({"app": "demo", "pod": "demo-0"})), &ours));
+        assert!(contains_fields(&ours, &ours));
+        assert!(!contains_fields(&service(json!({"app": "demo", "pod": "demo-0"})), &ours));
         let budget = |labels: Value| service(json!({"matchLabels": labels}));
         let ours = budget(json!({"app": "demo"}));
-        assert!(!covers(&budget(json!({"app": "demo", "x": "y"})), &ours));
+        assert!(!contains_fields(&budget(json!({"app": "demo", "x": "y"})), &ours));
     }
 
     #[test]
-    fn whom_a_policy_lets_in_is_compared_both_ways() {
+    fn ingress_rules_are_compared_both_ways() {
         let policy = |peer: Value| json!({"spec": {"ingress": [{"from": [peer]}]}});
         let app = json!({"podSelector": {"matchLabels": {"app": "shop"}}});
         let anywhere =
@@ -217,16 +220,16 @@ mod tests {
         let (here, anywhere) = (policy(app), policy(anywhere));
         let everybody = json!({"spec": {"ingress": [{}]}});
         for (one, other) in [(&here, &anywhere), (&here, &everybody), (&anywhere, &everybody)] {
-            assert!(says(one, one) && says(other, other));
-            assert!(!says(one, other), "{one} is not {other}");
-            assert!(!says(other, one), "{other} is not {one}");
+            assert!(is_in_sync(one, one) && is_in_sync(other, other));
+            assert!(!is_in_sync(one, other), "{one} is not {other}");
+            assert!(!is_in_sync(other, one), "{other} is not {one}");
         }
     }
 
     #[test]
     fn an_absent_empty_map_is_no_drift() {
-        assert!(covers(&json!({"spec": {}}), &json!({"spec": {"emptyDir": {}}})));
-        assert!(!covers(&json!({"spec": {}}), &json!({"spec": {"a": 1}})));
+        assert!(contains_fields(&json!({"spec": {}}), &json!({"spec": {"emptyDir": {}}})));
+        assert!(!contains_fields(&json!({"spec": {}}), &json!({"spec": {"a": 1}})));
     }
 
     #[test]
@@ -234,9 +237,9 @@ mod tests {
         let live = json!({"limits": {"cpu": "2"}, "overhead": {"cpu": "1"}, "divisor": "1Mi"});
         let wanted =
             json!({"limits": {"cpu": 2}, "overhead": {"cpu": "1000m"}, "divisor": "1024Ki"});
-        assert!(covers(&live, &wanted));
-        assert!(!covers(&live, &json!({"divisor": "1M"})));
-        assert!(!covers(&live, &json!({"sizeLimit": "1Gi"})));
+        assert!(contains_fields(&live, &wanted));
+        assert!(!contains_fields(&live, &json!({"divisor": "1M"})));
+        assert!(!contains_fields(&live, &json!({"sizeLimit": "1Gi"})));
     }
 
     #[test]

@@ -5,21 +5,21 @@
 
 use serde_json::{Value, json};
 
-use super::{agent_pod::ETCDUTL, pod::confined};
+use super::{agent_pod::ETCDUTL_PATH, pod::restricted_security_context};
 
 /// The name of the init container that checks for `etcdutl`.
-pub(crate) const IMAGE_CHECK: &str = "etcdutl";
+pub(crate) const IMAGE_CHECK_CONTAINER: &str = "etcdutl";
 
 /// Adds an init container that runs `etcdutl version` from `image` to a backup pod.
-pub(crate) fn check_image(pod: &mut Value, image: &str) {
+pub(crate) fn add_image_check(pod: &mut Value, image: &str) {
     let spec = &mut pod["spec"];
     let resources = spec["containers"][0]["resources"].clone();
     spec["initContainers"] = json!([{
-        "name": IMAGE_CHECK,
+        "name": IMAGE_CHECK_CONTAINER,
         "image": image,
-        "command": [ETCDUTL, "version"],
+        "command": [ETCDUTL_PATH, "version"],
         "resources": resources,
-        "securityContext": confined(),
+        "securityContext": restricted_security_context(),
         "terminationMessagePolicy": "FallbackToLogsOnError",
     }]);
 }

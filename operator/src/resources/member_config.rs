@@ -16,17 +16,17 @@ use crate::{
     api::flag_lines,
     desired::Desired,
     etcd::Member,
-    identity::{DATA_MOUNT, Identity, METRICS_PORT, data_dir},
+    identity::{ClusterIdentity, DATA_MOUNT, METRICS_PORT, data_dir},
 };
 
-const EXISTING: &str = "initial-cluster-state: existing";
-const NEW: &str = "initial-cluster-state: new";
-const FORCE: &str = "force-new-cluster: true";
+const STATE_EXISTING_LINE: &str = "initial-cluster-state: existing";
+const STATE_NEW_LINE: &str = "initial-cluster-state: new";
+const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
 /// The line that fences a member. It is an invalid boolean, so every etcd release exits before it touches its data,
 /// even if the user sets the same option.
-const STOPPED: &str = "strict-reconfig-check: stopped by its user";
+const FENCE_LINE: &str = "strict-reconfig-check: stopped by its user";
 /// The prefix of a YAML comment that records the UID of the member's previous pod.
-const EARLIER_POD: &str = "# in place of pod";
+const PREVIOUS_POD_COMMENT: &str = "# in place of pod";
 
 /// Renders files with which the initial members bootstrap the cluster themselves. Used only to finish a bootstrap that
 /// an earlier release started.
@@ -35,49 +35,49 @@ pub fn bootstrap_files(
     desired: &Desired,
     members: &BTreeMap<u32, u64>,
 ) -> BTreeMap<String, String> {
-    files_with(NEW, desired, members, &BTreeSet::new(), &[])
+    render_files(STATE_NEW_LINE, desired, members, &BTreeSet::new(), &[])
 }
 
 /// Renders the files for the members of an existing cluster. `started` holds the ordinals that have started before.
 #[must_use]
-pub fn files(
+pub fn config_files(
     desired: &Desired,
     members: &BTreeMap<u32, u64>,
     started: &BTreeSet<u32>,
 ) -> BTreeMap<String, String> {
-    files_with(EXISTING, desired, members, started, &[])
+    render_files(STATE_EXISTING_LINE, desired, members, started, &[])
 }
 
 /// Renders the files for a cluster that also has external members. Those are listed by ID, because names may clash and
 /// etcd compares only URLs.
 #[must_use]
-pub fn files_beside(
+pub fn files_with_external_members(
     desired: &Desired,
     members: &BTreeMap<u32, u64>,
     started: &BTreeSet<u32>,
     others: &[&Member],
 ) -> BTreeMap<String, String> {
-    files_with(EXISTING, desired, members, started, others)
+    render_files(STATE_EXISTING_LINE, desired, members, started, others)
 }
 
-fn files_with(
+fn render_files(
     state: &str,
     desired: &Desired,
     members: &BTreeMap<u32, u64>,
     started: &BTreeSet<u32>,
     others: &[&Member],
 ) -> BTreeMap<String, String> {
-    let (identity, files) = (&desired.identity, Files::of(desired));
+    let (identity, files) = (&desired.identity, ConfigRenderer::new(desired));
     let urls = others.iter().flat_map(|it| it.peer_urls.iter().map(|url| (it.id, url)));
     let others = urls.map(|(id, url)| format!("{id:x}={url}"));
     let ours = Some(initial_cluster(identity, members.keys().copied())).filter(|it| !it.is_empty());
     let everybody = ours.into_iter().chain(others).collect::<Vec<_>>().join(",");
     let file = |(ordinal, id): (&u32, &u64)| {
         let file = if started.contains(ordinal) {
-            files.of_started(*ordinal, *id)
+            files.render_started(*ordinal, *id)
         } else {
             let name = identity.member(*ordinal);
-            files.file(*ordinal, *id, &name, &everybody, state)
+            files.render(*ordinal, *id, &name, &everybody, state)
         };
         (file_name(identity, *ordinal), file)
     };
@@ -86,14 +86,14 @@ fn files_with(
 
 /// Renders the file of a member that has started before.
 #[must_use]
-pub fn started_file(desired: &Desired, ordinal: u32, id: u64) -> String {
-    Files::of(desired).of_started(ordinal, id)
+pub fn started_member_file(desired: &Desired, ordinal: u32, id: u64) -> String {
+    ConfigRenderer::new(desired).render_started(ordinal, id)
 }
 
 /// Renders the file with which a surviving member starts with `force-new-cluster`. The member gets a recovery name,
 /// which etcd shows in the membership while a process with this file runs.
 #[must_use]
-pub fn forced_file(
+pub fn force_new_cluster_file(
     desired: &Desired,
     ordinal: u32,
     id: u64,
@@ -102,67 +102,74 @@ pub fn forced_file(
     let identity = &desired.identity;
     let name = identity.recovering_member(ordinal, recovery);
     let itself = format!("{name}={}", identity.peer_url(ordinal));
-    let file = Files::of(desired).file(ordinal, id, &name, &itself, EXISTING) + FORCE + "\n";
+    let file =
+        ConfigRenderer::new(desired).render(ordinal, id, &name, &itself, STATE_EXISTING_LINE)
+            + FORCE_NEW_CLUSTER_LINE
+            + "\n";
     [(file_name(identity, ordinal), file)].into()
 }
 
 /// Appends a comment with the previous pod's UID to each file, because a member that serves nothing cannot be asked
 /// which file it started with.
 #[must_use]
-pub fn in_place_of(mut files: BTreeMap<String, String>, pod: &str) -> BTreeMap<String, String> {
+pub fn with_previous_pod(
+    mut files: BTreeMap<String, String>,
+    pod: &str,
+) -> BTreeMap<String, String> {
     for file in files.values_mut() {
-        *file += &format!("{EARLIER_POD}: {pod}\n");
+        *file += &format!("{PREVIOUS_POD_COMMENT}: {pod}\n");
     }
     files
 }
 
 /// Returns the file with the line added that keeps its member from starting.
 #[must_use]
-pub fn stopped(file: &str) -> String {
-    format!("{}{STOPPED}\n", started_again(file))
+pub fn with_fence(file: &str) -> String {
+    format!("{}{FENCE_LINE}\n", without_fence(file))
 }
 
 /// Returns the file without the line that keeps its member from starting.
 #[must_use]
-pub fn started_again(file: &str) -> String {
-    file.replace(&format!("{STOPPED}\n"), "")
+pub fn without_fence(file: &str) -> String {
+    file.replace(&format!("{FENCE_LINE}\n"), "")
 }
 
 /// Whether a file keeps its member from starting.
 #[must_use]
-pub fn is_stopped(file: &str) -> bool {
-    file.lines().any(|line| line == STOPPED)
+pub fn is_fenced(file: &str) -> bool {
+    file.lines().any(|line| line == FENCE_LINE)
 }
 
 /// Returns the previous pod's UID, as recorded by [`with_previous_pod`].
 #[must_use]
-pub fn earlier_pod(file: &str) -> Option<&str> {
-    setting(file, EARLIER_POD)
+pub fn previous_pod_uid(file: &str) -> Option<&str> {
+    setting_value(file, PREVIOUS_POD_COMMENT)
 }
 
 /// Returns the file with `initial-cluster-state` changed from `new` to `existing`.
 #[must_use]
-pub fn joining(file: &str) -> String {
-    file.replace(NEW, EXISTING)
+pub fn with_existing_state(file: &str) -> String {
+    file.replace(STATE_NEW_LINE, STATE_EXISTING_LINE)
 }
 
 /// Renders the file again with the desired settings, keeping its member identity and `initial-cluster`. Returns `None`
 /// if the file lacks those.
 #[must_use]
-pub fn with_settings(desired: &Desired, ordinal: u32, file: &str) -> Option<String> {
+pub fn with_desired_settings(desired: &Desired, ordinal: u32, file: &str) -> Option<String> {
     let (name, id) = (member_name(file)?, member_id(file)?);
-    let initial_cluster = setting(file, "initial-cluster")?;
-    let state =
-        [NEW, EXISTING].into_iter().find(|state| file.lines().any(|line| line == *state))?;
-    let rendered = Files::of(desired).file(ordinal, id, name, initial_cluster, state);
-    Some(match earlier_pod(file) {
-        Some(pod) => format!("{rendered}{EARLIER_POD}: {pod}\n"),
+    let initial_cluster = setting_value(file, "initial-cluster")?;
+    let state = [STATE_NEW_LINE, STATE_EXISTING_LINE]
+        .into_iter()
+        .find(|state| file.lines().any(|line| line == *state))?;
+    let rendered = ConfigRenderer::new(desired).render(ordinal, id, name, initial_cluster, state);
+    Some(match previous_pod_uid(file) {
+        Some(pod) => format!("{rendered}{PREVIOUS_POD_COMMENT}: {pod}\n"),
         None => rendered,
     })
 }
 
 /// The configuration keys for a member's identity and initial cluster. All other keys are settings.
-const OF_THE_MEMBER: [&str; 6] = [
+const MEMBER_IDENTITY_KEYS: [&str; 6] = [
     "name",
     "data-dir",
     "initial-advertise-peer-urls",
@@ -180,7 +187,7 @@ pub fn with_live_settings(
     let as_before = |(name, wanted): (String, String)| {
         let model = live.get_key_value(&name).or_else(|| live.first_key_value());
         let text = match model {
-            Some((model, text)) => set_up_like(&wanted, &name, text, model),
+            Some((model, text)) => merge_live_settings(&wanted, &name, text, model),
             None => wanted,
         };
         (name, text)
@@ -188,14 +195,17 @@ pub fn with_live_settings(
     files.into_iter().map(as_before).collect()
 }
 
-fn set_up_like(wanted: &str, name: &str, live: &str, model: &str) -> String {
+fn merge_live_settings(wanted: &str, name: &str, live: &str, model: &str) -> String {
     let host = |file: &str| format!("//{}.", file.trim_end_matches(".yaml"));
-    let is_for_one = |line: &str| [FORCE, STOPPED].contains(&line) || line.starts_with(EARLIER_POD);
+    let is_for_one = |line: &str| {
+        [FORCE_NEW_CLUSTER_LINE, FENCE_LINE].contains(&line)
+            || line.starts_with(PREVIOUS_POD_COMMENT)
+    };
     let lines = live.lines().filter(|line| !is_for_one(line));
     let lines = lines.map(|line| {
         let key = line.split_once(": ").map(|(key, _)| key);
-        let own = key.filter(|key| OF_THE_MEMBER.contains(key));
-        match own.and_then(|key| Some((key, setting(wanted, key)?))) {
+        let own = key.filter(|key| MEMBER_IDENTITY_KEYS.contains(key));
+        match own.and_then(|key| Some((key, setting_value(wanted, key)?))) {
             Some((key, value)) => format!("{key}: {value}\n"),
             None => format!("{}\n", line.replace(&host(model), &host(name))),
         }
@@ -206,32 +216,32 @@ fn set_up_like(wanted: &str, name: &str, live: &str, model: &str) -> String {
 
 /// Name of a member's file in the ConfigMap.
 #[must_use]
-pub fn file_name(identity: &Identity, ordinal: u32) -> String {
+pub fn file_name(identity: &ClusterIdentity, ordinal: u32) -> String {
     format!("{}.yaml", identity.member(ordinal))
 }
 
 /// Returns the ordinal of the member that a file name belongs to.
 #[must_use]
-pub fn ordinal_of_file(identity: &Identity, name: &str) -> Option<u32> {
+pub fn ordinal_of_file(identity: &ClusterIdentity, name: &str) -> Option<u32> {
     identity.ordinal_of_name(name.strip_suffix(".yaml")?)
 }
 
 /// Whether a file has `initial-cluster-state: existing`.
 #[must_use]
 pub fn joins_existing(file: &str) -> bool {
-    file.lines().any(|line| line == EXISTING)
+    file.lines().any(|line| line == STATE_EXISTING_LINE)
 }
 
 /// Whether a file has `force-new-cluster: true`.
 #[must_use]
 pub fn forces_new_cluster(file: &str) -> bool {
-    file.lines().any(|line| line == FORCE)
+    file.lines().any(|line| line == FORCE_NEW_CLUSTER_LINE)
 }
 
 /// Returns the member ID in a file, taken from the name of its data directory.
 #[must_use]
 pub fn member_id(file: &str) -> Option<u64> {
-    let dir = setting(file, "data-dir")?;
+    let dir = setting_value(file, "data-dir")?;
     let id = dir.strip_prefix(DATA_MOUNT)?.strip_prefix('/')?;
     u64::from_str_radix(id, 16).ok()
 }
@@ -239,22 +249,22 @@ pub fn member_id(file: &str) -> Option<u64> {
 /// Returns the advertised peer URL in a file.
 #[must_use]
 pub fn peer_url(file: &str) -> Option<&str> {
-    setting(file, "initial-advertise-peer-urls")
+    setting_value(file, "initial-advertise-peer-urls")
 }
 
 /// Returns the member name in a file.
 #[must_use]
 pub fn member_name(file: &str) -> Option<&str> {
-    setting(file, "name")
+    setting_value(file, "name")
 }
 
-fn setting<'a>(file: &'a str, key: &str) -> Option<&'a str> {
+fn setting_value<'a>(file: &'a str, key: &str) -> Option<&'a str> {
     file.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(": "))
 }
 
 /// The value of etcd's `initial-cluster` for these members.
 pub(super) fn initial_cluster(
-    identity: &Identity,
+    identity: &ClusterIdentity,
     ordinals: impl IntoIterator<Item = u32>,
 ) -> String {
     let entry = |ordinal| format!("{}={}", identity.member(ordinal), identity.peer_url(ordinal));
@@ -266,18 +276,18 @@ pub(super) fn initial_cluster(
 /// `max-learners` is always written, even for 3.5, which ignores unknown keys. Each member validates a new learner
 /// against its own limit, so one that was upgraded with an older file would disagree on the membership permanently
 /// (`ValidateConfigurationChange` in etcd's `membership/cluster.go`).
-pub(super) fn settings(desired: &Desired) -> String {
-    let learners = ("max-learners", desired.defaults.learners().to_string());
+pub(super) fn shared_settings(desired: &Desired) -> String {
+    let learners = ("max-learners", desired.defaults.max_learners().to_string());
     let flags = flag_lines(&desired.options.flags, desired.version.has_feature_gates());
     desired
         .options
-        .settings()
+        .config_entries()
         .into_iter()
         .chain([learners])
-        .chain(with_gates(compact_hash_check(desired), flags.gates))
+        .chain(merge_feature_gates(compact_hash_check(desired), flags.gates))
         .chain(flags.lines)
         .map(|(name, value)| format!("{name}: {value}\n"))
-        .chain([tls::settings(desired)])
+        .chain([tls::tls_settings(desired)])
         .collect()
 }
 
@@ -288,7 +298,7 @@ pub(super) fn settings(desired: &Desired) -> String {
 /// members differ, and would keep a healthy member from starting next to a corrupt one.
 fn compact_hash_check(desired: &Desired) -> Option<(&'static str, String)> {
     let is_on = desired.options.compact_hash_check?;
-    let is_on = is_on && desired.version.compares_soundly();
+    let is_on = is_on && desired.version.has_safe_hash_check();
     Some(if desired.version.has_feature_gates() {
         ("feature-gates", format!("CompactHashCheck={is_on}"))
     } else {
@@ -297,7 +307,7 @@ fn compact_hash_check(desired: &Desired) -> Option<(&'static str, String)> {
 }
 
 /// Merges the compact hash check and the user's feature gates into one `feature-gates` setting.
-fn with_gates(
+fn merge_feature_gates(
     check: Option<(&'static str, String)>,
     gates: Vec<String>,
 ) -> Option<(&'static str, String)> {
@@ -309,24 +319,24 @@ fn with_gates(
 }
 
 /// Renders the members' configuration files from the settings that they share.
-struct Files<'a> {
+struct ConfigRenderer<'a> {
     desired: &'a Desired,
     settings: String,
 }
 
-impl<'a> Files<'a> {
-    fn of(desired: &'a Desired) -> Self {
-        Self { desired, settings: settings(desired) }
+impl<'a> ConfigRenderer<'a> {
+    fn new(desired: &'a Desired) -> Self {
+        Self { desired, settings: shared_settings(desired) }
     }
 
-    fn of_started(&self, ordinal: u32, id: u64) -> String {
+    fn render_started(&self, ordinal: u32, id: u64) -> String {
         let identity = &self.desired.identity;
         let name = identity.member(ordinal);
         let itself = initial_cluster(identity, [ordinal]);
-        self.file(ordinal, id, &name, &itself, EXISTING)
+        self.render(ordinal, id, &name, &itself, STATE_EXISTING_LINE)
     }
 
-    fn file(
+    fn render(
         &self,
         ordinal: u32,
         id: u64,
@@ -350,8 +360,8 @@ impl<'a> Files<'a> {
              {settings}",
             data_dir = data_dir(id),
             listen = tls::client_urls(desired, "0.0.0.0"),
-            listen_for_peers = tls::peer_listeners(desired),
-            client_url = tls::client_urls(desired, &identity.host(ordinal)),
+            listen_for_peers = tls::listen_peer_urls(desired),
+            client_url = tls::client_urls(desired, &identity.member_host(ordinal)),
             peer_url = identity.peer_url(ordinal),
             token = identity.uid,
         )

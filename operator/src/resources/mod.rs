@@ -31,18 +31,18 @@ use crate::{api::PodMetadata, desired::Desired};
 pub const FIELD_MANAGER: &str = "etcd-operator";
 
 /// Returns the metadata of an object that the cluster owns and that is garbage collected with it.
-pub(crate) fn metadata(desired: &Desired, name: &str) -> Value {
+pub(crate) fn owned_metadata(desired: &Desired, name: &str) -> Value {
     let identity = &desired.identity;
     json!({
         "name": name,
         "namespace": identity.namespace,
         "labels": identity.labels(),
-        "ownerReferences": [owner(desired)],
+        "ownerReferences": [owner_reference(desired)],
     })
 }
 
 /// Adds the user's labels and annotations to `metadata`. The operator's own keys are reserved.
-pub(crate) fn add(metadata: &mut Value, user: &PodMetadata) {
+pub(crate) fn add_user_metadata(metadata: &mut Value, user: &PodMetadata) {
     for (field, more) in [("labels", &user.labels), ("annotations", &user.annotations)] {
         for (key, value) in more {
             metadata[field][key] = json!(value);
@@ -52,31 +52,35 @@ pub(crate) fn add(metadata: &mut Value, user: &PodMetadata) {
 
 /// The label that excludes an object from Velero backups. Restoring the members' configuration into a copy of the
 /// namespace would start duplicate members, whose copied data would connect them to the original cluster.
-const NOT_COPIED: &str = "velero.io/exclude-from-backup";
+const VELERO_EXCLUDE_LABEL: &str = "velero.io/exclude-from-backup";
 
 /// The annotation that records the set of defaults that a cluster was created with, if they are not etcd's own.
 pub(crate) const DEFAULTS_ANNOTATION: &str = "etcd.etcd.io/defaults";
 
 /// The StatefulSet annotation that holds the cluster's last valid spec.
-pub(crate) const FOLLOWED_ANNOTATION: &str = "etcd.etcd.io/followed-spec";
+pub(crate) const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec";
 
 /// Returns the metadata of an object that members need to start. Such objects are excluded from Velero backups.
-pub(crate) fn metadata_of_members(desired: &Desired, name: &str) -> Value {
-    let mut metadata = metadata(desired, name);
-    metadata["labels"][NOT_COPIED] = json!("true");
-    if let Some(word) = desired.defaults.word() {
+pub(crate) fn member_object_metadata(desired: &Desired, name: &str) -> Value {
+    let mut metadata = owned_metadata(desired, name);
+    metadata["labels"][VELERO_EXCLUDE_LABEL] = json!("true");
+    if let Some(word) = desired.defaults.recorded_name() {
         metadata["annotations"] = json!({DEFAULTS_ANNOTATION: word});
     }
     metadata
 }
 
 /// Returns a patch that changes only annotations, with the observed UID and `resourceVersion` as preconditions.
-pub(crate) fn annotated(uid: impl Serialize, revision: impl Serialize, with: Value) -> Value {
+pub(crate) fn annotation_patch(
+    uid: impl Serialize,
+    revision: impl Serialize,
+    with: Value,
+) -> Value {
     json!({"metadata": {"uid": uid, "resourceVersion": revision, "annotations": with}})
 }
 
 /// Returns the owner reference through which Kubernetes deletes an object with its EtcdCluster.
-pub(crate) fn owner(desired: &Desired) -> Value {
+pub(crate) fn owner_reference(desired: &Desired) -> Value {
     json!({
         "apiVersion": "etcd.etcd.io/v1alpha1",
         "kind": "EtcdCluster",
@@ -93,7 +97,7 @@ pub fn config_map(desired: &Desired, files: &BTreeMap<String, String>) -> Value 
     json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": metadata_of_members(desired, &desired.identity.config_map()),
+        "metadata": member_object_metadata(desired, &desired.identity.config_map_name()),
         "data": files,
     })
 }
@@ -103,13 +107,13 @@ pub fn config_map(desired: &Desired, files: &BTreeMap<String, String>) -> Value 
 /// `voters` is the larger of the current and desired counts, so that a shrinking cluster stays protected. With one or
 /// two members, one eviction is allowed despite the outage, because node drains would otherwise never finish.
 #[must_use]
-pub fn budget(desired: &Desired, voters: u32) -> Value {
+pub fn pod_disruption_budget(desired: &Desired, voters: u32) -> Value {
     let voters = usize::try_from(voters).unwrap_or(usize::MAX);
     let least = crate::quorum::quorum(voters).min(voters.saturating_sub(1));
     json!({
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",
-        "metadata": metadata(desired, &desired.identity.name),
+        "metadata": owned_metadata(desired, &desired.identity.name),
         "spec": {
             "minAvailable": least,
             "selector": {"matchLabels": desired.identity.labels()},

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{
     agent_pod::{BACKUP_LABEL, CLUSTER_LABEL},
-    metadata,
+    owned_metadata,
 };
 use crate::{
     api::NetworkPolicyOptions,
@@ -24,7 +24,7 @@ pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Valu
     let range = |first: u16, last: u16| json!({"port": first, "endPort": last, "protocol": "TCP"});
     let members = json!({"podSelector": {"matchLabels": identity.labels()}});
     let to = |number: u16, others: Option<&Vec<NetworkPolicyPeer>>| match others {
-        Some(others) => json!({"from": besides_the_operator(others), "ports": [port(number)]}),
+        Some(others) => json!({"from": with_operator_peers(others), "ports": [port(number)]}),
         None => json!({"ports": [port(number)]}),
     };
     let peers = [port(PEER_PORT), port(SECURE_PEER_PORT)];
@@ -41,7 +41,7 @@ pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Valu
     json!({
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
-        "metadata": metadata(desired, &identity.name),
+        "metadata": owned_metadata(desired, &identity.name),
         "spec": {
             "podSelector": {"matchLabels": identity.labels()},
             "policyTypes": ["Ingress"],
@@ -51,7 +51,7 @@ pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Valu
 }
 
 /// Returns the given peers plus the operator, in any namespace, and its agent pods.
-fn besides_the_operator(others: &[NetworkPolicyPeer]) -> Vec<Value> {
+fn with_operator_peers(others: &[NetworkPolicyPeer]) -> Vec<Value> {
     let mut all = vec![
         json!({
             "namespaceSelector": {},

@@ -11,8 +11,8 @@ use serde_json::{Map, Value, json};
 use sha1::{Digest, Sha1};
 
 use super::{
-    annotated, drift, member_config,
-    rendering::{RENDERING, RENDERING_ANNOTATION},
+    annotation_patch, drift, member_config,
+    rendering::{RENDERING_ANNOTATION, RENDERING_VERSION},
     tls,
 };
 use crate::{
@@ -25,40 +25,40 @@ use crate::{
 };
 
 /// The name of the etcd container in a member's pod.
-pub const CONTAINER: &str = "etcd";
+pub const ETCD_CONTAINER: &str = "etcd";
 
 /// The pod annotation with the hash of the template and settings that the pod was created from.
-pub const TEMPLATE_HASH: &str = "etcd.etcd.io/template-hash";
+pub const TEMPLATE_HASH_ANNOTATION: &str = "etcd.etcd.io/template-hash";
 
 /// The pod annotation that the operator sets to make the kubelet sync the pod again.
 pub(crate) const RESYNC_ANNOTATION: &str = "etcd.etcd.io/volume-bound";
 
 /// Returns the patch that sets [`RESYNC_ANNOTATION`], if the pod is unchanged since it was observed.
-pub(crate) fn wake_up(uid: &str, revision: &str) -> Value {
-    annotated(uid, revision, json!({RESYNC_ANNOTATION: "true"}))
+pub(crate) fn resync_patch(uid: &str, revision: &str) -> Value {
+    annotation_patch(uid, revision, json!({RESYNC_ANNOTATION: "true"}))
 }
 
 /// The annotation that makes the kubelet refresh the first member's configuration file.
 pub(crate) const REFRESH_ANNOTATION: &str = "etcd.etcd.io/bootstrapped";
 
 /// Returns the patch that sets [`REFRESH_ANNOTATION`] on the pod with this UID, at any `resourceVersion`.
-pub(crate) fn refresh(uid: &str) -> Value {
+pub(crate) fn refresh_config_patch(uid: &str) -> Value {
     json!({"metadata": {"uid": uid, "annotations": {REFRESH_ANNOTATION: "true"}}})
 }
 
 /// Returns the patch that changes the etcd container's image, if the pod is unchanged since it was observed.
-pub(crate) fn use_image(uid: &str, revision: &str, image: &str) -> Value {
+pub(crate) fn image_patch(uid: &str, revision: &str, image: &str) -> Value {
     json!({
         "metadata": {"uid": uid, "resourceVersion": revision},
-        "spec": {"containers": [{"name": CONTAINER, "image": image}]},
+        "spec": {"containers": [{"name": ETCD_CONTAINER, "image": image}]},
     })
 }
 
 /// The time in seconds that a member gets to transfer leadership and stop. A healthy member needs only milliseconds.
-const GRACE_SECONDS: u32 = 30;
+const TERMINATION_GRACE_SECONDS: u32 = 30;
 
 /// The non-root user and group ID, so that the pod passes the restricted Pod Security Standard.
-const USER: u32 = 65532;
+const NON_ROOT_UID: u32 = 65532;
 
 /// Returns the hash of the pod template and the shared configuration settings. It excludes the membership, which
 /// changes without restarts.
@@ -68,8 +68,8 @@ pub fn template_hash(desired: &Desired) -> String {
         if let Some((_, hash)) = hashed.iter().find(|(known, _)| known == desired) {
             return hash.clone();
         }
-        let hash = hash_of_template(desired);
-        hashed.truncate(REMEMBERED - 1);
+        let hash = compute_template_hash(desired);
+        hashed.truncate(MAX_CACHED_HASHES - 1);
         hashed.insert(0, (desired.clone(), hash.clone()));
         hash
     })
@@ -81,52 +81,52 @@ thread_local! {
     static HASHED: RefCell<Vec<(Desired, String)>> = const { RefCell::new(Vec::new()) };
 }
 
-const REMEMBERED: usize = 4;
+const MAX_CACHED_HASHES: usize = 4;
 
-fn hash_of_template(desired: &Desired) -> String {
+fn compute_template_hash(desired: &Desired) -> String {
     let mut hash = Sha1::new();
-    hash.update(rendered(desired, BTreeMap::new()).to_string());
-    hash.update(member_config::settings(desired));
-    hex::encoded(&hash.finalize()[..8])
+    hash.update(base_template(desired, BTreeMap::new()).to_string());
+    hash.update(member_config::shared_settings(desired));
+    hex::encode(&hash.finalize()[..8])
 }
 
 /// Renders the pod template of the members' StatefulSet.
-pub(super) fn template(desired: &Desired) -> Value {
-    let hash = (TEMPLATE_HASH.to_owned(), desired.template_hash.clone());
-    let rendering = (RENDERING_ANNOTATION.to_owned(), RENDERING.to_string());
-    let mut template = rendered(desired, [hash, rendering].into());
-    on_linux(&mut template["spec"]["nodeSelector"]);
-    keep_anti_affinity(&mut template["spec"]["affinity"], desired);
+pub(super) fn member_pod_template(desired: &Desired) -> Value {
+    let hash = (TEMPLATE_HASH_ANNOTATION.to_owned(), desired.template_hash.clone());
+    let rendering = (RENDERING_ANNOTATION.to_owned(), RENDERING_VERSION.to_string());
+    let mut template = base_template(desired, [hash, rendering].into());
+    select_linux_nodes(&mut template["spec"]["nodeSelector"]);
+    add_default_anti_affinity(&mut template["spec"]["affinity"], desired);
     drift::remove_unset_fields(&mut template["spec"]);
     template
 }
 
 /// Adds the default anti-affinity to an affinity that has none. It is only a scheduling preference, so it is not part of
 /// the hash: running members are not restarted for it.
-fn keep_anti_affinity(affinity: &mut Value, desired: &Desired) {
+fn add_default_anti_affinity(affinity: &mut Value, desired: &Desired) {
     const FIELD: &str = "podAntiAffinity";
     if affinity[FIELD].is_null() {
-        affinity[FIELD] = apart(desired)[FIELD].take();
+        affinity[FIELD] = default_anti_affinity(desired)[FIELD].take();
     }
 }
 
 /// Restricts a node selector to Linux unless it names an OS, because etcd has no other images. Not part of the hash, so
 /// it restarts no member.
-pub(super) fn on_linux(selector: &mut Value) {
-    if selector[OPERATING_SYSTEM].is_null() {
-        selector[OPERATING_SYSTEM] = json!("linux");
+pub(super) fn select_linux_nodes(selector: &mut Value) {
+    if selector[OS_LABEL].is_null() {
+        selector[OS_LABEL] = json!("linux");
     }
 }
 
-const OPERATING_SYSTEM: &str = "kubernetes.io/os";
+const OS_LABEL: &str = "kubernetes.io/os";
 
-fn rendered(desired: &Desired, own_annotations: BTreeMap<String, String>) -> Value {
+fn base_template(desired: &Desired, own_annotations: BTreeMap<String, String>) -> Value {
     let user = &desired.pod_template.metadata;
     let mut labels = user.labels.clone();
     labels.extend(desired.identity.labels());
     let mut annotations = user.annotations.clone();
     annotations.extend(own_annotations);
-    annotations.extend(tls::annotations(desired));
+    annotations.extend(tls::pod_annotations(desired));
     json!({
         "metadata": {"labels": labels, "annotations": annotations},
         "spec": pod_spec(desired),
@@ -136,32 +136,35 @@ fn rendered(desired: &Desired, own_annotations: BTreeMap<String, String>) -> Val
 fn pod_spec(desired: &Desired) -> Value {
     let pod = &desired.pod_template;
     let mut spec = json!({
-        "terminationGracePeriodSeconds": GRACE_SECONDS,
+        "terminationGracePeriodSeconds": TERMINATION_GRACE_SECONDS,
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
         "securityContext": security_context(&desired.pod_template),
-        "affinity": pod.affinity.as_ref().map_or_else(|| apart(desired), |affinity| json!(affinity)),
+        "affinity": pod.affinity.as_ref().map_or_else(|| default_anti_affinity(desired), |affinity| json!(affinity)),
         "topologySpreadConstraints": match &pod.topology_spread_constraints {
             Some(constraints) => json!(constraints),
-            None => over_zones(desired),
+            None => default_zone_spread(desired),
         },
-        "containers": [container(desired)],
+        "containers": [etcd_container(desired)],
         "volumes": [
-            {"name": "config", "configMap": {"name": desired.identity.config_map()}},
+            {"name": "config", "configMap": {"name": desired.identity.config_map_name()}},
         ],
     });
-    extend_list(&mut spec["volumes"], tls::volumes(desired));
-    extend(&mut spec, scheduling(pod));
-    pod.add_to(&mut spec, &desired.identity.volume());
+    extend_list(&mut spec["volumes"], tls::pod_volumes(desired));
+    insert_optional_fields(&mut spec, scheduling_fields(pod));
+    pod.merge_into_pod(&mut spec, &desired.identity.volume_name());
     spec
 }
 
 /// Returns the scheduling and image pull fields of the user's pod template.
-pub(super) fn scheduling(pod: &PodTemplate) -> [(&'static str, Option<Value>); 4] {
+pub(super) fn scheduling_fields(pod: &PodTemplate) -> [(&'static str, Option<Value>); 4] {
     [
-        ("nodeSelector", some(&pod.node_selector, pod.node_selector.is_empty())),
-        ("tolerations", some(&pod.tolerations, pod.tolerations.is_empty())),
-        ("imagePullSecrets", some(&pod.image_pull_secrets, pod.image_pull_secrets.is_empty())),
+        ("nodeSelector", json_unless_empty(&pod.node_selector, pod.node_selector.is_empty())),
+        ("tolerations", json_unless_empty(&pod.tolerations, pod.tolerations.is_empty())),
+        (
+            "imagePullSecrets",
+            json_unless_empty(&pod.image_pull_secrets, pod.image_pull_secrets.is_empty()),
+        ),
         ("priorityClassName", pod.priority_class_name.as_ref().map(|name| json!(name))),
     ]
 }
@@ -169,7 +172,8 @@ pub(super) fn scheduling(pod: &PodTemplate) -> [(&'static str, Option<Value>); 4
 /// Returns a pod security context that passes the restricted Pod Security Standard. The user's context replaces the
 /// default IDs, or leaves them to the platform.
 pub(super) fn security_context(pod: &PodTemplate) -> Value {
-    let ids = json!({"runAsUser": USER, "runAsGroup": USER, "fsGroup": USER});
+    let ids =
+        json!({"runAsUser": NON_ROOT_UID, "runAsGroup": NON_ROOT_UID, "fsGroup": NON_ROOT_UID});
     let user = pod.security_context.as_ref();
     let given = user.map_or(ids, |context| json!(context));
     let mut context = json!({
@@ -183,11 +187,14 @@ pub(super) fn security_context(pod: &PodTemplate) -> Value {
     context
 }
 
-fn some(value: &impl serde::Serialize, empty: bool) -> Option<Value> {
+fn json_unless_empty(value: &impl serde::Serialize, empty: bool) -> Option<Value> {
     (!empty).then(|| json!(value))
 }
 
-pub(super) fn extend<const N: usize>(object: &mut Value, optional: [(&str, Option<Value>); N]) {
+pub(super) fn insert_optional_fields<const N: usize>(
+    object: &mut Value,
+    optional: [(&str, Option<Value>); N],
+) {
     let set = optional.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)));
     if let Some(map) = object.as_object_mut() {
         map.extend(set.collect::<Map<_, _>>());
@@ -196,7 +203,7 @@ pub(super) fn extend<const N: usize>(object: &mut Value, optional: [(&str, Optio
 
 /// Returns the anti-affinity that spreads members over nodes. It is only preferred, so that three members also run on a
 /// laptop.
-fn apart(desired: &Desired) -> Value {
+fn default_anti_affinity(desired: &Desired) -> Value {
     json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{
         "weight": 100,
         "podAffinityTerm": {
@@ -208,7 +215,7 @@ fn apart(desired: &Desired) -> Value {
 
 /// Returns the constraint that spreads members over zones. A volume then keeps its member in the first zone it was
 /// scheduled to.
-fn over_zones(desired: &Desired) -> Value {
+fn default_zone_spread(desired: &Desired) -> Value {
     json!([{
         "maxSkew": 1,
         "topologyKey": "topology.kubernetes.io/zone",
@@ -217,31 +224,31 @@ fn over_zones(desired: &Desired) -> Value {
     }])
 }
 
-fn container(desired: &Desired) -> Value {
+fn etcd_container(desired: &Desired) -> Value {
     let mut container = json!({
-        "name": CONTAINER,
+        "name": ETCD_CONTAINER,
         "image": desired.image,
         "command": ["/usr/local/bin/etcd"],
         "args": [format!("--config-file={CONFIG_MOUNT}/$(POD_NAME).yaml")],
-        "env": environment(desired),
+        "env": etcd_env_vars(desired),
         "ports": [
             {"name": "client", "containerPort": CLIENT_PORT, "protocol": "TCP"},
             {"name": "peer", "containerPort": PEER_PORT, "protocol": "TCP"},
             {"name": "metrics", "containerPort": METRICS_PORT, "protocol": "TCP"},
         ],
         "resources": desired.resources,
-        "securityContext": confined(),
+        "securityContext": restricted_security_context(),
         // etcd reports its exit cause only in its log.
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": [
-            {"name": desired.identity.volume(), "mountPath": DATA_MOUNT},
+            {"name": desired.identity.volume_name(), "mountPath": DATA_MOUNT},
             {"name": "config", "mountPath": CONFIG_MOUNT, "readOnly": true},
         ],
         "startupProbe": startup_probe(desired),
         "livenessProbe": liveness_probe(desired),
         "readinessProbe": readiness_probe(desired),
     });
-    extend_list(&mut container["volumeMounts"], tls::mounts(desired));
+    extend_list(&mut container["volumeMounts"], tls::volume_mounts(desired));
     container
 }
 
@@ -252,7 +259,7 @@ fn extend_list(list: &mut Value, more: Vec<Value>) {
 }
 
 /// Returns a container security context with no capabilities, no privilege escalation and a read-only root file system.
-pub(super) fn confined() -> Value {
+pub(super) fn restricted_security_context() -> Value {
     json!({
         "allowPrivilegeEscalation": false,
         "readOnlyRootFilesystem": true,
@@ -262,10 +269,10 @@ pub(super) fn confined() -> Value {
 
 /// Returns the etcd container's environment. The Go runtime ignores container limits, so without `GOMEMLIMIT` and
 /// `GOMAXPROCS` etcd would be OOM-killed or throttled.
-fn environment(desired: &Desired) -> Value {
+fn etcd_env_vars(desired: &Desired) -> Value {
     let limit = |name| desired.resources.limits.as_ref().and_then(|limits| limits.get(name));
     let memory = limit("memory").and_then(go_memory_limit);
-    let cores = limit("cpu").and_then(go_threads);
+    let cores = limit("cpu").and_then(go_max_procs);
     let name =
         json!({"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}});
     let set = |name: &str, value: Option<i128>| {
@@ -280,17 +287,17 @@ fn environment(desired: &Desired) -> Value {
 /// Returns `GOMEMLIMIT` in bytes: 90 % of the memory limit. The rest is for memory that Go does not count (C stacks,
 /// page tables, the mapped database).
 fn go_memory_limit(limit: &Quantity) -> Option<i128> {
-    quantity::units(limit).map(|bytes| bytes / 10 * 9).filter(|bytes| *bytes > 0)
+    quantity::to_units(limit).map(|bytes| bytes / 10 * 9).filter(|bytes| *bytes > 0)
 }
 
 /// Returns `GOMAXPROCS`: the CPU limit, rounded up to whole cores.
-fn go_threads(limit: &Quantity) -> Option<i128> {
-    quantity::thousandths(limit).map(|amount| (amount + 999) / 1000).filter(|cores| *cores > 0)
+fn go_max_procs(limit: &Quantity) -> Option<i128> {
+    quantity::to_thousandths(limit).map(|amount| (amount + 999) / 1000).filter(|cores| *cores > 0)
 }
 
 /// Returns the probe path that checks only the local process. It ignores quorum and the `NOSPACE` and `CORRUPT` alarms,
 /// which a restart does not fix.
-fn alive_path(desired: &Desired) -> &'static str {
+fn liveness_path(desired: &Desired) -> &'static str {
     if desired.version.has_livez() {
         "/livez"
     } else {
@@ -302,7 +309,7 @@ fn alive_path(desired: &Desired) -> &'static str {
 /// that waits for DNS.
 fn startup_probe(desired: &Desired) -> Value {
     json!({
-        "httpGet": {"path": alive_path(desired), "port": METRICS_PORT, "scheme": "HTTP"},
+        "httpGet": {"path": liveness_path(desired), "port": METRICS_PORT, "scheme": "HTTP"},
         "periodSeconds": 1,
         "timeoutSeconds": 1,
         "failureThreshold": 3600,
@@ -311,35 +318,35 @@ fn startup_probe(desired: &Desired) -> Value {
 
 fn liveness_probe(desired: &Desired) -> Value {
     json!({
-        "httpGet": {"path": alive_path(desired), "port": METRICS_PORT, "scheme": "HTTP"},
-        "periodSeconds": LIVENESS_PERIOD,
+        "httpGet": {"path": liveness_path(desired), "port": METRICS_PORT, "scheme": "HTTP"},
+        "periodSeconds": LIVENESS_PERIOD_SECONDS,
         "timeoutSeconds": 5,
-        "failureThreshold": silent_probes(desired),
+        "failureThreshold": liveness_failure_threshold(desired),
     })
 }
 
 /// The interval between liveness probes.
-const LIVENESS_PERIOD: i64 = 10;
+const LIVENESS_PERIOD_SECONDS: i64 = 10;
 /// The assumed defragmentation throughput of a slow disk.
-const DEFRAGMENTED_PER_SECOND: i64 = 50 << 20;
+const DEFRAG_BYTES_PER_SECOND: i64 = 50 << 20;
 
 /// Returns the liveness probe's `failureThreshold`. A member does not respond while it is defragmented, so this allows
 /// twice the time that a full database takes.
-fn silent_probes(desired: &Desired) -> i64 {
-    const LEAST: i64 = 6;
+fn liveness_failure_threshold(desired: &Desired) -> i64 {
+    const MIN_FAILURES: i64 = 6;
     match desired.defaults {
-        Defaults::Etcd => LEAST,
+        Defaults::Etcd => MIN_FAILURES,
         Defaults::Lasting | Defaults::Bounded | Defaults::Joined => {
-            let seconds = 2 * desired.options.quota() / DEFRAGMENTED_PER_SECOND;
-            (seconds / LIVENESS_PERIOD).max(LEAST)
+            let seconds = 2 * desired.options.quota_bytes() / DEFRAG_BYTES_PER_SECOND;
+            (seconds / LIVENESS_PERIOD_SECONDS).max(MIN_FAILURES)
         }
     }
 }
 
 /// Returns the largest in-use database size, in bytes, that can be defragmented in half the time that the liveness
 /// probe allows.
-pub(crate) fn most_defragmented(desired: &Desired) -> i64 {
-    silent_probes(desired) * LIVENESS_PERIOD / 2 * DEFRAGMENTED_PER_SECOND
+pub(crate) fn max_defragmentable_bytes(desired: &Desired) -> i64 {
+    liveness_failure_threshold(desired) * LIVENESS_PERIOD_SECONDS / 2 * DEFRAG_BYTES_PER_SECOND
 }
 
 /// Returns the readiness probe: a member is ready if it serves linearizable reads and is not a learner (before 3.5.19,
@@ -383,13 +390,13 @@ mod tests {
         let nodes = json!({"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}});
         let affinity = json!({"nodeAffinity": nodes});
         let desired = with_pod_template(json!({"affinity": affinity}));
-        let mut expected = apart(&desired);
+        let mut expected = default_anti_affinity(&desired);
         expected["nodeAffinity"] = nodes;
-        assert_eq!(template(&desired)["spec"]["affinity"], expected);
+        assert_eq!(member_pod_template(&desired)["spec"]["affinity"], expected);
         assert_eq!(pod_spec(&desired)["affinity"], affinity, "the hash covers this");
         let disabled = json!({"podAntiAffinity": {}});
         let desired = with_pod_template(json!({"affinity": disabled}));
-        assert_eq!(template(&desired)["spec"]["affinity"], disabled);
+        assert_eq!(member_pod_template(&desired)["spec"]["affinity"], disabled);
     }
 
     #[test]
@@ -398,7 +405,7 @@ mod tests {
             let volumes = json!([{"name": "scratch", "emptyDir": {"sizeLimit": size}}]);
             let spec =
                 json!({"tolerations": [toleration], "containers": [sidecar], "volumes": volumes});
-            template(&with_pod_template(json!({"spec": spec})))["spec"].take()
+            member_pod_template(&with_pod_template(json!({"spec": spec})))["spec"].take()
         };
         let written = template_of(
             json!({"key": "dedicated", "operator": "Exists", "value": "", "tolerationSeconds": 0}),
@@ -418,17 +425,17 @@ mod tests {
             }),
             "1Gi",
         );
-        assert!(drift::covers(&stored, &written), "{stored} does not cover {written}");
+        assert!(drift::contains_fields(&stored, &written), "{stored} does not cover {written}");
         assert_eq!(written["tolerations"][0]["tolerationSeconds"], 0);
     }
 
     #[test]
-    fn go_leaves_a_tenth_of_the_memory_and_rounds_cores_up() {
+    fn derives_go_limits_from_container_limits() {
         let amount = |text: &str| Quantity(text.to_owned());
         assert_eq!(go_memory_limit(&amount("1Gi")), Some(966_367_638));
         assert_eq!(go_memory_limit(&amount("rubbish")), None);
-        assert_eq!(go_threads(&amount("1500m")), Some(2));
-        assert_eq!(go_threads(&amount("2")), Some(2));
-        assert_eq!(go_threads(&amount("0")), None);
+        assert_eq!(go_max_procs(&amount("1500m")), Some(2));
+        assert_eq!(go_max_procs(&amount("2")), Some(2));
+        assert_eq!(go_max_procs(&amount("0")), None);
     }
 }

@@ -3,36 +3,38 @@
 //! It runs etcd once with `initial-cluster-state: new`, unreachable for clients and peers. Members then only ever start with
 //! `existing`. So a process that can create a data directory never serves, and a process that serves cannot bootstrap.
 //!
-//! The pod is rendered from the members' template. It binds the PVC, so the scheduler has to place it as it would place the member.
+//! The pod is rendered from the members' template. It binds the PVC, so the scheduler has to place it would place the member.
 //! It runs etcd rather than `etcdutl`, because some etcd images lack that program, and because it has to keep running: the
 //! scheduler ignores finished pods when it applies anti-affinity.
 
 use serde_json::{Value, json};
 
-use super::{agent_template::never_ready, annotated, member_config, metadata_of_members, pod};
+use super::{
+    agent_template::never_ready_gates, annotation_patch, member_config, member_object_metadata, pod,
+};
 use crate::{
     desired::Desired,
-    identity::{Identity, METRICS_PORT, cluster_id, data_dir},
+    identity::{ClusterIdentity, METRICS_PORT, cluster_id, data_dir},
 };
 
 /// The PVC annotation with the cluster size and pod template hash that the PVC was created for.
-pub(crate) const FIRST_SEED: &str = "etcd.etcd.io/first-seed";
+pub(crate) const FIRST_SEED_ANNOTATION: &str = "etcd.etcd.io/first-seed";
 
 /// The annotation on the first PVC that limits the number of initial members to fewer than `spec.size`. It also names
 /// the spec that the limit applies to.
-pub(crate) const SEED_LIMIT: &str = "etcd.etcd.io/seed-limit";
+pub(crate) const SEED_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit";
 
 /// The seed pod annotation with its [`InitialCluster::inputs`].
-pub(crate) const SEED_INPUTS: &str = "etcd.etcd.io/seed-inputs";
+pub(crate) const SEED_INPUTS_ANNOTATION: &str = "etcd.etcd.io/seed-inputs";
 
 /// The seed pod annotation with its member's ID.
-pub(crate) const SEED_MEMBER: &str = "etcd.etcd.io/seed-member";
+pub(crate) const SEED_MEMBER_ANNOTATION: &str = "etcd.etcd.io/seed-member";
 
 /// A listen URL that is unreachable from outside the pod: loopback, on a port that the kernel chooses.
-const UNREACHABLE: &str = "http://127.0.0.1:0";
+const UNREACHABLE_URL: &str = "http://127.0.0.1:0";
 
 /// Environment variables that name a proxy on a closed port, which keeps etcd from dialing its peers.
-pub(super) const NO_ROUTE: [(&str, &str); 4] = [
+pub(super) const DEAD_PROXY_ENV: [(&str, &str); 4] = [
     ("HTTP_PROXY", "http://127.0.0.1:1"),
     ("HTTPS_PROXY", "http://127.0.0.1:1"),
     ("NO_PROXY", ""),
@@ -40,18 +42,22 @@ pub(super) const NO_ROUTE: [(&str, &str); 4] = [
 ];
 
 /// Name of the seed pod for a member. It does not end in a number, so it cannot be the name of another cluster's member.
-pub(crate) fn seed_pod_name(identity: &Identity, ordinal: u32) -> String {
+pub(crate) fn seed_pod_name(identity: &ClusterIdentity, ordinal: u32) -> String {
     format!("{}-seed", identity.member(ordinal))
 }
 
 /// Returns the value of [`FIRST_SEED_ANNOTATION`] for this spec.
-pub(crate) fn first_seed(desired: &Desired) -> String {
+pub(crate) fn first_seed_value(desired: &Desired) -> String {
     format!("{}-{}", desired.size, desired.template_hash)
 }
 
 /// Returns the patch that sets [`SEED_LIMIT_ANNOTATION`], if the PVC is unchanged since it was observed.
 pub(crate) fn limit_patch(desired: &Desired, uid: &str, revision: &str, members: u32) -> Value {
-    annotated(uid, revision, json!({SEED_LIMIT: format!("{members}/{}", first_seed(desired))}))
+    annotation_patch(
+        uid,
+        revision,
+        json!({SEED_LIMIT_ANNOTATION: format!("{members}/{}", first_seed_value(desired))}),
+    )
 }
 
 /// The initial membership of a new cluster, shared by all seed pods of one bootstrap attempt.
@@ -74,7 +80,7 @@ impl InitialCluster {
         mut annotations: impl Iterator<Item = Option<&'a str>>,
         limit: Option<&str>,
     ) -> Self {
-        let (uid, spec) = (&desired.identity.uid, first_seed(desired));
+        let (uid, spec) = (&desired.identity.uid, first_seed_value(desired));
         let limit = limit.and_then(|it| it.split_once('/')).filter(|(_, of)| *of == spec);
         let limit = limit.and_then(|(members, _)| members.parse().ok());
         let members = limit.filter(|it| (1..desired.size).contains(it)).unwrap_or(desired.size);
@@ -84,15 +90,15 @@ impl InitialCluster {
     }
 
     /// The cluster that a restore creates for a new EtcdCluster.
-    pub(crate) fn restored(identity: &Identity, backup: &str) -> Self {
+    pub(crate) fn from_restore(identity: &ClusterIdentity, backup: &str) -> Self {
         Self { members: 1, token: identity.restored_token(backup, None) }
     }
 
-    pub(crate) fn member_id(&self, identity: &Identity, ordinal: u32) -> u64 {
+    pub(crate) fn member_id(&self, identity: &ClusterIdentity, ordinal: u32) -> u64 {
         identity.member_id(ordinal, &self.token)
     }
 
-    pub(crate) fn id(&self, identity: &Identity) -> u64 {
+    pub(crate) fn id(&self, identity: &ClusterIdentity) -> u64 {
         cluster_id((0..self.members).map(|it| self.member_id(identity, it)).collect())
     }
 
@@ -110,15 +116,15 @@ pub(crate) fn seed_pod(
     claim_uid: &str,
 ) -> Value {
     let identity = &desired.identity;
-    let mut template = pod::template(desired);
-    let mut metadata = metadata_of_members(desired, &seed_pod_name(identity, ordinal));
+    let mut template = pod::member_pod_template(desired);
+    let mut metadata = member_object_metadata(desired, &seed_pod_name(identity, ordinal));
     for field in ["labels", "annotations"] {
         for (key, value) in template["metadata"][field].as_object().into_iter().flatten() {
             metadata[field][key] = value.clone();
         }
     }
-    metadata["annotations"][SEED_INPUTS] = json!(cluster.inputs(desired, claim_uid));
-    metadata["annotations"][SEED_MEMBER] =
+    metadata["annotations"][SEED_INPUTS_ANNOTATION] = json!(cluster.inputs(desired, claim_uid));
+    metadata["annotations"][SEED_MEMBER_ANNOTATION] =
         json!(format!("{:x}", cluster.member_id(identity, ordinal)));
     // The user's init containers may read these, as well as the host name.
     metadata["labels"]["apps.kubernetes.io/pod-index"] = json!(ordinal.to_string());
@@ -126,29 +132,31 @@ pub(crate) fn seed_pod(
     let mut spec = template["spec"].take();
     spec["restartPolicy"] = json!("Never");
     spec["hostname"] = json!(identity.member(ordinal));
-    spec["subdomain"] = json!(identity.peer_service());
+    spec["subdomain"] = json!(identity.peer_service_name());
     // The pod has the members' labels, so Services would select it.
-    spec["readinessGates"] = never_ready();
+    spec["readinessGates"] = never_ready_gates();
     add_volumes(&mut spec, identity, ordinal);
-    run_isolated(&mut spec["containers"][0], arguments(identity, cluster, ordinal));
+    isolate_container(&mut spec["containers"][0], seed_etcd_arguments(identity, cluster, ordinal));
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
 }
 
 /// Adds the PVC, as the StatefulSet controller would. The members' ConfigMap does not exist yet.
-fn add_volumes(spec: &mut Value, identity: &Identity, ordinal: u32) {
+fn add_volumes(spec: &mut Value, identity: &ClusterIdentity, ordinal: u32) {
     let Some(volumes) = spec["volumes"].as_array_mut() else { return };
-    for volume in volumes.iter_mut().filter(|it| it["configMap"]["name"] == identity.config_map()) {
+    for volume in
+        volumes.iter_mut().filter(|it| it["configMap"]["name"] == identity.config_map_name())
+    {
         volume["configMap"]["optional"] = json!(true);
     }
-    let claim = json!({"claimName": identity.claim(ordinal)});
-    volumes.push(json!({"name": identity.volume(), "persistentVolumeClaim": claim}));
+    let claim = json!({"claimName": identity.pvc_name(ordinal)});
+    volumes.push(json!({"name": identity.volume_name(), "persistentVolumeClaim": claim}));
 }
 
-fn run_isolated(etcd: &mut Value, arguments: Vec<String>) {
+fn isolate_container(etcd: &mut Value, arguments: Vec<String>) {
     // Since 3.5.6, etcd needs neither its peers nor DNS to bootstrap.
     if let Some(variables) = etcd["env"].as_array_mut() {
-        variables.retain(|it| NO_ROUTE.iter().all(|(name, _)| it["name"] != *name));
-        variables.extend(NO_ROUTE.map(|(name, value)| json!({"name": name, "value": value})));
+        variables.retain(|it| DEAD_PROXY_ENV.iter().all(|(name, _)| it["name"] != *name));
+        variables.extend(DEAD_PROXY_ENV.map(|(name, value)| json!({"name": name, "value": value})));
     }
     // A lifecycle hook may wait for a member that serves. etcd ignores ETCD_* variables only when it reads a configuration file.
     if let Some(fields) = etcd.as_object_mut() {
@@ -172,7 +180,11 @@ fn run_isolated(etcd: &mut Value, arguments: Vec<String>) {
     });
 }
 
-fn arguments(identity: &Identity, cluster: &InitialCluster, ordinal: u32) -> Vec<String> {
+fn seed_etcd_arguments(
+    identity: &ClusterIdentity,
+    cluster: &InitialCluster,
+    ordinal: u32,
+) -> Vec<String> {
     let peers = member_config::initial_cluster(identity, 0..cluster.members);
     vec![
         format!("--name={}", identity.member(ordinal)),
@@ -182,8 +194,8 @@ fn arguments(identity: &Identity, cluster: &InitialCluster, ordinal: u32) -> Vec
         format!("--initial-cluster-token={}", cluster.token),
         format!("--initial-advertise-peer-urls={}", identity.peer_url(ordinal)),
         format!("--advertise-client-urls={}", identity.client_url(ordinal)),
-        format!("--listen-client-urls={UNREACHABLE}"),
-        format!("--listen-peer-urls={UNREACHABLE}"),
+        format!("--listen-client-urls={UNREACHABLE_URL}"),
+        format!("--listen-peer-urls={UNREACHABLE_URL}"),
         format!("--listen-metrics-urls=http://0.0.0.0:{METRICS_PORT}"),
         // The longest timeout that etcd accepts, so that the seed of a single member does not elect itself.
         "--election-timeout=50000".to_owned(),

@@ -6,7 +6,7 @@
 use serde_json::{Value, json};
 use sha1::{Digest, Sha1};
 
-use super::{add, metadata};
+use super::{add_user_metadata, owned_metadata};
 use crate::{
     desired::Desired,
     hex,
@@ -14,21 +14,21 @@ use crate::{
 };
 
 /// The annotation with the hash of the user's customization of the client Service.
-pub(crate) const CUSTOMIZED: &str = "etcd.etcd.io/customized";
+pub(crate) const CUSTOMIZATION_HASH_ANNOTATION: &str = "etcd.etcd.io/customized";
 
 /// The headless Service behind the members' DNS names.
 #[must_use]
-pub fn peer(desired: &Desired) -> Value {
+pub fn peer_service(desired: &Desired) -> Value {
     let identity = &desired.identity;
     let mut ports = vec![
         json!({"name": "client", "port": CLIENT_PORT, "protocol": "TCP", "targetPort": CLIENT_PORT}),
         json!({"name": "peer", "port": PEER_PORT, "protocol": "TCP", "targetPort": PEER_PORT}),
     ];
-    ports.extend(discovery(desired));
+    ports.extend(srv_discovery_ports(desired));
     json!({
         "apiVersion": "v1",
         "kind": "Service",
-        "metadata": metadata(desired, &identity.peer_service()),
+        "metadata": owned_metadata(desired, &identity.peer_service_name()),
         "spec": {
             "clusterIP": "None",
             "publishNotReadyAddresses": true,
@@ -40,8 +40,8 @@ pub fn peer(desired: &Desired) -> Value {
 
 /// Returns the named ports that create the SRV records for `etcdctl --discovery-srv`. A headless Service uses only
 /// `targetPort`; the port numbers just have to be unique.
-fn discovery(desired: &Desired) -> impl Iterator<Item = Value> {
-    let plain = desired.serves_plain().then_some(("etcd-client", 12379));
+fn srv_discovery_ports(desired: &Desired) -> impl Iterator<Item = Value> {
+    let plain = desired.allows_plaintext().then_some(("etcd-client", 12379));
     let secure = desired.tls.as_ref().map(|_| ("etcd-client-ssl", 12380));
     let ports = plain.into_iter().chain(secure);
     ports.map(|(name, port)| {
@@ -51,13 +51,13 @@ fn discovery(desired: &Desired) -> impl Iterator<Item = Value> {
 
 /// Renders the client Service, with the user's customization.
 #[must_use]
-pub fn client(desired: &Desired) -> Value {
+pub fn client_service(desired: &Desired) -> Value {
     let (identity, user) = (&desired.identity, &desired.client_service);
-    let mut metadata = metadata(desired, &identity.client_service());
-    add(&mut metadata, &user.metadata);
-    if !user.is_usual() {
+    let mut metadata = owned_metadata(desired, &identity.client_service_name());
+    add_user_metadata(&mut metadata, &user.metadata);
+    if !user.is_default() {
         let hash = Sha1::digest(json!(user).to_string());
-        metadata["annotations"][CUSTOMIZED] = json!(hex::encoded(&hash[..8]));
+        metadata["annotations"][CUSTOMIZATION_HASH_ANNOTATION] = json!(hex::encode(&hash[..8]));
     }
     let mut service = json!({
         "apiVersion": "v1",

@@ -14,31 +14,34 @@ use k8s_openapi::{
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
-use super::{metadata, metadata_of_members};
+use super::{member_object_metadata, owned_metadata};
 use crate::{
-    agent::{CA_VARIABLE, CERTIFICATE_VARIABLE, KEY_VARIABLE, NAME_VARIABLE},
+    agent::{CA_ENV_VAR, CLIENT_CERT_ENV_VAR, CLIENT_KEY_ENV_VAR, SERVER_NAME_ENV_VAR},
     api::{EtcdUser, IssuerReference, TlsMode},
-    desired::{Desired, Listeners},
-    identity::{AUTHORITIES_MOUNT, CLIENT_PORT, PEER_PORT, SECURE_PEER_PORT, TLS_MOUNT},
-    tls::{Authorities, ExternalCertificate, InUse, Pair, Signers, TlsClient, read_bundle, split},
+    desired::{Desired, PeerListeners},
+    identity::{CA_BUNDLE_MOUNT, CLIENT_PORT, PEER_PORT, SECURE_PEER_PORT, TLS_MOUNT},
+    tls::{
+        ActiveCertificates, CertKeyPair, ClusterCas, ExternalCertificate, RotatingCa, TlsClient,
+        read_bundle, split_pem_bundle,
+    },
 };
 
 /// The pod annotation with the member's client TLS mode.
-pub(crate) const MODE: &str = "etcd.etcd.io/tls";
+pub(crate) const TLS_MODE_ANNOTATION: &str = "etcd.etcd.io/tls";
 /// The pod annotation with the member's peer [`Listeners`].
-pub(crate) const PEERS: &str = "etcd.etcd.io/peers";
+pub(crate) const PEER_LISTENERS_ANNOTATION: &str = "etcd.etcd.io/peers";
 /// The pod annotation with the name of the CA bundle ConfigMap that the member started with.
-pub(crate) const ACCEPTED: &str = "etcd.etcd.io/accepted-authorities";
+pub(crate) const CA_BUNDLE_ANNOTATION: &str = "etcd.etcd.io/accepted-authorities";
 
 /// The key of the CA bundle in a Secret or ConfigMap.
-pub(crate) const AUTHORITIES: &str = "ca.crt";
+pub(crate) const CA_KEY: &str = "ca.crt";
 /// The key of the CA bundle that verifies client certificates.
-const CLIENT_AUTHORITIES: &str = "client-ca.crt";
+const CLIENT_CA_KEY: &str = "client-ca.crt";
 /// The key of the CA bundle that verifies peer certificates.
-const PEER_AUTHORITIES: &str = "peer-ca.crt";
+const PEER_CA_KEY: &str = "peer-ca.crt";
 
 /// Parses the value of [`TLS_MODE_ANNOTATION`].
-pub(crate) fn mode(text: &str) -> TlsMode {
+pub(crate) fn parse_tls_mode(text: &str) -> TlsMode {
     match text {
         "Preferred" => TlsMode::Preferred,
         _ => TlsMode::Required,
@@ -46,11 +49,11 @@ pub(crate) fn mode(text: &str) -> TlsMode {
 }
 
 /// Parses the value of [`PEER_LISTENERS_ANNOTATION`].
-pub(crate) fn listeners(text: Option<&String>) -> Listeners {
+pub(crate) fn parse_listeners(text: Option<&String>) -> PeerListeners {
     match text.map(String::as_str) {
-        None | Some("Plain") => Listeners::Plain,
-        Some("Both") => Listeners::Both,
-        Some(_) => Listeners::Secure,
+        None | Some("Plain") => PeerListeners::Plain,
+        Some("Both") => PeerListeners::Both,
+        Some(_) => PeerListeners::Secure,
     }
 }
 
@@ -66,18 +69,18 @@ pub(super) fn client_urls(desired: &Desired, host: &str) -> String {
 }
 
 /// Returns the value of etcd's `listen-peer-urls`.
-pub(super) fn peer_listeners(desired: &Desired) -> String {
+pub(super) fn listen_peer_urls(desired: &Desired) -> String {
     let plain = format!("http://0.0.0.0:{PEER_PORT}");
     let secure = format!("https://0.0.0.0:{SECURE_PEER_PORT}");
     match desired.peers {
-        Listeners::Plain => plain,
-        Listeners::Both => format!("{plain},{secure}"),
-        Listeners::Secure => secure,
+        PeerListeners::Plain => plain,
+        PeerListeners::Both => format!("{plain},{secure}"),
+        PeerListeners::Secure => secure,
     }
 }
 
 /// Renders the TLS sections of a member's configuration file.
-pub(super) fn settings(desired: &Desired) -> String {
+pub(super) fn tls_settings(desired: &Desired) -> String {
     let mut lines = String::new();
     if let Some(tls) = &desired.tls {
         lines += &format!(
@@ -87,70 +90,78 @@ pub(super) fn settings(desired: &Desired) -> String {
             // etcd's gRPC gateway calls its own member with a separate certificate. A user-provided one may lack client
             // auth usage, and one with a common name would lend that identity to every caller.
             lines += &format!(
-                "  client-cert-auth: true\n  trusted-ca-file: {AUTHORITIES_MOUNT}/{AUTHORITIES}\n  \
+                "  client-cert-auth: true\n  trusted-ca-file: {CA_BUNDLE_MOUNT}/{CA_KEY}\n  \
                  client-cert-file: {TLS_MOUNT}/gateway.crt\n  client-key-file: {TLS_MOUNT}/gateway.key\n"
             );
         }
     }
-    if desired.peers != Listeners::Plain {
+    if desired.peers != PeerListeners::Plain {
         // The peer client certificate has no SANs, because etcd would resolve them and compare addresses
         // (`checkCertSAN` in its `listener_tls.go`).
         lines += &format!(
             "peer-transport-security:\n  cert-file: {TLS_MOUNT}/peer.crt\n  key-file: {TLS_MOUNT}/peer.key\n  \
              client-cert-file: {TLS_MOUNT}/peer-client.crt\n  client-key-file: {TLS_MOUNT}/peer-client.key\n  \
-             client-cert-auth: true\n  trusted-ca-file: {AUTHORITIES_MOUNT}/{PEER_AUTHORITIES}\n"
+             client-cert-auth: true\n  trusted-ca-file: {CA_BUNDLE_MOUNT}/{PEER_CA_KEY}\n"
         );
     }
     lines
 }
 
 /// Whether members need certificates at all.
-fn has_certificates(desired: &Desired) -> bool {
-    desired.tls.is_some() || desired.peers != Listeners::Plain
+fn needs_certificates(desired: &Desired) -> bool {
+    desired.tls.is_some() || desired.peers != PeerListeners::Plain
 }
 
-pub(super) fn annotations(desired: &Desired) -> BTreeMap<String, String> {
-    if !has_certificates(desired) {
+pub(super) fn pod_annotations(desired: &Desired) -> BTreeMap<String, String> {
+    if !needs_certificates(desired) {
         return BTreeMap::new();
     }
     let mode = desired.tls.as_ref().map(|tls| format!("{:?}", tls.mode));
     let peers = format!("{:?}", desired.peers);
-    let all = [(MODE, mode), (PEERS, Some(peers)), (ACCEPTED, desired.accepted.clone())];
+    let all = [
+        (TLS_MODE_ANNOTATION, mode),
+        (PEER_LISTENERS_ANNOTATION, Some(peers)),
+        (CA_BUNDLE_ANNOTATION, desired.accepted.clone()),
+    ];
     let all = all.into_iter();
     all.filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
 }
 
 /// The base names of the certificates that are mounted into member pods.
-const OF_MEMBERS: [&str; 4] = ["tls", "gateway", "peer", "peer-client"];
+const MEMBER_CERTIFICATE_NAMES: [&str; 4] = ["tls", "gateway", "peer", "peer-client"];
 
 /// Returns the Secret keys of the named certificate and its private key.
-fn keys(name: &str) -> [String; 2] {
+fn secret_keys(name: &str) -> [String; 2] {
     [format!("{name}.crt"), format!("{name}.key")]
 }
 
-pub(super) fn volumes(desired: &Desired) -> Vec<Value> {
-    if !has_certificates(desired) {
+pub(super) fn pod_volumes(desired: &Desired) -> Vec<Value> {
+    if !needs_certificates(desired) {
         return Vec::new();
     }
-    let items = OF_MEMBERS.iter().flat_map(|name| keys(name));
+    let items = MEMBER_CERTIFICATE_NAMES.iter().flat_map(|name| secret_keys(name));
     let items: Vec<Value> = items.map(|key| json!({"key": key, "path": key})).collect();
-    let secret = json!({"secretName": desired.identity.tls_secret(), "items": items});
+    let secret = json!({"secretName": desired.identity.tls_secret_name(), "items": items});
     vec![
         json!({"name": "tls", "secret": secret}),
         json!({"name": "authorities", "configMap": {"name": desired.accepted}}),
     ]
 }
 
-pub(super) fn mounts(desired: &Desired) -> Vec<Value> {
-    if !has_certificates(desired) {
+pub(super) fn volume_mounts(desired: &Desired) -> Vec<Value> {
+    if !needs_certificates(desired) {
         return Vec::new();
     }
-    let mounts = [("tls", TLS_MOUNT), ("authorities", AUTHORITIES_MOUNT)];
+    let mounts = [("tls", TLS_MOUNT), ("authorities", CA_BUNDLE_MOUNT)];
     mounts.map(|(name, path)| json!({"name": name, "mountPath": path, "readOnly": true})).into()
 }
 
 /// Renders the Secret with all active certificates. Members mount only their own.
-pub(crate) fn in_use(desired: &Desired, in_use: &InUse, server_name: String) -> Value {
+pub(crate) fn active_certificates_secret(
+    desired: &Desired,
+    in_use: &ActiveCertificates,
+    server_name: String,
+) -> Value {
     let pairs = [
         ("tls", &in_use.server),
         ("operator", &in_use.operator),
@@ -161,26 +172,26 @@ pub(crate) fn in_use(desired: &Desired, in_use: &InUse, server_name: String) -> 
     let gateway = in_use.gateway.iter().map(|pair| ("gateway", pair));
     let pairs: Vec<_> = pairs.into_iter().chain(gateway).collect();
     let more = [
-        (AUTHORITIES, in_use.authorities.concat()),
-        (CLIENT_AUTHORITIES, in_use.accepted.concat()),
-        (PEER_AUTHORITIES, in_use.peers_accepted.concat()),
-        (SERVER_NAME, server_name),
+        (CA_KEY, in_use.authorities.concat()),
+        (CLIENT_CA_KEY, in_use.accepted.concat()),
+        (PEER_CA_KEY, in_use.peers_accepted.concat()),
+        (SERVER_NAME_KEY, server_name),
     ];
-    let mut secret = secret(desired, &desired.identity.tls_secret(), &pairs, more);
-    secret["metadata"]["annotations"] = json!({CHANGED: in_use.changed.to_string()});
+    let mut secret = render_secret(desired, &desired.identity.tls_secret_name(), &pairs, more);
+    secret["metadata"]["annotations"] = json!({CHANGED_AT_ANNOTATION: in_use.changed.to_string()});
     secret
 }
 
 /// The Secret key that holds the server name to verify in the members' certificate.
-const SERVER_NAME: &str = "server-name";
+const SERVER_NAME_KEY: &str = "server-name";
 
 /// Returns the environment variables with which an agent connects to the members over TLS.
-pub(super) fn environment(secret: &str) -> Vec<Value> {
+pub(super) fn agent_env_vars(secret: &str) -> Vec<Value> {
     let all = [
-        (CA_VARIABLE, AUTHORITIES),
-        (CERTIFICATE_VARIABLE, "operator.crt"),
-        (KEY_VARIABLE, "operator.key"),
-        (NAME_VARIABLE, SERVER_NAME),
+        (CA_ENV_VAR, CA_KEY),
+        (CLIENT_CERT_ENV_VAR, "operator.crt"),
+        (CLIENT_KEY_ENV_VAR, "operator.key"),
+        (SERVER_NAME_ENV_VAR, SERVER_NAME_KEY),
     ];
     all.map(|(name, key)| {
         json!({"name": name, "valueFrom": {"secretKeyRef": {"name": secret, "key": key}}})
@@ -189,57 +200,66 @@ pub(super) fn environment(secret: &str) -> Vec<Value> {
 }
 
 /// The Secret annotation with the time of the last certificate change.
-const CHANGED: &str = "etcd.etcd.io/changed";
+const CHANGED_AT_ANNOTATION: &str = "etcd.etcd.io/changed";
 
 /// Reads the active certificates from their Secret. Returns `None` if it is incomplete or damaged.
-pub(crate) fn read_in_use(secret: &Secret) -> Option<InUse> {
-    let changed = secret.metadata.annotations.as_ref()?.get(CHANGED)?;
-    let in_use = InUse {
-        server: pair(secret, "tls")?,
-        authorities: split(&text(secret, AUTHORITIES)?),
+pub(crate) fn read_active_certificates(secret: &Secret) -> Option<ActiveCertificates> {
+    let changed = secret.metadata.annotations.as_ref()?.get(CHANGED_AT_ANNOTATION)?;
+    let in_use = ActiveCertificates {
+        server: read_key_pair(secret, "tls")?,
+        authorities: split_pem_bundle(&secret_text(secret, CA_KEY)?),
         changed: changed.parse().ok()?,
-        operator: pair(secret, "operator")?,
-        user: pair(secret, "client")?,
-        gateway: pair(secret, "gateway"),
-        accepted: split(&text(secret, CLIENT_AUTHORITIES)?),
-        peer: pair(secret, "peer")?,
-        peer_client: pair(secret, "peer-client")?,
-        peers_accepted: split(&text(secret, PEER_AUTHORITIES)?),
+        operator: read_key_pair(secret, "operator")?,
+        user: read_key_pair(secret, "client")?,
+        gateway: read_key_pair(secret, "gateway"),
+        accepted: split_pem_bundle(&secret_text(secret, CLIENT_CA_KEY)?),
+        peer: read_key_pair(secret, "peer")?,
+        peer_client: read_key_pair(secret, "peer-client")?,
+        peers_accepted: split_pem_bundle(&secret_text(secret, PEER_CA_KEY)?),
     };
-    in_use.is_whole().then_some(in_use)
+    in_use.is_well_formed().then_some(in_use)
 }
 
 /// Builds the operator's TLS client from the Secret with the active certificates, and returns those too.
-pub(crate) fn client(secret: &Secret) -> Option<(TlsClient, InUse)> {
-    let in_use = read_in_use(secret)?;
-    let name = text(secret, SERVER_NAME)?;
+pub(crate) fn client_from_secret(secret: &Secret) -> Option<(TlsClient, ActiveCertificates)> {
+    let in_use = read_active_certificates(secret)?;
+    let name = secret_text(secret, SERVER_NAME_KEY)?;
     let client = TlsClient::new(&in_use.authorities, Some(&in_use.operator), &name);
     Some((client.ok()?, in_use))
 }
 
 /// The base name of the client certificate without a common name. It is for clients that log in with a password, as
 /// JSON gateway clients must.
-const NAMELESS: &str = "json";
+const ANONYMOUS_CERTIFICATE_NAME: &str = "json";
 
 /// Renders the Secret that applications use to connect to the cluster.
-pub(crate) fn for_clients(desired: &Desired, in_use: &InUse, nameless: Option<&Pair>) -> Value {
-    let name = desired.identity.client_tls_secret();
-    let nameless = nameless.map(|pair| (NAMELESS, pair));
+pub(crate) fn client_secret(
+    desired: &Desired,
+    in_use: &ActiveCertificates,
+    nameless: Option<&CertKeyPair>,
+) -> Value {
+    let name = desired.identity.client_tls_secret_name();
+    let nameless = nameless.map(|pair| (ANONYMOUS_CERTIFICATE_NAME, pair));
     let pairs: Vec<_> = [("tls", &in_use.user)].into_iter().chain(nameless).collect();
-    let more = [(AUTHORITIES, in_use.authorities.concat())];
-    secret(desired, &name, &pairs, more)
+    let more = [(CA_KEY, in_use.authorities.concat())];
+    render_secret(desired, &name, &pairs, more)
 }
 
 /// Reads the certificate without a common name from the client Secret.
-pub(crate) fn read_nameless(secret: &Secret) -> Option<Pair> {
-    pair(secret, NAMELESS)
+pub(crate) fn read_anonymous_certificate(secret: &Secret) -> Option<CertKeyPair> {
+    read_key_pair(secret, ANONYMOUS_CERTIFICATE_NAME)
 }
 
 /// Renders the certificate Secret of an EtcdUser, which owns it.
-pub(crate) fn for_user(desired: &Desired, user: &EtcdUser, pair: &Pair, in_use: &InUse) -> Value {
-    let name = user_secret(user);
-    let more = [(AUTHORITIES, in_use.authorities.concat())];
-    let mut secret = secret(desired, &name, &[("tls", pair)], more);
+pub(crate) fn etcd_user_secret(
+    desired: &Desired,
+    user: &EtcdUser,
+    pair: &CertKeyPair,
+    in_use: &ActiveCertificates,
+) -> Value {
+    let name = user_secret_name(user);
+    let more = [(CA_KEY, in_use.authorities.concat())];
+    let mut secret = render_secret(desired, &name, &[("tls", pair)], more);
     secret["metadata"]["ownerReferences"] = json!([user.controller_owner_ref(&()).map(|owner| {
         OwnerReference {
             // Setting this field requires an extra permission on the owner.
@@ -251,55 +271,65 @@ pub(crate) fn for_user(desired: &Desired, user: &EtcdUser, pair: &Pair, in_use: 
 }
 
 /// Returns the name of an EtcdUser's certificate Secret.
-pub(crate) fn user_secret(user: &EtcdUser) -> String {
+pub(crate) fn user_secret_name(user: &EtcdUser) -> String {
     user.name_any() + "-etcd"
 }
 
 /// Reads the certificate and key from an EtcdUser's Secret.
-pub(crate) fn read_user(secret: &Secret) -> Option<Pair> {
-    pair(secret, "tls")
+pub(crate) fn read_user_certificate(secret: &Secret) -> Option<CertKeyPair> {
+    read_key_pair(secret, "tls")
 }
 
 /// Renders the Secret with the cluster's CA certificates and their private keys.
-pub(crate) fn signers(desired: &Desired, signers: &Signers) -> Value {
-    let Signers { clients, peers } = signers;
+pub(crate) fn ca_secret(desired: &Desired, signers: &ClusterCas) -> Value {
+    let ClusterCas { clients, peers } = signers;
     let pairs = [
         ("tls", &clients.current),
         ("next", &clients.next),
         ("peer", &peers.current),
         ("next-peer", &peers.next),
     ];
-    secret(desired, &desired.identity.authority_secret(), &pairs, [])
+    render_secret(desired, &desired.identity.ca_secret_name(), &pairs, [])
 }
 
 /// Reads the cluster's CAs from their Secret. Returns `None` if it is incomplete or damaged.
-pub(crate) fn read_signers(secret: &Secret) -> Option<Signers> {
-    let signers = Signers {
-        clients: Authorities { current: pair(secret, "tls")?, next: pair(secret, "next")? },
-        peers: Authorities { current: pair(secret, "peer")?, next: pair(secret, "next-peer")? },
+pub(crate) fn read_cluster_cas(secret: &Secret) -> Option<ClusterCas> {
+    let signers = ClusterCas {
+        clients: RotatingCa {
+            current: read_key_pair(secret, "tls")?,
+            next: read_key_pair(secret, "next")?,
+        },
+        peers: RotatingCa {
+            current: read_key_pair(secret, "peer")?,
+            next: read_key_pair(secret, "next-peer")?,
+        },
     };
-    signers.is_whole().then_some(signers)
+    signers.is_well_formed().then_some(signers)
 }
 
 /// Reads a user-provided server certificate and its CA bundle from a Secret.
-pub(crate) fn read_own(secret: &Secret) -> Option<ExternalCertificate> {
-    let authorities = match read_bundle(bytes(secret, AUTHORITIES).unwrap_or_default()) {
+pub(crate) fn read_external_certificate(secret: &Secret) -> Option<ExternalCertificate> {
+    let authorities = match read_bundle(secret_bytes(secret, CA_KEY).unwrap_or_default()) {
         Ok(entries) => entries.into_iter().map(|entry| entry.pem).collect(),
         // `ExternalCertificate::check` reports a damaged block.
-        Err(_) => split(&text(secret, AUTHORITIES).unwrap_or_default()),
+        Err(_) => split_pem_bundle(&secret_text(secret, CA_KEY).unwrap_or_default()),
     };
-    Some(ExternalCertificate { server: pair(secret, "tls")?, authorities })
+    Some(ExternalCertificate { server: read_key_pair(secret, "tls")?, authorities })
 }
 
 /// Renders the cert-manager Certificate for the members, with `names` as SANs.
-pub(crate) fn certificate(desired: &Desired, issuer: &IssuerReference, names: &[String]) -> Value {
-    let name = desired.identity.server_certificate();
+pub(crate) fn cert_manager_certificate(
+    desired: &Desired,
+    issuer: &IssuerReference,
+    names: &[String],
+) -> Value {
+    let name = desired.identity.server_certificate_name();
     let (addresses, names): (Vec<&String>, Vec<&String>) =
         names.iter().partition(|it| it.parse::<IpAddr>().is_ok());
     let mut certificate = json!({
         "apiVersion": "cert-manager.io/v1",
         "kind": "Certificate",
-        "metadata": metadata(desired, &name),
+        "metadata": owned_metadata(desired, &name),
         "spec": {
             "secretName": name,
             "dnsNames": names,
@@ -317,59 +347,59 @@ pub(crate) fn certificate(desired: &Desired, issuer: &IssuerReference, names: &[
 }
 
 /// Renders the ConfigMap with the CAs that members trust. It is immutable, so no kubelet can have a stale version.
-pub(crate) fn accepted(desired: &Desired, in_use: &InUse) -> Value {
-    let name = desired.identity.accepted_authorities(&in_use.accepted_id());
+pub(crate) fn ca_bundle_config_map(desired: &Desired, in_use: &ActiveCertificates) -> Value {
+    let name = desired.identity.ca_bundle_name(&in_use.ca_bundle_hash());
     json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": metadata_of_members(desired, &name),
+        "metadata": member_object_metadata(desired, &name),
         "immutable": true,
-        "data": {AUTHORITIES: in_use.accepted.concat(), PEER_AUTHORITIES: in_use.peers_accepted.concat()},
+        "data": {CA_KEY: in_use.accepted.concat(), PEER_CA_KEY: in_use.peers_accepted.concat()},
     })
 }
 
 /// Whether a CA bundle ConfigMap contains at least one of the active client CAs and one of the active peer CAs.
-pub(crate) fn shares_authorities(list: &ConfigMap, in_use: &InUse) -> bool {
+pub(crate) fn contains_active_cas(list: &ConfigMap, in_use: &ActiveCertificates) -> bool {
     let has = |key: &str, signers: &[String]| {
         let text = list.data.as_ref().and_then(|data| data.get(key));
         text.is_some_and(|text| signers.iter().any(|signer| text.contains(signer)))
     };
-    has(AUTHORITIES, &in_use.accepted) && has(PEER_AUTHORITIES, &in_use.peers_accepted)
+    has(CA_KEY, &in_use.accepted) && has(PEER_CA_KEY, &in_use.peers_accepted)
 }
 
-fn secret<const N: usize>(
+fn render_secret<const N: usize>(
     desired: &Desired,
     name: &str,
-    pairs: &[(&str, &Pair)],
+    pairs: &[(&str, &CertKeyPair)],
     more: [(&str, String); N],
 ) -> Value {
     let pairs = pairs.iter().flat_map(|(name, pair)| {
-        keys(name).into_iter().zip([&pair.certificate, &pair.key].map(String::clone))
+        secret_keys(name).into_iter().zip([&pair.certificate, &pair.key].map(String::clone))
     });
     let data = pairs.chain(more.map(|(key, text)| (key.to_owned(), text)));
     let data = data.map(|(key, text)| (key, ByteString(text.into_bytes())));
     json!({
         "apiVersion": "v1",
         "kind": "Secret",
-        "metadata": metadata_of_members(desired, name),
+        "metadata": member_object_metadata(desired, name),
         "type": "Opaque",
         "data": data.collect::<BTreeMap<_, _>>(),
     })
 }
 
-fn pair(secret: &Secret, name: &str) -> Option<Pair> {
-    let [certificate, key] = keys(name).map(|key| text(secret, &key));
-    Some(Pair { certificate: certificate?, key: key? })
+fn read_key_pair(secret: &Secret, name: &str) -> Option<CertKeyPair> {
+    let [certificate, key] = secret_keys(name).map(|key| secret_text(secret, &key));
+    Some(CertKeyPair { certificate: certificate?, key: key? })
 }
 
-fn bytes<'a>(secret: &'a Secret, key: &str) -> Option<&'a [u8]> {
+fn secret_bytes<'a>(secret: &'a Secret, key: &str) -> Option<&'a [u8]> {
     Some(&secret.data.as_ref()?.get(key)?.0)
 }
 
 /// Returns a Secret value as text, decoded lossily: PEM blocks are ASCII, but the comments around them may be in any
 /// encoding.
-fn text(secret: &Secret, key: &str) -> Option<String> {
-    Some(String::from_utf8_lossy(bytes(secret, key)?).into_owned())
+fn secret_text(secret: &Secret, key: &str) -> Option<String> {
+    Some(String::from_utf8_lossy(secret_bytes(secret, key)?).into_owned())
 }
 
 #[cfg(test)]
@@ -378,33 +408,38 @@ mod tests {
 
     use super::*;
 
-    const NAME: &str = "demo-client";
+    const SERVER_DNS_NAME: &str = "demo-client";
 
-    fn read(ca: &[u8], certificate: &[u8], key: &[u8]) -> ExternalCertificate {
-        let data = [(AUTHORITIES, ca), ("tls.crt", certificate), ("tls.key", key)];
+    fn read_from_files(ca: &[u8], certificate: &[u8], key: &[u8]) -> ExternalCertificate {
+        let data = [(CA_KEY, ca), ("tls.crt", certificate), ("tls.key", key)];
         let data = data.map(|(name, bytes)| (name.to_owned(), ByteString(bytes.to_vec())));
-        read_own(&Secret { data: Some(data.into()), ..Secret::default() }).expect("a certificate")
+        read_external_certificate(&Secret { data: Some(data.into()), ..Secret::default() })
+            .expect("a certificate")
     }
 
-    fn check(certificate: &ExternalCertificate) -> Result<(), String> {
+    fn check_certificate(certificate: &ExternalCertificate) -> Result<(), String> {
         let now = "2026-12-20T00:00:00Z".parse().expect("a time");
-        certificate.check(&[NAME.to_owned()], now).map_err(|error| error.to_string())
+        certificate.check(&[SERVER_DNS_NAME.to_owned()], now).map_err(|error| error.to_string())
     }
 
     #[test]
-    fn a_users_secret_is_read_however_its_files_were_saved() {
+    fn reads_user_secret_in_any_encoding() {
         let CertifiedKey { cert, signing_key } =
-            generate_simple_self_signed([NAME.to_owned()]).expect("a certificate");
+            generate_simple_self_signed([SERVER_DNS_NAME.to_owned()]).expect("a certificate");
         let latin1 = |pem: &str| [b"friendlyName: Autorit\xe9\n", pem.as_bytes()].concat();
         let (pem, key) = (cert.pem(), latin1(&signing_key.serialize_pem()));
         for ca in [latin1(&pem), pem.replace('\n', " ").into_bytes(), cert.der().to_vec()] {
-            let certificate = read(&ca, &latin1(&pem), &key);
+            let certificate = read_from_files(&ca, &latin1(&pem), &key);
             assert_eq!(certificate.authorities, std::slice::from_ref(&pem));
-            assert_eq!(check(&certificate), Ok(()));
+            assert_eq!(check_certificate(&certificate), Ok(()));
         }
         let windows = pem.replace('\n', "\r\n");
-        let authorities = read(windows.as_bytes(), pem.as_bytes(), &key).authorities;
-        assert_eq!(authorities, split(&windows), "other bytes would restart the members");
+        let authorities = read_from_files(windows.as_bytes(), pem.as_bytes(), &key).authorities;
+        assert_eq!(
+            authorities,
+            split_pem_bundle(&windows),
+            "other bytes would restart the members"
+        );
     }
 
     #[test]
@@ -412,7 +447,12 @@ mod tests {
         let CertifiedKey { cert, signing_key } =
             generate_simple_self_signed(Vec::new()).expect("a certificate");
         let (pem, key) = (cert.pem(), signing_key.serialize_pem());
-        let error = check(&read(pem.as_bytes(), pem.as_bytes(), key.as_bytes())).unwrap_err();
-        assert!(error.contains("subject alternative names") && error.ends_with(NAME), "{error}");
+        let error =
+            check_certificate(&read_from_files(pem.as_bytes(), pem.as_bytes(), key.as_bytes()))
+                .unwrap_err();
+        assert!(
+            error.contains("subject alternative names") && error.ends_with(SERVER_DNS_NAME),
+            "{error}"
+        );
     }
 }

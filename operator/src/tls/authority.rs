@@ -17,31 +17,34 @@ use rustls::{
 };
 
 use super::{
-    Pair, TlsFailed,
-    certificate::{begins, chain, cluster_of, expires, is_for_ed25519, leads_to, mark_of},
+    CertKeyPair, TlsError,
+    certificate::{
+        ca_name_suffix, cluster_of_ca, expiry_time, has_ed25519_key, is_chain_signed_by,
+        parse_chain, valid_from,
+    },
 };
 
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 /// The lifetime of a cluster's first CA: ten years. Later CAs get twenty.
-const AUTHORITY_LIVES: SignedDuration = DAY.saturating_mul(3650);
-const NEXT_LIVES: SignedDuration = DAY.saturating_mul(7300);
+const INITIAL_CA_LIFETIME: SignedDuration = DAY.saturating_mul(3650);
+const NEXT_CA_LIFETIME: SignedDuration = DAY.saturating_mul(7300);
 /// A CA is replaced once it has less than this time left.
-const SUCCEEDED_BEFORE: SignedDuration = DAY.saturating_mul(730);
-const LEAF_LIVES: SignedDuration = DAY.saturating_mul(365);
+const CA_RENEWAL_PERIOD: SignedDuration = DAY.saturating_mul(730);
+const LEAF_LIFETIME: SignedDuration = DAY.saturating_mul(365);
 /// A leaf certificate is renewed this long before it expires. A third of its lifetime leaves clients time to reload it.
-pub(super) const RENEWED_BEFORE: SignedDuration = DAY.saturating_mul(120);
+pub(super) const LEAF_RENEWAL_PERIOD: SignedDuration = DAY.saturating_mul(120);
 /// Certificates are backdated by this much to tolerate clock skew.
-const VALID_BEFORE: SignedDuration = SignedDuration::from_hours(1);
+const BACKDATE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 /// The time after which all clients are assumed to trust a new CA. By then, every certificate loaded with an older CA
 /// bundle has expired, so even clients that read their files only at startup have restarted.
-const KNOWN_TO_ALL_AFTER: SignedDuration = LEAF_LIVES.saturating_add(DAY);
+const TRUST_PROPAGATION_PERIOD: SignedDuration = LEAF_LIFETIME.saturating_add(DAY);
 
-impl Pair {
+impl CertKeyPair {
     /// Whether the certificate and the key both parse and match each other.
     #[must_use]
-    pub fn is_whole(&self) -> bool {
+    pub fn is_well_formed(&self) -> bool {
         let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes()).ok();
-        let chain = chain(&self.certificate).ok();
+        let chain = parse_chain(&self.certificate).ok();
         let provider = ring::default_provider();
         let both = key.zip(chain);
         both.is_some_and(|(key, chain)| CertifiedKey::from_der(chain, key, &provider).is_ok())
@@ -51,24 +54,21 @@ impl Pair {
 /// All CAs of a cluster. Clients and peers have separate CAs, so that a client certificate is not accepted on the peer
 /// port.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Signers {
+pub struct ClusterCas {
     /// The CAs that sign client certificates and the members' server certificate.
-    pub clients: Authorities,
+    pub clients: RotatingCa,
     /// The CAs that sign peer certificates.
-    pub peers: Authorities,
+    pub peers: RotatingCa,
 }
 
-impl Signers {
+impl ClusterCas {
     /// Generates new client and peer CAs.
     ///
     /// # Errors
     ///
     /// See [`TlsError`].
-    pub fn new(cluster: &str, now: Timestamp) -> Result<Self, TlsFailed> {
-        Ok(Self {
-            clients: Authorities::new(cluster, now)?,
-            peers: Authorities::new(cluster, now)?,
-        })
+    pub fn new(cluster: &str, now: Timestamp) -> Result<Self, TlsError> {
+        Ok(Self { clients: RotatingCa::new(cluster, now)?, peers: RotatingCa::new(cluster, now)? })
     }
 
     /// Returns the rotated CAs if the client or peer CAs are due for rotation.
@@ -76,9 +76,9 @@ impl Signers {
     /// # Errors
     ///
     /// See [`TlsError`].
-    pub fn successors(&self, cluster: &str, now: Timestamp) -> Result<Option<Self>, TlsFailed> {
-        let clients = self.clients.successors(cluster, now)?;
-        let peers = self.peers.successors(cluster, now)?;
+    pub fn rotate_if_due(&self, cluster: &str, now: Timestamp) -> Result<Option<Self>, TlsError> {
+        let clients = self.clients.rotate_if_due(cluster, now)?;
+        let peers = self.peers.rotate_if_due(cluster, now)?;
         let is_news = clients.is_some() || peers.is_some();
         Ok(is_news.then(|| Self {
             clients: clients.unwrap_or_else(|| self.clients.clone()),
@@ -88,13 +88,13 @@ impl Signers {
 
     /// Whether every CA certificate parses and matches its key.
     #[must_use]
-    pub fn is_whole(&self) -> bool {
-        self.clients.is_whole() && self.peers.is_whole()
+    pub fn is_well_formed(&self) -> bool {
+        self.clients.is_well_formed() && self.peers.is_well_formed()
     }
 }
 
 /// The subject that a leaf certificate is issued for.
-pub(super) enum Holder<'a> {
+pub(super) enum CertificateSubject<'a> {
     /// The members' server certificate, with these SANs.
     Server(&'a [String]),
     /// A client with this common name, which etcd uses as the user name if authentication is enabled.
@@ -106,23 +106,23 @@ pub(super) enum Holder<'a> {
 
 /// The current CA and its successor, for either client or peer certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Authorities {
+pub struct RotatingCa {
     /// The CA that signs new certificates.
-    pub current: Pair,
+    pub current: CertKeyPair,
     /// The successor CA, which is already trusted but does not sign yet.
-    pub next: Pair,
+    pub next: CertKeyPair,
 }
 
-impl Authorities {
+impl RotatingCa {
     /// Generates a current CA and its successor.
     ///
     /// # Errors
     ///
     /// See [`TlsError`].
-    pub fn new(cluster: &str, now: Timestamp) -> Result<Self, TlsFailed> {
+    pub fn new(cluster: &str, now: Timestamp) -> Result<Self, TlsError> {
         Ok(Self {
-            current: authority(cluster, now, AUTHORITY_LIVES)?,
-            next: authority(cluster, now, NEXT_LIVES)?,
+            current: generate_ca(cluster, now, INITIAL_CA_LIFETIME)?,
+            next: generate_ca(cluster, now, NEXT_CA_LIFETIME)?,
         })
     }
 
@@ -131,23 +131,23 @@ impl Authorities {
     /// # Errors
     ///
     /// See [`TlsError`].
-    pub fn successors(&self, cluster: &str, now: Timestamp) -> Result<Option<Self>, TlsFailed> {
-        let lasts = |pair: &Pair| {
-            let left = expires(&pair.certificate)?.duration_since(now);
-            Ok::<_, TlsFailed>(left >= SUCCEEDED_BEFORE)
+    pub fn rotate_if_due(&self, cluster: &str, now: Timestamp) -> Result<Option<Self>, TlsError> {
+        let lasts = |pair: &CertKeyPair| {
+            let left = expiry_time(&pair.certificate)?.duration_since(now);
+            Ok::<_, TlsError>(left >= CA_RENEWAL_PERIOD)
         };
-        let after = |current: &Pair| {
-            let next = authority(cluster, now, NEXT_LIVES)?;
+        let after = |current: &CertKeyPair| {
+            let next = generate_ca(cluster, now, NEXT_CA_LIFETIME)?;
             let current = current.clone();
-            Ok::<_, TlsFailed>(Some(Self { current, next }))
+            Ok::<_, TlsError>(Some(Self { current, next }))
         };
-        if !lasts(&self.current)? || self.may_follow_early(now)? {
+        if !lasts(&self.current)? || self.can_rotate_early(now)? {
             if lasts(&self.next)? {
                 return after(&self.next);
             }
             return Self::new(cluster, now).map(Some);
         }
-        if self.next.is_of_earlier_kind() {
+        if self.next.is_legacy_ed25519_ca() {
             return after(&self.current);
         }
         Ok(None)
@@ -155,81 +155,81 @@ impl Authorities {
 
     /// Whether a legacy Ed25519 CA can be replaced early, because its successor has a supported key and all clients
     /// trust it.
-    fn may_follow_early(&self, now: Timestamp) -> Result<bool, TlsFailed> {
-        let is_better = self.current.is_of_earlier_kind() && !self.next.is_of_earlier_kind();
-        Ok(is_better && self.is_next_known(now)?)
+    fn can_rotate_early(&self, now: Timestamp) -> Result<bool, TlsError> {
+        let is_better = self.current.is_legacy_ed25519_ca() && !self.next.is_legacy_ed25519_ca();
+        Ok(is_better && self.is_next_ca_trusted(now)?)
     }
 
     /// Returns when the legacy Ed25519 CA will be replaced, or `None` if the current CA is not one.
     #[must_use]
-    pub fn better_from(&self) -> Option<Timestamp> {
-        let next = begins(&self.next.certificate).ok()?;
-        let is_earlier = self.current.is_of_earlier_kind();
-        is_earlier.then(|| next + KNOWN_TO_ALL_AFTER)
+    pub fn legacy_ca_rotation_time(&self) -> Option<Timestamp> {
+        let next = valid_from(&self.next.certificate).ok()?;
+        let is_earlier = self.current.is_legacy_ed25519_ca();
+        is_earlier.then(|| next + TRUST_PROPAGATION_PERIOD)
     }
 
-    fn is_next_known(&self, now: Timestamp) -> Result<bool, TlsFailed> {
-        let since = begins(&self.next.certificate)?;
-        Ok(now.duration_since(since) >= KNOWN_TO_ALL_AFTER)
+    fn is_next_ca_trusted(&self, now: Timestamp) -> Result<bool, TlsError> {
+        let since = valid_from(&self.next.certificate)?;
+        Ok(now.duration_since(since) >= TRUST_PROPAGATION_PERIOD)
     }
 
     /// Whether certificates from the previous CA may still be in use after a gradual rotation. After a forced
     /// replacement, both CAs were created together and this is false.
-    pub(super) fn follow_another(&self, now: Timestamp) -> Result<bool, TlsFailed> {
-        let [current, next] = [&self.current, &self.next].map(|it| begins(&it.certificate));
-        Ok(next? > current? && !self.is_next_known(now)?)
+    pub(super) fn was_recently_rotated(&self, now: Timestamp) -> Result<bool, TlsError> {
+        let [current, next] = [&self.current, &self.next].map(|it| valid_from(&it.certificate));
+        Ok(next? > current? && !self.is_next_ca_trusted(now)?)
     }
 
     /// Whether both CA certificates parse and match their keys.
     #[must_use]
-    pub fn is_whole(&self) -> bool {
+    pub fn is_well_formed(&self) -> bool {
         let mut pairs = [&self.current, &self.next].into_iter();
-        pairs.all(Pair::is_whole)
+        pairs.all(CertKeyPair::is_well_formed)
     }
 
-    pub(super) fn issue(&self, holder: &Holder<'_>, now: Timestamp) -> Result<Pair, TlsFailed> {
+    pub(super) fn issue(
+        &self,
+        holder: &CertificateSubject<'_>,
+        now: Timestamp,
+    ) -> Result<CertKeyPair, TlsError> {
         self.current.issue(holder, now)
     }
 
     /// Whether `authority` is one of these CAs, or an earlier CA that the operator generated for the same cluster.
-    pub(super) fn include(&self, authority: &str) -> bool {
+    pub(super) fn is_own_ca(&self, authority: &str) -> bool {
         let both = [&self.current, &self.next].map(|it| it.certificate.as_str());
-        let cluster = || cluster_of(authority);
+        let cluster = || cluster_of_ca(authority);
         both.contains(&authority)
-            || cluster().is_some() && both.iter().any(|it| cluster_of(it) == cluster())
+            || cluster().is_some() && both.iter().any(|it| cluster_of_ca(it) == cluster())
     }
 
     /// Returns the CA that signed `certificate`, if it is one of these.
-    pub(super) fn signer_of(&self, certificate: &str) -> Option<&Pair> {
+    pub(super) fn signer_of(&self, certificate: &str) -> Option<&CertKeyPair> {
         let mut both = [&self.current, &self.next].into_iter();
-        both.find(|it| leads_to(certificate, &it.certificate))
+        both.find(|it| is_chain_signed_by(certificate, &it.certificate))
     }
 }
 
-impl Pair {
+impl CertKeyPair {
     /// Whether the CA certificate `authority` signed this certificate or one of its intermediates.
     #[must_use]
     pub fn is_signed_by(&self, authority: &str) -> bool {
-        leads_to(&self.certificate, authority)
+        is_chain_signed_by(&self.certificate, authority)
     }
 
     /// Whether the certificate needs no renewal: `authority` signed it, its key is not Ed25519, and it does not expire
     /// soon.
-    pub(super) fn is_up_to_date(
-        &self,
-        authority: &Self,
-        now: Timestamp,
-    ) -> Result<bool, TlsFailed> {
-        let left = expires(&self.certificate)?.duration_since(now);
-        Ok(left >= RENEWED_BEFORE
+    pub(super) fn is_up_to_date(&self, authority: &Self, now: Timestamp) -> Result<bool, TlsError> {
+        let left = expiry_time(&self.certificate)?.duration_since(now);
+        Ok(left >= LEAF_RENEWAL_PERIOD
             && self.is_signed_by(&authority.certificate)
-            && !is_for_ed25519(&self.certificate))
+            && !has_ed25519_key(&self.certificate))
     }
 
     /// Whether this is an operator-generated CA with an Ed25519 key, which gRPC and Java clients do not support.
     /// User-provided CAs do not count.
-    fn is_of_earlier_kind(&self) -> bool {
-        is_for_ed25519(&self.certificate) && cluster_of(&self.certificate).is_some()
+    fn is_legacy_ed25519_ca(&self) -> bool {
+        has_ed25519_key(&self.certificate) && cluster_of_ca(&self.certificate).is_some()
     }
 
     /// Issues a server certificate for `names`, using this pair as the CA.
@@ -237,25 +237,33 @@ impl Pair {
     /// # Errors
     ///
     /// See [`TlsError`].
-    pub fn sign_server(&self, names: &[String], now: Timestamp) -> Result<Self, TlsFailed> {
-        self.issue(&Holder::Server(names), now)
+    pub fn issue_server_certificate(
+        &self,
+        names: &[String],
+        now: Timestamp,
+    ) -> Result<Self, TlsError> {
+        self.issue(&CertificateSubject::Server(names), now)
     }
 
     /// Issues a certificate with a new key for `holder`, using this pair as the CA.
-    pub(super) fn issue(&self, holder: &Holder<'_>, now: Timestamp) -> Result<Self, TlsFailed> {
-        self.issue_for(&new_key()?, holder, now)
+    pub(super) fn issue(
+        &self,
+        holder: &CertificateSubject<'_>,
+        now: Timestamp,
+    ) -> Result<Self, TlsError> {
+        self.issue_with_key(&generate_key()?, holder, now)
     }
 
-    pub(super) fn issue_for(
+    pub(super) fn issue_with_key(
         &self,
         key: &KeyPair,
-        holder: &Holder<'_>,
+        holder: &CertificateSubject<'_>,
         now: Timestamp,
-    ) -> Result<Self, TlsFailed> {
+    ) -> Result<Self, TlsError> {
         let signer = KeyPair::from_pem(&self.key)?;
         let issuer = Issuer::from_ca_cert_pem(&self.certificate, signer)?;
         let mut wanted = match holder {
-            Holder::Server(names) => {
+            CertificateSubject::Server(names) => {
                 let mut wanted = CertificateParams::new(names.to_vec())?;
                 wanted.distinguished_name = common_name("etcd");
                 // In configurations of earlier releases, etcd's gRPC gateway also uses it as a client certificate.
@@ -263,13 +271,13 @@ impl Pair {
                     vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
                 wanted
             }
-            Holder::Client(name) => {
+            CertificateSubject::Client(name) => {
                 let mut wanted = CertificateParams::default();
                 wanted.distinguished_name = common_name(name);
                 wanted.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
                 wanted
             }
-            Holder::Nameless => {
+            CertificateSubject::Nameless => {
                 let mut wanted = CertificateParams::default();
                 wanted.distinguished_name = DistinguishedName::new();
                 wanted.distinguished_name.push(DnType::OrganizationName, "etcd");
@@ -279,34 +287,42 @@ impl Pair {
         };
         wanted.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         wanted.use_authority_key_identifier_extension = true;
-        lives(&mut wanted, now, LEAF_LIVES);
-        Ok(Pair { certificate: wanted.signed_by(key, &issuer)?.pem(), key: key.serialize_pem() })
+        set_validity(&mut wanted, now, LEAF_LIFETIME);
+        Ok(CertKeyPair {
+            certificate: wanted.signed_by(key, &issuer)?.pem(),
+            key: key.serialize_pem(),
+        })
     }
 }
 
-fn authority(cluster: &str, now: Timestamp, time: SignedDuration) -> Result<Pair, TlsFailed> {
-    authority_with(&new_key()?, cluster, now, time)
+fn generate_ca(
+    cluster: &str,
+    now: Timestamp,
+    time: SignedDuration,
+) -> Result<CertKeyPair, TlsError> {
+    generate_ca_with_key(&generate_key()?, cluster, now, time)
 }
 
-pub(super) fn authority_with(
+pub(super) fn generate_ca_with_key(
     key: &KeyPair,
     cluster: &str,
     now: Timestamp,
     time: SignedDuration,
-) -> Result<Pair, TlsFailed> {
+) -> Result<CertKeyPair, TlsError> {
     let mut wanted = CertificateParams::default();
-    wanted.distinguished_name = common_name(&(cluster.to_owned() + &mark_of(key.der_bytes())));
+    wanted.distinguished_name =
+        common_name(&(cluster.to_owned() + &ca_name_suffix(key.der_bytes())));
     wanted.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     wanted.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    lives(&mut wanted, now, time);
-    Ok(Pair { certificate: wanted.self_signed(key)?.pem(), key: key.serialize_pem() })
+    set_validity(&mut wanted, now, time);
+    Ok(CertKeyPair { certificate: wanted.self_signed(key)?.pem(), key: key.serialize_pem() })
 }
 
 /// Generates an ECDSA P-256 key. Randomness comes from libc, so a simulation can seed it, and it is the only thing that
 /// can fail.
-fn new_key() -> Result<KeyPair, TlsFailed> {
+fn generate_key() -> Result<KeyPair, TlsError> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256);
-    key.map_err(|_| TlsFailed::Random(getrandom::Error::UNEXPECTED))
+    key.map_err(|_| TlsError::Random(getrandom::Error::UNEXPECTED))
 }
 
 fn common_name(name: &str) -> DistinguishedName {
@@ -315,11 +331,11 @@ fn common_name(name: &str) -> DistinguishedName {
     names
 }
 
-fn lives(wanted: &mut CertificateParams, now: Timestamp, time: SignedDuration) {
+fn set_validity(wanted: &mut CertificateParams, now: Timestamp, time: SignedDuration) {
     let at = |time: Timestamp| {
         let since_1970 = u64::try_from(time.as_second()).unwrap_or_default();
         date_time_ymd(1970, 1, 1) + Duration::from_secs(since_1970)
     };
-    wanted.not_before = at(now - VALID_BEFORE);
+    wanted.not_before = at(now - BACKDATE_PERIOD);
     wanted.not_after = at(now + time);
 }

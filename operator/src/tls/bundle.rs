@@ -3,8 +3,8 @@
 use base64::{Engine, engine::general_purpose::STANDARD};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 
-const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
-const END: &str = "-----END CERTIFICATE-----";
+const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+const PEM_END: &str = "-----END CERTIFICATE-----";
 /// The first bytes of a DER certificate.
 const DER_PREFIX: &[u8] = &[0x30, 0x82];
 
@@ -24,31 +24,32 @@ pub(crate) struct BundleEntry {
 /// and comments in any encoding. A blank file has no certificates.
 pub(crate) fn read_bundle(file: &[u8]) -> Result<Vec<BundleEntry>, InvalidBundle> {
     if file.starts_with(DER_PREFIX) {
-        return Ok(vec![BundleEntry { der: file.to_vec().into(), pem: encode(file) }]);
+        return Ok(vec![BundleEntry { der: file.to_vec().into(), pem: encode_pem(file) }]);
     }
     let text = String::from_utf8_lossy(file).replace("\\n", "\n");
     if text.trim().is_empty() {
         return Ok(Vec::new());
     }
-    let entries: Option<Vec<_>> = text.split(BEGIN).skip(1).map(read_block).collect();
+    let entries: Option<Vec<_>> = text.split(PEM_BEGIN).skip(1).map(read_block).collect();
     entries.filter(|entries| !entries.is_empty()).ok_or(InvalidBundle)
 }
 
 /// Parses one PEM block. `rest` is the text after its `BEGIN` line.
 fn read_block(rest: &str) -> Option<BundleEntry> {
-    let (content, _) = rest.split_once(END)?;
-    let original = format!("{BEGIN}{content}{END}\n");
+    let (content, _) = rest.split_once(PEM_END)?;
+    let original = format!("{PEM_BEGIN}{content}{PEM_END}\n");
     if let Ok(der) = CertificateDer::from_pem_slice(original.as_bytes()) {
         return Some(BundleEntry { der, pem: original });
     }
     let content: String = content.split_whitespace().collect();
     let der =
-        CertificateDer::from_pem_slice(format!("{BEGIN}\n{content}\n{END}\n").as_bytes()).ok()?;
-    Some(BundleEntry { pem: encode(&der), der })
+        CertificateDer::from_pem_slice(format!("{PEM_BEGIN}\n{content}\n{PEM_END}\n").as_bytes())
+            .ok()?;
+    Some(BundleEntry { pem: encode_pem(&der), der })
 }
 
-fn encode(der: &[u8]) -> String {
+fn encode_pem(der: &[u8]) -> String {
     // 48 bytes make a line of 64 characters.
     let lines: String = der.chunks(48).map(|line| STANDARD.encode(line) + "\n").collect();
-    format!("{BEGIN}\n{lines}{END}\n")
+    format!("{PEM_BEGIN}\n{lines}{PEM_END}\n")
 }

@@ -18,29 +18,29 @@ use x509_parser::{
     parse_x509_certificate,
 };
 
-use super::{Pair, TlsFailed};
+use super::{CertKeyPair, TlsError};
 use crate::hex;
 
 /// A server certificate for the members that the user or cert-manager provides.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExternalCertificate {
     /// The certificate and its key.
-    pub server: Pair,
+    pub server: CertKeyPair,
     /// The PEM certificates of its CAs. Empty if a public CA signed it.
     pub authorities: Vec<String>,
 }
 
 /// The issuer and expiry of the certificate that a member presented in a TLS handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shown {
+pub struct PresentedCertificate {
     /// The issuer's distinguished name, such as `CN=demo-ca-1`.
     pub signer: String,
     /// The time at which the certificate expires.
     pub not_after: Timestamp,
 }
 
-impl Shown {
-    pub(super) fn read(certificate: &CertificateDer<'_>) -> Option<Self> {
+impl PresentedCertificate {
+    pub(super) fn from_der(certificate: &CertificateDer<'_>) -> Option<Self> {
         let (_, certificate) = parse_x509_certificate(certificate).ok()?;
         let end = certificate.validity().not_after.timestamp();
         Some(Self {
@@ -53,8 +53,8 @@ impl Shown {
 impl ExternalCertificate {
     /// Returns the issuer's distinguished name, such as `CN=demo-ca-1`.
     #[must_use]
-    pub fn signer(&self) -> Option<String> {
-        read(&self.server.certificate, |it| it.issuer().to_string()).ok()
+    pub fn issuer_name(&self) -> Option<String> {
+        inspect_leaf(&self.server.certificate, |it| it.issuer().to_string()).ok()
     }
 
     /// Checks that the certificate matches its key, chains to a trusted CA, and is valid at `now` for one of `names`.
@@ -62,27 +62,28 @@ impl ExternalCertificate {
     /// # Errors
     ///
     /// Returns a [`TlsError`] that describes the problem.
-    pub fn check(&self, names: &[String], now: Timestamp) -> Result<(), TlsFailed> {
+    pub fn check(&self, names: &[String], now: Timestamp) -> Result<(), TlsError> {
         let provider = Arc::new(ring::default_provider());
-        let chain = chain(&self.server.certificate)?;
+        let chain = parse_chain(&self.server.certificate)?;
         let key = PrivateKeyDer::from_pem_slice(self.server.key.as_bytes());
         let key = key.map_err(|_| {
             if self.server.key.contains("ENCRYPTED") {
                 let why = "tls.key is encrypted: store it without a password, as `openssl pkey` writes it";
-                return TlsFailed::Unsound(why.to_owned());
+                return TlsError::Unsound(why.to_owned());
             }
-            TlsFailed::NotAKey("tls.key")
+            TlsError::NotAKey("tls.key")
         })?;
-        let unsound =
-            |error: rustls::Error| TlsFailed::Unsound(in_words(&self.server, &error, now));
-        CertifiedKey::from_der(chain.clone(), key, &provider).map_err(unsound)?;
-        let roots = Arc::new(roots(&self.authorities)?);
-        let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider).build();
-        let verifier = verifier.map_err(|error| TlsFailed::Unsound(error.to_string()))?;
-        let Some((leaf, between)) = chain.split_first() else {
-            return Err(TlsFailed::NotACertificate("tls.crt"));
+        let unsound = |error: rustls::Error| {
+            TlsError::Unsound(describe_verification_error(&self.server, &error, now))
         };
-        let name = name_for(&self.server.certificate, names)?;
+        CertifiedKey::from_der(chain.clone(), key, &provider).map_err(unsound)?;
+        let roots = Arc::new(build_root_store(&self.authorities)?);
+        let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider).build();
+        let verifier = verifier.map_err(|error| TlsError::Unsound(error.to_string()))?;
+        let Some((leaf, between)) = chain.split_first() else {
+            return Err(TlsError::NotACertificate("tls.crt"));
+        };
+        let name = first_matching_name(&self.server.certificate, names)?;
         let now = Duration::from_secs(u64::try_from(now.as_second()).unwrap_or_default());
         let now = UnixTime::since_unix_epoch(now);
         let verified = verifier.verify_server_cert(leaf, between, &name, &[], now);
@@ -91,8 +92,12 @@ impl ExternalCertificate {
 }
 
 /// Translates a rustls error into a message that says what is wrong with the certificate and how to fix it.
-fn in_words(server: &Pair, error: &rustls::Error, now: Timestamp) -> String {
-    const KNOWN: [(&str, &str); 5] = [
+fn describe_verification_error(
+    server: &CertKeyPair,
+    error: &rustls::Error,
+    now: Timestamp,
+) -> String {
+    const ADVICE_BY_ERROR: [(&str, &str); 5] = [
         (
             "CaUsedAsEndEntity",
             "it is a CA certificate (CA:TRUE): use that CA to issue a server certificate",
@@ -120,7 +125,7 @@ fn in_words(server: &Pair, error: &rustls::Error, now: Timestamp) -> String {
     let told = error.to_string();
     let told_of = |what: &str| told.contains(what);
     if told_of("certificate expired") || told_of("certificate not valid yet") {
-        let wrong = read(&server.certificate, |it| {
+        let wrong = inspect_leaf(&server.certificate, |it| {
             let (begin, end) = (it.validity().not_before, it.validity().not_after);
             if end.timestamp() < now.as_second() {
                 format!("it expired on {end}")
@@ -132,7 +137,7 @@ fn in_words(server: &Pair, error: &rustls::Error, now: Timestamp) -> String {
         });
         return wrong.unwrap_or(told);
     }
-    if let Some((_, why)) = KNOWN.iter().find(|(word, _)| told.contains(word)) {
+    if let Some((_, why)) = ADVICE_BY_ERROR.iter().find(|(word, _)| told.contains(word)) {
         return (*why).to_owned();
     }
     let plain = told.strip_prefix("invalid peer certificate: ");
@@ -140,11 +145,11 @@ fn in_words(server: &Pair, error: &rustls::Error, now: Timestamp) -> String {
 }
 
 /// Returns the first of `names` that the certificate's SANs cover.
-pub(super) fn name_for(
+pub(super) fn first_matching_name(
     certificate: &str,
     names: &[String],
-) -> Result<ServerName<'static>, TlsFailed> {
-    let has = read(certificate, names_in)?;
+) -> Result<ServerName<'static>, TlsError> {
+    let has = inspect_leaf(certificate, collect_alt_names)?;
     let is_for = |name: &&String| {
         let wildcard = name.split_once('.').map(|(_, domain)| format!("*.{domain}"));
         has.contains(*name) || wildcard.is_some_and(|it| has.contains(&it))
@@ -153,16 +158,16 @@ pub(super) fn name_for(
         let has: Vec<String> = has.into_iter().collect();
         let wanted = names.first().cloned().unwrap_or_default();
         if has.is_empty() {
-            return Err(TlsFailed::Unsound(format!(
+            return Err(TlsError::Unsound(format!(
                 "it has no DNS names or IP addresses as subject alternative names (SANs), and clients ignore the common name: issue it with the SAN {wanted}"
             )));
         }
-        return Err(TlsFailed::Unsound(format!(
+        return Err(TlsError::Unsound(format!(
             "it is valid for {}, but clients connect to {wanted}",
             has.join(", ")
         )));
     };
-    ServerName::try_from(name.clone()).map_err(|_| TlsFailed::Name(name.clone()))
+    ServerName::try_from(name.clone()).map_err(|_| TlsError::Name(name.clone()))
 }
 
 /// Returns the time at which a PEM certificate expires.
@@ -170,33 +175,33 @@ pub(super) fn name_for(
 /// # Errors
 ///
 /// [`TlsError::NotACertificate`].
-pub fn expires(certificate: &str) -> Result<Timestamp, TlsFailed> {
-    let end = read(certificate, |it| it.validity().not_after.timestamp())?;
-    Timestamp::from_second(end).map_err(|_| TlsFailed::NotACertificate("tls.crt"))
+pub fn expiry_time(certificate: &str) -> Result<Timestamp, TlsError> {
+    let end = inspect_leaf(certificate, |it| it.validity().not_after.timestamp())?;
+    Timestamp::from_second(end).map_err(|_| TlsError::NotACertificate("tls.crt"))
 }
 
 /// Returns the time from which a PEM certificate is valid.
-pub(super) fn begins(certificate: &str) -> Result<Timestamp, TlsFailed> {
-    let begin = read(certificate, |it| it.validity().not_before.timestamp())?;
-    Timestamp::from_second(begin).map_err(|_| TlsFailed::NotACertificate("tls.crt"))
+pub(super) fn valid_from(certificate: &str) -> Result<Timestamp, TlsError> {
+    let begin = inspect_leaf(certificate, |it| it.validity().not_before.timestamp())?;
+    Timestamp::from_second(begin).map_err(|_| TlsError::NotACertificate("tls.crt"))
 }
 
 /// Whether the certificate has an Ed25519 key. BoringSSL (used by gRPC for Python, C++, Ruby and PHP) does not offer
 /// it, and Netty cannot read it.
-pub(super) fn is_for_ed25519(certificate: &str) -> bool {
-    let is = read(certificate, |it| it.public_key().algorithm.algorithm == OID_SIG_ED25519);
+pub(super) fn has_ed25519_key(certificate: &str) -> bool {
+    let is = inspect_leaf(certificate, |it| it.public_key().algorithm.algorithm == OID_SIG_ED25519);
     is.unwrap_or_default()
 }
 
 /// Returns the common name suffix, derived from the public key, that identifies an operator-generated CA.
-pub(super) fn mark_of(key: &[u8]) -> String {
-    format!("-ca-{}", hex::encoded(&Sha1::digest(key)[..4]))
+pub(super) fn ca_name_suffix(key: &[u8]) -> String {
+    format!("-ca-{}", hex::encode(&Sha1::digest(key)[..4]))
 }
 
 /// Returns the cluster for which the operator generated this CA, or `None` for any other CA.
-pub(super) fn cluster_of(authority: &str) -> Option<String> {
-    let made = read(authority, |it| {
-        let mark = mark_of(&it.public_key().subject_public_key.data);
+pub(super) fn cluster_of_ca(authority: &str) -> Option<String> {
+    let made = inspect_leaf(authority, |it| {
+        let mark = ca_name_suffix(&it.public_key().subject_public_key.data);
         let name = it.subject().iter_common_name().next()?.as_str().ok()?;
         name.strip_suffix(&mark).map(str::to_owned)
     });
@@ -204,13 +209,13 @@ pub(super) fn cluster_of(authority: &str) -> Option<String> {
 }
 
 /// Returns the DNS names and IP addresses in a certificate's SANs.
-pub(super) fn names_of(certificate: &str) -> Result<BTreeSet<String>, TlsFailed> {
-    read(certificate, names_in)
+pub(super) fn subject_alt_names(certificate: &str) -> Result<BTreeSet<String>, TlsError> {
+    inspect_leaf(certificate, collect_alt_names)
 }
 
 /// Whether the CA `authority` signed any certificate in the chain `certificate`.
-pub(super) fn leads_to(certificate: &str, authority: &str) -> bool {
-    let authority = chain(authority).unwrap_or_default();
+pub(super) fn is_chain_signed_by(certificate: &str, authority: &str) -> bool {
+    let authority = parse_chain(authority).unwrap_or_default();
     let authority = authority.first().map(|it| parse_x509_certificate(it));
     let Some(Ok((_, authority))) = authority else {
         return false;
@@ -219,24 +224,24 @@ pub(super) fn leads_to(certificate: &str, authority: &str) -> bool {
         let link = parse_x509_certificate(link);
         link.is_ok_and(|(_, link)| link.verify_signature(Some(authority.public_key())).is_ok())
     };
-    chain(certificate).unwrap_or_default().iter().any(signed)
+    parse_chain(certificate).unwrap_or_default().iter().any(signed)
 }
 
 /// Splits a PEM bundle into its individual certificates.
 #[must_use]
-pub fn split(bundle: &str) -> Vec<String> {
-    const END: &str = "-----END CERTIFICATE-----";
-    let pieces = bundle.split_inclusive(END);
+pub fn split_pem_bundle(bundle: &str) -> Vec<String> {
+    const PEM_END: &str = "-----END CERTIFICATE-----";
+    let pieces = bundle.split_inclusive(PEM_END);
     let pieces = pieces.filter_map(|it| Some(it[it.find("-----BEGIN CERTIFICATE")?..].to_owned()));
     pieces.map(|it| it + "\n").collect()
 }
 
-pub(super) fn roots(authorities: &[String]) -> Result<RootCertStore, TlsFailed> {
+pub(super) fn build_root_store(authorities: &[String]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for authority in authorities {
-        for certificate in chain(authority)? {
+        for certificate in parse_chain(authority)? {
             let added = roots.add(certificate);
-            added.map_err(|_| TlsFailed::NotACertificate("ca.crt"))?;
+            added.map_err(|_| TlsError::NotACertificate("ca.crt"))?;
         }
     }
     if roots.is_empty() {
@@ -245,36 +250,36 @@ pub(super) fn roots(authorities: &[String]) -> Result<RootCertStore, TlsFailed> 
     Ok(roots)
 }
 
-pub(super) fn chain(certificates: &str) -> Result<Vec<CertificateDer<'static>>, TlsFailed> {
+pub(super) fn parse_chain(certificates: &str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let all = CertificateDer::pem_slice_iter(certificates.as_bytes());
     let all: Result<Vec<_>, _> = all.collect();
     let all = all.ok().filter(|all| !all.is_empty());
-    all.ok_or(TlsFailed::NotACertificate("tls.crt"))
+    all.ok_or(TlsError::NotACertificate("tls.crt"))
 }
 
-fn read<T>(
+fn inspect_leaf<T>(
     certificate: &str,
     look: impl FnOnce(&X509Certificate<'_>) -> T,
-) -> Result<T, TlsFailed> {
-    let chain = chain(certificate)?;
-    let none = || TlsFailed::NotACertificate("tls.crt");
+) -> Result<T, TlsError> {
+    let chain = parse_chain(certificate)?;
+    let none = || TlsError::NotACertificate("tls.crt");
     let first = chain.first().ok_or_else(none)?;
     let (_, parsed) = parse_x509_certificate(first).map_err(|_| none())?;
     Ok(look(&parsed))
 }
 
-fn names_in(certificate: &X509Certificate<'_>) -> BTreeSet<String> {
+fn collect_alt_names(certificate: &X509Certificate<'_>) -> BTreeSet<String> {
     let extension = certificate.subject_alternative_name().ok().flatten();
     let names = extension.iter().flat_map(|it| &it.value.general_names);
     let names = names.filter_map(|name| match name {
         GeneralName::DNSName(name) => Some(name.to_lowercase()),
-        GeneralName::IPAddress(bytes) => address(bytes).map(|it| it.to_string()),
+        GeneralName::IPAddress(bytes) => ip_from_bytes(bytes).map(|it| it.to_string()),
         _ => None,
     });
     names.collect()
 }
 
-fn address(bytes: &[u8]) -> Option<IpAddr> {
+fn ip_from_bytes(bytes: &[u8]) -> Option<IpAddr> {
     let four = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
     let sixteen = <[u8; 16]>::try_from(bytes).map(IpAddr::from);
     four.or(sixteen).ok()

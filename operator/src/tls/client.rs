@@ -24,8 +24,8 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 use tower::{Service, service_fn};
 
 use super::{
-    Pair, Shown, TlsFailed,
-    certificate::{chain, name_for, roots},
+    CertKeyPair, PresentedCertificate, TlsError,
+    certificate::{build_root_store, first_matching_name, parse_chain},
 };
 
 /// The TLS configuration for connecting to the members of one cluster.
@@ -33,7 +33,7 @@ use super::{
 pub struct TlsClient {
     config: Arc<ClientConfig>,
     name: ServerName<'static>,
-    shown: Arc<OnceLock<Shown>>,
+    shown: Arc<OnceLock<PresentedCertificate>>,
 }
 
 impl fmt::Debug for TlsClient {
@@ -49,10 +49,14 @@ impl TlsClient {
     /// # Errors
     ///
     /// See [`TlsError`].
-    pub fn new(authorities: &[String], own: Option<&Pair>, name: &str) -> Result<Self, TlsFailed> {
+    pub fn new(
+        authorities: &[String],
+        own: Option<&CertKeyPair>,
+        name: &str,
+    ) -> Result<Self, TlsError> {
         let name = ServerName::try_from(name.to_owned());
-        let name = name.map_err(|error| TlsFailed::Name(error.to_string()))?;
-        Self::expecting(authorities, own, name)
+        let name = name.map_err(|error| TlsError::Name(error.to_string()))?;
+        Self::from_server_name(authorities, own, name)
     }
 
     /// Creates a client that expects the first of `names` that the certificate `server` is valid for.
@@ -60,31 +64,31 @@ impl TlsClient {
     /// # Errors
     ///
     /// See [`TlsError`].
-    pub fn of_server(
+    pub fn from_server_certificate(
         authorities: &[String],
-        own: Option<&Pair>,
+        own: Option<&CertKeyPair>,
         server: &str,
         names: &[String],
-    ) -> Result<Self, TlsFailed> {
-        Self::expecting(authorities, own, name_for(server, names)?)
+    ) -> Result<Self, TlsError> {
+        Self::from_server_name(authorities, own, first_matching_name(server, names)?)
     }
 
-    fn expecting(
+    fn from_server_name(
         authorities: &[String],
-        own: Option<&Pair>,
+        own: Option<&CertKeyPair>,
         name: ServerName<'static>,
-    ) -> Result<Self, TlsFailed> {
-        let unsound = |error: rustls::Error| TlsFailed::Unsound(error.to_string());
+    ) -> Result<Self, TlsError> {
+        let unsound = |error: rustls::Error| TlsError::Unsound(error.to_string());
         let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_protocol_versions(&[&TLS13])
             .map_err(unsound)?
-            .with_root_certificates(roots(authorities)?);
+            .with_root_certificates(build_root_store(authorities)?);
         let mut config = match own {
             None => config.with_no_client_auth(),
             Some(own) => {
                 let key = PrivateKeyDer::from_pem_slice(own.key.as_bytes());
-                let key = key.map_err(|_| TlsFailed::NotAKey("tls.key"))?;
-                let shown = config.with_client_auth_cert(chain(&own.certificate)?, key);
+                let key = key.map_err(|_| TlsError::NotAKey("tls.key"))?;
+                let shown = config.with_client_auth_cert(parse_chain(&own.certificate)?, key);
                 shown.map_err(unsound)?
             }
         };
@@ -95,19 +99,19 @@ impl TlsClient {
 
     /// Returns a copy that has not recorded a server certificate yet, for use with a single server.
     #[must_use]
-    pub fn afresh(&self) -> Self {
+    pub fn clone_for_new_server(&self) -> Self {
         Self { shown: Arc::default(), ..self.clone() }
     }
 
     /// Returns the server certificate from the first successful handshake.
     #[must_use]
-    pub fn shown(&self) -> Option<&Shown> {
+    pub fn presented_certificate(&self) -> Option<&PresentedCertificate> {
         self.shown.get()
     }
 
     /// Returns the server name that the client verifies.
     #[must_use]
-    pub fn name(&self) -> String {
+    pub fn server_name(&self) -> String {
         self.name.to_str().into_owned()
     }
 
@@ -129,7 +133,7 @@ impl TlsClient {
             async move {
                 let stream = TcpStream::connect(to).await?;
                 stream.set_nodelay(true)?;
-                tls.greet(stream).await.map(TokioIo::new)
+                tls.handshake(stream).await.map(TokioIo::new)
             }
         })
     }
@@ -139,7 +143,7 @@ impl TlsClient {
     /// # Errors
     ///
     /// Fails if either side rejects the other's certificate, or the connection breaks.
-    pub async fn greet<S>(&self, stream: S) -> io::Result<TlsStream<S>>
+    pub async fn handshake<S>(&self, stream: S) -> io::Result<TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -147,7 +151,8 @@ impl TlsClient {
         let stream = connector.connect(self.name.clone(), stream).await?;
         let certificates = stream.get_ref().1.peer_certificates();
         if self.shown.get().is_none()
-            && let Some(shown) = certificates.and_then(|it| Shown::read(it.first()?))
+            && let Some(shown) =
+                certificates.and_then(|it| PresentedCertificate::from_der(it.first()?))
         {
             // Another connection to the same server may have set it first.
             let _ = self.shown.set(shown);

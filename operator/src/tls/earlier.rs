@@ -5,26 +5,29 @@ use jiff::{SignedDuration, Timestamp};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, PKCS_ED25519};
 
 use super::{
-    Authorities, InUse, Pair, Signers, Wanted,
-    authority::{Holder, authority_with},
+    ActiveCertificates, CertKeyPair, ClusterCas, DesiredCertificates, RotatingCa,
+    authority::{CertificateSubject, generate_ca_with_key},
 };
 
-fn key() -> KeyPair {
+fn ed25519_key() -> KeyPair {
     KeyPair::generate_for(&PKCS_ED25519).expect("a key")
 }
 
-fn authorities(now: Timestamp) -> Authorities {
+fn legacy_cas(now: Timestamp) -> RotatingCa {
     let made = |years: i64| {
         let lives = SignedDuration::from_hours(24 * 365 * years);
-        authority_with(&key(), "demo", now, lives).expect("a CA")
+        generate_ca_with_key(&ed25519_key(), "demo", now, lives).expect("a CA")
     };
-    Authorities { current: made(10), next: made(20) }
+    RotatingCa { current: made(10), next: made(20) }
 }
 
 /// Returns the CAs and certificates of a cluster that an earlier release created.
-pub(super) fn begun(names: &[String], now: Timestamp) -> (Signers, InUse) {
-    let signers = Signers { clients: authorities(now), peers: authorities(now) };
-    let first = InUse::first(&Wanted {
+pub(super) fn legacy_certificates(
+    names: &[String],
+    now: Timestamp,
+) -> (ClusterCas, ActiveCertificates) {
+    let signers = ClusterCas { clients: legacy_cas(now), peers: legacy_cas(now) };
+    let first = ActiveCertificates::initial(&DesiredCertificates {
         signers: &signers,
         own: None,
         names,
@@ -33,26 +36,26 @@ pub(super) fn begun(names: &[String], now: Timestamp) -> (Signers, InUse) {
         members_show: true,
         now,
     });
-    let made = |signer: &Authorities, holder| {
-        let made = signer.current.issue_for(&key(), &holder, now);
+    let made = |signer: &RotatingCa, holder| {
+        let made = signer.current.issue_with_key(&ed25519_key(), &holder, now);
         made.expect("a certificate")
     };
     let (clients, peers) = (&signers.clients, &signers.peers);
-    let in_use = InUse {
-        server: made(clients, Holder::Server(names)),
-        operator: made(clients, Holder::Client("root")),
-        user: made(clients, Holder::Client("client")),
+    let in_use = ActiveCertificates {
+        server: made(clients, CertificateSubject::Server(names)),
+        operator: made(clients, CertificateSubject::Client("root")),
+        user: made(clients, CertificateSubject::Client("client")),
         gateway: None,
-        peer: made(peers, Holder::Server(names)),
-        peer_client: made(peers, Holder::Client("peer")),
+        peer: made(peers, CertificateSubject::Server(names)),
+        peer_client: made(peers, CertificateSubject::Client("peer")),
         ..first.expect("certificates")
     };
     (signers, in_use)
 }
 
 /// Generates a CA that the operator does not recognize as its own.
-pub(super) fn of_a_company(now: Timestamp) -> Pair {
-    let key = key();
+pub(super) fn external_ca(now: Timestamp) -> CertKeyPair {
+    let key = ed25519_key();
     let mut wanted = CertificateParams::default();
     wanted.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let later = now + SignedDuration::from_hours(24 * 3650);
@@ -60,5 +63,5 @@ pub(super) fn of_a_company(now: Timestamp) -> Pair {
     wanted.not_before = rcgen::date_time_ymd(year(now) - 1, 1, 1);
     wanted.not_after = rcgen::date_time_ymd(year(later), 1, 1);
     let certificate = wanted.self_signed(&key).expect("a CA");
-    Pair { certificate: certificate.pem(), key: key.serialize_pem() }
+    CertKeyPair { certificate: certificate.pem(), key: key.serialize_pem() }
 }

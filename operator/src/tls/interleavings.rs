@@ -9,9 +9,12 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use proptest::{collection::vec, prelude::*, test_runner::RngSeed};
 
-use super::{InUse, Pair, Signers, Wanted, certificate::leads_to, earlier};
+use super::{
+    ActiveCertificates, CertKeyPair, ClusterCas, DesiredCertificates,
+    certificate::is_chain_signed_by, earlier,
+};
 
-const FILES_ARRIVE_WITHIN: SignedDuration = SignedDuration::from_mins(2);
+const MAX_SECRET_REFRESH_DELAY: SignedDuration = SignedDuration::from_mins(2);
 const MEMBERS: usize = 3;
 
 #[derive(Clone, Debug)]
@@ -42,11 +45,11 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
     vec(event, 1..60)
 }
 
-struct Trust {
+struct RotationModel {
     now: Timestamp,
-    signers: Signers,
+    signers: ClusterCas,
     /// Each generation of certificates, with the time at which it came into use.
-    history: Vec<(Timestamp, InUse)>,
+    history: Vec<(Timestamp, ActiveCertificates)>,
     /// Index into `history` of the Secret files mounted by each member and, last, by the client.
     files: [usize; MEMBERS + 1],
     /// Index into `history` of the CA bundles that each member started with.
@@ -54,14 +57,14 @@ struct Trust {
     signed: BTreeMap<(String, String), bool>,
 }
 
-impl Trust {
+impl RotationModel {
     fn new(by_earlier_release: bool) -> Self {
         let now = "2026-12-21T00:00:00Z".parse().expect("a time");
         let (signers, first) = if by_earlier_release {
-            earlier::begun(&[], now)
+            earlier::legacy_certificates(&[], now)
         } else {
-            let signers = Signers::new("demo", now).expect("authorities");
-            let first = InUse::first(&wanted(&signers, true, now));
+            let signers = ClusterCas::new("demo", now).expect("authorities");
+            let first = ActiveCertificates::initial(&desired_certificates(&signers, true, now));
             (signers, first.expect("certificates"))
         };
         Self {
@@ -74,69 +77,69 @@ impl Trust {
         }
     }
 
-    fn latest(&self) -> usize {
+    fn latest_generation(&self) -> usize {
         self.history.len() - 1
     }
 
-    fn look(&mut self) {
-        if let Some(after) = self.signers.successors("demo", self.now).expect("signers") {
+    fn reconcile(&mut self) {
+        if let Some(after) = self.signers.rotate_if_due("demo", self.now).expect("signers") {
             self.signers = after;
         }
-        let current = &self.history[self.latest()].1;
-        let id = current.accepted_id();
+        let current = &self.history[self.latest_generation()].1;
+        let id = current.ca_bundle_hash();
         let mut lists = self.lists.iter();
-        let members_know = lists.all(|list| self.history[*list].1.accepted_id() == id);
-        let next = current.next(&wanted(&self.signers, members_know, self.now));
+        let members_know = lists.all(|list| self.history[*list].1.ca_bundle_hash() == id);
+        let next = current.next_step(&desired_certificates(&self.signers, members_know, self.now));
         let next = next.expect("a step");
         if next != *current {
             self.history.push((self.now, next));
         }
     }
 
-    fn pass(&mut self, time: SignedDuration) {
+    fn advance_time(&mut self, time: SignedDuration) {
         self.now += time;
-        let arrived = self.now - FILES_ARRIVE_WITHIN;
+        let arrived = self.now - MAX_SECRET_REFRESH_DELAY;
         let at_least = self.history.iter().rposition(|(since, _)| *since <= arrived);
         for files in &mut self.files {
             *files = (*files).max(at_least.unwrap_or_default());
         }
     }
 
-    fn go_well(&mut self, days: i64) {
+    fn settle_and_wait_days(&mut self, days: i64) {
         for _ in 0..6 {
-            self.look();
-            self.lists = [self.latest(); MEMBERS];
-            self.pass(SignedDuration::from_mins(5));
-            self.check();
+            self.reconcile();
+            self.lists = [self.latest_generation(); MEMBERS];
+            self.advance_time(SignedDuration::from_mins(5));
+            self.assert_mutual_trust();
         }
-        self.pass(SignedDuration::from_hours(24 * days));
+        self.advance_time(SignedDuration::from_hours(24 * days));
     }
 
-    fn happen(&mut self, event: &Event) {
+    fn apply_event(&mut self, event: &Event) {
         match event {
-            Event::Look => self.look(),
-            Event::Seconds(seconds) => self.pass(SignedDuration::from_secs(*seconds)),
-            Event::Restart(member) => self.lists[*member] = self.latest(),
-            Event::Arrive(who) => self.files[*who] = self.latest(),
+            Event::Look => self.reconcile(),
+            Event::Seconds(seconds) => self.advance_time(SignedDuration::from_secs(*seconds)),
+            Event::Restart(member) => self.lists[*member] = self.latest_generation(),
+            Event::Arrive(who) => self.files[*who] = self.latest_generation(),
             Event::AnotherAuthority => {
-                self.signers = Signers::new("demo", self.now).expect("authorities");
+                self.signers = ClusterCas::new("demo", self.now).expect("authorities");
             }
-            Event::Days(days) => self.go_well(*days),
+            Event::Days(days) => self.settle_and_wait_days(*days),
         }
     }
 
-    fn accepts(&mut self, list: &[String], shown: &Pair) -> bool {
+    fn accepts(&mut self, list: &[String], shown: &CertKeyPair) -> bool {
         list.iter().any(|authority| {
             let key = (authority.clone(), shown.certificate.clone());
             let signed = self.signed.entry(key);
-            *signed.or_insert_with_key(|(authority, shown)| leads_to(shown, authority))
+            *signed.or_insert_with_key(|(authority, shown)| is_chain_signed_by(shown, authority))
         })
     }
 
-    fn check(&mut self) {
+    fn assert_mutual_trust(&mut self) {
         let in_files = self.files.map(|files| self.history[files].1.clone());
         let started = self.lists.map(|list| self.history[list].1.clone());
-        let operator = self.history[self.latest()].1.clone();
+        let operator = self.history[self.latest_generation()].1.clone();
         let (user, members) = in_files.split_last().expect("a user");
         for (member, start) in members.iter().zip(&started) {
             for client in [user, &operator] {
@@ -157,8 +160,12 @@ impl Trust {
     }
 }
 
-fn wanted(signers: &Signers, members_know: bool, now: Timestamp) -> Wanted<'_> {
-    Wanted {
+fn desired_certificates(
+    signers: &ClusterCas,
+    members_know: bool,
+    now: Timestamp,
+) -> DesiredCertificates<'_> {
+    DesiredCertificates {
         signers,
         own: None,
         names: &[],
@@ -177,11 +184,11 @@ proptest! {
     })]
 
     #[test]
-    fn all_who_run_accept_each_other(events in events(), by_earlier_release: bool) {
-        let mut trust = Trust::new(by_earlier_release);
+    fn members_and_clients_always_accept_each_other(events in events(), by_earlier_release: bool) {
+        let mut trust = RotationModel::new(by_earlier_release);
         for event in &events {
-            trust.happen(event);
-            trust.check();
+            trust.apply_event(event);
+            trust.assert_mutual_trust();
         }
     }
 }

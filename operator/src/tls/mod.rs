@@ -17,11 +17,11 @@ mod state;
 
 use std::fmt;
 
-pub use authority::{Authorities, Signers};
+pub use authority::{ClusterCas, RotatingCa};
 pub(crate) use bundle::read_bundle;
-pub use certificate::{ExternalCertificate, Shown, expires, split};
+pub use certificate::{ExternalCertificate, PresentedCertificate, expiry_time, split_pem_bundle};
 pub use client::TlsClient;
-pub use in_use::{InUse, Others, Wanted};
+pub use in_use::{ActiveCertificates, DesiredCertificates, ExternalCaPolicy};
 pub use state::{Certificates, CertificatesState};
 
 /// The former name of [`ExternalCertificate`].
@@ -29,14 +29,14 @@ pub type Own = ExternalCertificate;
 
 /// A certificate and its private key, both in PEM.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Pair {
+pub struct CertKeyPair {
     /// The PEM certificate, followed by any intermediate certificates.
     pub certificate: String,
     /// The PEM private key.
     pub key: String,
 }
 
-impl fmt::Debug for Pair {
+impl fmt::Debug for CertKeyPair {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Pair").finish_non_exhaustive()
     }
@@ -44,7 +44,7 @@ impl fmt::Debug for Pair {
 
 /// An error in issuing, parsing or validating a certificate.
 #[derive(Debug, thiserror::Error)]
-pub enum TlsFailed {
+pub enum TlsError {
     /// The operating system failed to provide random numbers.
     #[error("failed to generate a private key: {0}")]
     Random(getrandom::Error),

@@ -37,7 +37,7 @@ pub struct CertificatesState {
 impl Certificates {
     /// Returns a result with no usable certificates and `why` as the error.
     #[must_use]
-    pub fn refused(why: String) -> Self {
+    pub fn unavailable(why: String) -> Self {
         let state = CertificatesState {
             not_after: None,
             trouble: Some(why),

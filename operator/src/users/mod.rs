@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     api::{Access, EtcdUser, EtcdUserSpec, KeyPermission},
-    etcd::{AccessChange, Keys, Permissions},
+    etcd::{AccessChange, KeyRange, Permissions},
     version::EtcdVersion,
 };
 
@@ -15,13 +15,13 @@ use crate::{
 const ROLE_PREFIX: &str = "etcd-operator/";
 
 /// etcd's superuser. The operator connects as this user.
-const ROOT: &str = "root";
+const ROOT_USER: &str = "root";
 /// Common name of the client certificate that all applications share.
-const SHARED: &str = "client";
+const SHARED_USER: &str = "client";
 
 /// The users and roles that currently exist in etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Found {
+pub struct AuthState {
     /// Whether etcd authentication is enabled.
     pub enabled: bool,
     /// Permissions of the roles that the operator created, by user name.
@@ -32,7 +32,7 @@ pub struct Found {
 
 /// The changes that bring etcd's users and roles to the desired state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Changes {
+pub struct AuthChanges {
     /// The changes, in the order in which to apply them.
     pub changes: Vec<AccessChange>,
     /// Desired user names that already exist in etcd but were not created by the operator.
@@ -47,7 +47,7 @@ pub fn user_of_role(role: &str) -> Option<&str> {
 
 /// Returns the name of the role that the operator creates for `user`.
 #[must_use]
-pub fn role_of(user: &str) -> String {
+pub fn role_name(user: &str) -> String {
     [ROLE_PREFIX, user].concat()
 }
 
@@ -57,18 +57,18 @@ pub fn permissions(spec: &EtcdUserSpec) -> Permissions {
     let mut all = Permissions::new();
     for KeyPermission { key, prefix, access } in &spec.permissions {
         let keys = match (key, prefix) {
-            (Some(key), _) => Keys::one(key),
-            (None, prefix) => Keys::starting_with(prefix.as_deref().unwrap_or_default()),
+            (Some(key), _) => KeyRange::single_key(key),
+            (None, prefix) => KeyRange::from_prefix(prefix.as_deref().unwrap_or_default()),
         };
         let whole = all.entry(keys).or_insert(*access);
-        *whole = whole.and(*access);
+        *whole = whole.union(*access);
     }
     all
 }
 
 /// Describes an EtcdUser's permissions for its status, such as "may read /flags".
 #[must_use]
-pub fn in_words(spec: &EtcdUserSpec) -> String {
+pub fn describe_permissions(spec: &EtcdUserSpec) -> String {
     let one = |permission: &KeyPermission| {
         let what = match permission.access {
             Access::Read => "read",
@@ -87,11 +87,11 @@ pub fn in_words(spec: &EtcdUserSpec) -> String {
 
 /// Returns warnings for the EtcdUser's status, given the etcd version that a member runs.
 #[must_use]
-pub fn caveats(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<String> {
+pub fn user_warnings(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<String> {
     let mut all = Vec::new();
     let reads = spec.permissions.iter().any(|it| it.access != Access::Write);
     if let Some((runs, better)) =
-        runs.filter(|_| reads).and_then(|runs| Some((runs, runs.keeps_users_apart_from()?)))
+        runs.filter(|_| reads).and_then(|runs| Some((runs, runs.watch_leak_fixed_in()?)))
     {
         all.push(format!(
             "etcd {runs} also lets this user watch keys that sort after the ones it may read: \
@@ -106,30 +106,36 @@ pub fn caveats(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<String> {
 
 /// Whether the operator needs to read this user's roles from etcd.
 #[must_use]
-pub fn concerns(user: &str, wanted: &BTreeMap<String, Permissions>, found: &Found) -> bool {
-    [ROOT, SHARED].contains(&user) || wanted.contains_key(user) || found.roles.contains_key(user)
+pub fn is_relevant_user(
+    user: &str,
+    wanted: &BTreeMap<String, Permissions>,
+    found: &AuthState,
+) -> bool {
+    [ROOT_USER, SHARED_USER].contains(&user)
+        || wanted.contains_key(user)
+        || found.roles.contains_key(user)
 }
 
 /// Computes the changes that turn the `found` users and roles into the `wanted` ones.
 #[must_use]
-pub fn changes(wanted: &BTreeMap<String, Permissions>, found: &Found) -> Changes {
-    let mut next = Changes::default();
-    let is_gone = |user: &&String| !wanted.contains_key(*user) && *user != SHARED;
+pub fn plan_auth_changes(wanted: &BTreeMap<String, Permissions>, found: &AuthState) -> AuthChanges {
+    let mut next = AuthChanges::default();
+    let is_gone = |user: &&String| !wanted.contains_key(*user) && *user != SHARED_USER;
     for user in found.roles.keys().filter(is_gone) {
-        next.forget(user, found);
+        next.remove_user(user, found);
     }
     if !found.enabled && !wanted.is_empty() {
-        let everything = || [(Keys::starting_with(""), Access::ReadWrite)].into();
-        let had = found.roles.get(SHARED).filter(|had| !had.is_empty());
-        next.give(SHARED, &had.cloned().unwrap_or_else(everything), found);
+        let everything = || [(KeyRange::from_prefix(""), Access::ReadWrite)].into();
+        let had = found.roles.get(SHARED_USER).filter(|had| !had.is_empty());
+        next.ensure_user(SHARED_USER, &had.cloned().unwrap_or_else(everything), found);
         // A manually created shared user is deliberate, so it is not reported as a conflict.
         next.taken.clear();
     }
     for (user, permissions) in wanted {
-        next.give(user, permissions, found);
+        next.ensure_user(user, permissions, found);
     }
     if !found.enabled && !wanted.is_empty() {
-        next.give_role(ROOT, ROOT.to_owned(), found);
+        next.grant_role(ROOT_USER, ROOT_USER.to_owned(), found);
         next.changes.push(AccessChange::Enable);
     }
     next
@@ -137,13 +143,13 @@ pub fn changes(wanted: &BTreeMap<String, Permissions>, found: &Found) -> Changes
 
 /// Whether etcd authentication is on and the operator enabled it.
 #[must_use]
-pub fn is_ours(found: &Found) -> bool {
-    found.enabled && found.roles.contains_key(SHARED)
+pub fn is_enabled_by_operator(found: &AuthState) -> bool {
+    found.enabled && found.roles.contains_key(SHARED_USER)
 }
 
-impl Changes {
-    fn give(&mut self, user: &str, permissions: &Permissions, found: &Found) {
-        let (role, has) = (role_of(user), found.roles.get(user));
+impl AuthChanges {
+    fn ensure_user(&mut self, user: &str, permissions: &Permissions, found: &AuthState) {
+        let (role, has) = (role_name(user), found.roles.get(user));
         // After a crash, the role may exist without having been granted to its user.
         let is_ours =
             |roles: &BTreeSet<String>| roles.contains(&role) || roles.is_empty() && has.is_some();
@@ -160,15 +166,15 @@ impl Changes {
             let revoked = AccessChange::Revoke(role.clone(), keys.clone());
             self.changes.push(revoked);
         }
-        let differs = |(keys, access): &(&Keys, &Access)| has.get(keys) != Some(access);
+        let differs = |(keys, access): &(&KeyRange, &Access)| has.get(keys) != Some(access);
         for (keys, access) in permissions.iter().filter(differs) {
             let granted = AccessChange::Grant(role.clone(), keys.clone(), *access);
             self.changes.push(granted);
         }
-        self.give_role(user, role, found);
+        self.grant_role(user, role, found);
     }
 
-    fn give_role(&mut self, user: &str, role: String, found: &Found) {
+    fn grant_role(&mut self, user: &str, role: String, found: &AuthState) {
         let roles = found.users.get(user);
         if roles.is_none() {
             self.changes.push(AccessChange::AddUser(user.to_owned()));
@@ -180,8 +186,8 @@ impl Changes {
     }
 
     /// Deletes a user and its role. The role goes last because it marks the user as operator-managed.
-    fn forget(&mut self, user: &str, found: &Found) {
-        let role = role_of(user);
+    fn remove_user(&mut self, user: &str, found: &AuthState) {
+        let role = role_name(user);
         let roles = found.users.get(user);
         if roles.is_some_and(|roles| roles.iter().all(|it| *it == role)) {
             self.changes.push(AccessChange::DeleteUser(user.to_owned()));
@@ -191,7 +197,9 @@ impl Changes {
 }
 
 /// Returns the permissions of these EtcdUsers, by user name.
-pub fn wanted<'a>(users: impl IntoIterator<Item = &'a EtcdUser>) -> BTreeMap<String, Permissions> {
+pub fn desired_permissions<'a>(
+    users: impl IntoIterator<Item = &'a EtcdUser>,
+) -> BTreeMap<String, Permissions> {
     let users = users.into_iter();
     let named = users.filter_map(|it| Some((it.metadata.name.clone()?, permissions(&it.spec))));
     named.collect()

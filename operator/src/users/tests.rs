@@ -5,7 +5,7 @@ use proptest::{prelude::*, test_runner::RngSeed};
 use super::*;
 
 /// Applies a change as etcd does (`server/auth/store.go`), returning the error that etcd would return.
-fn apply(etcd: &mut Found, change: &AccessChange) -> Result<(), &'static str> {
+fn apply_change(etcd: &mut AuthState, change: &AccessChange) -> Result<(), &'static str> {
     let ours = |role: &str| user_of_role(role).map(str::to_owned);
     match change {
         AccessChange::AddRole(role) => {
@@ -41,15 +41,15 @@ fn apply(etcd: &mut Found, change: &AccessChange) -> Result<(), &'static str> {
         }
         AccessChange::GiveRole { user, role } => {
             let is_there =
-                role == ROOT || ours(role).is_some_and(|it| etcd.roles.contains_key(&it));
+                role == ROOT_USER || ours(role).is_some_and(|it| etcd.roles.contains_key(&it));
             let roles = etcd.users.get_mut(user).ok_or("user name not found")?;
             is_there.then_some(()).ok_or("role name not found")?;
             roles.insert(role.clone());
             Ok(())
         }
         AccessChange::Enable => {
-            let root = etcd.users.get(ROOT).ok_or("root user does not exist")?;
-            root.contains(ROOT).then_some(()).ok_or("no root role")?;
+            let root = etcd.users.get(ROOT_USER).ok_or("root user does not exist")?;
+            root.contains(ROOT_USER).then_some(()).ok_or("no root role")?;
             etcd.enabled = true;
             Ok(())
         }
@@ -60,60 +60,63 @@ fn apply(etcd: &mut Found, change: &AccessChange) -> Result<(), &'static str> {
     }
 }
 
-fn users(all: &[(&str, &str, Access)]) -> BTreeMap<String, Permissions> {
+fn permissions_by_user(all: &[(&str, &str, Access)]) -> BTreeMap<String, Permissions> {
     let one = |&(user, prefix, access): &(&str, &str, Access)| {
-        let keys = Keys::starting_with(prefix);
+        let keys = KeyRange::from_prefix(prefix);
         (user.to_owned(), [(keys, access)].into())
     };
     all.iter().map(one).collect()
 }
 
-fn done(mut etcd: Found, wanted: &BTreeMap<String, Permissions>) -> Found {
-    for change in changes(wanted, &etcd).changes {
-        apply(&mut etcd, &change).unwrap_or_else(|why| panic!("{change}: {why}"));
+fn apply_all_changes(mut etcd: AuthState, wanted: &BTreeMap<String, Permissions>) -> AuthState {
+    for change in plan_auth_changes(wanted, &etcd).changes {
+        apply_change(&mut etcd, &change).unwrap_or_else(|why| panic!("{change}: {why}"));
     }
     etcd
 }
 
 #[test]
-fn when_etcd_begins_to_ask_the_shared_certificate_keeps_access_to_everything() {
-    let wanted = users(&[("billing", "/billing/", Access::ReadWrite)]);
-    let etcd = done(Found::default(), &wanted);
-    assert!(etcd.enabled && is_ours(&etcd));
-    let everything = [(Keys::starting_with(""), Access::ReadWrite)].into();
-    assert_eq!(etcd.roles.get(SHARED), Some(&everything));
+fn shared_certificate_keeps_full_access_when_auth_is_enabled() {
+    let wanted = permissions_by_user(&[("billing", "/billing/", Access::ReadWrite)]);
+    let etcd = apply_all_changes(AuthState::default(), &wanted);
+    assert!(etcd.enabled && is_enabled_by_operator(&etcd));
+    let everything = [(KeyRange::from_prefix(""), Access::ReadWrite)].into();
+    assert_eq!(etcd.roles.get(SHARED_USER), Some(&everything));
     assert_eq!(etcd.roles.get("billing"), wanted.get("billing"));
-    assert_eq!(changes(&wanted, &etcd), Changes::default(), "settled");
-    let without = done(etcd, &BTreeMap::new());
+    assert_eq!(plan_auth_changes(&wanted, &etcd), AuthChanges::default(), "settled");
+    let without = apply_all_changes(etcd, &BTreeMap::new());
     assert!(without.enabled, "a deleted user must not regain access");
-    assert!(!without.users.contains_key("billing") && without.users.contains_key(SHARED));
+    assert!(!without.users.contains_key("billing") && without.users.contains_key(SHARED_USER));
 }
 
 #[test]
-fn users_that_somebody_else_has_made_are_left_alone() {
-    let by_hand = Found {
+fn manually_created_users_are_left_alone() {
+    let by_hand = AuthState {
         enabled: true,
         users: [("billing".to_owned(), ["accounting".to_owned()].into())].into(),
-        ..Found::default()
+        ..AuthState::default()
     };
-    let wanted = users(&[("billing", "", Access::Read)]);
-    let next = changes(&wanted, &by_hand);
+    let wanted = permissions_by_user(&[("billing", "", Access::Read)]);
+    let next = plan_auth_changes(&wanted, &by_hand);
     assert_eq!(next.taken, ["billing".to_owned()].into());
     assert_eq!(next.changes, []);
-    assert_eq!(changes(&BTreeMap::new(), &by_hand), Changes::default());
+    assert_eq!(plan_auth_changes(&BTreeMap::new(), &by_hand), AuthChanges::default());
 }
 
 #[test]
-fn one_who_got_another_role_by_hand_keeps_that() {
-    let mut etcd = done(Found::default(), &users(&[("a", "/a/", Access::Read)]));
+fn user_keeps_a_manually_granted_role() {
+    let mut etcd = apply_all_changes(
+        AuthState::default(),
+        &permissions_by_user(&[("a", "/a/", Access::Read)]),
+    );
     let roles = etcd.users.get_mut("a").expect("a user");
     roles.insert("accounting".to_owned());
-    let etcd = done(etcd, &BTreeMap::new());
+    let etcd = apply_all_changes(etcd, &BTreeMap::new());
     assert_eq!(etcd.users["a"], ["accounting".to_owned()].into());
 }
 
 #[test]
-fn what_is_said_twice_of_the_same_keys_counts_together() {
+fn permissions_for_the_same_keys_are_merged() {
     let spec = serde_json::json!({
         "clusterRef": {"name": "demo"},
         "permissions": [
@@ -124,18 +127,18 @@ fn what_is_said_twice_of_the_same_keys_counts_together() {
     let all: Vec<Access> = permissions(&spec).into_values().collect();
     assert_eq!(all, [Access::ReadWrite, Access::ReadWrite]);
     assert_eq!(
-        in_words(&spec),
+        describe_permissions(&spec),
         "may read /flags, write /flags, read and write keys that begin with /a"
     );
 }
 
 #[test]
-fn who_may_read_is_told_of_releases_that_show_more_than_that() {
+fn readers_are_warned_about_versions_that_leak_keys() {
     let told = |access: &str, runs: &str| {
         let permissions = serde_json::json!([{"key": "/a", "access": access}]);
         let spec = serde_json::json!({"clusterRef": {"name": "demo"}, "permissions": permissions});
         let spec: EtcdUserSpec = serde_json::from_value(spec).expect("a spec");
-        caveats(&spec, runs.parse().ok()).join("; ")
+        user_warnings(&spec, runs.parse().ok()).join("; ")
     };
     let better = "set spec.version of the EtcdCluster to 3.6.14 or later";
     assert!(told("Read", "3.6.10").contains(better));
@@ -144,9 +147,9 @@ fn who_may_read_is_told_of_releases_that_show_more_than_that() {
     assert!(told("Read", "3.6.14").contains("Patroni"));
 }
 
-fn some_users() -> impl Strategy<Value = BTreeMap<String, Permissions>> {
+fn arbitrary_users() -> impl Strategy<Value = BTreeMap<String, Permissions>> {
     let access = prop_oneof![Just(Access::Read), Just(Access::Write), Just(Access::ReadWrite)];
-    let keys = prop_oneof![Just("/a/"), Just("/b/"), Just("")].prop_map(Keys::starting_with);
+    let keys = prop_oneof![Just("/a/"), Just("/b/"), Just("")].prop_map(KeyRange::from_prefix);
     let permissions = proptest::collection::btree_map(keys, access, 0..3);
     let name = prop_oneof![Just("one"), Just("two"), Just("three")].prop_map(str::to_owned);
     proptest::collection::btree_map(name, permissions, 0..3)
@@ -161,21 +164,21 @@ proptest! {
 
     /// The operator may crash after any change, and the EtcdUsers may change before it restarts.
     #[test]
-    fn whoever_comes_after_a_crash_ends_with_the_same(
-        edits in proptest::collection::vec((some_users(), 0_usize..12), 1..4),
-        last in some_users(),
+    fn users_converge_after_operator_crashes(
+        edits in proptest::collection::vec((arbitrary_users(), 0_usize..12), 1..4),
+        last in arbitrary_users(),
     ) {
-        let mut etcd = Found::default();
+        let mut etcd = AuthState::default();
         for (wanted, survives) in edits {
-            for change in changes(&wanted, &etcd).changes.into_iter().take(survives) {
-                prop_assert_eq!(apply(&mut etcd, &change), Ok(()), "{}", change);
+            for change in plan_auth_changes(&wanted, &etcd).changes.into_iter().take(survives) {
+                prop_assert_eq!(apply_change(&mut etcd, &change), Ok(()), "{}", change);
             }
         }
-        let etcd = done(etcd, &last);
-        let next = changes(&last, &etcd);
-        prop_assert_eq!(next, Changes::default());
+        let etcd = apply_all_changes(etcd, &last);
+        let next = plan_auth_changes(&last, &etcd);
+        prop_assert_eq!(next, AuthChanges::default());
         let mut has = etcd.roles.clone();
-        has.remove(SHARED);
+        has.remove(SHARED_USER);
         prop_assert_eq!(has, last);
     }
 }

@@ -8,16 +8,16 @@ use std::sync::Arc;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt;
 
-use super::Facts;
+use super::DesiredStateInputs;
 use crate::{
     api::{EtcdUser, TlsMode},
-    desired::{Desired, Tls},
+    desired::{Desired, DesiredTls},
     resources::tls,
 };
 
 /// Overrides the spec to keep requiring client certificates while any EtcdUser depends on them.
-pub(super) fn keep_certificates(desired: &mut Desired, facts: &Facts<'_>) {
-    if desired.deleting || desired.asks_for_certificates() {
+pub(super) fn keep_requiring_certificates(desired: &mut Desired, facts: &DesiredStateInputs<'_>) {
+    if desired.deleting || desired.requires_client_certificates() {
         return;
     }
     if !facts.pods.values().any(|pod| pod.tls == Some(TlsMode::Required)) {
@@ -26,7 +26,14 @@ pub(super) fn keep_certificates(desired: &mut Desired, facts: &Facts<'_>) {
     let why = match facts.users {
         // The operator that started this rollout had read the EtcdUsers. Reverting it would start members with a
         // configuration that does not match their pods.
-        None if facts.live.stateful_set.as_ref().is_some_and(|set| !asks(set)) => return,
+        None if facts
+            .live
+            .stateful_set
+            .as_ref()
+            .is_some_and(|set| !template_requires_certificates(set)) =>
+        {
+            return;
+        }
         None => "the operator has not read the EtcdUsers yet, and the change could lock them out; \
              if this persists, install the CRDs and the ClusterRole of this release"
             .to_owned(),
@@ -47,7 +54,7 @@ pub(super) fn keep_certificates(desired: &mut Desired, facts: &Facts<'_>) {
             )
         }
     };
-    let tls = desired.tls.get_or_insert_with(|| Tls {
+    let tls = desired.tls.get_or_insert_with(|| DesiredTls {
         mode: TlsMode::Required,
         client_certificates: true,
         dns_names: Vec::new(),
@@ -59,10 +66,11 @@ pub(super) fn keep_certificates(desired: &mut Desired, facts: &Facts<'_>) {
 }
 
 /// Whether the StatefulSet's pod template has the TLS mode `Required`.
-fn asks(set: &StatefulSet) -> bool {
+fn template_requires_certificates(set: &StatefulSet) -> bool {
     let template = set.spec.as_ref().and_then(|spec| spec.template.metadata.as_ref());
     let annotations = template.and_then(|it| it.annotations.as_ref());
-    annotations.and_then(|it| it.get(tls::MODE)).map(|it| tls::mode(it)) == Some(TlsMode::Required)
+    annotations.and_then(|it| it.get(tls::TLS_MODE_ANNOTATION)).map(|it| tls::parse_tls_mode(it))
+        == Some(TlsMode::Required)
 }
 
 #[cfg(test)]
@@ -73,11 +81,11 @@ mod tests {
     use crate::{
         api::EtcdCluster,
         observe::{LiveObjects, PodView},
-        validate::{MemberSetup, desired, followed},
+        validate::{MemberSetup, desired_state, resolve_valid_spec},
     };
 
     /// Whether members keep requiring certificates when the spec disables TLS and the EtcdUsers have not been read yet.
-    fn asks_on(template: &Value) -> bool {
+    fn still_requires_certificates(template: &Value) -> bool {
         let cluster = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
             "metadata": {"name": "demo", "namespace": "n", "uid": "the cluster"}, "spec": {"size": 1},
@@ -91,22 +99,28 @@ mod tests {
             stateful_set: Some(serde_json::from_value(set).expect("a StatefulSet")),
             ..LiveObjects::default()
         };
-        let facts = Facts {
-            setup: &MemberSetup::recorded(&cluster, "cluster.local"),
+        let facts = DesiredStateInputs {
+            setup: &MemberSetup::from_status(&cluster, "cluster.local"),
             live: &live,
             pods: &[(0, PodView { tls: Some(TlsMode::Required), ..PodView::default() })].into(),
             users: None,
             certificates: None,
         };
-        let followed = followed(&cluster, None).expect("a valid one");
-        let tls = desired(&followed, &facts).expect("a valid one").tls;
+        let followed = resolve_valid_spec(&cluster, None).expect("a valid one");
+        let tls = desired_state(&followed, &facts).expect("a valid one").tls;
         assert!(tls.as_ref().is_none_or(|it| it.kept.is_some()));
         tls.is_some()
     }
 
     #[test]
-    fn who_has_read_no_users_yet_takes_nothing_back() {
-        assert!(asks_on(&json!({tls::MODE: "Required"})), "the rollout has not started");
-        assert!(!asks_on(&json!({})), "an operator that had read the users started the rollout");
+    fn rollout_is_not_reverted_before_users_are_read() {
+        assert!(
+            still_requires_certificates(&json!({tls::TLS_MODE_ANNOTATION: "Required"})),
+            "the rollout has not started"
+        );
+        assert!(
+            !still_requires_certificates(&json!({})),
+            "an operator that had read the users started the rollout"
+        );
     }
 }

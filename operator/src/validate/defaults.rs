@@ -6,31 +6,34 @@
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
 
-use super::{Desired, release};
+use super::{Desired, version_from_image};
 use crate::{
     api::EtcdCluster,
     defaults::Defaults,
-    observe::{LiveObjects, capacity, is_owned_by, lasting_size, requested},
+    observe::{LiveObjects, capacity, is_owned_by, minimum_size, requested_size},
     quantity,
-    resources::{DEFAULTS_ANNOTATION, pod::CONTAINER, stateful_set::LARGEST_SPEC_SIZE},
+    resources::{
+        DEFAULTS_ANNOTATION, pod::ETCD_CONTAINER, stateful_set::LARGEST_SPEC_SIZE_ANNOTATION,
+    },
 };
 
 /// Marks etcd's own defaults on a PVC, where a missing annotation only means that an earlier release created it.
 const ETCD_DEFAULTS: &str = "etcd";
 
 /// Fills in the settings that the spec omits, and records the defaults in the PVC annotations.
-pub(super) fn complete(desired: &mut Desired, cluster: &EtcdCluster, live: &LiveObjects) {
+pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live: &LiveObjects) {
     if let Some(image) = image_in_use(cluster, desired, live) {
         desired.image = image;
     }
-    desired.defaults = defaults(cluster, live, &desired.identity.uid);
+    desired.defaults = recorded_defaults(cluster, live, &desired.identity.uid);
     if desired.defaults != Defaults::Etcd {
-        desired.options = desired.defaults.complete(&desired.options, volume(desired, live));
+        desired.options =
+            desired.defaults.apply_to(&desired.options, guaranteed_volume_bytes(desired, live));
     }
-    let word = desired.defaults.word().unwrap_or(ETCD_DEFAULTS);
+    let word = desired.defaults.recorded_name().unwrap_or(ETCD_DEFAULTS);
     desired.claims.annotations.insert(DEFAULTS_ANNOTATION.to_owned(), word.to_owned());
     let size = largest_spec_size(desired, live);
-    desired.claims.annotations.insert(LARGEST_SPEC_SIZE.to_owned(), size.0);
+    desired.claims.annotations.insert(LARGEST_SPEC_SIZE_ANNOTATION.to_owned(), size.0);
 }
 
 /// The largest size that the spec has requested, now or earlier. An earlier size counts only as far as a claim requests
@@ -38,10 +41,10 @@ pub(super) fn complete(desired: &mut Desired, cluster: &EtcdCluster, live: &Live
 /// the StatefulSet's claim template stands in for the annotation.
 fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
     let set = live.stateful_set.as_ref().and_then(|set| set.spec.as_ref());
-    let initial = set.and_then(|set| requested(set.volume_claim_templates.as_ref()?.first()?));
+    let initial = set.and_then(|set| requested_size(set.volume_claim_templates.as_ref()?.first()?));
     let earlier = live.claims.values().filter_map(|claim| {
-        let recorded = claim.annotations().get(LARGEST_SPEC_SIZE).cloned().map(Quantity);
-        Some(quantity::smaller(recorded.as_ref().or(initial)?, requested(claim)?).clone())
+        let recorded = claim.annotations().get(LARGEST_SPEC_SIZE_ANNOTATION).cloned().map(Quantity);
+        Some(quantity::smaller(recorded.as_ref().or(initial)?, requested_size(claim)?).clone())
     });
     earlier.fold(desired.storage_size.clone(), |one, other| quantity::larger(&one, &other).clone())
 }
@@ -50,50 +53,51 @@ fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
 /// version, because the registry may use its own tag format.
 fn image_in_use(cluster: &EtcdCluster, desired: &Desired, live: &LiveObjects) -> Option<String> {
     let spec = &cluster.spec;
-    let is_another = release(&spec.image).is_some_and(|it| it.to_string() != spec.version);
+    let is_another =
+        version_from_image(&spec.image).is_some_and(|it| it.to_string() != spec.version);
     if desired.version_refused.is_none() && !is_another {
         return None;
     }
     let set = live.stateful_set.as_ref()?.spec.as_ref()?;
     let containers = &set.template.spec.as_ref()?.containers;
-    let etcd = containers.iter().find(|it| it.name == CONTAINER)?;
+    let etcd = containers.iter().find(|it| it.name == ETCD_CONTAINER)?;
     let image = etcd.image.clone()?;
-    let is_it = release(&image).is_none_or(|release| release == desired.version);
+    let is_it = version_from_image(&image).is_none_or(|release| release == desired.version);
     is_it.then_some(image)
 }
 
 /// Reads the cluster's defaults from its StatefulSet, ConfigMap or PVCs. The PVCs remain if the other two are deleted.
-fn defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> Defaults {
+fn recorded_defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> Defaults {
     let set = live.stateful_set.as_ref().filter(|it| is_owned_by(*it, uid));
     let config = live.config_map.as_ref().filter(|it| is_owned_by(*it, uid));
-    let is_new = set.is_none() && config.is_none() && !cluster.has_begun();
+    let is_new = set.is_none() && config.is_none() && !cluster.is_bootstrapped();
     let word = set.and_then(|it| it.annotations().get(DEFAULTS_ANNOTATION).cloned());
     let word = word.or_else(|| config?.annotations().get(DEFAULTS_ANNOTATION).cloned());
     let mut claims = live.claims.values().chain(live.left.values());
     let on_claims = claims.find_map(|it| it.annotations().get(DEFAULTS_ANNOTATION).cloned());
     match word.or(on_claims) {
         Some(word) if word == ETCD_DEFAULTS => Defaults::Etcd,
-        Some(word) => Defaults::of(&word),
-        None if joins(cluster) => Defaults::Joined,
+        Some(word) => Defaults::from_recorded_name(&word),
+        None if is_joining(cluster) => Defaults::Joined,
         None if is_new => Defaults::Bounded,
         None => Defaults::Etcd,
     }
 }
 
 /// Whether the cluster is about to join an existing etcd cluster, or is joining one.
-fn joins(cluster: &EtcdCluster) -> bool {
+fn is_joining(cluster: &EtcdCluster) -> bool {
     let is_told = cluster.spec.bootstrap.as_ref().is_some_and(|it| it.join.is_some());
     let status = cluster.status.as_ref();
-    is_told && (!cluster.has_begun() || status.is_some_and(|it| it.guest))
+    is_told && (!cluster.is_bootstrapped() || status.is_some_and(|it| it.guest))
 }
 
 /// Returns the volume size in bytes that the quota can rely on. A new size counts once a volume has reached it. An
 /// earlier, larger size keeps counting, because volumes do not shrink.
-fn volume(desired: &Desired, live: &LiveObjects) -> i128 {
-    let wanted = quantity::units(&desired.storage_size).unwrap_or_default();
+fn guaranteed_volume_bytes(desired: &Desired, live: &LiveObjects) -> i128 {
+    let wanted = quantity::to_units(&desired.storage_size).unwrap_or_default();
     let sizes = live.claims.values().filter_map(|claim| {
-        let before = lasting_size(claim).and_then(quantity::units);
-        let has = capacity(claim).and_then(quantity::units)?;
+        let before = minimum_size(claim).and_then(quantity::to_units);
+        let has = capacity(claim).and_then(quantity::to_units)?;
         Some(has.min(wanted.max(before.unwrap_or_default())))
     });
     sizes.max().unwrap_or(wanted)
@@ -109,10 +113,10 @@ mod tests {
 
     use super::*;
     use crate::{
-        observe::with_unseen,
+        observe::fetch_uncached_objects,
         resources::{
             config_map,
-            stateful_set::{claim, stateful_set},
+            stateful_set::{claim_template, stateful_set},
             template_hash,
         },
         validate::validate,
@@ -128,20 +132,20 @@ mod tests {
         .expect("a cluster")
     }
 
-    fn completed(cluster: &EtcdCluster, live: &LiveObjects) -> Desired {
+    fn desired_with_defaults(cluster: &EtcdCluster, live: &LiveObjects) -> Desired {
         let mut desired = validate(cluster, "cluster.local").expect("a spec");
-        complete(&mut desired, cluster, live);
+        apply_defaults(&mut desired, cluster, live);
         desired
     }
 
     /// Returns the backend quota in MiB, given these live objects.
-    fn quota(cluster: &EtcdCluster, live: &LiveObjects) -> Option<i64> {
-        let options = completed(cluster, live).options;
+    fn quota_mib(cluster: &EtcdCluster, live: &LiveObjects) -> Option<i64> {
+        let options = desired_with_defaults(cluster, live).options;
         options.quota_backend_bytes.map(|bytes| bytes >> 20)
     }
 
     /// Builds the StatefulSet and ConfigMap of a cluster created with `defaults`.
-    fn objects(cluster: &EtcdCluster, defaults: Defaults) -> LiveObjects {
+    fn live_objects(cluster: &EtcdCluster, defaults: Defaults) -> LiveObjects {
         let mut desired = validate(cluster, "cluster.local").expect("a spec");
         desired.defaults = defaults;
         let set = stateful_set(&desired, 3, &desired.storage_size);
@@ -154,17 +158,17 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_keeps_the_defaults_that_it_began_with() {
+    fn cluster_keeps_its_initial_defaults() {
         let (new, begun) = (cluster(json!({})), cluster(json!({"clusterID": "c"})));
         let nothing = LiveObjects::default();
-        assert_eq!(quota(&new, &nothing), Some(256));
-        assert_eq!(quota(&begun, &nothing), None, "the defaults are no longer recorded");
-        let early = objects(&begun, Defaults::Etcd);
-        assert_eq!((quota(&new, &early), quota(&begun, &early)), (None, None));
-        let mut later = objects(&begun, Defaults::Lasting);
-        assert_eq!(quota(&begun, &later), Some(256));
+        assert_eq!(quota_mib(&new, &nothing), Some(256));
+        assert_eq!(quota_mib(&begun, &nothing), None, "the defaults are no longer recorded");
+        let early = live_objects(&begun, Defaults::Etcd);
+        assert_eq!((quota_mib(&new, &early), quota_mib(&begun, &early)), (None, None));
+        let mut later = live_objects(&begun, Defaults::Lasting);
+        assert_eq!(quota_mib(&begun, &later), Some(256));
         later.config_map = None;
-        assert_eq!(quota(&begun, &later), Some(256), "deleted by hand");
+        assert_eq!(quota_mib(&begun, &later), Some(256), "deleted by hand");
     }
 
     #[test]
@@ -172,24 +176,24 @@ mod tests {
         let mut cluster = cluster(json!({"clusterID": "c", "version": "3.6.16"}));
         (cluster.spec.version, cluster.spec.image) =
             ("3.6.16".to_owned(), "registry.k8s.io/etcd:3.6.16-0".to_owned());
-        let live = objects(&cluster, Defaults::Lasting);
-        let before = completed(&cluster, &live);
+        let live = live_objects(&cluster, Defaults::Lasting);
+        let before = desired_with_defaults(&cluster, &live);
         for (version, image) in [
             ("3.6.17", "registry.k8s.io/etcd:3.6.16-0"),
             ("3.6.16", "registry.k8s.io/etcd:3.6.17-0"),
             ("3.6.1", "registry.k8s.io/etcd:3.6.1-0"),
         ] {
             (cluster.spec.version, cluster.spec.image) = (version.to_owned(), image.to_owned());
-            let after = completed(&cluster, &live);
+            let after = desired_with_defaults(&cluster, &live);
             assert_eq!(template_hash(&after), template_hash(&before), "{version}, {image}");
             assert!(after.refused.is_some() || after.version_refused.is_some());
         }
     }
 
     #[tokio::test]
-    async fn a_cluster_keeps_them_while_its_objects_are_out_of_sight() {
+    async fn cluster_keeps_its_defaults_while_caches_are_stale() {
         let cluster = cluster(json!({"clusterID": "c"}));
-        let there = objects(&cluster, Defaults::Lasting);
+        let there = live_objects(&cluster, Defaults::Lasting);
         let set = serde_json::to_vec(&there.stateful_set).expect("a StatefulSet");
         let config = serde_json::to_vec(&there.config_map).expect("a ConfigMap");
         let server = tower::service_fn(move |request: Request<Body>| {
@@ -200,20 +204,21 @@ mod tests {
         let kube = Client::new(server, "n");
         let identity = validate(&cluster, "cluster.local").expect("a spec").identity;
         let seen = LiveObjects::default();
-        let seen = with_unseen(&seen, &cluster, &identity, &kube).await.expect("an answer");
-        assert_eq!(quota(&cluster, &seen), Some(256));
+        let seen =
+            fetch_uncached_objects(&seen, &cluster, &identity, &kube).await.expect("an answer");
+        assert_eq!(quota_mib(&cluster, &seen), Some(256));
     }
 
     #[test]
-    fn the_quota_grows_once_a_volume_has() {
+    fn quota_grows_after_a_volume_is_expanded() {
         let mut cluster = cluster(json!({"clusterID": "c"}));
-        let mut live = objects(&cluster, Defaults::Lasting);
+        let mut live = live_objects(&cluster, Defaults::Lasting);
         cluster.spec.storage.size.0 = "8Gi".to_owned();
         let mut has = |capacity: &str| {
             let claim = json!({"status": {"capacity": {"storage": capacity}}});
             let claim = serde_json::from_value(claim).expect("a claim");
             live.claims = [(0, claim)].into();
-            quota(&cluster, &live)
+            quota_mib(&cluster, &live)
         };
         assert_eq!(has("1Gi"), Some(256));
         assert_eq!(has("8Gi"), Some(3840));
@@ -223,20 +228,20 @@ mod tests {
     #[test]
     fn the_quota_stays_when_a_smaller_volume_is_refused() {
         let mut cluster = cluster(json!({"clusterID": "c"}));
-        let mut live = objects(&cluster, Defaults::Lasting);
+        let mut live = live_objects(&cluster, Defaults::Lasting);
         cluster.spec.storage.size.0 = "1Gi".to_owned();
         let claim = json!({
             "spec": {"resources": {"requests": {"storage": "8Gi"}}},
             "status": {"capacity": {"storage": "8Gi"}},
         });
         live.claims = [(0, serde_json::from_value(claim).expect("a claim"))].into();
-        assert_eq!(quota(&cluster, &live), Some(3840));
+        assert_eq!(quota_mib(&cluster, &live), Some(3840));
     }
 
     #[test]
     fn the_largest_spec_size_ignores_claims_that_were_enlarged_from_outside() {
         let mut cluster = cluster(json!({"clusterID": "c"}));
-        let mut live = objects(&cluster, Defaults::Lasting);
+        let mut live = live_objects(&cluster, Defaults::Lasting);
         for (spec, recorded, requested, expected) in [
             ("1Gi", Some("1Gi"), "10Gi", "1Gi"),
             ("1Gi", None, "10Gi", "1Gi"),
@@ -249,13 +254,13 @@ mod tests {
         ] {
             cluster.spec.storage.size.0 = spec.to_owned();
             let claim = json!({
-                "metadata": {"annotations": recorded.map(|it| json!({LARGEST_SPEC_SIZE: it}))},
+                "metadata": {"annotations": recorded.map(|it| json!({LARGEST_SPEC_SIZE_ANNOTATION: it}))},
                 "spec": {"resources": {"requests": {"storage": requested}}},
             });
             live.claims = [(0, serde_json::from_value(claim).expect("a claim"))].into();
-            let annotations = completed(&cluster, &live).claims.annotations;
+            let annotations = desired_with_defaults(&cluster, &live).claims.annotations;
             assert_eq!(
-                annotations[LARGEST_SPEC_SIZE], expected,
+                annotations[LARGEST_SPEC_SIZE_ANNOTATION], expected,
                 "{spec}, {recorded:?}, {requested}"
             );
         }
@@ -265,10 +270,13 @@ mod tests {
     fn retained_volumes_keep_the_defaults_of_their_data() {
         let new = cluster(json!({}));
         for defaults in [Defaults::Etcd, Defaults::Lasting, Defaults::Bounded, Defaults::Joined] {
-            let earlier = completed(&cluster(json!({"clusterID": "c"})), &objects(&new, defaults));
-            let retained = claim(&earlier, "data-0".to_owned(), &earlier.storage_size);
+            let earlier = desired_with_defaults(
+                &cluster(json!({"clusterID": "c"})),
+                &live_objects(&new, defaults),
+            );
+            let retained = claim_template(&earlier, "data-0".to_owned(), &earlier.storage_size);
             let live = LiveObjects { left: [(0, retained)].into(), ..LiveObjects::default() };
-            assert_eq!(completed(&new, &live).defaults, defaults);
+            assert_eq!(desired_with_defaults(&new, &live).defaults, defaults);
         }
     }
 }

@@ -8,16 +8,16 @@ use kube::ResourceExt;
 use serde_json::{Map, Value, json};
 
 use super::{
-    Followed, Invalid, checked, client_certificates::keep_certificates, defaults::complete,
-    downgraded,
+    InvalidSpec, LastValidSpec, apply_downgrade, client_certificates::keep_requiring_certificates,
+    defaults::apply_defaults, validate_without_hash,
 };
 use crate::{
     api::{EtcdCluster, EtcdClusterSpec, EtcdUser, Maintenance, PeerConnections},
-    desired::{Desired, Listeners},
-    identity::domain_of,
+    desired::{Desired, PeerListeners},
+    identity::domain_from_status,
     observe::{LiveObjects, PodView},
     resources::{
-        data_of::{DATA_OF, DataOf},
+        data_of::{MEMBER_ANNOTATION, MemberAnnotation},
         template_hash,
     },
     tls::Certificates,
@@ -34,24 +34,24 @@ pub(crate) struct MemberSetup {
     /// Whether the members' databases are ready for the requested minor version downgrade.
     pub(crate) may_go_back: bool,
     /// The etcd release that members keep during a repair, even though the spec names another.
-    pub(crate) held: Option<Release>,
+    pub(crate) held: Option<EtcdRelease>,
 }
 
 /// An etcd version and its image.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Release {
+pub(crate) struct EtcdRelease {
     pub(crate) version: EtcdVersion,
     pub(crate) image: String,
 }
 
 impl MemberSetup {
     /// Reads the setup from the cluster's status. `domain` applies only to a new cluster.
-    pub(crate) fn recorded(cluster: &EtcdCluster, domain: &str) -> Self {
+    pub(crate) fn from_status(cluster: &EtcdCluster, domain: &str) -> Self {
         let status = cluster.status.as_ref();
         let told = status.and_then(|it| it.tls.as_ref()).map(|tls| tls.peers);
         let has_begun = status.is_some_and(|it| it.cluster_id.is_some());
         Self {
-            domain: domain_of(cluster).unwrap_or(domain).to_owned(),
+            domain: domain_from_status(cluster).unwrap_or(domain).to_owned(),
             peers: told.or(has_begun.then_some(PeerConnections::Plain)),
             may_go_back: false,
             held: None,
@@ -60,7 +60,7 @@ impl MemberSetup {
 }
 
 /// The inputs other than the spec that determine [`Desired`].
-pub(crate) struct Facts<'a> {
+pub(crate) struct DesiredStateInputs<'a> {
     pub(crate) setup: &'a MemberSetup,
     /// The cluster's Kubernetes objects.
     pub(crate) live: &'a LiveObjects,
@@ -75,18 +75,21 @@ pub(crate) struct Facts<'a> {
 ///
 /// # Errors
 /// Fails if the spec is invalid, or if the cluster needs certificates that are unavailable.
-pub(crate) fn desired(followed: &Followed<'_>, facts: &Facts<'_>) -> Result<Desired, Invalid> {
+pub(crate) fn desired_state(
+    followed: &LastValidSpec<'_>,
+    facts: &DesiredStateInputs<'_>,
+) -> Result<Desired, InvalidSpec> {
     let (cluster, setup) = (&*followed.cluster, facts.setup);
-    let mut desired = followed.tell(checked(cluster, &setup.domain)?);
+    let mut desired = followed.annotate_desired(validate_without_hash(cluster, &setup.domain)?);
     desired.identity.volumes.clone_from(&facts.live.volumes);
-    complete(&mut desired, cluster, facts.live);
-    if let Some(Release { version, image }) = setup.held.clone() {
+    apply_defaults(&mut desired, cluster, facts.live);
+    if let Some(EtcdRelease { version, image }) = setup.held.clone() {
         (desired.version, desired.image) = (version, image);
     }
-    keep_certificates(&mut desired, facts);
+    keep_requiring_certificates(&mut desired, facts);
     if let Some(certificates) = facts.certificates {
         if desired.tls.is_some() && certificates.client.is_none() {
-            may_do_without(cluster, certificates)?;
+            check_can_run_without_tls(cluster, certificates)?;
             desired.tls = None;
         }
         desired.accepted.clone_from(&certificates.accepted);
@@ -95,67 +98,73 @@ pub(crate) fn desired(followed: &Followed<'_>, facts: &Facts<'_>) -> Result<Desi
     // A new cluster has no recorded peer mode, so the spec decides. A cluster that joins an existing one uses plaintext
     // peer connections; see `plan/join.rs`.
     let joins = cluster.spec.bootstrap.as_ref().is_some_and(|it| it.join.is_some());
-    desired.has_others = joins && !cluster.has_begun() || has_others(cluster, &desired);
+    desired.has_others =
+        joins && !cluster.is_bootstrapped() || has_external_members(cluster, &desired);
     let wanted = if over_tls && !joins { PeerConnections::Secure } else { PeerConnections::Plain };
-    let had = taken_over_peers(facts.live).filter(|_| over_tls);
+    let had = adopted_peer_mode(facts.live).filter(|_| over_tls);
     let peers = setup.peers.or(had).unwrap_or(wanted);
-    desired.peers = Listeners::between(peers, over_tls);
+    desired.peers = PeerListeners::for_transition(peers, over_tls);
     desired.identity.secure_peers = peers == PeerConnections::Secure;
     desired.template_hash = template_hash(&desired);
-    Ok(if setup.may_go_back { downgraded(desired) } else { desired })
+    Ok(if setup.may_go_back { apply_downgrade(desired) } else { desired })
 }
 
-fn has_others(cluster: &EtcdCluster, desired: &Desired) -> bool {
+fn has_external_members(cluster: &EtcdCluster, desired: &Desired) -> bool {
     let members = cluster.status.iter().flat_map(|status| &status.members);
     members.into_iter().any(|it| desired.identity.ordinal_of_name(&it.name).is_none())
 }
 
 /// Allows a cluster that already runs without TLS to continue without certificates. Any other cluster must wait for
 /// them.
-fn may_do_without(cluster: &EtcdCluster, certificates: &Certificates) -> Result<(), Invalid> {
+fn check_can_run_without_tls(
+    cluster: &EtcdCluster,
+    certificates: &Certificates,
+) -> Result<(), InvalidSpec> {
     let status = cluster.status.as_ref();
     if status.is_some_and(|it| it.cluster_id.is_some() && it.tls.is_none()) {
         return Ok(());
     }
     let why = certificates.state.as_ref().and_then(|it| it.trouble.clone()).unwrap_or_default();
     Err(if certificates.is_awaited {
-        Invalid::CertificateAwaited(why)
+        InvalidSpec::CertificateAwaited(why)
     } else if cluster.is_paused() {
-        Invalid::PausedWithoutCertificates(why)
+        InvalidSpec::PausedWithoutCertificates(why)
     } else {
-        Invalid::Certificates(why)
+        InvalidSpec::Certificates(why)
     })
 }
 
 /// Returns the peer TLS mode of the earlier cluster whose volumes this cluster adopts.
-fn taken_over_peers(live: &LiveObjects) -> Option<PeerConnections> {
+fn adopted_peer_mode(live: &LiveObjects) -> Option<PeerConnections> {
     let mut claims = live.claims.values().chain(live.left.values());
-    let data = claims.find_map(|claim| claim.annotations().get(DATA_OF)?.parse::<DataOf>().ok())?;
+    let data = claims.find_map(|claim| {
+        claim.annotations().get(MEMBER_ANNOTATION)?.parse::<MemberAnnotation>().ok()
+    })?;
     Some(if data.over_tls { PeerConnections::Secure } else { PeerConnections::Plain })
 }
 
 /// Rejects spec errors that earlier releases accepted, unless `last_valid_spec` already has them. Without that
 /// exception, an operator upgrade would leave a running cluster with no valid spec, and the operator would stop
 /// repairing it.
-pub(super) fn check_new_mistakes(
+pub(super) fn check_new_spec_errors(
     cluster: &EtcdCluster,
     last_valid_spec: Option<&Map<String, Value>>,
-) -> Result<(), Invalid> {
-    let mut found = mistakes(&cluster.spec);
+) -> Result<(), InvalidSpec> {
+    let mut found = strict_spec_errors(&cluster.spec);
     if found.is_empty() {
         return Ok(());
     }
     let known = match last_valid_spec.and_then(|it| serde_json::from_value(json!(it)).ok()) {
-        Some(spec) => mistakes(&spec),
-        None if cluster.has_begun() => return Ok(()),
+        Some(spec) => strict_spec_errors(&spec),
+        None if cluster.is_bootstrapped() => return Ok(()),
         None => Vec::new(),
     };
     found.retain(|it| !known.contains(it));
-    if found.is_empty() { Ok(()) } else { Err(Invalid::Fields(found.join("; "))) }
+    if found.is_empty() { Ok(()) } else { Err(InvalidSpec::Fields(found.join("; "))) }
 }
 
-fn mistakes(spec: &EtcdClusterSpec) -> Vec<String> {
-    let windows = spec.maintenance.iter().flat_map(Maintenance::windows_that_never_open);
+fn strict_spec_errors(spec: &EtcdClusterSpec) -> Vec<String> {
+    let windows = spec.maintenance.iter().flat_map(Maintenance::never_opening_warnings);
     windows.chain(spec.cipher_suite_conflict()).collect()
 }
 
@@ -166,7 +175,7 @@ mod tests {
     fn is_accepted(spec: &Value, status: Value, last_valid_spec: Option<&Value>) -> bool {
         let cluster = json!({"metadata": {"name": "demo"}, "spec": spec, "status": status});
         let cluster = serde_json::from_value(cluster).expect("a cluster");
-        check_new_mistakes(&cluster, last_valid_spec.and_then(Value::as_object)).is_ok()
+        check_new_spec_errors(&cluster, last_valid_spec.and_then(Value::as_object)).is_ok()
     }
 
     #[test]

@@ -2,28 +2,28 @@
 //! that child is emptied.
 
 use bytes::Bytes;
-use operator::database::{Edit, Revision, Writer};
+use operator::database::{DatabaseWriter, Revision, RewriteOptions};
 
 use super::{
-    load::{compact, revision},
-    member::{Member, free_port, releases, snapshot},
-    opened,
-    real::restored,
-    rewritten,
+    load::{compact, current_revision},
+    member::{EtcdProcess, download_snapshot, free_port, installed_releases},
+    open_in_memory,
+    real::restore_data_dir,
+    rewrite_in_memory,
 };
 
-const BRANCH: u16 = 1;
+const BRANCH_PAGE_FLAG: u16 = 1;
 
 fn u16_at(bytes: &[u8], at: usize) -> u16 {
     u16::from_le_bytes([bytes[at], bytes[at + 1]])
 }
 
 /// Returns the number of children of each branch page in the file.
-fn branches(file: &[u8], page_size: usize) -> Vec<u16> {
+fn branch_child_counts(file: &[u8], page_size: usize) -> Vec<u16> {
     let (mut page, mut found) = (2, Vec::new());
     while page * page_size < file.len() {
         let head = &file[page * page_size..];
-        if u16_at(head, 8) == BRANCH {
+        if u16_at(head, 8) == BRANCH_PAGE_FLAG {
             found.push(u16_at(head, 10));
         }
         page += 1 + usize::from(u16_at(head, 12));
@@ -32,8 +32,8 @@ fn branches(file: &[u8], page_size: usize) -> Vec<u16> {
 }
 
 /// Builds a file whose `key` bucket has this many leaf pages, with one row each.
-fn with_leaves(leaves: i64, page_size: u32, key: impl Fn(i64) -> Bytes) -> Vec<u8> {
-    let mut writer = Writer::new(page_size);
+fn file_with_leaves(leaves: i64, page_size: u32, key: impl Fn(i64) -> Bytes) -> Vec<u8> {
+    let mut writer = DatabaseWriter::new(page_size);
     for row in 0..leaves {
         writer.put(key(row), vec![b'v'; page_size as usize / 2]);
     }
@@ -44,52 +44,52 @@ fn with_leaves(leaves: i64, page_size: u32, key: impl Fn(i64) -> Bytes) -> Vec<u
 
 fn revision_key(main: i64) -> Bytes {
     let revision = Revision { main, ..Revision::default() };
-    revision.write()
+    revision.to_bytes()
 }
 
 #[test]
-fn no_page_leads_to_a_single_one() {
+fn no_branch_page_has_a_single_child() {
     // Small pages give three levels of branch pages.
     let small = (2..600).map(|leaves| (512, leaves));
     let usual = [123, 124, 125, 246, 247, 248, 370].map(|leaves| (4096, leaves));
     for (page_size, leaves) in small.chain(usual) {
-        let file = with_leaves(leaves, page_size, revision_key);
-        let found = branches(&file, page_size as usize);
+        let file = file_with_leaves(leaves, page_size, revision_key);
+        let found = branch_child_counts(&file, page_size as usize);
         let fewest = found.iter().min();
         assert!(fewest >= Some(&2), "{leaves} leaves: {found:?}");
     }
 }
 
 #[test]
-fn nor_where_keys_are_longer_than_pages() {
+fn no_branch_page_has_a_single_child_with_oversized_keys() {
     for leaves in 2..40 {
         let long = |row: i64| format!("{row:0700}").into();
-        let found = branches(&with_leaves(leaves, 512, long), 512);
+        let found = branch_child_counts(&file_with_leaves(leaves, 512, long), 512);
         assert!(found.iter().min() >= Some(&2), "{leaves} leaves: {found:?}");
     }
 }
 
 #[tokio::test]
-async fn etcd_compacts_what_the_last_page_has_and_starts_again() {
-    for release in releases().into_iter().filter(|it| it.etcdutl.is_some()) {
+async fn etcd_compacts_the_last_leaf_and_restarts() {
+    for release in installed_releases().into_iter().filter(|it| it.etcdutl.is_some()) {
         let folder = tempfile::tempdir().expect("a folder");
         let (port, peer) = (free_port(), free_port());
-        let member = Member::start(&release, &folder.path().join("first"), port, peer).await;
+        let member = EtcdProcess::start(&release, &folder.path().join("first"), port, peer).await;
         let mut client = member.client(None).await;
         // Each put fills one leaf, and 124 leaves are one more than a branch page can hold.
         for _ in 0..124 {
             let put = client.put("k", vec![b'v'; 2100], None).await;
             put.expect("a put");
         }
-        let (_, database) = opened(snapshot(&mut client).await).await;
+        let (_, database) = open_in_memory(download_snapshot(&mut client).await).await;
         drop(member);
-        let (bytes, _) = rewritten(&database, Edit::default()).await;
-        let data = restored(&release, folder.path(), "again", &bytes, peer);
+        let (bytes, _) = rewrite_in_memory(&database, RewriteOptions::default()).await;
+        let data = restore_data_dir(&release, folder.path(), "again", &bytes, peer);
         for _ in 0..2 {
-            let member = Member::start(&release, &data, port, peer).await;
+            let member = EtcdProcess::start(&release, &data, port, peer).await;
             let mut client = member.client(None).await;
             client.put("k", "small", None).await.expect("a put");
-            let now = revision(&mut client).await;
+            let now = current_revision(&mut client).await;
             compact(&mut client, now).await;
             let read = client.get("k", None).await.expect("a read");
             assert_eq!(read.kvs()[0].value(), b"small");

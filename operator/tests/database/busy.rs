@@ -11,10 +11,10 @@ use tokio::{
 };
 
 use super::{
-    followed::{Follower, stored},
-    load::{compact, revision},
-    member::{Member, free_port, releases},
-    stores::{Folders, back_up},
+    followed::{LogArchiver, wait_until_archived},
+    load::{compact, current_revision},
+    member::{EtcdProcess, free_port, installed_releases},
+    stores::{AgentFixture, back_up},
 };
 
 async fn put_many(client: &Client, count: usize) {
@@ -23,7 +23,7 @@ async fn put_many(client: &Client, count: usize) {
     puts.try_collect::<()>().await.expect("written");
 }
 
-async fn is_ready(port: u16) -> bool {
+async fn is_agent_ready(port: u16) -> bool {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await.expect("the agent listens");
     let request = b"GET /readyz HTTP/1.1\r\nHost: agent\r\nConnection: close\r\n\r\n";
     stream.write_all(request).await.expect("sent");
@@ -34,29 +34,30 @@ async fn is_ready(port: u16) -> bool {
 
 /// Asserts that the log becomes restorable although `outrun` advances etcd between each backup's snapshot and the end
 /// of its upload.
-async fn converges(cause: &str, outrun: impl AsyncFn(&mut Client)) {
-    let Some(release) = releases().into_iter().next() else { return };
+async fn assert_log_converges(cause: &str, outrun: impl AsyncFn(&mut Client)) {
+    let Some(release) = installed_releases().into_iter().next() else { return };
     let data = tempfile::tempdir().expect("a folder");
-    let member = Member::start(&release, data.path(), free_port(), free_port()).await;
-    let (mut client, folders) = (member.client(None).await, Folders::new());
+    let member = EtcdProcess::start(&release, data.path(), free_port(), free_port()).await;
+    let (mut client, folders) = (member.client(None).await, AgentFixture::new());
     back_up(&folders, member.port, "first", "2026-12-20T06:00:00Z", &[]).await;
     outrun(&mut client).await;
-    let request = Follower::start(&folders, member.port).words().await.expect_err("outrun");
+    let request =
+        LogArchiver::start(&folders, member.port).wait_for_exit().await.expect_err("outrun");
     assert!(request.starts_with("a full backup is needed") && request.contains(cause), "{request}");
 
     let port = free_port();
     let address: &str = format!("127.0.0.1:{port}").leak();
     let restarted =
-        Follower::start_with(&folders, member.port, vec!["--http-address", address].leak());
+        LogArchiver::start_with_args(&folders, member.port, vec!["--http-address", address].leak());
     put_many(&client, 10).await;
-    stored(&folders, revision(&mut client).await).await;
-    let uploading = Folders::new();
+    wait_until_archived(&folders, current_revision(&mut client).await).await;
+    let uploading = AgentFixture::new();
     back_up(&uploading, member.port, "second", "2026-12-20T07:00:00Z", &[]).await;
     outrun(&mut client).await;
-    let last = revision(&mut client).await;
-    stored(&folders, last).await;
-    assert!(!is_ready(port).await, "the log cannot be restored yet");
-    let refused = folders.fetch("größe", &[]).await.expect_err("a gap");
+    let last = current_revision(&mut client).await;
+    wait_until_archived(&folders, last).await;
+    assert!(!is_agent_ready(port).await, "the log cannot be restored yet");
+    let refused = folders.fetch_backup("größe", &[]).await.expect_err("a gap");
     assert!(refused.contains("accept the loss"), "{refused}");
 
     let files: Vec<_> = uploading.store.list(None).try_collect().await.expect("a list");
@@ -65,27 +66,27 @@ async fn converges(cause: &str, outrun: impl AsyncFn(&mut Client)) {
         folders.store.put(&file, bytes.expect("its bytes").into()).await.expect("room");
     }
     let ready = async {
-        while !is_ready(port).await {
+        while !is_agent_ready(port).await {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
     tokio::time::timeout(Duration::from_secs(30), ready).await.expect("it becomes ready");
-    restarted.end().await.expect("a clean exit");
+    restarted.stop().await.expect("a clean exit");
     let fetch = ["fetch", "--version", "3.6.0", "--data-dir", "new", "--cluster", "shop/demo"];
-    let restored = folders.run("größe", &fetch).await.expect("the latest state");
+    let restored = folders.run_agent("größe", &fetch).await.expect("the latest state");
     assert_eq!(restored["reached"]["revision"], last);
 }
 
 #[tokio::test]
 async fn the_log_converges_with_over_20_000_revisions_during_each_backup() {
-    converges("the cluster is at", async |client| put_many(client, 20_001).await).await;
+    assert_log_converges("the cluster is at", async |client| put_many(client, 20_001).await).await;
 }
 
 #[tokio::test]
 async fn the_log_converges_with_a_compaction_during_each_backup() {
-    converges("history is compacted", async |client| {
+    assert_log_converges("history is compacted", async |client| {
         put_many(client, 10).await;
-        let now = revision(client).await;
+        let now = current_revision(client).await;
         // A running agent has received these writes long before a periodic compaction removes them.
         tokio::time::sleep(Duration::from_millis(500)).await;
         compact(client, now).await;

@@ -3,28 +3,28 @@
 use std::time::Duration;
 
 use object_store::{ObjectStore, ObjectStoreExt, memory::InMemory, path::Path};
-use operator::database::{Database, Edit, hash, rewrite};
+use operator::database::{Database, RewriteOptions, hash_kv, rewrite};
 use std::sync::Arc;
 
-use super::{FILE, recordings};
+use super::{DATABASE_FILE, load_recordings};
 
 /// Whether the file can be opened, hashed and rewritten without an error.
 async fn is_readable(bytes: Vec<u8>) -> bool {
     let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
-    let path = Path::from(FILE);
+    let path = Path::from(DATABASE_FILE);
     folder.put(&path, bytes.into()).await.expect("room");
     let Ok(database) = Database::open(&folder, &path).await else {
         return false;
     };
-    let edit = Edit { to: None, begin_at: Some(1 << 50), compact: None };
-    let hashed = hash(&database).await.is_ok();
+    let edit = RewriteOptions { to: None, begin_at: Some(1 << 50), compact: None };
+    let hashed = hash_kv(&database).await.is_ok();
     let changed = rewrite(&database, edit, &folder, &Path::from("other")).await;
     hashed && changed.is_ok()
 }
 
 #[tokio::test]
-async fn a_file_that_is_cut_is_refused() {
-    for (name, snapshot, _) in recordings() {
+async fn truncated_file_is_rejected() {
+    for (name, snapshot, _) in load_recordings() {
         assert!(is_readable(snapshot.clone()).await, "{name}");
         for length in (0..snapshot.len()).step_by(509) {
             let read = is_readable(snapshot[..length].to_vec());
@@ -37,9 +37,9 @@ async fn a_file_that_is_cut_is_refused() {
 }
 
 #[tokio::test]
-async fn damage_ends_in_an_error_or_in_other_values_and_never_in_a_panic() {
+async fn random_corruption_never_panics() {
     let mut random = fastrand::Rng::with_seed(7);
-    for (_, snapshot, _) in recordings() {
+    for (_, snapshot, _) in load_recordings() {
         for _ in 0..150 {
             let mut damaged = snapshot.clone();
             for _ in 0..random.usize(1..4) {

@@ -10,45 +10,45 @@ use serde_json::Value;
 use tokio::{sync::watch, task::JoinHandle};
 
 use super::{
-    load::{compact, revision, write},
-    member::{Member, free_port, releases},
-    stores::{Folders, back_up},
+    load::{compact, current_revision, write_randomly},
+    member::{EtcdProcess, free_port, installed_releases},
+    stores::{AgentFixture, back_up},
 };
 
 /// A log archiver agent that watches a member until it is stopped.
-pub struct Follower {
+pub struct LogArchiver {
     end: watch::Sender<bool>,
     work: JoinHandle<Result<Value, String>>,
 }
 
-impl Follower {
-    pub fn start(folders: &Folders, port: u16) -> Self {
-        Self::start_with(folders, port, &[])
+impl LogArchiver {
+    pub fn start(folders: &AgentFixture, port: u16) -> Self {
+        Self::start_with_args(folders, port, &[])
     }
 
-    pub fn start_with(folders: &Folders, port: u16, more: &'static [&str]) -> Self {
+    pub fn start_with_args(folders: &AgentFixture, port: u16, more: &'static [&str]) -> Self {
         let (end, mut ended) = watch::channel(false);
         let stop = async move {
             let _ = ended.wait_for(|it| *it).await;
         };
-        let folders = Folders { stop: stop.boxed().shared(), ..folders.clone() };
+        let folders = AgentFixture { stop: stop.boxed().shared(), ..folders.clone() };
         let work = async move {
             let port = port.to_string();
             let member = ["--member", "127.0.0.1", "--port", &port];
             let job = ["follow", "--cluster", "shop/demo/u1", "--interval", "1"];
-            folders.run("größe", &[job.as_slice(), &member, more].concat()).await
+            folders.run_agent("größe", &[job.as_slice(), &member, more].concat()).await
         };
         Self { end, work: tokio::spawn(work) }
     }
 
     /// Stops the archiver gracefully and waits until it has stored the writes that it received.
-    pub async fn end(self) -> Result<Value, String> {
+    pub async fn stop(self) -> Result<Value, String> {
         self.end.send_replace(true);
-        self.words().await
+        self.wait_for_exit().await
     }
 
     /// Waits for the archiver to exit and returns its result.
-    pub async fn words(self) -> Result<Value, String> {
+    pub async fn wait_for_exit(self) -> Result<Value, String> {
         let ended = tokio::time::timeout(Duration::from_secs(100), self.work).await;
         ended.expect("it ends").expect("no panic")
     }
@@ -61,7 +61,7 @@ impl Follower {
 }
 
 /// Returns the lines of each log file, by file name.
-async fn log(folders: &Folders) -> BTreeMap<String, Vec<Value>> {
+async fn read_log(folders: &AgentFixture) -> BTreeMap<String, Vec<Value>> {
     let files: Vec<_> = folders.store.list(None).try_collect().await.expect("a list");
     let mut found = BTreeMap::new();
     for file in files.into_iter().map(|it| it.location) {
@@ -78,7 +78,7 @@ async fn log(folders: &Folders) -> BTreeMap<String, Vec<Value>> {
 }
 
 /// Waits until the log in the store reaches `revision`.
-pub async fn stored(folders: &Folders, revision: i64) {
+pub async fn wait_until_archived(folders: &AgentFixture, revision: i64) {
     let is_there = async || {
         let files: Vec<_> = folders.store.list(None).try_collect().await.expect("a list");
         files.iter().any(|file| {
@@ -96,7 +96,7 @@ pub async fn stored(folders: &Folders, revision: i64) {
 }
 
 /// Replays the log and returns the resulting keys and values.
-fn replayed(log: &BTreeMap<String, Vec<Value>>) -> BTreeMap<String, Value> {
+fn replay_log(log: &BTreeMap<String, Vec<Value>>) -> BTreeMap<String, Value> {
     let writes = log.values().flatten().filter(|line| line["kv"].is_object());
     let mut keys = BTreeMap::new();
     for write in writes {
@@ -110,7 +110,7 @@ fn replayed(log: &BTreeMap<String, Vec<Value>>) -> BTreeMap<String, Value> {
 }
 
 /// Reads all keys from the member, in the log's JSON format.
-async fn told(client: &mut Client) -> BTreeMap<String, Value> {
+async fn read_all_keys(client: &mut Client) -> BTreeMap<String, Value> {
     use base64::{Engine, engine::general_purpose::STANDARD};
     let all = client.get("", Some(GetOptions::new().with_all_keys())).await.expect("all keys");
     let told = all.kvs().iter().map(|kv| {
@@ -131,94 +131,94 @@ async fn told(client: &mut Client) -> BTreeMap<String, Value> {
 }
 
 #[tokio::test]
-async fn the_log_has_every_write_whoever_follows() {
-    for release in releases() {
+async fn log_has_every_write_across_archiver_restarts() {
+    for release in installed_releases() {
         let data = tempfile::tempdir().expect("a folder");
-        let member = Member::start(&release, data.path(), free_port(), free_port()).await;
+        let member = EtcdProcess::start(&release, data.path(), free_port(), free_port()).await;
         let mut client = member.client(None).await;
-        let folders = Folders::new();
-        let refused = Follower::start(&folders, member.port).words().await;
+        let folders = AgentFixture::new();
+        let refused = LogArchiver::start(&folders, member.port).wait_for_exit().await;
         let refused = refused.expect_err("no full backup exists yet");
         assert!(refused.starts_with("a full backup is needed: the store has none"), "{refused}");
         back_up(&folders, member.port, "b", "2026-12-24T06:00:00Z", &[]).await;
 
         let mut random = Rng::with_seed(3);
-        let first = Follower::start(&folders, member.port);
-        write(&mut client, &mut random, 300, 1_400_000).await;
-        let now = revision(&mut client).await;
-        stored(&folders, now).await;
+        let first = LogArchiver::start(&folders, member.port);
+        write_randomly(&mut client, &mut random, 300, 1_400_000).await;
+        let now = current_revision(&mut client).await;
+        wait_until_archived(&folders, now).await;
         // Kill one archiver midway while a second one is running.
-        write(&mut client, &mut random, 100, 3000).await;
-        let second = Follower::start(&folders, member.port);
-        write(&mut client, &mut random, 100, 3000).await;
+        write_randomly(&mut client, &mut random, 100, 3000).await;
+        let second = LogArchiver::start(&folders, member.port);
+        write_randomly(&mut client, &mut random, 100, 3000).await;
         first.kill().await;
-        write(&mut client, &mut random, 100, 3000).await;
+        write_randomly(&mut client, &mut random, 100, 3000).await;
         // On a graceful stop, received writes are stored without waiting for the interval.
-        assert_eq!(second.end().await, Ok(Value::Null));
-        let found = log(&folders).await;
-        assert_eq!(replayed(&found), told(&mut client).await, "{}", release.name);
+        assert_eq!(second.stop().await, Ok(Value::Null));
+        let found = read_log(&folders).await;
+        assert_eq!(replay_log(&found), read_all_keys(&mut client).await, "{}", release.name);
 
         // With no archiver running, compact up to the end of the log, and later beyond it.
-        let now = revision(&mut client).await;
+        let now = current_revision(&mut client).await;
         compact(&mut client, now).await;
-        let third = Follower::start(&folders, member.port);
-        write(&mut client, &mut random, 100, 3000).await;
-        assert_eq!(third.end().await, Ok(Value::Null));
-        assert_eq!(replayed(&log(&folders).await), told(&mut client).await);
-        write(&mut client, &mut random, 100, 3000).await;
-        let now = revision(&mut client).await;
+        let third = LogArchiver::start(&folders, member.port);
+        write_randomly(&mut client, &mut random, 100, 3000).await;
+        assert_eq!(third.stop().await, Ok(Value::Null));
+        assert_eq!(replay_log(&read_log(&folders).await), read_all_keys(&mut client).await);
+        write_randomly(&mut client, &mut random, 100, 3000).await;
+        let now = current_revision(&mut client).await;
         compact(&mut client, now).await;
-        let refused = Follower::start(&folders, member.port).words().await;
+        let refused = LogArchiver::start(&folders, member.port).wait_for_exit().await;
         let refused = refused.expect_err("a gap");
         assert!(refused.contains("history is compacted up to"), "{refused}");
         back_up(&folders, member.port, "c", "2026-12-24T07:00:00Z", &[]).await;
-        let fourth = Follower::start(&folders, member.port);
-        write(&mut client, &mut random, 20, 30).await;
-        let now = revision(&mut client).await;
-        stored(&folders, now).await;
-        fourth.end().await.expect("archiving resumes");
-        println!("{}: {} files", release.name, log(&folders).await.len());
+        let fourth = LogArchiver::start(&folders, member.port);
+        write_randomly(&mut client, &mut random, 20, 30).await;
+        let now = current_revision(&mut client).await;
+        wait_until_archived(&folders, now).await;
+        fourth.stop().await.expect("archiving resumes");
+        println!("{}: {} files", release.name, read_log(&folders).await.len());
     }
 }
 
 #[tokio::test]
-async fn a_cluster_with_other_writes_is_another_one() {
-    tells_histories_apart(&[]).await;
+async fn diverged_history_is_detected() {
+    assert_detects_diverged_history(&[]).await;
 }
 
 #[tokio::test]
-async fn that_is_known_to_a_follower_that_cannot_read_its_log() {
-    const PUBLIC: &str = "age1e45hc039urec5smhyzpam4lqa44uz9sdfxtj4ezmwcr7ujmmkytq66kywn";
-    tells_histories_apart(&["--recipient", PUBLIC]).await;
+async fn diverged_history_is_detected_with_an_encrypted_log() {
+    const AGE_RECIPIENT: &str = "age1e45hc039urec5smhyzpam4lqa44uz9sdfxtj4ezmwcr7ujmmkytq66kywn";
+    assert_detects_diverged_history(&["--recipient", AGE_RECIPIENT]).await;
 }
 
-async fn tells_histories_apart(more: &'static [&str]) {
-    for release in releases() {
+async fn assert_detects_diverged_history(more: &'static [&str]) {
+    for release in installed_releases() {
         let folder = tempfile::tempdir().expect("a folder");
         let (port, peer) = (free_port(), free_port());
         let data = folder.path().join("data");
-        let member = Member::start(&release, &data, port, peer).await;
+        let member = EtcdProcess::start(&release, &data, port, peer).await;
         let mut client = member.client(None).await;
         client.put("k", "before", None).await.expect("a put");
-        let folders = Folders::new();
+        let folders = AgentFixture::new();
         back_up(&folders, port, "b", "2026-12-24T06:00:00Z", &[]).await;
         drop(member);
         let copy = folder.path().join("copy");
         copy_folder(&data, &copy);
-        let member = Member::start(&release, &data, port, peer).await;
+        let member = EtcdProcess::start(&release, &data, port, peer).await;
         let mut client = member.client(None).await;
-        let follower = Follower::start_with(&folders, port, more);
+        let follower = LogArchiver::start_with_args(&folders, port, more);
         client.put("k", "here", None).await.expect("a put");
-        follower.end().await.expect("a clean exit");
+        follower.stop().await.expect("a clean exit");
         drop(member);
         // Restart the cluster without its last write, so that a different write gets the same revision.
-        let member = Member::start(&release, &copy, port, peer).await;
+        let member = EtcdProcess::start(&release, &copy, port, peer).await;
         let mut client = member.client(None).await;
-        let refused = Follower::start_with(&folders, port, more).words().await;
+        let refused = LogArchiver::start_with_args(&folders, port, more).wait_for_exit().await;
         let refused = refused.expect_err("an earlier state");
         assert!(refused.contains("the cluster is at 2"), "{refused}");
         client.put("k", "there", None).await.expect("a put");
-        let refused = Follower::start_with(&folders, port, more).words().await;
+        let refused = LogArchiver::start_with_args(&folders, port, more).wait_for_exit().await;
         let refused = refused.expect_err("another state");
         assert!(refused.contains("has other writes than those in the log"), "{refused}");
     }
@@ -239,25 +239,25 @@ fn copy_folder(from: &std::path::Path, to: &std::path::Path) {
 
 /// Calls `fill` to write `count` keys under `keys/`, backs them up, deletes them in one revision, and waits until the
 /// log has it.
-async fn stores_the_deletion_of(count: i64, fill: impl AsyncFn(&mut Client)) {
-    for release in releases() {
+async fn assert_bulk_delete_is_archived(count: i64, fill: impl AsyncFn(&mut Client)) {
+    for release in installed_releases() {
         let data = tempfile::tempdir().expect("a folder");
-        let member = Member::start(&release, data.path(), free_port(), free_port()).await;
-        let (mut client, folders) = (member.client(None).await, Folders::new());
+        let member = EtcdProcess::start(&release, data.path(), free_port(), free_port()).await;
+        let (mut client, folders) = (member.client(None).await, AgentFixture::new());
         fill(&mut client).await;
         back_up(&folders, member.port, "b", "2026-12-20T06:00:00Z", &[]).await;
-        let follower = Follower::start(&folders, member.port);
+        let follower = LogArchiver::start(&folders, member.port);
         let deleted = client.delete("keys/", Some(DeleteOptions::new().with_prefix())).await;
         assert_eq!(deleted.expect("deleted").deleted(), count);
-        stored(&folders, revision(&mut client).await).await;
-        follower.end().await.expect("a clean exit");
+        wait_until_archived(&folders, current_revision(&mut client).await).await;
+        follower.stop().await.expect("a clean exit");
     }
 }
 
 /// With fragments, etcd needs over a minute to send the first part of this revision.
 #[tokio::test]
 async fn a_delete_of_100_000_keys_is_stored() {
-    stores_the_deletion_of(100_000, async |client| {
+    assert_bulk_delete_is_archived(100_000, async |client| {
         for batch in 0..800 {
             let puts =
                 (0..125).map(|key| TxnOp::put(format!("keys/{batch:05}/{key:05}"), "", None));
@@ -269,7 +269,7 @@ async fn a_delete_of_100_000_keys_is_stored() {
 
 #[tokio::test]
 async fn a_revision_above_32_mib_is_stored_in_fragments() {
-    stores_the_deletion_of(70, async |client| {
+    assert_bulk_delete_is_archived(70, async |client| {
         for key in 0..70 {
             let key = format!("keys/{key}/{}", "k".repeat(512 << 10));
             client.put(key, "", None).await.expect("written");

@@ -6,7 +6,7 @@ use etcd_client::{
 use fastrand::Rng;
 
 /// Performs `count` random puts, deletes, transactions and lease operations. Some values have `largest` bytes.
-pub async fn write(client: &mut Client, random: &mut Rng, count: usize, largest: usize) {
+pub async fn write_randomly(client: &mut Client, random: &mut Rng, count: usize, largest: usize) {
     let mut leases = Vec::new();
     for _ in 0..count {
         let key = |random: &mut Rng| format!("/{}/{}", random.u8(0..4), random.u8(0..12));
@@ -54,7 +54,7 @@ pub async fn compact(client: &mut Client, revision: i64) {
     compacted.expect("a compaction");
 }
 
-pub async fn revision(client: &mut Client) -> i64 {
+pub async fn current_revision(client: &mut Client) -> i64 {
     let read = client.get("k", None).await.expect("a read");
     read.header().expect("a header").revision()
 }

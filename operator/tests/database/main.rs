@@ -18,12 +18,12 @@ mod stores;
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use object_store::{ObjectStore, ObjectStoreExt, memory::InMemory, path::Path};
-use operator::database::{Database, Edit, KeyHash, Summary, hash, rewrite};
+use operator::database::{Database, DatabaseMetadata, KeyHash, RewriteOptions, hash_kv, rewrite};
 use serde::{Deserialize, Serialize};
 
 /// The state that a real member reported when its snapshot was taken.
 #[derive(Serialize, Deserialize)]
-struct Answers {
+struct ReportedState {
     revision: i64,
     compact_revision: i64,
     /// The `HashKV` result for each revision that is not compacted.
@@ -31,19 +31,19 @@ struct Answers {
     authentication: bool,
 }
 
-const FILE: &str = "db";
+const DATABASE_FILE: &str = "db";
 
-async fn opened(bytes: Vec<u8>) -> (Arc<dyn ObjectStore>, Database) {
+async fn open_in_memory(bytes: Vec<u8>) -> (Arc<dyn ObjectStore>, Database) {
     let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
-    let stored = folder.put(&Path::from(FILE), bytes.into()).await;
+    let stored = folder.put(&Path::from(DATABASE_FILE), bytes.into()).await;
     stored.expect("room for the file");
-    let database = Database::open(&folder, &Path::from(FILE)).await;
+    let database = Database::open(&folder, &Path::from(DATABASE_FILE)).await;
     (folder, database.expect("a database"))
 }
 
-async fn rewritten(database: &Database, edit: Edit) -> (Vec<u8>, Database) {
+async fn rewrite_in_memory(database: &Database, edit: RewriteOptions) -> (Vec<u8>, Database) {
     let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
-    let path = Path::from(FILE);
+    let path = Path::from(DATABASE_FILE);
     let done = rewrite(database, edit, &folder, &path).await;
     done.expect("a change that is possible");
     let bytes = folder.get(&path).await.expect("the file").bytes().await;
@@ -51,14 +51,14 @@ async fn rewritten(database: &Database, edit: Edit) -> (Vec<u8>, Database) {
     (bytes.expect("its bytes").into(), database)
 }
 
-fn recorded(name: &str) -> PathBuf {
+fn recording_path(name: &str) -> PathBuf {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/database/recorded");
     folder.join(name)
 }
 
 /// Loads each recorded snapshot with its name and the state that its member reported.
-fn recordings() -> Vec<(String, Vec<u8>, Answers)> {
-    let files = std::fs::read_dir(recorded("")).expect("the recordings");
+fn load_recordings() -> Vec<(String, Vec<u8>, ReportedState)> {
+    let files = std::fs::read_dir(recording_path("")).expect("the recordings");
     let mut names: Vec<PathBuf> = files.map(|it| it.expect("a file").path()).collect();
     names.sort();
     names.retain(|it| it.extension().is_some_and(|it| it == "json"));
@@ -74,27 +74,27 @@ fn recordings() -> Vec<(String, Vec<u8>, Answers)> {
 
 /// Asserts that the snapshot's hash matches the member's, both at the last revision and after a rollback to each
 /// earlier one.
-async fn agrees(name: &str, snapshot: Vec<u8>, answers: &Answers) {
-    let (_, database) = opened(snapshot).await;
-    let Answers { revision, compact_revision, .. } = *answers;
+async fn assert_snapshot_matches(name: &str, snapshot: Vec<u8>, answers: &ReportedState) {
+    let (_, database) = open_in_memory(snapshot).await;
+    let ReportedState { revision, compact_revision, .. } = *answers;
     let all = KeyHash { revision, compact_revision, hash: answers.hashes[&revision] };
-    assert_eq!(hash(&database).await.expect("a hash"), all, "{name}");
-    let summary = Summary::read(&database).await.expect("a summary");
+    assert_eq!(hash_kv(&database).await.expect("a hash"), all, "{name}");
+    let summary = DatabaseMetadata::read(&database).await.expect("a summary");
     assert_eq!(summary.authentication, answers.authentication, "{name}");
     for (&revision, &expected) in &answers.hashes {
-        let edit = Edit { to: Some(revision), begin_at: None, compact: None };
-        let (_, earlier) = rewritten(&database, edit).await;
-        let found = hash(&earlier).await.expect("a hash");
+        let edit = RewriteOptions { to: Some(revision), begin_at: None, compact: None };
+        let (_, earlier) = rewrite_in_memory(&database, edit).await;
+        let found = hash_kv(&earlier).await.expect("a hash");
         let expected = KeyHash { revision, compact_revision, hash: expected };
         assert_eq!(found, expected, "{name}");
     }
 }
 
 #[tokio::test]
-async fn what_members_have_answered_is_in_their_snapshots() {
-    let recordings = recordings();
+async fn recorded_snapshots_match_recorded_hashes() {
+    let recordings = load_recordings();
     assert!(recordings.len() >= 2, "3.5 and 3.6");
     for (name, snapshot, answers) in recordings {
-        agrees(&name, snapshot, &answers).await;
+        assert_snapshot_matches(&name, snapshot, &answers).await;
     }
 }

@@ -11,7 +11,7 @@ use std::{
 use etcd_client::{Client, ConnectOptions};
 
 /// The binaries of one etcd release.
-pub struct Release {
+pub struct EtcdBinaries {
     pub name: &'static str,
     pub etcd: PathBuf,
     /// Path of `etcdutl`, which restores a snapshot into a data directory.
@@ -19,7 +19,7 @@ pub struct Release {
 }
 
 /// Returns the etcd releases whose binaries are named by environment variables.
-pub fn releases() -> Vec<Release> {
+pub fn installed_releases() -> Vec<EtcdBinaries> {
     let named = [
         ("3.5", "ETCD_BIN", "ETCDUTL_BIN"),
         ("3.6", "ETCD_BIN_3_6", "ETCDUTL_BIN_3_6"),
@@ -28,21 +28,21 @@ pub fn releases() -> Vec<Release> {
     let found = named.into_iter().filter_map(|(name, etcd, etcdutl)| {
         let etcd = env::var_os(etcd)?.into();
         let etcdutl = env::var_os(etcdutl).map(PathBuf::from);
-        Some(Release { name, etcd, etcdutl })
+        Some(EtcdBinaries { name, etcd, etcdutl })
     });
-    let found: Vec<Release> = found.collect();
+    let found: Vec<EtcdBinaries> = found.collect();
     if found.is_empty() {
         println!("ETCD_BIN is not set: testing against recordings only");
     }
     found
 }
 
-pub struct Member {
+pub struct EtcdProcess {
     process: Child,
     pub port: u16,
 }
 
-impl Drop for Member {
+impl Drop for EtcdProcess {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
@@ -54,19 +54,24 @@ pub fn free_port() -> u16 {
     listener.local_addr().expect("an address").port()
 }
 
-pub fn url(port: u16) -> String {
+pub fn loopback_url(port: u16) -> String {
     format!("http://127.0.0.1:{port}")
 }
 
-impl Member {
+impl EtcdProcess {
     /// Starts etcd on an existing or empty data directory and waits until it serves requests.
-    pub async fn start(release: &Release, data: &Path, port: u16, peer: u16) -> Self {
-        let cluster = format!("default={}", url(peer));
+    pub async fn start(release: &EtcdBinaries, data: &Path, port: u16, peer: u16) -> Self {
+        let cluster = format!("default={}", loopback_url(peer));
         let mut command = Command::new(&release.etcd);
         command.arg("--data-dir").arg(data);
-        command.args(["--listen-client-urls", &url(port), "--advertise-client-urls", &url(port)]);
-        command.args(["--listen-peer-urls", &url(peer), "--initial-cluster", &cluster]);
-        command.args(["--initial-advertise-peer-urls", &url(peer)]);
+        command.args([
+            "--listen-client-urls",
+            &loopback_url(port),
+            "--advertise-client-urls",
+            &loopback_url(port),
+        ]);
+        command.args(["--listen-peer-urls", &loopback_url(peer), "--initial-cluster", &cluster]);
+        command.args(["--initial-advertise-peer-urls", &loopback_url(peer)]);
         let process = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         let member = Self { process: process.expect("etcd starts"), port };
         member.client(None).await;
@@ -78,7 +83,7 @@ impl Member {
         let options = password.map(|it| ConnectOptions::new().with_user("root", it));
         let connect = async {
             loop {
-                let connected = Client::connect([url(self.port)], options.clone()).await;
+                let connected = Client::connect([loopback_url(self.port)], options.clone()).await;
                 if let Ok(mut client) = connected
                     && client.status().await.is_ok()
                 {
@@ -93,7 +98,7 @@ impl Member {
 }
 
 /// Downloads a snapshot from the member.
-pub async fn snapshot(client: &mut Client) -> Vec<u8> {
+pub async fn download_snapshot(client: &mut Client) -> Vec<u8> {
     let mut stream = client.snapshot().await.expect("a snapshot");
     let mut bytes = Vec::new();
     while let Some(piece) = stream.message().await.expect("the next piece") {

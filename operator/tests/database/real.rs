@@ -4,17 +4,19 @@ use std::{collections::BTreeMap, path::Path, process::Command};
 
 use etcd_client::{Client, GetOptions, WatchOptions};
 use fastrand::Rng;
-use operator::database::Edit;
+use operator::database::RewriteOptions;
 
 use super::{
-    Answers, agrees,
-    load::{compact, revision, write},
-    member::{Member, Release, free_port, releases, snapshot, url},
-    opened, recorded, rewritten,
+    ReportedState, assert_snapshot_matches,
+    load::{compact, current_revision, write_randomly},
+    member::{
+        EtcdBinaries, EtcdProcess, download_snapshot, free_port, installed_releases, loopback_url,
+    },
+    open_in_memory, recording_path, rewrite_in_memory,
 };
 
 /// Queries `HashKV` for every revision that is not compacted.
-async fn answers(client: &mut Client, authentication: bool) -> Answers {
+async fn query_reported_state(client: &mut Client, authentication: bool) -> ReportedState {
     let now = client.hash_kv(0).await.expect("a hash");
     let revision = now.header().expect("a header").revision();
     let compact_revision = now.compact_version();
@@ -24,53 +26,54 @@ async fn answers(client: &mut Client, authentication: bool) -> Answers {
         let then = client.hash_kv(earlier).await.expect("a hash");
         hashes.insert(earlier, then.hash());
     }
-    Answers { revision, compact_revision, hashes, authentication }
+    ReportedState { revision, compact_revision, hashes, authentication }
 }
 
-fn record(name: &str, snapshot: &[u8], answers: &Answers) {
+fn save_recording(name: &str, snapshot: &[u8], answers: &ReportedState) {
     let text = serde_json::to_string(answers).expect("JSON") + "\n";
-    std::fs::write(recorded(&format!("{name}.json")), text).expect("a recording");
+    std::fs::write(recording_path(&format!("{name}.json")), text).expect("a recording");
     let packed = lz4_flex::compress_prepend_size(snapshot);
-    std::fs::write(recorded(&format!("{name}.db.lz4")), packed).expect("a recording");
+    std::fs::write(recording_path(&format!("{name}.db.lz4")), packed).expect("a recording");
 }
 
 #[tokio::test]
-async fn members_and_their_snapshots_tell_the_same() {
-    for release in releases() {
+async fn snapshot_hashes_match_live_members() {
+    for release in installed_releases() {
         let folder = tempfile::tempdir().expect("a folder");
-        let member = Member::start(&release, folder.path(), free_port(), free_port()).await;
+        let member = EtcdProcess::start(&release, folder.path(), free_port(), free_port()).await;
         let mut client = member.client(None).await;
         let mut random = Rng::with_seed(11);
         for (round, name) in ["new", "compacted", "users"].iter().enumerate() {
-            write(&mut client, &mut random, 60, 3000).await;
+            write_randomly(&mut client, &mut random, 60, 3000).await;
             if round > 0 {
-                let now = revision(&mut client).await;
+                let now = current_revision(&mut client).await;
                 compact(&mut client, now - 25).await;
             }
             if *name == "users" {
-                client = with_users(&member, client).await;
+                client = enable_auth(&member, client).await;
             }
-            let told = answers(&mut client, *name == "users").await;
-            let snapshot = snapshot(&mut client).await;
+            let told = query_reported_state(&mut client, *name == "users").await;
+            let snapshot = download_snapshot(&mut client).await;
             let name = format!("{}-{name}", release.name);
             if std::env::var_os("RECORD").is_some() {
-                record(&name, &snapshot, &told);
+                save_recording(&name, &snapshot, &told);
             }
-            agrees(&name, snapshot, &told).await;
+            assert_snapshot_matches(&name, snapshot, &told).await;
             println!("{name}: matches HashKV");
         }
         let mut random = Rng::with_seed(random.u64(..));
         for round in 0..6 {
-            write(&mut client, &mut random, 300, 1_400_000).await;
-            let now = revision(&mut client).await;
+            write_randomly(&mut client, &mut random, 300, 1_400_000).await;
+            let now = current_revision(&mut client).await;
             // Alternate between full and partial compaction.
             compact(&mut client, now - if round % 2 == 0 { 0 } else { 40 }).await;
-            let told = answers(&mut client, true).await;
-            agrees(release.name, snapshot(&mut client).await, &told).await;
+            let told = query_reported_state(&mut client, true).await;
+            assert_snapshot_matches(release.name, download_snapshot(&mut client).await, &told)
+                .await;
         }
         client.delete("", Some(all_keys())).await.expect("a deletion");
-        let told = answers(&mut client, true).await;
-        agrees("without a key", snapshot(&mut client).await, &told).await;
+        let told = query_reported_state(&mut client, true).await;
+        assert_snapshot_matches("without a key", download_snapshot(&mut client).await, &told).await;
     }
 }
 
@@ -78,7 +81,7 @@ fn all_keys() -> etcd_client::DeleteOptions {
     etcd_client::DeleteOptions::new().with_all_keys()
 }
 
-async fn with_users(member: &Member, mut client: Client) -> Client {
+async fn enable_auth(member: &EtcdProcess, mut client: Client) -> Client {
     client.user_add("root", "secret", None).await.expect("a user");
     client.user_grant_role("root", "root").await.expect("a role");
     client.auth_enable().await.expect("authentication");
@@ -86,8 +89,8 @@ async fn with_users(member: &Member, mut client: Client) -> Client {
 }
 
 /// Verifies a snapshot with `etcdutl`, restores it, and returns the data directory.
-pub fn restored(
-    release: &Release,
+pub fn restore_data_dir(
+    release: &EtcdBinaries,
     folder: &Path,
     name: &str,
     snapshot: &[u8],
@@ -105,7 +108,7 @@ pub fn restored(
     };
     let (file, data_dir) = (file.display().to_string(), data.display().to_string());
     run(&["status", &file]);
-    let cluster = format!("default={}", url(peer));
+    let cluster = format!("default={}", loopback_url(peer));
     run(&[
         "restore",
         &file,
@@ -116,15 +119,15 @@ pub fn restored(
         "--initial-cluster",
         &cluster,
         "--initial-advertise-peer-urls",
-        &url(peer),
+        &loopback_url(peer),
     ]);
     data
 }
 
-pub type State = Vec<(Vec<u8>, Vec<u8>, i64, i64, i64)>;
+pub type KeyspaceState = Vec<(Vec<u8>, Vec<u8>, i64, i64, i64)>;
 
 /// Reads all keys with their values, revisions and versions at revision `at`, or at the current one if `at` is 0.
-pub async fn state(client: &mut Client, at: i64) -> State {
+pub async fn read_keyspace(client: &mut Client, at: i64) -> KeyspaceState {
     let options = GetOptions::new().with_all_keys().with_revision(at);
     let read = client.get("", Some(options)).await.expect("all keys");
     let kvs = read.kvs().iter().map(|kv| {
@@ -135,56 +138,57 @@ pub async fn state(client: &mut Client, at: i64) -> State {
 }
 
 #[tokio::test]
-async fn etcd_starts_with_what_was_taken_back_and_goes_on_above_all_that_was_seen() {
-    for release in releases().into_iter().filter(|it| it.etcdutl.is_some()) {
+async fn restored_etcd_starts_above_all_earlier_revisions() {
+    for release in installed_releases().into_iter().filter(|it| it.etcdutl.is_some()) {
         let folder = tempfile::tempdir().expect("a folder");
         let (port, peer) = (free_port(), free_port());
-        let member = Member::start(&release, &folder.path().join("first"), port, peer).await;
+        let member = EtcdProcess::start(&release, &folder.path().join("first"), port, peer).await;
         let mut client = member.client(None).await;
         let mut random = Rng::with_seed(5);
-        write(&mut client, &mut random, 1500, 300_000).await;
-        let now = revision(&mut client).await;
+        write_randomly(&mut client, &mut random, 1500, 300_000).await;
+        let now = current_revision(&mut client).await;
         compact(&mut client, now - 600).await;
         let lease = client.lease_grant(3600, None).await.expect("a lease").id();
         let with_lease = etcd_client::PutOptions::new().with_lease(lease);
         let put = client.put("/leased", "x", Some(with_lease)).await;
         put.expect("a put");
-        let to = revision(&mut client).await;
+        let to = current_revision(&mut client).await;
         client.lease_revoke(lease).await.expect("its end");
-        write(&mut client, &mut random, 300, 300_000).await;
-        let expected = [state(&mut client, to).await, state(&mut client, 0).await];
-        let (_, database) = opened(snapshot(&mut client).await).await;
-        let mut seen = revision(&mut client).await;
+        write_randomly(&mut client, &mut random, 300, 300_000).await;
+        let expected = [read_keyspace(&mut client, to).await, read_keyspace(&mut client, 0).await];
+        let (_, database) = open_in_memory(download_snapshot(&mut client).await).await;
+        let mut seen = current_revision(&mut client).await;
         drop(member);
         // Restore the same backup three times, as after a migration that fails repeatedly.
         for (round, to) in [Some(to), None, None].into_iter().enumerate() {
             let begin_at = 1_797_000_000_000_000 + 1_000_000 * round as i64;
-            let edit = Edit { to, begin_at: Some(begin_at), compact: None };
-            let (bytes, _) = rewritten(&database, edit).await;
-            let data = restored(&release, folder.path(), &format!("again-{round}"), &bytes, peer);
-            let member = Member::start(&release, &data, port, peer).await;
+            let edit = RewriteOptions { to, begin_at: Some(begin_at), compact: None };
+            let (bytes, _) = rewrite_in_memory(&database, edit).await;
+            let data =
+                restore_data_dir(&release, folder.path(), &format!("again-{round}"), &bytes, peer);
+            let member = EtcdProcess::start(&release, &data, port, peer).await;
             let mut client = member.client(None).await;
-            assert_eq!(revision(&mut client).await, begin_at);
-            assert_eq!(state(&mut client, 0).await, expected[usize::from(to.is_none())]);
-            is_told_to_read_anew(&mut client, seen + 1).await;
+            assert_eq!(current_revision(&mut client).await, begin_at);
+            assert_eq!(read_keyspace(&mut client, 0).await, expected[usize::from(to.is_none())]);
+            assert_watch_is_compacted(&mut client, seen + 1).await;
             if to.is_some() {
                 let left = client.lease_time_to_live(lease, None).await.expect("a lease");
                 assert!((1..=60).contains(&left.ttl()), "{}", left.ttl());
             }
-            write(&mut client, &mut random, 50, 100).await;
-            seen = revision(&mut client).await;
+            write_randomly(&mut client, &mut random, 50, 100).await;
+            seen = current_revision(&mut client).await;
             assert!(seen > begin_at);
             // The revision must survive a restart.
             drop(member);
-            let member = Member::start(&release, &data, port, peer).await;
-            assert_eq!(revision(&mut member.client(None).await).await, seen);
+            let member = EtcdProcess::start(&release, &data, port, peer).await;
+            assert_eq!(current_revision(&mut member.client(None).await).await, seen);
         }
         println!("{}: three restores of one backup", release.name);
     }
 }
 
 /// Asserts that a watch resumed from the previous cluster's revision `next` is canceled as compacted.
-async fn is_told_to_read_anew(client: &mut Client, next: i64) {
+async fn assert_watch_is_compacted(client: &mut Client, next: i64) {
     let options = WatchOptions::new().with_all_keys().with_start_revision(next);
     let mut watch = client.watch("", Some(options)).await.expect("a watch");
     loop {

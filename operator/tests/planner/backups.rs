@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use operator::{
     api::{BackupOptions, BackupStatus, Continuous},
-    observe::{Backups, BeforeUpgrade, DrillCluster, Follower, Latest, Observed},
+    observe::{ArchiverView, BackupsView, DrillCluster, LatestBackup, Observed, PreUpgradeBackup},
     plan::plan,
     validate::Desired,
 };
@@ -11,7 +11,7 @@ use operator::{
 use crate::sketch::{NOW, read};
 
 /// Sketch of three healthy, up-to-date members.
-const SETTLED: &str = "want 3 on 3.5.21 bootstrapped
+const HEALTHY_CLUSTER: &str = "want 3 on 3.5.21 bootstrapped
     demo-0 leader
     demo-1 voter
     demo-2 voter";
@@ -19,24 +19,24 @@ const SETTLED: &str = "want 3 on 3.5.21 bootstrapped
 /// Builds a cluster with a daily backup and drill at the given hours. The test clock reads 08:00.
 pub fn with_backups(sketch: &str, backup_at: u8, drill_at: u8) -> (Desired, Observed) {
     let (desired, mut observed) = read(sketch);
-    observed.backups = Some(Backups {
+    observed.backups = Some(BackupsView {
         options: BackupOptions {
             schedule: Some(format!("0 {backup_at} * * *")),
             drill: Some(format!("0 {drill_at} * * *")),
             ..BackupOptions::default()
         },
         since: Some(NOW - SignedDuration::from_mins(1)),
-        latest: Some(Latest { name: Some("b".into()), ..Latest::default() }),
-        ..Backups::default()
+        latest: Some(LatestBackup { name: Some("b".into()), ..LatestBackup::default() }),
+        ..BackupsView::default()
     });
     (desired, observed)
 }
 
-fn tasks(desired: &Desired, observed: &Observed) -> Vec<String> {
+fn planned_tasks(desired: &Desired, observed: &Observed) -> Vec<String> {
     plan(desired, observed, NOW).tasks.iter().map(ToString::to_string).collect()
 }
 
-fn drill_of(created: Timestamp) -> DrillCluster {
+fn drill_cluster(created: Timestamp) -> DrillCluster {
     DrillCluster {
         uid: "d".into(),
         backup: "b".into(),
@@ -48,47 +48,47 @@ fn drill_of(created: Timestamp) -> DrillCluster {
 }
 
 #[test]
-fn a_backup_of_the_schedule_is_asked_for_once() {
-    let (mut desired, mut observed) = with_backups(SETTLED, 8, 9);
+fn scheduled_backup_is_created_once() {
+    let (mut desired, mut observed) = with_backups(HEALTHY_CLUSTER, 8, 9);
     let due =
         "create EtcdBackup demo-20270115-0800: the schedule asks for one of 2027-01-15T08:00:00Z";
-    assert_eq!(tasks(&desired, &observed), [due]);
+    assert_eq!(planned_tasks(&desired, &observed), [due]);
     desired.deleting = true;
-    assert_eq!(tasks(&desired, &observed), [""; 0]);
+    assert_eq!(planned_tasks(&desired, &observed), [""; 0]);
     desired.deleting = false;
     observed.backups.as_mut().expect("backups").scheduled = Some(NOW);
-    assert_eq!(tasks(&desired, &observed), [""; 0]);
+    assert_eq!(planned_tasks(&desired, &observed), [""; 0]);
     let (desired, observed) = with_backups("want 3 on 3.5.21", 8, 9);
-    assert_eq!(tasks(&desired, &observed), [""; 0], "there is nothing to back up yet");
+    assert_eq!(planned_tasks(&desired, &observed), [""; 0], "there is nothing to back up yet");
 }
 
 #[test]
-fn an_upgrade_has_the_backup_made_that_it_waits_for() {
-    let (desired, mut observed) = with_backups(SETTLED, 9, 9);
+fn upgrade_creates_its_pre_upgrade_backup() {
+    let (desired, mut observed) = with_backups(HEALTHY_CLUSTER, 9, 9);
     let backups = observed.backups.as_mut().expect("backups");
     backups.before_upgrade = Some("up".into());
     let due = "create EtcdBackup up: members go to another minor release of etcd after it";
-    assert_eq!(tasks(&desired, &observed), [due]);
-    let made = BeforeUpgrade { created: NOW, is_complete: false };
+    assert_eq!(planned_tasks(&desired, &observed), [due]);
+    let made = PreUpgradeBackup { created: NOW, is_complete: false };
     let backups = observed.backups.as_mut().expect("backups");
     backups.latest.as_mut().expect("one").upgrades.insert("up".into(), made);
-    assert_eq!(tasks(&desired, &observed), [""; 0]);
+    assert_eq!(planned_tasks(&desired, &observed), [""; 0]);
 }
 
 #[test]
-fn a_drill_begins_once_members_run_what_they_are_to_run() {
+fn drill_starts_once_members_are_up_to_date() {
     let begin = "create EtcdCluster demo-drill, to prove that EtcdBackup b can be restored";
-    let (desired, observed) = with_backups(SETTLED, 9, 8);
-    assert_eq!(tasks(&desired, &observed), [begin]);
-    let outdated = SETTLED.replace("demo-2 voter", "demo-2 voter outdated");
+    let (desired, observed) = with_backups(HEALTHY_CLUSTER, 9, 8);
+    assert_eq!(planned_tasks(&desired, &observed), [begin]);
+    let outdated = HEALTHY_CLUSTER.replace("demo-2 voter", "demo-2 voter outdated");
     let (desired, observed) = with_backups(&outdated, 9, 8);
-    assert_eq!(tasks(&desired, &observed), [""; 0]);
+    assert_eq!(planned_tasks(&desired, &observed), [""; 0]);
 }
 
 #[test]
-fn how_a_drill_went_is_told_before_its_cluster_goes() {
-    let (desired, mut observed) = with_backups(SETTLED, 9, 8);
-    observed.drill = Some(DrillCluster { compared: Some(Ok(None)), ..drill_of(NOW) });
+fn drill_result_is_recorded_before_its_cluster_is_deleted() {
+    let (desired, mut observed) = with_backups(HEALTHY_CLUSTER, 9, 8);
+    observed.drill = Some(DrillCluster { compared: Some(Ok(None)), ..drill_cluster(NOW) });
     let planned = plan(&desired, &observed, NOW).tasks;
     let [operator::plan::Task::RecordDrill(status)] = &planned[..] else {
         panic!("{planned:?}");
@@ -96,13 +96,13 @@ fn how_a_drill_went_is_told_before_its_cluster_goes() {
     assert_eq!((status.passed, status.backup.as_deref()), (Some(true), Some("b")));
     observed.backups.as_mut().expect("backups").drill = status.clone();
     let end = "delete EtcdCluster demo-drill: its drill is over";
-    assert_eq!(tasks(&desired, &observed), [end]);
+    assert_eq!(planned_tasks(&desired, &observed), [end]);
     // The user disables backups.
-    observed.drill = Some(drill_of(NOW));
+    observed.drill = Some(drill_cluster(NOW));
     observed.backups = None;
-    assert_eq!(tasks(&desired, &observed), [end]);
+    assert_eq!(planned_tasks(&desired, &observed), [end]);
     observed.drill.as_mut().expect("a drill").terminating = true;
-    assert_eq!(tasks(&desired, &observed), [""; 0]);
+    assert_eq!(planned_tasks(&desired, &observed), [""; 0]);
 }
 
 #[test]
@@ -118,12 +118,12 @@ fn the_cluster_of_a_drill_is_compared_once_it_serves() {
         observed.status.backup = tells.then(BackupStatus::default);
         let compare = "compare the keys with those of EtcdBackup b";
         let expected: Vec<&str> = is_compared.then_some(compare).into_iter().collect();
-        assert_eq!(tasks(&desired, &observed), expected, "{sketch}");
+        assert_eq!(planned_tasks(&desired, &observed), expected, "{sketch}");
     }
 }
 
 /// Builds a cluster with continuous backup enabled and the given log archiver pod.
-fn followed(sketch: &str, follower: Option<Follower>) -> (Desired, Observed) {
+fn with_continuous_backup(sketch: &str, follower: Option<ArchiverView>) -> (Desired, Observed) {
     let (desired, mut observed) = with_backups(sketch, 9, 9);
     let backups = observed.backups.as_mut().expect("backups");
     backups.options.continuous = Some(Continuous::default());
@@ -133,69 +133,70 @@ fn followed(sketch: &str, follower: Option<Follower>) -> (Desired, Observed) {
 }
 
 #[test]
-fn every_write_is_stored_by_one_pod() {
-    let follower = |made_from: &str| Follower {
+fn continuous_backup_runs_one_archiver_pod() {
+    let follower = |made_from: &str| ArchiverView {
         uid: "f".into(),
         made_from: Some(made_from.into()),
-        ..Follower::default()
+        ..ArchiverView::default()
     };
     let planned = |sketch: &str, follower| {
-        let (desired, observed) = followed(sketch, follower);
-        tasks(&desired, &observed)
+        let (desired, observed) = with_continuous_backup(sketch, follower);
+        planned_tasks(&desired, &observed)
     };
     let make = "create pod demo-follow: it stores every write";
     let end = "delete pod demo-follow: it is not the one that is to store every write";
-    assert_eq!(planned(SETTLED, None), [make]);
+    assert_eq!(planned(HEALTHY_CLUSTER, None), [make]);
     assert_eq!(planned("want 3 on 3.5.21", None), [""; 0], "the cluster is not bootstrapped yet");
-    assert_eq!(planned(SETTLED, Some(follower("now"))), [""; 0]);
-    assert_eq!(planned(SETTLED, Some(follower("before"))), [end]);
-    let evicted = Follower { is_over: true, ..follower("now") };
-    assert_eq!(planned(SETTLED, Some(evicted)), [end]);
-    let goes = |by| Follower { gone_by: Some(by), ..follower("now") };
-    assert_eq!(planned(SETTLED, Some(goes(NOW))), [""; 0]);
+    assert_eq!(planned(HEALTHY_CLUSTER, Some(follower("now"))), [""; 0]);
+    assert_eq!(planned(HEALTHY_CLUSTER, Some(follower("before"))), [end]);
+    let evicted = ArchiverView { is_over: true, ..follower("now") };
+    assert_eq!(planned(HEALTHY_CLUSTER, Some(evicted)), [end]);
+    let goes = |by| ArchiverView { gone_by: Some(by), ..follower("now") };
+    assert_eq!(planned(HEALTHY_CLUSTER, Some(goes(NOW))), [""; 0]);
     let lost = goes(NOW - SignedDuration::from_mins(1));
-    assert_eq!(planned(SETTLED, Some(lost)), [end], "its node does not answer");
+    assert_eq!(planned(HEALTHY_CLUSTER, Some(lost)), [end], "its node does not answer");
     // The user disables continuous backup.
-    let (desired, mut observed) = with_backups(SETTLED, 9, 9);
+    let (desired, mut observed) = with_backups(HEALTHY_CLUSTER, 9, 9);
     observed.unwanted_follower = Some(follower("now"));
-    assert_eq!(tasks(&desired, &observed), [end]);
+    assert_eq!(planned_tasks(&desired, &observed), [end]);
 }
 
 #[test]
-fn a_follower_that_cannot_go_on_gets_one_full_backup() {
+fn archiver_that_cannot_resume_gets_one_full_backup() {
     let asked = NOW - SignedDuration::from_secs(20);
-    let lost = Follower {
+    let lost = ArchiverView {
         made_from: Some("now".into()),
         wants_backup: Some(asked),
-        ..Follower::default()
+        ..ArchiverView::default()
     };
-    let (desired, mut observed) = followed(SETTLED, Some(lost));
+    let (desired, mut observed) = with_continuous_backup(HEALTHY_CLUSTER, Some(lost));
     let due =
         "create EtcdBackup demo-log-20270115-075940: whoever stores every write goes on from it";
-    assert_eq!(tasks(&desired, &observed), [due]);
+    assert_eq!(planned_tasks(&desired, &observed), [due]);
     let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("one");
     latest.begun = Some(("demo-log-20270115-075940".into(), 1));
-    assert_eq!(tasks(&desired, &observed), [""; 0]);
+    assert_eq!(planned_tasks(&desired, &observed), [""; 0]);
     let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("one");
     (latest.begun, latest.completed) = (None, Some(NOW));
     let end = "delete pod demo-follow: it is not the one that is to store every write";
-    assert_eq!(tasks(&desired, &observed), [end], "a new pod avoids the restart backoff");
+    assert_eq!(planned_tasks(&desired, &observed), [end], "a new pod avoids the restart backoff");
 }
 
 #[test]
 fn an_agent_that_writes_the_log_during_its_backup_is_not_restarted() {
     let ago = |minutes| Some(NOW - SignedDuration::from_mins(minutes));
-    let running = Follower {
+    let running = ArchiverView {
         made_from: Some("now".into()),
         wants_backup: ago(10),
         ip: Some("10.0.0.1".into()),
-        ..Follower::default()
+        ..ArchiverView::default()
     };
     let planned = |created, completed| {
-        let (desired, mut observed) = followed(SETTLED, Some(running.clone()));
+        let (desired, mut observed) =
+            with_continuous_backup(HEALTHY_CLUSTER, Some(running.clone()));
         let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("one");
         (latest.time, latest.completed) = (ago(created), ago(completed));
-        tasks(&desired, &observed)
+        planned_tasks(&desired, &observed)
     };
     assert_eq!(planned(9, 5), [""; 0]);
     assert_eq!(planned(11, 1), [""; 0], "an earlier backup may be enough");
@@ -208,12 +209,12 @@ fn an_agent_that_writes_the_log_during_its_backup_is_not_restarted() {
 #[test]
 fn backups_for_the_log_back_off() {
     let is_planned = |in_a_row: i64, minutes_ago: i64| {
-        let lost = Follower {
+        let lost = ArchiverView {
             made_from: Some("now".into()),
             wants_backup: Some(NOW),
-            ..Follower::default()
+            ..ArchiverView::default()
         };
-        let (desired, mut observed) = followed(SETTLED, Some(lost));
+        let (desired, mut observed) = with_continuous_backup(HEALTHY_CLUSTER, Some(lost));
         let backups = observed.backups.as_mut().expect("backups");
         backups.since = Some(NOW - SignedDuration::from_hours(100));
         let latest = backups.latest.as_mut().expect("one");
@@ -221,7 +222,9 @@ fn backups_for_the_log_back_off() {
         latest.completed = Some(completed);
         latest.for_log =
             (1..=in_a_row).map(|it| completed - SignedDuration::from_mins(it)).collect();
-        tasks(&desired, &observed).iter().any(|it| it.starts_with("create EtcdBackup demo-log-"))
+        planned_tasks(&desired, &observed)
+            .iter()
+            .any(|it| it.starts_with("create EtcdBackup demo-log-"))
     };
     assert!(is_planned(1, 0));
     for (in_a_row, minutes) in [(2, 1), (3, 2), (7, 32), (50, 360)] {
@@ -231,19 +234,21 @@ fn backups_for_the_log_back_off() {
 }
 
 #[test]
-fn a_backup_request_that_was_lost_with_its_pod_is_made_up_for() {
+fn backup_request_lost_with_its_pod_is_recreated() {
     let ago = |minutes| Some(NOW - SignedDuration::from_mins(minutes));
     let is_planned = |silent_minutes, backup_minutes| {
-        let waiting = Follower {
+        let waiting = ArchiverView {
             made_from: Some("now".into()),
             silent_since: ago(silent_minutes),
             ip: Some("10.0.0.1".into()),
-            ..Follower::default()
+            ..ArchiverView::default()
         };
-        let (desired, mut observed) = followed(SETTLED, Some(waiting));
+        let (desired, mut observed) = with_continuous_backup(HEALTHY_CLUSTER, Some(waiting));
         let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("one");
         latest.time = ago(backup_minutes);
-        tasks(&desired, &observed).iter().any(|it| it.starts_with("create EtcdBackup demo-log-"))
+        planned_tasks(&desired, &observed)
+            .iter()
+            .any(|it| it.starts_with("create EtcdBackup demo-log-"))
     };
     assert_eq!([is_planned(1, 9), is_planned(3, 9), is_planned(3, 2)], [false, true, false]);
 }

@@ -4,10 +4,10 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::Time};
 use operator::{
     execute::Outcome,
-    observe::{EarlierCluster, Home, Observed, Stranger},
+    observe::{EarlierCluster, Observed, UnownedObject, VolumeReachability},
     plan::{
-        Action, Damage, Plan, Removal, Restart,
-        audit::{Finding, audit},
+        Action, DataLoss, Plan, RemovalReason, RestartReason,
+        audit::{AuditFinding, audit},
         plan,
     },
     report,
@@ -20,7 +20,7 @@ use super::{
     sketch::{NOW, print, read},
 };
 
-fn planned(desired: &Desired, observed: &Observed) -> String {
+fn audited_plan_summary(desired: &Desired, observed: &Observed) -> String {
     let plan = plan(desired, observed, NOW);
     assert_eq!(audit(desired, observed, &plan), []);
     print(&plan)
@@ -47,7 +47,7 @@ fn a_volume_that_is_being_deleted_still_holds_a_copy() {
 }
 
 #[test]
-fn a_member_whose_volume_is_going_leaves_once_another_has_its_data() {
+fn member_with_a_deleted_pvc_is_removed_after_its_replacement_joins() {
     third("demo-2 voter\n claim 2 gone", "3 pods, 3 configs, add member 3 as learner");
     third(
         "demo-2 voter\n claim 2 gone\n demo-3 learner",
@@ -69,7 +69,7 @@ fn a_member_whose_volume_is_going_leaves_once_another_has_its_data() {
 
 /// The image may be the only problem, and a new pod would start without the data.
 #[test]
-fn a_pod_whose_volume_goes_with_it_gets_another_image_where_it_is() {
+fn pod_with_a_deleted_pvc_gets_its_image_updated_in_place() {
     let (desired, mut observed) = read(
         "want 3 on 3.5.21 bootstrapped
          demo-0 leader
@@ -81,18 +81,18 @@ fn a_pod_whose_volume_goes_with_it_gets_another_image_where_it_is() {
     (pod.template, pod.node) = (Some("edited".into()), Some("there".into()));
     pod.image = Some("nobody/has:it".into());
     assert_eq!(
-        planned(&desired, &observed),
+        audited_plan_summary(&desired, &observed),
         "3 pods, 3 configs, update the image of the pod of member 2, whose volume would go with the pod"
     );
     observed.pods.get_mut(&2).expect("a pod").image = Some(desired.image.clone());
     assert_eq!(
-        planned(&desired, &observed),
+        audited_plan_summary(&desired, &observed),
         "3 pods, 3 configs, nothing to do; waits: VolumeClaimTerminating"
     );
 }
 
 #[test]
-fn who_has_lost_its_volume_leaves_before_who_still_has_one() {
+fn member_that_lost_its_volume_is_removed_first() {
     check(
         "want 3 on 3.5.21 bootstrapped
          demo-0 voter
@@ -106,7 +106,7 @@ fn who_has_lost_its_volume_leaves_before_who_still_has_one() {
 }
 
 #[test]
-fn nobody_ends_a_pod_whose_volume_goes_with_it() {
+fn pod_with_a_deleted_pvc_is_not_restarted() {
     // The container was killed twice and is in backoff. The kubelet will restart it with its data.
     let (desired, mut observed) = read(
         "want 1 on 3.5.21 bootstrapped
@@ -118,15 +118,15 @@ fn nobody_ends_a_pod_whose_volume_goes_with_it() {
     let exit = pod.last_exit.as_mut().expect("an exit");
     (exit.code, exit.ran) = (137, Some(SignedDuration::from_mins(9)));
     assert_eq!(
-        planned(&desired, &observed),
+        audited_plan_summary(&desired, &observed),
         "1 pods, 1 configs, nothing to do; waits: MembershipUnknown"
     );
     observed.claims.get_mut(&0).expect("a claim").terminating = false;
-    assert!(planned(&desired, &observed).contains("restart the pod of member 0"));
+    assert!(audited_plan_summary(&desired, &observed).contains("restart the pod of member 0"));
 }
 
 #[test]
-fn the_audit_knows_both_by_itself() {
+fn audit_flags_removing_or_restarting_a_member_with_a_deleted_pvc() {
     let (desired, observed) = read(
         "want 3 on 3.5.21 bootstrapped
          demo-0 leader
@@ -138,15 +138,18 @@ fn the_audit_knows_both_by_itself() {
         let plan = Plan { action: Some(action), ..Plan::default() };
         audit(&desired, &observed, &plan)
     };
-    let remove =
-        Action::RemoveMember { ordinal: 2, id: 0x12, why: Removal::DataLost(Damage::VolumeGoing) };
-    assert_eq!(found(remove), [Finding::Copies { id: 0x12, left: 2, wanted: 3 }]);
-    let restart = Action::RestartPod { ordinal: 2, uid: "p".into(), why: Restart::Stranded };
-    assert_eq!(found(restart), [Finding::DataGoesWithPod(2)]);
+    let remove = Action::RemoveMember {
+        ordinal: 2,
+        id: 0x12,
+        why: RemovalReason::DataLost(DataLoss::VolumeGoing),
+    };
+    assert_eq!(found(remove), [AuditFinding::Copies { id: 0x12, left: 2, wanted: 3 }]);
+    let restart = Action::RestartPod { ordinal: 2, uid: "p".into(), why: RestartReason::Stranded };
+    assert_eq!(found(restart), [AuditFinding::DataGoesWithPod(2)]);
 }
 
 #[test]
-fn who_answers_for_the_last_time_has_no_copy_to_count_on() {
+fn terminating_member_without_its_pvc_does_not_count_as_a_copy() {
     check(
         "want 3 on 3.5.21 bootstrapped
          demo-0 voter terminating
@@ -160,7 +163,7 @@ fn who_answers_for_the_last_time_has_no_copy_to_count_on() {
 }
 
 #[test]
-fn the_dead_leave_before_the_living() {
+fn scale_down_removes_unreachable_members_first() {
     check(
         "want 3 on 3.5.21
          demo-0 leader
@@ -195,14 +198,14 @@ fn one_start_without_data_is_no_proof_of_a_loss() {
     );
     let pod = observed.pods.get_mut(&2).expect("a pod");
     pod.trouble = None;
-    let line = planned(&desired, &observed);
+    let line = audited_plan_summary(&desired, &observed);
     assert!(line.ends_with("nothing to do; waits: MemberUnhealthy"), "{line}");
     observed.pods.get_mut(&2).expect("a pod").restarts = 1;
-    assert!(planned(&desired, &observed).contains("remove member 2 to add it anew"));
+    assert!(audited_plan_summary(&desired, &observed).contains("remove member 2 to add it anew"));
 }
 
 #[test]
-fn a_full_disk_is_no_loss() {
+fn full_disk_is_not_data_loss() {
     let (desired, mut observed) = read(
         "want 3 on 3.5.21 bootstrapped
          demo-0 leader
@@ -219,20 +222,20 @@ fn a_full_disk_is_no_loss() {
 }
 
 #[test]
-fn a_claim_that_has_lost_its_volume_is_a_loss() {
+fn pvc_without_its_volume_is_data_loss() {
     let (desired, mut observed) = read(
         "want 3 on 3.5.21 bootstrapped
          demo-0 leader
          demo-1 voter
          demo-2 voter down silent 600s pending away",
     );
-    assert!(!planned(&desired, &observed).contains("remove"));
-    observed.claims.get_mut(&2).expect("a claim").home = Home::Gone;
-    assert!(planned(&desired, &observed).contains("remove member 2 to add it anew"));
+    assert!(!audited_plan_summary(&desired, &observed).contains("remove"));
+    observed.claims.get_mut(&2).expect("a claim").home = VolumeReachability::Gone;
+    assert!(audited_plan_summary(&desired, &observed).contains("remove member 2 to add it anew"));
 }
 
 #[test]
-fn a_cluster_that_comes_back_from_size_0_is_not_called_lost() {
+fn cluster_resuming_from_size_0_is_not_reported_as_lost() {
     let (desired, mut observed) = read(
         "want 3 on 3.5.21 bootstrapped
          replicas 0
@@ -248,11 +251,11 @@ fn a_cluster_that_comes_back_from_size_0_is_not_called_lost() {
     let first = plan(&desired, &observed, NOW);
     let told = first.waiting.as_ref().expect("a reason").to_string();
     assert!(!told.contains("delete the EtcdCluster"), "{told}");
-    let status = report::status(&desired, &observed, &first, &Outcome::Nothing, NOW);
+    let status = report::compute_status(&desired, &observed, &first, &Outcome::Nothing, NOW);
     assert_eq!(status.conditions[0].reason, "Resuming");
 }
 
-const OUTAGE: &str = "want 3 on 3.5.21 bootstrapped
+const QUORUM_OUTAGE: &str = "want 3 on 3.5.21 bootstrapped
      word c/1
      demo-0 voter alone index 42
      demo-1 voter down silent 90s
@@ -261,7 +264,7 @@ const OUTAGE: &str = "want 3 on 3.5.21 bootstrapped
      unavailable 90s";
 
 #[test]
-fn an_approval_that_comes_when_a_majority_answers_again_does_not_count_for_the_next_outage() {
+fn approval_after_quorum_returns_does_not_apply_to_the_next_outage() {
     let (desired, observed) = read(
         "want 3 on 3.5.21 bootstrapped
          word c/1
@@ -271,15 +274,15 @@ fn an_approval_that_comes_when_a_majority_answers_again_does_not_count_for_the_n
     );
     let status = |observed: &Observed| {
         let plan = plan(&desired, observed, NOW);
-        report::status(&desired, observed, &plan, &Outcome::Nothing, NOW)
+        report::compute_status(&desired, observed, &plan, &Outcome::Nothing, NOW)
     };
     let told = status(&observed);
     assert_eq!(told.unused_approvals, 1);
     assert!(
         report::transitions(&observed.status, &told).iter().any(|it| it.reason == "ApprovalUnused")
     );
-    let (desired, mut outage) = read(OUTAGE);
-    assert!(planned(&desired, &outage).contains("forced"));
+    let (desired, mut outage) = read(QUORUM_OUTAGE);
+    assert!(audited_plan_summary(&desired, &outage).contains("forced"));
     outage.status.unused_approvals = 1;
     let plan = plan(&desired, &outage, NOW);
     assert!(!print(&plan).contains("forced"));
@@ -290,27 +293,27 @@ fn an_approval_that_comes_when_a_majority_answers_again_does_not_count_for_the_n
 /// The operator did not observe the quorum returning in between, but the Raft index shows that it did.
 #[test]
 fn an_approval_does_not_count_for_an_outage_that_began_after_it() {
-    let (desired, mut observed) = read(OUTAGE);
+    let (desired, mut observed) = read(QUORUM_OUTAGE);
     observed.status.lost_at_index = Some(42);
-    assert!(planned(&desired, &observed).contains("forced"));
+    assert!(audited_plan_summary(&desired, &observed).contains("forced"));
     observed.status.lost_at_index = Some(41);
     let plan = plan(&desired, &observed, NOW);
     assert!(!print(&plan).contains("forced"));
-    let status = report::status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
+    let status = report::compute_status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
     assert_eq!(status.unused_approvals, 1);
     assert_eq!(status.lost_at_index, Some(42));
 }
 
 /// If quorum is lost during an observation, the majority may have committed one more entry.
 #[test]
-fn an_approval_counts_for_an_outage_that_began_while_somebody_looked() {
-    let (approved, mut observed) = read(OUTAGE);
+fn approval_applies_to_an_outage_that_began_during_an_observation() {
+    let (approved, mut observed) = read(QUORUM_OUTAGE);
     observed.status.lost_at_index = Some(41);
     let desired = Desired { recovery_token: None, ..approved.clone() };
     let plan = plan(&desired, &observed, NOW);
-    observed.status = report::status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
+    observed.status = report::compute_status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
     assert_eq!(observed.status.lost_at_index, Some(42));
-    assert!(planned(&approved, &observed).contains("forced"));
+    assert!(audited_plan_summary(&approved, &observed).contains("forced"));
 }
 
 #[test]
@@ -332,14 +335,14 @@ fn a_member_that_was_restarted_without_a_majority_is_a_survivor() {
     let asked = Desired { recovery_token: Some("c/1".into()), ..desired };
     observed.config = plan(&asked, &observed, NOW).config;
     let restart = "restart the pod of member 0: it starts with force-new-cluster, as approved";
-    assert!(planned(&asked, &observed).contains(restart));
+    assert!(audited_plan_summary(&asked, &observed).contains(restart));
     // The replacement pod reads the new configuration and is not restarted again.
     observed.pods.get_mut(&0).expect("a pod").uid = "its successor".into();
-    assert!(!planned(&asked, &observed).contains(restart));
+    assert!(!audited_plan_summary(&asked, &observed).contains(restart));
 }
 
 #[test]
-fn what_a_recovery_left_behind_is_kept() {
+fn volumes_left_by_a_recovery_are_retained() {
     let (desired, mut observed) = read(
         "want 3 on 3.5.21 bootstrapped
          recovered 1
@@ -347,60 +350,60 @@ fn what_a_recovery_left_behind_is_kept() {
          claim 1
          claim 2",
     );
-    let first = planned(&desired, &observed);
+    let first = audited_plan_summary(&desired, &observed);
     assert!(!first.contains("delete the volume"), "{first}");
     assert!(first.contains("keep volume"), "{first}");
     for claim in observed.claims.values_mut() {
-        claim.kept = Some(operator::observe::Kept::Volume);
+        claim.kept = Some(operator::observe::DataRetention::Volume);
     }
-    assert!(planned(&desired, &observed).contains("delete the volume of member 1"));
+    assert!(audited_plan_summary(&desired, &observed).contains("delete the volume of member 1"));
     for claim in observed.claims.values_mut() {
-        claim.kept = Some(operator::observe::Kept::Claim);
+        claim.kept = Some(operator::observe::DataRetention::Claim);
     }
-    assert!(planned(&desired, &observed).contains("add member 1 as learner"));
+    assert!(audited_plan_summary(&desired, &observed).contains("add member 1 as learner"));
 }
 
 #[test]
-fn volumes_with_data_are_set_aside_before_the_survivor_begins_anew() {
-    let (desired, mut observed) = read(OUTAGE);
+fn volumes_are_retained_before_force_new_cluster() {
+    let (desired, mut observed) = read(QUORUM_OUTAGE);
     observed.config = plan(&desired, &observed, NOW).config;
     for ordinal in [1, 2] {
-        let line = planned(&desired, &observed);
+        let line = audited_plan_summary(&desired, &observed);
         assert!(line.contains(&format!("of the earlier member {ordinal}")), "{line}");
         let claim = observed.claims.get_mut(&ordinal).expect("a claim");
-        claim.kept = Some(operator::observe::Kept::Volume);
+        claim.kept = Some(operator::observe::DataRetention::Volume);
     }
-    assert!(!planned(&desired, &observed).contains("keep volume"));
+    assert!(!audited_plan_summary(&desired, &observed).contains("keep volume"));
 }
 
 #[test]
-fn nothing_is_made_beside_an_object_that_is_not_ours() {
+fn nothing_is_created_while_an_unowned_object_conflicts() {
     let (desired, mut observed) = read("want 1 on 3.5.21");
-    observed.strangers = vec![Stranger {
+    observed.strangers = vec![UnownedObject {
         kind: "ConfigMap".into(),
         name: "demo-config".into(),
         owner: "another owner".into(),
     }];
     assert_eq!(
-        planned(&desired, &observed),
+        audited_plan_summary(&desired, &observed),
         "as they are pods, config as is, nothing to do; waits: ObjectNotOwned"
     );
 }
 
 #[test]
-fn keys_that_are_no_members_are_not_counted() {
+fn unrelated_config_map_keys_are_not_counted_as_members() {
     let (desired, mut observed) = read("want 1 on 3.5.21\n replicas 1");
     let mut files = plan(&desired, &observed, NOW).config.expect("files");
     files.insert("app.conf".into(), "x".into());
     observed.config = Some(files);
-    assert!(planned(&desired, &observed).starts_with("1 pods, 1 configs new"));
+    assert!(audited_plan_summary(&desired, &observed).starts_with("1 pods, 1 configs new"));
     observed.config = None;
     observed.stateful_set.as_mut().expect("a set").replicas = 130;
-    assert!(planned(&desired, &observed).starts_with("9 pods"));
+    assert!(audited_plan_summary(&desired, &observed).starts_with("9 pods"));
 }
 
 #[test]
-fn no_empty_cluster_begins_beside_the_volumes_of_an_earlier_one() {
+fn bootstrap_waits_while_an_earlier_clusters_volumes_exist() {
     let (desired, mut observed) = read("want 3 on 3.5.21");
     observed.earlier =
         Some(EarlierCluster { uid: "77".into(), claims: vec!["data-77-demo-0".into()] });
@@ -423,27 +426,27 @@ fn pods_that_a_newer_release_has_made_are_left_as_they_are() {
          set outdated",
     );
     let set = observed.stateful_set.as_mut().expect("a set");
-    set.rendering = operator::resources::stateful_set::RENDERING + 1;
+    set.rendering = operator::resources::stateful_set::RENDERING_VERSION + 1;
     assert_eq!(
-        planned(&desired, &observed),
+        audited_plan_summary(&desired, &observed),
         "3 pods, 3 configs, nothing to do; waits: ManagedByNewerOperator"
     );
 }
 
 /// A clock that is ahead, or an earlier period of unavailability, must not shorten the time that nodes get to return.
 #[test]
-fn members_that_fell_silent_a_moment_ago_are_waited_for_whatever_was_before() {
-    let (desired, mut observed) = read(&OUTAGE.replace("silent 90s", "silent 20s"));
-    assert!(!planned(&desired, &observed).contains("forced"));
+fn recovery_waits_for_members_that_just_became_unreachable() {
+    let (desired, mut observed) = read(&QUORUM_OUTAGE.replace("silent 90s", "silent 20s"));
+    assert!(!audited_plan_summary(&desired, &observed).contains("forced"));
     for member in &mut observed.status.members {
         member.last_seen = Some(Time(NOW - SignedDuration::from_secs(61)));
     }
-    assert!(planned(&desired, &observed).contains("forced"));
+    assert!(audited_plan_summary(&desired, &observed).contains("forced"));
 }
 
 /// The user removed the finalizer from a terminating PVC, and the StatefulSet controller created a new one.
 #[test]
-fn a_claim_that_was_replaced_under_a_running_pod_is_not_taken_for_its_own() {
+fn pvc_recreated_under_a_running_pod_is_not_recorded_as_its_volume() {
     let (desired, mut observed) = read(
         "want 3 on 3.5.21 bootstrapped
          demo-0 leader
@@ -453,7 +456,7 @@ fn a_claim_that_was_replaced_under_a_running_pod_is_not_taken_for_its_own() {
     observed.claims.get_mut(&2).expect("a claim").created = Some(NOW);
     let plan = plan(&desired, &observed, NOW);
     assert!(print(&plan).contains("add member 3 as learner"));
-    let status = report::status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
+    let status = report::compute_status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
     assert_eq!(status.members[2].volume.as_deref(), Some("u"));
 }
 
@@ -476,14 +479,16 @@ fn of_two_survivors_the_one_with_the_later_revision_is_taken() {
 }
 
 #[test]
-fn a_size_that_storage_could_not_give_can_be_taken_back() {
+fn failed_volume_expansion_can_be_reverted() {
     let (mut desired, mut observed) = read("want 1 on 3.5.21 bootstrapped\n demo-0 leader");
     let claim = observed.claims.get_mut(&0).expect("a claim");
     claim.requested = Some(Quantity("100Ti".into()));
     claim.capacity = Some(Quantity("1Gi".into()));
-    assert_eq!(planned(&desired, &observed), "1 pods, 1 configs, nothing to do");
+    assert_eq!(audited_plan_summary(&desired, &observed), "1 pods, 1 configs, nothing to do");
     desired.storage_size = Quantity("2Gi".into());
-    assert!(planned(&desired, &observed).contains("grow the volume of member 0 to 2Gi"));
+    assert!(
+        audited_plan_summary(&desired, &observed).contains("grow the volume of member 0 to 2Gi")
+    );
 }
 
 /// A full disk may have caused the quorum loss.
@@ -492,7 +497,7 @@ fn volumes_grow_during_a_recovery_too() {
     let text = "want 3 on 3.5.21 bootstrapped\n recovered 1\n demo-0 leader recovery-1 terminating";
     let (mut desired, observed) = read(text);
     desired.storage_size = Quantity("2Gi".into());
-    let planned = planned(&desired, &observed);
+    let planned = audited_plan_summary(&desired, &observed);
     assert!(planned.contains("grow the volume of member 0"), "{planned}");
 }
 
@@ -500,7 +505,7 @@ fn volumes_grow_during_a_recovery_too() {
 fn a_cluster_stops_once_its_data_outlives_its_pods() {
     let stop = |members: &str, expected: &str| {
         let (desired, observed) = read(&format!("want 0 on 3.5.21 bootstrapped\n {members}"));
-        assert_eq!(planned(&desired, &observed), expected, "{members}");
+        assert_eq!(audited_plan_summary(&desired, &observed), expected, "{members}");
     };
     stop("demo-0 leader\n claim 0 gone", "1 pods, 1 configs, add member 1 as learner");
     stop(
@@ -521,7 +526,7 @@ fn a_cluster_stops_once_its_data_outlives_its_pods() {
 }
 
 #[test]
-fn a_learner_that_nobody_needs_any_more_leaves() {
+fn unneeded_learner_is_removed() {
     check(
         "want 1 on 3.5.21 bootstrapped
          demo-0 voter
@@ -534,7 +539,7 @@ fn a_learner_that_nobody_needs_any_more_leaves() {
 }
 
 #[test]
-fn the_only_copy_on_a_volume_that_stays_is_kept_while_a_voter_is_away() {
+fn only_durable_copy_is_kept_while_a_voter_is_down() {
     check(
         "want 0 on 3.5.21 bootstrapped
          demo-0 leader

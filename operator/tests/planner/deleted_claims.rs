@@ -5,7 +5,7 @@ use operator::{
     api::EtcdClusterStatus,
     execute::Outcome,
     observe::{ClaimView, Observed, PodView},
-    plan::{Action, Question, Restart, Task, audit::audit, plan},
+    plan::{Action, Precondition, RestartReason, Task, audit::audit, plan},
     report,
     tls::CertificatesState,
     validate::Desired,
@@ -13,19 +13,19 @@ use operator::{
 
 use crate::sketch::{NOW, read};
 
-const THREE: &str = "want 3 on 3.5.21 bootstrapped
+const THREE_MEMBERS: &str = "want 3 on 3.5.21 bootstrapped
                      demo-0 leader
                      demo-1 voter
                      demo-2 voter old";
 
-fn action(desired: &Desired, observed: &Observed) -> Option<Action> {
+fn audited_action(desired: &Desired, observed: &Observed) -> Option<Action> {
     let plan = plan(desired, observed, NOW);
     assert_eq!(audit(desired, observed, &plan), []);
     plan.action
 }
 
-fn status(desired: &Desired, observed: &Observed) -> EtcdClusterStatus {
-    report::status(desired, observed, &plan(desired, observed, NOW), &Outcome::Nothing, NOW)
+fn planned_status(desired: &Desired, observed: &Observed) -> EtcdClusterStatus {
+    report::compute_status(desired, observed, &plan(desired, observed, NOW), &Outcome::Nothing, NOW)
 }
 
 /// A recreated PVC that waits for its first consumer.
@@ -43,77 +43,82 @@ fn force_delete(observed: &mut Observed, is_recreated: bool) {
 #[test]
 fn the_claim_is_recorded_although_the_node_clock_is_behind() {
     for recorded in [None, Some("earlier".to_owned())] {
-        let (desired, mut observed) = read(THREE);
+        let (desired, mut observed) = read(THREE_MEMBERS);
         let pod = observed.pods.get_mut(&1).expect("a pod");
         (pod.created, pod.started) = (Some(NOW), Some(NOW - SignedDuration::from_mins(2)));
         // The StatefulSet controller may create the first PVC after the pod.
         let delay = SignedDuration::from_secs(i64::from(recorded.is_none()));
         observed.claims.get_mut(&1).expect("a claim").created = Some(NOW + delay);
         observed.status.members[1].volume = recorded;
-        assert_eq!(status(&desired, &observed).members[1].volume.as_deref(), Some("u"));
+        assert_eq!(planned_status(&desired, &observed).members[1].volume.as_deref(), Some("u"));
     }
 }
 
 #[test]
 fn a_member_without_a_usable_claim_gets_a_replacement_once_the_api_server_confirms_it() {
     for is_recreated in [false, true] {
-        let (desired, mut observed) = read(THREE);
+        let (desired, mut observed) = read(THREE_MEMBERS);
         force_delete(&mut observed, is_recreated);
-        let action = action(&desired, &observed).expect("an action");
+        let action = audited_action(&desired, &observed).expect("an action");
         assert_eq!(action, Action::AddLearner { ordinal: 3 });
-        assert_eq!(action.asked_before(&observed), [Question::LacksClaim(1)]);
-        assert_eq!(status(&desired, &observed).members[1].volume, None);
+        assert_eq!(action.preconditions(&observed), [Precondition::LacksClaim(1)]);
+        assert_eq!(planned_status(&desired, &observed).members[1].volume, None);
     }
 }
 
 #[test]
 fn the_member_without_a_usable_claim_is_removed_and_not_the_highest_ordinal() {
     for is_recreated in [false, true] {
-        let (desired, mut observed) = read(&format!("{THREE}\n demo-3 voter"));
+        let (desired, mut observed) = read(&format!("{THREE_MEMBERS}\n demo-3 voter"));
         force_delete(&mut observed, is_recreated);
-        let action = action(&desired, &observed);
+        let action = audited_action(&desired, &observed);
         assert!(matches!(action, Some(Action::RemoveMember { ordinal: 1, .. })), "{action:?}");
     }
 }
 
 #[test]
 fn a_cluster_is_not_ready_while_a_member_with_a_deleted_claim_waits_for_its_replacement() {
-    let (desired, mut observed) = read(THREE);
-    observed.status = status(&desired, &observed);
+    let (desired, mut observed) = read(THREE_MEMBERS);
+    observed.status = planned_status(&desired, &observed);
     observed.claims.remove(&2);
-    let status = status(&desired, &observed);
+    let status = planned_status(&desired, &observed);
     let ready = status.conditions.iter().find(|it| it.type_ == report::READY).expect("Ready");
     assert_eq!((&*ready.status, &*ready.reason), ("False", "VolumeClaimTerminating"));
 }
 
 #[test]
 fn a_scheduled_pod_is_recreated_once_if_its_claim_was_recreated_after_it() {
-    let (desired, mut observed) = read(&format!("{THREE} down"));
+    let (desired, mut observed) = read(&format!("{THREE_MEMBERS} down"));
     observed.status.members[2].volume = None;
     observed.claims.insert(2, pending_claim());
     let pod = observed.pods.get_mut(&2).expect("a pod");
     (pod.running, pod.ready, pod.started) = (false, false, None);
-    assert_eq!(action(&desired, &observed), None, "the scheduler still triggers provisioning");
+    assert_eq!(
+        audited_action(&desired, &observed),
+        None,
+        "the scheduler still triggers provisioning"
+    );
 
     observed.pods.get_mut(&2).expect("a pod").node = Some("node-1".into());
-    let restart = Action::RestartPod { ordinal: 2, uid: "p".into(), why: Restart::VolumeGone };
-    assert_eq!(action(&desired, &observed), Some(restart));
+    let restart =
+        Action::RestartPod { ordinal: 2, uid: "p".into(), why: RestartReason::VolumeGone };
+    assert_eq!(audited_action(&desired, &observed), Some(restart));
 
     let claim = observed.claims.get_mut(&2).expect("a claim");
     claim.created = Some(NOW - SignedDuration::from_hours(1));
-    assert_eq!(action(&desired, &observed), None, "the pod is newer than the PVC");
+    assert_eq!(audited_action(&desired, &observed), None, "the pod is newer than the PVC");
 }
 
 #[test]
 fn a_member_that_answers_keeps_its_pod_although_the_kubelet_has_not_reported_it_running() {
-    let (desired, mut observed) = read(THREE);
+    let (desired, mut observed) = read(THREE_MEMBERS);
     observed.claims.remove(&2);
     observed.pods.get_mut(&2).expect("a pod").running = false;
-    assert_eq!(action(&desired, &observed), None);
+    assert_eq!(audited_action(&desired, &observed), None);
 }
 
 /// Deletes the PVCs of these members, and the Secrets with the key of the only CA that members trust.
-fn locked_out(sketch: &str, deleted: &[u32]) -> (Desired, Observed) {
+fn with_lost_ca(sketch: &str, deleted: &[u32]) -> (Desired, Observed) {
     let (desired, mut observed) = read(sketch);
     observed.pods.values_mut().for_each(|pod| pod.accepted = Some("lost".to_owned()));
     let useless = ["lost".to_owned()].into();
@@ -125,31 +130,35 @@ fn locked_out(sketch: &str, deleted: &[u32]) -> (Desired, Observed) {
     (desired, observed)
 }
 
-fn message(desired: &Desired, observed: &Observed) -> String {
+fn degraded_message(desired: &Desired, observed: &Observed) -> String {
     let degraded =
-        status(desired, observed).conditions.into_iter().find(|it| it.type_ == "Degraded");
+        planned_status(desired, observed).conditions.into_iter().find(|it| it.type_ == "Degraded");
     degraded.expect("a condition").message
 }
 
 #[test]
 fn a_lost_ca_is_repaired_around_a_member_whose_pvc_was_deleted() {
-    let (desired, observed) = locked_out(THREE, &[2]);
-    let restart = action(&desired, &observed);
+    let (desired, observed) = with_lost_ca(THREE_MEMBERS, &[2]);
+    let restart = audited_action(&desired, &observed);
     assert!(matches!(restart, Some(Action::RestartPod { ordinal: 1, .. })), "{restart:?}");
-    assert!(message(&desired, &observed).contains("`kubectl delete pod demo-2 -n default`"));
+    assert!(
+        degraded_message(&desired, &observed).contains("`kubectl delete pod demo-2 -n default`")
+    );
 }
 
 #[test]
-fn the_last_lasting_copy_is_not_cut_off_from_a_majority_on_deleted_pvcs() {
-    let (desired, observed) = locked_out(THREE, &[0, 1]);
-    assert!(!matches!(action(&desired, &observed), Some(Action::RestartPod { .. })));
-    assert!(message(&desired, &observed).contains("`kubectl delete pod demo-1 -n default`"));
+fn last_durable_copy_is_not_isolated_from_a_majority_on_deleted_pvcs() {
+    let (desired, observed) = with_lost_ca(THREE_MEMBERS, &[0, 1]);
+    assert!(!matches!(audited_action(&desired, &observed), Some(Action::RestartPod { .. })));
+    assert!(
+        degraded_message(&desired, &observed).contains("`kubectl delete pod demo-1 -n default`")
+    );
 }
 
 #[test]
 fn deleting_a_pod_is_not_advised_if_no_other_copy_would_be_left() {
-    let (desired, observed) = locked_out(THREE, &[0, 1, 2]);
-    let message = message(&desired, &observed);
+    let (desired, observed) = with_lost_ca(THREE_MEMBERS, &[0, 1, 2]);
+    let message = degraded_message(&desired, &observed);
     assert!(message.contains("snapshot save") && !message.contains("kubectl delete"), "{message}");
 }
 
@@ -164,13 +173,13 @@ fn a_survivor_whose_pvc_is_deleted_during_its_recovery_is_replaced() {
         (None, [Task::RefreshConfig { .. }])
     ));
     observed.pods.get_mut(&0).expect("a pod").refreshed = true;
-    assert_eq!(action(&desired, &observed), Some(Action::AddLearner { ordinal: 1 }));
+    assert_eq!(audited_action(&desired, &observed), Some(Action::AddLearner { ordinal: 1 }));
 }
 
 #[test]
 fn a_learner_that_cannot_join_does_not_hold_up_the_repair_of_a_lost_ca() {
-    let sketch = format!("{}\n demo-3 learner", THREE.replace("want 3", "want 4"));
-    let (desired, mut observed) = locked_out(&sketch, &[]);
+    let sketch = format!("{}\n demo-3 learner", THREE_MEMBERS.replace("want 3", "want 4"));
+    let (desired, mut observed) = with_lost_ca(&sketch, &[]);
     let crashed = PodView {
         accepted: desired.accepted.clone(),
         template: observed.pods[&0].template.clone(),
@@ -178,16 +187,19 @@ fn a_learner_that_cannot_join_does_not_hold_up_the_repair_of_a_lost_ca() {
     };
     observed.pods.insert(3, crashed);
     observed.claims.insert(3, observed.claims[&0].clone());
-    let restart = action(&desired, &observed);
+    let restart = audited_action(&desired, &observed);
     assert!(matches!(restart, Some(Action::RestartPod { ordinal: 2, .. })), "{restart:?}");
 }
 
 #[test]
 fn the_user_can_give_up_a_member_that_keeps_exiting_on_a_deleted_pvc() {
-    let (desired, mut observed) = read(&THREE.replace("voter old", "voter down old crashes 3"));
+    let (desired, mut observed) =
+        read(&THREE_MEMBERS.replace("voter old", "voter down old crashes 3"));
     observed.claims.get_mut(&2).expect("a PVC").terminating = true;
-    assert_eq!(action(&desired, &observed), None);
-    assert!(message(&desired, &observed).contains("`kubectl delete pod demo-2 -n default`"));
+    assert_eq!(audited_action(&desired, &observed), None);
+    assert!(
+        degraded_message(&desired, &observed).contains("`kubectl delete pod demo-2 -n default`")
+    );
 }
 
 #[test]

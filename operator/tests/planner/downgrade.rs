@@ -2,7 +2,7 @@
 
 use operator::{
     desired::Downgrade,
-    etcd::Database,
+    etcd::DatabaseStatus,
     observe::Observed,
     plan::{audit::audit, plan},
     validate::Desired,
@@ -11,26 +11,26 @@ use operator::{
 use super::sketch::{NOW, read};
 
 /// Builds a cluster that is downgrading from 3.6.17 to 3.5.36, with databases in the storage version `format`.
-fn goes_back(sketch: &str, format: &str) -> (Desired, Observed) {
+fn downgrading_cluster(sketch: &str, format: &str) -> (Desired, Observed) {
     let (mut desired, mut observed) = read(sketch);
     desired.downgrade = Some(Downgrade {
         to: "3.5.36".parse().expect("a version"),
         image: "etcd:v3.5.36".to_owned(),
     });
     for ordinal in 0..3 {
-        let database = Database { format: format.parse().ok(), ..Database::default() };
+        let database = DatabaseStatus { format: format.parse().ok(), ..DatabaseStatus::default() };
         observed.databases.insert(ordinal, database);
     }
     (desired, observed)
 }
 
-const RUNS: &str = "want 3 on 3.6.17 bootstrapped
+const HEALTHY_CLUSTER: &str = "want 3 on 3.6.17 bootstrapped
     demo-0 leader
     demo-1 voter
     demo-2 voter";
 
 /// Returns the description of the planned action, or else the reason for waiting.
-fn step(desired: &Desired, observed: &Observed) -> String {
+fn describe_next_step(desired: &Desired, observed: &Observed) -> String {
     let plan = plan(desired, observed, NOW);
     assert_eq!(audit(desired, observed, &plan), []);
     let action = plan.action.map(|action| action.to_string());
@@ -38,57 +38,58 @@ fn step(desired: &Desired, observed: &Observed) -> String {
 }
 
 #[test]
-fn databases_are_prepared_before_anybody_is_restarted() {
-    let (desired, mut observed) = goes_back(RUNS, "3.6.0");
+fn databases_are_prepared_before_any_restart() {
+    let (desired, mut observed) = downgrading_cluster(HEALTHY_CLUSTER, "3.6.0");
     let enables = "have databases written in the format of etcd 3.5";
-    assert_eq!(step(&desired, &observed), enables);
+    assert_eq!(describe_next_step(&desired, &observed), enables);
     for database in observed.databases.values_mut() {
         database.back_to = "3.5.0".parse().ok();
     }
     let waits = "downgrading from 3.6.17 to 3.5.36: 0 of 3 done, demo-2 is next once every database has the format of 3.5";
-    assert_eq!(step(&desired, &observed), waits);
+    assert_eq!(describe_next_step(&desired, &observed), waits);
 }
 
 #[test]
-fn etcd_is_not_asked_while_somebody_is_away() {
-    let sick = RUNS.replace("demo-1 voter", "demo-1 voter down");
-    let (desired, observed) = goes_back(&sick, "3.6.0");
-    let told = step(&desired, &observed);
+fn downgrade_is_not_enabled_while_a_member_is_down() {
+    let sick = HEALTHY_CLUSTER.replace("demo-1 voter", "demo-1 voter down");
+    let (desired, observed) = downgrading_cluster(&sick, "3.6.0");
+    let told = describe_next_step(&desired, &observed);
     assert!(told.contains("demo-1 is healthy"), "{told}");
 }
 
 #[test]
-fn a_change_of_mind_is_told_to_etcd() {
-    let (mut desired, mut observed) = goes_back(RUNS, "3.5.0");
+fn reverted_downgrade_is_canceled_in_etcd() {
+    let (mut desired, mut observed) = downgrading_cluster(HEALTHY_CLUSTER, "3.5.0");
     desired.downgrade = None;
-    assert_eq!(step(&desired, &observed), "");
+    assert_eq!(describe_next_step(&desired, &observed), "");
     for database in observed.databases.values_mut() {
         database.back_to = "3.5.0".parse().ok();
     }
     let cancels = "have databases written in the format of the release that runs";
-    assert_eq!(step(&desired, &observed), cancels);
+    assert_eq!(describe_next_step(&desired, &observed), cancels);
 }
 
 #[test]
-fn nobody_is_restarted_onto_a_database_of_a_later_release() {
+fn no_member_is_restarted_onto_a_newer_database_format() {
     // The status is stale: it still allows a direct rollback to 3.5, but the last member has since moved to 3.6.
-    let outdated = RUNS.replace("voter", "voter outdated").replace("leader", "leader outdated");
-    let (mut desired, observed) = goes_back(&outdated, "3.6.0");
+    let outdated =
+        HEALTHY_CLUSTER.replace("voter", "voter outdated").replace("leader", "leader outdated");
+    let (mut desired, observed) = downgrading_cluster(&outdated, "3.6.0");
     desired.downgrade = None;
     desired.version = "3.5.36".parse().expect("a version");
-    let told = step(&desired, &observed);
+    let told = describe_next_step(&desired, &observed);
     assert!(told.ends_with("once every database has the format of 3.5"), "{told}");
 }
 
 #[test]
-fn who_goes_back_takes_one_learner_at_a_time() {
+fn downgrading_cluster_adds_one_learner_at_a_time() {
     let joins = "want 5 on 3.6.17 bootstrapped
         demo-0 leader
         demo-1 voter
         demo-2 voter
         demo-3 learner started behind";
-    let (mut desired, observed) = goes_back(joins, "3.6.0");
-    assert!(!step(&desired, &observed).starts_with("add member 4"));
+    let (mut desired, observed) = downgrading_cluster(joins, "3.6.0");
+    assert!(!describe_next_step(&desired, &observed).starts_with("add member 4"));
     desired.downgrade = None;
-    assert_eq!(step(&desired, &observed), "add member 4 as learner");
+    assert_eq!(describe_next_step(&desired, &observed), "add member 4 as learner");
 }

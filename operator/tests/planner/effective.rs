@@ -3,8 +3,8 @@
 use operator::{
     api::Maintenance,
     desired::RestoreSource,
-    observe::{Backups, First, Observed, RestoreView},
-    plan::{Action, Restart, audit::audit, plan},
+    observe::{BackupsView, Observed, PreRestoreBackup, RestoreView},
+    plan::{Action, RestartReason, audit::audit, plan},
     resources::member_config,
     tls::CertificatesState,
     validate::Desired,
@@ -27,7 +27,7 @@ fn keeps_template((desired, observed): &(Desired, Observed)) -> bool {
     plan(desired, observed, NOW).keeps_template
 }
 
-const HEALTHY: &str = "want 3 on 3.5.21 bootstrapped
+const HEALTHY_CLUSTER: &str = "want 3 on 3.5.21 bootstrapped
     demo-0 leader
     demo-1 voter
     demo-2 voter";
@@ -62,14 +62,14 @@ fn a_survivor_that_cannot_start_gets_a_pod_from_the_current_template() {
     assert_eq!(plan(&desired, &observed, NOW).action, None, "the same pod would fail again");
     observed.pods.get_mut(&0).expect("a pod").template = Some(OLD.to_owned());
     let plan = plan(&desired, &observed, NOW);
-    let why = Restart::ForceNewCluster;
+    let why = RestartReason::ForceNewCluster;
     assert_eq!(plan.action, Some(Action::RestartPod { ordinal: 0, uid: "p".into(), why }));
     assert_eq!(audit(&desired, &observed, &plan), []);
 }
 
 #[test]
 fn lost_trust_is_repaired_outside_the_window() {
-    let mut cluster = with_pending_edit(HEALTHY);
+    let mut cluster = with_pending_edit(HEALTHY_CLUSTER);
     cluster.1.pods.values_mut().for_each(|pod| pod.accepted = Some("lost".to_owned()));
     assert!(keeps_template(&cluster));
     let (useless, not_after) = (["lost".to_owned()].into(), None);
@@ -80,7 +80,7 @@ fn lost_trust_is_repaired_outside_the_window() {
 
 #[test]
 fn an_edit_reaches_a_member_that_runs_but_never_gets_ready() {
-    let broken = HEALTHY.replace("demo-2 voter", "demo-2 voter down unready old");
+    let broken = HEALTHY_CLUSTER.replace("demo-2 voter", "demo-2 voter down unready old");
     assert!(!keeps_template(&with_pending_edit(&broken)));
     let partitioned = broken.replace("unready", "withdrawn 90s");
     assert!(keeps_template(&with_pending_edit(&partitioned)));
@@ -92,17 +92,17 @@ fn an_edit_reaches_a_member_that_runs_but_never_gets_ready() {
 
 #[test]
 fn a_fenced_member_releases_no_pending_edit() {
-    let sketch = HEALTHY.replace("demo-2 voter", "demo-2 voter down old crashes 3");
+    let sketch = HEALTHY_CLUSTER.replace("demo-2 voter", "demo-2 voter down old crashes 3");
     let mut cluster = with_pending_edit(&sketch);
     assert!(!keeps_template(&cluster));
     let file = cluster.1.config.as_mut().and_then(|it| it.get_mut("demo-2.yaml")).expect("a file");
-    *file = member_config::stopped(file);
+    *file = member_config::with_fence(file);
     assert!(keeps_template(&cluster));
 }
 
 #[test]
-fn a_repair_brings_no_upgrade_along() {
-    let sketch = HEALTHY.replace("demo-2 voter", "demo-2 voter down old pending away");
+fn repair_does_not_apply_a_pending_upgrade() {
+    let sketch = HEALTHY_CLUSTER.replace("demo-2 voter", "demo-2 voter down old pending away");
     let mut cluster = with_pending_edit(&sketch);
     cluster.1.status.version = Some("3.5.21".to_owned());
     assert!(!keeps_template(&cluster), "the edit may let the pod be scheduled");
@@ -117,20 +117,21 @@ fn a_repair_brings_no_upgrade_along() {
 
 #[test]
 fn the_template_gets_a_later_minor_release_only_after_the_backup() {
-    let mut cluster = with_pending_edit(HEALTHY);
+    let mut cluster = with_pending_edit(HEALTHY_CLUSTER);
     cluster.0.maintenance = None;
     cluster.0.version = "3.6.16".parse().expect("a version");
     cluster.1.status.version = Some("3.5.21".to_owned());
     let before_upgrade = Some("demo-to-3-6".to_owned());
-    cluster.1.backups = Some(Backups { before_upgrade, ..Backups::default() });
+    cluster.1.backups = Some(BackupsView { before_upgrade, ..BackupsView::default() });
     assert!(keeps_template(&cluster));
-    cluster.1.backups = Some(Backups::default());
+    cluster.1.backups = Some(BackupsView::default());
     assert!(!keeps_template(&cluster));
 }
 
 /// Builds a 3.5 cluster without pods, whose upgrade to 3.6 waits for the maintenance window.
 fn stopped_before_an_upgrade() -> (Desired, Observed) {
-    let (mut desired, mut observed) = with_pending_edit(&format!("{HEALTHY}\n membership unknown"));
+    let (mut desired, mut observed) =
+        with_pending_edit(&format!("{HEALTHY_CLUSTER}\n membership unknown"));
     desired.version = "3.6.16".parse().expect("a version");
     observed.status.members.iter_mut().for_each(|it| it.version = Some("3.5.26".to_owned()));
     observed.pods.clear();
@@ -146,7 +147,7 @@ fn a_restore_brings_an_upgrade_only_if_its_snapshot_needs_it() {
             etcd_version: version.parse().ok(),
             ..RestoreSource::default()
         });
-        cluster.1.restore = Some(RestoreView { source, pod: None, first: First::Done });
+        cluster.1.restore = Some(RestoreView { source, pod: None, first: PreRestoreBackup::Done });
         keeps_template(&cluster)
     };
     assert_eq!([Ok("3.6.16"), Ok("3.5.26"), Err("no such backup")].map(keeps), [false, true, true]);
@@ -157,19 +158,19 @@ fn members_on_reused_volumes_start_on_their_old_release_until_the_backup_is_made
     let mut cluster = stopped_before_an_upgrade();
     cluster.0.maintenance = None;
     assert!(!keeps_template(&cluster), "there is no backup store");
-    cluster.1.backups = Some(Backups::default());
+    cluster.1.backups = Some(BackupsView::default());
     assert!(keeps_template(&cluster));
 }
 
 #[test]
 fn an_edit_reaches_two_members_that_never_get_ready() {
-    let broken = HEALTHY.replace(" voter", " voter unready old");
+    let broken = HEALTHY_CLUSTER.replace(" voter", " voter unready old");
     assert!(!keeps_template(&with_pending_edit(&broken)));
 }
 
 #[test]
 fn a_pod_on_a_deleted_pvc_does_not_get_the_image_of_an_upgrade_that_waits() {
-    let sketch = HEALTHY.replace("demo-2 voter", "demo-2 voter down crashes 1");
+    let sketch = HEALTHY_CLUSTER.replace("demo-2 voter", "demo-2 voter down crashes 1");
     let (mut desired, mut observed) = with_pending_edit(&sketch);
     let applied = std::mem::replace(&mut desired.image, "etcd:v3.6.17".to_owned());
     observed.stateful_set.as_mut().expect("a StatefulSet").image = Some(applied.clone());

@@ -8,20 +8,20 @@ use operator::{
 
 use super::{
     check,
-    others::joining,
+    others::plan_join,
     sketch::{NOW, read},
 };
 
-const ONE_IS_DOWN: &str = "want 3 on 3.5.21 bootstrapped
+const EXTERNAL_VOTER_DOWN: &str = "want 3 on 3.5.21 bootstrapped
     demo-0 leader
     demo-1 voter
     other etcd0 voter down";
 
 #[test]
 fn growth_waits_for_an_external_voter_that_the_leader_does_not_reach() {
-    check(ONE_IS_DOWN, "2 pods, 2 configs, add member 2 as learner");
+    check(EXTERNAL_VOTER_DOWN, "2 pods, 2 configs, add member 2 as learner");
 
-    let (desired, mut observed) = read(ONE_IS_DOWN);
+    let (desired, mut observed) = read(EXTERNAL_VOTER_DOWN);
     observed.others.unreached.insert(0xe0);
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(plan.action, None);
@@ -33,13 +33,13 @@ fn growth_waits_for_an_external_voter_that_the_leader_does_not_reach() {
 #[test]
 fn a_dead_external_voter_is_removed_before_the_cluster_grows() {
     check(
-        &format!("{ONE_IS_DOWN}\n dismiss etcd0"),
+        &format!("{EXTERNAL_VOTER_DOWN}\n dismiss etcd0"),
         "2 pods, 2 configs, remove member etcd0 (e0), which somebody else runs, as requested by the annotation",
     );
 }
 
 #[test]
-fn the_advised_annotation_repeats_the_members_that_are_named_already() {
+fn suggested_annotation_keeps_members_already_listed() {
     let (desired, mut observed) = read(
         "want 3 on 3.5.21 bootstrapped
          guest
@@ -55,7 +55,7 @@ fn the_advised_annotation_repeats_the_members_that_are_named_already() {
 
 #[test]
 fn a_cluster_is_not_joined_if_a_member_serves_no_metrics() {
-    let plan = joining(|_, host| {
+    let plan = plan_join(|_, host| {
         let follower = host.says.get_mut(&0xe2).and_then(|it| it.as_mut().ok());
         follower.expect("a member").serves_metrics = false;
     });
@@ -69,7 +69,7 @@ fn a_cluster_is_not_joined_if_a_member_serves_no_metrics() {
 }
 
 #[test]
-fn a_learner_that_waits_for_the_leaders_metrics_names_the_cause() {
+fn status_explains_learner_blocked_on_leader_metrics() {
     let (desired, mut observed) = read(
         "want 3 on 3.5.21 bootstrapped
          guest
@@ -86,7 +86,7 @@ fn a_learner_that_waits_for_the_leaders_metrics_names_the_cause() {
 }
 
 #[test]
-fn the_only_own_voter_passes_leadership_to_an_external_one_before_it_restarts() {
+fn only_managed_voter_transfers_leadership_before_restart() {
     let (desired, observed) = read(
         "want 1 on 3.5.21 bootstrapped
          demo-0 leader outdated
@@ -99,7 +99,7 @@ fn the_only_own_voter_passes_leadership_to_an_external_one_before_it_restarts() 
 }
 
 #[test]
-fn a_snapshot_of_an_external_member_is_advised_when_only_those_have_data() {
+fn snapshot_is_advised_when_only_external_members_have_data() {
     let (desired, mut observed) = read(
         "want 3 on 3.5.21 bootstrapped
          other etcd0 voter

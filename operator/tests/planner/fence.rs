@@ -12,43 +12,43 @@ use super::{
     sketch::{NOW, print, read},
 };
 
-const THREE: &str = "want 3 on 3.5.21 bootstrapped
+const ONE_FENCED: &str = "want 3 on 3.5.21 bootstrapped
     demo-0 leader
     demo-1 voter
     demo-2 voter
     fenced demo-1";
 
 /// Plans, applies the planned member configuration, and plans again. Returns both plans.
-fn twice(desired: &Desired, observed: &mut Observed) -> (Plan, Plan) {
+fn plan_twice(desired: &Desired, observed: &mut Observed) -> (Plan, Plan) {
     let first = plan(desired, observed, NOW);
     observed.config = first.config.clone();
     (first, plan(desired, observed, NOW))
 }
 
-fn stops(plan: &Plan) -> Vec<&str> {
+fn stopped_config_files(plan: &Plan) -> Vec<&str> {
     let files = plan.config.iter().flatten();
-    let stopped = files.filter(|(_, file)| member_config::is_stopped(file));
+    let stopped = files.filter(|(_, file)| member_config::is_fenced(file));
     stopped.map(|(name, _)| name.as_str()).collect()
 }
 
 #[test]
-fn a_member_is_told_to_stop_before_its_pod_is_restarted() {
-    let (desired, mut observed) = read(THREE);
-    let (first, second) = twice(&desired, &mut observed);
-    assert_eq!((stops(&first), &first.action), (vec!["demo-1.yaml"], &None));
+fn stop_config_is_written_before_the_pod_restarts() {
+    let (desired, mut observed) = read(ONE_FENCED);
+    let (first, second) = plan_twice(&desired, &mut observed);
+    assert_eq!((stopped_config_files(&first), &first.action), (vec!["demo-1.yaml"], &None));
     let expected = "3 pods, 3 configs, restart the pod of member 1: it is to stop, since the annotation etcd.etcd.io/fenced names it";
     assert_eq!(print(&second), expected);
 }
 
 #[test]
-fn whoever_leads_hands_over_first() {
-    let (desired, mut observed) = read(&THREE.replace("fenced demo-1", "fenced 0"));
-    let (_, second) = twice(&desired, &mut observed);
+fn fenced_leader_transfers_leadership_first() {
+    let (desired, mut observed) = read(&ONE_FENCED.replace("fenced demo-1", "fenced 0"));
+    let (_, second) = plan_twice(&desired, &mut observed);
     assert_eq!(print(&second), "3 pods, 3 configs, move leadership from member 0 to member 1");
 }
 
 #[test]
-fn nobody_stops_whom_the_others_need() {
+fn fencing_is_rejected_for_unknown_or_quorum_critical_members() {
     for (sketch, why) in [
         (
             "want 1 on 3.5.21 bootstrapped
@@ -74,23 +74,23 @@ fn nobody_stops_whom_the_others_need() {
         ),
     ] {
         let (desired, mut observed) = read(sketch);
-        let (_, second) = twice(&desired, &mut observed);
-        assert_eq!((stops(&second), &second.action), (vec![], &None), "{sketch}");
+        let (_, second) = plan_twice(&desired, &mut observed);
+        assert_eq!((stopped_config_files(&second), &second.action), (vec![], &None), "{sketch}");
         let waiting = second.waiting.expect("a reason");
         assert!(waiting.to_string().contains(why), "{waiting}");
     }
 }
 
 #[test]
-fn a_stopped_member_stays_stopped_and_nobody_is_put_in_its_place() {
+fn fenced_member_stays_stopped_and_is_not_replaced() {
     let stopped = "want 3 on 3.5.21 bootstrapped
         demo-0 leader
         demo-1 voter down dead says fenced crashes 6 silent 9000s
         demo-2 voter
         fenced demo-1";
     let (desired, mut observed) = read(stopped);
-    let (_, second) = twice(&desired, &mut observed);
-    assert_eq!((stops(&second), &second.action), (vec!["demo-1.yaml"], &None));
+    let (_, second) = plan_twice(&desired, &mut observed);
+    assert_eq!((stopped_config_files(&second), &second.action), (vec!["demo-1.yaml"], &None));
     let told = second.waiting.expect("a reason").to_string();
     assert!(told.contains("demo-1 is stopped, since the annotation"), "{told}");
 
@@ -102,7 +102,11 @@ fn a_stopped_member_stays_stopped_and_nobody_is_put_in_its_place() {
             let (desired, mut observed) = read(&sketch.replace("want 3", &format!("want {size}")));
             observed.config = second.config.clone();
             let plan = plan(&desired, &observed, NOW);
-            assert_eq!((stops(&plan), &plan.action), (vec!["demo-1.yaml"], &None), "{sketch}");
+            assert_eq!(
+                (stopped_config_files(&plan), &plan.action),
+                (vec!["demo-1.yaml"], &None),
+                "{sketch}"
+            );
             let told = plan.waiting.expect("a reason").to_string();
             assert!(told.contains("the cluster keeps its size meanwhile"), "{told}");
         }
@@ -110,34 +114,34 @@ fn a_stopped_member_stays_stopped_and_nobody_is_put_in_its_place() {
 }
 
 #[test]
-fn whoever_comes_after_a_fenced_member_is_not_meant() {
-    let (mut desired, mut observed) = read(THREE);
+fn fence_by_member_id_does_not_apply_to_a_replacement() {
+    let (mut desired, mut observed) = read(ONE_FENCED);
     let id = observed.membership.members().expect("members")[1].id;
     desired.fenced = vec![format!("demo-1/{id:x}")];
-    let (first, _) = twice(&desired, &mut observed);
-    assert_eq!(stops(&first), ["demo-1.yaml"]);
+    let (first, _) = plan_twice(&desired, &mut observed);
+    assert_eq!(stopped_config_files(&first), ["demo-1.yaml"]);
     desired.fenced = vec!["demo-1/abc".to_owned()];
-    let (first, second) = twice(&desired, &mut observed);
-    assert_eq!((stops(&first), &second.action), (vec![], &None));
+    let (first, second) = plan_twice(&desired, &mut observed);
+    assert_eq!((stopped_config_files(&first), &second.action), (vec![], &None));
     let told = second.waiting.expect("a reason").to_string();
     assert!(told.contains("another member has its place by now"), "{told}");
 }
 
 #[test]
-fn one_that_is_to_run_again_gets_a_new_pod_also_without_a_majority() {
+fn unfenced_member_restarts_even_without_quorum() {
     let released = "want 3 on 3.5.21 bootstrapped
         demo-0 leader
         demo-1 voter down dead says fenced crashes 6
         demo-2 voter";
     check(released, "3 pods, 3 configs, restart the pod of member 1: it is to run again");
     let (desired, mut observed) = read(&format!("{released} down\n membership unknown"));
-    let file = member_config::started_file(&desired, 1, 1);
-    observed.config = Some([("demo-1.yaml".to_owned(), member_config::stopped(&file))].into());
+    let file = member_config::started_member_file(&desired, 1, 1);
+    observed.config = Some([("demo-1.yaml".to_owned(), member_config::with_fence(&file))].into());
     let mut fenced = desired.clone();
     fenced.fenced = vec!["demo-1".to_owned()];
     let still = plan(&fenced, &observed, NOW);
-    assert_eq!((stops(&still), &still.action), (vec!["demo-1.yaml"], &None));
-    let (first, second) = twice(&desired, &mut observed);
-    assert_eq!((stops(&first), &first.action), (vec![], &None));
+    assert_eq!((stopped_config_files(&still), &still.action), (vec!["demo-1.yaml"], &None));
+    let (first, second) = plan_twice(&desired, &mut observed);
+    assert_eq!((stopped_config_files(&first), &first.action), (vec![], &None));
     assert!(print(&second).contains("restart the pod of member 1: it is to run again"));
 }

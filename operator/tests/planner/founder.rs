@@ -11,7 +11,7 @@ use operator::{
 use super::sketch::{NOW, read};
 
 /// Parses `sketch` and gives demo-0 the IDs of a member that bootstrapped the cluster alone.
-fn founded(sketch: &str) -> (Desired, Observed) {
+fn bootstrapped_alone(sketch: &str) -> (Desired, Observed) {
     let (desired, mut observed) = read(sketch);
     let id = desired.identity.bootstrap_member_id(0);
     let cluster = desired.identity.bootstrap_cluster_id(1);
@@ -29,25 +29,28 @@ fn founded(sketch: &str) -> (Desired, Observed) {
     (desired, observed)
 }
 
-const ALONE: &str = "want 1 on 3.5.21 bootstrapped\n demo-0 leader";
+const SINGLE_MEMBER: &str = "want 1 on 3.5.21 bootstrapped\n demo-0 leader";
 
-fn refreshes(desired: &Desired, observed: &Observed) -> bool {
+fn plans_config_refresh(desired: &Desired, observed: &Observed) -> bool {
     let task = Task::RefreshConfig { pod: "demo-0".to_owned(), uid: "p".to_owned() };
     plan(desired, observed, NOW).tasks == [task]
 }
 
 #[test]
-fn the_kubelet_is_asked_for_the_second_file_once_that_is_written() {
-    let (desired, mut observed) = founded(ALONE);
+fn config_is_refreshed_once_the_bootstrap_config_is_replaced() {
+    let (desired, mut observed) = bootstrapped_alone(SINGLE_MEMBER);
     observed.pods.get_mut(&0).expect("there").started = Some(NOW - SignedDuration::from_hours(1));
-    assert!(refreshes(&desired, &observed), "the pod's age must not matter");
+    assert!(plans_config_refresh(&desired, &observed), "the pod's age must not matter");
     let first = [(0, desired.identity.bootstrap_member_id(0))].into();
     observed.config = Some(member_config::bootstrap_files(&desired, &first));
-    assert!(!refreshes(&desired, &observed), "a refresh would mount the bootstrap config again");
+    assert!(
+        !plans_config_refresh(&desired, &observed),
+        "a refresh would mount the bootstrap config again"
+    );
 }
 
 #[test]
-fn a_pod_that_has_the_second_file_is_left_alone() {
+fn pod_with_post_bootstrap_config_is_not_refreshed() {
     let changes: [fn(&mut Observed); 4] = [
         |it| it.claims.get_mut(&0).expect("there").first_seed = Some("1-hash".to_owned()),
         |it| it.pods.get_mut(&0).expect("there").refreshed = true,
@@ -55,9 +58,10 @@ fn a_pod_that_has_the_second_file_is_left_alone() {
         |it| it.reports.values_mut().flatten().for_each(|it| it.term = 3),
     ];
     for change in changes {
-        let (desired, mut observed) = founded(&format!("{ALONE}\n unavailable 600s"));
-        assert!(refreshes(&desired, &observed));
+        let (desired, mut observed) =
+            bootstrapped_alone(&format!("{SINGLE_MEMBER}\n unavailable 600s"));
+        assert!(plans_config_refresh(&desired, &observed));
         change(&mut observed);
-        assert!(!refreshes(&desired, &observed), "{observed:?}");
+        assert!(!plans_config_refresh(&desired, &observed), "{observed:?}");
     }
 }

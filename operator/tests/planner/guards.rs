@@ -2,11 +2,11 @@
 
 use operator::{
     api::TlsMode,
-    desired::{RestoreSource, Tls},
-    etcd::Database,
+    desired::{DesiredTls, RestoreSource},
+    etcd::DatabaseStatus,
     execute::Outcome,
-    observe::{First, Host, HostCluster, Membership, Observed, RestoreView},
-    plan::{Action, Gate, Restart, Task, Waiting, audit::audit, plan},
+    observe::{JoinTarget, JoinTargetCluster, Membership, Observed, PreRestoreBackup, RestoreView},
+    plan::{Action, Gate, RestartReason, Task, Waiting, audit::audit, plan},
     report,
     resources::member_config,
     tls::CertificatesState,
@@ -21,27 +21,27 @@ use super::{
 const MIB: i64 = 1 << 20;
 
 /// Two healthy voters of a three-member cluster. Each test adds the rest.
-const TWO: &str = "want 3 on 3.6.17 bootstrapped\n demo-0 leader\n demo-1 voter";
+const TWO_VOTERS: &str = "want 3 on 3.6.17 bootstrapped\n demo-0 leader\n demo-1 voter";
 
-fn two_and(more: &str) -> (Desired, Observed) {
-    read(&format!("{TWO}\n {more}"))
+fn two_voters_with(more: &str) -> (Desired, Observed) {
+    read(&format!("{TWO_VOTERS}\n {more}"))
 }
 
 /// Returns the planned action, after asserting that the plan passes the audit.
-fn action((desired, observed): &(Desired, Observed)) -> Option<Action> {
+fn audited_action((desired, observed): &(Desired, Observed)) -> Option<Action> {
     let plan = plan(desired, observed, NOW);
     assert_eq!(audit(desired, observed, &plan), []);
     plan.action
 }
 
-fn restarts(cluster: &(Desired, Observed)) -> Option<u32> {
-    match action(cluster) {
+fn restarted_ordinal(cluster: &(Desired, Observed)) -> Option<u32> {
+    match audited_action(cluster) {
         Some(Action::RestartPod { ordinal, .. }) => Some(ordinal),
         _ => None,
     }
 }
 
-fn members(observed: &mut Observed) -> &mut Vec<operator::etcd::Member> {
+fn members_mut(observed: &mut Observed) -> &mut Vec<operator::etcd::Member> {
     let Membership::Known { members, .. } = &mut observed.membership else {
         panic!("no membership")
     };
@@ -49,8 +49,8 @@ fn members(observed: &mut Observed) -> &mut Vec<operator::etcd::Member> {
 }
 
 /// Returns a three-member cluster with a pending in-place restore of the backup `b`.
-fn restoring(first: First, size: Option<i64>) -> (Desired, Observed) {
-    let (desired, mut observed) = two_and("demo-2 voter");
+fn cluster_with_restore(first: PreRestoreBackup, size: Option<i64>) -> (Desired, Observed) {
+    let (desired, mut observed) = two_voters_with("demo-2 voter");
     let source = RestoreSource {
         backup: "b".into(),
         replaces: Some("c".into()),
@@ -63,15 +63,15 @@ fn restoring(first: First, size: Option<i64>) -> (Desired, Observed) {
 
 #[test]
 fn a_stopped_container_may_be_restarted_although_its_readiness_is_stale() {
-    let mut cluster = two_and("demo-2 voter dead outdated\n membership unknown");
+    let mut cluster = two_voters_with("demo-2 voter dead outdated\n membership unknown");
     cluster.1.pods.get_mut(&2).expect("a pod").ready = true;
-    assert_eq!(restarts(&cluster), Some(2));
+    assert_eq!(restarted_ordinal(&cluster), Some(2));
 }
 
 #[test]
-fn no_drill_begins_while_a_member_is_unhealthy() {
+fn no_drill_starts_while_a_member_is_unhealthy() {
     let begins = |third: &str| {
-        let (desired, observed) = with_backups(&format!("{TWO}\n {third}"), 9, 8);
+        let (desired, observed) = with_backups(&format!("{TWO_VOTERS}\n {third}"), 9, 8);
         plan(&desired, &observed, NOW).tasks.iter().any(|it| matches!(it, Task::BeginDrill { .. }))
     };
     assert_eq!((begins("demo-2 voter"), begins("demo-2 voter down")), (true, false));
@@ -79,17 +79,20 @@ fn no_drill_begins_while_a_member_is_unhealthy() {
 
 #[test]
 fn a_rollout_waits_for_an_external_learner() {
-    assert_eq!(restarts(&two_and("demo-2 voter outdated")), Some(2));
-    assert_eq!(restarts(&two_and("demo-2 voter outdated\n other etcd0 learner")), None);
+    assert_eq!(restarted_ordinal(&two_voters_with("demo-2 voter outdated")), Some(2));
+    assert_eq!(
+        restarted_ordinal(&two_voters_with("demo-2 voter outdated\n other etcd0 learner")),
+        None
+    );
 }
 
 #[test]
 fn the_kubelet_is_woken_only_for_a_scheduled_pod() {
     let wakes = |node: Option<&str>| {
-        let mut cluster = two_and("demo-2 voter dead old");
+        let mut cluster = two_voters_with("demo-2 voter dead old");
         let pod = cluster.1.pods.get_mut(&2).expect("a pod");
         (pod.ip, pod.node) = (None, node.map(str::to_owned));
-        matches!(action(&cluster), Some(Action::WakeKubelet { .. }))
+        matches!(audited_action(&cluster), Some(Action::WakeKubelet { .. }))
     };
     assert_eq!((wakes(Some("node-1")), wakes(None)), (true, false));
 }
@@ -97,19 +100,19 @@ fn the_kubelet_is_woken_only_for_a_scheduled_pod() {
 #[test]
 fn a_pod_with_a_lost_ca_is_not_deleted_twice() {
     let restarted = |third: &str| {
-        let mut cluster = two_and(third);
+        let mut cluster = two_voters_with(third);
         cluster.1.pods.get_mut(&2).expect("a pod").accepted = Some("lost".into());
         let useless = ["lost".to_owned()].into();
         cluster.1.certificates =
             Some(CertificatesState { not_after: None, trouble: None, note: None, useless });
-        restarts(&cluster)
+        restarted_ordinal(&cluster)
     };
     assert_eq!((restarted("demo-2 voter"), restarted("demo-2 voter terminating")), (Some(2), None));
 }
 
 #[test]
 fn a_member_with_the_new_ca_need_not_be_ready_before_the_next_restart() {
-    let mut cluster = two_and("demo-2 voter");
+    let mut cluster = two_voters_with("demo-2 voter");
     cluster.1.pods.get_mut(&2).expect("a pod").accepted = Some("lost".into());
     cluster.1.pods.get_mut(&1).expect("a pod").ready = false;
     let useless = ["lost".to_owned()].into();
@@ -121,46 +124,50 @@ fn a_member_with_the_new_ca_need_not_be_ready_before_the_next_restart() {
 
 #[test]
 fn the_volume_of_a_removed_member_does_not_protect_the_pod_of_its_successor() {
-    let mut cluster = two_and("demo-2 learner\n claim 2 gone");
+    let mut cluster = two_voters_with("demo-2 learner\n claim 2 gone");
     let record = cluster.1.status.members.last_mut().expect("a record");
     (record.id, record.learner, record.volume) = ("99".into(), false, Some("u".into()));
-    assert_eq!(restarts(&cluster), Some(2));
+    assert_eq!(restarted_ordinal(&cluster), Some(2));
 }
 
 #[test]
 fn no_voter_is_healthy_without_a_leader() {
     let (_, observed) =
         read("want 3 on 3.6.17 bootstrapped\n demo-0 voter\n demo-1 voter\n demo-2 voter");
-    assert_eq!(Gate::new(&observed, observed.membership.members().expect("members")).healthy(), 0);
+    assert_eq!(
+        Gate::new(&observed, observed.membership.members().expect("members")).healthy_count(),
+        0
+    );
 }
 
 #[test]
-fn a_learner_that_never_published_itself_times_out_beside_external_members() {
+fn learner_without_client_urls_times_out_in_a_joined_cluster() {
     let mut cluster = read(
         "want 1 on 3.6.17 bootstrapped\n guest\n other etcd0 leader\n demo-0 learner started since 400s",
     );
-    let is_removed = |cluster: &_| matches!(action(cluster), Some(Action::RemoveMember { .. }));
+    let is_removed =
+        |cluster: &_| matches!(audited_action(cluster), Some(Action::RemoveMember { .. }));
     assert!(!is_removed(&cluster));
-    members(&mut cluster.1).last_mut().expect("the learner").client_urls.clear();
+    members_mut(&mut cluster.1).last_mut().expect("the learner").client_urls.clear();
     assert!(is_removed(&cluster));
 }
 
 #[test]
 fn a_second_learner_is_added_only_while_the_first_is_new() {
     let adds = |age: &str| {
-        let mut cluster = two_and(&format!("demo-2 voter\n demo-3 learner started {age}"));
+        let mut cluster = two_voters_with(&format!("demo-2 voter\n demo-3 learner started {age}"));
         cluster.0.size = 5;
-        matches!(action(&cluster), Some(Action::AddLearner { .. }))
+        matches!(audited_action(&cluster), Some(Action::AddLearner { .. }))
     };
     assert_eq!((adds(""), adds("old")), (true, false));
 }
 
 #[test]
-fn a_restore_does_not_stop_the_cluster_that_has_replaced_the_one_in_a_stale_status() {
-    let (desired, mut observed) = restoring(First::Done, None);
+fn stale_status_does_not_stop_the_restored_cluster() {
+    let (desired, mut observed) = cluster_with_restore(PreRestoreBackup::Done, None);
     assert_eq!(plan(&desired, &observed, NOW).replicas, Some(0));
     observed.membership =
-        Membership::Known { cluster_id: 0xd, members: members(&mut observed).clone() };
+        Membership::Known { cluster_id: 0xd, members: members_mut(&mut observed).clone() };
     assert_eq!(plan(&desired, &observed, NOW).replicas, None);
 }
 
@@ -168,19 +175,22 @@ fn a_restore_does_not_stop_the_cluster_that_has_replaced_the_one_in_a_stale_stat
 fn a_restore_whose_source_is_not_in_the_store_is_a_fault() {
     let message =
         Some("attempt 1 failed: this backup is complete, and nothing leads to 7".to_owned());
-    let (desired, observed) =
-        restoring(First::Awaited { name: "before".into(), message, failed: false }, None);
+    let (desired, observed) = cluster_with_restore(
+        PreRestoreBackup::Awaited { name: "before".into(), message, failed: false },
+        None,
+    );
     assert!(plan(&desired, &observed, NOW).waiting.is_some_and(|it| it.is_fault()));
 }
 
 #[test]
 fn a_restore_is_not_complete_while_the_old_cluster_answers() {
-    let (desired, mut observed) = restoring(First::Done, None);
+    let (desired, mut observed) = cluster_with_restore(PreRestoreBackup::Done, None);
     let claim = observed.claims.get_mut(&0).expect("a claim");
     (claim.restored, claim.replaces) = (Some("b".into()), Some("c".into()));
     let (_, member) = desired.identity.restored_ids("b", Some(&"c".to_owned()));
-    observed.config = Some(member_config::files(&desired, &[(0, member)].into(), &[0].into()));
-    let status = report::status(
+    observed.config =
+        Some(member_config::config_files(&desired, &[(0, member)].into(), &[0].into()));
+    let status = report::compute_status(
         &desired,
         &observed,
         &plan(&desired, &observed, NOW),
@@ -191,9 +201,9 @@ fn a_restore_is_not_complete_while_the_old_cluster_answers() {
 }
 
 #[test]
-fn a_restore_needs_room_for_the_data_that_an_earlier_restore_has_left() {
+fn restore_space_check_counts_data_of_an_earlier_restore() {
     let replicas = |earlier: Option<&str>| {
-        let (desired, mut observed) = restoring(First::Done, Some(350 * MIB));
+        let (desired, mut observed) = cluster_with_restore(PreRestoreBackup::Done, Some(350 * MIB));
         observed.status.members[0].db_size = Some(300 * MIB);
         observed.claims.get_mut(&0).expect("a claim").replaces = earlier.map(str::to_owned);
         plan(&desired, &observed, NOW).replicas
@@ -212,16 +222,16 @@ fn isolated_members_are_restarted_only_if_they_could_form_a_majority() {
         for pod in cluster.1.pods.values_mut() {
             (pod.ready, pod.withdrawn) = (false, pod.started);
         }
-        restarts(&cluster).is_some()
+        restarted_ordinal(&cluster).is_some()
     };
     assert_eq!((restarts_one("alone"), restarts_one("down")), (true, false));
 }
 
 #[test]
-fn a_cluster_that_requires_tls_does_not_join_one_without() {
+fn tls_required_cluster_does_not_join_a_plaintext_cluster() {
     let (mut desired, mut observed) = read("want 3 on 3.6.17");
     let (dns_names, secret, issuer, kept) = (Vec::new(), None, None, None);
-    desired.tls = Some(Tls {
+    desired.tls = Some(DesiredTls {
         mode: TlsMode::Required,
         client_certificates: false,
         dns_names,
@@ -229,21 +239,21 @@ fn a_cluster_that_requires_tls_does_not_join_one_without() {
         issuer,
         kept,
     });
-    let found = HostCluster {
+    let found = JoinTargetCluster {
         id: 0xc,
         members: Vec::new(),
         says: Default::default(),
         authenticates: false,
     };
     observed.others.host =
-        Some(Host { endpoints: vec!["http://etcd.old:2379".into()], found: Ok(found) });
+        Some(JoinTarget { endpoints: vec!["http://etcd.old:2379".into()], found: Ok(found) });
     let waiting = plan(&desired, &observed, NOW).waiting.expect("a reason").to_string();
     assert!(waiting.contains("set spec.tls.mode to Preferred"), "{waiting}");
 }
 
 #[test]
-fn a_cluster_that_requires_a_login_can_be_scaled_to_zero() {
-    let (mut desired, mut observed) = two_and("demo-2 voter");
+fn cluster_with_auth_enabled_can_be_scaled_to_zero() {
+    let (mut desired, mut observed) = two_voters_with("demo-2 voter");
     (desired.size, observed.membership) = (0, Membership::Withheld);
     assert_eq!(plan(&desired, &observed, NOW).replicas, Some(0));
 }
@@ -256,17 +266,18 @@ fn a_cluster_that_is_created_with_size_zero_gets_no_stateful_set() {
 
 #[test]
 fn only_the_changed_peer_url_is_reported() {
-    let (desired, mut observed) = two_and("demo-2 voter");
+    let (desired, mut observed) = two_voters_with("demo-2 voter");
     let peer_urls = vec!["http://elsewhere:2380".to_owned()];
-    members(&mut observed)[2].peer_urls = peer_urls.clone();
+    members_mut(&mut observed)[2].peer_urls = peer_urls.clone();
     assert_eq!(plan(&desired, &observed, NOW).waiting, Some(Waiting::ForeignMember { peer_urls }));
 }
 
 #[test]
-fn the_last_external_members_stay_until_the_cluster_has_its_size() {
+fn last_external_members_stay_until_desired_size_is_reached() {
     let removes = |third: &str| {
-        let cluster = two_and(&format!("{third}\n guest\n other etcd0 voter\n dismiss etcd0"));
-        matches!(action(&cluster), Some(Action::RemoveOther { .. }))
+        let cluster =
+            two_voters_with(&format!("{third}\n guest\n other etcd0 voter\n dismiss etcd0"));
+        matches!(audited_action(&cluster), Some(Action::RemoveOther { .. }))
     };
     assert_eq!((removes("demo-2 voter"), removes("demo-2 learner")), (true, false));
 }
@@ -284,7 +295,7 @@ fn an_approved_removal_is_not_asked_for_again() {
 #[test]
 fn a_newer_operator_is_reported_only_while_a_pod_is_outdated() {
     let waiting = |third: &str| {
-        let (desired, mut observed) = two_and(third);
+        let (desired, mut observed) = two_voters_with(third);
         observed.stateful_set.as_mut().expect("a set").rendering = u32::MAX;
         plan(&desired, &observed, NOW).waiting
     };
@@ -296,25 +307,28 @@ fn a_newer_operator_is_reported_only_while_a_pod_is_outdated() {
 
 #[test]
 fn no_pod_is_restarted_while_its_stateful_set_is_being_deleted() {
-    let mut cluster = two_and("demo-2 voter outdated");
+    let mut cluster = two_voters_with("demo-2 voter outdated");
     cluster.1.stateful_set.as_mut().expect("a set").terminating = true;
-    assert_eq!(restarts(&cluster), None);
+    assert_eq!(restarted_ordinal(&cluster), None);
 }
 
 #[test]
 fn an_outdated_member_that_is_not_ready_is_restarted_unless_it_sees_a_leader() {
-    assert_eq!(restarts(&two_and("demo-2 voter outdated withdrawn 5s alone")), Some(2));
-    assert_eq!(restarts(&two_and("demo-2 voter outdated withdrawn 5s")), None);
+    assert_eq!(
+        restarted_ordinal(&two_voters_with("demo-2 voter outdated withdrawn 5s alone")),
+        Some(2)
+    );
+    assert_eq!(restarted_ordinal(&two_voters_with("demo-2 voter outdated withdrawn 5s")), None);
 }
 
 #[test]
-fn a_broken_member_on_a_deleted_pvc_without_its_data_is_not_restarted_for_its_template() {
+fn rollout_skips_a_broken_member_whose_pvc_and_data_are_gone() {
     let is_restarted = |cluster: &str| {
-        let planned = action(&read(cluster));
-        matches!(planned, Some(Action::RestartPod { why: Restart::Outdated, .. }))
+        let planned = audited_action(&read(cluster));
+        matches!(planned, Some(Action::RestartPod { why: RestartReason::Outdated, .. }))
     };
     for rest in ["", "membership unknown"] {
-        let broken = format!("{TWO}\n demo-2 voter dead outdated\n {rest}");
+        let broken = format!("{TWO_VOTERS}\n demo-2 voter dead outdated\n {rest}");
         assert!(is_restarted(&broken), "{rest}");
         assert!(!is_restarted(&format!("{broken}\n claim 2 gone other")), "{rest}");
     }
@@ -322,51 +336,51 @@ fn a_broken_member_on_a_deleted_pvc_without_its_data_is_not_restarted_for_its_te
 
 #[test]
 fn a_cluster_without_pvcs_reports_the_retention_policy_of_its_spec() {
-    let (desired, mut observed) = two_and("");
+    let (desired, mut observed) = two_voters_with("");
     observed.claims.clear();
     let plan = plan(&desired, &observed, NOW);
-    let status = report::status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
+    let status = report::compute_status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
     assert_eq!(status.retention_policy, Some(desired.retention));
 }
 
 #[test]
 fn defragmentation_waits_for_a_pending_rollout() {
     let defragments = |third: &str| {
-        let mut cluster = two_and(third);
+        let mut cluster = two_voters_with(third);
         cluster.1.stateful_set.as_mut().expect("a set").up_to_date = false;
         for (ordinal, report) in &mut cluster.1.reports {
             report.as_mut().expect("a report").db_size = 300 * MIB;
             cluster
                 .1
                 .databases
-                .insert(*ordinal, Database { in_use: 10 * MIB, ..Database::default() });
+                .insert(*ordinal, DatabaseStatus { in_use: 10 * MIB, ..DatabaseStatus::default() });
         }
-        matches!(action(&cluster), Some(Action::Defragment { .. }))
+        matches!(audited_action(&cluster), Some(Action::Defragment { .. }))
     };
     assert_eq!((defragments("demo-2 voter"), defragments("demo-2 voter outdated")), (true, false));
 }
 
 #[test]
-fn a_single_starting_member_is_not_taken_for_a_deadlock() {
-    let mut cluster = two_and("demo-2 learner old since 10s");
+fn single_starting_member_is_not_treated_as_a_deadlock() {
+    let mut cluster = two_voters_with("demo-2 learner old since 10s");
     let pod = cluster.1.pods.get_mut(&2).expect("a pod");
     pod.started = pod.created;
-    assert_eq!(restarts(&cluster), None);
+    assert_eq!(restarted_ordinal(&cluster), None);
 }
 
 #[test]
 fn a_resize_in_progress_is_not_requested_again() {
-    let (desired, mut observed) = two_and("demo-2 voter");
+    let (desired, mut observed) = two_voters_with("demo-2 voter");
     observed.claims.get_mut(&2).expect("a claim").capacity =
         serde_json::from_str("\"512Mi\"").expect("a quantity");
     assert_eq!(print(&plan(&desired, &observed, NOW)), "3 pods, 3 configs, nothing to do");
 }
 
 #[test]
-fn the_kubelet_is_not_woken_for_a_pvc_that_a_seed_has_bound() {
-    let mut cluster = two_and("demo-2 voter dead old");
+fn kubelet_is_not_woken_for_a_pvc_bound_by_a_seed_pod() {
+    let mut cluster = two_voters_with("demo-2 voter dead old");
     let pod = cluster.1.pods.get_mut(&2).expect("a pod");
     (pod.ip, pod.node) = (None, Some("node-1".to_owned()));
     cluster.1.claims.get_mut(&2).expect("a PVC").first_seed = Some("3-new".to_owned());
-    assert!(!matches!(action(&cluster), Some(Action::WakeKubelet { .. })));
+    assert!(!matches!(audited_action(&cluster), Some(Action::WakeKubelet { .. })));
 }

@@ -14,18 +14,19 @@ use super::{
     sketch::{NOW, read},
 };
 
-const RESTORE_LEARNER: &str = "`bootstrap: {restore: {store: {volume: {claimName: data-5f3e1c00-demo-2}}, \
+const RESTORE_FROM_LEARNER: &str = "`bootstrap: {restore: {store: {volume: {claimName: data-5f3e1c00-demo-2}}, \
                                file: 0000000000000012/member/snap/db}}`";
 
-const LOST: &str = "demo-0 voter down\n claim 0 other\n demo-1 voter down\n claim 1 other";
-const LEARNER: &str = "demo-2 learner started alone";
+const VOTERS_WITHOUT_DATA: &str =
+    "demo-0 voter down\n claim 0 other\n demo-1 voter down\n claim 1 other";
+const ISOLATED_LEARNER: &str = "demo-2 learner started alone";
 
-fn sketch(members: &str) -> String {
+fn outage_sketch(members: &str) -> String {
     format!("want 3 on 3.5.21 bootstrapped\n unavailable 90s\n {members}")
 }
 
 /// Makes the membership known only from the status, and puts demo-2 at revision 9.
-fn in_outage((desired, mut observed): (Desired, Observed)) -> (Desired, Observed) {
+fn with_quorum_lost((desired, mut observed): (Desired, Observed)) -> (Desired, Observed) {
     let listed = report::member_statuses(&desired, &observed, NOW);
     observed.status.members.extend(listed.into_iter().filter(|it| it.name.starts_with("etcd")));
     observed.membership = Membership::Unknown { why: "no leader".to_owned() };
@@ -33,43 +34,46 @@ fn in_outage((desired, mut observed): (Desired, Observed)) -> (Desired, Observed
     (desired, observed)
 }
 
-fn outage(members: &str) -> (Desired, Observed) {
-    in_outage(read(&sketch(members)))
+fn cluster_in_outage(members: &str) -> (Desired, Observed) {
+    with_quorum_lost(read(&outage_sketch(members)))
 }
 
-fn message((desired, observed): &(Desired, Observed)) -> String {
+fn waiting_message((desired, observed): &(Desired, Observed)) -> String {
     plan(desired, observed, NOW).waiting.expect("a reason").to_string()
 }
 
 #[test]
-fn the_learners_copy_is_named_when_the_voters_are_lost_or_silent() {
+fn learner_copy_is_advised_when_voters_are_lost_or_unreachable() {
     for voters in [
-        LOST,
+        VOTERS_WITHOUT_DATA,
         "demo-0 voter down\n demo-1 voter down",
         "guest\n other etcd0 voter down\n dismiss etcd0",
     ] {
-        let message = message(&outage(&format!("{voters}\n {LEARNER}")));
+        let message =
+            waiting_message(&cluster_in_outage(&format!("{voters}\n {ISOLATED_LEARNER}")));
         assert!(message.contains("demo-2 has a copy of the data (revision 9)"), "{message}");
-        assert!(message.contains(RESTORE_LEARNER), "{message}");
+        assert!(message.contains(RESTORE_FROM_LEARNER), "{message}");
         assert!(!message.contains("etcd0 still has its volume"), "{message}");
     }
 }
 
 #[test]
-fn external_voters_are_given_up_first() {
+fn removing_external_voters_is_advised_first() {
     for guest in ["guest", ""] {
-        let message = message(&outage(&format!("{guest}\n other etcd0 voter down\n {LEARNER}")));
+        let message = waiting_message(&cluster_in_outage(&format!(
+            "{guest}\n other etcd0 voter down\n {ISOLATED_LEARNER}"
+        )));
         assert!(message.contains("remove-members=5f3e1c00/e0"), "{message}");
-        assert!(!message.contains(RESTORE_LEARNER), "{message}");
+        assert!(!message.contains(RESTORE_FROM_LEARNER), "{message}");
     }
 }
 
 #[test]
 fn only_a_learner_that_has_received_data_and_kept_it_has_a_copy() {
     let is_named = |learner: &str, applied: u64| {
-        let mut cluster = outage(&format!("{LOST}\n {learner}"));
+        let mut cluster = cluster_in_outage(&format!("{VOTERS_WITHOUT_DATA}\n {learner}"));
         cluster.1.unserved.insert(2, applied);
-        message(&cluster).contains(RESTORE_LEARNER)
+        waiting_message(&cluster).contains(RESTORE_FROM_LEARNER)
     };
     assert!(is_named("demo-2 learner", 40));
     assert!(!is_named("demo-2 learner", 0));
@@ -79,19 +83,25 @@ fn only_a_learner_that_has_received_data_and_kept_it_has_a_copy() {
 
 #[test]
 fn a_learner_whose_claim_was_deleted_must_not_be_stopped() {
-    let message = message(&outage(&format!("{LOST}\n {LEARNER}\n claim 2 gone")));
+    let message = waiting_message(&cluster_in_outage(&format!(
+        "{VOTERS_WITHOUT_DATA}\n {ISOLATED_LEARNER}\n claim 2 gone"
+    )));
     assert!(message.contains("do not delete the pod") && !message.contains("scale"), "{message}");
 }
 
 #[test]
-fn the_learner_comes_before_the_store_only_if_it_is_ahead() {
+fn learner_is_preferred_to_a_backup_only_if_ahead() {
     let comes_first = |stored| {
-        let mut cluster = in_outage(with_backups(&sketch(&format!("{LOST}\n {LEARNER}")), 3, 4));
+        let mut cluster = with_quorum_lost(with_backups(
+            &outage_sketch(&format!("{VOTERS_WITHOUT_DATA}\n {ISOLATED_LEARNER}")),
+            3,
+            4,
+        ));
         let latest =
             cluster.1.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("a backup");
         (latest.revision, latest.time) = (Some(stored), Some(NOW - SignedDuration::from_hours(1)));
-        let message = message(&cluster);
-        message.find(RESTORE_LEARNER).expect("the learner")
+        let message = waiting_message(&cluster);
+        message.find(RESTORE_FROM_LEARNER).expect("the learner")
             < message.find("@latest").expect("the store")
     };
     assert!(comes_first(8));
@@ -99,39 +109,41 @@ fn the_learner_comes_before_the_store_only_if_it_is_ahead() {
 }
 
 #[test]
-fn the_learner_comes_before_a_surviving_voter_only_if_it_is_ahead() {
+fn learner_is_preferred_to_a_surviving_voter_only_if_ahead() {
     let with_survivor_at = |revision| {
         let voters = "demo-0 voter alone\n demo-1 voter down\n claim 1 other";
-        let mut cluster = outage(&format!("{voters}\n {LEARNER}"));
+        let mut cluster = cluster_in_outage(&format!("{voters}\n {ISOLATED_LEARNER}"));
         cluster.1.revisions.insert(0, revision);
-        message(&cluster)
+        waiting_message(&cluster)
     };
     let message = with_survivor_at(8);
     let recovery = message.find("recover-quorum").expect("the recovery");
-    assert!(message.find(RESTORE_LEARNER).expect("the learner") < recovery, "{message}");
+    assert!(message.find(RESTORE_FROM_LEARNER).expect("the learner") < recovery, "{message}");
     assert!(!with_survivor_at(9).contains("learner"));
 }
 
 #[test]
-fn external_voters_that_were_given_up_block_neither_a_stop_nor_a_restore() {
+fn voters_marked_for_removal_block_neither_stop_nor_restore() {
     let replicas = |annotation: &str| {
-        let (mut desired, observed) =
-            outage(&format!("guest\n other etcd0 voter down\n {annotation}\n {LEARNER}"));
+        let (mut desired, observed) = cluster_in_outage(&format!(
+            "guest\n other etcd0 voter down\n {annotation}\n {ISOLATED_LEARNER}"
+        ));
         desired.size = 0;
-        (plan(&desired, &observed, NOW).replicas, observed.others_vote(&desired.identity))
+        (plan(&desired, &observed, NOW).replicas, observed.has_external_voters(&desired.identity))
     };
     assert_eq!(replicas(""), (None, true));
     assert_eq!(replicas("dismiss etcd0"), (Some(0), false));
 }
 
 #[test]
-fn a_stopped_learner_has_not_moved_out() {
-    let (mut desired, mut observed) =
-        outage(&format!("guest\n other etcd0 voter down\n dismiss etcd0\n {LEARNER}\n replicas 0"));
+fn learner_scaled_to_zero_is_reported_as_stopped() {
+    let (mut desired, mut observed) = cluster_in_outage(&format!(
+        "guest\n other etcd0 voter down\n dismiss etcd0\n {ISOLATED_LEARNER}\n replicas 0"
+    ));
     desired.size = 0;
     observed.pods.clear();
     let plan = plan(&desired, &observed, NOW);
-    let status = report::status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
+    let status = report::compute_status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
     let available = status.conditions.iter().find(|it| it.type_ == "Available");
     assert_eq!(available.expect("the condition").reason, "Stopped");
 }

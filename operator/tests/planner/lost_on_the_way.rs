@@ -3,8 +3,8 @@
 use operator::{
     desired::RestoreSource,
     execute::Outcome,
-    observe::{ClaimView, First, Observed, RestoreRequest, RestoreView},
-    plan::{Restoring, Task, Waiting, audit::audit, plan},
+    observe::{ClaimView, Observed, PreRestoreBackup, RestoreRequest, RestoreView},
+    plan::{RestoreStep, Task, Waiting, audit::audit, plan},
     report,
     resources::member_config,
     validate::Desired,
@@ -12,22 +12,22 @@ use operator::{
 
 use super::sketch::{NOW, read};
 
-const LOST: &str = "down old says no-data crashes 3";
+const NO_DATA_CRASH_LOOP: &str = "down old says no-data crashes 3";
 
 #[test]
 fn a_recovery_ends_when_its_survivor_loses_its_data_and_needs_a_new_approval() {
     let (desired, mut observed) = read(&format!(
         "want 3 on 3.5.21 bootstrapped
-         demo-0 voter {LOST}
-         demo-1 voter {LOST}
+         demo-0 voter {NO_DATA_CRASH_LOOP}
+         demo-1 voter {NO_DATA_CRASH_LOOP}
          demo-2 voter alone
          membership unknown
          word c/1"
     ));
-    observed.config = Some(member_config::forced_file(&desired, 0, 0x10, 1));
+    observed.config = Some(member_config::force_new_cluster_file(&desired, 0, 0x10, 1));
     let waits = plan(&desired, &observed, NOW);
     assert_eq!((&waits.config, &waits.action), (&None, &None));
-    observed.status = report::status(&desired, &observed, &waits, &Outcome::Nothing, NOW);
+    observed.status = report::compute_status(&desired, &observed, &waits, &Outcome::Nothing, NOW);
 
     let advises = plan(&desired, &observed, NOW);
     assert_eq!(audit(&desired, &observed, &advises), []);
@@ -37,38 +37,39 @@ fn a_recovery_ends_when_its_survivor_loses_its_data_and_needs_a_new_approval() {
     assert_eq!(advises.approvals.iter().map(|it| &it.value).collect::<Vec<_>>(), ["c/2"]);
 }
 
-fn restoring(sketch: &str, replaces: Option<&str>) -> (Desired, Observed) {
+fn cluster_with_restore(sketch: &str, replaces: Option<&str>) -> (Desired, Observed) {
     let (desired, mut observed) = read(sketch);
     let replaces = replaces.map(str::to_owned);
     let source = RestoreSource { backup: "b".into(), replaces, ..RestoreSource::default() };
-    observed.restore = Some(RestoreView { source: Ok(source), pod: None, first: First::Done });
+    observed.restore =
+        Some(RestoreView { source: Ok(source), pod: None, first: PreRestoreBackup::Done });
     (desired, observed)
 }
 
 /// Returns a cluster in an in-place restore whose first member was started and exits because its data directory is
 /// empty.
-fn started_without_data() -> (Desired, Observed) {
+fn restored_member_without_data() -> (Desired, Observed) {
     let sketch = format!(
-        "want 1 on 3.5.21 bootstrapped\n demo-0 voter {LOST}\n membership unknown\n unavailable 90s"
+        "want 1 on 3.5.21 bootstrapped\n demo-0 voter {NO_DATA_CRASH_LOOP}\n membership unknown\n unavailable 90s"
     );
-    let (desired, mut observed) = restoring(&sketch, Some("c"));
+    let (desired, mut observed) = cluster_with_restore(&sketch, Some("c"));
     let claim = observed.claims.get_mut(&0).expect("a PVC");
     (claim.restored, claim.replaces) = (Some("b".to_owned()), Some("c".to_owned()));
     let (_, id) = desired.identity.restored_ids("b", claim.replaces.as_ref());
-    observed.config = Some(member_config::files(&desired, &[(0, id)].into(), &[0].into()));
+    observed.config = Some(member_config::config_files(&desired, &[(0, id)].into(), &[0].into()));
     (desired, observed)
 }
 
-fn request_again(desired: &Desired, observed: &mut Observed) {
+fn request_restore_again(desired: &Desired, observed: &mut Observed) {
     let value = plan(desired, observed, NOW).approvals.remove(0).value;
     let outage = value.rsplit_once("outage-").and_then(|(_, time)| time.parse().ok());
     observed.restore_request = Some(RestoreRequest { outage, ..RestoreRequest::default() });
 }
 
 #[test]
-fn a_backup_is_not_restored_again_unasked_over_a_member_that_may_have_served() {
+fn restore_is_not_repeated_without_a_new_request() {
     for is_pvc_replaced in [false, true] {
-        let (desired, mut observed) = started_without_data();
+        let (desired, mut observed) = restored_member_without_data();
         if is_pvc_replaced {
             observed.claims.insert(0, ClaimView { uid: "v".into(), ..ClaimView::default() });
         }
@@ -82,8 +83,8 @@ fn a_backup_is_not_restored_again_unasked_over_a_member_that_may_have_served() {
 
 #[test]
 fn a_new_request_restores_the_backup_again() {
-    let (desired, mut observed) = started_without_data();
-    request_again(&desired, &mut observed);
+    let (desired, mut observed) = restored_member_without_data();
+    request_restore_again(&desired, &mut observed);
     let discard = Task::DiscardRestoredData { claim: "u".to_owned() };
     assert_eq!(plan(&desired, &observed, NOW).tasks, [discard]);
 
@@ -95,13 +96,13 @@ fn a_new_request_restores_the_backup_again() {
 
     observed.pods.clear();
     observed.stateful_set.as_mut().expect("a StatefulSet").replicas = 0;
-    assert_eq!(plan(&desired, &observed, NOW).restoring, Some(Restoring::Fetch));
+    assert_eq!(plan(&desired, &observed, NOW).restoring, Some(RestoreStep::Fetch));
 }
 
 #[test]
-fn a_request_to_restore_again_counts_for_one_pod_only() {
-    let (desired, mut observed) = started_without_data();
-    request_again(&desired, &mut observed);
+fn repeated_restore_request_applies_to_one_pod_only() {
+    let (desired, mut observed) = restored_member_without_data();
+    request_restore_again(&desired, &mut observed);
     observed.pods.get_mut(&0).expect("a pod").created = Some(NOW);
     assert_eq!(plan(&desired, &observed, NOW).tasks, []);
 }
@@ -109,7 +110,7 @@ fn a_request_to_restore_again_counts_for_one_pod_only() {
 #[test]
 fn a_restore_stops_no_serving_pod_whose_pvc_is_terminating() {
     let sketch = "want 1 on 3.5.21 bootstrapped\n demo-0 leader";
-    let (desired, mut observed) = restoring(sketch, Some("c"));
+    let (desired, mut observed) = cluster_with_restore(sketch, Some("c"));
     assert_eq!(plan(&desired, &observed, NOW).replicas, Some(0));
     observed.claims.get_mut(&0).expect("a PVC").terminating = true;
     let plan = plan(&desired, &observed, NOW);
@@ -119,7 +120,7 @@ fn a_restore_stops_no_serving_pod_whose_pvc_is_terminating() {
 
 #[test]
 fn scaling_to_zero_and_back_does_not_replace_the_new_request() {
-    let (desired, mut observed) = started_without_data();
+    let (desired, mut observed) = restored_member_without_data();
     observed.pods.clear();
     observed.claims.clear();
     observed.stateful_set.as_mut().expect("a StatefulSet").replicas = 0;
@@ -129,7 +130,7 @@ fn scaling_to_zero_and_back_does_not_replace_the_new_request() {
 
 #[test]
 fn no_second_restore_is_advised_while_the_member_runs_on_its_deleted_pvc() {
-    let (desired, mut observed) = started_without_data();
+    let (desired, mut observed) = restored_member_without_data();
     observed.pods.get_mut(&0).expect("a pod").running = true;
     observed.claims.get_mut(&0).expect("a PVC").terminating = true;
     let waits = plan(&desired, &observed, NOW);
@@ -139,7 +140,7 @@ fn no_second_restore_is_advised_while_the_member_runs_on_its_deleted_pvc() {
 
 #[test]
 fn an_api_error_does_not_start_the_old_cluster_while_the_restored_data_is_lost() {
-    let (desired, mut observed) = started_without_data();
+    let (desired, mut observed) = restored_member_without_data();
     observed.claims.clear();
     observed.restore.as_mut().expect("a restore").source = Err("timeout".to_owned());
     let (value, is_source_unknown) = ("c/b".to_owned(), true);

@@ -1,11 +1,11 @@
 //! Tests for a member that exits because its etcd version is too old for its data.
 
-use operator::plan::{Action, Damage, Removal, plan};
+use operator::plan::{Action, DataLoss, RemovalReason, plan};
 
 use super::sketch::{NOW, read};
 
 /// Returns why demo-2, on 3.5.21, is removed (if it is) while the other members run the version `others`.
-fn removal_beside(others: &str) -> Option<Removal> {
+fn removal_reason(others: &str) -> Option<RemovalReason> {
     let (desired, mut observed) = read(
         "want 3 on 3.5.21 bootstrapped\n demo-0 leader\n demo-1 voter\n demo-2 voter down says no-data",
     );
@@ -21,11 +21,11 @@ fn removal_beside(others: &str) -> Option<Removal> {
 }
 
 #[test]
-fn it_is_replaced_if_the_cluster_runs_its_release() {
-    assert_eq!(removal_beside("3.5.26"), Some(Removal::DataLost(Damage::NewerFormat)));
+fn member_is_replaced_if_cluster_runs_the_same_minor_version() {
+    assert_eq!(removal_reason("3.5.26"), Some(RemovalReason::DataLost(DataLoss::NewerFormat)));
 }
 
 #[test]
-fn it_keeps_its_data_if_the_cluster_runs_a_later_release() {
-    assert_eq!(removal_beside("3.6.17"), None);
+fn member_keeps_its_data_if_cluster_runs_a_newer_version() {
+    assert_eq!(removal_reason("3.6.17"), None);
 }

@@ -2,7 +2,7 @@
 
 use operator::{
     etcd::{Member, MemberReport},
-    observe::{Host, HostCluster, HostMember, Membership},
+    observe::{JoinTarget, JoinTargetCluster, JoinTargetMember, Membership},
     plan::{Plan, plan},
     report,
     validate::Desired,
@@ -13,14 +13,14 @@ use super::{
     sketch::{NOW, print, read},
 };
 
-const THREE: &str = "
+const THREE_EXTERNAL_VOTERS: &str = "
     other etcd0 leader
     other etcd1 voter
     other etcd2 voter";
 
 #[test]
-fn a_cluster_that_was_joined_gets_one_learner_at_a_time() {
-    let joined = format!("want 3 on 3.6.16 bootstrapped\n guest {THREE}");
+fn joining_adds_one_learner_at_a_time() {
+    let joined = format!("want 3 on 3.6.16 bootstrapped\n guest {THREE_EXTERNAL_VOTERS}");
     check(&joined, "0 pods, 0 configs, add member 0 as learner");
     check(&format!("{joined}\n demo-0 learner started old"), "1 pods, 1 configs, promote member 0");
     check(
@@ -30,10 +30,10 @@ fn a_cluster_that_was_joined_gets_one_learner_at_a_time() {
 }
 
 #[test]
-fn those_who_were_there_before_can_go_on_alone_until_the_user_says_something_else() {
+fn external_members_keep_quorum_until_their_removal_is_approved() {
     let complete = format!(
         "want 3 on 3.5.21 bootstrapped
-         guest {THREE}
+         guest {THREE_EXTERNAL_VOTERS}
          demo-0 voter
          demo-1 voter
          demo-2 learner started since 900s old"
@@ -55,10 +55,10 @@ fn those_who_were_there_before_can_go_on_alone_until_the_user_says_something_els
 }
 
 #[test]
-fn whoever_is_dismissed_leaves_once_all_members_here_are_there_and_the_leader_last() {
+fn external_members_are_removed_after_the_join_and_leader_last() {
     let all = format!(
         "want 3 on 3.5.21 bootstrapped
-         guest {THREE}
+         guest {THREE_EXTERNAL_VOTERS}
          demo-0 voter
          demo-1 voter
          demo-2 voter"
@@ -81,7 +81,7 @@ fn whoever_is_dismissed_leaves_once_all_members_here_are_there_and_the_leader_la
 }
 
 #[test]
-fn the_dead_leave_first_and_need_nobody_to_be_complete() {
+fn dead_external_members_are_removed_before_the_join_completes() {
     check(
         "want 3 on 3.5.21 bootstrapped
          guest
@@ -97,7 +97,7 @@ fn the_dead_leave_first_and_need_nobody_to_be_complete() {
 }
 
 /// Returns the plan for `sketch` when no member has a leader and the external members are unreachable.
-fn cut_off(sketch: &str) -> Plan {
+fn plan_without_quorum(sketch: &str) -> Plan {
     let (desired, mut observed) = read(sketch);
     observed.status.members = report::member_statuses(&desired, &observed, NOW);
     observed.membership = Membership::Unknown { why: "no leader".to_owned() };
@@ -109,10 +109,10 @@ fn cut_off(sketch: &str) -> Plan {
 }
 
 #[test]
-fn nobody_begins_anew_from_a_guest_while_the_others_may_serve() {
-    let cut = cut_off(&format!(
+fn no_quorum_recovery_while_external_members_may_serve() {
+    let cut = plan_without_quorum(&format!(
         "want 3 on 3.5.21 bootstrapped
-         guest {THREE}
+         guest {THREE_EXTERNAL_VOTERS}
          demo-0 voter
          demo-1 voter"
     ));
@@ -122,24 +122,25 @@ fn nobody_begins_anew_from_a_guest_while_the_others_may_serve() {
 }
 
 #[test]
-fn members_that_are_to_leave_others_are_not_stopped_at_once() {
+fn scale_to_zero_with_external_members_waits_for_the_membership() {
     let leaves = "want 0 on 3.5.21 bootstrapped
                   replicas 3
                   demo-0 leader
                   demo-1 voter
                   demo-2 voter";
-    let cut = cut_off(&format!("{leaves}\n other etcd0 voter\n other etcd1 voter"));
+    let cut = plan_without_quorum(&format!("{leaves}\n other etcd0 voter\n other etcd1 voter"));
     assert_eq!(
         print(&cut),
         "as they are pods, config as is, nothing to do; waits: MembershipUnknown"
     );
-    assert_eq!(cut_off(leaves).replicas, Some(0));
+    assert_eq!(plan_without_quorum(leaves).replicas, Some(0));
 }
 
 #[test]
-fn whoever_began_anew_without_data_costs_nobody_else_his() {
-    let guest =
-        format!("want 3 on 3.5.21 bootstrapped\n guest {THREE}\n demo-0 voter\n replicas 1");
+fn rebootstrapped_external_cluster_does_not_remove_managed_members() {
+    let guest = format!(
+        "want 3 on 3.5.21 bootstrapped\n guest {THREE_EXTERNAL_VOTERS}\n demo-0 voter\n replicas 1"
+    );
     let (desired, mut observed) = read(&guest);
     let Membership::Known { members, .. } = &mut observed.membership else { panic!("{guest}") };
     members.retain(|member| member.name != "demo-0");
@@ -153,11 +154,11 @@ fn whoever_began_anew_without_data_costs_nobody_else_his() {
 }
 
 #[test]
-fn nobody_leaves_while_a_member_here_is_away() {
+fn no_external_member_is_removed_while_a_managed_member_is_down() {
     check(
         &format!(
             "want 3 on 3.5.21 bootstrapped
-             guest {THREE}
+             guest {THREE_EXTERNAL_VOTERS}
              demo-0 voter
              demo-1 voter
              demo-2 voter down
@@ -172,7 +173,7 @@ fn a_learner_that_the_leader_does_not_reach_is_not_promoted() {
     let unreached = |since| {
         format!(
             "want 3 on 3.5.21 bootstrapped
-             guest {THREE}
+             guest {THREE_EXTERNAL_VOTERS}
              demo-0 learner started old since {since}
              unreached demo-0"
         )
@@ -182,7 +183,7 @@ fn a_learner_that_the_leader_does_not_reach_is_not_promoted() {
 }
 
 #[test]
-fn a_cluster_goes_on_when_somebody_adds_members_and_leaves_them_alone() {
+fn externally_added_members_are_tolerated() {
     check(
         "want 3 on 3.5.21 bootstrapped
          demo-0 leader
@@ -201,7 +202,7 @@ fn a_cluster_goes_on_when_somebody_adds_members_and_leaves_them_alone() {
 }
 
 #[test]
-fn size_0_beside_others_means_leaving_and_the_last_copy_is_left_to_nobody_alone() {
+fn scale_to_zero_leaves_only_if_enough_external_voters_remain() {
     let leaves = "want 0 on 3.5.21 bootstrapped
                   demo-0 leader
                   demo-1 voter
@@ -223,13 +224,13 @@ fn size_0_beside_others_means_leaving_and_the_last_copy_is_left_to_nobody_alone(
         "1 pods, 1 configs, move leadership from demo-0 to etcd0",
     );
     check(
-        &format!("want 0 on 3.5.21 bootstrapped\n guest {THREE}\n claim 0"),
+        &format!("want 0 on 3.5.21 bootstrapped\n guest {THREE_EXTERNAL_VOTERS}\n claim 0"),
         "0 pods, 0 configs, keep volume  of the earlier member 0, which may hold what is nowhere else; when nobody needs it, set its persistentVolumeReclaimPolicy to Delete",
     );
 }
 
 #[test]
-fn another_minor_release_waits_until_the_others_have_left() {
+fn minor_upgrade_waits_until_external_members_have_left() {
     check(
         "want 3 on 3.6.16 bootstrapped
          guest
@@ -244,7 +245,7 @@ fn another_minor_release_waits_until_the_others_have_left() {
 }
 
 /// Returns the plan for a new cluster that joins a healthy three-member external cluster, after applying `change`.
-pub(super) fn joining(change: impl FnOnce(&mut Desired, &mut HostCluster)) -> Plan {
+pub(super) fn plan_join(change: impl FnOnce(&mut Desired, &mut JoinTargetCluster)) -> Plan {
     let (mut desired, mut observed) = read("want 3 on 3.5.21");
     let members: Vec<Member> = (0..3)
         .map(|number: u64| Member {
@@ -268,23 +269,23 @@ pub(super) fn joining(change: impl FnOnce(&mut Desired, &mut HostCluster)) -> Pl
             db_size: 20480,
             errors: Vec::new(),
         };
-        (member.id, Ok(HostMember { report, quota: Some(2 << 30), serves_metrics: true }))
+        (member.id, Ok(JoinTargetMember { report, quota: Some(2 << 30), serves_metrics: true }))
     });
     let says = says.collect();
-    let mut found = HostCluster { id: 0xc, members, says, authenticates: false };
+    let mut found = JoinTargetCluster { id: 0xc, members, says, authenticates: false };
     change(&mut desired, &mut found);
     let endpoints = vec!["http://etcd.old:2379".to_owned()];
-    observed.others.host = Some(Host { endpoints, found: Ok(found) });
+    observed.others.host = Some(JoinTarget { endpoints, found: Ok(found) });
     plan(&desired, &observed, NOW)
 }
 
-type Change = fn(&mut Desired, &mut HostCluster);
+type JoinSetup = fn(&mut Desired, &mut JoinTargetCluster);
 
 #[test]
-fn a_cluster_is_joined_only_if_nothing_speaks_against_it() {
-    let joined = print(&joining(|_, _| {}));
+fn join_is_rejected_if_a_precondition_fails() {
+    let joined = print(&plan_join(|_, _| {}));
     assert_eq!(joined, "as they are pods, config as is, nothing to do; waits: Joining");
-    let refusals: [(Change, &str); 9] = [
+    let refusals: [(JoinSetup, &str); 9] = [
         (|_, host| host.authenticates = true, "auth disable"),
         (|_, host| host.members[1].learner = true, "etcd1: it is a learner"),
         (
@@ -326,16 +327,17 @@ fn a_cluster_is_joined_only_if_nothing_speaks_against_it() {
         ),
     ];
     for (change, told) in refusals {
-        let waiting = joining(change).waiting.expect("a reason").to_string();
+        let waiting = plan_join(change).waiting.expect("a reason").to_string();
         assert!(waiting.contains(told), "{told}: {waiting}");
     }
 }
 
 #[test]
-fn a_host_that_does_not_answer_is_asked_again_and_nothing_begins() {
+fn unreachable_join_target_does_not_bootstrap_a_cluster() {
     let (desired, mut observed) = read("want 3 on 3.5.21");
     let endpoints = vec!["http://etcd.old:2379".to_owned()];
-    observed.others.host = Some(Host { endpoints, found: Err("connection refused".to_owned()) });
+    observed.others.host =
+        Some(JoinTarget { endpoints, found: Err("connection refused".to_owned()) });
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(print(&plan), "as they are pods, config as is, nothing to do; waits: JoinRefused");
 }

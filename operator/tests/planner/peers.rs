@@ -2,11 +2,11 @@
 
 use operator::{
     api::TlsMode,
-    desired::{Listeners, Tls},
+    desired::{DesiredTls, PeerListeners},
     observe::{Membership, Observed},
     plan::{
         Action,
-        audit::{Finding, audit},
+        audit::{AuditFinding, audit},
         plan,
     },
     validate::Desired,
@@ -15,9 +15,9 @@ use operator::{
 use crate::sketch::{NOW, read};
 
 /// Returns a cluster whose spec requires TLS and whose pods have the given peer listeners.
-fn to_have_tls(sketch: &str, listeners: Listeners) -> (Desired, Observed) {
+fn cluster_migrating_to_tls(sketch: &str, listeners: PeerListeners) -> (Desired, Observed) {
     let (mut desired, mut observed) = read(sketch);
-    desired.tls = Some(Tls {
+    desired.tls = Some(DesiredTls {
         mode: TlsMode::Required,
         client_certificates: true,
         dns_names: Vec::new(),
@@ -25,23 +25,23 @@ fn to_have_tls(sketch: &str, listeners: Listeners) -> (Desired, Observed) {
         issuer: None,
         kept: None,
     });
-    desired.peers = Listeners::Both;
+    desired.peers = PeerListeners::Both;
     let pods = observed.pods.values_mut();
     pods.for_each(|pod| pod.peers = listeners);
     (desired, observed)
 }
 
 /// Changes a member's peer URL to HTTPS in the observed membership, as etcd does after `MemberUpdate`.
-fn is_reached_over_tls(desired: &Desired, observed: &mut Observed, ordinal: usize) {
+fn set_tls_peer_url(desired: &Desired, observed: &mut Observed, ordinal: usize) {
     let Membership::Known { members, .. } = &mut observed.membership else {
         panic!("the membership is unknown");
     };
     let number = u32::try_from(ordinal).expect("few");
-    members[ordinal].peer_urls = vec![desired.identity.peer_url_over(number, true)];
+    members[ordinal].peer_urls = vec![desired.identity.peer_url_with_tls(number, true)];
 }
 
 /// Returns the ordinal of the member whose peer URL the plan changes to HTTPS.
-fn changed(desired: &Desired, observed: &Observed) -> Option<u32> {
+fn next_migrated_ordinal(desired: &Desired, observed: &Observed) -> Option<u32> {
     let plan = plan(desired, observed, NOW);
     assert_eq!(audit(desired, observed, &plan), [], "{plan:?}");
     match plan.action {
@@ -50,49 +50,49 @@ fn changed(desired: &Desired, observed: &Observed) -> Option<u32> {
     }
 }
 
-const THREE: &str = "want 3 on 3.5.21 bootstrapped
+const THREE_VOTERS: &str = "want 3 on 3.5.21 bootstrapped
                      demo-0 leader
                      demo-1 voter
                      demo-2 voter";
 
 #[test]
-fn urls_change_once_every_pod_listens_at_both_and_the_leaders_last() {
-    let (desired, observed) = to_have_tls(THREE, Listeners::Plain);
-    assert_eq!(changed(&desired, &observed), None);
-    let (desired, mut observed) = to_have_tls(THREE, Listeners::Both);
+fn peer_urls_change_once_all_pods_have_both_listeners_leader_last() {
+    let (desired, observed) = cluster_migrating_to_tls(THREE_VOTERS, PeerListeners::Plain);
+    assert_eq!(next_migrated_ordinal(&desired, &observed), None);
+    let (desired, mut observed) = cluster_migrating_to_tls(THREE_VOTERS, PeerListeners::Both);
     for ordinal in [1, 2, 0] {
-        let next = changed(&desired, &observed).expect("a change");
+        let next = next_migrated_ordinal(&desired, &observed).expect("a change");
         assert_eq!(next, ordinal);
-        is_reached_over_tls(&desired, &mut observed, usize::try_from(next).expect("few"));
+        set_tls_peer_url(&desired, &mut observed, usize::try_from(next).expect("few"));
     }
-    assert_eq!(changed(&desired, &observed), None);
+    assert_eq!(next_migrated_ordinal(&desired, &observed), None);
 }
 
 #[test]
-fn no_url_changes_beside_a_learner_or_for_a_member_that_is_away() {
-    let learner = format!("{THREE}\ndemo-3 learner started");
-    let (desired, observed) = to_have_tls(&learner, Listeners::Both);
-    assert_eq!(changed(&desired, &observed), None);
-    let away = THREE.replace("demo-2 voter", "demo-2 voter down");
-    let (desired, mut observed) = to_have_tls(&away, Listeners::Both);
-    assert_eq!(changed(&desired, &observed), None);
+fn migration_does_not_start_with_a_learner_or_a_member_down() {
+    let learner = format!("{THREE_VOTERS}\ndemo-3 learner started");
+    let (desired, observed) = cluster_migrating_to_tls(&learner, PeerListeners::Both);
+    assert_eq!(next_migrated_ordinal(&desired, &observed), None);
+    let away = THREE_VOTERS.replace("demo-2 voter", "demo-2 voter down");
+    let (desired, mut observed) = cluster_migrating_to_tls(&away, PeerListeners::Both);
+    assert_eq!(next_migrated_ordinal(&desired, &observed), None);
     // A migration that has started is completed, because no member can join while the URLs are mixed.
-    is_reached_over_tls(&desired, &mut observed, 1);
-    assert_eq!(changed(&desired, &observed), Some(2));
+    set_tls_peer_url(&desired, &mut observed, 1);
+    assert_eq!(next_migrated_ordinal(&desired, &observed), Some(2));
 }
 
 #[test]
-fn the_audit_refuses_a_url_where_nobody_listens() {
-    let (desired, observed) = to_have_tls(THREE, Listeners::Both);
+fn audit_rejects_a_peer_url_without_a_listener() {
+    let (desired, observed) = cluster_migrating_to_tls(THREE_VOTERS, PeerListeners::Both);
     let mut deaf = observed.clone();
-    deaf.pods.values_mut().for_each(|pod| pod.peers = Listeners::Plain);
+    deaf.pods.values_mut().for_each(|pod| pod.peers = PeerListeners::Plain);
     let plan = plan(&desired, &observed, NOW);
-    assert_eq!(audit(&desired, &deaf, &plan), [Finding::NoListener(1)]);
+    assert_eq!(audit(&desired, &deaf, &plan), [AuditFinding::NoListener(1)]);
 }
 
 #[test]
-fn a_cluster_is_not_ready_before_all_are_reached_as_the_spec_says() {
-    let (desired, mut observed) = to_have_tls(THREE, Listeners::Both);
+fn cluster_is_not_ready_until_all_peer_urls_match_the_spec() {
+    let (desired, mut observed) = cluster_migrating_to_tls(THREE_VOTERS, PeerListeners::Both);
     observed.pods.get_mut(&1).expect("a pod").running = false;
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(plan.action, None);

@@ -5,15 +5,15 @@ use operator::plan::plan;
 use crate::sketch::{NOW, read};
 
 /// Returns the descriptions of the preconditions of the next planned action.
-fn asked(text: &str) -> Vec<String> {
+fn next_action_preconditions(text: &str) -> Vec<String> {
     let (desired, observed) = read(text);
     let action = plan(&desired, &observed, NOW).action.expect("something to do");
-    action.asked_before(&observed).iter().map(ToString::to_string).collect()
+    action.preconditions(&observed).iter().map(ToString::to_string).collect()
 }
 
 #[test]
-fn a_healthy_member_is_removed_only_while_that_is_wanted_and_costs_no_data() {
-    let questions = asked(
+fn removing_a_healthy_member_rechecks_size_volumes_and_health() {
+    let questions = next_action_preconditions(
         "want 3 on 3.5.21 bootstrapped
          demo-0 leader
          demo-1 voter
@@ -25,8 +25,8 @@ fn a_healthy_member_is_removed_only_while_that_is_wanted_and_costs_no_data() {
 }
 
 #[test]
-fn whoever_is_added_takes_nothing_from_anybody() {
-    let questions = asked(
+fn adding_a_member_has_no_preconditions() {
+    let questions = next_action_preconditions(
         "want 3 on 3.5.21
          demo-0 leader",
     );

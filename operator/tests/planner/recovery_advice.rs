@@ -13,12 +13,12 @@ use operator::{
 
 use super::{backups::with_backups, sketch::NOW};
 
-const RESTORE: &str = "etcd.etcd.io/restore=c/@latest/anyway/outage-20270115T080000Z";
-const RECOVER: &str = "etcd.etcd.io/recover-quorum=c/1";
+const RESTORE_APPROVAL: &str = "etcd.etcd.io/restore=c/@latest/anyway/outage-20270115T080000Z";
+const RECOVERY_APPROVAL: &str = "etcd.etcd.io/recover-quorum=c/1";
 
 /// Returns a cluster in which demo-1 and demo-2 have lost their volumes. The last full backup is an hour old, at
 /// revision 7.
-fn lost(first_member: &str) -> (Desired, Observed) {
+fn cluster_with_lost_volumes(first_member: &str) -> (Desired, Observed) {
     let sketch = format!(
         "want 3 on 3.5.21 bootstrapped\n replicas 3\n {first_member}\n demo-1 voter down\n claim 1 other\n \
          demo-2 voter down\n claim 2 other\n membership unknown"
@@ -30,12 +30,12 @@ fn lost(first_member: &str) -> (Desired, Observed) {
 }
 
 fn with_survivor(revision: u64) -> (Desired, Observed) {
-    let (desired, mut observed) = lost("demo-0 voter alone term 3 index 42");
+    let (desired, mut observed) = cluster_with_lost_volumes("demo-0 voter alone term 3 index 42");
     observed.revisions.insert(0, revision);
     (desired, observed)
 }
 
-fn enable_log(observed: &mut Observed, revision: Option<i64>) {
+fn enable_continuous_backup(observed: &mut Observed, revision: Option<i64>) {
     let continuous: Continuous = serde_json::from_str("{}").expect("the defaults");
     observed.backups.as_mut().expect("backups").options.continuous = Some(continuous);
     observed.logged_revision = revision;
@@ -43,10 +43,10 @@ fn enable_log(observed: &mut Observed, revision: Option<i64>) {
 
 /// Returns the waiting message and the pending approvals, after asserting that the message lists their commands in the
 /// same order.
-fn advice(desired: &Desired, observed: &Observed) -> (String, Vec<String>) {
+fn message_and_approvals(desired: &Desired, observed: &Observed) -> (String, Vec<String>) {
     let plan = plan(desired, observed, NOW);
     let approvals =
-        report::status(desired, observed, &plan, &Outcome::Nothing, NOW).pending_approvals;
+        report::compute_status(desired, observed, &plan, &Outcome::Nothing, NOW).pending_approvals;
     let approvals: Vec<String> = approvals
         .into_iter()
         .map(|it| format!("{}={}", it.annotation, it.value.expect("a value")))
@@ -60,27 +60,31 @@ fn advice(desired: &Desired, observed: &Observed) -> (String, Vec<String>) {
 #[test]
 fn a_restore_comes_first_when_the_store_is_ahead_of_the_survivor() {
     let (desired, observed) = with_survivor(2);
-    let (message, approvals) = advice(&desired, &observed);
-    assert_eq!(approvals, [RESTORE, RECOVER]);
+    let (message, approvals) = message_and_approvals(&desired, &observed);
+    assert_eq!(approvals, [RESTORE_APPROVAL, RECOVERY_APPROVAL]);
     assert!(
         message.contains("restore revision 7") && message.contains("only revision 2"),
         "{message}"
     );
 
     let (desired, mut observed) = with_survivor(9);
-    let (message, approvals) = advice(&desired, &observed);
-    assert_eq!(approvals, [RECOVER]);
+    let (message, approvals) = message_and_approvals(&desired, &observed);
+    assert_eq!(approvals, [RECOVERY_APPROVAL]);
     assert!(message.contains("it has revision 9, the backup store 7"), "{message}");
 
-    enable_log(&mut observed, Some(10));
-    assert_eq!(advice(&desired, &observed).1, [RESTORE, RECOVER]);
+    enable_continuous_backup(&mut observed, Some(10));
+    assert_eq!(message_and_approvals(&desired, &observed).1, [RESTORE_APPROVAL, RECOVERY_APPROVAL]);
 }
 
 #[test]
 fn the_advice_says_when_the_end_of_the_log_is_unknown() {
     let (desired, mut observed) = with_survivor(9);
-    enable_log(&mut observed, None);
-    assert!(advice(&desired, &observed).0.contains("the continuous backup may have more"));
+    enable_continuous_backup(&mut observed, None);
+    assert!(
+        message_and_approvals(&desired, &observed)
+            .0
+            .contains("the continuous backup may have more")
+    );
 }
 
 #[test]
@@ -90,18 +94,18 @@ fn a_backup_from_before_the_last_recovery_is_not_ahead() {
         observed.status.recoveries = 1;
         observed.status.recovered_at =
             Some(Time(NOW - SignedDuration::from_mins(recovered_minutes_ago)));
-        advice(&desired, &observed).1.remove(0)
+        message_and_approvals(&desired, &observed).1.remove(0)
     };
     assert_eq!(first(30), "etcd.etcd.io/recover-quorum=c/2");
-    assert_eq!(first(90), RESTORE);
+    assert_eq!(first(90), RESTORE_APPROVAL);
 }
 
 #[test]
 fn after_a_total_loss_the_advice_includes_the_continuous_backup() {
-    let (desired, mut observed) = lost("demo-0 voter down\n claim 0 other");
-    enable_log(&mut observed, Some(12));
-    let (message, approvals) = advice(&desired, &observed);
-    assert_eq!(approvals, [RESTORE]);
+    let (desired, mut observed) = cluster_with_lost_volumes("demo-0 voter down\n claim 0 other");
+    enable_continuous_backup(&mut observed, Some(12));
+    let (message, approvals) = message_and_approvals(&desired, &observed);
+    assert_eq!(approvals, [RESTORE_APPROVAL]);
     assert!(message.contains("restore revision 12"), "{message}");
 }
 
@@ -110,23 +114,29 @@ fn a_backup_in_another_store_is_requested_by_its_name() {
     let (desired, mut observed) = with_survivor(2);
     let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut());
     latest.expect("a backup").has_own_store = true;
-    assert_eq!(advice(&desired, &observed).1[0], RESTORE.replace("@latest", "b"));
-    enable_log(&mut observed, Some(10));
-    assert_eq!(advice(&desired, &observed).1[0], RESTORE);
+    assert_eq!(
+        message_and_approvals(&desired, &observed).1[0],
+        RESTORE_APPROVAL.replace("@latest", "b")
+    );
+    enable_continuous_backup(&mut observed, Some(10));
+    assert_eq!(message_and_approvals(&desired, &observed).1[0], RESTORE_APPROVAL);
 }
 
 #[test]
-fn external_voters_are_given_up_before_the_advised_restore() {
+fn removing_external_voters_is_advised_before_a_restore() {
     let (desired, mut observed) = with_survivor(2);
     let external =
         MemberStatus { name: "etcd0".into(), id: "e0".into(), ..MemberStatus::default() };
     observed.status.members.push(external);
-    let (_, approvals) = advice(&desired, &observed);
-    assert_eq!(approvals, ["etcd.etcd.io/remove-members=5f3e1c00/e0", RESTORE, RECOVER]);
+    let (_, approvals) = message_and_approvals(&desired, &observed);
+    assert_eq!(
+        approvals,
+        ["etcd.etcd.io/remove-members=5f3e1c00/e0", RESTORE_APPROVAL, RECOVERY_APPROVAL]
+    );
 }
 
 #[test]
-fn a_survivor_on_a_deleted_pvc_can_be_given_up_for_an_older_backup() {
+fn advice_for_a_survivor_on_a_deleted_pvc_offers_to_delete_its_pod() {
     let (desired, mut observed) = with_survivor(9);
     observed.claims.get_mut(&0).expect("a PVC").terminating = true;
     let message = plan(&desired, &observed, NOW).waiting.expect("advice").to_string();

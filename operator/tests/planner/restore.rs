@@ -8,9 +8,10 @@ use operator::{
     desired::RestoreSource,
     execute::Outcome,
     observe::{
-        AgentPod, AgentState, EarlierCluster, First, Kept, Membership, Observed, RestoreView,
+        AgentPod, AgentState, DataRetention, EarlierCluster, Membership, Observed,
+        PreRestoreBackup, RestoreView,
     },
-    plan::{Action, Restoring, Task, Waiting, audit::audit, plan},
+    plan::{Action, RestoreStep, Task, Waiting, audit::audit, plan},
     report,
     resources::member_config,
     validate::Desired,
@@ -21,11 +22,11 @@ use super::{
     sketch::{NOW, read},
 };
 
-const DONE: &str = r#"{"backup": {"format": 1, "name": "b", "cluster": "n/demo/u",
+const FETCH_RESULT_JSON: &str = r#"{"backup": {"format": 1, "name": "b", "cluster": "n/demo/u",
     "time": "2026-12-20T06:00:00Z", "revision": 42, "compactRevision": -1, "hash": 7, "size": 24608,
     "sha256": "ab", "etcdVersion": "3.5.21", "path": "x.db"}}"#;
 
-fn restoring(sketch: &str, state: Option<AgentState>) -> (Desired, Observed) {
+fn cluster_with_restore(sketch: &str, state: Option<AgentState>) -> (Desired, Observed) {
     let (desired, mut observed) = read(sketch);
     let pod = state.map(|state| AgentPod {
         name: "demo-restore".into(),
@@ -43,11 +44,11 @@ fn restoring(sketch: &str, state: Option<AgentState>) -> (Desired, Observed) {
         backup: "latest".into(),
         ..RestoreSource::default()
     };
-    observed.restore = Some(RestoreView { source: Ok(source), pod, first: First::Done });
+    observed.restore = Some(RestoreView { source: Ok(source), pod, first: PreRestoreBackup::Done });
     (desired, observed)
 }
 
-fn failed(seconds_ago: i64) -> Option<AgentState> {
+fn failed_agent_state(seconds_ago: i64) -> Option<AgentState> {
     Some(AgentState::Failed {
         message: "no bucket".into(),
         finished: Some(NOW - SignedDuration::from_secs(seconds_ago)),
@@ -55,30 +56,30 @@ fn failed(seconds_ago: i64) -> Option<AgentState> {
 }
 
 #[test]
-fn no_member_starts_before_its_data_is_there() {
+fn no_member_starts_before_its_data_is_restored() {
     let step = |state| {
-        let (desired, observed) = restoring("want 3 on 3.5.21\n claim 0", state);
+        let (desired, observed) = cluster_with_restore("want 3 on 3.5.21\n claim 0", state);
         let plan = plan(&desired, &observed, NOW);
         assert_eq!((plan.replicas, &plan.config), (None, &None));
         assert!(matches!(plan.waiting, Some(Waiting::Restoring { .. })));
         plan.restoring
     };
-    assert_eq!(step(None), Some(Restoring::Fetch));
+    assert_eq!(step(None), Some(RestoreStep::Fetch));
     assert_eq!(step(Some(AgentState::Running { trouble: None })), None);
-    let message = DONE.to_owned();
-    let accept = Restoring::Accept { claim: "u".into(), backup: "b".into() };
+    let message = FETCH_RESULT_JSON.to_owned();
+    let accept = RestoreStep::Accept { claim: "u".into(), backup: "b".into() };
     assert_eq!(step(Some(AgentState::Succeeded { message })), Some(accept));
-    assert_eq!(step(failed(5)), None);
-    assert_eq!(step(failed(11)), Some(Restoring::CleanUp { pod: "r".into() }));
+    assert_eq!(step(failed_agent_state(5)), None);
+    assert_eq!(step(failed_agent_state(11)), Some(RestoreStep::CleanUp { pod: "r".into() }));
 }
 
 #[test]
-fn a_backup_that_would_fill_the_database_is_not_begun_with() {
-    let (mut desired, mut observed) = restoring("want 3 on 3.5.21\n claim 0", None);
+fn backup_larger_than_the_quota_is_not_restored() {
+    let (mut desired, mut observed) = cluster_with_restore("want 3 on 3.5.21\n claim 0", None);
     let view = observed.restore.as_mut().expect("a restore");
     let source = view.source.as_mut().expect("a source");
     source.size = Some(300 << 20);
-    assert_eq!(plan(&desired, &observed, NOW).restoring, Some(Restoring::Fetch));
+    assert_eq!(plan(&desired, &observed, NOW).restoring, Some(RestoreStep::Fetch));
     desired.options.quota_backend_bytes = Some(256 << 20);
     desired.defaults = Defaults::Lasting;
     let refused = plan(&desired, &observed, NOW).waiting.expect("a reason");
@@ -91,12 +92,12 @@ fn a_backup_that_would_fill_the_database_is_not_begun_with() {
 
 #[test]
 fn the_cluster_id_is_recorded_before_the_first_member_starts() {
-    let done = AgentState::Succeeded { message: DONE.to_owned() };
-    let (desired, mut observed) = restoring("want 3 on 3.5.21\n claim 0", Some(done));
+    let done = AgentState::Succeeded { message: FETCH_RESULT_JSON.to_owned() };
+    let (desired, mut observed) = cluster_with_restore("want 3 on 3.5.21\n claim 0", Some(done));
     observed.claims.get_mut(&0).expect("a claim").restored = Some("b".into());
     let records = plan(&desired, &observed, NOW);
     assert_eq!((records.replicas, &records.config), (None, &None));
-    observed.status = report::status(&desired, &observed, &records, &Outcome::Nothing, NOW);
+    observed.status = report::compute_status(&desired, &observed, &records, &Outcome::Nothing, NOW);
     let (cluster, member) = desired.identity.restored_ids("b", None);
     assert_eq!(observed.status.cluster_id, Some(format!("{cluster:x}")));
 
@@ -112,21 +113,22 @@ fn the_cluster_id_is_recorded_before_the_first_member_starts() {
 }
 
 #[test]
-fn a_volume_that_is_lost_before_its_member_has_started_is_filled_again() {
-    let (desired, observed) = restoring("want 3 on 3.5.21\n replicas 1\n pod 0\n claim 0", None);
+fn volume_lost_before_first_start_is_restored_again() {
+    let (desired, observed) =
+        cluster_with_restore("want 3 on 3.5.21\n replicas 1\n pod 0\n claim 0", None);
     let stops = plan(&desired, &observed, NOW);
     assert_eq!((stops.replicas, stops.restoring), (Some(0), None));
 }
 
-const THREE: &str = "
+const THREE_VOTERS: &str = "
     want 3 on 3.5.21 bootstrapped
     demo-0 leader
     demo-1 voter
     demo-2 voter";
 
 /// Returns a cluster with a pending in-place restore of the backup `b`.
-fn makes_room(text: &str, first: First) -> (Desired, Observed) {
-    let (desired, mut observed) = restoring(text, None);
+fn with_in_place_restore(text: &str, first: PreRestoreBackup) -> (Desired, Observed) {
+    let (desired, mut observed) = cluster_with_restore(text, None);
     let view = observed.restore.as_mut().expect("a view");
     view.first = first;
     let source = view.source.as_mut().expect("a source");
@@ -136,24 +138,25 @@ fn makes_room(text: &str, first: First) -> (Desired, Observed) {
 }
 
 #[test]
-fn nobody_stops_for_a_backup_before_there_is_one_of_what_is_there() {
+fn members_stop_only_after_the_pre_restore_backup() {
     let told = |first, fault| {
-        let (desired, observed) = makes_room(THREE, first);
+        let (desired, observed) = with_in_place_restore(THREE_VOTERS, first);
         let plan = plan(&desired, &observed, NOW);
         assert_eq!((plan.replicas, audit(&desired, &observed, &plan)), (Some(3), vec![]));
         assert!(
             matches!(plan.waiting, Some(Waiting::RestorePending { fault: it, .. }) if it == fault)
         );
     };
-    let awaited = |failed| First::Awaited { name: "before".into(), message: None, failed };
-    told(First::Make("before".into()), false);
+    let awaited =
+        |failed| PreRestoreBackup::Awaited { name: "before".into(), message: None, failed };
+    told(PreRestoreBackup::Make("before".into()), false);
     told(awaited(false), false);
     told(awaited(true), true);
-    let (desired, observed) = makes_room(THREE, First::Done);
+    let (desired, observed) = with_in_place_restore(THREE_VOTERS, PreRestoreBackup::Done);
     let stops = plan(&desired, &observed, NOW);
     assert_eq!((stops.replicas, audit(&desired, &observed, &stops)), (Some(0), vec![]));
     // A request that names an earlier cluster ID has already been completed.
-    let (desired, mut observed) = makes_room(THREE, First::Done);
+    let (desired, mut observed) = with_in_place_restore(THREE_VOTERS, PreRestoreBackup::Done);
     observed.status.cluster_id = Some("c".into());
     observed.restore.as_mut().expect("a view").source.as_mut().expect("a source").replaces =
         Some("a".into());
@@ -161,8 +164,8 @@ fn nobody_stops_for_a_backup_before_there_is_one_of_what_is_there() {
 }
 
 #[test]
-fn a_volume_that_is_too_small_is_told_before_anybody_stops() {
-    let (desired, mut observed) = makes_room(THREE, First::Done);
+fn too_small_volume_is_reported_before_members_stop() {
+    let (desired, mut observed) = with_in_place_restore(THREE_VOTERS, PreRestoreBackup::Done);
     let view = observed.restore.as_mut().expect("a view");
     view.source.as_mut().expect("a source").size = Some(1 << 30);
     let goes_on = plan(&desired, &observed, NOW);
@@ -172,11 +175,11 @@ fn a_volume_that_is_too_small_is_told_before_anybody_stops() {
 }
 
 #[test]
-fn the_first_member_starts_as_another_cluster_once_the_others_are_gone() {
+fn first_member_starts_a_new_cluster_once_all_pods_are_gone() {
     let stopped = "want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0\n claim 1";
-    let (desired, mut observed) = makes_room(stopped, First::Done);
+    let (desired, mut observed) = with_in_place_restore(stopped, PreRestoreBackup::Done);
     let step = |observed: &Observed| plan(&desired, observed, NOW);
-    assert_eq!(step(&observed).restoring, Some(Restoring::Fetch));
+    assert_eq!(step(&observed).restoring, Some(RestoreStep::Fetch));
     let claim = observed.claims.get_mut(&0).expect("a claim");
     claim.restored = Some("b".into());
     claim.replaces = Some("c".into());
@@ -191,45 +194,48 @@ fn the_first_member_starts_as_another_cluster_once_the_others_are_gone() {
     observed.stateful_set.as_mut().expect("a set").replicas = 1;
     assert_eq!(step(&observed).replicas, Some(1));
     observed.membership = Membership::Known { cluster_id: cluster, members: vec![] };
-    let status = report::status(&desired, &observed, &step(&observed), &Outcome::Nothing, NOW);
+    let status =
+        report::compute_status(&desired, &observed, &step(&observed), &Outcome::Nothing, NOW);
     assert_eq!(status.cluster_id, Some(format!("{cluster:x}")));
 }
 
 #[test]
-fn a_pod_on_a_lost_node_does_not_hold_up_a_restore_and_a_majority_does() {
+fn terminating_pods_block_a_restore_only_as_majority_or_first_member() {
     let left = |pods: &str| {
-        let text = format!("{THREE}\n membership unknown\n replicas 0\n");
-        let (desired, mut observed) = makes_room(&text, First::Done);
+        let text = format!("{THREE_VOTERS}\n membership unknown\n replicas 0\n");
+        let (desired, mut observed) = with_in_place_restore(&text, PreRestoreBackup::Done);
         observed.pods.retain(|ordinal, _| pods.contains(&ordinal.to_string()));
         observed.pods.values_mut().for_each(|pod| pod.terminating = true);
         plan(&desired, &observed, NOW).restoring
     };
-    assert_eq!(left("2"), Some(Restoring::Fetch));
+    assert_eq!(left("2"), Some(RestoreStep::Fetch));
     assert_eq!(left("1 2"), None);
     assert_eq!(left("0"), None, "pod 0 still mounts the volume");
 }
 
 #[test]
-fn a_backup_takes_the_place_of_what_it_has_become() {
+fn same_backup_can_be_restored_twice() {
     let stopped = "want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0";
-    let (desired, mut observed) = makes_room(stopped, First::Done);
+    let (desired, mut observed) = with_in_place_restore(stopped, PreRestoreBackup::Done);
     let claim = observed.claims.get_mut(&0).expect("a claim");
     // The same backup was already restored once, over an earlier cluster.
     claim.restored = Some("b".into());
     claim.replaces = Some("a".into());
     let step = |observed: &Observed| plan(&desired, observed, NOW).restoring;
-    assert_eq!(step(&observed), Some(Restoring::Fetch));
-    let (_, with_pod) =
-        restoring(stopped, Some(AgentState::Succeeded { message: DONE.to_owned() }));
+    assert_eq!(step(&observed), Some(RestoreStep::Fetch));
+    let (_, with_pod) = cluster_with_restore(
+        stopped,
+        Some(AgentState::Succeeded { message: FETCH_RESULT_JSON.to_owned() }),
+    );
     observed.restore.as_mut().expect("a view").pod = with_pod.restore.expect("a view").pod;
-    assert!(matches!(step(&observed), Some(Restoring::Accept { .. })));
+    assert!(matches!(step(&observed), Some(RestoreStep::Accept { .. })));
     observed.claims.get_mut(&0).expect("a claim").replaces = Some("c".into());
-    assert!(matches!(step(&observed), Some(Restoring::CleanUp { .. })));
+    assert!(matches!(step(&observed), Some(RestoreStep::CleanUp { .. })));
 }
 
 #[test]
-fn nothing_begins_with_a_backup_beside_volumes_that_may_have_more() {
-    let (desired, mut observed) = restoring("want 3 on 3.5.21", None);
+fn restore_is_blocked_by_volumes_of_an_earlier_cluster() {
+    let (desired, mut observed) = cluster_with_restore("want 3 on 3.5.21", None);
     observed.earlier =
         Some(EarlierCluster { uid: "before".into(), claims: vec!["data-before-demo-0".into()] });
     let refused = plan(&desired, &observed, NOW);
@@ -239,14 +245,15 @@ fn nothing_begins_with_a_backup_beside_volumes_that_may_have_more() {
     let told = why.to_string();
     assert!(told.contains("start-empty=before") && !told.contains("delete"));
     observed.earlier = None;
-    assert_eq!(plan(&desired, &observed, NOW).restoring, Some(Restoring::Fetch));
+    assert_eq!(plan(&desired, &observed, NOW).restoring, Some(RestoreStep::Fetch));
 }
 
 #[test]
-fn a_restore_whose_node_is_lost_says_so() {
+fn restore_pod_on_a_lost_node_is_reported() {
     let told = |overdue: i64| {
         let state = AgentState::Running { trouble: None };
-        let (desired, mut observed) = restoring("want 3 on 3.5.21\n claim 0", Some(state));
+        let (desired, mut observed) =
+            cluster_with_restore("want 3 on 3.5.21\n claim 0", Some(state));
         let pod = observed.restore.as_mut().and_then(|it| it.pod.as_mut());
         let pod = pod.expect("a pod");
         pod.terminating = true;
@@ -264,20 +271,20 @@ fn a_restore_without_a_backup_retains_the_volume_of_a_deleted_pvc_before_it_stop
     let outage = "want 3 on 3.5.21 bootstrapped
                   demo-0 voter down\n demo-1 voter down\n demo-2 voter down
                   claim 0 gone\n membership unknown";
-    let (desired, mut observed) = makes_room(outage, First::Done);
+    let (desired, mut observed) = with_in_place_restore(outage, PreRestoreBackup::Done);
     let view = observed.restore.as_mut().expect("a view");
     view.source.as_mut().expect("a source").unsaved = true;
     let step = plan(&desired, &observed, NOW);
     assert!(matches!(step.action, Some(Action::KeepVolume { ordinal: 0, .. })), "{step:?}");
     assert_ne!(step.replicas, Some(0));
-    observed.claims.get_mut(&0).expect("a claim").kept = Some(Kept::Volume);
+    observed.claims.get_mut(&0).expect("a claim").kept = Some(DataRetention::Volume);
     assert_eq!(plan(&desired, &observed, NOW).replicas, Some(0));
 }
 
 #[test]
-fn what_is_in_no_backup_is_set_aside_before_another_cluster_begins() {
+fn volumes_without_a_backup_are_retained_before_a_restore() {
     let stopped = "want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0\n claim 1";
-    let (desired, mut observed) = makes_room(stopped, First::Done);
+    let (desired, mut observed) = with_in_place_restore(stopped, PreRestoreBackup::Done);
     let member = MemberStatus {
         name: "demo-1".into(),
         volume: observed.claims.get(&1).map(|it| it.uid.clone()),
@@ -289,30 +296,35 @@ fn what_is_in_no_backup_is_set_aside_before_another_cluster_begins() {
     let step = plan(&desired, &observed, NOW);
     assert!(matches!(step.action, Some(Action::KeepVolume { ordinal: 1, .. })));
     assert_eq!(audit(&desired, &observed, &step), []);
-    observed.claims.get_mut(&1).expect("a claim").kept = Some(Kept::Volume);
-    assert_eq!(plan(&desired, &observed, NOW).restoring, Some(Restoring::Fetch));
+    observed.claims.get_mut(&1).expect("a claim").kept = Some(DataRetention::Volume);
+    assert_eq!(plan(&desired, &observed, NOW).restoring, Some(RestoreStep::Fetch));
 }
 
 #[test]
-fn what_is_there_is_backed_up_to_the_store_that_has_the_other_backup() {
+fn pre_restore_backup_is_created_only_when_needed_and_possible() {
     let tasks = |first, size| {
-        let (mut desired, observed) = makes_room(THREE, first);
+        let (mut desired, observed) = with_in_place_restore(THREE_VOTERS, first);
         desired.size = size;
         plan(&desired, &observed, NOW).tasks.iter().map(ToString::to_string).collect::<Vec<_>>()
     };
     let due = "create EtcdBackup before: b is restored in place of the cluster after it";
-    assert_eq!(tasks(First::Make("before".into()), 3), [due]);
-    assert_eq!(tasks(First::Make("before".into()), 0), [""; 0], "no member is running to back up");
-    assert_eq!(tasks(First::Done, 3), [""; 0]);
-    let (desired, mut observed) = makes_room(THREE, First::Make("before".into()));
+    assert_eq!(tasks(PreRestoreBackup::Make("before".into()), 3), [due]);
+    assert_eq!(
+        tasks(PreRestoreBackup::Make("before".into()), 0),
+        [""; 0],
+        "no member is running to back up"
+    );
+    assert_eq!(tasks(PreRestoreBackup::Done, 3), [""; 0]);
+    let (desired, mut observed) =
+        with_in_place_restore(THREE_VOTERS, PreRestoreBackup::Make("before".into()));
     let view = observed.restore.as_mut().expect("a view");
     view.source.as_mut().expect("a source").size = Some(1 << 40);
     assert_eq!(plan(&desired, &observed, NOW).tasks, [], "it will not be restored");
 }
 
 #[test]
-fn nobody_stops_for_a_backup_that_would_not_get_onto_a_volume() {
-    let (desired, mut observed) = makes_room(THREE, First::Done);
+fn members_keep_running_if_the_restore_pvc_is_rejected() {
+    let (desired, mut observed) = with_in_place_restore(THREE_VOTERS, PreRestoreBackup::Done);
     assert_eq!(plan(&desired, &observed, NOW).replicas, Some(0));
     observed.refused_write = Some(("apply PersistentVolumeClaim c".into(), "too small".into()));
     let goes_on = plan(&desired, &observed, NOW);
@@ -321,26 +333,27 @@ fn nobody_stops_for_a_backup_that_would_not_get_onto_a_volume() {
 }
 
 #[test]
-fn no_backup_is_due_while_another_takes_the_place_of_the_cluster() {
-    let (desired, mut observed) = makes_room(THREE, First::Done);
-    observed.backups = with_backups(THREE, 8, 9).1.backups;
+fn no_scheduled_backup_during_an_in_place_restore() {
+    let (desired, mut observed) = with_in_place_restore(THREE_VOTERS, PreRestoreBackup::Done);
+    observed.backups = with_backups(THREE_VOTERS, 8, 9).1.backups;
     let plan = plan(&desired, &observed, NOW);
     assert!(matches!(plan.waiting, Some(Waiting::Restoring { .. })), "{:?}", plan.waiting);
     assert_eq!(plan.tasks, []);
 }
 
 #[test]
-fn whoever_wants_no_backup_restored_any_more_has_none_fetched() {
-    let (desired, mut observed) = restoring(THREE, Some(AgentState::Running { trouble: None }));
+fn withdrawn_request_stops_the_restore_pod() {
+    let (desired, mut observed) =
+        cluster_with_restore(THREE_VOTERS, Some(AgentState::Running { trouble: None }));
     observed.unwanted_restore = observed.restore.take().and_then(|view| view.pod);
     let tasks = plan(&desired, &observed, NOW).tasks;
     assert_eq!(tasks, [Task::StopRestore { pod: "demo-restore".into(), uid: "r".into() }]);
 }
 
 /// Returns a cluster in an in-place restore whose first member is configured to start from the restored data.
-fn begun(text: &str) -> (Desired, Observed) {
+fn with_restored_first_member(text: &str) -> (Desired, Observed) {
     let text = format!("want 3 on 3.5.21 bootstrapped\n replicas 1\n claim 0\n{text}");
-    let (desired, mut observed) = makes_room(&text, First::Done);
+    let (desired, mut observed) = with_in_place_restore(&text, PreRestoreBackup::Done);
     observed.status.members = (0..3)
         .map(|ordinal| MemberStatus {
             name: desired.identity.member(ordinal),
@@ -352,21 +365,21 @@ fn begun(text: &str) -> (Desired, Observed) {
     claim.restored = Some("b".into());
     claim.replaces = Some("c".into());
     let (_, member) = desired.identity.restored_ids("b", Some(&"c".to_owned()));
-    let files = member_config::files(&desired, &[(0, member)].into(), &[0].into());
+    let files = member_config::config_files(&desired, &[(0, member)].into(), &[0].into());
     observed.config = Some(files);
     (desired, observed)
 }
 
-fn does_not_start(observed: &mut Observed) {
+fn fail_image_pull(observed: &mut Observed) {
     let pod = observed.pods.get_mut(&0).expect("a pod");
     pod.created = Some(NOW - SignedDuration::from_secs(90));
     pod.trouble = Some("ImagePullBackOff: not found".into());
 }
 
 #[test]
-fn a_first_member_that_does_not_start_gets_what_the_spec_says_by_now() {
-    let (mut desired, mut observed) = begun("pod 0 dead outdated");
-    does_not_start(&mut observed);
+fn spec_edits_apply_to_a_first_member_that_fails_to_start() {
+    let (mut desired, mut observed) = with_restored_first_member("pod 0 dead outdated");
+    fail_image_pull(&mut observed);
     let cure = plan(&desired, &observed, NOW);
     assert!(matches!(cure.action, Some(Action::RestartPod { ordinal: 0, .. })));
     assert_eq!(audit(&desired, &observed, &cure), []);
@@ -381,19 +394,19 @@ fn a_first_member_that_does_not_start_gets_what_the_spec_says_by_now() {
 }
 
 #[test]
-fn a_pod_that_kubernetes_refuses_is_told_while_the_first_member_is_to_start() {
-    let (desired, mut observed) = begun("");
+fn rejected_pod_of_the_first_member_is_reported() {
+    let (desired, mut observed) = with_restored_first_member("");
     observed.refused_pods.insert(0, "exceeded quota".into());
     let told = plan(&desired, &observed, NOW).waiting.expect("a reason");
     assert!(told.is_fault() && told.to_string().contains("exceeded quota"));
 }
 
 #[test]
-fn a_restore_whose_first_member_does_not_start_can_be_taken_back() {
-    let (desired, mut observed) = begun("pod 0 dead");
+fn restore_can_be_aborted_if_the_first_member_fails_to_start() {
+    let (desired, mut observed) = with_restored_first_member("pod 0 dead");
     observed.restore = None;
     assert_eq!(plan(&desired, &observed, NOW).replicas, Some(1), "the member is still starting");
-    does_not_start(&mut observed);
+    fail_image_pull(&mut observed);
     let stops = plan(&desired, &observed, NOW);
     assert_eq!((stops.replicas, &stops.config), (Some(0), &None));
     // The cache may not show a newly created pod yet.
@@ -402,7 +415,7 @@ fn a_restore_whose_first_member_does_not_start_can_be_taken_back() {
     observed.stateful_set.as_mut().expect("a set").replicas = 0;
     let waits = plan(&desired, &observed, NOW);
     assert_eq!((waits.replicas, &waits.config), (Some(0), &None));
-    observed.status = report::status(&desired, &observed, &waits, &Outcome::Nothing, NOW);
+    observed.status = report::compute_status(&desired, &observed, &waits, &Outcome::Nothing, NOW);
     let back = plan(&desired, &observed, NOW);
     assert_eq!(back.replicas, Some(0));
     observed.config = back.config;
@@ -414,9 +427,9 @@ fn a_restore_whose_first_member_does_not_start_can_be_taken_back() {
 }
 
 #[test]
-fn another_backup_can_be_named_while_the_first_member_does_not_start() {
-    let (desired, mut observed) = begun("pod 0 dead");
-    does_not_start(&mut observed);
+fn another_backup_can_be_requested_if_the_first_member_fails_to_start() {
+    let (desired, mut observed) = with_restored_first_member("pod 0 dead");
+    fail_image_pull(&mut observed);
     assert_eq!(plan(&desired, &observed, NOW).replicas, Some(1));
     let view = observed.restore.as_mut().expect("a view");
     view.source.as_mut().expect("a source").backup = "other".into();
@@ -424,30 +437,31 @@ fn another_backup_can_be_named_while_the_first_member_does_not_start() {
 }
 
 #[test]
-fn a_pod_that_never_gets_to_restore_is_made_anew_from_what_the_spec_says_by_now() {
+fn stuck_restore_pod_is_recreated_after_a_timeout() {
     let step = |seconds: i64, trouble: Option<&str>| {
         let trouble = trouble.map(str::to_owned);
         let state = AgentState::Running { trouble };
-        let (desired, mut observed) = restoring("want 3 on 3.5.21\n claim 0", Some(state));
+        let (desired, mut observed) =
+            cluster_with_restore("want 3 on 3.5.21\n claim 0", Some(state));
         let pod = observed.restore.as_mut().and_then(|it| it.pod.as_mut());
         pod.expect("a pod").created = Some(NOW - SignedDuration::from_secs(seconds));
         plan(&desired, &observed, NOW).restoring
     };
-    let again = Some(Restoring::CleanUp { pod: "r".into() });
+    let again = Some(RestoreStep::CleanUp { pod: "r".into() });
     assert_eq!(step(90, Some("ImagePullBackOff")), None);
     assert_eq!(step(301, Some("ImagePullBackOff")), again);
     assert_eq!(step(301, None), None, "the pod is still restoring");
 }
 
 #[test]
-fn whoever_has_stopped_for_a_backup_that_fails_is_told_the_way_back() {
+fn failed_restore_message_explains_how_to_abort() {
     let stopped = "want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0";
-    let (desired, mut observed) = makes_room(stopped, First::Done);
-    let (_, with_pod) = restoring(stopped, failed(5));
+    let (desired, mut observed) = with_in_place_restore(stopped, PreRestoreBackup::Done);
+    let (_, with_pod) = cluster_with_restore(stopped, failed_agent_state(5));
     observed.restore.as_mut().expect("a view").pod = with_pod.restore.expect("a view").pod;
     let told = |observed: &mut Observed| {
         let step = plan(&desired, observed, NOW);
-        observed.status = report::status(&desired, observed, &step, &Outcome::Nothing, NOW);
+        observed.status = report::compute_status(&desired, observed, &step, &Outcome::Nothing, NOW);
         step.waiting.expect("a reason").to_string()
     };
     let first = told(&mut observed);
@@ -458,10 +472,11 @@ fn whoever_has_stopped_for_a_backup_that_fails_is_told_the_way_back() {
 }
 
 #[test]
-fn a_pod_that_does_not_stop_for_a_backup_is_told_as_a_fault() {
+fn pod_stuck_terminating_during_a_restore_is_a_fault() {
     let told = |since: &str| {
-        let text = format!("{THREE}\n membership unknown\n replicas 0\n unavailable {since}");
-        let (desired, mut observed) = makes_room(&text, First::Done);
+        let text =
+            format!("{THREE_VOTERS}\n membership unknown\n replicas 0\n unavailable {since}");
+        let (desired, mut observed) = with_in_place_restore(&text, PreRestoreBackup::Done);
         let pods = observed.pods.values_mut();
         pods.for_each(|pod| pod.terminating = true);
         plan(&desired, &observed, NOW).waiting.expect("a reason")
@@ -472,15 +487,15 @@ fn a_pod_that_does_not_stop_for_a_backup_is_told_as_a_fault() {
 }
 
 #[test]
-fn nobody_starts_again_since_kubernetes_does_not_say_where_the_backup_is() {
+fn api_error_reading_the_backup_does_not_restart_stopped_members() {
     let pods = |text: &str, why: &str| {
-        let (desired, mut observed) = makes_room(text, First::Done);
+        let (desired, mut observed) = with_in_place_restore(text, PreRestoreBackup::Done);
         observed.restore.as_mut().expect("a view").source = Err(why.to_owned());
         plan(&desired, &observed, NOW).replicas
     };
-    let stopped = format!("{THREE}\n membership unknown\n replicas 0");
+    let stopped = format!("{THREE_VOTERS}\n membership unknown\n replicas 0");
     let unanswered = "failed to read EtcdBackup b: timeout";
     assert_eq!(pods(&stopped, unanswered), None);
-    assert_eq!(pods(THREE, unanswered), Some(3), "the cluster is still serving");
+    assert_eq!(pods(THREE_VOTERS, unanswered), Some(3), "the cluster is still serving");
     assert_eq!(pods(&stopped, "there is no EtcdBackup named b"), Some(3));
 }

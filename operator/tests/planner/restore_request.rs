@@ -4,10 +4,12 @@ use jiff::{SignedDuration, Timestamp};
 use operator::{
     api::{BackupWaitReason, RestorePhase},
     desired::RestoreSource,
-    etcd::Database,
+    etcd::DatabaseStatus,
     execute::Outcome,
-    moment::Moment,
-    observe::{AgentPod, AgentState, First, Membership, Observed, RestoreRequest, RestoreView},
+    moment::RestoreTarget,
+    observe::{
+        AgentPod, AgentState, Membership, Observed, PreRestoreBackup, RestoreRequest, RestoreView,
+    },
     plan::{Plan, Task, plan},
     report,
     validate::Desired,
@@ -18,18 +20,19 @@ use super::{
     sketch::{NOW, read},
 };
 
-const THREE: &str = "want 3 on 3.5.21 bootstrapped\n demo-0 leader\n demo-1 voter\n demo-2 voter";
+const THREE_VOTERS: &str =
+    "want 3 on 3.5.21 bootstrapped\n demo-0 leader\n demo-1 voter\n demo-2 voter";
 
-struct Cluster {
+struct RestoreFixture {
     desired: Desired,
     observed: Observed,
 }
 
-impl Cluster {
+impl RestoreFixture {
     /// Creates a cluster at revision 100 with a pending in-place restore request.
-    fn new(sketch: &str, to: Option<Moment>, first: First) -> Self {
+    fn new(sketch: &str, to: Option<RestoreTarget>, first: PreRestoreBackup) -> Self {
         let (desired, mut observed) = read(sketch);
-        observed.databases.insert(0, Database { revision: 100, ..Database::default() });
+        observed.databases.insert(0, DatabaseStatus { revision: 100, ..DatabaseStatus::default() });
         let source = RestoreSource {
             backup: "b".into(),
             replaces: Some("c".into()),
@@ -44,7 +47,7 @@ impl Cluster {
         cluster
     }
 
-    fn view(&mut self) -> &mut RestoreView {
+    fn restore_view_mut(&mut self) -> &mut RestoreView {
         self.observed.restore.as_mut().expect("a view")
     }
 
@@ -53,11 +56,11 @@ impl Cluster {
         let now = NOW + SignedDuration::from_mins(minutes);
         let plan = plan(&self.desired, &self.observed, now);
         self.observed.status =
-            report::status(&self.desired, &self.observed, &plan, &Outcome::Nothing, now);
+            report::compute_status(&self.desired, &self.observed, &plan, &Outcome::Nothing, now);
         plan
     }
 
-    fn phase(&self) -> Option<RestorePhase> {
+    fn restore_phase(&self) -> Option<RestorePhase> {
         self.observed.status.restore.as_ref().map(|it| it.phase)
     }
 
@@ -68,28 +71,39 @@ impl Cluster {
 }
 
 #[test]
-fn a_target_in_the_future_is_rejected_for_good() {
-    for to in [Moment::Revision(101), Moment::Time(NOW + SignedDuration::from_hours(1))] {
-        let mut cluster = Cluster::new(THREE, Some(to), First::Done);
+fn future_restore_target_is_rejected_permanently() {
+    for to in
+        [RestoreTarget::Revision(101), RestoreTarget::Time(NOW + SignedDuration::from_hours(1))]
+    {
+        let mut cluster = RestoreFixture::new(THREE_VOTERS, Some(to), PreRestoreBackup::Done);
         assert_eq!(cluster.reconcile(0).replicas, Some(3));
         assert_eq!(cluster.condition("Degraded"), ("True", "RestoreRejected"));
-        cluster.observed.databases.insert(0, Database { revision: 500, ..Database::default() });
+        cluster
+            .observed
+            .databases
+            .insert(0, DatabaseStatus { revision: 500, ..DatabaseStatus::default() });
         assert_eq!(cluster.reconcile(90).replicas, Some(3), "{to} has passed by now");
-        assert_eq!(cluster.phase(), Some(RestorePhase::Rejected));
+        assert_eq!(cluster.restore_phase(), Some(RestorePhase::Rejected));
     }
-    let mut cluster = Cluster::new(THREE, Some(Moment::Revision(100)), First::Done);
+    let mut cluster = RestoreFixture::new(
+        THREE_VOTERS,
+        Some(RestoreTarget::Revision(100)),
+        PreRestoreBackup::Done,
+    );
     assert_eq!(cluster.reconcile(0).replicas, Some(0));
 }
 
 #[test]
 fn a_blocked_request_starts_only_if_it_is_fixed_within_ten_minutes() {
     let replicas = |fixed_after| {
-        let mut cluster = Cluster::new(THREE, None, First::Done);
-        let source =
-            std::mem::replace(&mut cluster.view().source, Err("there is no EtcdBackup b".into()));
+        let mut cluster = RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackup::Done);
+        let source = std::mem::replace(
+            &mut cluster.restore_view_mut().source,
+            Err("there is no EtcdBackup b".into()),
+        );
         cluster.reconcile(0);
         assert_eq!(cluster.condition("Degraded"), ("True", "RestorePending"));
-        cluster.view().source = source;
+        cluster.restore_view_mut().source = source;
         cluster.reconcile(fixed_after).replicas
     };
     assert_eq!((replicas(9), replicas(11)), (Some(0), Some(3)));
@@ -97,41 +111,54 @@ fn a_blocked_request_starts_only_if_it_is_fixed_within_ten_minutes() {
 
 #[test]
 fn a_request_expires_during_a_long_pause() {
-    let mut cluster = Cluster::new(THREE, None, First::Done);
+    let mut cluster = RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackup::Done);
     cluster.desired.paused = true;
     cluster.reconcile(0);
-    assert_eq!(cluster.phase(), Some(RestorePhase::Pending));
+    assert_eq!(cluster.restore_phase(), Some(RestorePhase::Pending));
     cluster.desired.paused = false;
     assert_eq!(cluster.reconcile(121).replicas, Some(3));
-    assert_eq!(cluster.phase(), Some(RestorePhase::Rejected));
+    assert_eq!(cluster.restore_phase(), Some(RestorePhase::Rejected));
 }
 
 #[test]
 fn a_request_does_not_expire_while_the_cluster_takes_no_writes() {
-    let mut cluster = Cluster::new(&format!("{THREE}\n membership unknown"), None, First::Done);
-    let source = std::mem::replace(&mut cluster.view().source, Err("no key is named".into()));
+    let mut cluster = RestoreFixture::new(
+        &format!("{THREE_VOTERS}\n membership unknown"),
+        None,
+        PreRestoreBackup::Done,
+    );
+    let source =
+        std::mem::replace(&mut cluster.restore_view_mut().source, Err("no key is named".into()));
     cluster.reconcile(0);
-    cluster.view().source = source;
+    cluster.restore_view_mut().source = source;
     assert_eq!(cluster.reconcile(600).replicas, Some(0));
 }
 
 #[test]
 fn removing_a_rejected_request_allows_it_again() {
-    let mut cluster = Cluster::new(THREE, Some(Moment::Revision(101)), First::Done);
+    let mut cluster = RestoreFixture::new(
+        THREE_VOTERS,
+        Some(RestoreTarget::Revision(101)),
+        PreRestoreBackup::Done,
+    );
     cluster.reconcile(0);
     let (view, request) =
         (cluster.observed.restore.take(), cluster.observed.restore_request.take());
     cluster.reconcile(1);
-    assert_eq!((cluster.phase(), cluster.condition("Ready").0), (None, "True"));
+    assert_eq!((cluster.restore_phase(), cluster.condition("Ready").0), (None, "True"));
     (cluster.observed.restore, cluster.observed.restore_request) = (view, request);
-    cluster.observed.databases.insert(0, Database { revision: 500, ..Database::default() });
+    cluster
+        .observed
+        .databases
+        .insert(0, DatabaseStatus { revision: 500, ..DatabaseStatus::default() });
     assert_eq!(cluster.reconcile(2).replicas, Some(0));
 }
 
 #[test]
 fn a_pending_request_makes_the_cluster_not_ready_and_pins_its_source() {
-    let mut cluster = Cluster::new(THREE, None, First::Make("before".into()));
-    cluster.observed.backups = with_backups(THREE, 8, 9).1.backups;
+    let mut cluster =
+        RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackup::Make("before".into()));
+    cluster.observed.backups = with_backups(THREE_VOTERS, 8, 9).1.backups;
     let tasks = cluster.reconcile(0).tasks;
     assert_eq!(cluster.condition("Ready"), ("False", "RestorePending"));
     let tasks: Vec<String> = tasks.iter().map(ToString::to_string).collect();
@@ -141,12 +168,12 @@ fn a_pending_request_makes_the_cluster_not_ready_and_pins_its_source() {
 #[test]
 fn the_advice_for_a_failing_backup_follows_its_reason_and_not_its_text() {
     let waiting = |reason| {
-        let first = First::Awaited {
+        let first = PreRestoreBackup::Awaited {
             name: "before".into(),
             message: Some("any text".into()),
             failed: false,
         };
-        let mut cluster = Cluster::new(THREE, None, first);
+        let mut cluster = RestoreFixture::new(THREE_VOTERS, None, first);
         cluster.observed.restore_request.as_mut().expect("a request").backup_reason = Some(reason);
         let waiting = cluster.reconcile(0).waiting.expect("a reason");
         (waiting.is_fault(), waiting.to_string().contains("/anyway"))
@@ -159,9 +186,12 @@ fn the_advice_for_a_failing_backup_follows_its_reason_and_not_its_text() {
 #[test]
 fn stopped_members_stay_stopped_only_while_the_source_is_unknown() {
     let replicas = |is_source_unknown| {
-        let mut cluster =
-            Cluster::new(&format!("{THREE}\n membership unknown\n replicas 0"), None, First::Done);
-        cluster.view().source = Err("any text".into());
+        let mut cluster = RestoreFixture::new(
+            &format!("{THREE_VOTERS}\n membership unknown\n replicas 0"),
+            None,
+            PreRestoreBackup::Done,
+        );
+        cluster.restore_view_mut().source = Err("any text".into());
         cluster.observed.restore_request.as_mut().expect("a request").is_source_unknown =
             is_source_unknown;
         cluster.reconcile(0).replicas
@@ -174,9 +204,12 @@ fn a_completed_restore_reports_the_revision_and_time_that_it_reached() {
     let message = r#"{"backup": {"format": 1, "name": "b", "cluster": "n/demo/u", "time": "2026-12-20T06:00:00Z",
         "revision": 42, "compactRevision": -1, "hash": 7, "size": 1, "sha256": "", "etcdVersion": "3.5.21", "path": ""},
         "reached": {"revision": 77, "time": "2026-12-20T07:30:00Z", "skipped": ["newer"]}}"#;
-    let mut cluster =
-        Cluster::new("want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0", None, First::Done);
-    cluster.view().pod = Some(AgentPod {
+    let mut cluster = RestoreFixture::new(
+        "want 3 on 3.5.21 bootstrapped\n replicas 0\n claim 0",
+        None,
+        PreRestoreBackup::Done,
+    );
+    cluster.restore_view_mut().pod = Some(AgentPod {
         name: "demo-restore".into(),
         uid: "r".into(),
         revision: "1".into(),
@@ -187,11 +220,11 @@ fn a_completed_restore_reports_the_revision_and_time_that_it_reached() {
         state: AgentState::Succeeded { message: message.into() },
     });
     cluster.reconcile(0);
-    cluster.view().pod = None;
+    cluster.restore_view_mut().pod = None;
     let claim = cluster.observed.claims.get_mut(&0).expect("a claim");
     (claim.restored, claim.replaces) = (Some("b".into()), Some("c".into()));
     cluster.observed.config = cluster.reconcile(1).config;
-    assert_eq!(cluster.phase(), Some(RestorePhase::Restoring));
+    assert_eq!(cluster.restore_phase(), Some(RestorePhase::Restoring));
     let (cluster_id, _) = cluster.desired.identity.restored_ids("b", Some(&"c".to_owned()));
     cluster.observed.membership = Membership::Known { cluster_id, members: Vec::new() };
     cluster.reconcile(2);
@@ -203,9 +236,10 @@ fn a_completed_restore_reports_the_revision_and_time_that_it_reached() {
 }
 
 #[test]
-fn an_advised_request_counts_only_during_its_outage() {
+fn advised_request_is_valid_only_during_its_outage() {
     let replicas = |state: &str, advised_seconds_ago| {
-        let mut cluster = Cluster::new(&format!("{THREE}\n {state}"), None, First::Done);
+        let mut cluster =
+            RestoreFixture::new(&format!("{THREE_VOTERS}\n {state}"), None, PreRestoreBackup::Done);
         let request = cluster.observed.restore_request.as_mut().expect("a request");
         request.outage = Some(NOW - SignedDuration::from_secs(advised_seconds_ago));
         cluster.reconcile(0).replicas
@@ -217,18 +251,25 @@ fn an_advised_request_counts_only_during_its_outage() {
 }
 
 #[test]
-fn a_rejection_lasts_with_a_crd_that_cannot_record_it() {
-    let mut cluster = Cluster::new(THREE, Some(Moment::Revision(101)), First::Done);
+fn rejection_persists_when_an_old_crd_prunes_the_restore_status() {
+    let mut cluster = RestoreFixture::new(
+        THREE_VOTERS,
+        Some(RestoreTarget::Revision(101)),
+        PreRestoreBackup::Done,
+    );
     cluster.reconcile(0);
     cluster.observed.status.restore = None;
-    cluster.observed.databases.insert(0, Database { revision: 500, ..Database::default() });
+    cluster
+        .observed
+        .databases
+        .insert(0, DatabaseStatus { revision: 500, ..DatabaseStatus::default() });
     assert_eq!(cluster.reconcile(1).replicas, Some(3));
 }
 
 #[test]
 fn the_data_of_a_withdrawn_latest_restore_is_not_used_again() {
     let tasks = |replaces: &str| {
-        let (desired, mut observed) = read(THREE);
+        let (desired, mut observed) = read(THREE_VOTERS);
         let claim = observed.claims.get_mut(&0).expect("a claim");
         (claim.restored, claim.replaces) = (Some("@latest".into()), Some(replaces.into()));
         plan(&desired, &observed, NOW).tasks

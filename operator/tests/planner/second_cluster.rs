@@ -8,18 +8,18 @@ use operator::{
 
 use super::sketch::{NOW, read};
 
-fn marked(more: &str) -> (Desired, Observed) {
+fn with_split_brain_member(more: &str) -> (Desired, Observed) {
     let members = "want 3 on 3.5.21 bootstrapped\n demo-0 voter\n demo-1 leader\n demo-2 voter";
     let (desired, mut observed) = read(&format!("{members}\n {more}"));
     observed.status.members[0].began_again = true;
-    observed.recall_first_member();
+    observed.discard_split_brain_report();
     (desired, observed)
 }
 
 #[test]
-fn the_marked_member_is_ignored_and_the_user_is_told_how_to_replace_it() {
-    let (desired, observed) = marked("");
-    assert_eq!(observed.answer_of(0), None);
+fn split_brain_member_is_ignored_and_replacement_is_advised() {
+    let (desired, observed) = with_split_brain_member("");
+    assert_eq!(observed.report_by_ordinal(0), None);
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(plan.action, None, "after a removal, nothing would mark its responses as invalid");
     let waiting = plan.waiting.expect("a reason").to_string();
@@ -27,8 +27,8 @@ fn the_marked_member_is_ignored_and_the_user_is_told_how_to_replace_it() {
 }
 
 #[test]
-fn it_is_replaced_once_its_volume_is_gone() {
-    let (desired, observed) = marked("claim 0 other");
+fn split_brain_member_is_replaced_once_its_volume_is_gone() {
+    let (desired, observed) = with_split_brain_member("claim 0 other");
     let action = plan(&desired, &observed, NOW).action;
     assert!(matches!(action, Some(Action::RemoveMember { ordinal: 0, .. })), "{action:?}");
 }

@@ -2,7 +2,7 @@
 
 use operator::{
     api::Defragmentation,
-    etcd::Database,
+    etcd::DatabaseStatus,
     execute::Outcome,
     observe::Observed,
     plan::{audit::audit, plan},
@@ -14,13 +14,13 @@ use super::sketch::{NOW, print, read};
 
 const MIB: i64 = 1 << 20;
 
-const RUNS: &str = "want 3 on 3.6.17 bootstrapped
+const THREE_VOTERS: &str = "want 3 on 3.6.17 bootstrapped
     demo-0 leader
     demo-1 voter
     demo-2 voter";
 
 /// Returns a cluster with the given quota and, for each member, `(database size, size in use)`, all in MiB.
-fn cluster(text: &str, quota: i64, databases: &[(i64, i64)]) -> (Desired, Observed) {
+fn cluster_with_databases(text: &str, quota: i64, databases: &[(i64, i64)]) -> (Desired, Observed) {
     let (mut desired, mut observed) = read(text);
     desired.options.quota_backend_bytes = Some(quota * MIB);
     for (ordinal, (size, in_use)) in (0..).zip(databases) {
@@ -28,14 +28,14 @@ fn cluster(text: &str, quota: i64, databases: &[(i64, i64)]) -> (Desired, Observ
         if let Some(Ok(report)) = report {
             report.db_size = size * MIB;
         }
-        let database = Database { in_use: in_use * MIB, ..Database::default() };
+        let database = DatabaseStatus { in_use: in_use * MIB, ..DatabaseStatus::default() };
         observed.databases.insert(ordinal, database);
     }
     (desired, observed)
 }
 
 /// Returns the audited plan as text, without its pod and config counts.
-fn step(desired: &Desired, observed: &Observed) -> String {
+fn planned_step(desired: &Desired, observed: &Observed) -> String {
     let plan = plan(desired, observed, NOW);
     assert_eq!(audit(desired, observed, &plan), []);
     let told = print(&plan);
@@ -43,30 +43,31 @@ fn step(desired: &Desired, observed: &Observed) -> String {
     told.expect("the pods and configs are unchanged").to_owned()
 }
 
-fn alarm(observed: &mut Observed) {
+fn raise_nospace_alarm(observed: &mut Observed) {
     for report in observed.reports.values_mut().flatten() {
         report.errors = vec!["memberID:17 alarm:NOSPACE ".to_owned()];
     }
 }
 
 #[test]
-fn followers_are_defragmented_one_by_one_and_the_leader_after_handing_over() {
+fn followers_are_defragmented_first_and_leader_after_transfer() {
     for (databases, expected) in [
         ([(900, 300), (900, 300), (900, 300)], "defragment the database of member 2"),
         ([(900, 300), (900, 300), (300, 300)], "defragment the database of member 1"),
         ([(900, 300), (300, 300), (300, 300)], "move leadership from member 0 to member 1"),
         ([(300, 300), (300, 300), (300, 300)], "nothing to do"),
     ] {
-        let (desired, observed) = cluster(RUNS, 2048, &databases);
-        assert_eq!(step(&desired, &observed), expected);
+        let (desired, observed) = cluster_with_databases(THREE_VOTERS, 2048, &databases);
+        assert_eq!(planned_step(&desired, &observed), expected);
     }
 }
 
 #[test]
-fn it_is_left_where_little_is_won_unless_the_quota_is_near() {
+fn small_gains_are_skipped_unless_the_quota_is_near() {
     let does = |quota, size, in_use| {
-        let (desired, observed) = cluster(RUNS, quota, &[(20, 20), (size, in_use), (20, 20)]);
-        step(&desired, &observed) != "nothing to do"
+        let (desired, observed) =
+            cluster_with_databases(THREE_VOTERS, quota, &[(20, 20), (size, in_use), (20, 20)]);
+        planned_step(&desired, &observed) != "nothing to do"
     };
     assert!(!does(2048, 900, 600), "only a third is free");
     assert!(!does(2048, 150, 60), "less than 100 MiB");
@@ -75,29 +76,29 @@ fn it_is_left_where_little_is_won_unless_the_quota_is_near() {
 }
 
 #[test]
-fn nobody_is_defragmented_while_a_compaction_frees_more_unless_nothing_can_be_written() {
-    let (desired, mut observed) = cluster(RUNS, 2048, &[(900, 300); 3]);
+fn defragmentation_waits_for_compaction_unless_out_of_space() {
+    let (desired, mut observed) = cluster_with_databases(THREE_VOTERS, 2048, &[(900, 300); 3]);
     observed.is_compacting = true;
     let waits = "nothing to do; waits: DefragmentationPending";
-    assert_eq!(step(&desired, &observed), waits);
-    let (desired, mut full) = cluster(RUNS, 900, &[(900, 300); 3]);
+    assert_eq!(planned_step(&desired, &observed), waits);
+    let (desired, mut full) = cluster_with_databases(THREE_VOTERS, 900, &[(900, 300); 3]);
     full.is_compacting = true;
-    alarm(&mut full);
-    assert_eq!(step(&desired, &full), "defragment the database of member 2");
+    raise_nospace_alarm(&mut full);
+    assert_eq!(planned_step(&desired, &full), "defragment the database of member 2");
 }
 
 #[test]
-fn it_waits_until_nobody_else_is_busy() {
+fn defragmentation_waits_for_backups_learners_and_unhealthy_members() {
     let free = [(900, 300); 3];
-    let (desired, mut observed) = cluster(RUNS, 2048, &free);
+    let (desired, mut observed) = cluster_with_databases(THREE_VOTERS, 2048, &free);
     observed.is_backed_up = true;
     let told = plan(&desired, &observed, NOW).waiting.expect("a reason");
     let expected = "the database of demo-2 is defragmented once no backup is being read";
     assert_eq!(told.to_string(), expected);
-    let sick = RUNS.replace("demo-1 voter", "demo-1 voter down");
-    let joins = format!("{RUNS}\n    demo-3 learner").replace("want 3", "want 4");
+    let sick = THREE_VOTERS.replace("demo-1 voter", "demo-1 voter down");
+    let joins = format!("{THREE_VOTERS}\n    demo-3 learner").replace("want 3", "want 4");
     for (text, databases) in [(sick, free), (joins, free)] {
-        let (desired, observed) = cluster(&text, 2048, &databases);
+        let (desired, observed) = cluster_with_databases(&text, 2048, &databases);
         let action = plan(&desired, &observed, NOW).action;
         let action = action.map_or(String::new(), |it| it.to_string());
         assert!(!action.contains("defragment"), "{action}");
@@ -105,17 +106,17 @@ fn it_waits_until_nobody_else_is_busy() {
 }
 
 #[test]
-fn it_is_left_where_it_does_harm_or_is_not_wanted() {
+fn defragmentation_is_skipped_if_unsafe_or_disabled() {
     let free = [(900, 300); 3];
-    let faulty = RUNS.replace("3.6.17", "3.5.21");
-    let (desired, observed) = cluster(&faulty, 2048, &free);
-    assert_eq!(step(&desired, &observed), "nothing to do");
-    let (mut desired, mut observed) = cluster(RUNS, 2048, &free);
+    let faulty = THREE_VOTERS.replace("3.6.17", "3.5.21");
+    let (desired, observed) = cluster_with_databases(&faulty, 2048, &free);
+    assert_eq!(planned_step(&desired, &observed), "nothing to do");
+    let (mut desired, mut observed) = cluster_with_databases(THREE_VOTERS, 2048, &free);
     for claim in observed.claims.values_mut() {
         claim.capacity = claim.requested.clone();
     }
     assert_eq!(
-        step(&desired, &observed),
+        planned_step(&desired, &observed),
         "nothing to do",
         "1 GiB is too small for the database and its copy"
     );
@@ -123,15 +124,15 @@ fn it_is_left_where_it_does_harm_or_is_not_wanted() {
         claim.capacity = None;
     }
     desired.defragmentation = Defragmentation::Disabled;
-    assert_eq!(step(&desired, &observed), "nothing to do");
+    assert_eq!(planned_step(&desired, &observed), "nothing to do");
 }
 
 #[test]
-fn the_alarm_goes_once_every_database_has_room() {
-    let (desired, mut observed) = cluster(RUNS, 256, &[(250, 250); 3]);
-    alarm(&mut observed);
-    assert_eq!(step(&desired, &observed), "nothing to do");
-    let told = report::status(
+fn nospace_alarm_is_disarmed_once_every_database_has_room() {
+    let (desired, mut observed) = cluster_with_databases(THREE_VOTERS, 256, &[(250, 250); 3]);
+    raise_nospace_alarm(&mut observed);
+    assert_eq!(planned_step(&desired, &observed), "nothing to do");
+    let told = report::compute_status(
         &desired,
         &observed,
         &plan(&desired, &observed, NOW),
@@ -145,13 +146,14 @@ fn the_alarm_goes_once_every_database_has_room() {
     let message = &available.message;
     assert!(message.contains("its quota of 256 MiB"), "{message}");
 
-    let (desired, mut observed) = cluster(RUNS, 256, &[(100, 100), (256, 100), (100, 100)]);
-    alarm(&mut observed);
+    let (desired, mut observed) =
+        cluster_with_databases(THREE_VOTERS, 256, &[(100, 100), (256, 100), (100, 100)]);
+    raise_nospace_alarm(&mut observed);
     let expected = "defragment the database of member 1";
-    assert_eq!(step(&desired, &observed), expected);
+    assert_eq!(planned_step(&desired, &observed), expected);
 
-    let (desired, mut observed) = cluster(RUNS, 256, &[(100, 100); 3]);
-    alarm(&mut observed);
+    let (desired, mut observed) = cluster_with_databases(THREE_VOTERS, 256, &[(100, 100); 3]);
+    raise_nospace_alarm(&mut observed);
     let expected = "disarm the NOSPACE alarm of 11: there is room again";
-    assert_eq!(step(&desired, &observed), expected);
+    assert_eq!(planned_step(&desired, &observed), expected);
 }

@@ -16,17 +16,17 @@ use super::{
     sketch::{NOW, print, read},
 };
 
-const RUNS: &str = "want 3 on 3.5.21 bootstrapped
+const THREE_VOTERS: &str = "want 3 on 3.5.21 bootstrapped
     demo-0 leader
     demo-1 voter
     demo-2 voter";
 
-fn status(desired: &Desired, observed: &Observed) -> EtcdClusterStatus {
+fn planned_status(desired: &Desired, observed: &Observed) -> EtcdClusterStatus {
     let plan = plan(desired, observed, NOW);
-    report::status(desired, observed, &plan, &Outcome::Nothing, NOW)
+    report::compute_status(desired, observed, &plan, &Outcome::Nothing, NOW)
 }
 
-fn said(status: &EtcdClusterStatus, kind: &str) -> (String, String, String) {
+fn condition_fields(status: &EtcdClusterStatus, kind: &str) -> (String, String, String) {
     let mut conditions = status.conditions.iter();
     let found = conditions.find(|it| it.type_ == kind).expect("the condition");
     let words = [&found.status, &found.reason, &found.message].map(ToString::to_string);
@@ -34,24 +34,24 @@ fn said(status: &EtcdClusterStatus, kind: &str) -> (String, String, String) {
 }
 
 /// Returns a three-member cluster in which etcd rejects the operator's unauthenticated requests.
-fn locked() -> (Desired, Observed) {
-    let (desired, mut observed) = read(RUNS);
+fn cluster_requiring_login() -> (Desired, Observed) {
+    let (desired, mut observed) = read(THREE_VOTERS);
     observed.status.phase = Phase::Running;
-    observed.status = status(&desired, &observed);
+    observed.status = planned_status(&desired, &observed);
     observed.reports.clear();
     observed.membership = Membership::Withheld;
     (desired, observed)
 }
 
 #[test]
-fn a_cluster_that_wants_a_login_serves_and_says_what_cannot_be_done() {
-    let (mut desired, observed) = locked();
-    let told = status(&desired, &observed);
+fn cluster_requiring_login_is_available_but_degraded() {
+    let (mut desired, observed) = cluster_requiring_login();
+    let told = planned_status(&desired, &observed);
     assert_eq!((told.phase, told.ready_replicas), (Phase::Running, 3));
     assert!(told.members.iter().all(|it| it.healthy));
-    assert_eq!(said(&told, report::AVAILABLE).0, "True");
-    assert_eq!(said(&told, report::READY).0, "True");
-    let (degraded, reason, message) = said(&told, report::DEGRADED);
+    assert_eq!(condition_fields(&told, report::AVAILABLE).0, "True");
+    assert_eq!(condition_fields(&told, report::READY).0, "True");
+    let (degraded, reason, message) = condition_fields(&told, report::DEGRADED);
     assert_eq!((degraded.as_str(), reason.as_str()), ("True", "LoginRequired"));
     assert!(message.contains("etcdctl auth disable"), "{message}");
     desired.size = 5;
@@ -60,31 +60,31 @@ fn a_cluster_that_wants_a_login_serves_and_says_what_cannot_be_done() {
 }
 
 #[test]
-fn nobody_starts_anew_from_a_cluster_that_only_wants_a_login() {
-    let (mut desired, mut observed) = locked();
+fn required_login_does_not_trigger_quorum_recovery() {
+    let (mut desired, mut observed) = cluster_requiring_login();
     desired.recovery_token = Some("c/1".into());
     for condition in &mut observed.status.conditions {
         condition.last_transition_time.0 -= SignedDuration::from_hours(1);
     }
-    let told = status(&desired, &observed);
+    let told = planned_status(&desired, &observed);
     assert_eq!((told.recoveries, told.lost_at_index), (0, None));
     assert_eq!(plan(&desired, &observed, NOW).config, None);
 }
 
 #[test]
-fn what_kubernetes_refuses_is_told_in_its_own_words() {
+fn kubernetes_rejection_is_quoted_in_the_status() {
     let (desired, mut observed) = read("want 3 on 3.5.21");
     let why = "pods \"demo-0-x\" is forbidden: exceeded quota: q";
     observed.refused_pods.insert(0, why.into());
-    let told = status(&desired, &observed);
-    let (degraded, reason, message) = said(&told, report::DEGRADED);
+    let told = planned_status(&desired, &observed);
+    let (degraded, reason, message) = condition_fields(&told, report::DEGRADED);
     assert_eq!((degraded.as_str(), reason.as_str()), ("True", "KubernetesRefuses"));
     assert!(message.contains(why), "{message}");
 }
 
 /// With an election timeout of ten seconds, an election may take twenty.
 #[test]
-fn a_member_without_a_leader_is_given_the_time_that_its_elections_take() {
+fn isolated_member_restart_respects_the_election_timeout() {
     let withdrawn = "want 3 on 3.5.21 bootstrapped
         demo-0 leader
         demo-1 voter
@@ -101,19 +101,19 @@ fn a_member_without_a_leader_is_given_the_time_that_its_elections_take() {
 
 /// Kubernetes stores `1.2Gi` as `1288490188800m`. The status must hold a value that the API server accepts.
 #[test]
-fn a_volume_of_a_broken_number_of_bytes_is_told_in_whole_ones() {
-    let (desired, mut observed) = read(RUNS);
+fn fractional_volume_size_is_rounded_up_to_whole_bytes() {
+    let (desired, mut observed) = read(THREE_VOTERS);
     for claim in observed.claims.values_mut() {
         claim.requested = Some(Quantity("1288490188800m".into()));
     }
-    let size = status(&desired, &observed).volume_size.expect("a size");
+    let size = planned_status(&desired, &observed).volume_size.expect("a size");
     assert_eq!(size.0, "1288490189");
 }
 
 #[test]
 fn enlarged_claims_are_a_fault_only_if_the_spec_was_lowered() {
     for (largest_spec_size, is_rejected) in [("8Gi", false), ("10Gi", true)] {
-        let (mut desired, mut observed) = read(RUNS);
+        let (mut desired, mut observed) = read(THREE_VOTERS);
         desired.storage_size = Quantity("8Gi".into());
         let annotation = "etcd.etcd.io/largest-spec-size".to_owned();
         desired.claims.annotations.insert(annotation, largest_spec_size.to_owned());

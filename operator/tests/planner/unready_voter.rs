@@ -4,7 +4,7 @@ use operator::plan::{Action, audit::audit, plan};
 
 use crate::sketch::{NOW, read};
 
-fn is_restarted(third: &str) -> bool {
+fn is_unready_voter_restarted(third: &str) -> bool {
     let (desired, observed) = read(&format!(
         "want 3 on 3.5.21 bootstrapped
          unavailable 90s
@@ -19,7 +19,7 @@ fn is_restarted(third: &str) -> bool {
 
 #[test]
 fn an_unready_voter_is_not_restarted_while_quorum_depends_on_it() {
-    assert!(!is_restarted("demo-2 voter down"));
-    assert!(is_restarted("demo-2 voter"));
-    assert!(is_restarted("demo-2 voter withdrawn 90s"));
+    assert!(!is_unready_voter_restarted("demo-2 voter down"));
+    assert!(is_unready_voter_restarted("demo-2 voter"));
+    assert!(is_unready_voter_restarted("demo-2 voter withdrawn 90s"));
 }

@@ -11,28 +11,32 @@ use operator::{
 
 use super::sketch::{NOW, print, read};
 
-const OUTDATED: &str = "want 3 on 3.5.21 bootstrapped
+const ALL_OUTDATED: &str = "want 3 on 3.5.21 bootstrapped
     demo-0 leader outdated
     demo-1 voter outdated
     demo-2 voter outdated";
 
-fn step(desired: &Desired, observed: &Observed) -> String {
+fn planned_step(desired: &Desired, observed: &Observed) -> String {
     let plan = plan(desired, observed, NOW);
     assert_eq!(audit(desired, observed, &plan), []);
     print(&plan)
 }
 
-fn condition(desired: &Desired, observed: &Observed, kind: &str) -> (String, String, String) {
+fn condition_fields(
+    desired: &Desired,
+    observed: &Observed,
+    kind: &str,
+) -> (String, String, String) {
     let plan = plan(desired, observed, NOW);
-    let status = report::status(desired, observed, &plan, &Outcome::Nothing, NOW);
+    let status = report::compute_status(desired, observed, &plan, &Outcome::Nothing, NOW);
     let condition = status.conditions.into_iter().find(|it| it.type_ == kind).expect("told");
     (condition.status, condition.reason, condition.message)
 }
 
 #[test]
-fn a_paused_cluster_is_left_as_it_is_and_told_what_would_be_done() {
+fn paused_cluster_is_unchanged_and_reports_the_pending_action() {
     for text in [
-        OUTDATED,
+        ALL_OUTDATED,
         "want 5 on 3.5.21 bootstrapped
          demo-0 leader
          demo-1 voter",
@@ -44,23 +48,26 @@ fn a_paused_cluster_is_left_as_it_is_and_told_what_would_be_done() {
          demo-2 voter down says no-data",
     ] {
         let (mut desired, observed) = read(text);
-        assert_ne!(step(&desired, &observed), "as they are pods, config as is, nothing to do");
+        assert_ne!(
+            planned_step(&desired, &observed),
+            "as they are pods, config as is, nothing to do"
+        );
         desired.paused = true;
-        let left = step(&desired, &observed);
+        let left = planned_step(&desired, &observed);
         assert!(left.starts_with("as they are pods, config as is, nothing to do"), "{left}");
-        let (_, reason, message) = condition(&desired, &observed, "Progressing");
+        let (_, reason, message) = condition_fields(&desired, &observed, "Progressing");
         assert_eq!(reason, "Paused");
         assert!(message.contains("etcd.etcd.io/paused"), "{message}");
     }
-    let (mut desired, observed) = read(OUTDATED);
+    let (mut desired, observed) = read(ALL_OUTDATED);
     desired.paused = true;
-    let (status, _, message) = condition(&desired, &observed, "Progressing");
+    let (status, _, message) = condition_fields(&desired, &observed, "Progressing");
     assert_eq!(status, "True");
     assert!(message.contains("restart the pod of member 2"), "{message}");
 }
 
 /// Returns a two-hour maintenance window on the cron `schedule`. `NOW` is Friday, 2027-01-15 08:00 UTC.
-fn window(schedule: &str) -> Option<Maintenance> {
+fn maintenance_window(schedule: &str) -> Option<Maintenance> {
     let window = MaintenanceWindow {
         schedule: schedule.to_owned(),
         duration: "2h".to_owned(),
@@ -70,19 +77,19 @@ fn window(schedule: &str) -> Option<Maintenance> {
 }
 
 #[test]
-fn healthy_members_are_restarted_in_their_window_or_once_that_is_approved() {
-    let (mut desired, mut observed) = read(OUTDATED);
+fn healthy_members_restart_only_in_a_window_or_on_approval() {
+    let (mut desired, mut observed) = read(ALL_OUTDATED);
     let restarts = "3 pods, 3 configs, restart the pod of member 2: its template is outdated";
     let waits = "3 pods, 3 configs, nothing to do; waits: OutsideWindow";
-    desired.maintenance = window("0 7 * * 5");
-    assert_eq!(step(&desired, &observed), restarts);
-    desired.maintenance = window("0 2 * * 6");
-    assert_eq!(step(&desired, &observed), waits);
-    let (status, _, message) = condition(&desired, &observed, "Progressing");
+    desired.maintenance = maintenance_window("0 7 * * 5");
+    assert_eq!(planned_step(&desired, &observed), restarts);
+    desired.maintenance = maintenance_window("0 2 * * 6");
+    assert_eq!(planned_step(&desired, &observed), waits);
+    let (status, _, message) = condition_fields(&desired, &observed, "Progressing");
     assert_eq!(status, "True");
     assert!(message.contains("opens at 2027-01-16T02:00:00Z"), "{message}");
     assert!(message.contains("maintenance-approved-at=$(date"), "{message}");
-    let (ready, ..) = condition(&desired, &observed, "Ready");
+    let (ready, ..) = condition_fields(&desired, &observed, "Ready");
     assert_eq!(ready, "True", "waiting for a window must not trigger an alert");
     for (approval, expected) in [
         ("2027-01-15T07:59:00Z", restarts),
@@ -92,9 +99,9 @@ fn healthy_members_are_restarted_in_their_window_or_once_that_is_approved() {
         ("yes", waits),
     ] {
         desired.approved_at = Some(approval.to_owned());
-        assert_eq!(step(&desired, &observed), expected, "{approval}");
+        assert_eq!(planned_step(&desired, &observed), expected, "{approval}");
     }
-    let (_, _, message) = condition(&desired, &observed, "Progressing");
+    let (_, _, message) = condition_fields(&desired, &observed, "Progressing");
     assert!(message.contains("\"yes\", which is no time"), "{message}");
     // A broken member is repaired outside the window too.
     let sick = "want 3 on 3.5.21 bootstrapped
@@ -102,11 +109,11 @@ fn healthy_members_are_restarted_in_their_window_or_once_that_is_approved() {
         demo-1 voter
         demo-2 voter dead outdated";
     observed = read(sick).1;
-    assert!(step(&desired, &observed).contains("restart the pod of member 2"));
+    assert!(planned_step(&desired, &observed).contains("restart the pod of member 2"));
 }
 
 #[test]
-fn whoever_is_to_be_restarted_waits_for_no_window_but_for_the_others() {
+fn requested_restart_ignores_windows_but_needs_healthy_peers() {
     let (mut desired, mut observed) = read(
         "want 3 on 3.5.21 bootstrapped
          demo-0 leader
@@ -114,22 +121,22 @@ fn whoever_is_to_be_restarted_waits_for_no_window_but_for_the_others() {
          demo-2 voter",
     );
     desired.maintenance = Some(Maintenance::default());
-    assert_eq!(step(&desired, &observed), "3 pods, 3 configs, nothing to do");
+    assert_eq!(planned_step(&desired, &observed), "3 pods, 3 configs, nothing to do");
     let mut ask = |ordinal, asked| {
         observed.pods.get_mut(&ordinal).expect("there").restart_asked = asked;
-        step(&desired, &observed)
+        planned_step(&desired, &observed)
     };
     assert!(ask(1, true).contains("restart the pod of member 1: its annotation asks for it"));
     ask(1, false);
     assert!(ask(0, true).contains("move leadership from member 0"));
     observed.pods.get_mut(&2).expect("there").ready = false;
-    assert!(!step(&desired, &observed).contains("restart the pod of member 0"));
+    assert!(!planned_step(&desired, &observed).contains("restart the pod of member 0"));
 }
 
 /// A node drain can recreate a pod at any time, so the pod template must not change before the window opens.
 #[test]
-fn what_waits_for_a_window_comes_with_no_drain() {
-    let (mut desired, mut observed) = read(OUTDATED);
+fn pod_template_is_unchanged_until_the_window_opens() {
+    let (mut desired, mut observed) = read(ALL_OUTDATED);
     observed.stateful_set.as_mut().expect("there").template = Some("old".to_owned());
     let keeps =
         |desired: &Desired, observed: &Observed| plan(desired, observed, NOW).keeps_template;
@@ -151,12 +158,12 @@ fn what_waits_for_a_window_comes_with_no_drain() {
 }
 
 #[test]
-fn what_cannot_wait_does_not() {
+fn nospace_alarm_bypasses_the_window() {
     let waits = |change: fn(&mut Desired, &mut Observed)| {
-        let (mut desired, mut observed) = read(OUTDATED);
+        let (mut desired, mut observed) = read(ALL_OUTDATED);
         desired.maintenance = Some(Maintenance::default());
         change(&mut desired, &mut observed);
-        step(&desired, &observed).contains("OutsideWindow")
+        planned_step(&desired, &observed).contains("OutsideWindow")
     };
     assert!(waits(|_, _| {}));
     let is_full = |_: &mut Desired, observed: &mut Observed| {
@@ -168,13 +175,17 @@ fn what_cannot_wait_does_not() {
 }
 
 #[test]
-fn ready_says_whether_an_edit_is_in_force() {
-    let (mut desired, mut observed) = read(OUTDATED);
+fn ready_is_false_while_a_spec_edit_waits_for_a_window() {
+    let (mut desired, mut observed) = read(ALL_OUTDATED);
     desired.maintenance = Some(Maintenance::default());
-    assert_eq!(condition(&desired, &observed, "Ready").0, "True", "only the operator is newer");
+    assert_eq!(
+        condition_fields(&desired, &observed, "Ready").0,
+        "True",
+        "only the operator is newer"
+    );
     for pod in observed.pods.values_mut() {
-        pod.rendering = operator::resources::stateful_set::RENDERING;
+        pod.rendering = operator::resources::stateful_set::RENDERING_VERSION;
     }
-    let (status, reason, _) = condition(&desired, &observed, "Ready");
+    let (status, reason, _) = condition_fields(&desired, &observed, "Ready");
     assert_eq!((status.as_str(), reason.as_str()), ("False", "OutsideWindow"));
 }

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::results::RESULTS;
+use crate::results::RESULTS_FILE;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -13,11 +13,11 @@ pub enum Error {
     File(PathBuf, io::Error),
     #[error("{0} is not valid Rust: {1}")]
     Syntax(PathBuf, syn::Error),
-    #[error("{RESULTS} is missing; run `mutation instrument` in this directory first")]
+    #[error("{RESULTS_FILE} is missing; run `mutation instrument` in this directory first")]
     NotInstrumented,
-    #[error("{RESULTS} exists, so this directory is instrumented already; use a new clone")]
+    #[error("{RESULTS_FILE} exists, so this directory is instrumented already; use a new clone")]
     AlreadyInstrumented,
-    #[error("{RESULTS} is damaged ({0}); start again in a new clone")]
+    #[error("{RESULTS_FILE} is damaged ({0}); start again in a new clone")]
     Results(#[from] serde_json::Error),
     #[error("cannot run `{0}`: {1}")]
     Command(String, io::Error),

@@ -34,27 +34,27 @@ pub struct Guard {
 
 /// Returns the guards (Boolean conditions) in `source` in order, skipping test code.
 pub fn find(source: &str) -> syn::Result<Vec<Guard>> {
-    let mut finder = Finder(Vec::new());
+    let mut finder = GuardFinder(Vec::new());
     finder.visit_file(&syn::parse_file(source)?);
     finder.0.sort_by_key(|guard| (guard.bytes.start, guard.bytes.end));
     finder.0.dedup();
     Ok(finder.0)
 }
 
-struct Finder(Vec<Guard>);
+struct GuardFinder(Vec<Guard>);
 
-impl Finder {
+impl GuardFinder {
     /// Records a Boolean expression, or each operand if it is a conjunction or disjunction.
-    fn add(&mut self, condition: &Expr) {
+    fn record_condition(&mut self, condition: &Expr) {
         match condition {
             Expr::Binary(binary) if matches!(binary.op, BinOp::And(_) | BinOp::Or(_)) => {
-                self.add(&binary.left);
-                self.add(&binary.right);
+                self.record_condition(&binary.left);
+                self.record_condition(&binary.right);
             }
-            Expr::Paren(inner) => self.add(&inner.expr),
+            Expr::Paren(inner) => self.record_condition(&inner.expr),
             Expr::Block(body) => {
                 if let Some(Stmt::Expr(result, None)) = body.block.stmts.last() {
-                    self.add(result);
+                    self.record_condition(result);
                 }
             }
             // A pattern binds variables, so its result cannot be forced.
@@ -67,17 +67,17 @@ impl Finder {
     }
 }
 
-impl<'ast> Visit<'ast> for Finder {
+impl<'ast> Visit<'ast> for GuardFinder {
     fn visit_expr(&mut self, expr: &'ast Expr) {
         match expr {
-            Expr::If(branch) => self.add(&branch.cond),
-            Expr::Binary(binary) if is_boolean(&binary.op) => self.add(expr),
+            Expr::If(branch) => self.record_condition(&branch.cond),
+            Expr::Binary(binary) if is_boolean_operator(&binary.op) => self.record_condition(expr),
             Expr::MethodCall(call) if call.method == "then" || call.method == "then_some" => {
-                self.add(&call.receiver);
+                self.record_condition(&call.receiver);
             }
             Expr::MethodCall(call) if PREDICATE_METHODS.iter().any(|it| call.method == it) => {
                 if let Some(Expr::Closure(predicate)) = call.args.first() {
-                    self.add(&predicate.body);
+                    self.record_condition(&predicate.body);
                 }
             }
             // A forced loop condition would never end the loop.
@@ -88,7 +88,7 @@ impl<'ast> Visit<'ast> for Finder {
     }
 
     fn visit_pat_guard(&mut self, arm: &'ast syn::PatGuard) {
-        self.add(&arm.guard);
+        self.record_condition(&arm.guard);
         visit::visit_pat_guard(self, arm);
     }
 
@@ -110,7 +110,7 @@ impl<'ast> Visit<'ast> for Finder {
     }
 }
 
-fn is_boolean(operator: &BinOp) -> bool {
+fn is_boolean_operator(operator: &BinOp) -> bool {
     use BinOp::{And, Eq, Ge, Gt, Le, Lt, Ne, Or};
     matches!(operator, And(_) | Or(_) | Eq(_) | Ne(_) | Lt(_) | Le(_) | Gt(_) | Ge(_))
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{error::Error, guards};
 
-const SWITCH: &str = include_str!("switch.rs");
+const SWITCH_SOURCE: &str = include_str!("switch.rs");
 
 /// A mutation that forces one guard (a Boolean condition) to be always true or always false.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -25,11 +25,11 @@ pub struct Mutant {
 }
 
 /// Returns the always-true and always-false mutants of every guard in `paths`.
-pub fn population(paths: &[PathBuf]) -> Result<Vec<Mutant>, Error> {
+pub fn all_mutants(paths: &[PathBuf]) -> Result<Vec<Mutant>, Error> {
     let (mut mutants, mut seen) = (Vec::new(), BTreeSet::new());
     for file in source_files(paths)? {
         if seen.insert(fs::canonicalize(&file).map_err(Error::file(&file))?) {
-            mutants.extend(mutants_of(&file)?);
+            mutants.extend(mutants_in_file(&file)?);
         }
     }
     Ok(mutants)
@@ -55,7 +55,7 @@ fn is_product_code(file: &Path) -> bool {
     file.extension().is_some_and(|it| it == "rs") && !file.ends_with("tests.rs")
 }
 
-fn mutants_of(file: &Path) -> Result<Vec<Mutant>, Error> {
+fn mutants_in_file(file: &Path) -> Result<Vec<Mutant>, Error> {
     let source = fs::read_to_string(file).map_err(Error::file(file))?;
     let guards = guards::find(&source).map_err(|why| Error::Syntax(file.to_owned(), why))?;
     let both = guards.iter().flat_map(|guard| [(guard, false), (guard, true)]);
@@ -79,23 +79,23 @@ pub fn sample(population: &[Mutant], count: usize, seed: u64) -> Vec<Mutant> {
 }
 
 /// Instruments the source files in place. A mutant's ID is its index in `mutants`.
-pub fn write(mutants: &[Mutant], crate_root: &Path) -> Result<(), Error> {
+pub fn instrument_files(mutants: &[Mutant], crate_root: &Path) -> Result<(), Error> {
     // A wrong path must not leave the source half instrumented.
     fs::read(crate_root).map_err(Error::file(crate_root))?;
     let numbered: Vec<_> = mutants.iter().enumerate().collect();
     for of_one_file in numbered.chunk_by(|(_, a), (_, b)| a.file == b.file) {
-        edit(&of_one_file[0].1.file, |source| wrap(source, of_one_file))?;
+        edit_file(&of_one_file[0].1.file, |source| wrap_guards(source, of_one_file))?;
     }
-    edit(crate_root, |source| format!("{source}\nmod mutation_switch {{\n{SWITCH}}}\n"))
+    edit_file(crate_root, |source| format!("{source}\nmod mutation_switch {{\n{SWITCH_SOURCE}}}\n"))
 }
 
-fn edit(file: &Path, change: impl FnOnce(String) -> String) -> Result<(), Error> {
+fn edit_file(file: &Path, change: impl FnOnce(String) -> String) -> Result<(), Error> {
     let source = fs::read_to_string(file).map_err(Error::file(file))?;
     fs::write(file, change(source)).map_err(Error::file(file))
 }
 
 /// Wraps each guard in a call to `mutation_switch::guard`, without changing line numbers.
-fn wrap(mut source: String, mutants: &[(usize, &Mutant)]) -> String {
+fn wrap_guards(mut source: String, mutants: &[(usize, &Mutant)]) -> String {
     let mut insertions = Vec::new();
     for (id, Mutant { bytes, forced, .. }) in mutants {
         let call = format!("crate::mutation_switch::guard({id}, {forced}, ");

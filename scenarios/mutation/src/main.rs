@@ -17,7 +17,7 @@ use clap::Parser;
 
 use crate::{
     error::Error,
-    results::{RESULTS, Results},
+    results::{RESULTS_FILE, Results},
     stage::Limits,
 };
 
@@ -69,12 +69,12 @@ fn main() -> ExitCode {
 fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Instrument { crate_root, mutants, seed, paths } => {
-            if Path::new(RESULTS).exists() {
+            if Path::new(RESULTS_FILE).exists() {
                 return Err(Error::AlreadyInstrumented);
             }
-            let population = instrument::population(&paths)?;
+            let population = instrument::all_mutants(&paths)?;
             let mutants = instrument::sample(&population, mutants, seed);
-            instrument::write(&mutants, &crate_root)?;
+            instrument::instrument_files(&mutants, &crate_root)?;
             Results { population: population.len(), mutants, stages: Vec::new() }.save()
         }
         Command::Stage { name, jobs, tries } => {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{error::Error, instrument::Mutant};
 
-pub const RESULTS: &str = "mutants.json";
+pub const RESULTS_FILE: &str = "mutants.json";
 
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Results {
@@ -33,16 +33,16 @@ pub struct Stage {
 
 impl Results {
     pub fn load() -> Result<Self, Error> {
-        match fs::read(RESULTS) {
+        match fs::read(RESULTS_FILE) {
             Ok(json) => Ok(serde_json::from_slice(&json)?),
             Err(why) if why.kind() == ErrorKind::NotFound => Err(Error::NotInstrumented),
-            Err(why) => Err(Error::File(RESULTS.into(), why)),
+            Err(why) => Err(Error::File(RESULTS_FILE.into(), why)),
         }
     }
 
     pub fn save(&self) -> Result<(), Error> {
-        fs::write(RESULTS, serde_json::to_vec_pretty(self)?)
-            .map_err(Error::file(Path::new(RESULTS)))
+        fs::write(RESULTS_FILE, serde_json::to_vec_pretty(self)?)
+            .map_err(Error::file(Path::new(RESULTS_FILE)))
     }
 
     pub fn survivors(&self) -> Vec<usize> {
@@ -50,7 +50,7 @@ impl Results {
         (0..self.mutants.len()).filter(|id| !is_caught(id)).collect()
     }
 
-    fn outcome(&self, id: usize) -> String {
+    fn describe_outcome(&self, id: usize) -> String {
         let caught = self.stages.iter().find_map(|it| Some((&it.name, it.caught.get(&id)?)));
         match caught {
             Some((stage, command)) => format!("caught by {stage}: {command}"),
@@ -64,7 +64,7 @@ impl fmt::Display for Results {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (id, Mutant { file, line, guard, forced, .. }) in self.mutants.iter().enumerate() {
             writeln!(f, "{id:3} {}:{line}: `{guard}` is always {forced}", file.display())?;
-            writeln!(f, "    {}", self.outcome(id))?;
+            writeln!(f, "    {}", self.describe_outcome(id))?;
         }
         writeln!(f, "{} of {} mutants sampled", self.mutants.len(), self.population)?;
         for stage in &self.stages {

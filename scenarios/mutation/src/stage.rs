@@ -36,7 +36,7 @@ pub fn run(
     survivors: &[usize],
     limits: &Limits,
 ) -> Result<Stage, Error> {
-    let baselines = in_parallel(commands, limits.jobs, |command| baseline(command))?;
+    let baselines = parallel_filter_map(commands, limits.jobs, |command| run_baseline(command))?;
     eprintln!("{} of {} commands pass without a mutant", baselines.len(), commands.len());
     if baselines.is_empty() {
         return Err(Error::NoCommandPasses);
@@ -44,10 +44,10 @@ pub fn run(
     if baselines.iter().all(|it| it.reached.is_empty()) {
         return Err(Error::NoMutantReached);
     }
-    let caught = in_parallel(survivors, limits.jobs, |id| {
+    let caught = parallel_filter_map(survivors, limits.jobs, |id| {
         let reaching = baselines.iter().filter(|it| it.reached.contains(id));
         for Baseline { command, .. } in reaching.take(limits.tries) {
-            if !passes(command, "MUTANT", id.to_string().as_ref())? {
+            if !run_command(command, "MUTANT", id.to_string().as_ref())? {
                 eprintln!("mutant {id} is caught by: {command}");
                 return Ok(Some((*id, (*command).to_owned())));
             }
@@ -58,9 +58,9 @@ pub fn run(
     Ok(Stage { name, reached, caught: caught.into_iter().collect() })
 }
 
-fn baseline(command: &str) -> Result<Option<Baseline<'_>>, Error> {
+fn run_baseline(command: &str) -> Result<Option<Baseline<'_>>, Error> {
     let log = tempfile::NamedTempFile::new().map_err(Error::file(&std::env::temp_dir()))?;
-    if !passes(command, "MUTANT_LOG", log.path().as_ref())? {
+    if !run_command(command, "MUTANT_LOG", log.path().as_ref())? {
         eprintln!("skipped, because it fails without a mutant: {command}");
         return Ok(None);
     }
@@ -68,7 +68,7 @@ fn baseline(command: &str) -> Result<Option<Baseline<'_>>, Error> {
     Ok(Some(Baseline { command, reached: ids.lines().filter_map(|it| it.parse().ok()).collect() }))
 }
 
-fn passes(command: &str, variable: &str, value: &OsStr) -> Result<bool, Error> {
+fn run_command(command: &str, variable: &str, value: &OsStr) -> Result<bool, Error> {
     let mut shell = Command::new("sh");
     shell.args(["-c", command]).env_remove("MUTANT").env(variable, value);
     let status = shell.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();
@@ -81,7 +81,7 @@ fn passes(command: &str, variable: &str, value: &OsStr) -> Result<bool, Error> {
 }
 
 /// `filter_map` on several threads. The results are in the order of `items`.
-fn in_parallel<'a, T: Sync, R: Send>(
+fn parallel_filter_map<'a, T: Sync, R: Send>(
     items: &'a [T],
     jobs: usize,
     work: impl Fn(&'a T) -> Result<Option<R>, Error> + Sync,

@@ -17,7 +17,7 @@ const PROGRAM: &str = r#"fn main() {
 }
 "#;
 
-fn mutation(directory: &Path, arguments: &str, input: &str) -> Output {
+fn run_mutation(directory: &Path, arguments: &str, input: &str) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_mutation"));
     command.args(arguments.split(' ')).current_dir(directory);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -27,28 +27,30 @@ fn mutation(directory: &Path, arguments: &str, input: &str) -> Output {
     child.wait_with_output().expect("the program ends")
 }
 
-const INSTRUMENT: &str = "instrument --crate-root main.rs --mutants 9 main.rs";
+const INSTRUMENT_ARGS: &str = "instrument --crate-root main.rs --mutants 9 main.rs";
 
-fn instrumented() -> tempfile::TempDir {
+fn instrumented_directory() -> tempfile::TempDir {
     let directory = tempfile::tempdir().expect("a temporary directory");
     fs::write(directory.path().join("main.rs"), PROGRAM).expect("a writable directory");
-    assert!(mutation(directory.path(), INSTRUMENT, "").status.success());
+    assert!(run_mutation(directory.path(), INSTRUMENT_ARGS, "").status.success());
     directory
 }
 
 #[test]
 fn each_mutant_is_credited_to_the_first_stage_that_catches_it() {
-    let directory = instrumented();
+    let directory = instrumented_directory();
     let path = directory.path();
     let rustc =
         Command::new("rustc").args(["--edition=2024", "main.rs"]).current_dir(path).status();
     assert!(rustc.expect("rustc is installed").success());
     // `./main 1 3 1` fails without a mutant too, so it must not catch any.
     assert!(
-        mutation(path, "stage first --jobs 2", "./main 1 3 1\n\n./main 2 3 1\n").status.success()
+        run_mutation(path, "stage first --jobs 2", "./main 1 3 1\n\n./main 2 3 1\n")
+            .status
+            .success()
     );
-    assert!(mutation(path, "stage second", "./main 2 3 1\n./main 1 3 0\n").status.success());
-    let report = mutation(path, "report", "").stdout;
+    assert!(run_mutation(path, "stage second", "./main 2 3 1\n./main 1 3 0\n").status.success());
+    let report = run_mutation(path, "report", "").stdout;
     let expected = "  0 main.rs:4: `size != 0` is always false
     caught by first: ./main 2 3 1
   1 main.rs:4: `size != 0` is always true
@@ -67,14 +69,14 @@ fn each_mutant_is_credited_to_the_first_stage_that_catches_it() {
 
 #[test]
 fn a_stage_that_cannot_decide_and_a_second_instrumentation_are_errors() {
-    let directory = instrumented();
+    let directory = instrumented_directory();
     for (arguments, input, message) in [
         ("stage broken", "false\n", "no command passes"),
         ("stage unbuilt", "true\n", "no command reaches a mutant"),
         ("stage killed", "kill -9 $$\n", "was killed"),
-        (INSTRUMENT, "", "instrumented already"),
+        (INSTRUMENT_ARGS, "", "instrumented already"),
     ] {
-        let output = mutation(directory.path(), arguments, input);
+        let output = run_mutation(directory.path(), arguments, input);
         assert!(!output.status.success());
         assert!(String::from_utf8_lossy(&output.stderr).contains(message), "{output:?}");
     }
@@ -85,10 +87,10 @@ fn a_wrong_crate_root_changes_no_file_and_a_repeated_path_counts_once() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let (path, file) = (directory.path(), directory.path().join("main.rs"));
     fs::write(&file, PROGRAM).expect("a writable directory");
-    let wrong = mutation(path, "instrument --crate-root lib.rs --mutants 9 main.rs", "");
+    let wrong = run_mutation(path, "instrument --crate-root lib.rs --mutants 9 main.rs", "");
     assert!(!wrong.status.success());
     assert_eq!(fs::read_to_string(&file).expect("the source"), PROGRAM);
-    assert!(mutation(path, &format!("{INSTRUMENT} ./main.rs ."), "").status.success());
-    let report = mutation(path, "report", "").stdout;
+    assert!(run_mutation(path, &format!("{INSTRUMENT_ARGS} ./main.rs ."), "").status.success());
+    let report = run_mutation(path, "report", "").stdout;
     assert!(String::from_utf8_lossy(&report).contains("4 of 4 mutants"));
 }

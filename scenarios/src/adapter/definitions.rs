@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::Value;
 
-use super::{Adapter, AdapterFailed};
+use super::{Adapter, AdapterError};
 use crate::text;
 
 impl Adapter {
@@ -18,20 +18,20 @@ impl Adapter {
     ///
     /// # Errors
     /// Fails if a path is missing, cannot be parsed, or contains no CRD.
-    pub fn definitions(&self, program: &Path) -> Result<Vec<Value>, AdapterFailed> {
+    pub fn load_crds(&self, program: &Path) -> Result<Vec<Value>, AdapterError> {
         let mut all = Vec::new();
         for named in &self.install {
             let folders = self.folder.as_deref().into_iter().chain(program.ancestors());
             let mut places = folders.map(|folder| folder.join(named)).chain([named.clone()]);
             let path = places.find(|place| place.exists());
-            let path = path.ok_or_else(|| AdapterFailed::NoDefinitions(named.clone()))?;
+            let path = path.ok_or_else(|| AdapterError::NoDefinitions(named.clone()))?;
             let before = all.len();
-            for path in files(&path) {
-                all.extend(read(&path).map_err(|why| AdapterFailed::Wrong { path, why })?);
+            for path in manifest_files(&path) {
+                all.extend(read_crds(&path).map_err(|why| AdapterError::Wrong { path, why })?);
             }
             if all.len() == before {
                 let why = "it contains no CustomResourceDefinition".to_owned();
-                return Err(AdapterFailed::Wrong { path, why });
+                return Err(AdapterError::Wrong { path, why });
             }
         }
         Ok(all)
@@ -39,7 +39,7 @@ impl Adapter {
 }
 
 /// Returns the files that `kubectl apply -f` would read for `path`.
-fn files(path: &Path) -> Vec<PathBuf> {
+fn manifest_files(path: &Path) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(path) else {
         return vec![path.to_owned()];
     };
@@ -51,8 +51,8 @@ fn files(path: &Path) -> Vec<PathBuf> {
     files
 }
 
-fn read(path: &Path) -> Result<Vec<Value>, String> {
-    let text = text::read(path).map_err(|error| error.to_string())?;
+fn read_crds(path: &Path) -> Result<Vec<Value>, String> {
+    let text = text::read_file(path).map_err(|error| error.to_string())?;
     let mut all: Vec<Value> =
         serde_saphyr::from_multiple(&text).map_err(|error| error.to_string())?;
     all.retain(|it| it["kind"] == "CustomResourceDefinition");

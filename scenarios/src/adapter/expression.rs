@@ -14,20 +14,20 @@ use serde::Deserialize;
 use serde_json::Value;
 
 /// The maximum length of an expression. The CEL parser recurses for every bracket and operator.
-const LONGEST: usize = 500;
+const MAX_EXPRESSION_LENGTH: usize = 500;
 
-static FUNCTIONS: LazyLock<Context<'static>> = LazyLock::new(|| Context::default().with_all());
+static CEL_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| Context::default().with_all());
 
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Expression {
     program: Program,
-    reading: Mutex<Reading>,
+    reading: Mutex<EvaluationSummary>,
 }
 
 /// A summary of an expression's results so far, for debugging an adapter.
 #[derive(Clone, Debug, Default)]
-pub struct Reading {
+pub struct EvaluationSummary {
     /// The most recent value or evaluation error.
     pub last: Option<Result<String, String>>,
     /// Whether the expression ever returned something other than `false`, 0 or an empty string.
@@ -38,8 +38,10 @@ impl TryFrom<String> for Expression {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        if text.len() > LONGEST {
-            return Err(format!("an expression may have at most {LONGEST} characters"));
+        if text.len() > MAX_EXPRESSION_LENGTH {
+            return Err(format!(
+                "an expression may have at most {MAX_EXPRESSION_LENGTH} characters"
+            ));
         }
         let program = Program::compile(&text).map_err(|why| format!("invalid CEL: {why}"))?;
         Ok(Self { program, reading: Mutex::default() })
@@ -48,7 +50,7 @@ impl TryFrom<String> for Expression {
 
 impl Expression {
     /// Evaluates the expression on a cluster resource as an integer.
-    pub fn number(&self, object: &Value) -> Option<i64> {
+    pub fn eval_int(&self, object: &Value) -> Option<i64> {
         self.evaluate(&[("object", object)], "an integer", |value| match value {
             Cel::Int(number) => Some(*number),
             Cel::UInt(number) => i64::try_from(*number).ok(),
@@ -56,30 +58,30 @@ impl Expression {
         })
     }
 
-    pub fn text(&self, object: &Value) -> Option<String> {
+    pub fn eval_string(&self, object: &Value) -> Option<String> {
         let text =
             |value: &Cel| if let Cel::String(it) = value { Some(it.to_string()) } else { None };
         self.evaluate(&[("object", object)], "a string", text)
     }
 
-    pub fn holds(&self, object: &Value) -> Option<bool> {
-        self.truth(&[("object", object)])
+    pub fn eval_bool(&self, object: &Value) -> Option<bool> {
+        self.eval_bool_with(&[("object", object)])
     }
 
     /// Whether `pod` belongs to the cluster called `name`.
-    pub fn selects(&self, pod: &Value, name: &str) -> bool {
-        self.truth(&[("pod", pod), ("name", &name.into())]) == Some(true)
+    pub fn selects_pod(&self, pod: &Value, name: &str) -> bool {
+        self.eval_bool_with(&[("pod", pod), ("name", &name.into())]) == Some(true)
     }
 
-    pub fn reading(&self) -> Reading {
+    pub fn evaluation_summary(&self) -> EvaluationSummary {
         self.reading.lock().clone()
     }
 
-    pub(super) fn names(&self, variable: &str) -> bool {
+    pub(super) fn references_variable(&self, variable: &str) -> bool {
         self.program.references().has_variable(variable)
     }
 
-    fn truth(&self, variables: &[(&str, &Value)]) -> Option<bool> {
+    fn eval_bool_with(&self, variables: &[(&str, &Value)]) -> Option<bool> {
         let truth = |value: &Cel| if let Cel::Bool(it) = value { Some(*it) } else { None };
         self.evaluate(variables, "true or false", truth)
     }
@@ -90,9 +92,9 @@ impl Expression {
         wanted: &str,
         take: impl Fn(&Cel) -> Option<T>,
     ) -> Option<T> {
-        let mut context = FUNCTIONS.new_inner_scope();
+        let mut context = CEL_CONTEXT.new_inner_scope();
         for (name, value) in variables {
-            context.add_variable_from_value(*name, in_cel(value));
+            context.add_variable_from_value(*name, json_to_cel(value));
         }
         let value = self.program.execute(&context).map_err(|error| error.to_string());
         let value = value.and_then(|it| take(&it).ok_or_else(|| format!("{it:?} is not {wanted}")));
@@ -106,7 +108,7 @@ impl Expression {
 /// Converts JSON to a CEL value. The library's conversion makes positive numbers unsigned, and CEL cannot add 1 to
 /// those.
 #[expect(clippy::disallowed_types, reason = "CEL maps require it; adapters only run in real time")]
-fn in_cel(value: &Value) -> Cel {
+fn json_to_cel(value: &Value) -> Cel {
     match value {
         Value::Null => Cel::Null,
         Value::Bool(truth) => Cel::Bool(*truth),
@@ -114,10 +116,10 @@ fn in_cel(value: &Value) -> Cel {
             it.as_i64().map_or(Cel::Float(it.as_f64().unwrap_or_default()), Cel::Int)
         }
         Value::String(text) => text.as_str().into(),
-        Value::Array(items) => items.iter().map(in_cel).collect::<Vec<_>>().into(),
+        Value::Array(items) => items.iter().map(json_to_cel).collect::<Vec<_>>().into(),
         Value::Object(fields) => {
             let fields = fields.iter().filter(|(name, _)| *name != "managedFields");
-            let fields = fields.map(|(name, field)| (name.clone(), in_cel(field)));
+            let fields = fields.map(|(name, field)| (name.clone(), json_to_cel(field)));
             fields.collect::<std::collections::HashMap<_, _>>().into()
         }
     }
@@ -130,13 +132,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_there_is_not_said_yet_and_the_reason_is_kept() {
+    fn a_missing_field_yields_none_and_keeps_the_error() {
         let ready = Expression::try_from("object.status.followers + 1".to_owned()).unwrap();
-        assert_eq!(ready.number(&json!({"status": {}})), None);
-        assert!(ready.reading().last.unwrap().unwrap_err().contains("followers"));
-        assert_eq!(ready.text(&json!({"status": {"followers": 2}})), None);
-        assert!(!ready.reading().has_said);
-        assert_eq!(ready.number(&json!({"status": {"followers": 2}})), Some(3));
-        assert!(ready.reading().has_said);
+        assert_eq!(ready.eval_int(&json!({"status": {}})), None);
+        assert!(ready.evaluation_summary().last.unwrap().unwrap_err().contains("followers"));
+        assert_eq!(ready.eval_string(&json!({"status": {"followers": 2}})), None);
+        assert!(!ready.evaluation_summary().has_said);
+        assert_eq!(ready.eval_int(&json!({"status": {"followers": 2}})), Some(3));
+        assert!(ready.evaluation_summary().has_said);
     }
 }

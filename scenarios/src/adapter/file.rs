@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{Adapter, Change, template::placeholders};
-use crate::text::{self, NotText};
+use super::{Adapter, ClusterChange, template::placeholders};
+use crate::text::{self, ReadTextError};
 
 /// The names and contents of the built-in adapters.
-const BUILT_IN: [(&str, &str); 4] = [
+const BUILT_IN_ADAPTERS: [(&str, &str); 4] = [
     ("ours", include_str!("../../adapters/ours.yaml")),
     ("etcd-io", include_str!("../../adapters/etcd-io.yaml")),
     ("cozystack", include_str!("../../adapters/cozystack.yaml")),
@@ -14,12 +14,12 @@ const BUILT_IN: [(&str, &str); 4] = [
 ];
 
 #[derive(Debug, thiserror::Error)]
-pub enum AdapterFailed {
+pub enum AdapterError {
     #[error(
         "read the adapter {path}: {source}; pass a file or one of {}",
-        BUILT_IN.map(|(name, _)| name).join(", ")
+        BUILT_IN_ADAPTERS.map(|(name, _)| name).join(", ")
     )]
-    Unreadable { path: PathBuf, source: NotText },
+    Unreadable { path: PathBuf, source: ReadTextError },
     #[error("parse {path}: {why}")]
     Wrong { path: PathBuf, why: String },
     #[error(
@@ -35,50 +35,53 @@ impl Adapter {
     ///
     /// # Errors
     /// Fails if the adapter does not exist or is invalid.
-    pub fn find(path: &Path) -> Result<Self, AdapterFailed> {
-        let built_in = BUILT_IN.iter().find(|(name, _)| path == Path::new(name) && !path.is_file());
+    pub fn load(path: &Path) -> Result<Self, AdapterError> {
+        let built_in =
+            BUILT_IN_ADAPTERS.iter().find(|(name, _)| path == Path::new(name) && !path.is_file());
         let (text, folder) = match built_in {
             Some((_, text)) => (Ok((*text).to_owned()), None),
-            None => (text::read(path), path.parent().map(Path::to_owned)),
+            None => (text::read_file(path), path.parent().map(Path::to_owned)),
         };
         let text =
-            text.map_err(|source| AdapterFailed::Unreadable { path: path.to_owned(), source })?;
-        let adapter = Self::parse(&text)
-            .map_err(|why| AdapterFailed::Wrong { path: path.to_owned(), why })?;
+            text.map_err(|source| AdapterError::Unreadable { path: path.to_owned(), source })?;
+        let adapter =
+            Self::parse(&text).map_err(|why| AdapterError::Wrong { path: path.to_owned(), why })?;
         Ok(Self { folder, ..adapter })
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let all = serde_saphyr::from_multiple(&text::lines_for_shell(text)).map_err(|error| {
-            let why = error.to_string();
-            let is_in_braces = why.contains("expected ','") && why.contains("${");
-            if is_in_braces { why + "\ninside braces, put placeholders in quotes" } else { why }
-        })?;
+        let all =
+            serde_saphyr::from_multiple(&text::normalize_shell_script(text)).map_err(|error| {
+                let why = error.to_string();
+                let is_in_braces = why.contains("expected ','") && why.contains("${");
+                if is_in_braces { why + "\ninside braces, put placeholders in quotes" } else { why }
+            })?;
         let [adapter]: [Self; 1] =
             all.try_into().map_err(|_| "the file must contain exactly one YAML document")?;
         let known = ["name", "size", "version", "image", "retention"];
-        has_placeholders("create", &adapter.create.text(), &known, &["size", "version"])?;
+        check_placeholders("create", &adapter.create.to_json_text(), &known, &["size", "version"])?;
         for (change, template) in &adapter.change {
             let name = change.name();
-            has_placeholders(
+            check_placeholders(
                 &format!("change.{name}"),
-                &template.text(),
+                &template.to_json_text(),
                 &["name", name],
                 &[name],
             )?;
         }
         for (key, text) in [("service", &adapter.service), ("secret", &adapter.secret)] {
-            has_placeholders(key, text.as_deref().unwrap_or_default(), &["name"], &[])?;
+            check_placeholders(key, text.as_deref().unwrap_or_default(), &["name"], &[])?;
         }
         for (key, expression) in adapter.expressions() {
             let subject = if key == "pods" { "pod" } else { "object" };
-            if !expression.names(subject) {
+            if !expression.references_variable(subject) {
                 return Err(format!("{key} does not reference `{subject}`: write {subject}.FIELD"));
             }
         }
-        for (change, read) in
-            [(Change::Memory, &adapter.read.memory), (Change::Volume, &adapter.read.volume)]
-        {
+        for (change, read) in [
+            (ClusterChange::Memory, &adapter.read.memory),
+            (ClusterChange::Volume, &adapter.read.volume),
+        ] {
             if adapter.change.contains_key(&change) && read.is_none() {
                 return Err(format!(
                     "change.{0} cannot be checked without read.{0}",
@@ -90,7 +93,12 @@ impl Adapter {
     }
 }
 
-fn has_placeholders(key: &str, text: &str, known: &[&str], needed: &[&str]) -> Result<(), String> {
+fn check_placeholders(
+    key: &str,
+    text: &str,
+    known: &[&str],
+    needed: &[&str],
+) -> Result<(), String> {
     if let Some(unknown) = placeholders(text).find(|it| !known.contains(it)) {
         return Err(format!(
             "{key} uses the unknown placeholder ${{{unknown}}}; available: {}",
@@ -108,14 +116,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn those_that_come_with_the_program_are_found_by_name() {
-        for (name, _) in BUILT_IN {
-            assert_eq!(Adapter::find(Path::new(name)).unwrap().cluster.kind, "EtcdCluster");
+    fn built_in_adapters_are_found_by_name() {
+        for (name, _) in BUILT_IN_ADAPTERS {
+            assert_eq!(Adapter::load(Path::new(name)).unwrap().cluster.kind, "EtcdCluster");
         }
     }
 
     #[test]
-    fn a_mistake_is_named() {
+    fn errors_name_the_mistake() {
         let long = format!("{}object{}", "(".repeat(300), ")".repeat(300));
         for (right, wrong, named) in [
             ("pods:", "pod:", "unknown field `pod`"),
@@ -130,7 +138,8 @@ mod tests {
             ("object.spec.size", &long, "500 characters"),
             ("  memory: object", "  # object", "without read.memory"),
         ] {
-            let refused = Adapter::parse(&BUILT_IN[0].1.replace(right, wrong)).unwrap_err();
+            let refused =
+                Adapter::parse(&BUILT_IN_ADAPTERS[0].1.replace(right, wrong)).unwrap_err();
             assert!(refused.contains(named), "{refused}");
         }
     }

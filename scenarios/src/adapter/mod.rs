@@ -14,8 +14,8 @@ use kube::api::{ApiResource, GroupVersionKind};
 use serde::Deserialize;
 
 pub use self::{
-    expression::{Expression, Reading},
-    file::AdapterFailed,
+    expression::{EvaluationSummary, Expression},
+    file::AdapterError,
     template::Template,
 };
 
@@ -28,16 +28,16 @@ pub struct Adapter {
     install: Vec<PathBuf>,
     #[serde(default)]
     pub environment: BTreeMap<String, String>,
-    pub cluster: Kind,
+    pub cluster: ClusterKind,
     pub create: Template,
     #[serde(default)]
-    pub change: BTreeMap<Change, Template>,
-    pub read: Read,
+    pub change: BTreeMap<ClusterChange, Template>,
+    pub read: ReadExpressions,
     pub pods: Expression,
     pub service: Option<String>,
     pub secret: Option<String>,
     #[serde(default)]
-    pub images: BTreeMap<String, Image>,
+    pub images: BTreeMap<String, ImageBehavior>,
     pub deployed: Option<String>,
     #[serde(default)]
     pub cannot: Vec<String>,
@@ -48,7 +48,7 @@ pub struct Adapter {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub struct Kind {
+pub struct ClusterKind {
     pub api_version: String,
     pub kind: String,
     plural: Option<String>,
@@ -57,7 +57,7 @@ pub struct Kind {
 /// A cluster setting that a scenario can change through an adapter.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(rename_all = "lowercase")]
-pub enum Change {
+pub enum ClusterChange {
     Size,
     Version,
     Memory,
@@ -67,7 +67,7 @@ pub enum Change {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Read {
+pub struct ReadExpressions {
     pub wanted: Expression,
     pub version: Expression,
     pub ready: Expression,
@@ -81,13 +81,13 @@ pub struct Read {
 /// How the simulated kubelet runs containers of an image other than etcd's.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
-pub enum Image {
+pub enum ImageBehavior {
     Idles,
     /// Runs the container's command with the host's busybox.
     Busybox,
 }
 
-impl Change {
+impl ClusterChange {
     /// Returns the key under `change` in the adapter file, which is also the placeholder for the new value.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -104,8 +104,16 @@ impl Change {
 impl Adapter {
     /// Returns every CEL expression of the adapter, with its key in the adapter file.
     pub fn expressions(&self) -> impl Iterator<Item = (&'static str, &Expression)> {
-        let Read { wanted, target, version, ready, generation, available, memory, volume } =
-            &self.read;
+        let ReadExpressions {
+            wanted,
+            target,
+            version,
+            ready,
+            generation,
+            available,
+            memory,
+            volume,
+        } = &self.read;
         let all = [
             ("read.wanted", Some(wanted)),
             ("read.target", target.as_ref()),
@@ -123,15 +131,15 @@ impl Adapter {
 
 /// Returns the API version and kind of the adapter's cluster resource, or of `EtcdCluster` without an adapter.
 #[must_use]
-pub fn kind_of(adapter: Option<&Adapter>) -> (&str, &str) {
+pub fn cluster_kind(adapter: Option<&Adapter>) -> (&str, &str) {
     let kind = adapter.map(|it| (it.cluster.api_version.as_str(), it.cluster.kind.as_str()));
     kind.unwrap_or(("etcd.etcd.io/v1alpha1", "EtcdCluster"))
 }
 
 /// Returns the [`ApiResource`] of the adapter's cluster resource, or of `EtcdCluster` without an adapter.
 #[must_use]
-pub fn resource_of(adapter: Option<&Adapter>) -> ApiResource {
-    let (api_version, kind) = kind_of(adapter);
+pub fn cluster_api_resource(adapter: Option<&Adapter>) -> ApiResource {
+    let (api_version, kind) = cluster_kind(adapter);
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
     let kind = GroupVersionKind::gvk(group, version, kind);
     match adapter.and_then(|it| it.cluster.plural.as_ref()) {

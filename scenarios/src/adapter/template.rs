@@ -9,14 +9,14 @@ pub struct Template(Map<String, Value>);
 
 impl Template {
     #[must_use]
-    pub fn filled(&self, values: &[(&str, Value)]) -> Value {
+    pub fn render(&self, values: &[(&str, Value)]) -> Value {
         let mut filled = Value::Object(self.0.clone());
-        fill(&mut filled, values);
+        fill_placeholders(&mut filled, values);
         filled
     }
 
-    pub(super) fn text(&self) -> String {
-        self.filled(&[]).to_string()
+    pub(super) fn to_json_text(&self) -> String {
+        self.render(&[]).to_string()
     }
 }
 
@@ -25,16 +25,18 @@ pub(super) fn placeholders(text: &str) -> impl Iterator<Item = &str> {
     text.split("${").skip(1).filter_map(|rest| rest.split('}').next())
 }
 
-fn fill(template: &mut Value, values: &[(&str, Value)]) {
+fn fill_placeholders(template: &mut Value, values: &[(&str, Value)]) {
     match template {
-        Value::Array(items) => items.iter_mut().for_each(|item| fill(item, values)),
-        Value::Object(fields) => fields.values_mut().for_each(|field| fill(field, values)),
-        Value::String(text) => *template = fill_text(text, values),
+        Value::Array(items) => items.iter_mut().for_each(|item| fill_placeholders(item, values)),
+        Value::Object(fields) => {
+            fields.values_mut().for_each(|field| fill_placeholders(field, values))
+        }
+        Value::String(text) => *template = fill_string(text, values),
         _ => {}
     }
 }
 
-fn fill_text(text: &str, values: &[(&str, Value)]) -> Value {
+fn fill_string(text: &str, values: &[(&str, Value)]) -> Value {
     let mut filled = text.to_owned();
     for (name, value) in values {
         let placeholder = format!("${{{name}}}");
@@ -57,7 +59,7 @@ mod tests {
     fn a_placeholder_alone_keeps_its_type() {
         let template = json!({"size": "${size}", "tags": ["v${version}-${size}"]});
         let template: Template = serde_json::from_value(template).unwrap();
-        let filled = template.filled(&[("size", json!(3)), ("version", json!("3.5.21"))]);
+        let filled = template.render(&[("size", json!(3)), ("version", json!("3.5.21"))]);
         assert_eq!(filled, json!({"size": 3, "tags": ["v3.5.21-3"]}));
     }
 }

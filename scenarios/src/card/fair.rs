@@ -5,51 +5,58 @@
 
 use std::time::Duration;
 
-use super::offered::{instructions, ours_alone, pause_for};
+use super::offered::{first_non_portable_sentence, instructions, substitute_wait};
 use crate::scenario::{Action, Expectation, Instruction, Scenario, Span};
 
 /// Added to every timeout: over twice what the slowest known operator needs to add two members without faults.
-const MORE_TIME: Duration = Duration::from_secs(120);
+const TIMEOUT_EXTENSION: Duration = Duration::from_secs(120);
 
 /// Added to every timeout in scenarios that destroy data. An operator may wait for five member restarts, which take 150
 /// s.
-const TIME_TO_REPAIR: Duration = Duration::from_secs(240);
+const REPAIR_TIMEOUT_EXTENSION: Duration = Duration::from_secs(240);
 
 /// The maximum total of fixed waits in a score card scenario. Longer scenarios only suit virtual time.
-const LONGEST_WAIT: Duration = Duration::from_secs(240);
+const MAX_TOTAL_WAIT: Duration = Duration::from_secs(240);
 
 /// Whether score cards include `scenario` by default. Excludes those that test guarantees specific to this operator,
 /// such as status messages or migrating off deleted PVCs.
 #[must_use]
-pub fn is_on_cards(scenario: &Scenario) -> bool {
+pub fn is_scored_by_default(scenario: &Scenario) -> bool {
     let waits = instructions(scenario).map(|instruction| match instruction {
         Instruction::Do(Action::Wait(span))
         | Instruction::Expect(Expectation::Stays { lasting: span, .. }) => span.duration(),
-        Instruction::Expect(it) if it.longest() > LONGEST_WAIT * 2 => it.longest(),
+        Instruction::Expect(it) if it.max_duration() > MAX_TOTAL_WAIT * 2 => it.max_duration(),
         _ => Duration::ZERO,
     });
     let is_special = |instruction: &Instruction| match instruction {
-        Instruction::Do(Action::Strike(it)) => it.fault.row().words.contains("another build"),
+        Instruction::Do(Action::Strike(it)) => {
+            it.fault.definition().words.contains("another build")
+        }
         Instruction::Do(Action::User(it)) => it.row.words == "delete all volume claims",
         other => matches!(other, Instruction::Expect(Expectation::StatusNames { .. })),
     };
-    ours_alone(scenario).is_none()
+    first_non_portable_sentence(scenario).is_none()
         && !instructions(scenario).any(is_special)
-        && waits.sum::<Duration>() <= LONGEST_WAIT
+        && waits.sum::<Duration>() <= MAX_TOTAL_WAIT
 }
 
 /// Returns `scenario` with the relaxed timeouts and expectations of a score card.
 #[must_use]
-pub fn fair(mut scenario: Scenario) -> Scenario {
-    let destroys = |it: &Instruction| matches!(it, Instruction::Do(Action::Strike(it)) if it.fault.row().destroys_data);
-    let more = if instructions(&scenario).any(destroys) { TIME_TO_REPAIR } else { MORE_TIME };
+pub fn relax_scenario(mut scenario: Scenario) -> Scenario {
+    let destroys = |it: &Instruction| matches!(it, Instruction::Do(Action::Strike(it)) if it.fault.definition().destroys_data);
+    let more = if instructions(&scenario).any(destroys) {
+        REPAIR_TIMEOUT_EXTENSION
+    } else {
+        TIMEOUT_EXTENSION
+    };
     for step in &mut scenario.steps {
-        step.instructions = step.instructions.drain(..).flat_map(|it| eased(it, more)).collect();
+        step.instructions =
+            step.instructions.drain(..).flat_map(|it| relax_instruction(it, more)).collect();
     }
     scenario
 }
 
-fn eased(instruction: Instruction, more: Duration) -> Vec<Instruction> {
+fn relax_instruction(instruction: Instruction, more: Duration) -> Vec<Instruction> {
     let Instruction::Expect(mut expectation) = instruction else {
         return vec![instruction];
     };
@@ -57,18 +64,20 @@ fn eased(instruction: Instruction, more: Duration) -> Vec<Instruction> {
     match &mut expectation {
         // The score card reports both instead: the longest gap in writes, and whether `Available` was true.
         Expectation::NoStall { .. } | Expectation::Condition { .. } => {
-            return pause_for(&expectation).into_iter().collect();
+            return substitute_wait(&expectation).into_iter().collect();
         }
         Expectation::Members { within, .. }
         | Expectation::NothingLeft { within }
         | Expectation::OnlyVolumesLeft { within } => {
-            *within = span(within.duration() + more).unwrap_or(*within);
+            *within = span_from_duration(within.duration() + more).unwrap_or(*within);
         }
         // A probe-based status may only reflect a fault after it is over, and then needs time to converge again.
         Expectation::Stays { count, .. } => {
-            if let Some(within) = span(more) {
+            if let Some(within) = span_from_duration(more) {
                 let settles = Expectation::Members { count: *count, within };
-                eased.extend(pause_for(&settles).into_iter().chain([Instruction::Expect(settles)]));
+                eased.extend(
+                    substitute_wait(&settles).into_iter().chain([Instruction::Expect(settles)]),
+                );
             }
         }
         _ => {}
@@ -77,6 +86,6 @@ fn eased(instruction: Instruction, more: Duration) -> Vec<Instruction> {
     eased
 }
 
-fn span(limit: Duration) -> Option<Span> {
+fn span_from_duration(limit: Duration) -> Option<Span> {
     Span::from_millis(u64::try_from(limit.as_millis()).ok()?)
 }

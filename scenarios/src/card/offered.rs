@@ -4,33 +4,33 @@
 //! is reported.
 
 use crate::{
-    adapter::{Adapter, Change},
+    adapter::{Adapter, ClusterChange},
     faults,
     scenario::{
-        Action, Condition, Deed, Expectation, Instruction, Scenario, Span, Volumes,
-        actions::{self, Data},
+        Action, Condition, Expectation, Instruction, Scenario, Span, UserAction, VolumeRetention,
+        actions::{self, DataEffect},
     },
 };
 
 const DOWNGRADES: &str = "downgrades";
-const VOLUMES_GO: &str = "volumes deleted with it";
-const VOLUMES_STAY: &str = "volumes stay when it is deleted";
+const VOLUMES_DELETED: &str = "volumes deleted with it";
+const VOLUMES_RETAINED: &str = "volumes stay when it is deleted";
 
 /// The maximum wait, in milliseconds, that replaces a skipped status expectation. It gives the operator time to start
 /// working before the next step.
-const IN_PLACE_OF_WORDS: u64 = 10_000;
+const MAX_SUBSTITUTE_WAIT_MS: u64 = 10_000;
 
 /// The actions that apply to any etcd operator, each with the adapter `change` template that it requires.
-const GENERAL: [(&str, Option<Change>); 20] = [
+const PORTABLE_ACTIONS: [(&str, Option<ClusterChange>); 20] = [
     ("create the cluster", None),
     ("create the cluster again from its manifest", None),
     ("delete the cluster", None),
-    ("scale to <size>", Some(Change::Size)),
-    ("upgrade to <version>", Some(Change::Version)),
-    ("limit memory to <mebibytes> MiB", Some(Change::Memory)),
-    ("grow volumes to <gibibytes> GiB", Some(Change::Volume)),
-    ("use an image that nobody has", Some(Change::Image)),
-    ("use the right image again", Some(Change::Image)),
+    ("scale to <size>", Some(ClusterChange::Size)),
+    ("upgrade to <version>", Some(ClusterChange::Version)),
+    ("limit memory to <mebibytes> MiB", Some(ClusterChange::Memory)),
+    ("grow volumes to <gibibytes> GiB", Some(ClusterChange::Volume)),
+    ("use an image that nobody has", Some(ClusterChange::Image)),
+    ("use the right image again", Some(ClusterChange::Image)),
     ("fill the database with <mebibytes> MiB", None),
     ("delete what fills the database", None),
     ("a <kind> named <name> exists", None),
@@ -46,7 +46,7 @@ const GENERAL: [(&str, Option<Change>); 20] = [
 
 /// A scenario reduced to what one operator supports, with the sentences that were skipped.
 #[derive(Debug)]
-pub struct Offered {
+pub struct SupportedScenario {
     pub scenario: Scenario,
     /// The actions and faults that were skipped.
     pub undone: Vec<String>,
@@ -57,7 +57,7 @@ pub struct Offered {
 /// The operator does not support this sentence, which the scenario depends on.
 #[derive(Debug, thiserror::Error)]
 #[error("not offered: `{0}`")]
-pub struct NotOffered(pub String);
+pub struct UnsupportedSentence(pub String);
 
 pub(super) fn instructions(scenario: &Scenario) -> impl Iterator<Item = &Instruction> {
     scenario.steps.iter().flat_map(|step| &step.instructions)
@@ -65,69 +65,84 @@ pub(super) fn instructions(scenario: &Scenario) -> impl Iterator<Item = &Instruc
 
 /// Returns the first sentence of `scenario` that only this project's operator supports, such as taking a backup.
 #[must_use]
-pub fn ours_alone(scenario: &Scenario) -> Option<String> {
+pub fn first_non_portable_sentence(scenario: &Scenario) -> Option<String> {
     let cluster = &scenario.cluster;
     let heading = [
         (cluster.tls, "clients connect over TLS"),
         (cluster.quota_follows, "the quota follows the volumes"),
     ];
     let heading = heading.into_iter().find_map(|(is, words)| is.then(|| words.to_owned()));
-    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(deed)) if needs(deed).is_none());
+    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(deed)) if required_change(deed).is_none());
     heading.or_else(|| instructions(scenario).find(is_ours).map(ToString::to_string))
 }
 
-fn needs(deed: &Deed) -> Option<Option<Change>> {
-    GENERAL.iter().find(|(words, _)| *words == deed.row.words).map(|(_, change)| *change)
+fn required_change(deed: &UserAction) -> Option<Option<ClusterChange>> {
+    PORTABLE_ACTIONS.iter().find(|(words, _)| *words == deed.row.words).map(|(_, change)| *change)
 }
 
 /// Reduces `scenario` to the sentences that the adapter's operator supports.
 ///
 /// # Errors
 /// Fails if the scenario depends on an unsupported sentence.
-pub fn offered(adapter: &Adapter, scenario: &Scenario) -> Result<Offered, NotOffered> {
+pub fn reduce_to_supported(
+    adapter: &Adapter,
+    scenario: &Scenario,
+) -> Result<SupportedScenario, UnsupportedSentence> {
     let size = Some(format!("scale to {}", scenario.cluster.size));
     let size = size.filter(|it| adapter.cannot.contains(it));
-    let back = (cannot(adapter, DOWNGRADES) && goes_back(scenario)).then(|| DOWNGRADES.to_owned());
-    if let Some(sentence) = ours_alone(scenario).or(size).or(back) {
-        return Err(NotOffered(sentence));
+    let back = (is_declared_unsupported(adapter, DOWNGRADES) && has_downgrade(scenario))
+        .then(|| DOWNGRADES.to_owned());
+    if let Some(sentence) = first_non_portable_sentence(scenario).or(size).or(back) {
+        return Err(UnsupportedSentence(sentence));
     }
     let (mut scenario, mut undone, mut unjudged) = (scenario.clone(), Vec::new(), Vec::new());
-    let volumes = if scenario.cluster.volumes == Volumes::Kept { VOLUMES_STAY } else { VOLUMES_GO };
+    let volumes = if scenario.cluster.volumes == VolumeRetention::Kept {
+        VOLUMES_RETAINED
+    } else {
+        VOLUMES_DELETED
+    };
     let mut was_deleted = false;
     for step in &mut scenario.steps {
         for instruction in std::mem::take(&mut step.instructions) {
             let sentence = instruction.to_string();
             let data = match &instruction {
                 Instruction::Do(Action::User(deed)) => deed.row.data,
-                _ => Data::Stays,
+                _ => DataEffect::Stays,
             };
-            was_deleted |= data == Data::Ends;
+            was_deleted |= data == DataEffect::Ends;
             if was_deleted
-                && matches!(data, Data::Begins | Data::BeginsAgain)
-                && cannot(adapter, volumes)
+                && matches!(data, DataEffect::Begins | DataEffect::BeginsAgain)
+                && is_declared_unsupported(adapter, volumes)
             {
-                return Err(NotOffered(volumes.to_owned()));
+                return Err(UnsupportedSentence(volumes.to_owned()));
             }
             match instruction {
-                Instruction::Expect(it) if !is_judged(adapter, &it) => {
-                    step.instructions.extend(in_place_of(adapter, &it));
+                Instruction::Expect(it) if !supports_expectation(adapter, &it) => {
+                    step.instructions.extend(substitute_expectation(adapter, &it));
                     unjudged.push(sentence);
                 }
-                Instruction::Do(it) if !is_done(adapter, &it) && data == Data::Stays => {
+                Instruction::Do(it)
+                    if !supports_action(adapter, &it) && data == DataEffect::Stays =>
+                {
                     undone.push(sentence)
                 }
-                Instruction::Do(it) if !is_done(adapter, &it) => return Err(NotOffered(sentence)),
+                Instruction::Do(it) if !supports_action(adapter, &it) => {
+                    return Err(UnsupportedSentence(sentence));
+                }
                 instruction => step.instructions.push(instruction),
             }
         }
     }
     unjudged.extend(
-        scenario.finally.extract_if(.., |it| !is_judged(adapter, it)).map(|it| it.to_string()),
+        scenario
+            .finally
+            .extract_if(.., |it| !supports_expectation(adapter, it))
+            .map(|it| it.to_string()),
     );
-    Ok(Offered { scenario, undone, unjudged })
+    Ok(SupportedScenario { scenario, undone, unjudged })
 }
 
-fn goes_back(scenario: &Scenario) -> bool {
+fn has_downgrade(scenario: &Scenario) -> bool {
     let versions = instructions(scenario).filter_map(|instruction| match instruction {
         Instruction::Do(Action::User(deed)) => deed.version(),
         _ => None,
@@ -135,23 +150,25 @@ fn goes_back(scenario: &Scenario) -> bool {
     ![scenario.cluster.version].into_iter().chain(versions).is_sorted()
 }
 
-fn is_done(adapter: &Adapter, action: &Action) -> bool {
+fn supports_action(adapter: &Adapter, action: &Action) -> bool {
     match action {
         Action::User(deed)
-            if needs(deed).flatten().is_some_and(|it| !adapter.change.contains_key(&it)) =>
+            if required_change(deed)
+                .flatten()
+                .is_some_and(|it| !adapter.change.contains_key(&it)) =>
         {
             false
         }
-        Action::Strike(strike) => !cannot(adapter, &strike.fault.to_string()),
-        _ => !cannot(adapter, &action.to_string()),
+        Action::Strike(strike) => !is_declared_unsupported(adapter, &strike.fault.to_string()),
+        _ => !is_declared_unsupported(adapter, &action.to_string()),
     }
 }
 
-fn is_judged(adapter: &Adapter, expectation: &Expectation) -> bool {
+fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
     match expectation {
-        _ if cannot(adapter, &expectation.to_string()) => false,
-        Expectation::NothingLeft { .. } => !cannot(adapter, VOLUMES_GO),
-        Expectation::OnlyVolumesLeft { .. } => !cannot(adapter, VOLUMES_STAY),
+        _ if is_declared_unsupported(adapter, &expectation.to_string()) => false,
+        Expectation::NothingLeft { .. } => !is_declared_unsupported(adapter, VOLUMES_DELETED),
+        Expectation::OnlyVolumesLeft { .. } => !is_declared_unsupported(adapter, VOLUMES_RETAINED),
         Expectation::Condition { kind: Condition::Available, .. } => {
             adapter.read.available.is_some()
         }
@@ -160,30 +177,34 @@ fn is_judged(adapter: &Adapter, expectation: &Expectation) -> bool {
     }
 }
 
-fn in_place_of(adapter: &Adapter, expectation: &Expectation) -> Option<Instruction> {
+fn substitute_expectation(adapter: &Adapter, expectation: &Expectation) -> Option<Instruction> {
     let other = match *expectation {
-        Expectation::NothingLeft { within } if cannot(adapter, VOLUMES_GO) => {
+        Expectation::NothingLeft { within }
+            if is_declared_unsupported(adapter, VOLUMES_DELETED) =>
+        {
             Expectation::OnlyVolumesLeft { within }
         }
-        Expectation::OnlyVolumesLeft { within } if cannot(adapter, VOLUMES_STAY) => {
+        Expectation::OnlyVolumesLeft { within }
+            if is_declared_unsupported(adapter, VOLUMES_RETAINED) =>
+        {
             Expectation::NothingLeft { within }
         }
-        _ => return pause_for(expectation),
+        _ => return substitute_wait(expectation),
     };
-    is_judged(adapter, &other).then_some(Instruction::Expect(other))
+    supports_expectation(adapter, &other).then_some(Instruction::Expect(other))
 }
 
-pub(super) fn pause_for(expectation: &Expectation) -> Option<Instruction> {
-    let longest = u64::try_from(expectation.longest().as_millis()).ok()?;
-    Span::from_millis(longest.min(IN_PLACE_OF_WORDS))
+pub(super) fn substitute_wait(expectation: &Expectation) -> Option<Instruction> {
+    let longest = u64::try_from(expectation.max_duration().as_millis()).ok()?;
+    Span::from_millis(longest.min(MAX_SUBSTITUTE_WAIT_MS))
         .map(|span| Instruction::Do(Action::Wait(span)))
 }
 
-fn cannot(adapter: &Adapter, sentence: &str) -> bool {
-    adapter.cannot.iter().any(|words| begins_with(sentence, words))
+fn is_declared_unsupported(adapter: &Adapter, sentence: &str) -> bool {
+    adapter.cannot.iter().any(|words| starts_with_words(sentence, words))
 }
 
-fn begins_with(sentence: &str, words: &str) -> bool {
+fn starts_with_words(sentence: &str, words: &str) -> bool {
     let mut sentence = sentence.split_whitespace();
     words
         .split_whitespace()
@@ -192,13 +213,18 @@ fn begins_with(sentence: &str, words: &str) -> bool {
 
 /// Returns the first entry of the adapter's `cannot` list that matches no scenario sentence.
 #[must_use]
-pub fn unknown(adapter: &Adapter) -> Option<&str> {
+pub fn find_invalid_cannot_entry(adapter: &Adapter) -> Option<&str> {
     let is_known = |words: &str| {
-        let rows = actions::rows().map(|row| row.words).chain(faults::rows().map(|row| row.words));
-        rows.chain([DOWNGRADES, VOLUMES_GO, VOLUMES_STAY, "expect <what>"]).any(|sentence| {
-            let before_a_slot = sentence.split_once('<').map(|(fixed, _)| fixed);
-            begins_with(sentence, words) || before_a_slot.is_some_and(|it| begins_with(words, it))
-        })
+        let rows = actions::action_definitions()
+            .map(|row| row.words)
+            .chain(faults::all_definitions().map(|row| row.words));
+        rows.chain([DOWNGRADES, VOLUMES_DELETED, VOLUMES_RETAINED, "expect <what>"]).any(
+            |sentence| {
+                let before_a_slot = sentence.split_once('<').map(|(fixed, _)| fixed);
+                starts_with_words(sentence, words)
+                    || before_a_slot.is_some_and(|it| starts_with_words(words, it))
+            },
+        )
     };
     adapter.cannot.iter().map(String::as_str).find(|it| it.trim().is_empty() || !is_known(it))
 }
@@ -208,30 +234,36 @@ mod tests {
     use super::*;
     use crate::library;
 
-    fn held(adapter: &str, story: &str) -> Result<Offered, NotOffered> {
-        let adapter = Adapter::find(adapter.as_ref()).unwrap();
-        assert_eq!(unknown(&adapter), None);
-        offered(&adapter, &library::find(story).unwrap().scenario)
+    fn reduce_built_in(
+        adapter: &str,
+        story: &str,
+    ) -> Result<SupportedScenario, UnsupportedSentence> {
+        let adapter = Adapter::load(adapter.as_ref()).unwrap();
+        assert_eq!(find_invalid_cannot_entry(&adapter), None);
+        reduce_to_supported(&adapter, &library::find(story).unwrap().scenario)
     }
 
     #[test]
-    fn general_actions_are_sentences_of_the_language() {
-        for (words, _) in GENERAL {
-            assert!(actions::rows().any(|row| row.words == words), "{words}");
+    fn portable_actions_are_valid_sentences() {
+        for (words, _) in PORTABLE_ACTIONS {
+            assert!(actions::action_definitions().any(|row| row.words == words), "{words}");
         }
     }
 
     #[test]
-    fn who_keeps_volumes_has_to_delete_the_rest() {
-        let walk = held("etcd-io", "walk-1-3-5-3-1").unwrap();
+    fn an_operator_that_retains_volumes_must_delete_everything_else() {
+        let walk = reduce_built_in("etcd-io", "walk-1-3-5-3-1").unwrap();
         assert_eq!(walk.unjudged, ["expect nothing is left within 1m"]);
         assert!(walk.scenario.to_string().contains("expect only volumes are left"));
-        assert!(held("ours", "walk-1-3-5-3-1").unwrap().unjudged.is_empty());
+        assert!(reduce_built_in("ours", "walk-1-3-5-3-1").unwrap().unjudged.is_empty());
     }
 
     #[test]
-    fn an_upgrade_is_left_out_and_a_story_of_backups_is_refused() {
-        assert!(held("cozystack", "upgrade-minor").unwrap().undone[0].starts_with("upgrade to"));
-        assert!(held("etcd-k8s-operator", "backed-up-while-one-is-cut-off").is_err());
+    fn upgrades_are_skipped_and_backup_scenarios_are_rejected() {
+        assert!(
+            reduce_built_in("cozystack", "upgrade-minor").unwrap().undone[0]
+                .starts_with("upgrade to")
+        );
+        assert!(reduce_built_in("etcd-k8s-operator", "backed-up-while-one-is-cut-off").is_err());
     }
 }

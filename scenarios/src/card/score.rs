@@ -8,19 +8,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use serde_json::Value;
 
-pub use crate::report::Aspect;
-use crate::report::Remarks;
+use crate::report::AdapterNotes;
+pub use crate::report::CheckCategory;
 
 /// The result of running one scenario with one seed.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Played {
+pub struct ScoredRun {
     pub story: String,
     pub seed: u64,
     /// The first failure in each aspect.
-    pub wrong: BTreeMap<Aspect, String>,
+    pub wrong: BTreeMap<CheckCategory, String>,
     /// Why the run is inconclusive about whether the operator converges, if it is.
     pub not_judged: Option<String>,
-    pub remarks: Remarks,
+    pub remarks: AdapterNotes,
     /// Faults that never triggered, because the operator did not do what they waited for.
     pub never_came: Vec<String>,
     pub took_ms: u64,
@@ -30,14 +30,14 @@ pub struct Played {
     pub page: Option<String>,
 }
 
-impl Played {
+impl ScoredRun {
     /// Fills in the results from a report in the format of `run --json`.
     #[must_use]
     pub fn with_report(mut self, report: &Value) -> Self {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let items = |key: &str| report[key].as_array().into_iter().flatten();
         for violation in items("violations") {
-            let aspect = Aspect::of_rule(&text(&violation["invariant"]));
+            let aspect = CheckCategory::from_invariant(&text(&violation["invariant"]));
             self.wrong.entry(aspect).or_insert(text(&violation["evidence"]));
         }
         let stopped = items("steps").find_map(|step| step["failed"].as_str());
@@ -50,7 +50,7 @@ impl Played {
         }
         self.not_judged = self.remarks.not_modelled.clone().or(self.not_judged);
         if self.not_judged.is_some() {
-            self.wrong.remove(&Aspect::GetsThere);
+            self.wrong.remove(&CheckCategory::GetsThere);
         }
         self.never_came = items("never_came").map(text).collect();
         self.took_ms = report["world_ms"].as_u64().unwrap_or_default();
@@ -61,62 +61,74 @@ impl Played {
 
 /// The score card of one operator.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Card {
+pub struct ScoreCard {
     pub operator: String,
-    pub runs: Vec<Played>,
+    pub runs: Vec<ScoredRun>,
     /// For each unsupported scenario, the sentence that the operator does not support.
     pub not_offered: BTreeMap<String, String>,
 }
 
-impl Card {
-    pub fn judged(&self) -> impl Iterator<Item = &Played> {
+impl ScoreCard {
+    pub fn conclusive_runs(&self) -> impl Iterator<Item = &ScoredRun> {
         self.runs.iter().filter(|run| run.not_judged.is_none())
     }
 
     /// Returns the summary rows of the score card as pairs of heading and text.
     #[must_use]
-    pub fn lines(&self) -> Vec<(&'static str, String)> {
+    pub fn summary_rows(&self) -> Vec<(&'static str, String)> {
         let runs =
             self.runs.iter().filter(|it| it.not_judged.is_none() || !it.wrong.is_empty()).count();
-        let unread = match self.judged().filter(|run| run.remarks.unread).count() {
+        let unread = match self.conclusive_runs().filter(|run| run.remarks.unread).count() {
             0 => String::new(),
             unread => format!("; data could not be read back in {unread}"),
         };
         let wrong = |aspect| self.runs.iter().filter(|run| run.wrong.contains_key(&aspect)).count();
-        let longest =
-            |of: fn(&Played) -> u64| self.judged().map(of).max().unwrap_or(0) as f64 / 1000.0;
+        let longest = |of: fn(&ScoredRun) -> u64| {
+            self.conclusive_runs().map(of).max().unwrap_or(0) as f64 / 1000.0
+        };
         let (gap, false_for) =
             (longest(|it| it.longest_stall_ms), longest(|it| it.remarks.overstated_ms));
         let gap = if gap > 0.0 { format!("{gap:.1} s") } else { "not measured".to_owned() };
-        let line = |aspect: Aspect, what: &str, more: &str| {
+        let line = |aspect: CheckCategory, what: &str, more: &str| {
             (aspect.name(), format!("{what} in {} of {runs} runs{more}", wrong(aspect)))
         };
         let unscored: BTreeSet<&str> =
             self.runs.iter().flat_map(|it| &it.remarks.unscored).map(String::as_str).collect();
         let unscored = Vec::from_iter(unscored).join("; ");
         vec![
-            line(Aspect::Data, "lost or put at risk", &unread),
-            line(Aspect::Service, "quorum put at risk", &format!("; longest gap in writes {gap}")),
-            (Aspect::GetsThere.name(), self.gets_there()),
+            line(CheckCategory::Data, "lost or put at risk", &unread),
             line(
-                Aspect::Status,
+                CheckCategory::Service,
+                "quorum put at risk",
+                &format!("; longest gap in writes {gap}"),
+            ),
+            (CheckCategory::GetsThere.name(), self.convergence_summary()),
+            line(
+                CheckCategory::Status,
                 "inaccurate for too long",
                 &format!("; ready count too high for at most {false_for:.1} s"),
             ),
-            line(Aspect::Manners, "left objects behind or modified objects it does not own", ""),
+            line(
+                CheckCategory::Manners,
+                "left objects behind or modified objects it does not own",
+                "",
+            ),
             ("not offered", format!("{} of the scenarios", self.not_offered.len())),
-            ("not judged", format!("{} of the runs", self.runs.len() - self.judged().count())),
+            (
+                "not judged",
+                format!("{} of the runs", self.runs.len() - self.conclusive_runs().count()),
+            ),
             ("not scored", if unscored.is_empty() { "nothing".to_owned() } else { unscored }),
         ]
     }
 
-    fn gets_there(&self) -> String {
+    fn convergence_summary(&self) -> String {
         let mut stories: BTreeMap<&str, BTreeSet<bool>> = BTreeMap::new();
-        for run in self.judged() {
+        for run in self.conclusive_runs() {
             stories
                 .entry(&run.story)
                 .or_default()
-                .insert(!run.wrong.contains_key(&Aspect::GetsThere));
+                .insert(!run.wrong.contains_key(&CheckCategory::GetsThere));
         }
         let count = |seen: &[bool]| stories.values().filter(|it| it.iter().eq(seen)).count();
         let (always, sometimes, never) = (count(&[true]), count(&[false, true]), count(&[false]));
@@ -133,41 +145,44 @@ mod tests {
 
     use super::*;
 
-    fn played(story: &str, report: &Value) -> Played {
-        Played { story: story.to_owned(), ..Played::default() }.with_report(report)
+    fn scored_run(story: &str, report: &Value) -> ScoredRun {
+        ScoredRun { story: story.to_owned(), ..ScoredRun::default() }.with_report(report)
     }
 
     #[test]
     fn lost_data_counts_however_the_run_ends() {
         let lost = json!([{"invariant": "no acknowledged write is lost", "evidence": "e"}]);
-        let run = played("a", &json!({"violations": lost, "steps": [{"failed": "nobody to hit"}]}));
-        let lines = Card { runs: vec![run], ..Card::default() }.lines();
+        let run =
+            scored_run("a", &json!({"violations": lost, "steps": [{"failed": "nobody to hit"}]}));
+        let lines = ScoreCard { runs: vec![run], ..ScoreCard::default() }.summary_rows();
         assert_eq!(lines[0].1, "lost or put at risk in 1 of 1 runs");
     }
 
     #[test]
-    fn an_undecided_run_is_not_judged() {
-        let run = played("a", &json!({"verdict": "undecided", "reason": "could not decide"}));
-        let lines = BTreeMap::from_iter(Card { runs: vec![run], ..Card::default() }.lines());
+    fn an_undecided_run_is_inconclusive() {
+        let run = scored_run("a", &json!({"verdict": "undecided", "reason": "could not decide"}));
+        let lines = BTreeMap::from_iter(
+            ScoreCard { runs: vec![run], ..ScoreCard::default() }.summary_rows(),
+        );
         assert_eq!(lines["not judged"], "1 of the runs");
         assert!(lines["service"].ends_with("longest gap in writes not measured"), "{lines:?}");
     }
 
     #[test]
-    fn each_failure_counts_where_it_belongs() {
+    fn each_failure_counts_in_its_aspect() {
         let late = json!([{"failed": "`expect 3 members within 3m` did not come true"}]);
         let remarks = json!({"stopped_by": "gets_there"});
         let broken =
             |rule| json!({"violations": [{"invariant": rule, "evidence": "e"}], "reason": "e"});
         let runs = vec![
-            played("a", &broken("READY is never above the pods that run")),
-            played("a", &json!({"steps": late, "remarks": remarks})),
-            played("b", &broken("no acknowledged write is lost")),
-            played("c", &json!({"steps": late, "remarks": remarks})),
-            played("d", &json!({"steps": late, "remarks": {"not_modelled": "Jobs"}})),
-            played("e", &json!({"reason": "the run was stuck"})),
+            scored_run("a", &broken("READY is never above the pods that run")),
+            scored_run("a", &json!({"steps": late, "remarks": remarks})),
+            scored_run("b", &broken("no acknowledged write is lost")),
+            scored_run("c", &json!({"steps": late, "remarks": remarks})),
+            scored_run("d", &json!({"steps": late, "remarks": {"not_modelled": "Jobs"}})),
+            scored_run("e", &json!({"reason": "the run was stuck"})),
         ];
-        let lines = BTreeMap::from_iter(Card { runs, ..Card::default() }.lines());
+        let lines = BTreeMap::from_iter(ScoreCard { runs, ..ScoreCard::default() }.summary_rows());
         assert_eq!(lines["gets there"], "1 of 3 scenarios always, 1 sometimes, 1 never");
         assert!(lines["data"].contains("1 of 4") && lines["status"].contains("1 of 4"));
         assert!(lines["service"].contains("0 of 4"));

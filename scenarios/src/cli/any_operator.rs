@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::scenario::{EtcdVersion, version};
+use crate::scenario::{EtcdVersion, parse_version};
 
 /// Options of `scenarios run` for testing an operator through an adapter.
 #[derive(Clone, Debug, Default, Args)]
@@ -27,7 +27,7 @@ pub struct AnyOperator {
 impl AnyOperator {
     /// Returns these options as command-line arguments.
     #[must_use]
-    pub fn words(&self) -> Vec<String> {
+    pub fn to_args(&self) -> Vec<String> {
         let adapter =
             self.adapter.iter().map(|it| ["--adapter".to_owned(), it.display().to_string()]);
         let beside = self.beside.iter().map(|it| ["--beside".to_owned(), it.clone()]);
@@ -45,7 +45,7 @@ pub struct TryAdapter {
     #[arg(long, value_name = "COMMAND")]
     pub operator: String,
     /// The etcd version of the test cluster.
-    #[arg(long, value_name = "VERSION", value_parser = version, default_value = "3.5.21")]
+    #[arg(long, value_name = "VERSION", value_parser = parse_version, default_value = "3.5.21")]
     pub etcd_version: EtcdVersion,
 }
 
@@ -69,7 +69,7 @@ pub struct Card {
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
     /// Write an HTML page that compares the score cards, and a directory next to it with a report for each run.
-    #[arg(long, value_name = "FILE", value_parser = super::report_path)]
+    #[arg(long, value_name = "FILE", value_parser = super::parse_report_path)]
     pub html: Option<PathBuf>,
     /// Print one JSON document, with every run, instead of text.
     #[arg(long)]

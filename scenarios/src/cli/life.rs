@@ -6,9 +6,9 @@ use clap::Args;
 
 use crate::{
     kubernetes::KubeOptions,
-    planted::Plant,
+    planted::PlantedBug,
     run::WorldKind,
-    scenario::{EtcdVersion, Span, version},
+    scenario::{EtcdVersion, Span, parse_version},
 };
 
 /// Options of `scenarios soak`.
@@ -54,10 +54,10 @@ pub struct Soak {
     #[arg(long, value_name = "WORDS")]
     pub without: Vec<String>,
     /// Run this version of etcd.
-    #[arg(long, value_name = "VERSION", value_parser = version)]
+    #[arg(long, value_name = "VERSION", value_parser = parse_version)]
     pub etcd_version: Option<EtcdVersion>,
     /// Only upgrade to this etcd version, for worlds that lack the images of other versions; may be repeated.
-    #[arg(long, value_name = "VERSION", value_parser = version)]
+    #[arg(long, value_name = "VERSION", value_parser = parse_version)]
     pub upgrade_to: Vec<EtcdVersion>,
     /// The etcd binary for `--world process`. Defaults to ETCD_BIN, then to a search of PATH.
     #[arg(long, value_name = "PATH")]
@@ -73,8 +73,8 @@ pub struct Soak {
     #[arg(long, value_name = "ADDRESS")]
     pub metrics: Option<SocketAddr>,
     /// Plant this bug in the operator; `scenarios planted` lists the names.
-    #[arg(long, value_name = "BUG", value_parser = Plant::parse)]
-    pub planted: Option<&'static Plant>,
+    #[arg(long, value_name = "BUG", value_parser = PlantedBug::parse)]
+    pub planted: Option<&'static PlantedBug>,
     /// Fail if this process uses more than this many MiB of memory at any report.
     #[arg(long, value_name = "MIB")]
     pub most_memory: Option<u64>,

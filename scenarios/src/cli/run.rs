@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use clap::{Args, builder::ArgPredicate};
 
-use super::{AnyOperator, Shard, WorldKind, report_path};
+use super::{AnyOperator, Shard, WorldKind, parse_report_path};
 use crate::{
     kubernetes::KubeOptions,
-    planted::Plant,
-    scenario::{EtcdVersion, Span, version},
+    planted::PlantedBug,
+    scenario::{EtcdVersion, Span, parse_version},
 };
 
 /// Options of `scenarios run`.
@@ -44,7 +44,7 @@ pub struct Run {
     #[arg(long, short, conflicts_with = "json")]
     pub quiet: bool,
     /// Run this version of etcd instead of the one in the file.
-    #[arg(long, value_name = "VERSION", value_parser = version)]
+    #[arg(long, value_name = "VERSION", value_parser = parse_version)]
     pub etcd_version: Option<EtcdVersion>,
     /// The etcd binary for `--world process`. Defaults to ETCD_BIN, then to a search of PATH.
     #[arg(long, value_name = "PATH")]
@@ -55,27 +55,27 @@ pub struct Run {
     pub strict: bool,
     /// Plant this bug in the operator instead of the one that the file names, if any; `scenarios planted` lists the
     /// names.
-    #[arg(long, value_name = "BUG", value_parser = Plant::parse)]
-    pub planted: Option<&'static Plant>,
+    #[arg(long, value_name = "BUG", value_parser = PlantedBug::parse)]
+    pub planted: Option<&'static PlantedBug>,
     /// Print one JSON document instead of text.
     #[arg(long)]
     pub json: bool,
     /// Write a JUnit report as well.
-    #[arg(long, value_name = "FILE", value_parser = report_path)]
+    #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
     pub junit: Option<PathBuf>,
     /// Also write the trace of every request and state change. With several runs, writes that of the first failure, or
     /// else of the last run.
-    #[arg(long, value_name = "FILE", value_parser = report_path)]
+    #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
     pub trace: Option<PathBuf>,
     /// Write the client histories of all runs as JSON lines, for an independent linearizability checker.
-    #[arg(long, value_name = "FILE", value_parser = report_path)]
+    #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
     pub history: Option<PathBuf>,
     /// Also write an HTML report with a timeline of the run. With several runs, writes an index page and a report for
     /// each failure.
-    #[arg(long, value_name = "FILE|FOLDER", value_parser = report_path)]
+    #[arg(long, value_name = "FILE|FOLDER", value_parser = parse_report_path)]
     pub html: Option<PathBuf>,
     /// Write a Markdown table of each scenario's result; requires --as-of.
-    #[arg(long, value_name = "FILE", requires = "as_of", value_parser = report_path)]
+    #[arg(long, value_name = "FILE", requires = "as_of", value_parser = parse_report_path)]
     pub page: Option<PathBuf>,
     /// The code version that the --page table describes, such as a commit and a date.
     #[arg(long, value_name = "TEXT")]

@@ -4,7 +4,7 @@ use std::{path::PathBuf, str::FromStr};
 
 use clap::{ArgMatches, Args, FromArgMatches, ValueEnum, parser::ValueSource};
 
-use crate::{planted::Plant, scenario::Span};
+use crate::{planted::PlantedBug, scenario::Span};
 
 /// Options of `scenarios fuzz`.
 #[derive(Clone, Debug, Args)]
@@ -12,7 +12,7 @@ pub struct Fuzz {
     // This comes first, because parsing a field removes its option from the matches.
     #[command(flatten)]
     /// Whether to write the result for `scenarios merge`.
-    pub wants_result: WantsResult,
+    pub wants_result: WriteShardResult,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
@@ -57,8 +57,8 @@ pub struct Fuzz {
     #[arg(long, value_name = "WORDS")]
     pub without: Vec<String>,
     /// Plant this bug in the operator; `scenarios planted` lists the names.
-    #[arg(long, value_name = "BUG", value_parser = Plant::parse)]
-    pub planted: Option<&'static Plant>,
+    #[arg(long, value_name = "BUG", value_parser = PlantedBug::parse)]
+    pub planted: Option<&'static PlantedBug>,
     /// The directory for failing scenarios. If this option or --shard is given, the result file for `scenarios merge`
     /// is written there too.
     #[arg(long, default_value = ".", value_name = "FOLDER")]
@@ -70,7 +70,7 @@ pub struct Fuzz {
     #[arg(long)]
     pub json: bool,
     /// Write a JUnit report as well.
-    #[arg(long, value_name = "FILE", value_parser = super::report_path)]
+    #[arg(long, value_name = "FILE", value_parser = super::parse_report_path)]
     pub junit: Option<PathBuf>,
     /// The wall-clock seconds after which a run is considered hung.
     #[arg(long, default_value_t = 300, value_name = "SECONDS")]
@@ -93,16 +93,16 @@ pub struct Fuzz {
 impl Fuzz {
     /// Returns the number of seeds to run, or `None` if only `--for` limits the campaign.
     #[must_use]
-    pub fn wanted(&self) -> Option<u64> {
+    pub fn seed_count(&self) -> Option<u64> {
         self.seeds.or(self.lasting.is_none().then_some(100))
     }
 }
 
 /// Whether the command line of `fuzz` has `--out` or `--shard`. It adds no option of its own.
 #[derive(Clone, Copy, Debug)]
-pub struct WantsResult(pub bool);
+pub struct WriteShardResult(pub bool);
 
-impl FromArgMatches for WantsResult {
+impl FromArgMatches for WriteShardResult {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let is_given = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
         Ok(Self(is_given("out") || is_given("shard")))
@@ -114,7 +114,7 @@ impl FromArgMatches for WantsResult {
     }
 }
 
-impl Args for WantsResult {
+impl Args for WriteShardResult {
     fn augment_args(command: clap::Command) -> clap::Command {
         command
     }
@@ -226,8 +226,8 @@ pub struct Shrink {
     #[arg(long)]
     pub seed: Option<u64>,
     /// The planted operator bug with which the scenario fails. Defaults to the one in the file, if any.
-    #[arg(long, value_name = "BUG", value_parser = Plant::parse)]
-    pub planted: Option<&'static Plant>,
+    #[arg(long, value_name = "BUG", value_parser = PlantedBug::parse)]
+    pub planted: Option<&'static PlantedBug>,
     /// The maximum number of smaller candidate scenarios to try.
     #[arg(long, default_value_t = 500)]
     pub budget: u32,
@@ -278,7 +278,7 @@ pub struct Planted {
     #[arg(long, default_value = "1/1", value_name = "I/N")]
     pub shard: Shard,
     /// Write the score card to this file as Markdown.
-    #[arg(long, value_name = "FILE", value_parser = super::report_path)]
+    #[arg(long, value_name = "FILE", value_parser = super::parse_report_path)]
     pub card: Option<PathBuf>,
     /// Print one JSON document instead of text.
     #[arg(long)]
@@ -290,7 +290,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_counts_from_one() {
+    fn shard_numbers_start_at_one() {
         let share = |text: &str| text.parse::<Shard>().ok().map(|it| (it.index, it.of));
         assert_eq!(share("1/1"), Some((0, 1)));
         assert_eq!(share("3/8"), Some((2, 8)));

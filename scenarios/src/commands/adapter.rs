@@ -4,17 +4,17 @@
 
 use std::sync::Arc;
 
-use super::{CommandFailed, any_operator};
+use super::{CommandError, any_operator};
 use crate::{
-    adapter::Reading,
+    adapter::EvaluationSummary,
     cli::TryAdapter,
-    report::{Remarks, Verdict},
-    run::{Event, Request, WorldKind},
+    report::{AdapterNotes, Verdict},
+    run::{RunEvent, RunRequest, WorldKind},
     scenario::parse,
     worlds,
 };
 
-const STORY: &str = "cluster demo: size 1, version 3.5.21
+const SMOKE_SCENARIO: &str = "cluster demo: size 1, version 3.5.21
 traffic: 5 puts and 5 reads per second over 5 keys
 step \"create\"
   create the cluster
@@ -23,24 +23,27 @@ step \"create\"
   wait 2s
 ";
 
-pub(super) fn try_out(options: &TryAdapter) -> Result<Verdict, CommandFailed> {
-    let adapter = any_operator::adapter(&options.adapter)?;
-    let entered = worlds::enter_with(WorldKind::Serve, None, &adapter, (&options.operator, None));
-    let ground = any_operator::ground(entered)?;
-    let mut scenario = parse(STORY).expect("the scenario is a constant that a test covers");
+pub(super) fn test_adapter(options: &TryAdapter) -> Result<Verdict, CommandError> {
+    let adapter = any_operator::load_adapter(&options.adapter)?;
+    let entered =
+        worlds::prepare_with_operator(WorldKind::Serve, None, &adapter, (&options.operator, None));
+    let ground = any_operator::require_local_world(entered)?;
+    let mut scenario =
+        parse(SMOKE_SCENARIO).expect("the scenario is a constant that a test covers");
     scenario.cluster.version = options.etcd_version;
-    let request = Request { adapter: Some(Arc::clone(&adapter)), ..Request::new(scenario, 1) };
+    let request =
+        RunRequest { adapter: Some(Arc::clone(&adapter)), ..RunRequest::new(scenario, 1) };
     let mut tell = |event| {
-        if let Event::Happened(moment) = event {
+        if let RunEvent::Happened(moment) = event {
             println!("{:>6.1} s  {}", moment.at.as_secs_f64(), moment.what);
         }
     };
     let ran = ground.run(&request, &mut tell);
-    let outcome = ran.map_err(|failed| CommandFailed::Cannot(failed.to_string()))?.outcome;
+    let outcome = ran.map_err(|failed| CommandError::Cannot(failed.to_string()))?.outcome;
     println!();
     let mut verdict = outcome.verdict;
     for (key, expression) in adapter.expressions() {
-        let Reading { last, has_said } = expression.reading();
+        let EvaluationSummary { last, has_said } = expression.evaluation_summary();
         let last = last.map_or("never evaluated: there was no object to read".to_owned(), |it| {
             it.unwrap_or_else(|why| why)
         });
@@ -52,7 +55,7 @@ pub(super) fn try_out(options: &TryAdapter) -> Result<Verdict, CommandFailed> {
             verdict = verdict.worse(Verdict::Liveness);
         }
     }
-    let remarks = outcome.remarks.iter().flat_map(Remarks::lines);
+    let remarks = outcome.remarks.iter().flat_map(AdapterNotes::lines);
     let why = outcome.reason.map(|reason| format!("why: {reason}"));
     why.into_iter().chain(outcome.said).chain(remarks).for_each(|line| println!("{line}"));
     println!("{}  {}", verdict.to_string().to_uppercase(), adapter.operator);

@@ -2,31 +2,31 @@
 
 use std::{path::Path, sync::Arc};
 
-use super::CommandFailed;
+use super::CommandError;
 use crate::{
     adapter::Adapter,
     card::{
-        fair::fair,
-        offered::{offered, unknown},
+        fair::relax_scenario,
+        offered::{find_invalid_cannot_entry, reduce_to_supported},
     },
     cli::Run,
     kubernetes::{KubeOptions, OperatorChoice},
-    library::Entry,
+    library::NamedScenario,
     run::WorldKind,
     scenario::Scenario,
-    world::CannotBegin,
-    worlds::{self, Entered, Ground},
+    world::WorldSetupError,
+    worlds::{self, PrepareOutcome, PreparedWorld},
 };
 
-fn refused(why: impl std::fmt::Display) -> CommandFailed {
-    CommandFailed::BadInput(format!("error: {why}"))
+fn bad_input(why: impl std::fmt::Display) -> CommandError {
+    CommandError::BadInput(format!("error: {why}"))
 }
 
-pub(super) fn adapter(path: &Path) -> Result<Arc<Adapter>, CommandFailed> {
-    let adapter = Adapter::find(path).map_err(|why| refused(format!("failed to {why}")))?;
-    if let Some(words) = unknown(&adapter) {
+pub(super) fn load_adapter(path: &Path) -> Result<Arc<Adapter>, CommandError> {
+    let adapter = Adapter::load(path).map_err(|why| bad_input(format!("failed to {why}")))?;
+    if let Some(words) = find_invalid_cannot_entry(&adapter) {
         let path = path.display();
-        return Err(refused(format!(
+        return Err(bad_input(format!(
             "{path}: the `cannot` entry `{words}` does not match the start of any sentence: \
              `scenarios language` lists them"
         )));
@@ -35,22 +35,22 @@ pub(super) fn adapter(path: &Path) -> Result<Arc<Adapter>, CommandFailed> {
 }
 
 /// Loads the adapter passed to `scenarios run`, if any, and checks that the other options are compatible with it.
-pub(super) fn of_run(options: &Run) -> Result<Option<Arc<Adapter>>, CommandFailed> {
+pub(super) fn adapter_for_run(options: &Run) -> Result<Option<Arc<Adapter>>, CommandError> {
     let Some(path) = &options.any.adapter else { return Ok(None) };
     let others =
-        KubeOptions { operator: OperatorChoice::default(), ..options.kube.clone() }.words();
+        KubeOptions { operator: OperatorChoice::default(), ..options.kube.clone() }.to_arguments();
     match (options.world, &options.kube.operator, others.first()) {
         (WorldKind::Sim, ..) => {
-            Err(refused("an external operator cannot run in virtual time: remove `--world sim`"))
+            Err(bad_input("an external operator cannot run in virtual time: remove `--world sim`"))
         }
-        (WorldKind::Kube, OperatorChoice::Deployed, _) => adapter(path).map(Some),
-        (WorldKind::Kube, ..) => Err(refused(
+        (WorldKind::Kube, OperatorChoice::Deployed, _) => load_adapter(path).map(Some),
+        (WorldKind::Kube, ..) => Err(bad_input(
             "on a real cluster, --adapter tests the operator that is already deployed: remove \
              --operator",
         )),
-        (_, _, Some(option)) => Err(refused(format!("{option} requires `--world kube`"))),
-        (_, OperatorChoice::Program(_), None) => adapter(path).map(Some),
-        _ => Err(refused(
+        (_, _, Some(option)) => Err(bad_input(format!("{option} requires `--world kube`"))),
+        (_, OperatorChoice::Program(_), None) => load_adapter(path).map(Some),
+        _ => Err(bad_input(
             "--adapter requires the command that starts the operator, such as --operator \
              './manager'",
         )),
@@ -58,50 +58,58 @@ pub(super) fn of_run(options: &Run) -> Result<Option<Arc<Adapter>>, CommandFaile
 }
 
 /// Removes the scenarios that the operator does not support, and returns a message for each one removed.
-pub(super) fn keep_offered(
+pub(super) fn retain_supported(
     adapter: Option<&Adapter>,
-    entries: &mut Vec<Entry>,
-) -> Result<Vec<String>, CommandFailed> {
+    entries: &mut Vec<NamedScenario>,
+) -> Result<Vec<String>, CommandError> {
     let mut told = Vec::new();
     entries.retain(|entry| {
-        let why = adapter.and_then(|adapter| offered(adapter, &entry.scenario).err());
+        let why = adapter.and_then(|adapter| reduce_to_supported(adapter, &entry.scenario).err());
         told.extend(why.iter().map(|why| format!("{}: {why}", entry.name)));
         why.is_none()
     });
     if entries.is_empty() && !told.is_empty() {
-        return Err(refused(told.join("\n")));
+        return Err(bad_input(told.join("\n")));
     }
     Ok(told)
 }
 
 /// Returns the scenario as it will run with this adapter, and the sentences that were skipped.
-pub(super) fn as_played(
+pub(super) fn adapt_scenario(
     options: &Run,
     adapter: Option<&Adapter>,
     scenario: &Scenario,
-) -> Result<(Scenario, Vec<String>), CommandFailed> {
+) -> Result<(Scenario, Vec<String>), CommandError> {
     let Some(adapter) = adapter else { return Ok((scenario.clone(), Vec::new())) };
-    let offered = offered(adapter, scenario).map_err(refused)?;
-    let scenario = if options.any.fair { fair(offered.scenario) } else { offered.scenario };
+    let offered = reduce_to_supported(adapter, scenario).map_err(bad_input)?;
+    let scenario =
+        if options.any.fair { relax_scenario(offered.scenario) } else { offered.scenario };
     Ok((scenario, [offered.undone, offered.unjudged].concat()))
 }
 
-pub(super) fn enter(
+pub(super) fn enter_world(
     options: &Run,
     adapter: Option<&Arc<Adapter>>,
-) -> Result<Ground, CommandFailed> {
+) -> Result<PreparedWorld, CommandError> {
     let (world, etcd, operator) =
         (options.world, options.etcd.as_deref(), options.kube.operator.to_string());
-    ground(match adapter.filter(|_| world != WorldKind::Kube) {
-        Some(it) => worlds::enter_with(world, etcd, it, (&operator, options.any.beside.as_deref())),
-        None => worlds::enter(world, etcd, &options.kube),
+    require_local_world(match adapter.filter(|_| world != WorldKind::Kube) {
+        Some(it) => worlds::prepare_with_operator(
+            world,
+            etcd,
+            it,
+            (&operator, options.any.beside.as_deref()),
+        ),
+        None => worlds::prepare_world(world, etcd, &options.kube),
     })
 }
 
-pub(super) fn ground(entered: Result<Entered, CannotBegin>) -> Result<Ground, CommandFailed> {
+pub(super) fn require_local_world(
+    entered: Result<PrepareOutcome, WorldSetupError>,
+) -> Result<PreparedWorld, CommandError> {
     match entered {
-        Ok(Entered::Here(ground)) => Ok(ground),
-        Ok(Entered::Elsewhere(code)) => Err(CommandFailed::EndedElsewhere(code)),
-        Err(error) => Err(CommandFailed::BadInput(error.to_string())),
+        Ok(PrepareOutcome::Here(ground)) => Ok(ground),
+        Ok(PrepareOutcome::Elsewhere(code)) => Err(CommandError::EndedElsewhere(code)),
+        Err(error) => Err(CommandError::BadInput(error.to_string())),
     }
 }

@@ -18,101 +18,103 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{CommandFailed, any_operator, outputs::write};
+use super::{CommandError, any_operator, outputs::write_output_file};
 use crate::{
     card::{
-        fair::is_on_cards,
-        offered::offered,
-        score::{Aspect, Card, Played},
+        fair::is_scored_by_default,
+        offered::reduce_to_supported,
+        score::{CheckCategory, ScoreCard, ScoredRun},
     },
     cli,
-    library::{self, Entry},
+    library::{self, NamedScenario},
     report::{EXIT_BAD_INPUT, Verdict},
     reproduce, show, stop_signal,
 };
 
-const RUNS_A_CORE: usize = 8;
+const RUNS_PER_CORE: usize = 8;
 
 /// The delay between starting runs. Processes that start together would slow each other down.
-const BETWEEN_STARTS: Duration = Duration::from_millis(500);
+const START_INTERVAL: Duration = Duration::from_millis(500);
 
-const HEARS_SIGNALS: Duration = Duration::from_millis(200);
+const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A run of one scenario, seed and operator that has not started yet.
-struct Planned {
+struct PlannedRun {
     card: usize,
     words: Vec<String>,
     page: Option<PathBuf>,
-    played: Played,
+    played: ScoredRun,
 }
 
-pub(super) fn card(options: &cli::Card) -> Result<Verdict, CommandFailed> {
-    let (mut cards, runs) = plan(options, &stories(options)?)?;
+pub(super) fn score_operators(options: &cli::Card) -> Result<Verdict, CommandError> {
+    let (mut cards, runs) = plan_runs(options, &select_scenarios(options)?)?;
     let all = runs.len();
     // Keep the previous page until there is a run to show.
     if !options.html.as_deref().is_some_and(Path::is_file) {
-        keep(options, &cards, all).map_err(CommandFailed::into_bad_input)?;
+        write_html_page(options, &cards, all).map_err(CommandError::into_bad_input)?;
     }
-    let runtime = stop_signal::listen()
+    let runtime = stop_signal::install_handlers()
         .and_then(|()| tokio::runtime::Builder::new_current_thread().enable_all().build());
-    let ended = runtime.map_err(cannot)?.block_on(play_all(options, &mut cards, runs));
+    let ended = runtime.map_err(spawn_error)?.block_on(execute_runs(options, &mut cards, runs));
     let left = all - cards.iter().map(|card| card.runs.len()).sum::<usize>();
     if left == all && ended.is_err() {
         return ended.map(|()| Verdict::Crash);
     }
     if options.json {
-        println!("{:#}", json!({"setting": setting(options, left), "cards": cards}));
+        println!("{:#}", json!({"setting": describe_setup(options, left), "cards": cards}));
     } else {
-        print!("{}", show::card::text(&cards, &setting(options, left)));
+        print!("{}", show::card::render_text(&cards, &describe_setup(options, left)));
     }
     ended?;
     if let Some(signal) = stop_signal::received() {
-        return Err(CommandFailed::StoppedBy(signal));
+        return Err(CommandError::StoppedBy(signal));
     }
     let wrong = cards.iter().flat_map(|card| &card.runs).flat_map(|run| run.wrong.keys());
-    let verdicts =
-        wrong.map(|it| if *it == Aspect::GetsThere { Verdict::Liveness } else { Verdict::Safety });
-    let is_blank = cards.iter().any(|card| card.judged().next().is_none());
+    let verdicts = wrong.map(|it| {
+        if *it == CheckCategory::GetsThere { Verdict::Liveness } else { Verdict::Safety }
+    });
+    let is_blank = cards.iter().any(|card| card.conclusive_runs().next().is_none());
     Ok(verdicts.fold(if is_blank { Verdict::Crash } else { Verdict::Pass }, Verdict::worse))
 }
 
-fn cannot(error: io::Error) -> CommandFailed {
-    CommandFailed::Cannot(format!("error: failed to start a run: {error}"))
+fn spawn_error(error: io::Error) -> CommandError {
+    CommandError::Cannot(format!("error: failed to start a run: {error}"))
 }
 
-fn stories(options: &cli::Card) -> Result<Vec<Entry>, CommandFailed> {
+fn select_scenarios(options: &cli::Card) -> Result<Vec<NamedScenario>, CommandError> {
     let found = if options.scenarios.is_empty() {
-        library::all().map(|all| all.into_iter().filter(|it| is_on_cards(&it.scenario)).collect())
+        library::all_built_in()
+            .map(|all| all.into_iter().filter(|it| is_scored_by_default(&it.scenario)).collect())
     } else {
-        let named = options.scenarios.iter().map(|it| library::matching(it));
+        let named = options.scenarios.iter().map(|it| library::find_matching(it));
         named.collect::<Result<Vec<_>, _>>().map(|it| it.concat())
     };
-    found.map_err(|error| CommandFailed::BadInput(error.to_string()))
+    found.map_err(|error| CommandError::BadInput(error.to_string()))
 }
 
-fn plan(
+fn plan_runs(
     options: &cli::Card,
-    stories: &[Entry],
-) -> Result<(Vec<Card>, Vec<Planned>), CommandFailed> {
+    stories: &[NamedScenario],
+) -> Result<(Vec<ScoreCard>, Vec<PlannedRun>), CommandError> {
     if options.operator.len() != options.adapter.len() {
-        return Err(CommandFailed::BadInput(
+        return Err(CommandError::BadInput(
             "error: each --operator requires one --adapter".to_owned(),
         ));
     }
     let (mut cards, mut runs) = (Vec::new(), Vec::new());
     for (index, path) in options.adapter.iter().enumerate() {
-        let adapter = any_operator::adapter(path)?;
-        let mut card = Card { operator: adapter.operator.clone(), ..Card::default() };
+        let adapter = any_operator::load_adapter(path)?;
+        let mut card = ScoreCard { operator: adapter.operator.clone(), ..ScoreCard::default() };
         for story in stories {
             // A scenario without its essential action would pass without testing anything. Manual edits are exempt:
             // they only apply to objects that exist.
-            match offered(&adapter, &story.scenario).map_or_else(
+            match reduce_to_supported(&adapter, &story.scenario).map_or_else(
                 |it| Some(it.0),
                 |it| it.undone.into_iter().find(|it| !it.ends_with("by hand")),
             ) {
                 Some(sentence) => drop(card.not_offered.insert(story.name.clone(), sentence)),
                 None => (1..=options.seeds).for_each(|seed| {
-                    runs.push(planned(options, index, (&story.name, seed), runs.len()))
+                    runs.push(plan_run(options, index, (&story.name, seed), runs.len()))
                 }),
             }
         }
@@ -122,7 +124,12 @@ fn plan(
     Ok((cards, runs))
 }
 
-fn planned(options: &cli::Card, card: usize, (story, seed): (&str, u64), number: usize) -> Planned {
+fn plan_run(
+    options: &cli::Card,
+    card: usize,
+    (story, seed): (&str, u64),
+    number: usize,
+) -> PlannedRun {
     let (operator, adapter) =
         (&options.operator[card], options.adapter[card].display().to_string());
     let words = [
@@ -151,25 +158,25 @@ fn planned(options: &cli::Card, card: usize, (story, seed): (&str, u64), number:
         options.html.as_ref().zip(link.as_ref()).map(|(html, link)| html.with_file_name(link));
     let reproduce = format!("scenarios {}", reproduce::join(&words));
     let played =
-        Played { story: story.to_owned(), seed, reproduce, page: link, ..Played::default() };
-    Planned { card, words, page, played }
+        ScoredRun { story: story.to_owned(), seed, reproduce, page: link, ..ScoredRun::default() };
+    PlannedRun { card, words, page, played }
 }
 
-async fn play_all(
+async fn execute_runs(
     options: &cli::Card,
-    cards: &mut [Card],
-    runs: Vec<Planned>,
-) -> Result<(), CommandFailed> {
+    cards: &mut [ScoreCard],
+    runs: Vec<PlannedRun>,
+) -> Result<(), CommandError> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    let (mut left, jobs) = (runs.len(), options.jobs.map_or(cores * RUNS_A_CORE, usize::from));
+    let (mut left, jobs) = (runs.len(), options.jobs.map_or(cores * RUNS_PER_CORE, usize::from));
     eprintln!("{left} runs in real time, {jobs} in parallel");
     let one_by_one = stream::iter(runs).then(async |run| {
-        sleep(BETWEEN_STARTS).await;
+        sleep(START_INTERVAL).await;
         run
     });
-    let mut ending = std::pin::pin!(one_by_one.map(play).buffer_unordered(jobs));
+    let mut ending = std::pin::pin!(one_by_one.map(execute_run).buffer_unordered(jobs));
     while left > 0 && stop_signal::received().is_none() {
-        let Ok(Some(ended)) = timeout(HEARS_SIGNALS, ending.next()).await else { continue };
+        let Ok(Some(ended)) = timeout(SIGNAL_POLL_INTERVAL, ending.next()).await else { continue };
         let (index, played) = ended?;
         let card = &mut cards[index];
         // Ctrl-C also kills the runs, so discard this result.
@@ -182,49 +189,59 @@ async fn play_all(
             .as_ref()
             .filter(|it| card.runs.is_empty() && it.starts_with("error: "))
         {
-            return Err(CommandFailed::Cannot(why.clone()));
+            return Err(CommandError::Cannot(why.clone()));
         }
         left -= 1;
         eprintln!(
             "{left:>4} to go  {}, {}: {}",
             card.operator,
             played.story,
-            show::card::in_short(&played)
+            show::card::summarize_run(&played)
         );
         card.runs.push(played);
         card.runs.sort_by_key(|run| (run.story.clone(), run.seed));
-        keep(options, cards, left)?;
+        write_html_page(options, cards, left)?;
     }
     Ok(())
 }
 
-async fn play(
-    Planned { card, words, page, played }: Planned,
-) -> Result<(usize, Played), CommandFailed> {
-    let mut command = Command::new(env::current_exe().map_err(cannot)?);
+async fn execute_run(
+    PlannedRun { card, words, page, played }: PlannedRun,
+) -> Result<(usize, ScoredRun), CommandError> {
+    let mut command = Command::new(env::current_exe().map_err(spawn_error)?);
     command.args(words).arg("--json").stdin(Stdio::null()).kill_on_drop(true);
-    command.env(stop_signal::ENDS_WITH_ITS_PARENT, "1");
+    command.env(stop_signal::EXIT_WITH_PARENT_ENV, "1");
     if let Some(page) = page {
         command.arg("--html").arg(page);
     }
-    let output = command.output().await.map_err(cannot)?;
+    let output = command.output().await.map_err(spawn_error)?;
     if let Ok(document) = serde_json::from_slice::<Value>(&output.stdout) {
         return Ok((card, played.with_report(&document["runs"][0])));
     }
     let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     if output.status.code() == Some(EXIT_BAD_INPUT.into()) {
-        return Err(CommandFailed::BadInput(said));
+        return Err(CommandError::BadInput(said));
     }
     let why = if said.is_empty() { format!("the run ended with {}", output.status) } else { said };
-    Ok((card, Played { not_judged: Some(why), page: None, ..played }))
+    Ok((card, ScoredRun { not_judged: Some(why), page: None, ..played }))
 }
 
-fn keep(options: &cli::Card, cards: &[Card], left: usize) -> Result<(), CommandFailed> {
-    let page = |path| write("page", path, &show::card::page(cards, &setting(options, left)));
+fn write_html_page(
+    options: &cli::Card,
+    cards: &[ScoreCard],
+    left: usize,
+) -> Result<(), CommandError> {
+    let page = |path| {
+        write_output_file(
+            "page",
+            path,
+            &show::card::render_html(cards, &describe_setup(options, left)),
+        )
+    };
     options.html.as_deref().map_or(Ok(()), page)
 }
 
-fn setting(options: &cli::Card, left: usize) -> String {
+fn describe_setup(options: &cli::Card, left: usize) -> String {
     let seeds = if options.seeds == 1 {
         "seed 1".to_owned()
     } else {
@@ -232,5 +249,5 @@ fn setting(options: &cli::Card, left: usize) -> String {
     };
     let unfinished =
         if left == 0 { String::new() } else { format!("; incomplete: {left} runs remaining") };
-    format!("scenarios {}, world serve, {seeds}{unfinished}", *cli::BUILD)
+    format!("scenarios {}, world serve, {seeds}{unfinished}", *cli::BUILD_VERSION)
 }

@@ -8,42 +8,45 @@ use std::{
     path::Path,
 };
 
-use super::{CommandFailed, fuzz, run, save_report};
+use super::{CommandError, fuzz, run, save_report};
 use crate::{
     cli::{Ci, Cli, Command, Fuzz, Run},
-    fuzz::shard::{Suite, result_file},
+    fuzz::shard::{SuiteResult, result_file},
     report::Verdict,
     show::summary,
 };
 
 /// The environment variable in which GitHub Actions passes the path of the job summary.
-const FORGE: &str = "GITHUB_STEP_SUMMARY";
+const JOB_SUMMARY_ENV: &str = "GITHUB_STEP_SUMMARY";
 
-pub(super) fn ci(options: &Ci) -> Result<Verdict, CommandFailed> {
-    let (scenarios, stories) = parts(options)?;
+pub(super) fn run_ci(options: &Ci) -> Result<Verdict, CommandError> {
+    let (scenarios, stories) = subcommand_options(options)?;
     remove_old_result(options)?;
-    let reports = run::reports(&scenarios)?;
-    let counted = reports.iter().map(crate::report::Report::counted);
+    let reports = run::run_scenarios(&scenarios)?;
+    let counted = reports.iter().map(crate::report::Report::effective_verdict);
     let verdict = counted.fold(Verdict::Pass, Verdict::worse);
     println!("\nfuzzing for {}:", options.lasting);
-    let role = fuzz::Role::Shard { folder: options.out.clone(), suite: Some(Suite::of(&reports)) };
-    let campaign = fuzz::campaign(&stories, role)?;
-    let page = summary::page(&reports, &campaign.found, campaign.runs) + &campaign.notes;
+    let role = fuzz::CampaignRole::Shard {
+        folder: options.out.clone(),
+        suite: Some(SuiteResult::from_reports(&reports)),
+    };
+    let campaign = fuzz::run_campaign(&stories, role)?;
+    let page = summary::render_markdown(&reports, &campaign.found, campaign.runs) + &campaign.notes;
     publish_summary(&options.out, &page)?;
     println!("the reports are in {}: start with summary.md", options.out.display());
     match campaign.stopped {
         Some(signal) if verdict.worse(campaign.verdict) == Verdict::Pass => {
-            Err(CommandFailed::StoppedBy(signal))
+            Err(CommandError::StoppedBy(signal))
         }
         _ => Ok(verdict.worse(campaign.verdict)),
     }
 }
 
 /// Deletes this shard's previous result file, so that `merge` cannot use it if this run ends before fuzzing starts.
-fn remove_old_result(options: &Ci) -> Result<(), CommandFailed> {
+fn remove_old_result(options: &Ci) -> Result<(), CommandError> {
     let path = result_file(&options.out, options.shard);
     match fs::remove_file(&path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(CommandFailed::BadInput(format!(
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(CommandError::BadInput(format!(
             "error: failed to remove {}: {error}",
             path.display()
         ))),
@@ -52,16 +55,16 @@ fn remove_old_result(options: &Ci) -> Result<(), CommandFailed> {
 }
 
 /// Writes `summary.md`, and appends it to the job summary when running on GitHub Actions.
-pub(super) fn publish_summary(folder: &Path, page: &str) -> Result<(), CommandFailed> {
+pub(super) fn publish_summary(folder: &Path, page: &str) -> Result<(), CommandError> {
     save_report(&folder.join("summary.md"), page)?;
-    if let Some(forge) = std::env::var_os(FORGE).filter(|path| !path.is_empty()) {
-        tell(Path::new(&forge), page);
+    if let Some(forge) = std::env::var_os(JOB_SUMMARY_ENV).filter(|path| !path.is_empty()) {
+        append_job_summary(Path::new(&forge), page);
     }
     Ok(())
 }
 
 /// Builds the options of the `run` and `fuzz` commands that `ci` consists of.
-fn parts(options: &Ci) -> Result<(Run, Fuzz), CommandFailed> {
+fn subcommand_options(options: &Ci) -> Result<(Run, Fuzz), CommandError> {
     let shard = format!("{}/{}", options.shard.index + 1, options.shard.of);
     let file = |name: &str| options.out.join(name).to_string_lossy().into_owned();
     let mut run =
@@ -73,7 +76,7 @@ fn parts(options: &Ci) -> Result<(Run, Fuzz), CommandFailed> {
         [] => run.push("*".to_owned()),
         named => run.extend(named.iter().cloned()),
     }
-    let others = fuzz::left_out(&options.out.join("found"));
+    let others = fuzz::skipped_scenario_files(&options.out.join("found"));
     run.extend(others.iter().map(|path| path.to_string_lossy().into_owned()));
     let mut fuzz = vec!["fuzz".to_owned(), "--keep-going".to_owned(), "--html".to_owned()];
     let (seed, jobs) = (options.seed.to_string(), options.jobs.to_string());
@@ -86,26 +89,26 @@ fn parts(options: &Ci) -> Result<(Run, Fuzz), CommandFailed> {
         ("--junit", file("stories.xml")),
     ];
     fuzz.extend(more.into_iter().flat_map(|(option, value)| [option.to_owned(), value]));
-    match (parsed(run)?, parsed(fuzz)?) {
+    match (parse_command(run)?, parse_command(fuzz)?) {
         (Command::Run(run), Command::Fuzz(fuzz)) => {
             let Ci { no_shrink, require_coverage, generator, .. } = *options;
             Ok((run, Fuzz { no_shrink, require_coverage, generator, ..fuzz }))
         }
-        _ => Err(CommandFailed::BadInput(
+        _ => Err(CommandError::BadInput(
             "error: internal error: `ci` did not expand to `run` and `fuzz`".to_owned(),
         )),
     }
 }
 
-pub(super) fn parsed(words: Vec<String>) -> Result<Command, CommandFailed> {
+pub(super) fn parse_command(words: Vec<String>) -> Result<Command, CommandError> {
     use clap::Parser;
     let words = std::iter::once("scenarios".to_owned()).chain(words);
     let parsed = Cli::try_parse_from(words).map(|cli| cli.command);
-    parsed.map_err(|error| CommandFailed::BadInput(error.render().to_string()))
+    parsed.map_err(|error| CommandError::BadInput(error.render().to_string()))
 }
 
 /// Appends `page` to the GitHub job summary. A failure is only logged, because `summary.md` has the same text.
-fn tell(forge: &Path, page: &str) {
+fn append_job_summary(forge: &Path, page: &str) {
     let opened = OpenOptions::new().append(true).create(true).open(forge);
     if let Err(error) = opened.and_then(|mut file| file.write_all(page.as_bytes())) {
         eprintln!("failed to write the summary to {}: {error}", forge.display());

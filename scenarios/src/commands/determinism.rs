@@ -11,23 +11,23 @@ use std::{
 
 use serde_json::Value;
 
-use super::CommandFailed;
+use super::CommandError;
 use crate::{cli::CheckDeterminism, library, report::Verdict, show::progress::Progress};
 
-pub(super) fn check(options: &CheckDeterminism) -> Result<Verdict, CommandFailed> {
-    library::find(&options.scenario).map_err(|error| CommandFailed::BadInput(error.to_string()))?;
-    let folder =
-        tempfile::tempdir().map_err(|error| cannot("create a directory for traces", &error))?;
+pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, CommandError> {
+    library::find(&options.scenario).map_err(|error| CommandError::BadInput(error.to_string()))?;
+    let folder = tempfile::tempdir()
+        .map_err(|error| command_error("create a directory for traces", &error))?;
     let mut progress = Progress::on_stderr();
     let mut seeds_by_hash: BTreeMap<String, u64> = BTreeMap::new();
     for seed in 1..=options.seeds {
         progress.show(&format!("seed {seed} of {}", options.seeds));
         let traces = ["a", "b"].map(|name| folder.path().join(name));
-        let hashes = twice(&options.scenario, seed, &traces)?;
+        let hashes = run_twice(&options.scenario, seed, &traces)?;
         progress.clear();
         if hashes[0] != hashes[1] {
             println!("seed {seed}: {} in one process, {} in another", hashes[0], hashes[1]);
-            show_parting(&traces);
+            print_divergence(&traces);
             println!("NONDETERMINISM  {}", options.scenario);
             return Ok(Verdict::Nondeterminism);
         }
@@ -45,19 +45,24 @@ pub(super) fn check(options: &CheckDeterminism) -> Result<Verdict, CommandFailed
     Ok(Verdict::Pass)
 }
 
-fn cannot(doing: &str, error: &dyn std::error::Error) -> CommandFailed {
-    CommandFailed::Cannot(format!("error: failed to {doing}: {error}"))
+fn command_error(doing: &str, error: &dyn std::error::Error) -> CommandError {
+    CommandError::Cannot(format!("error: failed to {doing}: {error}"))
 }
 
 /// Runs `seed` in two concurrent processes and returns their trace hashes.
-fn twice(scenario: &str, seed: u64, traces: &[PathBuf; 2]) -> Result<[String; 2], CommandFailed> {
-    let first = start(scenario, seed, &traces[0])?;
-    let second = start(scenario, seed, &traces[1])?;
-    Ok([hash(first, seed)?, hash(second, seed)?])
+fn run_twice(
+    scenario: &str,
+    seed: u64,
+    traces: &[PathBuf; 2],
+) -> Result<[String; 2], CommandError> {
+    let first = spawn_run(scenario, seed, &traces[0])?;
+    let second = spawn_run(scenario, seed, &traces[1])?;
+    Ok([wait_for_trace_hash(first, seed)?, wait_for_trace_hash(second, seed)?])
 }
 
-fn start(scenario: &str, seed: u64, trace: &Path) -> Result<Child, CommandFailed> {
-    let program = std::env::current_exe().map_err(|error| cannot("find this program", &error))?;
+fn spawn_run(scenario: &str, seed: u64, trace: &Path) -> Result<Child, CommandError> {
+    let program =
+        std::env::current_exe().map_err(|error| command_error("find this program", &error))?;
     Command::new(program)
         .args(["run", scenario, "--world", "sim", "--json", "--seed", &seed.to_string()])
         .arg("--trace")
@@ -66,17 +71,18 @@ fn start(scenario: &str, seed: u64, trace: &Path) -> Result<Child, CommandFailed
         .stdout(Stdio::piped())
         .stderr(Stdio::inherit())
         .spawn()
-        .map_err(|error| cannot("start a run", &error))
+        .map_err(|error| command_error("start a run", &error))
 }
 
 /// Waits for a run and returns its trace hash. A failed run has one too: failing the same way twice is deterministic.
-fn hash(child: Child, seed: u64) -> Result<String, CommandFailed> {
-    let output = child.wait_with_output().map_err(|error| cannot("read a run's output", &error))?;
+fn wait_for_trace_hash(child: Child, seed: u64) -> Result<String, CommandError> {
+    let output =
+        child.wait_with_output().map_err(|error| command_error("read a run's output", &error))?;
     let document: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     let hash = document["runs"][0]["trace_hash"].as_str();
     hash.map(str::to_owned).ok_or_else(|| {
         let reason = document["runs"][0]["reason"].as_str().unwrap_or("it printed no report");
-        CommandFailed::Cannot(format!(
+        CommandError::Cannot(format!(
             "error: failed to get a trace of seed {seed}: {}: {reason}",
             output.status
         ))
@@ -84,15 +90,15 @@ fn hash(child: Child, seed: u64) -> Result<String, CommandFailed> {
 }
 
 /// Prints the first line at which the traces differ, with the lines before it.
-fn show_parting(traces: &[PathBuf; 2]) {
+fn print_divergence(traces: &[PathBuf; 2]) {
     let [first, second] =
         traces.each_ref().map(|path| fs::read_to_string(path).unwrap_or_default());
-    for line in parting(&first, &second) {
+    for line in describe_divergence(&first, &second) {
         println!("  {line}");
     }
 }
 
-fn parting(first: &str, second: &str) -> Vec<String> {
+fn describe_divergence(first: &str, second: &str) -> Vec<String> {
     let (first, second): (Vec<&str>, Vec<&str>) =
         (first.lines().collect(), second.lines().collect());
     let common = first.iter().zip(&second).take_while(|(a, b)| a == b).count();
@@ -109,8 +115,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_traces_are_shown_where_they_part() {
-        let shown = parting("a\nb\nc\n", "a\nb\nd\n");
+    fn the_first_differing_line_is_shown_with_context() {
+        let shown = describe_divergence("a\nb\nc\n", "a\nb\nd\n");
         let expected = ["the traces diverge after 2 lines:", "    a", "    b", "  - c", "  + d"];
         assert_eq!(shown, expected);
     }

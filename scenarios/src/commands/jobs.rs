@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 /// Runs `work` for every task on `jobs` threads and passes the results to `hear` in task order. Stops early if `hear`
 /// fails.
-pub(super) fn in_order<T: Sync, R: Send, E>(
+pub(super) fn run_parallel_ordered<T: Sync, R: Send, E>(
     tasks: &[T],
     jobs: u32,
     work: impl Fn(&T) -> R + Sync,

@@ -2,42 +2,42 @@
 
 use serde_json::json;
 
-use super::CommandFailed;
+use super::CommandError;
 use crate::{
     cli::List,
-    library::{self, Entry},
-    show::paint::Paint,
+    library::{self, NamedScenario},
+    show::paint::Colorizer,
 };
 
-pub(super) fn list(options: &List) -> Result<(), CommandFailed> {
+pub(super) fn list_scenarios(options: &List) -> Result<(), CommandError> {
     let found = if options.scenarios.is_empty() {
-        library::all()
+        library::all_built_in()
     } else {
-        let named = options.scenarios.iter().map(|argument| library::matching(argument));
+        let named = options.scenarios.iter().map(|argument| library::find_matching(argument));
         named.collect::<Result<Vec<_>, _>>().map(|found| found.concat())
     };
-    let entries = found.map_err(|error| CommandFailed::BadInput(error.to_string()))?;
+    let entries = found.map_err(|error| CommandError::BadInput(error.to_string()))?;
     if options.json {
-        let documents: Vec<_> = entries.iter().map(document).collect();
+        let documents: Vec<_> = entries.iter().map(entry_to_json).collect();
         println!("{:#}", json!({ "scenarios": documents }));
         return Ok(());
     }
     if options.text {
-        for Entry { name, scenario } in &entries {
-            let text = library::text_of(name).map(str::to_owned);
+        for NamedScenario { name, scenario } in &entries {
+            let text = library::built_in_source(name).map(str::to_owned);
             print!("{}", text.unwrap_or_else(|| scenario.to_string()));
         }
         return Ok(());
     }
     if options.short {
         let width = entries.iter().map(|entry| entry.name.len()).max().unwrap_or_default();
-        for Entry { name, scenario } in &entries {
+        for NamedScenario { name, scenario } in &entries {
             println!("{name:<width$}  {}", scenario.story.first().map_or("", String::as_str));
         }
         return Ok(());
     }
-    let paint = Paint::of_stdout();
-    for Entry { name, scenario } in &entries {
+    let paint = Colorizer::for_stdout();
+    for NamedScenario { name, scenario } in &entries {
         println!("{}", paint.bold(name));
         for line in &scenario.story {
             println!("    {line}");
@@ -50,7 +50,7 @@ pub(super) fn list(options: &List) -> Result<(), CommandFailed> {
     Ok(())
 }
 
-fn document(entry: &Entry) -> serde_json::Value {
+fn entry_to_json(entry: &NamedScenario) -> serde_json::Value {
     let scenario = &entry.scenario;
     let steps: Vec<&str> = scenario.steps.iter().map(|step| step.title.as_str()).collect();
     json!({

@@ -5,10 +5,10 @@ use std::{fs, path::Path};
 use clap::CommandFactory;
 use clap_complete::Shell;
 
-use super::CommandFailed;
+use super::CommandError;
 use crate::{cli::Cli, report::Verdict};
 
-pub(super) fn completion(shell: Shell) -> Verdict {
+pub(super) fn print_completion_script(shell: Shell) -> Verdict {
     // Use a buffer: on a closed pipe, `clap_complete` panics with a message that `main` does not recognize.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "scenarios", &mut script);
@@ -16,13 +16,10 @@ pub(super) fn completion(shell: Shell) -> Verdict {
     Verdict::Pass
 }
 
-pub(super) fn pages(folder: &Path) -> Result<Verdict, CommandFailed> {
+pub(super) fn write_man_pages(folder: &Path) -> Result<Verdict, CommandError> {
     let written =
         fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(Cli::command(), folder));
     written.map(|()| Verdict::Pass).map_err(|error| {
-        CommandFailed::BadInput(format!(
-            "error: failed to write into {}: {error}",
-            folder.display()
-        ))
+        CommandError::BadInput(format!("error: failed to write into {}: {error}", folder.display()))
     })
 }

@@ -32,14 +32,14 @@ use std::{
 use crate::{
     cli::{Cli, Command},
     report::{EXIT_BAD_INPUT, Verdict},
-    scenario::sentence::{Place, sentences, wording},
-    show::paint::Paint,
+    scenario::sentence::{FileSection, format_pattern, sentences},
+    show::paint::Colorizer,
     stop_signal::StopSignal,
 };
 
 /// An error that ends a command without a verdict.
 #[derive(Debug, thiserror::Error)]
-pub enum CommandFailed {
+pub enum CommandError {
     /// The input is invalid. Holds the complete message to print.
     #[error("{0}")]
     BadInput(String),
@@ -54,7 +54,7 @@ pub enum CommandFailed {
     StoppedBy(StopSignal),
 }
 
-impl CommandFailed {
+impl CommandError {
     /// Turns an environment error into a bad-input error, for checks of the command line made before anything runs.
     fn into_bad_input(self) -> Self {
         match self {
@@ -66,28 +66,29 @@ impl CommandFailed {
 
 /// Writes `text` to `path` atomically, creating parent directories. An interrupted write leaves the old contents
 /// intact.
-fn save(path: &Path, text: &str) -> io::Result<()> {
+fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
     let folder = path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
     fs::create_dir_all(folder)?;
     if path.exists() && !path.is_file() {
         return fs::write(path, text); // A special file such as /dev/stdout.
     }
-    let mut file = tempfile::Builder::new().permissions(readable()).tempfile_in(folder)?;
+    let mut file =
+        tempfile::Builder::new().permissions(default_file_permissions()).tempfile_in(folder)?;
     file.write_all(text.as_bytes())?;
     file.persist(path)?;
     Ok(())
 }
 
 /// Like [`write_atomically`], with an error that names the file.
-fn save_report(path: &Path, text: &str) -> Result<(), CommandFailed> {
-    save(path, text).map_err(|error| {
-        CommandFailed::Cannot(format!("error: failed to write {}: {error}", path.display()))
+fn save_report(path: &Path, text: &str) -> Result<(), CommandError> {
+    write_atomically(path, text).map_err(|error| {
+        CommandError::Cannot(format!("error: failed to write {}: {error}", path.display()))
     })
 }
 
 /// Returns a path at which saving `text` overwrites no different file: `wanted`, or the same name with `-2`, `-3` and
 /// so on.
-fn free_path(wanted: &Path, text: &str) -> PathBuf {
+fn non_conflicting_path(wanted: &Path, text: &str) -> PathBuf {
     let stem = wanted.file_stem().unwrap_or_default().to_string_lossy();
     let (mut path, mut number) = (wanted.to_owned(), 1);
     while path.symlink_metadata().is_ok() && !fs::read(&path).is_ok_and(|it| it == text.as_bytes())
@@ -99,65 +100,65 @@ fn free_path(wanted: &Path, text: &str) -> PathBuf {
 }
 
 /// Returns the permissions of an ordinary new file, before the umask is applied.
-fn readable() -> fs::Permissions {
+fn default_file_permissions() -> fs::Permissions {
     std::os::unix::fs::PermissionsExt::from_mode(0o666)
 }
 
 /// Runs the subcommand in `cli` and returns its exit code.
 #[must_use]
 pub fn execute(cli: Cli) -> ExitCode {
-    Paint::choose(cli.color);
+    Colorizer::set_color_choice(cli.color);
     let result = match cli.command {
-        Command::List(options) => list::list(&options).map(|()| Verdict::Pass),
+        Command::List(options) => list::list_scenarios(&options).map(|()| Verdict::Pass),
         Command::Run(options) => run::run(&options),
         Command::Replay(options) => replay::replay(&options),
-        Command::CheckDeterminism(options) => determinism::check(&options),
-        Command::Fuzz(options) => fuzz::fuzz(&options),
-        Command::Ci(options) => ci::ci(&options),
-        Command::Merge(options) => fuzz::merge(&options),
-        Command::Card(options) => card::card(&options),
-        Command::Adapter(options) => adapter::try_out(&options),
+        Command::CheckDeterminism(options) => determinism::check_determinism(&options),
+        Command::Fuzz(options) => fuzz::run_fuzz(&options),
+        Command::Ci(options) => ci::run_ci(&options),
+        Command::Merge(options) => fuzz::merge_shards(&options),
+        Command::Card(options) => card::score_operators(&options),
+        Command::Adapter(options) => adapter::test_adapter(&options),
         Command::Shrink(options) => shrink::run(&options),
         Command::Sweep(options) => sweep::run(&options),
         Command::Planted(options) => planted::run(&options),
-        Command::Soak(options) => soak::soak(&options),
-        Command::Compare(options) => compare::compare(&options),
-        Command::Completion { shell } => Ok(manual::completion(shell)),
-        Command::Man { folder } => manual::pages(&folder),
+        Command::Soak(options) => soak::run_soak(&options),
+        Command::Compare(options) => compare::compare_soak_runs(&options),
+        Command::Completion { shell } => Ok(manual::print_completion_script(shell)),
+        Command::Man { folder } => manual::write_man_pages(&folder),
         Command::Language => {
-            language();
+            print_language_reference();
             Ok(Verdict::Pass)
         }
     };
     match result {
         Ok(verdict) => verdict.exit_code().into(),
-        Err(CommandFailed::EndedElsewhere(code)) => code,
+        Err(CommandError::EndedElsewhere(code)) => code,
         Err(failed) => {
             eprintln!("{failed}");
             match failed {
-                CommandFailed::BadInput(_) => EXIT_BAD_INPUT.into(),
-                CommandFailed::StoppedBy(signal) => signal.exit_code().into(),
+                CommandError::BadInput(_) => EXIT_BAD_INPUT.into(),
+                CommandError::StoppedBy(signal) => signal.exit_code().into(),
                 _ => Verdict::Crash.exit_code().into(),
             }
         }
     }
 }
 
-fn language() {
+fn print_language_reference() {
     let parts = [
         (
-            Place::Heading,
+            FileSection::Heading,
             "In the header, after comment lines (`# ...`) that describe the scenario:",
         ),
-        (Place::Step, "In a step:"),
-        (Place::End, "After `finally`:"),
+        (FileSection::Step, "In a step:"),
+        (FileSection::End, "After `finally`:"),
     ];
-    let wordings = sentences().map(|sentence| wording(&sentence.form).len());
+    let wordings = sentences().map(|sentence| format_pattern(&sentence.form).len());
     let width = wordings.max().unwrap_or_default();
     for (place, heading) in parts {
         println!("{heading}");
         for sentence in sentences().filter(|sentence| sentence.places.contains(&place)) {
-            println!("  {:<width$}   {}", wording(&sentence.form), sentence.meaning);
+            println!("  {:<width$}   {}", format_pattern(&sentence.form), sentence.meaning);
         }
         println!();
     }
@@ -178,7 +179,7 @@ fn language() {
     println!(
         "NTH is `next`, `2nd`, `3rd` and so on. CONDITION is available, progressing, degraded, ready."
     );
-    let calls: Vec<&str> = chaos::fault::Call::ALL.iter().map(|(word, _)| *word).collect();
+    let calls: Vec<&str> = chaos::fault::OperatorCall::ALL.iter().map(|(word, _)| *word).collect();
     println!("CALL is {}.", calls.join(", "));
     println!("SIZE is 0 to 9, DURATION is like 500ms, 60s, 2m or 1h, VERSION is like 3.5.21.");
 }

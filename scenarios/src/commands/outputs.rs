@@ -12,17 +12,17 @@ use std::{
 
 use chaos::history::{History, export};
 
-use super::{CommandFailed, save};
+use super::{CommandError, write_atomically};
 use crate::{
     cli::Run,
-    report::{Report, Subject, Verdict},
+    report::{Report, RunParameters, Verdict},
     show::{index, junit},
 };
 
-pub(super) struct Outputs<'a> {
+pub(super) struct RunOutputs<'a> {
     options: &'a Run,
     /// The HTML pages, if `--html` has to hold more than one.
-    pages: Option<Pages>,
+    pages: Option<HtmlPages>,
     has_trace_of_a_failure: bool,
     /// The `--history` file, once the first run has ended.
     histories: Option<BufWriter<File>>,
@@ -31,7 +31,7 @@ pub(super) struct Outputs<'a> {
 }
 
 /// The HTML output for several runs: a page for each failed run, and an index of all runs.
-struct Pages {
+struct HtmlPages {
     index: PathBuf,
     folder: PathBuf,
     /// The prefix of links from the index to the pages in `folder`.
@@ -40,10 +40,10 @@ struct Pages {
     names: Vec<Option<String>>,
 }
 
-impl<'a> Outputs<'a> {
-    pub(super) fn begin(options: &'a Run, several: bool) -> Result<Self, CommandFailed> {
+impl<'a> RunOutputs<'a> {
+    pub(super) fn new(options: &'a Run, several: bool) -> Result<Self, CommandError> {
         let html = options.html.as_deref();
-        let pages = html.filter(|path| several || path.is_dir()).map(Pages::at);
+        let pages = html.filter(|path| several || path.is_dir()).map(HtmlPages::from_path);
         let html = pages.as_ref().map(|pages| pages.index.as_path()).or(html);
         let asked = [
             ("junit", options.junit.as_deref()),
@@ -53,7 +53,8 @@ impl<'a> Outputs<'a> {
             ("html", html),
         ];
         for (option, path) in asked.into_iter().filter_map(|(it, path)| Some((it, path?))) {
-            can_be_written(path).map_err(|error| failed(option, path, &error).into_bad_input())?;
+            check_writable(path)
+                .map_err(|error| write_error(option, path, &error).into_bad_input())?;
         }
         Ok(Self {
             options,
@@ -65,23 +66,23 @@ impl<'a> Outputs<'a> {
     }
 
     /// Writes empty reports when there are no runs, replacing any left by earlier invocations.
-    pub(super) fn none(&self) -> Result<(), CommandFailed> {
+    pub(super) fn write_empty(&self) -> Result<(), CommandError> {
         if let Some(path) = &self.options.junit {
-            write("junit", path, &junit::report(&[]))?;
+            write_output_file("junit", path, &junit::render_xml(&[]))?;
         }
         if let Some(path) = &self.options.history {
-            write("history", path, "")?;
+            write_output_file("history", path, "")?;
         }
         let index = self.pages.as_ref().map(|it| &it.index).or(self.options.html.as_ref());
-        index.map_or(Ok(()), |path| write("html", path, &index::page(&[])))
+        index.map_or(Ok(()), |path| write_output_file("html", path, &index::render_html(&[])))
     }
 
     /// Appends the client histories of a run to the `--history` file.
     pub(super) fn add_histories(
         &mut self,
-        subject: &Subject,
+        subject: &RunParameters,
         histories: &[History],
-    ) -> Result<(), CommandFailed> {
+    ) -> Result<(), CommandError> {
         let Some(path) = &self.options.history else { return Ok(()) };
         if histories.is_empty() && self.without_history.insert(subject.scenario.clone()) {
             eprintln!(
@@ -96,21 +97,21 @@ impl<'a> Outputs<'a> {
                 unopened => unopened.insert(BufWriter::new(File::create(path)?)),
             };
             for (number, history) in histories.iter().enumerate() {
-                let header = export::Header::new(&subject.scenario, subject.seed, number);
-                export::write(file, &header, history)?;
+                let header = export::HistoryHeader::new(&subject.scenario, subject.seed, number);
+                export::write_history(file, &header, history)?;
             }
             file.flush()
         };
-        append().map_err(|error| failed("history", path, &error))
+        append().map_err(|error| write_error("history", path, &error))
     }
 
     /// Updates the output files after a run. `reports` covers all runs so far, with the new one last.
-    pub(super) fn add(
+    pub(super) fn record_run(
         &mut self,
         reports: &[Report],
         trace: &[String],
         page: impl FnOnce(&Report) -> String,
-    ) -> Result<(), CommandFailed> {
+    ) -> Result<(), CommandError> {
         let Some(report) = reports.last() else { return Ok(()) };
         let has_failed = report.verdict != Verdict::Pass;
         // Later runs must not overwrite the trace of the first failure.
@@ -118,23 +119,23 @@ impl<'a> Outputs<'a> {
             && !self.has_trace_of_a_failure
         {
             self.has_trace_of_a_failure = has_failed;
-            write("trace", path, &(trace.join("\n") + "\n"))?;
+            write_output_file("trace", path, &(trace.join("\n") + "\n"))?;
         }
         if let Some(path) = &self.options.junit {
-            write("junit", path, &junit::report(reports))?;
+            write_output_file("junit", path, &junit::render_xml(reports))?;
         }
         match (&mut self.pages, &self.options.html) {
-            (Some(pages), _) => pages.add(reports, has_failed.then(|| page(report))),
-            (None, Some(path)) => write("html", path, &page(report)),
+            (Some(pages), _) => pages.add_run(reports, has_failed.then(|| page(report))),
+            (None, Some(path)) => write_output_file("html", path, &page(report)),
             (None, None) => Ok(()),
         }
     }
 }
 
-impl Pages {
+impl HtmlPages {
     /// Chooses the layout for `--html path`. A directory gets an `index.html`; an `.html` file becomes the index, with
     /// a directory of the same name next to it.
-    fn at(path: &Path) -> Self {
+    fn from_path(path: &Path) -> Self {
         let is_page = path.extension().is_some_and(|it| it == "html" || it == "htm");
         let folder = if is_page { path.with_extension("") } else { path.to_owned() };
         let name = folder.file_name().map(|name| format!("{}/", name.to_string_lossy()));
@@ -146,23 +147,23 @@ impl Pages {
         }
     }
 
-    fn add(&mut self, reports: &[Report], page: Option<String>) -> Result<(), CommandFailed> {
+    fn add_run(&mut self, reports: &[Report], page: Option<String>) -> Result<(), CommandError> {
         let name = page.as_ref().and(reports.last()).map(|report| {
             let subject = &report.subject;
             let name = Path::new(&subject.scenario).file_stem().unwrap_or_default();
             format!("{}-{}-{}.html", reports.len(), name.to_string_lossy(), subject.seed)
         });
         if let (Some(name), Some(page)) = (&name, page) {
-            write("html", &self.folder.join(name), &page)?;
+            write_output_file("html", &self.folder.join(name), &page)?;
         }
         self.names.push(name.map(|name| format!("{}{name}", self.link)));
         let names = self.names.iter().map(Option::as_deref);
         let runs: Vec<_> = reports.iter().zip(names).collect();
-        write("html", &self.index, &index::page(&runs))
+        write_output_file("html", &self.index, &index::render_html(&runs))
     }
 }
 
-fn can_be_written(path: &Path) -> std::io::Result<()> {
+fn check_writable(path: &Path) -> std::io::Result<()> {
     let was_there = path.exists();
     if let Some(folder) = path.parent() {
         fs::create_dir_all(folder)?;
@@ -172,13 +173,13 @@ fn can_be_written(path: &Path) -> std::io::Result<()> {
 }
 
 /// Writes the output file of `--option`, and names that option in any error.
-pub(super) fn write(option: &str, path: &Path, text: &str) -> Result<(), CommandFailed> {
-    save(path, text).map_err(|error| failed(option, path, &error))
+pub(super) fn write_output_file(option: &str, path: &Path, text: &str) -> Result<(), CommandError> {
+    write_atomically(path, text).map_err(|error| write_error(option, path, &error))
 }
 
-fn failed(option: &str, path: &Path, error: &std::io::Error) -> CommandFailed {
+fn write_error(option: &str, path: &Path, error: &std::io::Error) -> CommandError {
     let path = path.display();
-    CommandFailed::Cannot(format!("error: failed to write --{option} {path}: {error}"))
+    CommandError::Cannot(format!("error: failed to write --{option} {path}: {error}"))
 }
 
 #[cfg(test)]
@@ -186,9 +187,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_lie_where_their_index_finds_them() {
+    fn the_index_links_to_the_page_directory() {
         let at = |path: &str| {
-            let Pages { index, folder, link, .. } = Pages::at(Path::new(path));
+            let HtmlPages { index, folder, link, .. } = HtmlPages::from_path(Path::new(path));
             (index.display().to_string(), folder.display().to_string(), link)
         };
         let expected = |index: &str, folder: &str, link: &str| {

@@ -10,118 +10,124 @@ use std::{collections::BTreeMap, fs, time::Duration};
 use serde_json::json;
 use simulator::determinism::wall_time;
 
-use super::CommandFailed;
+use super::CommandError;
 use crate::{
     cli::Planted,
     faults::Fault,
-    fuzz::{Attempt, attempt, attempt_with, found::faults, generate, shrink::shrink},
-    library::{self, Entry},
+    fuzz::{
+        Attempt, found::fault_count, generate, run_attempt, run_with_planted_bug, shrink::shrink,
+    },
+    library::{self, NamedScenario},
     planted::{
-        PLANTS, Plant,
-        card::{self, Score},
+        PLANTED_BUGS, PlantedBug,
+        card::{self, BugScore},
     },
     report::Verdict,
     scenario::Scenario,
 };
 
 /// The maximum number of smaller scenarios to try per bug.
-const SHRINK_BUDGET: u32 = 40;
+const MAX_SHRINK_ATTEMPTS: u32 = 40;
 
 /// No shrink attempt starts after this time. One attempt can take a minute when members keep failing TLS handshakes.
-const SHRINK_FOR: Duration = Duration::from_secs(120);
+const SHRINK_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The default number of generated scenarios to try per bug.
-const SEEDS: u64 = 30;
+const DEFAULT_SEED_COUNT: u64 = 30;
 
-pub(super) fn run(options: &Planted) -> Result<Verdict, CommandFailed> {
-    if !is_search(options) {
-        list();
+pub(super) fn run(options: &Planted) -> Result<Verdict, CommandError> {
+    if !is_search_requested(options) {
+        list_bugs();
         return Ok(Verdict::Pass);
     }
-    let chosen = chosen(options)?;
+    let chosen = selected_bugs(options)?;
     let walk = library::find("walk-1-3-5-3-1");
-    let walk = walk.map_err(|error| CommandFailed::Cannot(error.to_string()))?;
-    let files = library::all().map_err(|error| CommandFailed::Cannot(error.to_string()))?;
+    let walk = walk.map_err(|error| CommandError::Cannot(error.to_string()))?;
+    let files = library::all_built_in().map_err(|error| CommandError::Cannot(error.to_string()))?;
     let mut good =
-        Good { walk: walk.scenario, files, kinds: Fault::kinds(), passes: BTreeMap::new() };
+        BugSearch { walk: walk.scenario, files, kinds: Fault::kinds(), passes: BTreeMap::new() };
     let mut scores = Vec::new();
     for plant in chosen {
-        let score = good.look_for(plant, options);
+        let score = good.search_for_bug(plant, options);
         if !options.json {
-            println!("{}", score.line());
+            println!("{}", score.summary_line());
         }
         scores.push(score);
         if let Some(path) = &options.card {
             // Write the score card after each bug, so that an interrupted search keeps its results.
-            let page = card::page(&scores, PLANTS.len(), &command(options));
+            let page =
+                card::render_markdown(&scores, PLANTED_BUGS.len(), &card_command_line(options));
             fs::write(path, page).map_err(|error| {
                 let path = path.display();
-                CommandFailed::Cannot(format!("error: failed to write --card {path}: {error}"))
+                CommandError::Cannot(format!("error: failed to write --card {path}: {error}"))
             })?;
         }
     }
-    show(options, &scores);
+    print_summary(options, &scores);
     let missed = scores.iter().any(|score| !score.is_found());
     Ok(if missed { Verdict::Liveness } else { Verdict::Pass })
 }
 
 /// Whether the options ask to search for bugs rather than just list them.
-fn is_search(options: &Planted) -> bool {
+fn is_search_requested(options: &Planted) -> bool {
     let Planted { names, run, seeds, shard, card, json } = options;
     let is_said = !names.is_empty() || seeds.is_some() || shard.of > 1 || card.is_some();
     *run || is_said || *json
 }
 
-fn list() {
-    let width = PLANTS.iter().map(|plant| plant.name.len()).max().unwrap_or_default();
-    for plant in PLANTS.iter() {
+fn list_bugs() {
+    let width = PLANTED_BUGS.iter().map(|plant| plant.name.len()).max().unwrap_or_default();
+    for plant in PLANTED_BUGS.iter() {
         println!("{:<width$}  {}", plant.name, plant.story);
     }
     println!("\nsee the effect of one bug: scenarios run walk-1-3-5-3-1 --planted NAME");
     println!("search for all bugs: scenarios planted --run");
 }
 
-fn command(options: &Planted) -> String {
+fn card_command_line(options: &Planted) -> String {
     let card = options.card.iter().map(|path| path.display().to_string());
     let card: String = card.collect();
-    format!("scenarios planted --seeds {} --card {card}", options.seeds.unwrap_or(SEEDS))
+    format!(
+        "scenarios planted --seeds {} --card {card}",
+        options.seeds.unwrap_or(DEFAULT_SEED_COUNT)
+    )
 }
 
-fn chosen(options: &Planted) -> Result<Vec<&'static Plant>, CommandFailed> {
-    let all = PLANTS.iter().enumerate();
+fn selected_bugs(options: &Planted) -> Result<Vec<&'static PlantedBug>, CommandError> {
+    let all = PLANTED_BUGS.iter().enumerate();
     let share = all.filter(|(index, _)| *index as u64 % options.shard.of == options.shard.index);
     if options.names.is_empty() {
         return Ok(share.map(|(_, plant)| plant).collect());
     }
-    let named = options.names.iter().map(|name| Plant::parse(name));
+    let named = options.names.iter().map(|name| PlantedBug::parse(name));
     let named: Result<_, String> = named.collect();
-    named.map_err(|text| CommandFailed::BadInput(format!("error: {text}")))
+    named.map_err(|text| CommandError::BadInput(format!("error: {text}")))
 }
 
 /// Searches for scenarios that fail with a planted bug and pass with the unmodified operator.
-struct Good {
+struct BugSearch {
     walk: Scenario,
-    files: Vec<Entry>,
+    files: Vec<NamedScenario>,
     kinds: Vec<Fault>,
     /// Whether the unmodified operator passes, cached by run number.
     passes: BTreeMap<u64, bool>,
 }
 
 /// The run number of the first built-in scenario. Lower numbers are seeds of generated scenarios.
-const FILES: u64 = 1 << 32;
+const FIRST_BUILT_IN_RUN: u64 = 1 << 32;
 
 /// A scenario and seed that detect a planted bug.
-struct Shown {
+struct Detection {
     scenario: Scenario,
     seed: u64,
     failed: Attempt,
 }
 
-impl Good {
+impl BugSearch {
     /// Returns the scenario for a run number: 0 is the fault-free scaling scenario, N is generated from seed N, and
     /// numbers from [`FIRST_BUILT_IN_RUN`] on are built-in scenarios.
-    fn scenario(&self, run: u64) -> Scenario {
-        if let Some(file) = run.checked_sub(FILES) {
+    fn scenario_for_run(&self, run: u64) -> Scenario {
+        if let Some(file) = run.checked_sub(FIRST_BUILT_IN_RUN) {
             return self.files[file as usize].scenario.clone();
         }
         match run {
@@ -130,13 +136,14 @@ impl Good {
         }
     }
 
-    fn look_for(&mut self, plant: &'static Plant, options: &Planted) -> Score {
+    fn search_for_bug(&mut self, plant: &'static PlantedBug, options: &Planted) -> BugScore {
         let began = wall_time();
-        let by_walk = self.shows(plant, 0);
-        let by_seed = (1..=options.seeds.unwrap_or(SEEDS)).find_map(|seed| self.shows(plant, seed));
+        let by_walk = self.try_detect(plant, 0);
+        let by_seed = (1..=options.seeds.unwrap_or(DEFAULT_SEED_COUNT))
+            .find_map(|seed| self.try_detect(plant, seed));
         let runs = (by_walk.is_none() && by_seed.is_none()).then_some(0..self.files.len());
         let by_file = runs.into_iter().flatten().find_map(|index| {
-            let shown = self.shows(plant, FILES + index as u64)?;
+            let shown = self.try_detect(plant, FIRST_BUILT_IN_RUN + index as u64)?;
             Some((self.files[index].name.clone(), shown))
         });
         let (file, by_file) = by_file.unzip();
@@ -145,54 +152,54 @@ impl Good {
         let found_by_walk = by_walk.is_some();
         // Prefer the scaling scenario: it has no faults, so it is already small.
         let shown = by_walk.or(by_seed).or(by_file);
-        let smallest = shown.as_ref().map(|shown| smallest(shown, plant));
+        let smallest = shown.as_ref().map(|shown| shrink_detection(shown, plant));
         let symptom = shown.map(|shown| shown.failed.symptom);
-        Score {
+        BugScore {
             name: plant.name,
             story: plant.story,
             by_walk: found_by_walk,
             file,
             seeds,
             symptom: symptom.map_or(String::new(), |it| format!("{}: {}", it.verdict, it.what)),
-            lines: smallest.as_ref().map_or(0, lines),
-            faults: smallest.as_ref().map_or(0, faults),
+            lines: smallest.as_ref().map_or(0, instruction_count),
+            faults: smallest.as_ref().map_or(0, fault_count),
             seconds,
         }
     }
 
-    fn shows(&mut self, plant: &'static Plant, run: u64) -> Option<Shown> {
-        let (scenario, seed) = (self.scenario(run), seed(run));
-        let failed = attempt_with(&scenario, seed, Some(plant));
+    fn try_detect(&mut self, plant: &'static PlantedBug, run: u64) -> Option<Detection> {
+        let (scenario, seed) = (self.scenario_for_run(run), seed_for_run(run));
+        let failed = run_with_planted_bug(&scenario, seed, Some(plant));
         let has_failed = Verdict::FAILED.contains(&failed.verdict());
-        let bad = has_failed && self.passes(run, &scenario);
-        bad.then_some(Shown { scenario, seed, failed })
+        let bad = has_failed && self.passes_without_bug(run, &scenario);
+        bad.then_some(Detection { scenario, seed, failed })
     }
 
-    fn passes(&mut self, run: u64, scenario: &Scenario) -> bool {
-        let passes = || attempt(scenario, seed(run)).passed();
+    fn passes_without_bug(&mut self, run: u64, scenario: &Scenario) -> bool {
+        let passes = || run_attempt(scenario, seed_for_run(run)).passed();
         *self.passes.entry(run).or_insert_with(passes)
     }
 }
 
-fn seed(run: u64) -> u64 {
-    if run < FILES { run.max(1) } else { 1 }
+fn seed_for_run(run: u64) -> u64 {
+    if run < FIRST_BUILT_IN_RUN { run.max(1) } else { 1 }
 }
 
-fn smallest(shown: &Shown, plant: &'static Plant) -> Scenario {
+fn shrink_detection(shown: &Detection, plant: &'static PlantedBug) -> Scenario {
     let (seed, symptom) = (shown.seed, &shown.failed.symptom);
-    let until = wall_time() + SHRINK_FOR;
+    let until = wall_time() + SHRINK_TIMEOUT;
     let mut fails = |it: &Scenario| {
-        wall_time() < until && attempt_with(it, seed, Some(plant)).symptom == *symptom
+        wall_time() < until && run_with_planted_bug(it, seed, Some(plant)).symptom == *symptom
     };
-    shrink(&shown.scenario, SHRINK_BUDGET, &mut fails).scenario
+    shrink(&shown.scenario, MAX_SHRINK_ATTEMPTS, &mut fails).scenario
 }
 
-fn lines(scenario: &Scenario) -> usize {
+fn instruction_count(scenario: &Scenario) -> usize {
     let steps = scenario.steps.iter();
     steps.map(|step| step.instructions.len()).sum()
 }
 
-fn show(options: &Planted, scores: &[Score]) {
+fn print_summary(options: &Planted, scores: &[BugScore]) {
     let found = scores.iter().filter(|score| score.is_found()).count();
     let median = card::median_seeds(scores);
     if options.json {

@@ -7,27 +7,27 @@ use std::time::Duration;
 use simulator::determinism::wall_time;
 
 use crate::{
-    report::{Report, StepReport, Subject},
-    run::{Event, Outcome, Ran},
+    report::{Report, RunParameters, StepReport},
+    run::{RunEvent, RunOutcome, RunResult},
     scenario::Scenario,
-    show::page::{chronicle::Chronicle, page},
+    show::page::{chronicle::RunLog, render_html},
 };
 
 #[derive(Clone, Default)]
-pub(super) struct Recording {
+pub(super) struct RunRecording {
     steps: Vec<StepReport>,
     step_began: Duration,
-    chronicle: Chronicle,
+    chronicle: RunLog,
 }
 
-impl Recording {
+impl RunRecording {
     /// Records `event` and returns it. Adds the wall-clock duration to a finished step, because the world's clock may
     /// be virtual.
-    pub(super) fn add(&mut self, mut event: Event) -> Event {
-        self.chronicle.hear(&event);
+    pub(super) fn record_event(&mut self, mut event: RunEvent) -> RunEvent {
+        self.chronicle.record_event(&event);
         match &mut event {
-            Event::Began { .. } => self.step_began = wall_time(),
-            Event::Ended(step) => {
+            RunEvent::Began { .. } => self.step_began = wall_time(),
+            RunEvent::Ended(step) => {
                 step.wall = wall_time() - self.step_began;
                 self.steps.push(step.clone());
             }
@@ -37,14 +37,20 @@ impl Recording {
     }
 
     /// Returns the time, on the world's clock, at which the last completed step ended.
-    pub(super) fn reached(&self) -> Duration {
+    pub(super) fn last_step_end(&self) -> Duration {
         self.steps.last().map_or(Duration::ZERO, |step| step.began + step.took)
     }
 
-    pub(super) fn report(&mut self, subject: Subject, ran: Ran, wall: Duration) -> Report {
-        let Outcome { verdict, reason, traffic, violations, said, remarks, untested, took, .. } =
-            ran.outcome;
-        let never_came = untested.iter().filter(|it| it.never_came());
+    pub(super) fn build_report(
+        &mut self,
+        subject: RunParameters,
+        ran: RunResult,
+        wall: Duration,
+    ) -> Report {
+        let RunOutcome {
+            verdict, reason, traffic, violations, said, remarks, untested, took, ..
+        } = ran.outcome;
+        let never_came = untested.iter().filter(|it| it.never_triggered());
         Report {
             subject,
             verdict,
@@ -65,7 +71,7 @@ impl Recording {
     }
 
     /// Renders the run's HTML report with its timeline.
-    pub(super) fn page(&self, report: &Report, scenario: &Scenario) -> String {
-        page(report, scenario, &self.chronicle)
+    pub(super) fn render_page(&self, report: &Report, scenario: &Scenario) -> String {
+        render_html(report, scenario, &self.chronicle)
     }
 }

@@ -5,17 +5,17 @@
 use std::time::Duration;
 
 use super::{
-    CommandFailed,
-    fuzz::arguments,
-    run::{planted_of, seed_of},
+    CommandError,
+    fuzz::worker_args,
+    run::{resolve_planted_bug, resolve_seed},
     save_report,
 };
 use crate::{
     cli::Shrink,
     fuzz::{
-        attempt_with,
-        found::faults,
-        smaller::{Limits, make_smaller},
+        found::fault_count,
+        run_with_planted_bug,
+        smaller::{ShrinkLimits, shrink_with_limits},
     },
     library,
     report::Verdict,
@@ -24,37 +24,38 @@ use crate::{
 };
 
 /// The number of shrink attempts between progress lines when standard error is not a terminal.
-const TOLD_EVERY: u32 = 5;
+const ATTEMPTS_PER_PROGRESS_LINE: u32 = 5;
 
-pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandFailed> {
+pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandError> {
     let found = library::find(&options.scenario);
-    let entry = found.map_err(|error| CommandFailed::BadInput(error.to_string()))?;
-    let seed = seed_of(options.seed, &entry);
-    let planted = planted_of(options.planted, &entry)?;
-    let failed = attempt_with(&entry.scenario, seed, planted);
+    let entry = found.map_err(|error| CommandError::BadInput(error.to_string()))?;
+    let seed = resolve_seed(options.seed, &entry);
+    let planted = resolve_planted_bug(options.planted, &entry)?;
+    let failed = run_with_planted_bug(&entry.scenario, seed, planted);
     if failed.passed() {
         let text = format!("error: {} passes with seed {seed}", entry.name);
-        return Err(CommandFailed::BadInput(text));
+        return Err(CommandError::BadInput(text));
     }
     eprintln!("the scenario fails: {}", failed.reason.as_deref().unwrap_or_default());
     eprintln!("shrinking for at most {}", options.lasting);
     // Without a handler, a signal ends the search with no result.
-    let _ = stop_signal::listen();
+    let _ = stop_signal::install_handlers();
     let time = options.lasting.duration();
-    let limits = Limits { tries: options.budget, time, run: Duration::MAX };
+    let limits = ShrinkLimits { tries: options.budget, time, run: Duration::MAX };
     let mut progress = Progress::on_stderr();
     let mut tell = |tried: u32, smallest: &_| {
-        let line = format!("{tried} smaller scenarios tried, {} faults left", faults(smallest));
+        let line =
+            format!("{tried} smaller scenarios tried, {} faults left", fault_count(smallest));
         progress.show(&line);
-        if !progress.is_seen() && tried.is_multiple_of(TOLD_EVERY) {
+        if !progress.is_visible() && tried.is_multiple_of(ATTEMPTS_PER_PROGRESS_LINE) {
             eprintln!("{line}");
         }
     };
-    let arguments = arguments(planted);
-    let smallest = make_smaller(&entry.scenario, &failed, &limits, &arguments, &mut tell);
+    let arguments = worker_args(planted);
+    let smallest = shrink_with_limits(&entry.scenario, &failed, &limits, &arguments, &mut tell);
     progress.clear();
     let smallest = smallest.map_err(|why| {
-        CommandFailed::Cannot(format!("error: failed to start a worker process: {why}"))
+        CommandError::Cannot(format!("error: failed to start a worker process: {why}"))
     })?;
     match smallest.tried {
         0 => {

@@ -8,44 +8,46 @@ use std::time::Duration;
 
 use chaos::{
     Span,
-    fault::{Call, Trigger},
+    fault::{FaultTrigger, OperatorCall},
 };
 
 use simulator::determinism::wall_time;
 
-use super::{CommandFailed, free_path, save_report};
+use super::{CommandError, non_conflicting_path, save_report};
 use crate::{
     cli::Sweep,
-    faults::{Fault, Place, ScheduledFault},
-    fuzz::{attempt, lives},
-    library::{self, Entry},
+    faults::{Fault, FaultLocation, ScheduledFault},
+    fuzz::{lives, run_attempt},
+    library::{self, NamedScenario},
     report::Verdict,
     reproduce,
     scenario::{Action, Instruction, Scenario, matching, sentence, words},
-    show::{progress::Progress, seconds},
+    show::{format_seconds, progress::Progress},
 };
 
-pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandFailed> {
+pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandError> {
     let found = library::find(&options.scenario);
-    let entry = found.map_err(|error| CommandFailed::BadInput(error.to_string()))?;
-    let calm = attempt(&entry.scenario, options.seed);
+    let entry = found.map_err(|error| CommandError::BadInput(error.to_string()))?;
+    let calm = run_attempt(&entry.scenario, options.seed);
     if !calm.passed() {
         let why = calm.reason.unwrap_or_default();
         let text = format!("error: {} fails without any fault: {why}", entry.name);
-        return Err(CommandFailed::BadInput(text));
+        return Err(CommandError::BadInput(text));
     }
     let strikes = match &options.fault {
-        None => crashes(calm.writes),
-        Some(text) => everywhere(text, options.every, Duration::from_millis(calm.world_ms))?,
+        None => kills_around_each_write(calm.writes),
+        Some(text) => {
+            faults_at_intervals(text, options.every, Duration::from_millis(calm.world_ms))?
+        }
     };
     if strikes.is_empty() {
-        let took = seconds(Duration::from_millis(calm.world_ms));
+        let took = format_seconds(Duration::from_millis(calm.world_ms));
         let text = format!(
             "error: {} ends after {took}, before the first fault would be injected: choose a \
              shorter --every",
             entry.name
         );
-        return Err(CommandFailed::BadInput(text));
+        return Err(CommandError::BadInput(text));
     }
     let share: Vec<ScheduledFault> = strikes
         .into_iter()
@@ -59,10 +61,10 @@ pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandFailed> {
     let (began, mut told) = (wall_time(), wall_time());
     let mut progress = Progress::on_stderr();
     for (index, strike) in share.iter().enumerate() {
-        let struck = with(&entry.scenario, *strike);
-        let attempt = attempt(&struck, options.seed);
-        let mut more = lives::more_than_in_calm(&calm.object_counts, &attempt.object_counts);
-        more.retain(|_| is_of_the_operator(&strike.fault));
+        let struck = insert_fault(&entry.scenario, *strike);
+        let attempt = run_attempt(&struck, options.seed);
+        let mut more = lives::churn_above_baseline(&calm.object_counts, &attempt.object_counts);
+        more.retain(|_| is_operator_or_api_fault(&strike.fault));
         if !attempt.passed() || !more.is_empty() {
             failed += 1;
             worst = worst.worse(attempt.verdict());
@@ -72,11 +74,11 @@ pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandFailed> {
                 worst = worst.worse(Verdict::Safety);
                 println!("  more often than in a fault-free run: {what}");
             }
-            println!("  reproduce: {}", keep(options, &entry, index, &struck)?);
+            println!("  reproduce: {}", save_failing_scenario(options, &entry, index, &struck)?);
         }
         let line = format!("{} of {}, {failed} failed", index + 1, share.len());
         progress.show(&line);
-        if !progress.is_seen() && (wall_time() - told).as_secs() >= 30 {
+        if !progress.is_visible() && (wall_time() - told).as_secs() >= 30 {
             told = wall_time();
             eprintln!("{line}");
         }
@@ -88,50 +90,51 @@ pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandFailed> {
 }
 
 /// Whether the fault only affects the operator or the API server, so that object churn should match a fault-free run.
-fn is_of_the_operator(fault: &Fault) -> bool {
-    matches!(fault.row().place, Place::Operator | Place::ApiServer)
+fn is_operator_or_api_fault(fault: &Fault) -> bool {
+    matches!(fault.definition().place, FaultLocation::Operator | FaultLocation::ApiServer)
 }
 
 /// Returns faults that kill the operator before and after each of its first `writes` writes.
-fn crashes(writes: u64) -> Vec<ScheduledFault> {
+fn kills_around_each_write(writes: u64) -> Vec<ScheduledFault> {
     let last = u32::try_from(writes).unwrap_or(u32::MAX);
-    let deaths: Vec<Fault> = Fault::kinds().into_iter().filter(|it| it.call().is_some()).collect();
+    let deaths: Vec<Fault> =
+        Fault::kinds().into_iter().filter(|it| it.trigger_call().is_some()).collect();
     let strikes = (1..=last).flat_map(|nth| {
-        let faults = deaths.iter().map(move |death| death.at(nth, Call::Write));
-        faults.map(|fault| ScheduledFault { trigger: Trigger::Now, fault })
+        let faults = deaths.iter().map(move |death| death.at(nth, OperatorCall::Write));
+        faults.map(|fault| ScheduledFault { trigger: FaultTrigger::Now, fault })
     });
     strikes.collect()
 }
 
 /// Parses the fault sentence `text` and schedules it at each multiple of `every` within `took`.
-fn everywhere(
+fn faults_at_intervals(
     text: &str,
     every: Span,
     took: Duration,
-) -> Result<Vec<ScheduledFault>, CommandFailed> {
-    let line = words::words(text).unwrap_or_default();
-    let read = matching::read(&line, sentence::Place::Step);
+) -> Result<Vec<ScheduledFault>, CommandError> {
+    let line = words::split_words(text).unwrap_or_default();
+    let read = matching::parse_statement(&line, sentence::FileSection::Step);
     let Ok(sentence::Statement::Do(Action::Strike(ScheduledFault { fault, trigger }))) = read
     else {
         let text = format!("error: `{text}` is not a fault; see `scenarios language`");
-        return Err(CommandFailed::BadInput(text));
+        return Err(CommandError::BadInput(text));
     };
-    if trigger != Trigger::Now {
+    if trigger != FaultTrigger::Now {
         let text = format!(
             "error: the sweep chooses when to inject the fault: write `{fault}` without a trigger"
         );
-        return Err(CommandFailed::BadInput(text));
+        return Err(CommandError::BadInput(text));
     }
     let every = every.duration().as_millis();
     let times = (1..=took.as_millis() / every.max(1)).filter_map(|number| {
         let span = Span::from_millis(u64::try_from(number * every).ok()?)?;
-        Some(ScheduledFault { trigger: Trigger::In(span), fault })
+        Some(ScheduledFault { trigger: FaultTrigger::In(span), fault })
     });
     Ok(times.collect())
 }
 
 /// Returns `scenario` with the fault inserted at the start of its first step.
-fn with(scenario: &Scenario, strike: ScheduledFault) -> Scenario {
+fn insert_fault(scenario: &Scenario, strike: ScheduledFault) -> Scenario {
     let mut struck = scenario.clone();
     if let Some(step) = struck.steps.first_mut() {
         // A fault that targets a member has to come after the cluster's creation.
@@ -142,17 +145,17 @@ fn with(scenario: &Scenario, strike: ScheduledFault) -> Scenario {
     struck
 }
 
-fn keep(
+fn save_failing_scenario(
     options: &Sweep,
-    entry: &Entry,
+    entry: &NamedScenario,
     index: usize,
     scenario: &Scenario,
-) -> Result<String, CommandFailed> {
+) -> Result<String, CommandError> {
     let name = entry.name.rsplit('/').next().unwrap_or_default();
     let name = name.trim_end_matches(".scenario");
     let file = options.out.join(format!("sweep-{name}-{index}.scenario"));
     let text = scenario.to_string();
-    let file = free_path(&file, &text);
+    let file = non_conflicting_path(&file, &text);
     save_report(&file, &text)?;
     let seed = options.seed.to_string();
     let words = ["scenarios", "run", &file.to_string_lossy(), "--seed", &seed];
@@ -164,8 +167,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_write_is_hit_from_both_sides() {
-        let strikes = crashes(3);
+    fn the_operator_is_killed_before_and_after_every_write() {
+        let strikes = kills_around_each_write(3);
         let texts: Vec<String> = strikes.iter().map(ScheduledFault::to_string).collect();
         assert_eq!(texts.len(), 6);
         assert_eq!(texts[0], "kill the operator before its next write");
@@ -173,12 +176,12 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_is_put_at_every_moment_of_the_run() {
+    fn a_fault_is_scheduled_at_every_interval() {
         let (text, every) = ("silence the watches for 10s", Span::SECOND);
-        let strikes = everywhere(text, every, Duration::from_millis(3_500));
+        let strikes = faults_at_intervals(text, every, Duration::from_millis(3_500));
         let strikes = strikes.unwrap_or_default();
         assert_eq!(strikes.len(), 3);
         assert_eq!(strikes[2].to_string(), "in 3s: silence the watches for 10s");
-        assert!(everywhere("wait 5s", every, Duration::from_secs(9)).is_err());
+        assert!(faults_at_intervals("wait 5s", every, Duration::from_secs(9)).is_err());
     }
 }

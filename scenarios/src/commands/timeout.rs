@@ -13,14 +13,18 @@ use std::{
 use simulator::determinism::wall_time;
 
 use crate::{
-    run::{Event, Ran, Request, Tell},
+    run::{EventSink, RunEvent, RunRequest, RunResult},
     scenario::Span,
-    world::CannotBegin,
+    world::WorldSetupError,
     worlds::sim,
 };
 
 /// Like [`sim::run`], but reports a crash if the run takes longer than `limit` in wall-clock time.
-pub(super) fn within(limit: Span, request: Request, tell: Tell<'_>) -> Result<Ran, CannotBegin> {
+pub(super) fn run_with_timeout(
+    limit: Span,
+    request: RunRequest,
+    tell: EventSink<'_>,
+) -> Result<RunResult, WorldSetupError> {
     let (told, heard) = mpsc::channel();
     let running = thread::spawn(move || {
         // After a timeout, stop with `resume_unwind`: unlike `panic!`, it prints nothing.
@@ -32,7 +36,7 @@ pub(super) fn within(limit: Span, request: Request, tell: Tell<'_>) -> Result<Ra
     while let Some(left) = end.checked_sub(wall_time()) {
         match heard.recv_timeout(left) {
             Ok(event) => {
-                if let Event::Looked(snapshot) = &event {
+                if let RunEvent::Looked(snapshot) = &event {
                     reached = snapshot.at;
                 }
                 tell(event);
@@ -45,5 +49,5 @@ pub(super) fn within(limit: Span, request: Request, tell: Tell<'_>) -> Result<Ra
     }
     let why =
         format!("the run did not finish within {limit} of wall-clock time; increase --timeout");
-    Ok(Ran::crashed(why, reached))
+    Ok(RunResult::crashed(why, reached))
 }

@@ -11,86 +11,92 @@ use std::{
     time::Duration,
 };
 
-use super::{Place, Row, USUAL, at_once, election_storm, pruning};
-use crate::world::{Done, Strike};
+use super::{
+    DEFAULT_DEFINITION, FaultDefinition, FaultLocation, election_storm, pruning, ready_future,
+};
+use crate::world::{ActiveFault, WorldResult};
 
 /// The interval between the actions of a repeating fault.
-pub(super) const EVERY: Duration = Duration::from_millis(500);
+pub(super) const REPEAT_INTERVAL: Duration = Duration::from_millis(500);
 
-const OF_EVERYBODY: Row = Row { place: Place::Around, ..USUAL };
+const INFRASTRUCTURE_DEFAULTS: FaultDefinition =
+    FaultDefinition { place: FaultLocation::Around, ..DEFAULT_DEFINITION };
 
-pub(super) static ROWS: &[Row] = &[
-    Row {
+pub(super) static FAULTS: &[FaultDefinition] = &[
+    FaultDefinition {
         words: "keep moving the leader for <duration>",
         cause: "late heartbeats from slow disks or starved CPUs: the leader changes twice a second",
         is_expensive: true,
-        begin: |it| at_once(election_storm::begin(it)),
-        ..OF_EVERYBODY
+        begin: |it| ready_future(election_storm::inject(it)),
+        ..INFRASTRUCTURE_DEFAULTS
     },
-    Row {
+    FaultDefinition {
         words: "let DNS fail for <duration>",
         cause: "cluster DNS is overloaded or being restarted",
-        begin: |it| at_once(fail_names(it)),
-        ..OF_EVERYBODY
+        begin: |it| ready_future(fail_dns(it)),
+        ..INFRASTRUCTURE_DEFAULTS
     },
-    Row {
+    FaultDefinition {
         words: "take the image registry away for <duration>",
         cause: "a registry outage or pull rate limit",
-        begin: |it| at_once(take_registry_away(it)),
-        ..OF_EVERYBODY
+        begin: |it| ready_future(disable_registry(it)),
+        ..INFRASTRUCTURE_DEFAULTS
     },
-    Row {
+    FaultDefinition {
         words: "take the store of backups away for <duration>",
         cause: "the backup store restarts, or temporarily rejects all requests",
-        begin: |it| at_once(it.pods().map(|pods| switch(it, &pods.store.away))),
-        ..OF_EVERYBODY
+        begin: |it| ready_future(it.pods().map(|pods| set_flag_during_fault(it, &pods.store.away))),
+        ..INFRASTRUCTURE_DEFAULTS
     },
     // Every snapshot upload or download takes more than a minute.
-    Row {
+    FaultDefinition {
         words: "slow down the store of backups for <duration>",
         cause: "a very large database or a slow link: transferring a snapshot takes more than a minute",
-        begin: |it| at_once(it.pods().map(|pods| switch(it, &pods.store.slow))),
-        ..OF_EVERYBODY
+        begin: |it| ready_future(it.pods().map(|pods| set_flag_during_fault(it, &pods.store.slow))),
+        ..INFRASTRUCTURE_DEFAULTS
     },
-    Row {
+    FaultDefinition {
         words: "let a tool prune what is not in git for <duration>",
         cause: "Argo CD with `prune` and `selfHeal`, which tracks its resources by a label",
         is_expensive: true,
-        begin: |it| at_once(pruning::begin(it)),
-        ..OF_EVERYBODY
+        begin: |it| ready_future(pruning::inject(it)),
+        ..INFRASTRUCTURE_DEFAULTS
     },
     // Clients are not part of a world, so the scenario runner changes their rate while this fault lasts.
-    Row {
+    FaultDefinition {
         words: "multiply the traffic by <factor> for <duration>",
         cause: "a batch job, or all clients reconnecting together",
         is_expensive: true,
         is_drawn: false,
-        ..OF_EVERYBODY
+        ..INFRASTRUCTURE_DEFAULTS
     },
 ];
 
-fn fail_names(it: &Strike) -> Done {
+fn fail_dns(it: &ActiveFault) -> WorldResult {
     let names = it.kubernetes()?.names().clone();
-    names.set_dns_fails(true);
-    it.ends_by(move || names.set_dns_fails(false));
+    names.set_dns_outage(true);
+    it.ends_by(move || names.set_dns_outage(false));
     Ok(())
 }
 
-fn take_registry_away(it: &Strike) -> Done {
+fn disable_registry(it: &ActiveFault) -> WorldResult {
     let runtime = it.pods()?.runtime.clone();
-    runtime.set_registry_away(true);
-    it.ends_by(move || runtime.set_registry_away(false));
+    runtime.set_registry_down(true);
+    it.ends_by(move || runtime.set_registry_down(false));
     Ok(())
 }
 
-fn switch(it: &Strike, trouble: &Arc<AtomicBool>) {
+fn set_flag_during_fault(it: &ActiveFault, trouble: &Arc<AtomicBool>) {
     let trouble = Arc::clone(trouble);
     trouble.store(true, Relaxed);
     it.ends_by(move || trouble.store(false, Relaxed));
 }
 
 /// Runs `once` repeatedly on the user's host until the fault ends.
-pub(super) fn go_on<F>(it: &Strike, once: impl Fn() -> F + Send + Sync + 'static) -> Done
+pub(super) fn repeat_during_fault<F>(
+    it: &ActiveFault,
+    once: impl Fn() -> F + Send + Sync + 'static,
+) -> WorldResult
 where
     F: Future<Output = ()> + Send + 'static,
 {
@@ -100,7 +106,7 @@ where
     it.world.spawn(Box::pin(async move {
         while !is_over.load(Relaxed) {
             once().await;
-            tokio::time::sleep(EVERY).await;
+            tokio::time::sleep(REPEAT_INTERVAL).await;
         }
     }));
     Ok(())

@@ -4,45 +4,48 @@ use std::sync::Arc;
 
 use tokio::time::timeout;
 
-use super::around::{EVERY, go_on};
+use super::around::{REPEAT_INTERVAL, repeat_during_fault};
 use crate::{
-    kubectl::{Keys, pods, status},
-    world::{Done, Strike, World},
+    kubectl::{MemberDialer, pods, status},
+    world::{ActiveFault, World, WorldResult},
 };
 
 const CLIENT_PORT: u16 = 2379;
 
-struct Storm {
+struct ElectionStorm {
     world: Arc<dyn World>,
-    keys: Keys,
+    keys: MemberDialer,
     namespace: String,
     cluster: String,
 }
 
-pub(super) fn begin(it: &Strike) -> Done {
-    let storm = Arc::new(Storm {
+pub(super) fn inject(it: &ActiveFault) -> WorldResult {
+    let storm = Arc::new(ElectionStorm {
         world: Arc::clone(&it.world),
-        keys: Keys::new(Arc::clone(&it.world), &it.namespace),
+        keys: MemberDialer::new(Arc::clone(&it.world), &it.namespace),
         namespace: it.namespace.clone(),
         cluster: it.cluster.clone(),
     });
-    go_on(it, move || {
+    repeat_during_fault(it, move || {
         let storm = Arc::clone(&storm);
         async move {
             // If the leader is gone or an election is in progress, try again in the next round.
-            let _ = timeout(EVERY, storm.move_leader()).await;
+            let _ = timeout(REPEAT_INTERVAL, storm.move_leader()).await;
         }
     })
 }
 
-impl Storm {
+impl ElectionStorm {
     /// Transfers leadership to the voter with the next higher ID, wrapping around.
     async fn move_leader(&self) -> Option<()> {
         let (kube, namespace, cluster) = (self.world.kube(), &self.namespace, &self.cluster);
-        let (_, way) =
-            status::read(kube.clone(), namespace, cluster, self.world.adapter()).await.ok()??;
+        let (_, way) = status::get_cluster(kube.clone(), namespace, cluster, self.world.adapter())
+            .await
+            .ok()??;
         let way = way?;
-        for (_, address) in pods::read(kube, namespace, cluster, self.world.adapter()).await.ok()? {
+        for (_, address) in
+            pods::list_members(kube, namespace, cluster, self.world.adapter()).await.ok()?
+        {
             let Some(address) = address else { continue };
             let Ok(mut client) = self.keys.dial(&way, &address, CLIENT_PORT).await else {
                 continue;

@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 
 use crate::{
     inputs::document,
-    kubectl::{failed, unless_gone},
-    world::{Done, Strike, WorldFailed, lacks},
+    kubectl::{ignore_not_found_or_conflict, kubernetes_error},
+    world::{ActiveFault, WorldOperationError, WorldResult, unsupported_error},
 };
 
 const CRD_NAME: &str = "etcdclusters.etcd.etcd.io";
@@ -24,7 +24,7 @@ const PRESERVE_UNKNOWN: &str = "x-kubernetes-preserve-unknown-fields";
 
 /// Earlier CRD revisions from the history of `etcdcluster-crd.yaml`, with the fields that each lacks. A revision also
 /// lacks the fields of all later entries. Fields that it preserves as unknown are not listed.
-const PRUNED: [(u32, &[&str]); 9] = [
+const PRUNED_FIELDS_BY_REVISION: [(u32, &[&str]); 9] = [
     (4, &["spec.podTemplate.securityContext"]),
     (5, &["spec.backup", "spec.bootstrap", "status.backup"]),
     (7, &["spec.tls", "status.tls"]),
@@ -84,23 +84,28 @@ const PRUNED: [(u32, &[&str]); 9] = [
     (23, &["status.members.beganAgain"]),
 ];
 
-pub(super) async fn begin(it: &Strike) -> Done {
+pub(super) async fn inject(it: &ActiveFault) -> WorldResult {
     // A real cluster shares its CRDs with other users, and other operators have other CRDs.
     it.kubernetes()?;
     if it.world.adapter().is_some() {
-        return Err(lacks(": only this project's CRD has known earlier revisions"));
+        return Err(unsupported_error(": only this project's CRD has known earlier revisions"));
     }
     let (kube, namespace) = (it.world.kube(), it.namespace.clone());
-    let current = crds(&kube).get(CRD_NAME).await.map_err(|error| failed("read the CRD", error))?;
+    let current = crd_api(&kube)
+        .get(CRD_NAME)
+        .await
+        .map_err(|error| kubernetes_error("read the CRD", error))?;
     let before = list_clusters(&kube, &namespace).await?;
-    let (revision, _) = *PRUNED.choose(&mut it.seed.stream("revision")).unwrap_or(&PRUNED[0]);
+    let (revision, _) = *PRUNED_FIELDS_BY_REVISION
+        .choose(&mut it.seed.stream("revision"))
+        .unwrap_or(&PRUNED_FIELDS_BY_REVISION[0]);
     let mut older = current.clone();
     older.annotations_mut().insert(CRD_REVISION_ANNOTATION.to_owned(), revision.to_string());
     for version in older.data["spec"]["versions"].as_array_mut().into_iter().flatten() {
         downgrade_schema(&mut version["schema"]["openAPIV3Schema"], revision);
     }
     let saved = Arc::new((current, before));
-    it.ends_with(move || {
+    it.add_async_undo(move || {
         let (kube, namespace, saved) = (kube.clone(), namespace.clone(), Arc::clone(&saved));
         async move {
             apply_crd(&kube, &saved.0).await?;
@@ -111,33 +116,36 @@ pub(super) async fn begin(it: &Strike) -> Done {
     apply_crd(&it.world.kube(), &older).await
 }
 
-fn crds(kube: &Client) -> Api<DynamicObject> {
+fn crd_api(kube: &Client) -> Api<DynamicObject> {
     let kind = GroupVersionKind::gvk("apiextensions.k8s.io", "v1", "CustomResourceDefinition");
     Api::all_with(kube.clone(), &ApiResource::from_gvk(&kind))
 }
 
-fn clusters(kube: &Client, namespace: &str) -> Api<DynamicObject> {
+fn cluster_api(kube: &Client, namespace: &str) -> Api<DynamicObject> {
     let kind = GroupVersionKind::gvk("etcd.etcd.io", "v1alpha1", "EtcdCluster");
     Api::namespaced_with(kube.clone(), namespace, &ApiResource::from_gvk(&kind))
 }
 
-async fn list_clusters(kube: &Client, namespace: &str) -> Result<Vec<DynamicObject>, WorldFailed> {
-    let listed = clusters(kube, namespace).list(&ListParams::default()).await;
-    listed.map(|list| list.items).map_err(|error| failed("list the EtcdClusters", error))
+async fn list_clusters(
+    kube: &Client,
+    namespace: &str,
+) -> Result<Vec<DynamicObject>, WorldOperationError> {
+    let listed = cluster_api(kube, namespace).list(&ListParams::default()).await;
+    listed.map(|list| list.items).map_err(|error| kubernetes_error("list the EtcdClusters", error))
 }
 
-async fn apply_crd(kube: &Client, crd: &DynamicObject) -> Done {
+async fn apply_crd(kube: &Client, crd: &DynamicObject) -> WorldResult {
     let patch = Patch::Merge(json!({
         "metadata": {"annotations": crd.annotations()},
         "spec": {"versions": crd.data["spec"]["versions"]},
     }));
-    let patched = crds(kube).patch(CRD_NAME, &PatchParams::default(), &patch).await;
-    patched.map(drop).map_err(|error| failed("apply the CRD", error))
+    let patched = crd_api(kube).patch(CRD_NAME, &PatchParams::default(), &patch).await;
+    patched.map(drop).map_err(|error| kubernetes_error("apply the CRD", error))
 }
 
 /// Returns the fields that the API server prunes under this CRD revision.
 fn pruned_fields(revision: u32) -> impl Iterator<Item = &'static str> {
-    let rows = PRUNED.into_iter().filter(move |(last, _)| *last >= revision);
+    let rows = PRUNED_FIELDS_BY_REVISION.into_iter().filter(move |(last, _)| *last >= revision);
     rows.flat_map(|(_, fields)| fields.iter().copied())
 }
 
@@ -163,24 +171,26 @@ async fn restore_pruned_fields(
     namespace: &str,
     before: &[DynamicObject],
     revision: u32,
-) -> Done {
+) -> WorldResult {
     for cluster in list_clusters(kube, namespace).await? {
         let earlier = before.iter().find(|it| it.uid() == cluster.uid());
-        let Some(patch) = earlier.and_then(|it| lost_fields(&it.data, &cluster.data, revision))
+        let Some(patch) =
+            earlier.and_then(|it| lost_fields_patch(&it.data, &cluster.data, revision))
         else {
             continue;
         };
         let (name, params, patch) =
             (cluster.name_any(), PatchParams::default(), Patch::Merge(patch));
-        let patched = clusters(kube, namespace).patch(&name, &params, &patch).await;
-        unless_gone(patched.map(drop))
-            .map_err(|error| failed(&format!("restore the spec of EtcdCluster {name}"), error))?;
+        let patched = cluster_api(kube, namespace).patch(&name, &params, &patch).await;
+        ignore_not_found_or_conflict(patched.map(drop)).map_err(|error| {
+            kubernetes_error(&format!("restore the spec of EtcdCluster {name}"), error)
+        })?;
     }
     Ok(())
 }
 
 /// Returns a merge patch with the pruned spec fields that `before` has and `now` lacks, if there are any.
-fn lost_fields(before: &Value, now: &Value, revision: u32) -> Option<Value> {
+fn lost_fields_patch(before: &Value, now: &Value, revision: u32) -> Option<Value> {
     let mut patch = Value::Null;
     for field in pruned_fields(revision).filter(|field| field.starts_with("spec.")) {
         let pointer = format!("/{}", field.replace('.', "/"));
@@ -207,7 +217,7 @@ mod tests {
     fn every_listed_field_is_in_the_current_crd_and_not_in_the_oldest() {
         let current = current_schema();
         let mut oldest = current.clone();
-        downgrade_schema(&mut oldest, PRUNED[0].0);
+        downgrade_schema(&mut oldest, PRUNED_FIELDS_BY_REVISION[0].0);
         for field in pruned_fields(0) {
             let pointer = format!("/properties/{}", field.replace('.', "/properties/"));
             let pointer = pointer.replace("/members/", "/members/items/");
@@ -228,7 +238,7 @@ mod tests {
 
     #[test]
     fn every_revision_has_a_structural_schema() {
-        for (revision, _) in PRUNED {
+        for (revision, _) in PRUNED_FIELDS_BY_REVISION {
             let mut schema = current_schema();
             downgrade_schema(&mut schema, revision);
             assert!(is_structural(&schema), "{revision}");
@@ -239,10 +249,10 @@ mod tests {
     fn a_nested_field_is_pruned_and_is_restored_only_into_its_parent() {
         let before = json!({"spec": {"tls": {"issuerRef": {"name": "a"}}}});
         let now = json!({"spec": {"tls": {}}});
-        assert_eq!(lost_fields(&before, &now, 8), Some(before.clone()));
-        assert_eq!(lost_fields(&before, &now, 10), None);
-        assert_eq!(lost_fields(&before, &json!({"spec": {}}), 8), None);
-        assert_eq!(lost_fields(&before, &json!({"spec": {}}), 7), Some(before));
+        assert_eq!(lost_fields_patch(&before, &now, 8), Some(before.clone()));
+        assert_eq!(lost_fields_patch(&before, &now, 10), None);
+        assert_eq!(lost_fields_patch(&before, &json!({"spec": {}}), 8), None);
+        assert_eq!(lost_fields_patch(&before, &json!({"spec": {}}), 7), Some(before));
     }
 
     #[test]
@@ -250,8 +260,8 @@ mod tests {
         let before = json!({"spec": {"size": 3, "tls": {}, "options": {"flags": {"a": "b"}}}});
         let now = json!({"spec": {"options": {}}});
         let flags = json!({"spec": {"options": {"flags": {"a": "b"}}}});
-        assert_eq!(lost_fields(&before, &now, 13), Some(flags));
-        assert_eq!(lost_fields(&before, &now, 15), None);
-        assert_eq!(lost_fields(&before, &before, 4), None);
+        assert_eq!(lost_fields_patch(&before, &now, 13), Some(flags));
+        assert_eq!(lost_fields_patch(&before, &now, 15), None);
+        assert_eq!(lost_fields_patch(&before, &before, 4), None);
     }
 }

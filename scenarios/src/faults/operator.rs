@@ -2,95 +2,99 @@
 
 use std::{sync::Arc, time::Duration};
 
-use chaos::fault::Moment;
+use chaos::fault::CallTiming;
 use simulator::{
     net::{Death, HostId, Net},
-    world::{Wire, operator_options},
+    world::{Interceptor, operator_options},
 };
 
-use super::{Place, Row, USUAL, at_once, other_build::OtherBuild};
-use crate::world::{Done, Strike, died, lacks};
+use super::{
+    DEFAULT_DEFINITION, FaultDefinition, FaultLocation, other_build::OtherBuildInterceptor,
+    ready_future,
+};
+use crate::world::{ActiveFault, WorldResult, kill_situation_name, unsupported_error};
 
 /// The delay between killing a host and removing it, in which its peers see their connections close.
-const HEARD_OF: Duration = Duration::from_secs(1);
+const HOST_REMOVAL_DELAY: Duration = Duration::from_secs(1);
 
-const OF_THE_OPERATOR: Row = Row { place: Place::Operator, ..USUAL };
+const OPERATOR_DEFAULTS: FaultDefinition =
+    FaultDefinition { place: FaultLocation::Operator, ..DEFAULT_DEFINITION };
 
-pub(super) static ROWS: &[Row] = &[
-    Row {
+pub(super) static FAULTS: &[FaultDefinition] = &[
+    FaultDefinition {
         words: "kill the operator",
         cause: "a crash, an upgrade, an eviction",
         begin: |it| it.world.kill_operator(),
-        ..OF_THE_OPERATOR
+        ..OPERATOR_DEFAULTS
     },
-    Row {
+    FaultDefinition {
         words: "stop the operator for <duration>",
         cause: "a lost node, or a Deployment scaled to zero",
         begin: |it| it.world.stop_operator(it),
-        ..OF_THE_OPERATOR
+        ..OPERATOR_DEFAULTS
     },
-    Row {
+    FaultDefinition {
         words: "pause the operator for <duration>",
         cause: "a VM live migration, or CPU throttling",
         begin: |it| it.world.pause_operator(it),
-        ..OF_THE_OPERATOR
+        ..OPERATOR_DEFAULTS
     },
-    Row {
+    FaultDefinition {
         words: "run two operators for <duration>",
         cause: "a Lease that expired while its holder was paused, or two installations",
-        begin: |it| at_once(run_beside(it, None)),
-        ..OF_THE_OPERATOR
+        begin: |it| ready_future(run_second_operator(it, None)),
+        ..OPERATOR_DEFAULTS
     },
-    Row {
+    FaultDefinition {
         words: "run an operator of another build beside ours for <duration>",
         cause: "a different operator version runs on a developer's laptop or from a second release",
         odds: 0.05,
-        begin: |it| at_once(run_beside(it, Some(Arc::new(OtherBuild)))),
-        ..OF_THE_OPERATOR
+        begin: |it| ready_future(run_second_operator(it, Some(Arc::new(OtherBuildInterceptor)))),
+        ..OPERATOR_DEFAULTS
     },
     // The call is never sent.
-    Row {
+    FaultDefinition {
         words: "kill the operator before its <nth> <call>",
         cause: "a crash in the middle of a sequence of writes",
-        meets: |call| Some(died(Moment::Before, call)),
-        begin: |it| at_once(kill_at(it, Moment::Before)),
-        ..OF_THE_OPERATOR
+        meets: |call| Some(kill_situation_name(CallTiming::Before, call)),
+        begin: |it| ready_future(schedule_kill(it, CallTiming::Before)),
+        ..OPERATOR_DEFAULTS
     },
     // The call takes effect, but the operator never sees the response.
-    Row {
+    FaultDefinition {
         words: "kill the operator after its <nth> <call>",
         cause: "a crash in the middle of a sequence of writes",
-        meets: |call| Some(died(Moment::After, call)),
-        begin: |it| at_once(kill_at(it, Moment::After)),
-        ..OF_THE_OPERATOR
+        meets: |call| Some(kill_situation_name(CallTiming::After, call)),
+        begin: |it| ready_future(schedule_kill(it, CallTiming::After)),
+        ..OPERATOR_DEFAULTS
     },
 ];
 
-fn run_beside(it: &Strike, wire: Option<Arc<dyn Wire>>) -> Done {
+fn run_second_operator(it: &ActiveFault, wire: Option<Arc<dyn Interceptor>>) -> WorldResult {
     if let Some(program) = it.world.program() {
         return program.run_beside(it, wire.is_some());
     }
     let kubernetes = it.kubernetes()?;
     let other = kubernetes.start_operator_on(operator_options(), wire);
-    let other = other.map_err(|error| lacks(&format!(": {error}")))?;
+    let other = other.map_err(|error| unsupported_error(&format!(": {error}")))?;
     let net = Arc::clone(kubernetes.net());
-    it.ends_by(move || lay_off(&net, other.host()));
+    it.ends_by(move || kill_and_remove_host(&net, other.host()));
     Ok(())
 }
 
 /// Kills a host permanently. Releases its address after a delay, so that its peers first see their connections close.
-pub(super) fn lay_off(net: &Arc<dyn Net>, host: HostId) {
+pub(super) fn kill_and_remove_host(net: &Arc<dyn Net>, host: HostId) {
     net.kill(host, Death::Process);
     let net = Arc::clone(net);
     tokio::spawn(async move {
-        tokio::time::sleep(HEARD_OF).await;
+        tokio::time::sleep(HOST_REMOVAL_DELAY).await;
         net.remove_host(host);
     });
 }
 
-fn kill_at(it: &Strike, moment: Moment) -> Done {
-    let (wire, (nth, call)) = (Arc::clone(it.wire()?), it.call);
+fn schedule_kill(it: &ActiveFault, moment: CallTiming) -> WorldResult {
+    let (wire, (nth, call)) = (Arc::clone(it.interceptor()?), it.call);
     wire.kill_at(moment, nth, call);
-    it.ends_by(move || wire.forget_kills());
+    it.ends_by(move || wire.cancel_kills());
     Ok(())
 }

@@ -8,13 +8,13 @@ use kube::{
     api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams},
 };
 
-use super::around::go_on;
-use crate::world::{Done, Strike};
+use super::around::repeat_during_fault;
+use crate::world::{ActiveFault, WorldResult};
 
-const SYNC_OPTIONS: &str = "argocd.argoproj.io/sync-options";
+const SYNC_OPTIONS_ANNOTATION: &str = "argocd.argoproj.io/sync-options";
 
 /// The group, version and kind of each resource that the operator creates and a GitOps tool could prune.
-const KINDS: [(&str, &str, &str); 7] = [
+const PRUNABLE_KINDS: [(&str, &str, &str); 7] = [
     ("etcd.etcd.io", "v1alpha1", "EtcdBackup"),
     ("etcd.etcd.io", "v1alpha1", "EtcdUser"),
     ("apps", "v1", "StatefulSet"),
@@ -25,12 +25,12 @@ const KINDS: [(&str, &str, &str); 7] = [
 ];
 
 /// Starts pruning repeatedly until the fault ends, like Argo CD with `selfHeal`.
-pub(super) fn begin(it: &Strike) -> Done {
+pub(super) fn inject(it: &ActiveFault) -> WorldResult {
     let (kube, namespace, cluster) = (it.world.kube(), it.namespace.clone(), it.cluster.clone());
-    go_on(it, move || {
+    repeat_during_fault(it, move || {
         let (kube, namespace, cluster) = (kube.clone(), namespace.clone(), cluster.clone());
         async move {
-            for kind in KINDS {
+            for kind in PRUNABLE_KINDS {
                 // Ignore errors: the next round retries.
                 let _ = prune(&kube, &namespace, &cluster, kind).await;
             }
@@ -47,14 +47,14 @@ async fn prune(
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
     let api: Api<DynamicObject> = Api::namespaced_with(kube.clone(), namespace, &resource);
     let own = ListParams::default().labels(&format!("app.kubernetes.io/instance={cluster}"));
-    for object in api.list(&own).await?.into_iter().filter(is_pruned) {
+    for object in api.list(&own).await?.into_iter().filter(should_prune) {
         api.delete(&object.name_any(), &DeleteParams::background()).await?;
     }
     Ok(())
 }
 
-fn is_pruned(object: &DynamicObject) -> bool {
-    let options = object.annotations().get(SYNC_OPTIONS);
+fn should_prune(object: &DynamicObject) -> bool {
+    let options = object.annotations().get(SYNC_OPTIONS_ANNOTATION);
     let is_spared = options.is_some_and(|all| all.split(',').any(|it| it.trim() == "Prune=false"));
     object.owner_references().is_empty() && !is_spared
 }
@@ -66,13 +66,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_no_owner_and_says_nothing_is_pruned() {
+    fn unowned_objects_are_pruned_unless_they_opt_out() {
         let pruned = |metadata: Value| {
             let object = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata});
-            is_pruned(&serde_json::from_value(object).expect("an object"))
+            should_prune(&serde_json::from_value(object).expect("an object"))
         };
         assert!(pruned(json!({"name": "a"})));
-        let spared = json!({SYNC_OPTIONS: "Prune=false,Delete=false"});
+        let spared = json!({SYNC_OPTIONS_ANNOTATION: "Prune=false,Delete=false"});
         assert!(!pruned(json!({"name": "a", "annotations": spared})));
         let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": "u"});
         assert!(!pruned(json!({"name": "a", "ownerReferences": [owner]})));

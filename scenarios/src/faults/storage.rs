@@ -4,55 +4,57 @@ use std::collections::BTreeMap;
 
 use chaos::{
     Observation,
-    fault::{Damage, Target, Victim},
+    fault::{DamageKind, FaultTarget, FaultVictim},
 };
 use rand::{Rng, seq::IndexedRandom};
 
-use super::{Place, Row, USUAL, at_once};
-use crate::world::{Done, SimPods, StoreObject, Strike, World, WorldFailed};
+use super::{DEFAULT_DEFINITION, FaultDefinition, FaultLocation, ready_future};
+use crate::world::{ActiveFault, SimPods, StoreObject, World, WorldOperationError, WorldResult};
 
-const OF_A_STORE_OBJECT: Row = Row {
-    place: Place::Around,
+const STORE_OBJECT_DEFAULTS: FaultDefinition = FaultDefinition {
+    place: FaultLocation::Around,
     is_drawn: false,
-    damage: Some(Damage::StoreObject),
+    damage: Some(DamageKind::StoreObject),
     can_hit: |world, _, _| world.pods().is_none_or(|pods| !pods.store_objects().is_empty()),
-    ..USUAL
+    ..DEFAULT_DEFINITION
 };
 
-pub(super) static ROWS: &[Row] = &[
-    Row {
+pub(super) static FAULTS: &[FaultDefinition] = &[
+    FaultDefinition {
         words: "roll back the volume of <member>",
         cause: "a restored volume snapshot; it hits only a member whose log a majority of the voters also has",
         odds: 0.3,
         is_drawn: false,
         destroys_data: true,
-        damage: Some(Damage::Rollback),
+        damage: Some(DamageKind::Rollback),
         can_hit: can_roll_back,
-        begin: |it| Box::pin(roll_back(it)),
-        ..USUAL
+        begin: |it| Box::pin(roll_back_volume(it)),
+        ..DEFAULT_DEFINITION
     },
-    Row {
+    FaultDefinition {
         words: "lose an object in the store of backups",
         cause: "a lifecycle rule or a mistaken deletion: one snapshot, manifest or log file is \
              lost permanently",
-        begin: |it| at_once(remove_object(it).map(drop)),
-        ..OF_A_STORE_OBJECT
+        begin: |it| ready_future(remove_object(it).map(drop)),
+        ..STORE_OBJECT_DEFAULTS
     },
-    Row {
+    FaultDefinition {
         words: "delay an object in the store of backups for <duration>",
         cause: "unordered bucket replication: one object is missing, and appears later",
-        begin: |it| at_once(delay_object(it)),
-        ..OF_A_STORE_OBJECT
+        begin: |it| ready_future(delay_object(it)),
+        ..STORE_OBJECT_DEFAULTS
     },
 ];
 
 /// Whether the victim's volume can be rolled back safely. Raft assumes that a member never forgets what it
 /// acknowledged, so a majority of the voters must have every committed entry without the victim.
-fn can_roll_back(world: &dyn World, look: &Observation, victim: &Victim) -> bool {
+fn can_roll_back(world: &dyn World, look: &Observation, victim: &FaultVictim) -> bool {
     let Some(pods) = world.pods() else { return true };
-    let Some(voters) = look.newest_list().map(|(_, list)| list.voters()) else { return false };
+    let Some(voters) = look.newest_member_list().map(|(_, list)| list.voters()) else {
+        return false;
+    };
     let mut copies = Vec::new();
-    for member in Target::All.ranked(look, 0) {
+    for member in FaultTarget::All.ranked_victims(look, 0) {
         for disk in pods.disks(&member) {
             let of_voters = disk.contents().into_iter().filter(|it| voters.contains(&it.member));
             copies
@@ -61,11 +63,12 @@ fn can_roll_back(world: &dyn World, look: &Observation, victim: &Victim) -> bool
     }
     let newest = copies.iter().map(|(.., committed)| committed).max_by_key(|it| it.index);
     let others = copies.iter().filter(|(is_victim, ..)| !is_victim);
-    let complete = others.filter(|(_, disk, _)| newest.is_some_and(|entry| disk.has(entry)));
+    let complete =
+        others.filter(|(_, disk, _)| newest.is_some_and(|entry| disk.contains_entry(entry)));
     complete.count() > voters.len() / 2 && !pods.volume_snapshots(victim).is_empty()
 }
 
-async fn roll_back(it: &Strike) -> Done {
+async fn roll_back_volume(it: &ActiveFault) -> WorldResult {
     let snapshots = it.pods()?.volume_snapshots(&it.victim);
     it.world.kill(it).await?;
     if let Some((disk, snapshot)) = snapshots.choose(&mut it.seed.stream("snapshot")) {
@@ -74,14 +77,14 @@ async fn roll_back(it: &Strike) -> Done {
     Ok(())
 }
 
-fn delay_object(it: &Strike) -> Done {
+fn delay_object(it: &ActiveFault) -> WorldResult {
     if let Some(object) = remove_object(it)? {
         it.ends_by(move || object.put_back());
     }
     Ok(())
 }
 
-fn remove_object(it: &Strike) -> Result<Option<StoreObject>, WorldFailed> {
+fn remove_object(it: &ActiveFault) -> Result<Option<StoreObject>, WorldOperationError> {
     let chosen = choose_object(it.pods()?, &mut it.seed.stream("object"));
     if let Some(object) = &chosen {
         object.remove();

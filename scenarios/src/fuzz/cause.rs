@@ -7,19 +7,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     oracles::{durability::KEEPS_REACHABLE_WRITES, spec::VALID_SPEC_IS_ACCEPTED},
-    overheard::{LOGS_NO_ERROR, Planned},
+    overheard::{LOGS_NO_ERROR, LoggedPlan},
     report::Verdict,
-    run::{About, ClusterSnapshot, Event, Outcome},
+    run::{ClusterSnapshot, MarkerKind, RunEvent, RunOutcome},
 };
 
 /// A planner that has spent this long on one action or waiting reason without settling is stuck.
-const STUCK_AFTER: Duration = Duration::from_secs(30);
+const STUCK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Invariants that unrelated bugs can violate. Their failures are also grouped by the violation's evidence text.
-const SPLIT_BY_EVIDENCE: &[&str] = &[LOGS_NO_ERROR, VALID_SPEC_IS_ACCEPTED, KEEPS_REACHABLE_WRITES];
+const INVARIANTS_GROUPED_BY_EVIDENCE: &[&str] =
+    &[LOGS_NO_ERROR, VALID_SPEC_IS_ACCEPTED, KEEPS_REACHABLE_WRITES];
 
 /// The maximum number of words of a message that are used for grouping. Later words are details, such as object lists.
-const MAX_WORDS: usize = 24;
+const MAX_MESSAGE_WORDS: usize = 24;
 
 /// The key for grouping failed runs. Two failures with equal causes count as one bug.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -35,11 +36,13 @@ pub struct Cause {
 
 impl Cause {
     /// Derives the cause of a failed run. This is the only place that decides whether two failures are the same bug.
-    pub(super) fn of(outcome: &Outcome, clues: &Clues) -> Self {
+    pub(super) fn from_outcome(outcome: &RunOutcome, clues: &FailureContext) -> Self {
         let verdict = outcome.verdict.to_string();
         if let Some(violation) = outcome.violations.first() {
-            let what = match SPLIT_BY_EVIDENCE.contains(&violation.invariant) {
-                true => format!("{}: {}", violation.invariant, masked(&violation.evidence)),
+            let what = match INVARIANTS_GROUPED_BY_EVIDENCE.contains(&violation.invariant) {
+                true => {
+                    format!("{}: {}", violation.invariant, normalize_message(&violation.evidence))
+                }
                 false => violation.invariant.to_owned(),
             };
             let offending = clues.offending_call(violation);
@@ -48,19 +51,24 @@ impl Cause {
         }
         // A stuck planner fails whichever expectation comes next, so grouping by symptom would report one bug several
         // times.
-        match clues.stuck().filter(|_| outcome.verdict == Verdict::Liveness) {
+        match clues.stuck_step().filter(|_| outcome.verdict == Verdict::Liveness) {
             Some((step, rule)) => {
                 Self { verdict, what: format!("the planner is stuck at {step}"), rule, call: None }
             }
             None => {
-                Self::of_message(outcome.verdict, outcome.reason.as_deref().unwrap_or_default())
+                Self::from_message(outcome.verdict, outcome.reason.as_deref().unwrap_or_default())
             }
         }
     }
 
     /// Builds a cause from a failure message alone, for runs without recorded events.
-    pub(crate) fn of_message(verdict: Verdict, message: &str) -> Self {
-        Self { verdict: verdict.to_string(), what: masked(message), rule: None, call: None }
+    pub(crate) fn from_message(verdict: Verdict, message: &str) -> Self {
+        Self {
+            verdict: verdict.to_string(),
+            what: normalize_message(message),
+            rule: None,
+            call: None,
+        }
     }
 }
 
@@ -73,34 +81,34 @@ impl fmt::Display for Cause {
 }
 
 /// Removes the seed-specific parts of a message: the leading quoted scenario line, numbers, IDs and member names.
-fn masked(message: &str) -> String {
+fn normalize_message(message: &str) -> String {
     let after_quote = message.strip_prefix('`').and_then(|rest| rest.split_once('`'));
     let words = after_quote.map_or(message, |(_, rest)| rest).split_whitespace();
     let has_digit = |word: &str| word.contains(|letter: char| letter.is_ascii_digit());
     let mut words: Vec<&str> = words.map(|word| if has_digit(word) { "#" } else { word }).collect();
     words.dedup();
-    words.truncate(MAX_WORDS);
+    words.truncate(MAX_MESSAGE_WORDS);
     words.join(" ")
 }
 
 /// The planner steps and destructive calls of a run, which [`Cause::from_outcome`] uses to classify a failure.
 #[derive(Debug, Default)]
-pub(super) struct Clues {
+pub(super) struct FailureContext {
     cluster: String,
-    calls: Vec<Suspect>,
+    calls: Vec<DestructiveCall>,
     /// The step of the cluster's last plan; `None` if the planner has settled.
-    step: Option<Step>,
+    step: Option<PlannerStep>,
     /// The time spent on each step since the planner settled, the user acted, or a fault began or ended.
-    spent: BTreeMap<Step, Duration>,
+    spent: BTreeMap<PlannerStep, Duration>,
     now: Duration,
 }
 
 /// The name of a planner action or waiting reason, and the planner rule that produced it.
-type Step = (String, Option<String>);
+type PlannerStep = (String, Option<String>);
 
 /// An operator request that can destroy data, such as a pod deletion or `MemberRemove`.
 #[derive(Debug)]
-struct Suspect {
+struct DestructiveCall {
     seen_at: Duration,
     /// The call as a violation's evidence quotes it, such as `DELETE pods demo-1`.
     text: String,
@@ -108,15 +116,15 @@ struct Suspect {
     rule: Option<String>,
 }
 
-impl Clues {
+impl FailureContext {
     pub(super) fn for_cluster(name: &str) -> Self {
         Self { cluster: name.to_owned(), ..Self::default() }
     }
 
-    pub(super) fn record(&mut self, event: &Event) {
+    pub(super) fn record(&mut self, event: &RunEvent) {
         match event {
-            Event::Looked(snapshot) => self.observe(snapshot),
-            Event::Marked(mark) if mark.about != About::Violation => self.spent.clear(),
+            RunEvent::Looked(snapshot) => self.observe(snapshot),
+            RunEvent::Marked(mark) if mark.about != MarkerKind::Violation => self.spent.clear(),
             _ => {}
         }
     }
@@ -126,9 +134,10 @@ impl Clues {
             *self.spent.entry(step.clone()).or_default() += snapshot.at.saturating_sub(self.now);
         }
         self.now = snapshot.at;
-        self.calls.extend(snapshot.destructive_calls.iter().map(|call| suspect(call, snapshot)));
+        self.calls
+            .extend(snapshot.destructive_calls.iter().map(|call| attribute_call(call, snapshot)));
         for plan in snapshot.plans.new.iter().filter(|plan| plan.cluster == self.cluster) {
-            let Planned { rule, action, waiting, .. } = plan.clone();
+            let LoggedPlan { rule, action, waiting, .. } = plan.clone();
             self.step = action.or(waiting).map(|step| (step, rule));
             if self.step.is_none() {
                 self.spent.clear();
@@ -136,28 +145,28 @@ impl Clues {
         }
     }
 
-    fn offending_call(&self, violation: &Violation) -> Option<&Suspect> {
+    fn offending_call(&self, violation: &Violation) -> Option<&DestructiveCall> {
         let mut calls = self.calls.iter();
         calls.rfind(|call| call.seen_at <= violation.at && violation.evidence.contains(&call.text))
     }
 
     /// Returns the step on which the planner spent the most time, if that is at least [`STUCK_TIMEOUT`]. The last step
     /// is not used, because a planner in a retry cycle stops at a different point in each seed.
-    fn stuck(&self) -> Option<Step> {
+    fn stuck_step(&self) -> Option<PlannerStep> {
         let (step, spent) = self.spent.iter().max_by_key(|(_, spent)| **spent)?;
-        (*spent >= STUCK_AFTER).then(|| step.clone())
+        (*spent >= STUCK_TIMEOUT).then(|| step.clone())
     }
 }
 
 /// Parses a destructive call and attributes it to the planner rule whose action makes such requests. Rules that only
 /// ran at the same time are ignored, because they differ between seeds.
-fn suspect(text: &str, snapshot: &ClusterSnapshot) -> Suspect {
+fn attribute_call(text: &str, snapshot: &ClusterSnapshot) -> DestructiveCall {
     // `DELETE pods demo-1` starts with an HTTP method and a resource, `MemberRemove 8e9f` with an RPC.
     let words: Vec<&str> = text.split(' ').collect();
     let is_http = words[0].chars().all(|letter| letter.is_ascii_uppercase());
     let request = words[..words.len().min(if is_http { 2 } else { 1 })].join(" ");
-    let plan = snapshot.plans.that_make(&request).pop();
-    Suspect {
+    let plan = snapshot.plans.causing_call(&request).pop();
+    DestructiveCall {
         seen_at: snapshot.at,
         text: text.to_owned(),
         kind: plan.and_then(|plan| plan.action.clone()).unwrap_or(request),
@@ -168,15 +177,15 @@ fn suspect(text: &str, snapshot: &ClusterSnapshot) -> Suspect {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{overheard::Plans, run::Ran};
+    use crate::{overheard::LoggedPlans, run::RunResult};
 
     /// Builds a `FailureContext` from `(second, plan, destructive call)` observations.
-    fn clues(observations: &[(u64, Planned, Option<&str>)]) -> Clues {
-        let mut clues = Clues::for_cluster("demo");
+    fn context_from(observations: &[(u64, LoggedPlan, Option<&str>)]) -> FailureContext {
+        let mut clues = FailureContext::for_cluster("demo");
         for (second, plan, call) in observations {
-            clues.record(&Event::Looked(Box::new(ClusterSnapshot {
+            clues.record(&RunEvent::Looked(Box::new(ClusterSnapshot {
                 at: Duration::from_secs(*second),
-                plans: Plans { previous: None, new: vec![plan.clone()] },
+                plans: LoggedPlans { previous: None, new: vec![plan.clone()] },
                 destructive_calls: call.iter().map(ToString::to_string).collect(),
                 ..ClusterSnapshot::default()
             })));
@@ -184,22 +193,26 @@ mod tests {
         clues
     }
 
-    fn outcome(verdict: Verdict, reason: &str) -> Outcome {
-        Outcome { verdict, ..Ran::crashed(reason.to_owned(), Duration::ZERO).outcome }
+    fn outcome(verdict: Verdict, reason: &str) -> RunOutcome {
+        RunOutcome { verdict, ..RunResult::crashed(reason.to_owned(), Duration::ZERO).outcome }
     }
 
-    fn violated(invariant: &'static str, evidence: &str, clues: &Clues) -> Cause {
+    fn violation_cause(invariant: &'static str, evidence: &str, clues: &FailureContext) -> Cause {
         let at = Duration::from_secs(9);
         let violations = vec![Violation { invariant, at, evidence: evidence.to_owned() }];
-        Cause::of(&Outcome { violations, ..outcome(Verdict::Safety, evidence) }, clues)
+        Cause::from_outcome(&RunOutcome { violations, ..outcome(Verdict::Safety, evidence) }, clues)
     }
 
     #[test]
     fn a_violation_is_split_by_the_rule_that_made_the_offending_call() {
         let cause = |plan, call| {
-            violated("copies", &format!("{call} left 2"), &clues(&[(9, plan, Some(call))]))
+            violation_cause(
+                "copies",
+                &format!("{call} left 2"),
+                &context_from(&[(9, plan, Some(call))]),
+            )
         };
-        let restart = |rule| Planned::acting(rule, "RestartPod");
+        let restart = |rule| LoggedPlan::with_action(rule, "RestartPod");
         let first = cause(restart("a"), "DELETE pods demo-1");
         assert_eq!(first.to_string(), "copies; call: RestartPod; planner rule: a");
         assert_eq!(first, cause(restart("a"), "POST pods/eviction demo-4"));
@@ -210,37 +223,45 @@ mod tests {
 
     #[test]
     fn a_call_that_the_evidence_does_not_name_is_not_part_of_the_cause() {
-        let clues = clues(&[(9, Planned::acting("a", "RestartPod"), Some("DELETE pods demo-1"))]);
-        assert_eq!(violated("no lost write", "key 7 is gone", &clues).to_string(), "no lost write");
+        let clues = context_from(&[(
+            9,
+            LoggedPlan::with_action("a", "RestartPod"),
+            Some("DELETE pods demo-1"),
+        )]);
+        assert_eq!(
+            violation_cause("no lost write", "key 7 is gone", &clues).to_string(),
+            "no lost write"
+        );
     }
 
     #[test]
     fn different_errors_in_the_log_of_the_operator_are_different_causes() {
-        let cause = |evidence| violated(LOGS_NO_ERROR, evidence, &Clues::default());
+        let cause = |evidence| violation_cause(LOGS_NO_ERROR, evidence, &FailureContext::default());
         assert_eq!(cause("demo-1 is removed twice"), cause("demo-2 is removed twice"));
         assert_ne!(cause("demo-1 is removed twice"), cause("demo-1 has no claim"));
     }
 
     #[test]
     fn the_longest_wait_of_a_planner_that_does_not_settle_is_the_cause() {
-        let waits = |reason| Planned::waiting("promote learners", reason);
-        let cause = |message, last: &Planned, end| {
+        let waits = |reason| LoggedPlan::with_waiting_reason("promote learners", reason);
+        let cause = |message, last: &LoggedPlan, end| {
             let seen = [(0, waits("LearnerBehind"), None), (end, last.clone(), None)];
-            Cause::of(&outcome(Verdict::Liveness, message), &clues(&seen)).to_string()
+            Cause::from_outcome(&outcome(Verdict::Liveness, message), &context_from(&seen))
+                .to_string()
         };
         let stuck = "the planner is stuck at LearnerBehind; planner rule: promote learners";
         assert_eq!(cause("there are 2 pods", &waits("LearnerBehind"), 300), stuck);
         assert_eq!(cause("not ready", &waits("LearnerStarting"), 300), stuck);
         assert_eq!(cause("there are 2 pods", &waits("LearnerBehind"), 5), "there are # pods");
-        let settled = Planned { cluster: "demo".to_owned(), ..Planned::default() };
+        let settled = LoggedPlan { cluster: "demo".to_owned(), ..LoggedPlan::default() };
         assert_eq!(cause("there are 2 pods", &settled, 300), "there are # pods");
     }
 
     #[test]
     fn a_symptom_does_not_depend_on_the_expectation_or_the_size_of_the_cluster() {
         assert_eq!(
-            masked("`expect 1 member for 5s` did not hold: demo-0 left"),
-            masked("`expect 3 members for 1m` did not hold: demo-1, demo-2 left"),
+            normalize_message("`expect 1 member for 5s` did not hold: demo-0 left"),
+            normalize_message("`expect 3 members for 1m` did not hold: demo-1, demo-2 left"),
         );
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use operator::plan::{Action, Waiting, rule_names};
 use serde::{Deserialize, Serialize};
 
-use crate::overheard::Planned;
+use crate::overheard::LoggedPlan;
 
 /// Waiting reasons that generated scenarios do not reach, and why. `--require-coverage` skips them.
 const EXEMPT_WAITING_REASONS: &[(&str, &str)] = &[
@@ -32,7 +32,7 @@ pub struct Coverage {
 
 /// Coverage of one category: planner rules, actions or waiting reasons.
 #[derive(Debug, Serialize)]
-pub(crate) struct Section<'a> {
+pub(crate) struct CoverageSection<'a> {
     #[serde(skip)]
     pub title: &'static str,
     pub total: usize,
@@ -44,7 +44,7 @@ pub(crate) struct Section<'a> {
 }
 
 impl Coverage {
-    pub(crate) fn count(&mut self, plan: &Planned) {
+    pub(crate) fn record_plan(&mut self, plan: &LoggedPlan) {
         let fields = [
             (&mut self.rules, &plan.rule),
             (&mut self.actions, &plan.action),
@@ -68,12 +68,12 @@ impl Coverage {
     }
 
     /// Returns the coverage of planner rules, actions and waiting reasons, in this order.
-    pub(crate) fn sections(&self) -> [Section<'_>; 3] {
+    pub(crate) fn sections(&self) -> [CoverageSection<'_>; 3] {
         let rules: Vec<_> = rule_names().collect();
         [
-            section("planner rules", &rules, &self.rules, &[]),
-            section("actions", Action::NAMES, &self.actions, &[]),
-            section(
+            build_section("planner rules", &rules, &self.rules, &[]),
+            build_section("actions", Action::NAMES, &self.actions, &[]),
+            build_section(
                 "waiting reasons",
                 Waiting::NAMES,
                 &self.waiting_reasons,
@@ -88,17 +88,17 @@ impl Coverage {
     }
 }
 
-fn section<'a>(
+fn build_section<'a>(
     title: &'static str,
     names: &[&'static str],
     reached: &'a BTreeMap<String, u64>,
     exemptions: &[(&'static str, &'static str)],
-) -> Section<'a> {
+) -> CoverageSection<'a> {
     let exempt = exemptions.iter().copied().filter(|(name, _)| !reached.contains_key(*name));
     let exempt: BTreeMap<_, _> = exempt.collect();
     let is_missing = |name: &&str| !reached.contains_key(*name) && !exempt.contains_key(*name);
     let never_reached = names.iter().copied().filter(is_missing).collect();
-    Section { title, total: names.len(), reached, never_reached, exempt }
+    CoverageSection { title, total: names.len(), reached, never_reached, exempt }
 }
 
 pub(super) fn add_counts(sum: &mut BTreeMap<String, u64>, more: &BTreeMap<String, u64>) {
@@ -122,16 +122,18 @@ mod tests {
     fn coverage_is_complete_once_the_sum_has_every_name_that_is_not_exempt() {
         let (mut most, mut rest) = (Coverage::default(), Coverage::default());
         for rule in rule_names() {
-            Action::NAMES.iter().for_each(|action| most.count(&Planned::acting(rule, action)));
+            Action::NAMES
+                .iter()
+                .for_each(|action| most.record_plan(&LoggedPlan::with_action(rule, action)));
         }
         let skipped = ["Stopping", "ForeignMember", "LoginRequired"];
         for reason in Waiting::NAMES.iter().filter(|reason| !skipped.contains(reason)) {
-            most.count(&Planned::waiting("add members", reason));
+            most.record_plan(&LoggedPlan::with_waiting_reason("add members", reason));
         }
         let missing = most.sections().map(|section| section.never_reached);
         assert_eq!(missing, [vec![], vec![], vec!["Stopping"]]);
         assert!(!most.is_complete());
-        rest.count(&Planned::waiting("add members", "Stopping"));
+        rest.record_plan(&LoggedPlan::with_waiting_reason("add members", "Stopping"));
         most.add(&rest);
         assert!(most.is_complete());
         assert!(most.sections()[2].exempt.contains_key("LoginRequired"));

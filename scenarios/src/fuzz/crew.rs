@@ -18,13 +18,13 @@ use parking_lot::Mutex;
 use super::{
     Attempt, Symptom,
     cause::Cause,
-    worker::{Answer, GLANCE, NoAnswer, Task, Worker},
+    worker::{POLL_INTERVAL, Task, TaskResult, Worker, WorkerError},
 };
 use crate::report::Verdict;
 
 /// Runs fuzzing tasks in parallel worker processes.
 #[derive(Clone, Debug)]
-pub struct Crew {
+pub struct WorkerPool {
     /// The number of concurrent worker processes.
     pub jobs: u32,
     /// Command-line arguments that start this executable as a [`Worker`].
@@ -33,7 +33,7 @@ pub struct Crew {
     pub limit: Duration,
 }
 
-impl Crew {
+impl WorkerPool {
     /// Runs the tasks until `is_over` returns true. Calls `hear` with each result as it arrives, and stops if that
     /// returns false.
     ///
@@ -44,7 +44,7 @@ impl Crew {
         &self,
         tasks: impl Iterator<Item = Task> + Send,
         is_over: impl Fn() -> bool,
-        mut hear: impl FnMut(Answer) -> bool,
+        mut hear: impl FnMut(TaskResult) -> bool,
     ) -> io::Result<()> {
         let (tasks, over) = (Mutex::new(tasks), AtomicBool::new(false));
         let (told, heard) = mpsc::channel();
@@ -52,13 +52,13 @@ impl Crew {
             let workers: Vec<_> = (0..self.jobs)
                 .map(|_| {
                     let told = told.clone();
-                    scope.spawn(|| self.work(&tasks, &over, told))
+                    scope.spawn(|| self.drive_worker(&tasks, &over, told))
                 })
                 .collect();
             drop(told);
             let mut goes_on = true;
             while goes_on && !is_over() {
-                match heard.recv_timeout(GLANCE) {
+                match heard.recv_timeout(POLL_INTERVAL) {
                     Ok(answer) => goes_on = hear(answer),
                     Err(RecvTimeoutError::Timeout) => {}
                     Err(RecvTimeoutError::Disconnected) => break,
@@ -76,11 +76,11 @@ impl Crew {
         })
     }
 
-    fn work(
+    fn drive_worker(
         &self,
         tasks: &Mutex<impl Iterator<Item = Task>>,
         over: &AtomicBool,
-        told: mpsc::Sender<Answer>,
+        told: mpsc::Sender<TaskResult>,
     ) -> io::Result<()> {
         let mut worker = None;
         while !over.load(Ordering::Relaxed) {
@@ -88,16 +88,16 @@ impl Crew {
             let Some(task) = next else { break };
             let mut hired = match worker.take() {
                 Some(worker) => worker,
-                None => Worker::hire(&self.arguments)?,
+                None => Worker::spawn(&self.arguments)?,
             };
-            let answer = hired.ask(&task, self.limit, || over.load(Ordering::Relaxed));
+            let answer = hired.run_task(&task, self.limit, || over.load(Ordering::Relaxed));
             if answer.is_ok() {
                 worker = Some(hired);
             }
             let answer = match answer {
                 Ok(answer) => answer,
-                Err(NoAnswer::Unwanted) => break,
-                Err(why) => without_answer(&task, &why.to_string()),
+                Err(WorkerError::Unwanted) => break,
+                Err(why) => crash_result(&task, &why.to_string()),
             };
             if told.send(answer).is_err() {
                 break;
@@ -107,14 +107,14 @@ impl Crew {
     }
 }
 
-fn without_answer(task: &Task, why: &str) -> Answer {
+fn crash_result(task: &Task, why: &str) -> TaskResult {
     let attempt = Attempt {
         seed: task.seed,
         symptom: Symptom { verdict: Verdict::Crash.to_string(), what: why.to_owned() },
         reason: Some(why.to_owned()),
-        cause: Cause::of_message(Verdict::Crash, why),
+        cause: Cause::from_message(Verdict::Crash, why),
         lost: true,
         ..Attempt::default()
     };
-    Answer { attempt, page: None, is_remembered: task.is_remembered, tag: task.tag, cpu_ms: 0 }
+    TaskResult { attempt, page: None, is_remembered: task.is_remembered, tag: task.tag, cpu_ms: 0 }
 }

@@ -10,22 +10,22 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    report::AFTERWARDS,
+    report::POST_VIOLATION_PERIOD,
     scenario::{Action, Instruction, Scenario, Span},
 };
 
 /// A point in a scenario run: a step and the time since that step began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Position {
+pub struct ScenarioPosition {
     /// The zero-based index of the step.
     pub step: usize,
     /// Whole seconds since the step began.
     pub after_s: u64,
 }
 
-impl Position {
+impl ScenarioPosition {
     /// Converts the run time `at` to a position, given the start time of each step.
-    pub(super) fn of(at: Duration, steps: &[Duration]) -> Option<Self> {
+    pub(super) fn from_run_time(at: Duration, steps: &[Duration]) -> Option<Self> {
         let step = steps.iter().rposition(|began| *began <= at)?;
         Some(Self { step, after_s: (at - steps[step]).as_secs() })
     }
@@ -33,8 +33,8 @@ impl Position {
 
 /// Returns truncated copies of `scenario`, shortest first. Each replaces a wait or expectation of the failing step, and
 /// everything after it, with one wait that lasts until just after `at`.
-pub(super) fn endings(scenario: &Scenario, at: Position) -> Vec<Scenario> {
-    let mut left = Duration::from_secs(at.after_s) + AFTERWARDS;
+pub(super) fn truncated_scenarios(scenario: &Scenario, at: ScenarioPosition) -> Vec<Scenario> {
+    let mut left = Duration::from_secs(at.after_s) + POST_VIOLATION_PERIOD;
     let mut endings = Vec::new();
     let lines = scenario.steps.get(at.step).into_iter().flat_map(|step| &step.instructions);
     for (index, line) in lines.enumerate() {
@@ -59,14 +59,17 @@ mod tests {
     use crate::scenario::parse;
 
     #[test]
-    fn a_wait_for_the_moment_takes_the_place_of_all_that_follows() {
+    fn truncation_replaces_the_rest_with_a_wait() {
         let story = |rest: &str| {
             let heading = "cluster demo: size 3, version 3.5.21\nstep \"a\"\ncreate the cluster";
             parse(&format!("{heading}\n{rest}")).expect("a scenario")
         };
         let whole = story("wait 10s\nkill leader\nexpect 3 members\nstep \"b\"\nwait 1m");
-        let at = Position::of(Duration::from_secs(14), &[0, 310].map(Duration::from_secs));
+        let at = ScenarioPosition::from_run_time(
+            Duration::from_secs(14),
+            &[0, 310].map(Duration::from_secs),
+        );
         let expected = [story("wait 17s"), story("wait 10s\nkill leader\nwait 7s")];
-        assert_eq!(endings(&whole, at.expect("in a step")), expected);
+        assert_eq!(truncated_scenarios(&whole, at.expect("in a step")), expected);
     }
 }

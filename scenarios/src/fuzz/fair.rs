@@ -2,10 +2,11 @@
 //!
 //! A fair scenario that fails shows a bug in the operator or in the test environment.
 
-use chaos::fault::{Target, Trigger};
+use chaos::fault::{FaultTarget, FaultTrigger};
 
 use crate::scenario::{
-    Action, Condition, Expectation, Instruction, Scenario, actions::data::APPROVE, story::Story,
+    Action, Condition, Expectation, Instruction, Scenario, actions::data::APPROVE_RECOVERY,
+    story::ScenarioState,
 };
 
 /// Checks that a correct operator can pass the scenario: expectations come after faults are healed, and at most one
@@ -19,26 +20,26 @@ pub fn check(scenario: &Scenario) -> Result<(), &'static str> {
         return super::unscripted::check(scenario);
     }
     let mut told = scenario.steps.iter().flat_map(|step| &step.instructions);
-    let is_approved = told.clone().any(|it| *it == APPROVE.once());
-    let mut state = State {
-        story: Story::new(&scenario.cluster, scenario.traffic.is_some(), &[]),
+    let is_approved = told.clone().any(|it| *it == APPROVE_RECOVERY.once());
+    let mut state = FairnessChecker {
+        story: ScenarioState::new(&scenario.cluster, scenario.traffic.is_some(), &[]),
         wrong: false,
         lost: 0,
         may_lose_quorum: scenario.traffic.is_none() && is_approved,
     };
-    told.try_for_each(|instruction| state.tell(instruction))
+    told.try_for_each(|instruction| state.check_instruction(instruction))
 }
 
 /// Whether shrinking `larger` to `smaller` kept the actions that lead to each expected status message or condition.
 ///
 /// The responsible action is unknown, so the cluster size and all actions since the last member-count expectation must
 /// be the same. Otherwise even a correct operator would not report the expected status.
-pub(super) fn keeps_causes(larger: &Scenario, smaller: &Scenario) -> bool {
-    let known = causes(larger);
-    causes(smaller).iter().all(|cause| known.contains(cause))
+pub(super) fn preserves_preconditions(larger: &Scenario, smaller: &Scenario) -> bool {
+    let known = expectation_preconditions(larger);
+    expectation_preconditions(smaller).iter().all(|cause| known.contains(cause))
 }
 
-fn causes(scenario: &Scenario) -> Vec<(&Expectation, u32, Vec<&Action>)> {
+fn expectation_preconditions(scenario: &Scenario) -> Vec<(&Expectation, u32, Vec<&Action>)> {
     let (mut size, mut done, mut causes) = (scenario.cluster.size, Vec::new(), Vec::new());
     for instruction in scenario.steps.iter().flat_map(|step| &step.instructions) {
         match instruction {
@@ -46,7 +47,9 @@ fn causes(scenario: &Scenario) -> Vec<(&Expectation, u32, Vec<&Action>)> {
             Instruction::Expect(Expectation::Members { count, .. }) => {
                 (size, done) = (*count, Vec::new());
             }
-            Instruction::Expect(it) if needs_a_cause(it) => causes.push((it, size, done.clone())),
+            Instruction::Expect(it) if depends_on_prior_actions(it) => {
+                causes.push((it, size, done.clone()))
+            }
             Instruction::Expect(_) => {}
         }
     }
@@ -54,7 +57,7 @@ fn causes(scenario: &Scenario) -> Vec<(&Expectation, u32, Vec<&Action>)> {
 }
 
 /// Whether the expectation holds only after specific actions, rather than for every healthy cluster.
-fn needs_a_cause(expectation: &Expectation) -> bool {
+fn depends_on_prior_actions(expectation: &Expectation) -> bool {
     match expectation {
         Expectation::StatusNames { .. } | Expectation::BackupNames { .. } => true,
         Expectation::Condition { kind, holds, .. } => {
@@ -64,8 +67,8 @@ fn needs_a_cause(expectation: &Expectation) -> bool {
     }
 }
 
-struct State {
-    story: Story,
+struct FairnessChecker {
+    story: ScenarioState,
     /// Whether a fault may still be active or pending.
     wrong: bool,
     /// The number of members that lost their data since the cluster was last healthy.
@@ -74,28 +77,29 @@ struct State {
     may_lose_quorum: bool,
 }
 
-impl State {
-    fn tell(&mut self, instruction: &Instruction) -> Result<(), &'static str> {
+impl FairnessChecker {
+    fn check_instruction(&mut self, instruction: &Instruction) -> Result<(), &'static str> {
         match instruction {
             Instruction::Do(Action::Strike(strike)) => {
-                let is_many = strike.fault.target().is_some_and(Target::is_group)
-                    || matches!(strike.trigger, Trigger::Every(..));
-                if strike.fault.row().destroys_data {
+                let is_many = strike.fault.target().is_some_and(FaultTarget::is_group)
+                    || matches!(strike.trigger, FaultTrigger::Every(..));
+                if strike.fault.definition().destroys_data {
                     self.lost = self.lost.saturating_add(if is_many { 2 } else { 1 });
                 }
                 if self.story.claims_go {
                     self.lost = u32::MAX; // Any pod termination may destroy the last copy.
                 }
-                let announced = strike.trigger != Trigger::Now;
-                let lasts = strike.fault.lasts().is_some() || strike.fault.call().is_some();
+                let announced = strike.trigger != FaultTrigger::Now;
+                let lasts =
+                    strike.fault.duration().is_some() || strike.fault.trigger_call().is_some();
                 self.wrong |= announced || lasts;
             }
             Instruction::Do(Action::Heal) => self.wrong = false,
             Instruction::Do(_) => {}
-            Instruction::Expect(expectation) => self.expect(expectation)?,
+            Instruction::Expect(expectation) => self.check_expectation(expectation)?,
         }
         // The parser rejects invalid instructions, so the error can be ignored here.
-        let _ = self.story.tell(instruction);
+        let _ = self.story.apply_instruction(instruction);
         let is_too_much = self.lost > 1 || (self.lost == 1 && self.story.least < 3);
         if is_too_much && !self.may_lose_quorum {
             return Err("more data is lost than a correct operator can recover");
@@ -103,8 +107,8 @@ impl State {
         Ok(())
     }
 
-    fn expect(&mut self, expectation: &Expectation) -> Result<(), &'static str> {
-        if self.story.refuses() {
+    fn check_expectation(&mut self, expectation: &Expectation) -> Result<(), &'static str> {
+        if self.story.is_admission_blocked() {
             return Err("an expectation is checked while Kubernetes rejects new pods or PVCs");
         }
         let late =
@@ -147,34 +151,34 @@ mod tests {
     use super::*;
     use crate::scenario::parse;
 
-    fn judge(lines: &str) -> Result<(), &'static str> {
+    fn check_lines(lines: &str) -> Result<(), &'static str> {
         let text = format!("cluster demo: size 3, version 3.5.21\nstep \"a\"\n{lines}");
         check(&parse(&text).unwrap_or_else(|wrong| panic!("{wrong:?}")))
     }
 
     #[test]
-    fn what_is_wrong_has_to_be_healed_before_anything_is_expected() {
+    fn faults_must_be_healed_before_expectations() {
         let cut = "create the cluster\nin 5s: cut off the leader for 1h\n";
         let expect = "expect 3 members within 5m\n";
-        assert!(judge(&format!("{cut}{expect}")).is_err());
-        assert_eq!(judge(&format!("{cut}heal everything\n{expect}")), Ok(()));
+        assert!(check_lines(&format!("{cut}{expect}")).is_err());
+        assert_eq!(check_lines(&format!("{cut}heal everything\n{expect}")), Ok(()));
     }
 
     #[test]
-    fn nothing_is_expected_of_a_namespace_in_which_nothing_may_be_made() {
+    fn expectations_under_a_blocking_quota_are_unfair() {
         let expect = "expect 3 members within 5m\n";
         let rule = "create the cluster\na ResourceQuota named rule exists\n";
-        assert!(judge(&format!("{rule}{expect}")).is_err());
+        assert!(check_lines(&format!("{rule}{expect}")).is_err());
         let back = "delete the ResourceQuota named rule\n";
-        assert_eq!(judge(&format!("{rule}{back}{expect}")), Ok(()));
+        assert_eq!(check_lines(&format!("{rule}{back}{expect}")), Ok(()));
     }
 
     #[test]
-    fn members_restart_for_a_signer_whenever_he_signs() {
+    fn expecting_stability_after_an_issuer_change_is_unfair() {
         let stays = "expect 3 members for 20s\n";
-        assert_eq!(judge(&format!("create the cluster\n{stays}")), Ok(()));
+        assert_eq!(check_lines(&format!("create the cluster\n{stays}")), Ok(()));
         let signed = "create the cluster\nhave cert-manager sign the certificate\n";
-        assert!(judge(&format!("{signed}{stays}")).is_err());
+        assert!(check_lines(&format!("{signed}{stays}")).is_err());
     }
 
     #[test]
@@ -182,8 +186,8 @@ mod tests {
         let lose = "lose the data of a follower\n";
         let expect = "expect 3 members within 5m\n";
         let twice = format!("create the cluster\n{expect}{lose}");
-        assert!(judge(&format!("{twice}{lose}{expect}")).is_err());
-        assert_eq!(judge(&format!("{twice}{expect}{lose}{expect}")), Ok(()));
-        assert!(judge(&format!("create the cluster\nscale to 2\n{lose}")).is_err());
+        assert!(check_lines(&format!("{twice}{lose}{expect}")).is_err());
+        assert_eq!(check_lines(&format!("{twice}{expect}{lose}{expect}")), Ok(()));
+        assert!(check_lines(&format!("create the cluster\nscale to 2\n{lose}")).is_err());
     }
 }

@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use super::Attempt;
 use crate::{
-    planted::Plant,
+    planted::PlantedBug,
     reproduce,
-    scenario::{Action, Instruction, RunAs, Scenario},
+    scenario::{Action, Instruction, Scenario, ScenarioOptions},
 };
 
 /// A failed fuzzing run and its smallest known reproducing scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Found {
+pub struct FuzzFailure {
     pub attempt: Attempt,
     /// The path of the file with the smallest failing scenario.
     pub scenario: String,
@@ -35,13 +35,13 @@ pub struct Found {
 
 /// Returns the path at which the scenario of a failing seed is saved.
 #[must_use]
-pub fn file(folder: &Path, seed: u64) -> PathBuf {
+pub fn scenario_path(folder: &Path, seed: u64) -> PathBuf {
     folder.join(format!("fuzz-{seed}.scenario"))
 }
 
 /// Returns the `scenarios run` command that replays a saved scenario file.
 #[must_use]
-pub fn reproduce(file: &Path, seed: u64, planted: Option<&'static Plant>) -> String {
+pub fn reproduce_command(file: &Path, seed: u64, planted: Option<&'static PlantedBug>) -> String {
     let (file, seed) = (file.to_string_lossy(), seed.to_string());
     let mut words = vec!["scenarios", "run", &file, "--seed", &seed];
     words.extend(planted.iter().flat_map(|plant| ["--planted", plant.name]));
@@ -51,23 +51,23 @@ pub fn reproduce(file: &Path, seed: u64, planted: Option<&'static Plant>) -> Str
 
 /// Returns the number of fault instructions in a scenario.
 #[must_use]
-pub fn faults(scenario: &Scenario) -> usize {
+pub fn fault_count(scenario: &Scenario) -> usize {
     let told = scenario.steps.iter().flat_map(|it| &it.instructions);
     told.filter(|it| matches!(it, Instruction::Do(Action::Strike(_)))).count()
 }
 
 /// The number of instructions in a scenario.
-pub(crate) fn lines(scenario: &Scenario) -> usize {
+pub(crate) fn instruction_count(scenario: &Scenario) -> usize {
     scenario.steps.iter().map(|step| step.instructions.len()).sum()
 }
 
 /// Returns a copy of `scenario` for saving, with a header comment that describes the failure and with the seed and
 /// planted bug that reproduce it.
 #[must_use]
-pub fn written(
+pub fn with_failure_header(
     scenario: &Scenario,
     failed: &Attempt,
-    planted: Option<&'static Plant>,
+    planted: Option<&'static PlantedBug>,
     is_smaller: bool,
 ) -> Scenario {
     let reason = failed.reason.as_deref().unwrap_or_default();
@@ -76,7 +76,7 @@ pub fn written(
         format!("Found by `scenarios fuzz`, seed {}{smaller}.", failed.seed),
         format!("{}: {}", failed.symptom.verdict, reason.replace('\n', " ").trim()),
     ];
-    let run_as = RunAs {
+    let run_as = ScenarioOptions {
         seed: Some(failed.seed),
         planted: planted.map(|plant| plant.name.to_owned()),
         known: None,
@@ -85,7 +85,7 @@ pub fn written(
 }
 
 #[cfg(test)]
-impl Found {
+impl FuzzFailure {
     /// Builds a test safety failure with `what` as its reason and cause.
     pub(crate) fn sample(seed: u64, what: &str) -> Self {
         let verdict = crate::report::Verdict::Safety;
@@ -93,7 +93,7 @@ impl Found {
             seed,
             symptom: super::Symptom { verdict: verdict.to_string(), what: what.to_owned() },
             reason: Some(what.to_owned()),
-            cause: super::cause::Cause::of_message(verdict, what),
+            cause: super::cause::Cause::from_message(verdict, what),
             ..Attempt::default()
         };
         let (scenario, reproduce) = (format!("fuzz-{seed}.scenario"), "scenarios run x".to_owned());

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{cause::Cause, found::Found};
+use super::{cause::Cause, found::FuzzFailure};
 
 /// The failures that share one cause.
 #[derive(Debug, Serialize)]
-pub(crate) struct Group<'a> {
+pub(crate) struct FailureGroup<'a> {
     pub cause: &'a Cause,
     /// The failing seeds, in ascending order.
     pub seeds: Vec<u64>,
     /// The failure that represents the group in reports. Only this one is shrunk.
-    pub example: &'a Found,
+    pub example: &'a FuzzFailure,
 }
 
 /// The cause of a saved scenario that is marked `known to fail`.
@@ -35,13 +35,14 @@ impl KnownCause {
 }
 
 /// Groups failures by cause. The result does not depend on the order of `failures`.
-pub(crate) fn by_cause(failures: &[Found]) -> Vec<Group<'_>> {
-    let mut groups: BTreeMap<&Cause, Group<'_>> = BTreeMap::new();
+pub(crate) fn by_cause(failures: &[FuzzFailure]) -> Vec<FailureGroup<'_>> {
+    let mut groups: BTreeMap<&Cause, FailureGroup<'_>> = BTreeMap::new();
     for found in failures {
         let cause = &found.attempt.cause;
-        let group = groups.entry(cause).or_insert(Group { cause, seeds: vec![], example: found });
+        let group =
+            groups.entry(cause).or_insert(FailureGroup { cause, seeds: vec![], example: found });
         group.seeds.push(found.attempt.seed);
-        if rank(found) < rank(group.example) {
+        if example_sort_key(found) < example_sort_key(group.example) {
             group.example = found;
         }
     }
@@ -50,7 +51,7 @@ pub(crate) fn by_cause(failures: &[Found]) -> Vec<Group<'_>> {
 }
 
 /// Returns the sort key for choosing a group's example: already shrunk or saved failures first, then the shortest.
-fn rank(found: &Found) -> (bool, usize, u64) {
+fn example_sort_key(found: &FuzzFailure) -> (bool, usize, u64) {
     (!found.is_saved && found.tried == 0, found.lines, found.attempt.seed)
 }
 
@@ -61,8 +62,8 @@ mod tests {
     #[test]
     fn each_cause_has_one_group_with_its_seeds_and_its_shortest_scenario() {
         let failures = [(9, "a", 30), (2, "b", 50), (7, "a", 10), (4, "a", 20)];
-        let failures =
-            failures.map(|(seed, what, lines)| Found { lines, ..Found::sample(seed, what) });
+        let failures = failures
+            .map(|(seed, what, lines)| FuzzFailure { lines, ..FuzzFailure::sample(seed, what) });
         let groups = by_cause(&failures);
         let groups: Vec<_> =
             groups.iter().map(|it| (&it.seeds[..], it.example.attempt.seed)).collect();

@@ -5,18 +5,18 @@
 
 use std::{collections::BTreeMap, ops::AddAssign, time::Duration};
 
-use chaos::fault::Trigger;
+use chaos::fault::FaultTrigger;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     faults::ScheduledFault,
-    run::{About, Event},
+    run::{MarkerKind, RunEvent},
     scenario::{Action, Instruction, Scenario},
 };
 
 /// The numbers of scheduled faults that were injected (`landed`), missed, or not yet due.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Landings {
+pub struct FaultCounts {
     pub landed: u64,
     /// Faults that were due but not injected: they had no target, were cancelled, or were still pending at the end.
     pub missed: u64,
@@ -24,16 +24,16 @@ pub struct Landings {
     pub not_due: u64,
 }
 
-impl Landings {
+impl FaultCounts {
     /// Returns the fraction of due faults that were injected, from 0 to 1, or `None` if no fault was due.
     #[must_use]
-    pub fn share(&self) -> Option<f64> {
+    pub fn injected_fraction(&self) -> Option<f64> {
         let due = self.landed + self.missed;
         (due > 0).then(|| self.landed as f64 / due as f64)
     }
 }
 
-impl AddAssign for Landings {
+impl AddAssign for FaultCounts {
     fn add_assign(&mut self, other: Self) {
         self.landed += other.landed;
         self.missed += other.missed;
@@ -68,11 +68,11 @@ impl<'a> FaultLog<'a> {
         }
     }
 
-    pub(super) fn record(&mut self, event: &Event) {
+    pub(super) fn record(&mut self, event: &RunEvent) {
         match event {
-            Event::Began { .. } => self.steps_began.push(self.now),
-            Event::Looked(snapshot) => self.now = self.now.max(snapshot.at),
-            Event::Ended(step) => {
+            RunEvent::Began { .. } => self.steps_began.push(self.now),
+            RunEvent::Looked(snapshot) => self.now = self.now.max(snapshot.at),
+            RunEvent::Ended(step) => {
                 self.now = step.began + step.took;
                 if step.failed.is_none() {
                     let begun = self.steps_began.len();
@@ -80,8 +80,12 @@ impl<'a> FaultLog<'a> {
                     self.executed_by.resize(lines, self.now);
                 }
             }
-            Event::Marked(mark) if mark.about == About::User => self.reach(&mark.what, mark.at),
-            Event::Marked(mark) if matches!(mark.about, About::Fault | About::FaultBegins) => {
+            RunEvent::Marked(mark) if mark.about == MarkerKind::User => {
+                self.advance_to_action(&mark.what, mark.at)
+            }
+            RunEvent::Marked(mark)
+                if matches!(mark.about, MarkerKind::Fault | MarkerKind::FaultBegins) =>
+            {
                 let injection = (mark.at, mark.what.clone());
                 if self.injected.last() != Some(&injection) {
                     self.injected.push(injection);
@@ -92,7 +96,7 @@ impl<'a> FaultLog<'a> {
     }
 
     /// Marks all instructions up to the given user action as executed by time `at`.
-    fn reach(&mut self, action: &str, at: Duration) {
+    fn advance_to_action(&mut self, action: &str, at: Duration) {
         let (done, begun) = (self.executed_by.len(), self.steps_began.len());
         let mut ahead = self.lines[done..].iter().take_while(|(step, _)| *step < begun);
         let found = ahead.position(|(_, line)| {
@@ -105,11 +109,11 @@ impl<'a> FaultLog<'a> {
 
     /// Counts the injected and missed faults of a finished run. `situations` includes the calls at which the operator
     /// was killed.
-    pub(super) fn count(mut self, situations: &BTreeMap<String, u64>) -> Landings {
-        let (mut landings, mut deaths) = (Landings::default(), situations.clone());
+    pub(super) fn count_faults(mut self, situations: &BTreeMap<String, u64>) -> FaultCounts {
+        let (mut landings, mut deaths) = (FaultCounts::default(), situations.clone());
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
             let Instruction::Do(Action::Strike(scheduled)) = line else { continue };
-            if self.take_injection(scheduled, step) && take_death(scheduled, &mut deaths) {
+            if self.take_injection(scheduled, step) && take_operator_kill(scheduled, &mut deaths) {
                 landings.landed += 1;
             } else if self.was_due(scheduled, index) {
                 landings.missed += 1;
@@ -134,11 +138,11 @@ impl<'a> FaultLog<'a> {
         let mut later = self.lines[line..self.executed_by.len()].iter();
         let is_cancelled = later.any(|(_, line)| matches!(line, Instruction::Do(Action::Heal)));
         let is_overdue = match scheduled.trigger {
-            _ if scheduled.fault.call().is_some() => false,
-            Trigger::In(delay) | Trigger::Every(delay, _) => {
+            _ if scheduled.fault.trigger_call().is_some() => false,
+            FaultTrigger::In(delay) | FaultTrigger::Every(delay, _) => {
                 *scheduled_by + delay.duration() < self.now
             }
-            trigger => trigger == Trigger::Now,
+            trigger => trigger == FaultTrigger::Now,
         };
         ran_to_its_end || is_cancelled || is_overdue
     }
@@ -146,9 +150,11 @@ impl<'a> FaultLog<'a> {
 
 /// For a fault that kills the operator at a call, consumes one matching entry of `deaths` and returns whether there was
 /// one. Returns true for all other faults.
-fn take_death(scheduled: &ScheduledFault, deaths: &mut BTreeMap<String, u64>) -> bool {
+fn take_operator_kill(scheduled: &ScheduledFault, deaths: &mut BTreeMap<String, u64>) -> bool {
     let fault = &scheduled.fault;
-    let Some(situation) = fault.call().and_then(|(_, call)| (fault.row().meets)(call)) else {
+    let Some(situation) =
+        fault.trigger_call().and_then(|(_, call)| (fault.definition().meets)(call))
+    else {
         return true;
     };
     deaths.get_mut(&situation).filter(|left| **left > 0).map(|left| *left -= 1).is_some()
@@ -157,15 +163,15 @@ fn take_death(scheduled: &ScheduledFault, deaths: &mut BTreeMap<String, u64>) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{fuzz::attempt, scenario::parse};
+    use crate::{fuzz::run_attempt, scenario::parse};
 
     /// Runs the scenario lines and returns the fault counts as `[landed, missed, not_due]`.
-    fn landings(lines: &str) -> [u64; 3] {
+    fn run_and_count_faults(lines: &str) -> [u64; 3] {
         let text = format!(
             "cluster demo: size 1, version 3.5.21\nstep \"a\"\ncreate the cluster\n{lines}"
         );
         let scenario = parse(&text).expect("a scenario");
-        let Landings { landed, missed, not_due } = attempt(&scenario, 1).landings;
+        let FaultCounts { landed, missed, not_due } = run_attempt(&scenario, 1).landings;
         [landed, missed, not_due]
     }
 
@@ -174,7 +180,7 @@ mod tests {
         let lines = "in 100ms: kill the operator\nin 100ms: kill a learner\n\
                      kill the operator before its next MemberAdd\nin 1m: kill the operator\n\
                      wait 1s\nheal everything\nin 1m: kill the operator";
-        assert_eq!(landings(lines), [1, 4, 0]);
+        assert_eq!(run_and_count_faults(lines), [1, 4, 0]);
     }
 
     #[test]
@@ -183,6 +189,6 @@ mod tests {
                      in 1m: kill the leader\nwait 1s\nscale to 3\n\
                      expect 3 members within 200ms\nkill the operator\n\
                      step \"b\"\nkill the operator";
-        assert_eq!(landings(lines), [1, 1, 3]);
+        assert_eq!(run_and_count_faults(lines), [1, 1, 3]);
     }
 }

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use simulator::kubernetes::api::Lives;
+use simulator::kubernetes::api::ChurnCount;
 
 /// The resource kinds that are compared. Endpoints and Leases are excluded, because faults alone change their counts.
-const KINDS: [&str; 6] = [
+const COMPARED_KINDS: [&str; 6] = [
     "configmaps",
     "persistentvolumeclaims",
     "poddisruptionbudgets.policy",
@@ -22,12 +22,12 @@ const KINDS: [&str; 6] = [
 /// An object is reported only if the total for its kind is also higher, because the leader, and so the target of a
 /// fault, differs between runs.
 #[must_use]
-pub fn more_than_in_calm(
-    calm: &BTreeMap<String, Lives>,
-    now: &BTreeMap<String, Lives>,
+pub fn churn_above_baseline(
+    calm: &BTreeMap<String, ChurnCount>,
+    now: &BTreeMap<String, ChurnCount>,
 ) -> Vec<String> {
-    let (calm, now) = (plain(calm), plain(now));
-    let (usually, in_all) = (by_kind(&calm), by_kind(&now));
+    let (calm, now) = (normalize_counts(calm), normalize_counts(now));
+    let (usually, in_all) = (sum_by_kind(&calm), sum_by_kind(&now));
     let mut more = Vec::new();
     for (object, lives) in now {
         let usual = calm.get(&object).copied().unwrap_or_default();
@@ -49,16 +49,16 @@ pub fn more_than_in_calm(
     more
 }
 
-fn plain(lives: &BTreeMap<String, Lives>) -> BTreeMap<String, Lives> {
-    summed(lives, |object| {
+fn normalize_counts(lives: &BTreeMap<String, ChurnCount>) -> BTreeMap<String, ChurnCount> {
+    sum_by_key(lives, |object| {
         let (kind, name) = object.split_once(' ').unwrap_or_default();
-        let counts = KINDS.contains(&kind);
-        counts.then(|| format!("{kind} {}", without_ids(name)))
+        let counts = COMPARED_KINDS.contains(&kind);
+        counts.then(|| format!("{kind} {}", mask_ids(name)))
     })
 }
 
-fn by_kind(lives: &BTreeMap<String, Lives>) -> BTreeMap<String, Lives> {
-    summed(lives, |object| Some(kind_of(object).to_owned()))
+fn sum_by_kind(lives: &BTreeMap<String, ChurnCount>) -> BTreeMap<String, ChurnCount> {
+    sum_by_key(lives, |object| Some(kind_of(object).to_owned()))
 }
 
 fn kind_of(object: &str) -> &str {
@@ -66,11 +66,11 @@ fn kind_of(object: &str) -> &str {
 }
 
 /// Sums the counts of objects that `name` maps to the same key. Objects that it maps to `None` are dropped.
-fn summed(
-    lives: &BTreeMap<String, Lives>,
+fn sum_by_key(
+    lives: &BTreeMap<String, ChurnCount>,
     name: impl Fn(&str) -> Option<String>,
-) -> BTreeMap<String, Lives> {
-    let mut sums: BTreeMap<String, Lives> = BTreeMap::new();
+) -> BTreeMap<String, ChurnCount> {
+    let mut sums: BTreeMap<String, ChurnCount> = BTreeMap::new();
     for (object, lives) in lives {
         if let Some(name) = name(object) {
             let sum = sums.entry(name).or_default();
@@ -82,7 +82,7 @@ fn summed(
 }
 
 /// Masks the cluster ID in an object name: `data-25d1ea5d-demo-3` becomes `data-#-demo-3`.
-fn without_ids(name: &str) -> String {
+fn mask_ids(name: &str) -> String {
     let is_id = |word: &str| word.len() == 8 && word.chars().all(|c| c.is_ascii_hexdigit());
     let words = name.split('-').map(|word| if is_id(word) { "#" } else { word });
     words.collect::<Vec<_>>().join("-")
@@ -92,40 +92,42 @@ fn without_ids(name: &str) -> String {
 mod tests {
     use super::*;
 
-    fn lives(of: &[(&str, u64, u64)]) -> BTreeMap<String, Lives> {
+    fn counts_from(of: &[(&str, u64, u64)]) -> BTreeMap<String, ChurnCount> {
         let lives = of.iter().map(|(object, created, deleted)| {
             let (created, deleted) = (*created, *deleted);
-            ((*object).to_owned(), Lives { created, deleted })
+            ((*object).to_owned(), ChurnCount { created, deleted })
         });
         lives.collect()
     }
 
     #[test]
-    fn an_object_that_came_and_went_once_more_is_told() {
-        let calm = lives(&[("pods default/demo-1", 1, 0), ("pods default/demo-2", 1, 1)]);
-        let now = lives(&[("pods default/demo-1", 2, 1), ("pods default/demo-2", 1, 1)]);
+    fn an_extra_creation_and_deletion_are_reported() {
+        let calm = counts_from(&[("pods default/demo-1", 1, 0), ("pods default/demo-2", 1, 1)]);
+        let now = counts_from(&[("pods default/demo-1", 2, 1), ("pods default/demo-2", 1, 1)]);
         let told = [
             "pods default/demo-1 created 2 times instead of 1",
             "pods default/demo-1 deleted 1 times instead of 0",
         ];
-        assert_eq!(more_than_in_calm(&calm, &now), told);
-        assert_eq!(more_than_in_calm(&calm, &calm), Vec::<String>::new());
-        assert_eq!(more_than_in_calm(&now, &calm), Vec::<String>::new());
+        assert_eq!(churn_above_baseline(&calm, &now), told);
+        assert_eq!(churn_above_baseline(&calm, &calm), Vec::<String>::new());
+        assert_eq!(churn_above_baseline(&now, &calm), Vec::<String>::new());
     }
 
     #[test]
-    fn one_member_may_stand_in_for_another() {
-        let calm = lives(&[("pods default/demo-1", 2, 1), ("pods default/demo-2", 1, 0)]);
-        let now = lives(&[("pods default/demo-1", 1, 0), ("pods default/demo-2", 2, 1)]);
-        assert_eq!(more_than_in_calm(&calm, &now), Vec::<String>::new());
+    fn the_same_churn_on_another_member_is_not_reported() {
+        let calm = counts_from(&[("pods default/demo-1", 2, 1), ("pods default/demo-2", 1, 0)]);
+        let now = counts_from(&[("pods default/demo-1", 1, 0), ("pods default/demo-2", 2, 1)]);
+        assert_eq!(churn_above_baseline(&calm, &now), Vec::<String>::new());
     }
 
     #[test]
     fn names_with_another_id_are_the_same_and_leases_do_not_count() {
         let claim = |id: &str| format!("persistentvolumeclaims default/data-{id}-demo-3");
-        let calm = lives(&[(&claim("25d1ea5d"), 1, 1)]);
-        let now =
-            lives(&[(&claim("0123abcd"), 1, 1), ("leases.coordination.k8s.io default/x", 5, 5)]);
-        assert_eq!(more_than_in_calm(&calm, &now), Vec::<String>::new());
+        let calm = counts_from(&[(&claim("25d1ea5d"), 1, 1)]);
+        let now = counts_from(&[
+            (&claim("0123abcd"), 1, 1),
+            ("leases.coordination.k8s.io default/x", 5, 5),
+        ]);
+        assert_eq!(churn_above_baseline(&calm, &now), Vec::<String>::new());
     }
 }

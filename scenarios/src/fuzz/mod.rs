@@ -38,19 +38,19 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use simulator::kubernetes::api::Lives;
+use simulator::kubernetes::api::ChurnCount;
 
 use self::{
-    cause::{Cause, Clues},
+    cause::{Cause, FailureContext},
     coverage::Coverage,
-    landing::{FaultLog, Landings},
+    landing::{FaultCounts, FaultLog},
 };
 use crate::{
-    planted::Plant,
-    report::{Verdict, explanation},
-    run::{Event, Outcome, Ran, Request, Tell},
+    planted::PlantedBug,
+    report::{Verdict, explain_failure},
+    run::{EventSink, RunEvent, RunOutcome, RunRequest, RunResult},
     scenario::Scenario,
-    world::Calls,
+    world::CallCounts,
     worlds::sim,
 };
 
@@ -72,17 +72,17 @@ pub struct Attempt {
     pub world_ms: u64,
     /// How often each object was created and deleted.
     #[serde(skip)]
-    pub object_counts: BTreeMap<String, Lives>,
+    pub object_counts: BTreeMap<String, ChurnCount>,
     /// Whether the run hung or killed its worker process instead of finishing.
     pub lost: bool,
     /// The position in the scenario of the first invariant violation.
-    pub broken: Option<cut::Position>,
+    pub broken: Option<cut::ScenarioPosition>,
     /// The key by which campaigns group the run if it failed.
     pub cause: Cause,
     #[serde(default, skip_serializing_if = "Coverage::is_empty")]
     pub coverage: Coverage,
     /// How many of the scenario's faults took effect.
-    pub landings: Landings,
+    pub landings: FaultCounts,
 }
 
 /// A normalized description of a failure. Shrinking treats failures with equal symptoms as the same.
@@ -93,18 +93,19 @@ pub struct Symptom {
     pub what: String,
 }
 
-const PANIC: &str = "panic: ";
+const PANIC_PREFIX: &str = "panic: ";
 
 impl Attempt {
-    fn of(seed: u64, outcome: &Outcome, writes: u64) -> Self {
+    fn from_outcome(seed: u64, outcome: &RunOutcome, writes: u64) -> Self {
         let broken = outcome.violations.first().map(|it| it.invariant.to_owned());
         let reason = outcome.reason.clone();
-        let what = broken.unwrap_or_else(|| plain(reason.as_deref().unwrap_or_default()));
+        let what =
+            broken.unwrap_or_else(|| normalize_reason(reason.as_deref().unwrap_or_default()));
         Self {
             seed,
             symptom: Symptom { verdict: outcome.verdict.to_string(), what },
             reason,
-            explanation: explanation(&outcome.violations, &outcome.said),
+            explanation: explain_failure(&outcome.violations, &outcome.said),
             situations: outcome.situations.clone(),
             writes,
             world_ms: u64::try_from(outcome.took.as_millis()).unwrap_or(u64::MAX),
@@ -127,37 +128,41 @@ impl Attempt {
 
 /// Runs a scenario in the simulator, stopping at the first invariant violation.
 #[must_use]
-pub fn attempt(scenario: &Scenario, seed: u64) -> Attempt {
-    attempt_with(scenario, seed, None)
+pub fn run_attempt(scenario: &Scenario, seed: u64) -> Attempt {
+    run_with_planted_bug(scenario, seed, None)
 }
 
 /// Like [`run_attempt`], with an optional bug planted in the operator.
 #[must_use]
-pub fn attempt_with(scenario: &Scenario, seed: u64, planted: Option<&'static Plant>) -> Attempt {
-    attempt_heard(scenario, seed, planted, &mut drop).0
+pub fn run_with_planted_bug(
+    scenario: &Scenario,
+    seed: u64,
+    planted: Option<&'static PlantedBug>,
+) -> Attempt {
+    run_with_listener(scenario, seed, planted, &mut drop).0
 }
 
 /// Like [`run_with_planted_bug`], but passes every event to `hear` and also returns the full run result.
 #[must_use]
-pub fn attempt_heard(
+pub fn run_with_listener(
     scenario: &Scenario,
     seed: u64,
-    planted: Option<&'static Plant>,
-    hear: Tell<'_>,
-) -> (Attempt, Ran) {
+    planted: Option<&'static PlantedBug>,
+    hear: EventSink<'_>,
+) -> (Attempt, RunResult) {
     let request =
-        Request { planted, ends_when_broken: true, ..Request::new(scenario.clone(), seed) };
+        RunRequest { planted, ends_when_broken: true, ..RunRequest::new(scenario.clone(), seed) };
     let (mut writes, mut steps) = (0, Vec::new());
-    let mut clues = Clues::for_cluster(&scenario.cluster.name);
+    let mut clues = FailureContext::for_cluster(&scenario.cluster.name);
     let (mut coverage, mut faults) = (Coverage::default(), FaultLog::new(scenario));
     let mut tell = |event| {
         clues.record(&event);
         faults.record(&event);
-        if let Event::Looked(snapshot) = &event {
-            snapshot.plans.new.iter().for_each(|plan| coverage.count(plan));
+        if let RunEvent::Looked(snapshot) = &event {
+            snapshot.plans.new.iter().for_each(|plan| coverage.record_plan(plan));
         }
-        if let Event::Ended(step) = &event {
-            writes += step.calls.as_ref().map_or(0, Calls::writes);
+        if let RunEvent::Ended(step) = &event {
+            writes += step.calls.as_ref().map_or(0, CallCounts::writes);
             steps.push(step.began);
         }
         hear(event);
@@ -165,26 +170,39 @@ pub fn attempt_heard(
     let ran = catch_unwind(AssertUnwindSafe(|| sim::run(&request, &mut tell)));
     let ran = match ran {
         Ok(Ok(ran)) => ran,
-        Ok(Err(cannot)) => Ran::crashed(cannot.to_string(), Duration::ZERO),
-        Err(panic) => Ran::crashed(panicked(&*panic), Duration::ZERO),
+        Ok(Err(cannot)) => RunResult::crashed(cannot.to_string(), Duration::ZERO),
+        Err(panic) => RunResult::crashed(panic_message(&*panic), Duration::ZERO),
     };
-    let broken = ran.outcome.violations.first().and_then(|it| cut::Position::of(it.at, &steps));
+    let broken = ran
+        .outcome
+        .violations
+        .first()
+        .and_then(|it| cut::ScenarioPosition::from_run_time(it.at, &steps));
     let (cause, landings) =
-        (Cause::of(&ran.outcome, &clues), faults.count(&ran.outcome.situations));
-    (Attempt { broken, cause, coverage, landings, ..Attempt::of(seed, &ran.outcome, writes) }, ran)
+        (Cause::from_outcome(&ran.outcome, &clues), faults.count_faults(&ran.outcome.situations));
+    (
+        Attempt {
+            broken,
+            cause,
+            coverage,
+            landings,
+            ..Attempt::from_outcome(seed, &ran.outcome, writes)
+        },
+        ran,
+    )
 }
 
 /// Formats a panic payload as the failure reason of a run.
 #[must_use]
-pub fn panicked(panic: &(dyn Any + Send)) -> String {
+pub fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
-    format!("{PANIC}{}", text.as_deref().unwrap_or("no message"))
+    format!("{PANIC_PREFIX}{}", text.as_deref().unwrap_or("no message"))
 }
 
 /// Normalizes a failure message by masking numbers and IDs, which differ between runs of the same failure.
-fn plain(text: &str) -> String {
-    let text = text.strip_prefix(PANIC).unwrap_or(text);
+fn normalize_reason(text: &str) -> String {
+    let text = text.strip_prefix(PANIC_PREFIX).unwrap_or(text);
     let text = text.split_once("did not come true: ").map_or(text, |(_, why)| why);
     let words = text
         .split_whitespace()
@@ -197,9 +215,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_failure_with_other_numbers_is_the_same() {
-        let one = plain("`expect 3 members within 5m` did not come true: demo-2 does not answer");
-        let other = plain("`expect 5 members within 1m` did not come true: demo-4 does not answer");
+    fn failures_that_differ_only_in_numbers_are_equal() {
+        let one = normalize_reason(
+            "`expect 3 members within 5m` did not come true: demo-2 does not answer",
+        );
+        let other = normalize_reason(
+            "`expect 5 members within 1m` did not come true: demo-4 does not answer",
+        );
         assert_eq!((one.as_str(), other.as_str()), ("# does not answer", "# does not answer"));
     }
 }

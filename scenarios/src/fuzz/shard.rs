@@ -10,9 +10,9 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{found::Found, group::KnownCause, tally::Tally};
+use super::{found::FuzzFailure, group::KnownCause, tally::CampaignStats};
 use crate::{
-    cli::{BUILD, Shard},
+    cli::{BUILD_VERSION, Shard},
     report::{Report, Verdict},
 };
 
@@ -27,13 +27,13 @@ pub(crate) struct ShardResult {
     pub shards: u64,
     pub state: ShardState,
     pub wall_ms: u64,
-    pub tally: Tally,
-    pub found: Vec<Found>,
+    pub tally: CampaignStats,
+    pub found: Vec<FuzzFailure>,
     /// The text of the example scenario for each failure group, by seed.
     pub examples: BTreeMap<u64, String>,
     pub known: Vec<KnownCause>,
     /// The results of the scenario files that `scenarios ci` ran before fuzzing; `None` for `scenarios fuzz`.
-    pub suite: Option<Suite>,
+    pub suite: Option<SuiteResult>,
 }
 
 /// Whether a shard is still running, or why it stopped.
@@ -50,7 +50,7 @@ pub(crate) enum ShardState {
 
 /// The results of the scenario files that `scenarios ci` runs before fuzzing.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Suite {
+pub struct SuiteResult {
     pub runs: usize,
     /// The number of failed runs whose scenario is marked `known to fail`.
     pub known: usize,
@@ -67,9 +67,9 @@ pub struct FailedScenario {
     pub reproduce: String,
 }
 
-impl Suite {
-    pub(crate) fn of(reports: &[Report]) -> Self {
-        let failed = reports.iter().filter(|report| report.counted() != Verdict::Pass);
+impl SuiteResult {
+    pub(crate) fn from_reports(reports: &[Report]) -> Self {
+        let failed = reports.iter().filter(|report| report.effective_verdict() != Verdict::Pass);
         let failed = failed.map(|report| FailedScenario {
             scenario: report.subject.scenario.clone(),
             seed: report.subject.seed,
@@ -91,14 +91,14 @@ impl Suite {
 
 /// The extra information in a report that was merged from several shards.
 #[derive(Debug, Default)]
-pub struct Merged {
+pub struct MergeSummary {
     /// The number of shards whose results were merged.
     pub joined: usize,
     /// The total number of shards in the campaign.
     pub shards: u64,
     /// Reasons why the report is incomplete. A report with any such reason never passes.
     pub problems: Vec<String>,
-    pub suite: Suite,
+    pub suite: SuiteResult,
 }
 
 /// The path of a shard's result. Shards can share a folder, because each has its own file.
@@ -117,12 +117,12 @@ pub(crate) fn build_id() -> io::Result<String> {
     /// The linker puts its build ID near the start, so there is no need to hash the whole file.
     const HEAD_BYTES: u64 = 16 * 1024;
     if option_env!("BUILD_COMMIT").is_some_and(|commit| !commit.is_empty()) {
-        return Ok(BUILD.clone());
+        return Ok(BUILD_VERSION.clone());
     }
     let executable = File::open(std::env::current_exe()?)?;
     let (length, mut head) = (executable.metadata()?.len(), Vec::new());
     executable.take(HEAD_BYTES).read_to_end(&mut head)?;
     let mut hasher = DefaultHasher::new();
     (length, head).hash(&mut hasher);
-    Ok(format!("{} (executable {:016x})", *BUILD, hasher.finish()))
+    Ok(format!("{} (executable {:016x})", *BUILD_VERSION, hasher.finish()))
 }

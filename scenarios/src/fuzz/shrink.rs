@@ -5,20 +5,20 @@
 
 use std::ops::Range;
 
-use chaos::{Span, fault::Trigger};
+use chaos::{Span, fault::FaultTrigger};
 
 use super::fair;
 use crate::faults::ScheduledFault;
 use crate::scenario::{
-    Action, Expectation, Instruction, Scenario, Step, Surroundings,
-    actions::{Data, cluster::CREATE},
+    Action, Expectation, Instruction, KubernetesSetup, Scenario, Step,
+    actions::{DataEffect, cluster::CREATE},
     parse,
-    story::Story,
+    story::ScenarioState,
 };
 
 /// The result of [`shrink`]: the smallest failing scenario that was found.
 #[derive(Clone, Debug)]
-pub struct Shrunk {
+pub struct ShrinkResult {
     pub scenario: Scenario,
     /// The number of candidate scenarios that were run.
     pub tried: u32,
@@ -29,17 +29,17 @@ pub fn shrink(
     scenario: &Scenario,
     budget: u32,
     fails: &mut dyn FnMut(&Scenario) -> bool,
-) -> Shrunk {
+) -> ShrinkResult {
     let mut shrinker = Shrinker { best: scenario.clone(), tried: 0, budget, fails };
-    shrinker.boldly();
+    shrinker.try_large_reductions();
     loop {
         let before = shrinker.best.clone();
-        shrinker.steps();
-        shrinker.instructions();
-        shrinker.simplify();
-        shrinker.heading();
+        shrinker.remove_steps();
+        shrinker.remove_instructions();
+        shrinker.simplify_instructions();
+        shrinker.simplify_setup();
         if shrinker.best == before || shrinker.tried >= budget {
-            return Shrunk { scenario: shrinker.best, tried: shrinker.tried };
+            return ShrinkResult { scenario: shrinker.best, tried: shrinker.tried };
         }
     }
 }
@@ -54,12 +54,13 @@ struct Shrinker<'a> {
 impl Shrinker<'_> {
     /// Makes `candidate` the best scenario if it is valid, passable by a correct operator, and still fails. Returns
     /// whether it did.
-    fn take(&mut self, candidate: Scenario) -> bool {
+    fn try_candidate(&mut self, candidate: Scenario) -> bool {
         if candidate == self.best || self.tried >= self.budget {
             return false;
         }
         let makes_sense = parse(&candidate.to_string()).is_ok_and(|read| read == candidate);
-        let is_fair = fair::check(&candidate).is_ok() && fair::keeps_causes(&self.best, &candidate);
+        let is_fair = fair::check(&candidate).is_ok()
+            && fair::preserves_preconditions(&self.best, &candidate);
         if !makes_sense || !is_fair {
             return false;
         }
@@ -71,41 +72,45 @@ impl Shrinker<'_> {
         fails
     }
 
-    fn changed(&mut self, change: impl FnOnce(&mut Scenario)) -> bool {
+    fn try_edit(&mut self, change: impl FnOnce(&mut Scenario)) -> bool {
         let mut candidate = self.best.clone();
         change(&mut candidate);
         candidate.steps.retain(|step| !step.instructions.is_empty());
-        self.take(candidate)
+        self.try_candidate(candidate)
     }
 
     /// Tries the largest reductions first, since they speed up later runs: dropping leading steps, all faults, and
     /// client traffic.
-    fn boldly(&mut self) {
+    fn try_large_reductions(&mut self) {
         for step in (1..self.best.steps.len()).rev() {
-            if self.changed(|scenario| begin_at(scenario, step)) {
+            if self.try_edit(|scenario| collapse_steps_before(scenario, step)) {
                 break;
             }
         }
-        self.changed(|scenario| {
-            without(scenario, |it| matches!(it, Instruction::Do(Action::Strike(_) | Action::Heal)))
+        self.try_edit(|scenario| {
+            remove_matching_instructions(scenario, |it| {
+                matches!(it, Instruction::Do(Action::Strike(_) | Action::Heal))
+            })
         });
-        self.changed(|scenario| {
+        self.try_edit(|scenario| {
             scenario.traffic = None;
             scenario.finally.retain(|it| *it != Expectation::WritesReadable);
-            without(scenario, |it| *it == Instruction::Expect(Expectation::WritesReadable));
+            remove_matching_instructions(scenario, |it| {
+                *it == Instruction::Expect(Expectation::WritesReadable)
+            });
         });
     }
 
     /// Tries to remove whole steps, last first, so that the steps after the failure are removed early.
-    fn steps(&mut self) {
+    fn remove_steps(&mut self) {
         for index in (0..self.best.steps.len()).rev() {
-            self.changed(|scenario| drop(scenario.steps.remove(index)));
+            self.try_edit(|scenario| drop(scenario.steps.remove(index)));
         }
     }
 
     /// Tries to remove instructions from the end, in chunks of a half, a quarter, and so on down to one. Most
     /// instructions are unrelated to the failure, and each run can be slow.
-    fn instructions(&mut self) {
+    fn remove_instructions(&mut self) {
         let count = |scenario: &Scenario| {
             let steps = scenario.steps.iter();
             steps.map(|step| step.instructions.len()).sum::<usize>()
@@ -115,7 +120,7 @@ impl Shrinker<'_> {
             let mut end = count(&self.best);
             while end > 0 {
                 let begin = end.saturating_sub(width);
-                self.changed(|scenario| leave_out(scenario, begin..end));
+                self.try_edit(|scenario| remove_instruction_range(scenario, begin..end));
                 end = begin;
             }
             width /= 2;
@@ -123,30 +128,30 @@ impl Shrinker<'_> {
     }
 
     /// Simplifies each instruction repeatedly while the scenario still fails.
-    fn simplify(&mut self) {
+    fn simplify_instructions(&mut self) {
         for step in 0..self.best.steps.len() {
             for index in 0..self.best.steps.get(step).map_or(0, |it| it.instructions.len()) {
-                while self.simplify_one(step, index) {}
+                while self.simplify_instruction(step, index) {}
             }
         }
     }
 
-    fn simplify_one(&mut self, step: usize, index: usize) -> bool {
+    fn simplify_instruction(&mut self, step: usize, index: usize) -> bool {
         let Some(instruction) = self.best.steps[step].instructions.get(index).cloned() else {
             return false;
         };
-        simpler(&instruction).into_iter().any(|simpler| {
-            self.changed(|scenario| scenario.steps[step].instructions[index] = simpler)
+        simpler_instructions(&instruction).into_iter().any(|simpler| {
+            self.try_edit(|scenario| scenario.steps[step].instructions[index] = simpler)
         })
     }
 
-    fn heading(&mut self) {
-        self.changed(|scenario| scenario.finally.clear());
-        self.changed(|scenario| scenario.traffic = None);
-        self.changed(|scenario| scenario.surroundings = Surroundings::default());
+    fn simplify_setup(&mut self) {
+        self.try_edit(|scenario| scenario.finally.clear());
+        self.try_edit(|scenario| scenario.traffic = None);
+        self.try_edit(|scenario| scenario.surroundings = KubernetesSetup::default());
         for size in [1, 3] {
             if size < self.best.cluster.size {
-                self.changed(|scenario| resize(scenario, size));
+                self.try_edit(|scenario| set_initial_size(scenario, size));
             }
         }
     }
@@ -154,11 +159,12 @@ impl Shrinker<'_> {
 
 /// Replaces all steps before `step` with one that creates the cluster at the size and version they would leave. Removes
 /// instructions that become invalid.
-fn begin_at(scenario: &mut Scenario, step: usize) {
-    let anew = |it: &Scenario| Story::new(&it.cluster, it.traffic.is_some(), &it.surroundings.own);
+fn collapse_steps_before(scenario: &mut Scenario, step: usize) {
+    let anew =
+        |it: &Scenario| ScenarioState::new(&it.cluster, it.traffic.is_some(), &it.surroundings.own);
     let mut story = anew(scenario);
     let mut before = scenario.steps[..step].iter().flat_map(|it| &it.instructions);
-    let told = before.try_for_each(|it| story.tell(it));
+    let told = before.try_for_each(|it| story.apply_instruction(it));
     let (Ok(()), Some(count), Some(within)) = (told, story.size, Span::from_millis(300_000)) else {
         return;
     };
@@ -167,17 +173,20 @@ fn begin_at(scenario: &mut Scenario, step: usize) {
         vec![CREATE.once(), Instruction::Expect(Expectation::Members { count, within })];
     scenario.steps.splice(..step, [Step { title: "create".to_owned(), instructions }]);
     let mut story = anew(scenario);
-    without(scenario, |it| story.tell(it).is_err());
+    remove_matching_instructions(scenario, |it| story.apply_instruction(it).is_err());
 }
 
-fn without(scenario: &mut Scenario, mut goes: impl FnMut(&Instruction) -> bool) {
+fn remove_matching_instructions(
+    scenario: &mut Scenario,
+    mut goes: impl FnMut(&Instruction) -> bool,
+) {
     for step in &mut scenario.steps {
         step.instructions.retain(|it| !goes(it));
     }
 }
 
 /// Removes the instructions in `range`, where indices run across all steps.
-fn leave_out(scenario: &mut Scenario, range: Range<usize>) {
+fn remove_instruction_range(scenario: &mut Scenario, range: Range<usize>) {
     let mut number = 0;
     for step in &mut scenario.steps {
         step.instructions.retain(|_| {
@@ -189,12 +198,12 @@ fn leave_out(scenario: &mut Scenario, range: Range<usize>) {
 
 /// Sets the initial cluster size, and updates the expected member counts up to the first action that resizes or deletes
 /// the cluster.
-fn resize(scenario: &mut Scenario, size: u32) {
+fn set_initial_size(scenario: &mut Scenario, size: u32) {
     scenario.cluster.size = size;
     for instruction in scenario.steps.iter_mut().flat_map(|it| &mut it.instructions) {
         match instruction {
             Instruction::Do(Action::User(deed))
-                if matches!(deed.row.data, Data::Moves | Data::Ends) =>
+                if matches!(deed.row.data, DataEffect::Moves | DataEffect::Ends) =>
             {
                 return;
             }
@@ -207,12 +216,13 @@ fn resize(scenario: &mut Scenario, size: u32) {
 }
 
 /// Returns simpler variants of a wait or fault instruction, the simplest first.
-fn simpler(instruction: &Instruction) -> Vec<Instruction> {
+fn simpler_instructions(instruction: &Instruction) -> Vec<Instruction> {
     match instruction {
-        Instruction::Do(Action::Wait(span)) => {
-            shorter(*span).into_iter().map(|span| Instruction::Do(Action::Wait(span))).collect()
-        }
-        Instruction::Do(Action::Strike(strike)) => simpler_strikes(*strike)
+        Instruction::Do(Action::Wait(span)) => shorter_spans(*span)
+            .into_iter()
+            .map(|span| Instruction::Do(Action::Wait(span)))
+            .collect(),
+        Instruction::Do(Action::Strike(strike)) => simpler_faults(*strike)
             .into_iter()
             .map(|strike| Instruction::Do(Action::Strike(strike)))
             .collect(),
@@ -220,27 +230,27 @@ fn simpler(instruction: &Instruction) -> Vec<Instruction> {
     }
 }
 
-fn simpler_strikes(strike: ScheduledFault) -> Vec<ScheduledFault> {
+fn simpler_faults(strike: ScheduledFault) -> Vec<ScheduledFault> {
     let ScheduledFault { trigger, fault } = strike;
     let mut simpler = Vec::new();
     match trigger {
-        Trigger::Now => {}
-        Trigger::In(span) => {
-            let earlier = shorter(span).into_iter().map(Trigger::In);
+        FaultTrigger::Now => {}
+        FaultTrigger::In(span) => {
+            let earlier = shorter_spans(span).into_iter().map(FaultTrigger::In);
             simpler.extend(earlier.map(|trigger| ScheduledFault { trigger, fault }));
         }
-        Trigger::Every(span, _) => {
-            simpler.push(ScheduledFault { trigger: Trigger::In(span), fault })
+        FaultTrigger::Every(span, _) => {
+            simpler.push(ScheduledFault { trigger: FaultTrigger::In(span), fault })
         }
-        Trigger::When(_) => {
-            simpler.push(ScheduledFault { trigger: Trigger::In(Span::SECOND), fault })
+        FaultTrigger::When(_) => {
+            simpler.push(ScheduledFault { trigger: FaultTrigger::In(Span::SECOND), fault })
         }
     }
-    for span in fault.lasts().map(shorter).into_iter().flatten() {
+    for span in fault.duration().map(shorter_spans).into_iter().flatten() {
         let fault = fault.lasting(span);
         simpler.push(ScheduledFault { trigger, fault });
     }
-    if let Some((nth, call)) = fault.call() {
+    if let Some((nth, call)) = fault.trigger_call() {
         let earlier = [1, nth / 2, nth - 1].into_iter().filter(|nth| *nth > 0);
         let earlier = earlier.map(|nth| ScheduledFault { trigger, fault: fault.at(nth, call) });
         simpler.extend(earlier);
@@ -249,7 +259,7 @@ fn simpler_strikes(strike: ScheduledFault) -> Vec<ScheduledFault> {
 }
 
 /// Returns a tenth and a half of `span`, omitting values below 500 ms.
-fn shorter(span: Span) -> Vec<Span> {
+fn shorter_spans(span: Span) -> Vec<Span> {
     let millis = u64::try_from(span.duration().as_millis()).unwrap_or(u64::MAX);
     let parts = [millis / 10, millis / 2].into_iter().filter(|part| *part >= 500);
     parts.filter_map(|part| Span::from_millis(part / 100 * 100)).collect()
@@ -257,12 +267,12 @@ fn shorter(span: Span) -> Vec<Span> {
 
 #[cfg(test)]
 mod tests {
-    use chaos::fault::Target;
+    use chaos::fault::FaultTarget;
 
     use super::*;
     use crate::{faults::Fault, fuzz::generate};
 
-    fn strikes(scenario: &Scenario) -> Vec<ScheduledFault> {
+    fn scheduled_faults(scenario: &Scenario) -> Vec<ScheduledFault> {
         let told = scenario.steps.iter().flat_map(|step| &step.instructions);
         let strikes = told.filter_map(|it| match it {
             Instruction::Do(Action::Strike(strike)) => Some(*strike),
@@ -272,25 +282,25 @@ mod tests {
     }
 
     /// A fake failure predicate: the scenario fails if it partitions the leader.
-    fn fails(scenario: &Scenario) -> bool {
+    fn partitions_leader(scenario: &Scenario) -> bool {
         let hit = |it: &ScheduledFault| {
-            it.fault.kind() == "cut off" && it.fault.target() == Some(Target::Leader)
+            it.fault.kind() == "cut off" && it.fault.target() == Some(FaultTarget::Leader)
         };
-        strikes(scenario).iter().any(hit)
+        scheduled_faults(scenario).iter().any(hit)
     }
 
     #[test]
-    fn what_is_left_is_the_fault_that_it_takes() {
+    fn only_the_triggering_fault_remains() {
         let mut shrunk_any = false;
         for seed in 0..300 {
             let made = generate::scenario(seed, &Fault::kinds());
-            if !fails(&made) {
+            if !partitions_leader(&made) {
                 continue;
             }
             shrunk_any = true;
-            let shrunk = shrink(&made, 1_000, &mut |it| fails(it));
-            assert!(fails(&shrunk.scenario));
-            assert_eq!(strikes(&shrunk.scenario).len(), 1, "{}", shrunk.scenario);
+            let shrunk = shrink(&made, 1_000, &mut |it| partitions_leader(it));
+            assert!(partitions_leader(&shrunk.scenario));
+            assert_eq!(scheduled_faults(&shrunk.scenario).len(), 1, "{}", shrunk.scenario);
             let told: usize = shrunk.scenario.steps.iter().map(|it| it.instructions.len()).sum();
             assert!(told <= 2, "{}", shrunk.scenario);
         }
@@ -298,18 +308,18 @@ mod tests {
     }
 
     #[test]
-    fn healing_is_never_left_out_before_something_is_expected() {
+    fn heal_is_kept_before_an_expectation() {
         let text = "cluster demo: size 3, version 3.5.21\nstep \"a\"\n create the cluster\n \
             in 5s: cut off the leader for 1m\n wait 10s\n heal everything\n \
             expect 3 members within 5m\n";
         let scenario = parse(text).unwrap_or_else(|wrong| panic!("{wrong:?}"));
-        let expects = |it: &Scenario| fails(it) && it.to_string().contains("expect");
+        let expects = |it: &Scenario| partitions_leader(it) && it.to_string().contains("expect");
         let shrunk = shrink(&scenario, 1_000, &mut |it| expects(it)).scenario;
         assert!(shrunk.to_string().contains("heal everything"), "{shrunk}");
     }
 
     #[test]
-    fn what_the_status_is_to_tell_of_stays() {
+    fn actions_that_cause_an_expected_status_are_kept() {
         let read = |before: &str, said: &str| {
             let heading = "cluster demo: size 3, version 3.5.21\nstep \"a\"\ncreate the cluster";
             let cause = "expect 3 members\nkill leader\nwait 20s";
@@ -325,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_try_begins_with_the_last_step() {
+    fn the_first_candidate_starts_at_the_last_step() {
         let read = |size, lines: &str| {
             let heading = format!("cluster demo: size {size}, version 3.5.21\nstep \"create\"");
             parse(&format!("{heading}\ncreate the cluster\n{lines}")).expect("a scenario")
@@ -341,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn the_budget_is_kept() {
+    fn shrinking_respects_the_budget() {
         let made = generate::scenario(1, &Fault::kinds());
         assert_eq!(shrink(&made, 7, &mut |_| false).tried, 7);
     }

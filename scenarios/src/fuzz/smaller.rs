@@ -8,15 +8,15 @@ use simulator::determinism::wall_time;
 
 use super::{
     Attempt,
-    cut::endings,
+    cut::truncated_scenarios,
     shrink::shrink,
-    worker::{Answer, Task, Worker},
+    worker::{Task, TaskResult, Worker},
 };
 use crate::{scenario::Scenario, stop_signal};
 
 /// Limits on shrinking one failure.
 #[derive(Clone, Debug)]
-pub struct Limits {
+pub struct ShrinkLimits {
     /// The maximum number of candidate scenarios to run.
     pub tries: u32,
     /// The wall-clock time limit for all candidates together.
@@ -27,10 +27,10 @@ pub struct Limits {
 
 /// The smallest failing scenario found within the limits.
 #[derive(Clone, Debug)]
-pub struct Smallest {
+pub struct SmallestFailure {
     pub scenario: Scenario,
     /// The result of running `scenario`; `None` if no smaller scenario failed.
-    pub answer: Option<Answer>,
+    pub answer: Option<TaskResult>,
     /// The number of candidate scenarios that were run.
     pub tried: u32,
 }
@@ -41,13 +41,13 @@ pub struct Smallest {
 /// # Errors
 ///
 /// Fails if a worker process cannot be spawned.
-pub fn make_smaller(
+pub fn shrink_with_limits(
     scenario: &Scenario,
     failed: &Attempt,
-    limits: &Limits,
+    limits: &ShrinkLimits,
     arguments: &[String],
     tell: &mut dyn FnMut(u32, &Scenario),
-) -> io::Result<Smallest> {
+) -> io::Result<SmallestFailure> {
     let until = wall_time() + limits.time;
     let is_over = || wall_time() >= until || stop_signal::received().is_some();
     let (mut worker, mut trouble) = (None, None);
@@ -56,7 +56,7 @@ pub fn make_smaller(
         if is_over() || tried >= limits.tries || trouble.is_some() {
             return false;
         }
-        let hired = worker.take().map_or_else(|| Worker::hire(arguments), Ok);
+        let hired = worker.take().map_or_else(|| Worker::spawn(arguments), Ok);
         let mut hired = match hired {
             Ok(hired) => hired,
             Err(error) => {
@@ -67,9 +67,9 @@ pub fn make_smaller(
         tried += 1;
         tell(tried, &smallest);
         let scenario = Some(candidate.to_string());
-        let task = Task { scenario, ..Task::made_up(failed.seed) };
+        let task = Task { scenario, ..Task::from_seed(failed.seed) };
         // A candidate that hangs or crashes its worker is a different failure.
-        let Ok(now) = hired.ask(&task, limits.run, is_over) else { return false };
+        let Ok(now) = hired.run_task(&task, limits.run, is_over) else { return false };
         worker = Some(hired);
         let fails = now.attempt.symptom == failed.symptom && now.attempt.cause == failed.cause;
         if fails {
@@ -78,8 +78,8 @@ pub fn make_smaller(
         }
         fails
     };
-    let mut endings = failed.broken.into_iter().flat_map(|at| endings(scenario, at));
+    let mut endings = failed.broken.into_iter().flat_map(|at| truncated_scenarios(scenario, at));
     let cut = endings.find(|ending| fails(ending));
     let scenario = shrink(cut.as_ref().unwrap_or(scenario), limits.tries, &mut fails).scenario;
-    trouble.map_or(Ok(Smallest { scenario, answer, tried }), Err)
+    trouble.map_or(Ok(SmallestFailure { scenario, answer, tried }), Err)
 }

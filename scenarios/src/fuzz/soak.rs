@@ -6,16 +6,18 @@
 use rand::Rng;
 use simulator::determinism::Seed;
 
-use super::{story::Story, swarm::Swarm};
+use super::{story::ScenarioGenerator, swarm::FaultGenerator};
 use crate::{
     faults::Fault,
-    run::Episodes,
-    scenario::{Cluster, EtcdVersion, Expectation, Instruction, Step, actions::data::EMPTY},
+    run::EpisodeGenerator,
+    scenario::{
+        Cluster, EtcdVersion, Expectation, Instruction, Step, actions::data::DELETE_FILLER_DATA,
+    },
 };
 
 /// An endless sequence of soak episodes generated from a seed.
 #[derive(Clone, Debug)]
-pub struct MadeUpEpisodes {
+pub struct GeneratedEpisodes {
     pub seed: u64,
     /// The fault kinds that episodes may inject.
     pub kinds: Vec<Fault>,
@@ -30,35 +32,36 @@ pub struct MadeUpEpisodes {
 }
 
 /// The probabilities that an episode fills the database, or performs a point-in-time recovery.
-const FULL: f64 = 0.1;
-const BACK: f64 = 0.2;
+const FULL_DATABASE_PROBABILITY: f64 = 0.1;
+const RESTORE_PROBABILITY: f64 = 0.2;
 
-impl Episodes for MadeUpEpisodes {
+impl EpisodeGenerator for GeneratedEpisodes {
     fn of(&self, cluster: &Cluster) -> Box<dyn Iterator<Item = Step> + Send> {
         let (seed, kinds) = (Seed(self.seed).derive("soak"), self.kinds.clone());
-        let swarm = Swarm::new(seed, &kinds);
-        let mut story = Story::new(seed.stream("story"), swarm, cluster)
+        let swarm = FaultGenerator::new(seed, &kinds);
+        let mut story = ScenarioGenerator::new(seed.stream("story"), swarm, cluster)
             .with_upgrades_to(self.upgrades.clone());
         if !self.volumes_grow {
-            story = story.with_volumes_as_they_are();
+            story = story.without_volume_expansion();
         }
         (story.fills_up, story.goes_back) = (self.fills_up, self.goes_back);
         let (mut space, mut back) = (seed.stream("space"), seed.stream("back"));
         Box::new((1..).map(move |number| {
-            let mut step = if space.random_bool(FULL) && story.may_fill_up() {
-                let mut full = story.fill_up();
-                full.instructions.push(EMPTY.once());
-                full
-            } else if back.random_bool(BACK) && story.may_go_back() {
-                story.go_back_to_a_moment()
-            } else {
-                story.change(number)
-            };
-            if story.size() > 0 {
+            let mut step =
+                if space.random_bool(FULL_DATABASE_PROBABILITY) && story.can_fill_database() {
+                    let mut full = story.full_database_step();
+                    full.instructions.push(DELETE_FILLER_DATA.once());
+                    full
+                } else if back.random_bool(RESTORE_PROBABILITY) && story.can_restore_in_place() {
+                    story.point_in_time_recovery_step()
+                } else {
+                    story.random_change_step(number)
+                };
+            if story.desired_size() > 0 {
                 let readable = Expectation::WritesReadable;
                 step.instructions.push(Instruction::Expect(readable));
             }
-            story.swarm_anew(&kinds);
+            story.redraw_fault_kinds(&kinds);
             step
         }))
     }

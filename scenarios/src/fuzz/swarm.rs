@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use chaos::{
     Span,
-    fault::{Call, Role, Situation, Target, Trigger},
+    fault::{FaultTarget, FaultTrigger, OperatorCall, TargetRole, TriggerSituation},
 };
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
@@ -21,10 +21,10 @@ use self::unscripted::UnscriptedFaults;
 use crate::faults::{Fault, ScheduledFault};
 
 /// The maximum duration of a fault in a scripted scenario.
-const LONGEST: Duration = Duration::from_secs(60);
+const MAX_FAULT_DURATION: Duration = Duration::from_secs(60);
 
 /// Draws random faults from a seed-specific subset of the fault kinds (swarm testing).
-pub struct Swarm {
+pub struct FaultGenerator {
     random: SmallRng,
     /// All fault kinds that the campaign allows.
     allowed: Vec<Fault>,
@@ -33,15 +33,15 @@ pub struct Swarm {
     unscripted: UnscriptedFaults,
 }
 
-impl Swarm {
+impl FaultGenerator {
     /// Creates a generator that draws from a random subset of the fault kinds in `of`.
     #[must_use]
     pub fn new(seed: Seed, of: &[Fault]) -> Self {
         let mut random = seed.stream("swarm");
         let allowed = of.to_vec();
-        let of: Vec<Fault> = of.iter().copied().filter(|kind| kind.row().is_drawn).collect();
+        let of: Vec<Fault> = of.iter().copied().filter(|kind| kind.definition().is_drawn).collect();
         let mut kinds = of.clone();
-        kinds.retain(|kind| random.random_bool(kind.row().odds));
+        kinds.retain(|kind| random.random_bool(kind.definition().odds));
         if kinds.is_empty() {
             kinds.extend(of.choose(&mut random));
         }
@@ -54,32 +54,32 @@ impl Swarm {
     /// It draws from all kinds that were passed to [`Swarm::new`], including those that are not
     /// [`is_drawn`](crate::faults::Row::is_drawn). Its targets fit any cluster size, and it lasts
     /// up to 15 minutes.
-    pub(crate) fn fault(&mut self) -> Option<Fault> {
+    pub(crate) fn draw_unscripted_fault(&mut self) -> Option<Fault> {
         self.unscripted.draw()
     }
 
     /// Returns the fault kind with this name, or `None` if the campaign excludes it.
     #[must_use]
-    pub fn allowed(&self, name: &str) -> Option<Fault> {
+    pub fn allowed_kind(&self, name: &str) -> Option<Fault> {
         self.allowed.iter().copied().find(|it| it.kind() == name)
     }
 
     /// Returns true with the given probability. Uses the faults' random stream, so it does not affect the generated
     /// user actions.
-    pub(crate) fn keeps(&mut self, probability: f64) -> bool {
+    pub(crate) fn random_bool(&mut self, probability: f64) -> bool {
         self.random.random_bool(probability)
     }
 
     /// Draws a fault that fires after a delay of up to `within`, or in a specific cluster state. Returns `None` if
     /// there are no kinds to draw from.
-    pub fn strike(&mut self, within: Duration) -> Option<ScheduledFault> {
+    pub fn draw_scheduled_fault(&mut self, within: Duration) -> Option<ScheduledFault> {
         let kind = *self.kinds.choose(&mut self.random)?;
-        let target = self.target();
-        let lasts = log_uniform(&mut self.random, Duration::from_millis(500), LONGEST)?;
+        let target = self.draw_target();
+        let lasts = log_uniform(&mut self.random, Duration::from_millis(500), MAX_FAULT_DURATION)?;
         let mut fault = kind.hitting(target).lasting(lasts);
-        if fault.call().is_some() {
-            let (_, call) = *Call::ALL.choose(&mut self.random)?;
-            let nth = if call == Call::Write {
+        if fault.trigger_call().is_some() {
+            let (_, call) = *OperatorCall::ALL.choose(&mut self.random)?;
+            let nth = if call == OperatorCall::Write {
                 self.random.random_range(1..=12)
             } else {
                 self.random.random_range(1..=2)
@@ -87,22 +87,22 @@ impl Swarm {
             fault = fault.at(nth, call);
         }
         let trigger = if self.random.random_bool(0.25) {
-            let (_, situation) = *Situation::ALL.choose(&mut self.random)?;
-            Trigger::When(situation)
+            let (_, situation) = *TriggerSituation::ALL.choose(&mut self.random)?;
+            FaultTrigger::When(situation)
         } else {
-            Trigger::In(log_uniform(&mut self.random, Duration::from_millis(1), within)?)
+            FaultTrigger::In(log_uniform(&mut self.random, Duration::from_millis(1), within)?)
         };
         Some(ScheduledFault { trigger, fault })
     }
 
-    fn target(&mut self) -> Target {
+    fn draw_target(&mut self) -> FaultTarget {
         match self.random.random_range(0..6) {
-            0 | 1 => Target::Leader,
-            2 => Target::OrAny(Role::Follower),
-            3 => Target::OrAny(Role::Learner),
+            0 | 1 => FaultTarget::Leader,
+            2 => FaultTarget::OrAny(TargetRole::Follower),
+            3 => FaultTarget::OrAny(TargetRole::Learner),
             // Every cluster has a member 0, and the operator treats it specially.
-            _ if self.random.random_range(0..5_u32) == 0 => Target::Ordinal(0),
-            _ => Target::Any,
+            _ if self.random.random_range(0..5_u32) == 0 => FaultTarget::Ordinal(0),
+            _ => FaultTarget::Any,
         }
     }
 }
@@ -127,30 +127,32 @@ fn log_uniform(random: &mut SmallRng, shortest: Duration, longest: Duration) -> 
 mod tests {
     use super::*;
 
-    fn drawn(seed: u64) -> Vec<String> {
-        let mut swarm = Swarm::new(Seed(seed), &Fault::kinds());
-        let strikes = (0..40).filter_map(|_| swarm.strike(Duration::from_secs(30)));
+    fn draw_faults(seed: u64) -> Vec<String> {
+        let mut swarm = FaultGenerator::new(Seed(seed), &Fault::kinds());
+        let strikes = (0..40).filter_map(|_| swarm.draw_scheduled_fault(Duration::from_secs(30)));
         strikes.map(|strike| strike.to_string()).collect()
     }
 
     #[test]
     fn the_same_seed_draws_the_same_faults() {
-        assert_eq!(drawn(7), drawn(7));
-        assert_ne!(drawn(7), drawn(8));
-        assert_eq!(drawn(7).len(), 40);
+        assert_eq!(draw_faults(7), draw_faults(7));
+        assert_ne!(draw_faults(7), draw_faults(8));
+        assert_eq!(draw_faults(7).len(), 40);
     }
 
     #[test]
     fn over_many_seeds_every_kind_is_drawn_and_each_seed_leaves_some_out() {
         let kinds = |seed: u64| {
-            let mut swarm = Swarm::new(Seed(seed), &Fault::kinds());
-            let strikes = (0..60).filter_map(|_| swarm.strike(Duration::from_secs(30)));
+            let mut swarm = FaultGenerator::new(Seed(seed), &Fault::kinds());
+            let strikes =
+                (0..60).filter_map(|_| swarm.draw_scheduled_fault(Duration::from_secs(30)));
             let kinds = strikes.map(|strike| strike.fault.kind());
             kinds.collect::<std::collections::BTreeSet<String>>()
         };
         let all: std::collections::BTreeSet<_> = (0..200).flat_map(kinds).collect();
-        let drawn =
-            Fault::kinds().into_iter().filter(|kind| kind.row().is_drawn && kind.row().odds > 0.0);
+        let drawn = Fault::kinds()
+            .into_iter()
+            .filter(|kind| kind.definition().is_drawn && kind.definition().odds > 0.0);
         assert_eq!(all.len(), drawn.count());
         assert!((0..20).all(|seed| kinds(seed).len() < all.len()));
     }

@@ -6,19 +6,19 @@
 use rand::seq::SliceRandom;
 use simulator::determinism::Seed;
 
-use super::{aside::Aside, story::Story};
-use crate::scenario::{Step, Volumes};
+use super::{aside::SideActivity, story::ScenarioGenerator};
+use crate::scenario::{Step, VolumeRetention};
 
 /// The feature that a generated scenario focuses on: its extra steps and its requirements on the cluster.
 pub(super) struct Theme {
     /// Generates the steps that precede the random changes.
-    pub begin: fn(&mut Story) -> Vec<Step>,
+    pub begin: fn(&mut ScenarioGenerator) -> Vec<Step>,
     /// Generates the step that follows the random changes, or `None` if the cluster's state rules it out.
-    pub middle: fn(&mut Story) -> Option<Step>,
+    pub middle: fn(&mut ScenarioGenerator) -> Option<Step>,
     /// Generates the final steps, which follow the optional in-place restore.
-    pub end: fn(&mut Story) -> Vec<Step>,
+    pub end: fn(&mut ScenarioGenerator) -> Vec<Step>,
     /// The activity that runs during a random change, for themes that have no step of their own.
-    pub aside: Option<Aside>,
+    pub aside: Option<SideActivity>,
     /// The minimum cluster size that the theme needs.
     pub fewest_members: u32,
     /// The initial cluster size; `None` picks it at random.
@@ -27,7 +27,7 @@ pub(super) struct Theme {
     pub tls: Option<bool>,
     /// Whether the etcd backend quota is derived from the volume size; `None` decides at random.
     pub quota_follows: Option<bool>,
-    pub volumes: Volumes,
+    pub volumes: VolumeRetention,
     /// Whether the cluster must start with an etcd release that the operator defragments.
     pub is_recent: bool,
     pub may_upgrade: bool,
@@ -44,16 +44,16 @@ pub(super) struct Theme {
     pub waits_long: bool,
 }
 
-const USUAL: Theme = Theme {
-    begin: |story| vec![story.create()],
+const DEFAULT_THEME: Theme = Theme {
+    begin: |story| vec![story.creation_step()],
     middle: |_| None,
-    end: |story| vec![story.end()],
+    end: |story| vec![story.final_step()],
     aside: None,
     fewest_members: 1,
     size: None,
     tls: None,
     quota_follows: None,
-    volumes: Volumes::Deleted,
+    volumes: VolumeRetention::Deleted,
     is_recent: false,
     may_upgrade: true,
     may_switch_tls: true,
@@ -63,105 +63,115 @@ const USUAL: Theme = Theme {
     waits_long: false,
 };
 
-const RESTORES: Theme = Theme { restores: true, may_be_filled: false, ..USUAL };
-const WITH_TLS: Theme = Theme { tls: Some(true), may_switch_tls: false, ..USUAL };
-const WITHOUT_TLS: Theme = Theme { tls: Some(false), may_switch_tls: false, ..USUAL };
+const BASE_RESTORE_THEME: Theme = Theme { restores: true, may_be_filled: false, ..DEFAULT_THEME };
+const BASE_TLS_THEME: Theme = Theme { tls: Some(true), may_switch_tls: false, ..DEFAULT_THEME };
+const BASE_PLAINTEXT_THEME: Theme =
+    Theme { tls: Some(false), may_switch_tls: false, ..DEFAULT_THEME };
 
 /// The number of themes, which is also the number of seeds in which each theme appears once.
-pub(super) const ROUND: usize = 16;
+pub(super) const THEME_COUNT: usize = 16;
 
-static THEMES: [Theme; ROUND] = [
+static THEMES: [Theme; THEME_COUNT] = [
     // In-place restore from a backup.
-    Theme { middle: |story| story.may_restore().then(|| story.go_back()), ..RESTORES },
+    Theme {
+        middle: |story| story.can_restore().then(|| story.in_place_restore_step()),
+        ..BASE_RESTORE_THEME
+    },
     // Point-in-time recovery to a target between two backups.
     Theme {
-        middle: |story| story.may_restore().then(|| story.go_back_to_a_moment()),
+        middle: |story| story.can_restore().then(|| story.point_in_time_recovery_step()),
         waits_long: true,
-        ..RESTORES
+        ..BASE_RESTORE_THEME
     },
     // Restore to a revision that occurred twice, before and after a quorum recovery.
     Theme {
-        end: Story::go_back_after_a_recovery,
+        end: ScenarioGenerator::restore_after_quorum_loss_steps,
         fewest_members: 3,
         loses_quorum: true,
-        ..RESTORES
+        ..BASE_RESTORE_THEME
     },
     // Back up, delete, and recreate from the backup, with the original etcd version.
     Theme {
         end: |story| {
-            let lost = story.may_restore().then(|| story.lose_everything());
-            lost.into_iter().chain([story.end()]).collect()
+            let lost = story.can_restore().then(|| story.delete_and_restore_step());
+            lost.into_iter().chain([story.final_step()]).collect()
         },
         fewest_members: 3,
         may_upgrade: false,
-        ..RESTORES
+        ..BASE_RESTORE_THEME
     },
     // Delete and recreate while the old PVCs are retained.
-    Theme { end: |story| vec![story.come_again()], volumes: Volumes::Kept, ..WITHOUT_TLS },
+    Theme {
+        end: |story| vec![story.recreate_with_volumes_step()],
+        volumes: VolumeRetention::Kept,
+        ..BASE_PLAINTEXT_THEME
+    },
     // The database reaches its quota.
     Theme {
         begin: |story| {
             story.fills_up = true;
-            vec![story.create()]
+            vec![story.creation_step()]
         },
-        middle: |story| story.may_fill_up().then(|| story.fill_up()),
+        middle: |story| story.can_fill_database().then(|| story.full_database_step()),
         quota_follows: Some(true),
         is_recent: true,
         may_be_filled: false,
-        ..USUAL
+        ..DEFAULT_THEME
     },
     // An edit waits for the PodDisruptionBudget. With three members, each has its own node.
     Theme {
-        begin: |story| [story.create()].into_iter().chain(story.spend_the_budget()).collect(),
+        begin: |story| {
+            [story.creation_step()].into_iter().chain(story.blocked_eviction_step()).collect()
+        },
         size: Some(3),
-        ..USUAL
+        ..DEFAULT_THEME
     },
     // Join an external etcd cluster.
     Theme {
-        begin: |story| vec![story.join()],
+        begin: |story| vec![story.join_external_cluster_step()],
         fewest_members: 0,
         may_switch_tls: true,
         may_be_filled: false,
-        ..WITHOUT_TLS
+        ..BASE_PLAINTEXT_THEME
     },
     // Migrate to external members, which run the original etcd version, and back.
     Theme {
-        middle: |story| Some(story.move_out()),
+        middle: |story| Some(story.migrate_out_and_back_step()),
         may_upgrade: false,
         may_be_filled: false,
-        ..WITHOUT_TLS
+        ..BASE_PLAINTEXT_THEME
     },
     // Change the client TLS mode.
-    Theme { aside: Some(Aside::SwitchOfTls), fewest_members: 0, ..USUAL },
+    Theme { aside: Some(SideActivity::SwitchOfTls), fewest_members: 0, ..DEFAULT_THEME },
     // Rotate the CA.
     Theme {
-        end: |story| vec![story.change_authority(), story.end()],
+        end: |story| vec![story.ca_rotation_step(), story.final_step()],
         fewest_members: 3,
         waits_long: true,
-        ..WITH_TLS
+        ..BASE_TLS_THEME
     },
     // An EtcdUser gives an application its own client certificate.
-    Theme { aside: Some(Aside::Tenant), quota_follows: Some(false), ..WITH_TLS },
+    Theme { aside: Some(SideActivity::Tenant), quota_follows: Some(false), ..BASE_TLS_THEME },
     // Scheduled backups and restore drills, with a user's Service that selects pods by a custom label.
-    Theme { aside: Some(Aside::Drills), waits_long: true, ..USUAL },
+    Theme { aside: Some(SideActivity::Drills), waits_long: true, ..DEFAULT_THEME },
     // Pause the cluster for longer than in-flight work may take.
-    Theme { middle: |story| Some(story.stay_paused()), fewest_members: 0, ..USUAL },
+    Theme { middle: |story| Some(story.paused_cluster_step()), fewest_members: 0, ..DEFAULT_THEME },
     // Hold restarts for approval for longer than in-flight work may take.
-    Theme { middle: |story| Some(story.await_approval()), ..USUAL },
+    Theme { middle: |story| Some(story.restart_approval_step()), ..DEFAULT_THEME },
     // The user deletes all PVCs while their pods run.
-    Theme { middle: |story| Some(story.err(true)), ..USUAL },
+    Theme { middle: |story| Some(story.user_error_step(true)), ..DEFAULT_THEME },
 ];
 
 impl Theme {
     /// Returns the theme assigned to `seed`.
-    pub(super) fn of(seed: u64) -> &'static Self {
-        &THEMES[row_of(seed)]
+    pub(super) fn for_seed(seed: u64) -> &'static Self {
+        &THEMES[theme_index(seed)]
     }
 }
 
 /// Returns the index into `THEMES` for `seed`. Each round is reshuffled, or a shard would always get the same few
 /// themes.
-pub(super) fn row_of(seed: u64) -> usize {
+pub(super) fn theme_index(seed: u64) -> usize {
     let mut deck: Vec<usize> = (0..THEMES.len()).collect();
     let (dealt, count) = (seed.wrapping_sub(1), deck.len() as u64);
     deck.shuffle(&mut Seed(dealt / count).stream("themes"));
@@ -174,20 +184,22 @@ mod tests {
 
     use super::*;
 
-    const ROUND: u64 = super::ROUND as u64;
+    const SEEDS_PER_ROUND: u64 = super::THEME_COUNT as u64;
 
     #[test]
     fn every_round_of_seeds_has_every_theme() {
-        for first in [0, 1, 300_000].map(|round| round * ROUND + 1) {
-            let dealt: BTreeSet<usize> = (first..first + ROUND).map(row_of).collect();
+        for first in [0, 1, 300_000].map(|round| round * SEEDS_PER_ROUND + 1) {
+            let dealt: BTreeSet<usize> =
+                (first..first + SEEDS_PER_ROUND).map(theme_index).collect();
             assert_eq!(dealt.len(), THEMES.len(), "from seed {first}");
         }
     }
 
     #[test]
     fn every_shard_gets_every_theme() {
-        for shard in 0..ROUND {
-            let dealt: BTreeSet<usize> = (0..300).map(|it| row_of(it * ROUND + shard)).collect();
+        for shard in 0..SEEDS_PER_ROUND {
+            let dealt: BTreeSet<usize> =
+                (0..300).map(|it| theme_index(it * SEEDS_PER_ROUND + shard)).collect();
             assert_eq!(dealt.len(), THEMES.len(), "shard {shard}");
         }
     }

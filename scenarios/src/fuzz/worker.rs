@@ -33,14 +33,14 @@ pub struct Task {
 impl Task {
     /// Creates a task that runs the scenario generated from `seed`.
     #[must_use]
-    pub fn made_up(seed: u64) -> Self {
+    pub fn from_seed(seed: u64) -> Self {
         Self { seed, scenario: None, is_remembered: false, tag: 0 }
     }
 }
 
 /// A worker's result for one [`Task`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Answer {
+pub struct TaskResult {
     pub attempt: Attempt,
     /// The HTML report with the run's timeline, if the run failed and reports are enabled.
     pub page: Option<String>,
@@ -54,7 +54,7 @@ pub struct Answer {
 
 /// The reason why a worker returned no result for a task.
 #[derive(Debug, thiserror::Error)]
-pub enum NoAnswer {
+pub enum WorkerError {
     #[error("the run did not end within {0} s of wall-clock time")]
     Late(u64),
     #[error("the worker process died during the run")]
@@ -64,7 +64,7 @@ pub enum NoAnswer {
 }
 
 /// How often a wait for a worker checks for cancellation and timeout.
-pub(super) const GLANCE: Duration = Duration::from_millis(200);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub struct Worker {
     child: Child,
@@ -78,7 +78,7 @@ impl Worker {
     /// # Errors
     ///
     /// Fails if the process cannot be spawned.
-    pub fn hire(arguments: &[String]) -> io::Result<Self> {
+    pub fn spawn(arguments: &[String]) -> io::Result<Self> {
         let mut child = Command::new(std::env::current_exe()?)
             .args(arguments)
             .stdin(Stdio::piped())
@@ -103,22 +103,24 @@ impl Worker {
     /// # Errors
     ///
     /// Fails on timeout, cancellation or the death of the worker. The worker cannot be reused afterwards.
-    pub fn ask(
+    pub fn run_task(
         &mut self,
         task: &Task,
         limit: Duration,
         is_unwanted: impl Fn() -> bool,
-    ) -> Result<Answer, NoAnswer> {
-        let line = serde_json::to_string(task).map_err(|_| NoAnswer::Dead)?;
-        writeln!(self.tasks, "{line}").map_err(|_| NoAnswer::Dead)?;
+    ) -> Result<TaskResult, WorkerError> {
+        let line = serde_json::to_string(task).map_err(|_| WorkerError::Dead)?;
+        writeln!(self.tasks, "{line}").map_err(|_| WorkerError::Dead)?;
         let began = wall_time();
         loop {
-            match self.lines.recv_timeout(GLANCE) {
-                Ok(line) => return serde_json::from_str(&line).map_err(|_| NoAnswer::Dead),
-                Err(RecvTimeoutError::Disconnected) => return Err(NoAnswer::Dead),
-                Err(RecvTimeoutError::Timeout) if is_unwanted() => return Err(NoAnswer::Unwanted),
+            match self.lines.recv_timeout(POLL_INTERVAL) {
+                Ok(line) => return serde_json::from_str(&line).map_err(|_| WorkerError::Dead),
+                Err(RecvTimeoutError::Disconnected) => return Err(WorkerError::Dead),
+                Err(RecvTimeoutError::Timeout) if is_unwanted() => {
+                    return Err(WorkerError::Unwanted);
+                }
                 Err(RecvTimeoutError::Timeout) if wall_time() - began > limit => {
-                    return Err(NoAnswer::Late(limit.as_secs()));
+                    return Err(WorkerError::Late(limit.as_secs()));
                 }
                 Err(RecvTimeoutError::Timeout) => {}
             }

@@ -34,7 +34,7 @@ pub(crate) fn remove(document: &mut Value, path: &str) {
 }
 
 /// Returns the dotted path of the first leaf value in a document.
-pub(crate) fn first_path(document: &Value) -> String {
+pub(crate) fn first_leaf_path(document: &Value) -> String {
     let first = |value| Value::as_object(value)?.iter().next();
     let keys = std::iter::successors(first(document), |(_, value)| first(value));
     keys.map(|(key, _)| key.as_str()).collect::<Vec<_>>().join(".")

@@ -11,6 +11,6 @@ mod tests;
 mod validity;
 mod yaml;
 
-pub(crate) use table::{Annotation, Field, Prefix, TABLE, Table, When};
+pub(crate) use table::{Annotation, Field, InputTable, InputTiming, ScenarioPrefix, TABLE};
 pub(crate) use validity::Validity;
 pub use yaml::{InvalidYaml, Yaml};

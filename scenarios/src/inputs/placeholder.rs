@@ -2,17 +2,17 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-const OPEN: &str = "${";
+const PLACEHOLDER_PREFIX: &str = "${";
 
 /// The placeholder for the name of the newest backup.
-pub(crate) const BACKUP: &str = "${backup}";
+pub(crate) const BACKUP_PLACEHOLDER: &str = "${backup}";
 
 /// The text substituted for a value that does not exist, so that the operator receives a request that it must reject.
-const MISSING: &str = "none";
+const MISSING_VALUE: &str = "none";
 
 /// The current values of all placeholders.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Values {
+pub(crate) struct PlaceholderValues {
     /// `${clusterID}`: `status.clusterID`.
     pub(crate) cluster_id: Option<String>,
     /// `${previousUID}`: UID of the EtcdCluster that was deleted last.
@@ -35,22 +35,23 @@ pub(crate) struct Values {
 )]
 pub(crate) struct UnknownPlaceholder(String);
 
-impl Values {
+impl PlaceholderValues {
     /// Returns `text` with every placeholder replaced by its value.
     pub(crate) fn expand(&self, text: &str) -> Result<String, UnknownPlaceholder> {
-        let mut parts = text.split(OPEN);
+        let mut parts = text.split(PLACEHOLDER_PREFIX);
         let mut expanded = parts.next().unwrap_or_default().to_owned();
         for part in parts {
             let unknown = |name: &str| UnknownPlaceholder(name.to_owned());
             let (name, rest) = part.split_once('}').ok_or_else(|| unknown(part))?;
-            expanded.push_str(&self.value(name).ok_or_else(|| unknown(name))?);
+            expanded.push_str(&self.resolve(name).ok_or_else(|| unknown(name))?);
             expanded.push_str(rest);
         }
         Ok(expanded)
     }
 
-    fn value(&self, placeholder: &str) -> Option<String> {
-        let or_missing = |it: &Option<String>| Some(it.as_deref().unwrap_or(MISSING).to_owned());
+    fn resolve(&self, placeholder: &str) -> Option<String> {
+        let or_missing =
+            |it: &Option<String>| Some(it.as_deref().unwrap_or(MISSING_VALUE).to_owned());
         match placeholder.split_at(placeholder.find(['+', '-']).unwrap_or(placeholder.len())) {
             ("clusterID", "") => or_missing(&self.cluster_id),
             ("previousUID", "") => or_missing(&self.previous_uid),
@@ -73,12 +74,14 @@ impl Values {
 
 /// Checks that every placeholder in `text` is known.
 pub(crate) fn check(text: &str) -> Result<(), UnknownPlaceholder> {
-    Values::default().expand(text).map(drop)
+    PlaceholderValues::default().expand(text).map(drop)
 }
 
 /// Whether `text` could be an expansion of `template`. Only the part before the first placeholder is compared.
-pub(crate) fn could_give(template: &str, text: &str) -> bool {
-    template.split_once(OPEN).map_or(template == text, |(literal, _)| text.starts_with(literal))
+pub(crate) fn matches_template(template: &str, text: &str) -> bool {
+    template
+        .split_once(PLACEHOLDER_PREFIX)
+        .map_or(template == text, |(literal, _)| text.starts_with(literal))
 }
 
 #[cfg(test)]
@@ -87,11 +90,11 @@ mod tests {
 
     #[test]
     fn placeholders_take_offsets_and_missing_values_have_a_stand_in() {
-        let values = Values {
+        let values = PlaceholderValues {
             cluster_id: Some("1f".to_owned()),
             revision: 30,
             time: "2026-12-20T10:03:00.5Z".parse().expect("a time"),
-            ..Values::default()
+            ..PlaceholderValues::default()
         };
         let text = "${clusterID}/@${revision+5} ${revision-99} ${time-1m30s} ${backup}";
         assert_eq!(values.expand(text).as_deref(), Ok("1f/@35 1 2026-12-20T10:01:30Z none"));

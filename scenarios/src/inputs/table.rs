@@ -8,14 +8,14 @@ use serde_json::Value;
 use super::document;
 
 /// The parsed `table.yaml`, which is embedded at compile time.
-pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
+pub(crate) static TABLE: LazyLock<InputTable> = LazyLock::new(|| {
     serde_saphyr::from_str(include_str!("table.yaml"))
         .expect("the embedded table.yaml is valid, which a test checks")
 });
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Table {
+pub(crate) struct InputTable {
     /// Spec fields by their dotted path below `spec`.
     pub(crate) fields: BTreeMap<String, Field>,
     /// Combinations of individually valid values that are invalid together.
@@ -24,8 +24,8 @@ pub(crate) struct Table {
     #[cfg_attr(not(test), expect(dead_code, reason = "only the test of the table reads it"))]
     pub(crate) exemptions: BTreeMap<String, String>,
     pub(crate) annotations: BTreeMap<String, Annotation>,
-    pub(crate) actions: Vec<OtherAction>,
-    pub(crate) prefixes: Vec<Prefix>,
+    pub(crate) actions: Vec<ExternalAction>,
+    pub(crate) prefixes: Vec<ScenarioPrefix>,
     /// For each prerequisite named in `Field::prepare`, the alternative scenario lines that create it.
     pub(crate) prerequisites: BTreeMap<String, Vec<String>>,
 }
@@ -48,7 +48,7 @@ pub(crate) struct Field {
     pub(crate) excludes: Vec<String>,
     /// The names of the prerequisite objects that must exist before this field is set.
     pub(crate) prepare: Vec<String>,
-    pub(crate) when: When,
+    pub(crate) when: InputTiming,
     /// Whether the generator must never remove the field.
     pub(crate) required: bool,
     /// Whether the field is set only together with its parent, and never changed or removed.
@@ -66,19 +66,19 @@ pub(crate) struct Field {
 }
 
 /// The share of seeds that use a field whose entry does not set `odds`.
-const DEFAULT_ODDS: f64 = 0.05;
+const DEFAULT_FIELD_PROBABILITY: f64 = 0.05;
 
 impl Field {
     /// Returns the share of seeds that use this field; 0 for a group that has no value of its own.
-    pub(crate) fn odds(&self) -> f64 {
-        self.odds.unwrap_or(if self.valid.is_empty() { 0.0 } else { DEFAULT_ODDS })
+    pub(crate) fn probability(&self) -> f64 {
+        self.odds.unwrap_or(if self.valid.is_empty() { 0.0 } else { DEFAULT_FIELD_PROBABILITY })
     }
 }
 
 /// The point in a cluster's lifecycle at which a field or annotation can be set.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum When {
+pub(crate) enum InputTiming {
     #[default]
     Always,
     /// When the cluster is created for the first time.
@@ -95,7 +95,7 @@ pub(crate) struct Annotation {
     pub(crate) odds: f64,
     /// Spec paths that must be set for the annotation to have any effect.
     pub(crate) needs: Vec<String>,
-    pub(crate) when: When,
+    pub(crate) when: InputTiming,
     /// Whether the annotation is set on a member's pod instead of the EtcdCluster.
     pub(crate) pod: bool,
     /// Whether the annotation may keep the cluster from converging while it is set.
@@ -105,7 +105,7 @@ pub(crate) struct Annotation {
 /// A user action that changes something other than the EtcdCluster, given as alternative scenario lines.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct OtherAction {
+pub(crate) struct ExternalAction {
     pub(crate) lines: Vec<String>,
     pub(crate) odds: f64,
     /// Spec paths that must be set for the action to be possible.
@@ -115,7 +115,7 @@ pub(crate) struct OtherAction {
 /// Fixed scenario lines that lead to a rare cluster state. The random operations of a seed continue from there.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Prefix {
+pub(crate) struct ScenarioPrefix {
     /// The planner rule or action that these lines trigger in the default environment.
     #[expect(dead_code, reason = "only `tests/unscripted.rs` reads it, from the file")]
     pub(crate) reaches: String,
@@ -125,9 +125,9 @@ pub(crate) struct Prefix {
     pub(crate) lines: Vec<String>,
 }
 
-impl Table {
+impl InputTable {
     /// Returns the entries of the fields that are set in `spec`.
-    pub(crate) fn present<'a>(
+    pub(crate) fn fields_set_in<'a>(
         &'a self,
         spec: &Value,
     ) -> impl Iterator<Item = (&'a String, &'a Field)> {
@@ -135,18 +135,21 @@ impl Table {
     }
 
     /// Returns the entries of the fields at or below `path`.
-    pub(crate) fn below<'a>(&'a self, path: &str) -> impl Iterator<Item = (&'a String, &'a Field)> {
+    pub(crate) fn fields_under<'a>(
+        &'a self,
+        path: &str,
+    ) -> impl Iterator<Item = (&'a String, &'a Field)> {
         self.fields.iter().filter(move |(row, _)| document::is_within(row, path))
     }
 
     /// Whether `spec` names a backup store that the simulator provides.
     pub(crate) fn has_reachable_store(&self, spec: &Value) -> bool {
         document::get(spec, "backup.store").is_some()
-            && !self.present(spec).any(|(_, field)| field.unreachable)
+            && !self.fields_set_in(spec).any(|(_, field)| field.unreachable)
     }
 
     /// Whether the members' pods tolerate the taint of dedicated nodes.
     pub(crate) fn tolerates_taint(&self, spec: &Value) -> bool {
-        self.present(spec).any(|(_, field)| field.tolerates)
+        self.fields_set_in(spec).any(|(_, field)| field.tolerates)
     }
 }

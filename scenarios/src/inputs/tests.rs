@@ -5,34 +5,37 @@ use serde_json::{Value, json};
 use super::{TABLE, Validity, document::is_within};
 
 /// Returns the dotted paths of all leaf fields of a schema, descending into the items of object lists.
-fn leaves(schema: &Value, path: &str) -> Vec<String> {
+fn leaf_paths(schema: &Value, path: &str) -> Vec<String> {
     let properties = schema["properties"].as_object().or(schema["items"]["properties"].as_object());
     let Some(properties) = properties else { return vec![path.to_owned()] };
     let child = |key: &str| if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
-    properties.iter().flat_map(|(key, schema)| leaves(schema, &child(key))).collect()
+    properties.iter().flat_map(|(key, schema)| leaf_paths(schema, &child(key))).collect()
 }
 
 fn crd_fields() -> Vec<String> {
     let crd = json!(operator::api::crd());
-    leaves(&crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"], "")
+    leaf_paths(&crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"], "")
 }
 
 /// Whether `value`, or one of its array items, sets the field at `path`.
-fn sets(value: &Value, path: &str) -> bool {
+fn sets_field(value: &Value, path: &str) -> bool {
     match (value, path.split_once('.')) {
-        (Value::Array(items), _) => items.iter().any(|it| sets(it, path)),
-        (_, Some((key, rest))) => sets(&value[key], rest),
+        (Value::Array(items), _) => items.iter().any(|it| sets_field(it, path)),
+        (_, Some((key, rest))) => sets_field(&value[key], rest),
         (_, None) => !value[path].is_null(),
     }
 }
 
-fn has_row(field: &str) -> bool {
+fn has_table_entry(field: &str) -> bool {
     TABLE.fields.iter().any(|(path, row)| match field.strip_prefix(&format!("{path}.")) {
         None => is_within(path, field) && !row.valid.is_empty(),
         Some(rest) => {
             row.opaque
-                || row.valid.iter().any(|value| sets(value, rest))
-                || row.copies.as_ref().is_some_and(|source| has_row(&format!("{source}.{rest}")))
+                || row.valid.iter().any(|value| sets_field(value, rest))
+                || row
+                    .copies
+                    .as_ref()
+                    .is_some_and(|source| has_table_entry(&format!("{source}.{rest}")))
         }
     })
 }
@@ -42,9 +45,11 @@ fn every_crd_field_has_a_row_or_an_exemption() {
     let fields = crd_fields();
     assert!(fields.len() > 100, "{fields:?}");
     let is_exempt = |field: &str| TABLE.exemptions.keys().any(|path| is_within(field, path));
-    let missing: Vec<_> = fields.iter().filter(|it| has_row(it) == is_exempt(it)).collect();
+    let missing: Vec<_> = fields.iter().filter(|it| has_table_entry(it) == is_exempt(it)).collect();
     assert!(missing.is_empty(), "table.yaml needs either a row or an exemption for {missing:?}");
-    assert!(!has_row("options.newField") && !has_row("maintenance.windows.newField"));
+    assert!(
+        !has_table_entry("options.newField") && !has_table_entry("maintenance.windows.newField")
+    );
 }
 
 #[test]
@@ -56,7 +61,7 @@ fn every_row_and_exemption_is_a_crd_field() {
     for (path, row) in &TABLE.fields {
         for other in row.needs.iter().chain(&row.excludes).chain(&row.copies) {
             assert!(
-                TABLE.below(other).next().is_some(),
+                TABLE.fields_under(other).next().is_some(),
                 "{path} refers to {other}, which is not in table.yaml"
             );
         }

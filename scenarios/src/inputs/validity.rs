@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Field, Table, document, placeholder};
+use super::{Field, InputTable, document, placeholder};
 
 /// The validity of a spec according to the input table. A spec is as valid as its least valid field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,11 +15,11 @@ pub(crate) enum Validity {
     Invalid,
 }
 
-impl Table {
+impl InputTable {
     pub(crate) fn validity(&self, spec: &Value) -> Validity {
         let is_set = |path: &String| document::get(spec, path).is_some();
         let breaks_rule = self
-            .present(spec)
+            .fields_set_in(spec)
             .any(|(_, field)| !field.needs.iter().all(is_set) || field.excludes.iter().any(is_set));
         let has_conflict = self.conflicts.iter().any(|values| {
             values.iter().all(|(path, value)| document::get(spec, path) == Some(value))
@@ -39,7 +39,7 @@ impl Table {
     }
 
     fn validity_at(&self, spec: &Value, path: &str, value: &Value) -> Validity {
-        let is_group = self.below(path).any(|(row, _)| row != path);
+        let is_group = self.fields_under(path).any(|(row, _)| row != path);
         if is_group && value.as_object().is_some_and(|it| !it.is_empty()) {
             return self.validity_of_children(spec, &format!("{path}."), value);
         }
@@ -51,7 +51,7 @@ impl Field {
     fn validity(&self, spec: &Value, value: &Value) -> Validity {
         let copied = self.copies.as_ref().and_then(|path| document::get(spec, path));
         let matches = |valid: &Value| match (valid.as_str(), value.as_str()) {
-            (Some(template), Some(text)) => placeholder::could_give(template, text),
+            (Some(template), Some(text)) => placeholder::matches_template(template, text),
             _ => valid == value,
         };
         if self.invalid.contains(value) {

@@ -38,7 +38,7 @@ impl FromStr for Yaml {
         // Kubernetes reads YAML 1.1, in which a file mode such as 0400 is octal.
         let options = serde_saphyr::options! { legacy_octal_numbers: true };
         let value: Value = serde_saphyr::from_str_with_options(text, options).map_err(explain)?;
-        if let Some(key) = key_with_value(&value) {
+        if let Some(key) = find_key_missing_space(&value) {
             return Err(InvalidYaml(format!("put a space after the colon in `{key}`")));
         }
         if !text.starts_with('{') || !value.is_object() {
@@ -50,12 +50,12 @@ impl FromStr for Yaml {
 
 /// Finds a key that lacks the space after its colon. YAML reads `{size:5}` as the key `size:5` with a null value, which
 /// a merge patch would silently ignore.
-fn key_with_value(value: &Value) -> Option<&str> {
+fn find_key_missing_space(value: &Value) -> Option<&str> {
     match value {
-        Value::Array(items) => items.iter().find_map(key_with_value),
+        Value::Array(items) => items.iter().find_map(find_key_missing_space),
         Value::Object(fields) => fields.iter().find_map(|(key, value)| match value {
             Value::Null => key.contains(':').then_some(key.as_str()),
-            nested => key_with_value(nested),
+            nested => find_key_missing_space(nested),
         }),
         _ => None,
     }
@@ -63,7 +63,7 @@ fn key_with_value(value: &Value) -> Option<&str> {
 
 impl From<Value> for Yaml {
     fn from(value: Value) -> Self {
-        Self { text: flow(&value), value }
+        Self { text: format_flow_style(&value), value }
     }
 }
 
@@ -73,22 +73,24 @@ impl fmt::Display for Yaml {
     }
 }
 
-fn flow(value: &Value) -> String {
+fn format_flow_style(value: &Value) -> String {
     match value {
         Value::Object(fields) => {
-            let fields = fields.iter().map(|(key, it)| format!("{}: {}", scalar(key), flow(it)));
+            let fields = fields
+                .iter()
+                .map(|(key, it)| format!("{}: {}", format_scalar(key), format_flow_style(it)));
             format!("{{{}}}", fields.collect::<Vec<_>>().join(", "))
         }
         Value::Array(items) => {
-            format!("[{}]", items.iter().map(flow).collect::<Vec<_>>().join(", "))
+            format!("[{}]", items.iter().map(format_flow_style).collect::<Vec<_>>().join(", "))
         }
-        Value::String(text) => scalar(text),
+        Value::String(text) => format_scalar(text),
         other => other.to_string(),
     }
 }
 
 /// Formats a string as a YAML scalar, quoting it unless every YAML version reads it as a string.
-fn scalar(text: &str) -> String {
+fn format_scalar(text: &str) -> String {
     const KEYWORDS: [&str; 11] =
         ["true", "false", "null", "yes", "no", "on", "off", "y", "n", "inf", "nan"];
     let is_plain = text.starts_with(|it: char| it.is_ascii_alphabetic())

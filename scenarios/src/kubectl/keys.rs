@@ -8,19 +8,19 @@ use std::{sync::Arc, time::Duration};
 use etcd_client::Client;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
-use operator::tls::{Pair, TlsClient, split};
+use operator::tls::{CertKeyPair, TlsClient, split_pem_bundle};
 use parking_lot::Mutex;
 use simulator::net::BoxFuture;
 use tokio::time::Instant;
 
-use super::WayIn;
+use super::ClientEndpoint;
 use crate::world::World;
 
 /// How long a Secret is cached. This is about how often the kubelet refreshes a mounted Secret.
-const AS_OLD_AS: Duration = Duration::from_secs(90);
+const SECRET_REFRESH_INTERVAL: Duration = Duration::from_secs(90);
 
 /// A TLS client configuration, with the name of its Secret and the time at which it was read.
-struct Read {
+struct CachedSecret {
     at: Instant,
     secret: String,
     client: TlsClient,
@@ -28,26 +28,26 @@ struct Read {
 
 /// Connects to etcd members, with a cached client certificate if the cluster uses TLS.
 #[derive(Clone)]
-pub(crate) struct Keys {
+pub(crate) struct MemberDialer {
     world: Arc<dyn World>,
     namespace: String,
-    read: Arc<Mutex<Option<Read>>>,
+    read: Arc<Mutex<Option<CachedSecret>>>,
 }
 
-impl Keys {
+impl MemberDialer {
     pub(crate) fn new(world: Arc<dyn World>, namespace: &str) -> Self {
         Self { world, namespace: namespace.to_owned(), read: Arc::default() }
     }
 
     /// Clears the cached Secret. Call this when the cluster is replaced by a new one.
-    pub(crate) fn forget(&self) {
+    pub(crate) fn clear_cache(&self) {
         *self.read.lock() = None;
     }
 
     /// Connects to `host:port`, using TLS if `way` names a client Secret.
     pub(crate) fn dial(
         &self,
-        way: &WayIn,
+        way: &ClientEndpoint,
         host: &str,
         port: u16,
     ) -> BoxFuture<Result<Client, String>> {
@@ -56,20 +56,20 @@ impl Keys {
         };
         let (keys, name, host) = (self.clone(), way.host.clone(), host.to_owned());
         Box::pin(async move {
-            let tls = keys.client(&secret, &name).await?;
+            let tls = keys.load_tls_client(&secret, &name).await?;
             keys.world.dial(&host, port, Some(&tls)).await
         })
     }
 
     /// Returns the cached TLS configuration for `secret`, and whether it is still fresh.
-    fn known(&self, secret: &str) -> Option<(TlsClient, bool)> {
+    fn cached_tls_client(&self, secret: &str) -> Option<(TlsClient, bool)> {
         let read = self.read.lock();
         let read = read.as_ref().filter(|read| read.secret == secret)?;
-        Some((read.client.clone(), read.at.elapsed() < AS_OLD_AS))
+        Some((read.client.clone(), read.at.elapsed() < SECRET_REFRESH_INTERVAL))
     }
 
-    async fn client(&self, secret: &str, name: &str) -> Result<TlsClient, String> {
-        let known = self.known(secret);
+    async fn load_tls_client(&self, secret: &str, name: &str) -> Result<TlsClient, String> {
+        let known = self.cached_tls_client(secret);
         if let Some((client, true)) = known {
             return Ok(client);
         }
@@ -84,11 +84,14 @@ impl Keys {
             let bytes = found.data.as_ref().and_then(|data| data.get(key));
             bytes.map_or_else(String::new, |it| String::from_utf8_lossy(&it.0).into_owned())
         };
-        let own = Pair { certificate: text("tls.crt"), key: text("tls.key") };
-        let client = TlsClient::new(&split(&text("ca.crt")), Some(&own), name);
+        let own = CertKeyPair { certificate: text("tls.crt"), key: text("tls.key") };
+        let client = TlsClient::new(&split_pem_bundle(&text("ca.crt")), Some(&own), name);
         let client = client.map_err(|error| error.to_string())?;
-        *self.read.lock() =
-            Some(Read { at: Instant::now(), secret: secret.to_owned(), client: client.clone() });
+        *self.read.lock() = Some(CachedSecret {
+            at: Instant::now(),
+            secret: secret.to_owned(),
+            client: client.clone(),
+        });
         Ok(client)
     }
 }

@@ -12,26 +12,28 @@ pub(crate) mod status;
 use kube::core::Status;
 
 pub(crate) use self::{
-    keys::Keys,
-    pods::Addressed,
-    status::{WayIn, api as cluster_api},
+    keys::MemberDialer,
+    pods::PodWithAddress,
+    status::{ClientEndpoint, dynamic_cluster_api as cluster_api},
 };
-use crate::world::WorldFailed;
+use crate::world::WorldOperationError;
 
 /// Treats 404 Not Found and 409 Conflict as success, since a deleted or replaced object needs no deletion.
-pub(crate) fn unless_gone(result: Result<(), kube::Error>) -> Result<(), kube::Error> {
+pub(crate) fn ignore_not_found_or_conflict(
+    result: Result<(), kube::Error>,
+) -> Result<(), kube::Error> {
     match result {
         Err(kube::Error::Api(status)) if status.code == 404 || status.code == 409 => Ok(()),
         other => other,
     }
 }
 
-pub(crate) fn failed(doing: &str, error: impl std::error::Error) -> WorldFailed {
-    WorldFailed::Kubernetes { doing: doing.to_owned(), why: chain(&error) }
+pub(crate) fn kubernetes_error(doing: &str, error: impl std::error::Error) -> WorldOperationError {
+    WorldOperationError::Kubernetes { doing: doing.to_owned(), why: format_error_chain(&error) }
 }
 
 /// Formats an error with its chain of sources, omitting repeated text.
-pub(crate) fn chain(error: &dyn std::error::Error) -> String {
+pub(crate) fn format_error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {
@@ -65,7 +67,7 @@ mod tests {
 
     #[derive(Debug, thiserror::Error)]
     #[error("failed to watch: {0}")]
-    struct Outer(#[source] kube::Error);
+    struct WrapperError(#[source] kube::Error);
 
     fn rejection(message: &str) -> kube::Error {
         let (message, reason) = (message.to_owned(), "Invalid".to_owned());
@@ -74,8 +76,11 @@ mod tests {
 
     #[test]
     fn a_rejection_is_shown_as_the_message_of_the_api_server() {
-        assert_eq!(chain(&rejection("size is invalid")), "size is invalid");
-        assert_eq!(chain(&Outer(rejection("size is invalid"))), "failed to watch: size is invalid");
-        assert_eq!(chain(&rejection("")), "the API server answered with status 422");
+        assert_eq!(format_error_chain(&rejection("size is invalid")), "size is invalid");
+        assert_eq!(
+            format_error_chain(&WrapperError(rejection("size is invalid"))),
+            "failed to watch: size is invalid"
+        );
+        assert_eq!(format_error_chain(&rejection("")), "the API server answered with status 422");
     }
 }

@@ -3,45 +3,47 @@
 //! Pods are matched by name (`CLUSTER-ORDINAL`), since an operator may omit labels. An adapter can supply its own
 //! selector.
 
-use chaos::observation::Pod;
+use chaos::observation::ObservedPod;
 use k8s_openapi::api::core::v1 as core;
 use kube::{Api, Client, api::ListParams};
 
-use super::failed;
-use crate::{adapter::Adapter, world::WorldFailed};
+use super::kubernetes_error;
+use crate::{adapter::Adapter, world::WorldOperationError};
 
 /// A member pod and its IP address, which is `None` if the pod has none or has terminated.
-pub(crate) type Addressed = (Pod, Option<String>);
+pub(crate) type PodWithAddress = (ObservedPod, Option<String>);
 
-pub(crate) async fn read(
+pub(crate) async fn list_members(
     kube: Client,
     namespace: &str,
     cluster: &str,
     adapter: Option<&Adapter>,
-) -> Result<Vec<Addressed>, WorldFailed> {
+) -> Result<Vec<PodWithAddress>, WorldOperationError> {
     let api: Api<core::Pod> = Api::namespaced(kube, namespace);
     let found = api.list(&ListParams::default()).await;
-    let found = found.map_err(|error| failed("list the pods", error))?;
+    let found = found.map_err(|error| kubernetes_error("list the pods", error))?;
     let claims: Api<core::PersistentVolumeClaim> = Api::namespaced(api.into_client(), namespace);
     let claims = claims.list(&ListParams::default()).await;
-    let claims = claims.map_err(|error| failed("list the PVCs", error))?;
-    Ok(of(cluster, &found.items, &claims.items, adapter))
+    let claims = claims.map_err(|error| kubernetes_error("list the PVCs", error))?;
+    Ok(select_members(cluster, &found.items, &claims.items, adapter))
 }
 
 /// Selects the pods of `cluster` from `found`, sorted by ordinal and then by creation time.
-pub(crate) fn of(
+pub(crate) fn select_members(
     cluster: &str,
     found: &[core::Pod],
     claims: &[core::PersistentVolumeClaim],
     adapter: Option<&Adapter>,
-) -> Vec<Addressed> {
-    let mut pods: Vec<Addressed> = found
+) -> Vec<PodWithAddress> {
+    let mut pods: Vec<PodWithAddress> = found
         .iter()
         .filter(|pod| match adapter {
-            Some(it) => it.pods.selects(&serde_json::to_value(pod).unwrap_or_default(), cluster),
+            Some(it) => {
+                it.pods.selects_pod(&serde_json::to_value(pod).unwrap_or_default(), cluster)
+            }
             None => ordinal(pod.metadata.name.as_deref().unwrap_or_default(), cluster).is_some(),
         })
-        .map(|pod| read_one(pod, claims))
+        .map(|pod| summarize_pod(pod, claims))
         .collect();
     pods.sort_by_key(|(pod, _)| (ordinal(&pod.name, cluster), pod.created));
     pods
@@ -51,7 +53,7 @@ fn ordinal(name: &str, cluster: &str) -> Option<u32> {
     name.strip_prefix(cluster)?.strip_prefix('-')?.parse().ok()
 }
 
-fn read_one(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> Addressed {
+fn summarize_pod(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> PodWithAddress {
     let status = pod.status.clone().unwrap_or_default();
     let containers = status.container_statuses.unwrap_or_default();
     let conditions = status.conditions.unwrap_or_default();
@@ -59,14 +61,14 @@ fn read_one(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> Addresse
         .iter()
         .any(|container| container.state.as_ref().is_some_and(|state| state.running.is_some()));
     let restarts: i32 = containers.iter().map(|container| container.restart_count).sum();
-    let view = Pod {
+    let view = ObservedPod {
         name: pod.metadata.name.clone().unwrap_or_default(),
         uid: pod.metadata.uid.clone().unwrap_or_default(),
         created: pod.metadata.creation_timestamp.as_ref().map(|at| at.0),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default(),
         memory_limit: memory_limit(pod),
-        volume_size: claim(pod, claims).flatten().and_then(volume_size),
-        volume_going: claim(pod, claims).is_some_and(|claim| {
+        volume_size: first_pvc(pod, claims).flatten().and_then(volume_size),
+        volume_going: first_pvc(pod, claims).is_some_and(|claim| {
             claim.is_none_or(|claim| claim.metadata.deletion_timestamp.is_some())
         }),
         running,
@@ -90,7 +92,7 @@ fn memory_limit(pod: &core::Pod) -> Option<String> {
 
 /// Looks up the first PVC that the pod mounts. Returns `None` if it mounts none, and `Some(None)` if the PVC does not
 /// exist.
-fn claim<'a>(
+fn first_pvc<'a>(
     pod: &core::Pod,
     claims: &'a [core::PersistentVolumeClaim],
 ) -> Option<Option<&'a core::PersistentVolumeClaim>> {
@@ -110,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pod_belongs_by_its_name() {
+    fn pods_are_matched_by_name() {
         assert_eq!(ordinal("demo-12", "demo"), Some(12));
         for other in ["demo", "demo-x", "demo-1-2", "other-1", "demo1"] {
             assert_eq!(ordinal(other, "demo"), None, "{other}");

@@ -1,27 +1,31 @@
 //! Reads an EtcdCluster as untyped JSON, as any Kubernetes client would. Missing fields count as not yet reported.
 
-use chaos::observation::{Condition, Resource};
+use chaos::observation::{Condition, ObservedCluster};
 use kube::{Api, Client, ResourceExt, api::DynamicObject};
 use operator::identity::MAINTENANCE_ANNOTATION;
 use serde_json::Value;
 
-use super::{adapted, failed};
+use super::{adapted, kubernetes_error};
 use crate::{
-    adapter::{Adapter, resource_of},
-    world::WorldFailed,
+    adapter::{Adapter, cluster_api_resource},
+    world::WorldOperationError,
 };
 
 /// Returns the API for the EtcdClusters of a namespace, or for the adapter's resource kind.
-pub(crate) fn api(kube: Client, namespace: &str, adapter: Option<&Adapter>) -> Api<DynamicObject> {
-    Api::namespaced_with(kube, namespace, &resource_of(adapter))
+pub(crate) fn dynamic_cluster_api(
+    kube: Client,
+    namespace: &str,
+    adapter: Option<&Adapter>,
+) -> Api<DynamicObject> {
+    Api::namespaced_with(kube, namespace, &cluster_api_resource(adapter))
 }
 
 /// A parsed EtcdCluster and the client endpoint from its status, if there is one.
-pub(crate) type Found = (Resource, Option<WayIn>);
+pub(crate) type ClusterWithEndpoint = (ObservedCluster, Option<ClientEndpoint>);
 
 /// The etcd client endpoint that a cluster's status advertises.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct WayIn {
+pub(crate) struct ClientEndpoint {
     /// The Service host name; empty if clients connect directly to pods.
     pub(crate) host: String,
     pub(crate) port: u16,
@@ -29,34 +33,37 @@ pub(crate) struct WayIn {
     pub(crate) secret: Option<String>,
 }
 
-pub(crate) async fn read(
+pub(crate) async fn get_cluster(
     kube: Client,
     namespace: &str,
     name: &str,
     adapter: Option<&Adapter>,
-) -> Result<Option<Found>, WorldFailed> {
-    let found = api(kube, namespace, adapter).get_opt(name).await;
-    let found = found.map_err(|error| failed("read the EtcdCluster", error))?;
-    Ok(found.as_ref().map(|object| self::found(object, adapter)))
+) -> Result<Option<ClusterWithEndpoint>, WorldOperationError> {
+    let found = dynamic_cluster_api(kube, namespace, adapter).get_opt(name).await;
+    let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+    Ok(found.as_ref().map(|object| self::parse_cluster(object, adapter)))
 }
 
-pub(crate) fn found(object: &DynamicObject, adapter: Option<&Adapter>) -> Found {
+pub(crate) fn parse_cluster(
+    object: &DynamicObject,
+    adapter: Option<&Adapter>,
+) -> ClusterWithEndpoint {
     let Some(adapter) = adapter else {
-        return (resource(object), endpoint(&object.data));
+        return (parse_resource(object), parse_endpoint(&object.data));
     };
     let named = |text: &String| text.replace("${name}", &object.name_any());
     let namespace = object.namespace().unwrap_or_default();
     let host = adapter.service.as_ref().map(|it| format!("{}.{namespace}.svc", named(it)));
     let secret = adapter.secret.as_ref().map(named);
-    let way = WayIn { host: host.unwrap_or_default(), port: 2379, secret };
-    (adapted::resource(adapter, object, resource(object)), Some(way))
+    let way = ClientEndpoint { host: host.unwrap_or_default(), port: 2379, secret };
+    (adapted::parse_with_adapter(adapter, object, parse_resource(object)), Some(way))
 }
 
-fn resource(object: &DynamicObject) -> Resource {
+fn parse_resource(object: &DynamicObject) -> ObservedCluster {
     let (metadata, status) = (&object.metadata, &object.data["status"]);
     let number = |value: &Value| value.as_u64().and_then(|it| u32::try_from(it).ok()).unwrap_or(0);
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    Resource {
+    ObservedCluster {
         uid: metadata.uid.clone().unwrap_or_default(),
         created: metadata.creation_timestamp.as_ref().map(|at| at.0),
         annotations: metadata.annotations.clone().unwrap_or_default(),
@@ -64,14 +71,14 @@ fn resource(object: &DynamicObject) -> Resource {
         wanted: number(&object.data["spec"]["size"]),
         // The version may have a leading `v`, like an image tag.
         version: text(&object.data["spec"]["version"]).trim_start_matches('v').to_owned(),
-        memory_limit: said(&object.data["spec"]["resources"]["limits"]["memory"]),
-        volume_size: said(&object.data["spec"]["storage"]["size"]),
+        memory_limit: optional_string(&object.data["spec"]["resources"]["limits"]["memory"]),
+        volume_size: optional_string(&object.data["spec"]["storage"]["size"]),
         observed_generation: status["observedGeneration"].as_i64(),
         ready: number(&status["readyReplicas"]),
         phase: text(&status["phase"]),
-        message: progress(status),
-        conditions: conditions(status),
-        drilled: said(&status["backup"]["drill"]["ended"])
+        message: progressing_message(status),
+        conditions: parse_conditions(status),
+        drilled: optional_string(&status["backup"]["drill"]["ended"])
             .filter(|_| status["backup"]["drill"]["passed"] == true),
         deleting: metadata.deletion_timestamp.is_some(),
         awaits_approval: object.data["spec"]["maintenance"].is_object()
@@ -79,11 +86,11 @@ fn resource(object: &DynamicObject) -> Resource {
     }
 }
 
-fn said(value: &Value) -> Option<String> {
+fn optional_string(value: &Value) -> Option<String> {
     value.as_str().map(str::to_owned)
 }
 
-fn conditions(status: &Value) -> Vec<Condition> {
+fn parse_conditions(status: &Value) -> Vec<Condition> {
     let conditions = status["conditions"].as_array().into_iter().flatten();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     conditions
@@ -101,19 +108,19 @@ fn conditions(status: &Value) -> Vec<Condition> {
 }
 
 /// Returns the message of the `Progressing` condition.
-fn progress(status: &Value) -> String {
+fn progressing_message(status: &Value) -> String {
     let conditions = status["conditions"].as_array().into_iter().flatten();
     let mut progressing = conditions.filter(|it| it["type"] == "Progressing");
     let message = progressing.next().and_then(|it| it["message"].as_str());
     message.unwrap_or_default().to_owned()
 }
 
-fn endpoint(data: &Value) -> Option<WayIn> {
+fn parse_endpoint(data: &Value) -> Option<ClientEndpoint> {
     let url = data["status"]["endpoints"][0].as_str()?;
     let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
     let (host, port) = rest.rsplit_once(':')?;
-    let secret = said(&data["status"]["tls"]["clientSecretName"]);
-    Some(WayIn {
+    let secret = optional_string(&data["status"]["tls"]["clientSecretName"]);
+    Some(ClientEndpoint {
         host: host.to_owned(),
         port: port.trim_end_matches('/').parse().ok()?,
         secret: secret.filter(|_| scheme == "https"),
@@ -130,14 +137,18 @@ mod tests {
     fn the_endpoint_is_read_from_the_status() {
         let data = json!({"status": {"endpoints": ["http://demo-client.default.svc:2379"]}});
         assert_eq!(
-            endpoint(&data),
-            Some(WayIn { host: "demo-client.default.svc".to_owned(), port: 2379, secret: None })
+            parse_endpoint(&data),
+            Some(ClientEndpoint {
+                host: "demo-client.default.svc".to_owned(),
+                port: 2379,
+                secret: None
+            })
         );
-        assert_eq!(endpoint(&json!({"status": {}})), None);
+        assert_eq!(parse_endpoint(&json!({"status": {}})), None);
     }
 
     #[test]
-    fn a_resource_without_a_status_says_nothing_yet() {
+    fn a_missing_status_is_read_as_defaults() {
         let object: DynamicObject = serde_json::from_value(json!({
             "apiVersion": "etcd.etcd.io/v1alpha1",
             "kind": "EtcdCluster",
@@ -145,7 +156,7 @@ mod tests {
             "spec": {"size": 3},
         }))
         .expect("an object");
-        let read = resource(&object);
+        let read = parse_resource(&object);
         assert_eq!((read.wanted, read.ready, read.observed_generation), (3, 0, None));
     }
 }

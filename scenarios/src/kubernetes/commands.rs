@@ -17,16 +17,16 @@ use tokio::{process::Command, time::timeout};
 
 use crate::{
     text,
-    world::{WorldFailed, lacks},
+    world::{WorldOperationError, unsupported_error},
 };
 
 /// The timeout for one host command. It is longer than a node takes to start.
-const DEADLINE: Duration = Duration::from_secs(60);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The name of a command in the `--commands` file. Every command gets all the environment variables that have a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Offer {
+pub enum HostCommand {
     /// `kill -9` on the process in container `$CONTAINER_ID` of pod `$POD` on `$NODE`.
     Kill,
     /// Suspends the container's process with `SIGSTOP`.
@@ -53,7 +53,7 @@ pub enum Offer {
     ApiStart,
 }
 
-impl Offer {
+impl HostCommand {
     /// Returns the command's key in the `--commands` file.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -78,21 +78,21 @@ impl Offer {
 /// The shell command for each [`HostCommand`], as read from the `--commands` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Commands(BTreeMap<Offer, String>);
+pub struct HostCommandTable(BTreeMap<HostCommand, String>);
 
 /// The environment variables passed to a host command.
-pub(crate) type Told = Vec<(&'static str, String)>;
+pub(crate) type CommandEnv = Vec<(&'static str, String)>;
 
-impl Commands {
+impl HostCommandTable {
     /// Reads a `--commands` file.
     ///
     /// # Errors
     ///
     /// Returns a message for the user if the file cannot be read or parsed.
-    pub fn read(path: &Path) -> Result<Self, String> {
-        let text = text::read(path);
+    pub fn from_file(path: &Path) -> Result<Self, String> {
+        let text = text::read_file(path);
         let text = text.map_err(|error| format!("failed to read {}: {error}", path.display()))?;
-        serde_saphyr::from_str(&text::lines_for_shell(&text))
+        serde_saphyr::from_str(&text::normalize_shell_script(&text))
             .map_err(|error| format!("{} is not a valid commands file: {error}", path.display()))
     }
 
@@ -101,12 +101,12 @@ impl Commands {
     /// # Errors
     ///
     /// Names the command to add to the `--commands` file.
-    pub(crate) fn need(&self, offer: Offer) -> Result<(), WorldFailed> {
+    pub(crate) fn check_defined(&self, offer: HostCommand) -> Result<(), WorldOperationError> {
         if self.0.contains_key(&offer) {
             return Ok(());
         }
         let name = offer.name();
-        Err(lacks(&format!(
+        Err(unsupported_error(&format!(
             " (this needs access to the host: define the command `{name}` in a file and pass it \
              with --commands FILE; see scenarios/README.md)"
         )))
@@ -117,20 +117,24 @@ impl Commands {
     /// # Errors
     ///
     /// Fails if the command is not defined, exits with an error, or times out.
-    pub(crate) async fn run(&self, offer: Offer, told: &Told) -> Result<(), WorldFailed> {
-        self.need(offer)?;
+    pub(crate) async fn run(
+        &self,
+        offer: HostCommand,
+        told: &CommandEnv,
+    ) -> Result<(), WorldOperationError> {
+        self.check_defined(offer)?;
         let line = &self.0[&offer];
-        let ended = timeout(DEADLINE, run(line, told)).await;
+        let ended = timeout(COMMAND_TIMEOUT, run_shell(line, told)).await;
         let why = match ended {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("timed out after {} s", DEADLINE.as_secs()),
+            Err(_) => format!("timed out after {} s", COMMAND_TIMEOUT.as_secs()),
         };
-        Err(WorldFailed::Host { doing: format!("`{line}` ({})", offer.name()), why })
+        Err(WorldOperationError::Host { doing: format!("`{line}` ({})", offer.name()), why })
     }
 }
 
-async fn run(line: &str, told: &Told) -> io::Result<()> {
+async fn run_shell(line: &str, told: &CommandEnv) -> io::Result<()> {
     let mut command = Command::new("sh");
     command
         .args(["-c", line])
@@ -155,38 +159,39 @@ mod tests {
 
     use super::*;
 
-    fn table(text: &str) -> Commands {
+    fn parse_table(text: &str) -> HostCommandTable {
         serde_saphyr::from_str(text).expect("a table")
     }
 
     #[tokio::test]
-    async fn a_command_is_told_whom_it_is_about() {
+    async fn a_command_gets_its_target_in_the_environment() {
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("out").display().to_string();
-        let commands = table(&format!("node-off: echo \"${{NODE#node-}}\" > {file}"));
+        let commands = parse_table(&format!("node-off: echo \"${{NODE#node-}}\" > {file}"));
         let told = vec![("NODE", "node-3".to_owned())];
-        commands.run(Offer::NodeOff, &told).await.expect("it runs");
+        commands.run(HostCommand::NodeOff, &told).await.expect("it runs");
         assert_eq!(std::fs::read_to_string(file).expect("written"), "3\n");
     }
 
     #[tokio::test]
-    async fn what_fails_says_its_last_words() {
-        let commands = table("heal: echo first >&2; echo no such switch >&2; exit 3");
-        let failed = commands.run(Offer::Heal, &Told::new()).await;
+    async fn a_failed_command_reports_its_last_stderr_line() {
+        let commands = parse_table("heal: echo first >&2; echo no such switch >&2; exit 3");
+        let failed = commands.run(HostCommand::Heal, &CommandEnv::new()).await;
         let text = failed.expect_err("it fails").to_string();
         assert!(text.contains("no such switch"), "{text}");
         assert!(!text.contains("first >&2; echo no such switch: "), "{text}");
     }
 
     #[tokio::test]
-    async fn what_is_not_in_the_table_is_named() {
-        let failed = Commands::default().run(Offer::NodeOff, &Told::new()).await;
+    async fn an_undefined_command_is_named_in_the_error() {
+        let failed =
+            HostCommandTable::default().run(HostCommand::NodeOff, &CommandEnv::new()).await;
         let text = failed.expect_err("it is not there").to_string();
         assert!(text.contains("the command `node-off`"), "{text}");
     }
 
     #[test]
-    fn a_table_is_the_same_however_it_was_saved() {
+    fn file_encoding_and_quote_style_are_normalized() {
         let plain = "# don't\nnode-off: docker stop \"$NODE\"\nnode-on: docker start \"$NODE\"\n";
         let typographic = plain.replace("\"$NODE\"", "\u{201c}$NODE\u{201d}");
         let utf16 = [0xfeff].into_iter().chain(typographic.encode_utf16());
@@ -198,21 +203,22 @@ mod tests {
         for bytes in saved {
             let mut file = tempfile::NamedTempFile::new().expect("a file");
             file.write_all(&bytes).expect("written");
-            assert_eq!(Commands::read(file.path()), Ok(table(plain)));
+            assert_eq!(HostCommandTable::from_file(file.path()), Ok(parse_table(plain)));
         }
     }
 
     #[test]
-    fn a_table_in_another_code_page_is_refused_with_the_line() {
+    fn an_unsupported_encoding_is_rejected_with_the_line_number() {
         let mut file = tempfile::NamedTempFile::new().expect("a file");
         file.write_all(b"node-off: true\nnode-on: echo \x93on\x94\n").expect("written");
-        let refused = Commands::read(file.path()).expect_err("Windows-1252");
+        let refused = HostCommandTable::from_file(file.path()).expect_err("Windows-1252");
         assert!(refused.contains("line 2"), "{refused}");
     }
 
     #[test]
-    fn a_name_that_is_none_is_refused() {
-        let refused = serde_saphyr::from_str::<Commands>("node-of: true").expect_err("refused");
+    fn an_unknown_command_name_is_rejected() {
+        let refused =
+            serde_saphyr::from_str::<HostCommandTable>("node-of: true").expect_err("refused");
         assert!(refused.to_string().contains("node-off"), "{refused}");
     }
 }

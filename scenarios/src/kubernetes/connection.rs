@@ -11,7 +11,7 @@ use kube::{
 use tempfile::NamedTempFile;
 
 use super::KubeOptions;
-use crate::{kubectl::chain, world::CannotBegin};
+use crate::{kubectl::format_error_chain, world::WorldSetupError};
 
 /// Time allowed for opening a connection to the API server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -25,18 +25,21 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// Loads the kubeconfig and creates a client.
-    pub(crate) async fn open(options: &KubeOptions) -> Result<Self, CannotBegin> {
-        let config = configuration(options).await;
+    pub(crate) async fn open(options: &KubeOptions) -> Result<Self, WorldSetupError> {
+        let config = load_config(options).await;
         let mut config = config.map_err(|error| {
-            let why = chain(&*error);
-            CannotBegin(format!(
+            let why = format_error_chain(&*error);
+            WorldSetupError(format!(
                 "failed to find a cluster: {why}\n  pass --kubeconfig FILE (and --context \
                  NAME), or set KUBECONFIG"
             ))
         })?;
         config.connect_timeout = Some(CONNECT_TIMEOUT);
         let kube = Client::try_from(config.clone()).map_err(|error| {
-            CannotBegin(format!("failed to create a Kubernetes client: {}", chain(&error)))
+            WorldSetupError(format!(
+                "failed to create a Kubernetes client: {}",
+                format_error_chain(&error)
+            ))
         })?;
         Ok(Self { config, kube, options: options.clone() })
     }
@@ -55,7 +58,9 @@ impl Connection {
 
     /// Writes a temporary kubeconfig whose current context is the selected one, for programs that have no `--context`
     /// flag. The file is readable only by its owner and is deleted on drop.
-    pub(crate) fn kubeconfig_file(&self) -> Result<NamedTempFile, Box<dyn std::error::Error>> {
+    pub(crate) fn write_temp_kubeconfig(
+        &self,
+    ) -> Result<NamedTempFile, Box<dyn std::error::Error>> {
         let mut kubeconfig = match &self.options.kubeconfig {
             Some(path) => Kubeconfig::read_from(path)?,
             None => Kubeconfig::read()?,
@@ -69,7 +74,7 @@ impl Connection {
     }
 }
 
-async fn configuration(options: &KubeOptions) -> Result<Config, Box<dyn std::error::Error>> {
+async fn load_config(options: &KubeOptions) -> Result<Config, Box<dyn std::error::Error>> {
     let choice =
         KubeConfigOptions { context: options.context.clone(), ..KubeConfigOptions::default() };
     Ok(match &options.kubeconfig {

@@ -23,31 +23,31 @@ use tokio::{
 /// How long to wait for kubectl to print its listening address.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
-type Starting = Shared<BoxFuture<'static, Result<Arc<Forwarding>, String>>>;
+type PendingForward = Shared<BoxFuture<'static, Result<Arc<PortForward>, String>>>;
 
 /// Starts `kubectl port-forward` processes on demand and reuses the running ones.
-pub(super) struct Forwarder {
+pub(super) struct PortForwarder {
     /// The kubectl arguments that precede the pod name.
     arguments: Vec<String>,
     /// The runtime that supervises kubectl. The caller's runtime may shut down earlier.
     runtime: Handle,
     /// The starting and running port forwards, by pod UID and port.
-    known: Mutex<BTreeMap<(String, u16), Starting>>,
+    known: Mutex<BTreeMap<(String, u16), PendingForward>>,
 }
 
-struct Forwarding {
+struct PortForward {
     at: SocketAddr,
     kubectl: Mutex<Child>,
 }
 
-impl Forwarding {
-    fn runs(&self) -> bool {
+impl PortForward {
+    fn is_running(&self) -> bool {
         let mut kubectl = self.kubectl.lock();
         matches!(kubectl.try_wait(), Ok(None))
     }
 }
 
-impl Forwarder {
+impl PortForwarder {
     /// Creates a forwarder for the pods of `namespace`.
     pub(super) fn new(mut kubectl_arguments: Vec<String>, namespace: &str) -> Self {
         kubectl_arguments.extend(["--namespace", namespace, "port-forward"].map(str::to_owned));
@@ -55,7 +55,7 @@ impl Forwarder {
     }
 
     /// Returns a local address that is forwarded to `port` of the pod, starting kubectl if needed.
-    pub(super) async fn way_to(
+    pub(super) async fn local_address(
         &self,
         pod: &str,
         uid: &str,
@@ -64,7 +64,9 @@ impl Forwarder {
         let starting = {
             let mut known = self.known.lock();
             // Keep only the forwards that are starting or running.
-            known.retain(|_, it| it.peek().is_none_or(|it| it.as_ref().is_ok_and(|it| it.runs())));
+            known.retain(|_, it| {
+                it.peek().is_none_or(|it| it.as_ref().is_ok_and(|it| it.is_running()))
+            });
             let start = || self.start(pod, port);
             known.entry((uid.to_owned(), port)).or_insert_with(start).clone()
         };
@@ -72,7 +74,7 @@ impl Forwarder {
     }
 
     /// Starts kubectl in its own task, so that one caller's timeout does not cancel it for the others.
-    fn start(&self, pod: &str, port: u16) -> Starting {
+    fn start(&self, pod: &str, port: u16) -> PendingForward {
         let mut command = Command::new("kubectl");
         command
             .args(&self.arguments)
@@ -83,7 +85,7 @@ impl Forwarder {
             .stderr(Stdio::piped())
             .kill_on_drop(true);
         let started = self.runtime.spawn(async move {
-            match timeout(START_TIMEOUT, forward(command)).await {
+            match timeout(START_TIMEOUT, spawn_kubectl(command)).await {
                 Ok(result) => result.map_err(|error| match error.kind() {
                     io::ErrorKind::NotFound => {
                         "pod IPs are not reachable from this machine, and port forwarding needs \
@@ -100,19 +102,19 @@ impl Forwarder {
     }
 }
 
-async fn forward(mut command: Command) -> io::Result<Arc<Forwarding>> {
+async fn spawn_kubectl(mut command: Command) -> io::Result<Arc<PortForward>> {
     let mut kubectl = command.spawn()?;
     let (Some(stdout), Some(mut stderr)) = (kubectl.stdout.take(), kubectl.stderr.take()) else {
         return Err(io::Error::other("failed to capture the output of kubectl"));
     };
     let mut lines = BufReader::new(stdout).lines();
     while let Some(line) = lines.next_line().await? {
-        let Some(at) = listening(&line) else { continue };
+        let Some(at) = parse_listen_address(&line) else { continue };
         // kubectl logs every connection, so drain its pipes to keep it from blocking.
         tokio::spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
         tokio::spawn(async move { tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await });
         let kubectl = Mutex::new(kubectl);
-        return Ok(Arc::new(Forwarding { at, kubectl }));
+        return Ok(Arc::new(PortForward { at, kubectl }));
     }
     let mut why = String::new();
     stderr.read_to_string(&mut why).await?;
@@ -120,7 +122,7 @@ async fn forward(mut command: Command) -> io::Result<Arc<Forwarding>> {
 }
 
 /// Parses the local address from a line such as `Forwarding from 127.0.0.1:40123 -> 2379`.
-fn listening(line: &str) -> Option<SocketAddr> {
+fn parse_listen_address(line: &str) -> Option<SocketAddr> {
     let (address, _) = line.strip_prefix("Forwarding from ")?.split_once(" -> ")?;
     address.parse().ok()
 }
@@ -130,9 +132,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_address_is_read_from_what_kubectl_says() {
+    fn the_address_is_parsed_from_kubectl_output() {
         let line = "Forwarding from 127.0.0.1:40123 -> 2379";
-        assert_eq!(listening(line), "127.0.0.1:40123".parse().ok());
-        assert_eq!(listening("Handling connection for 2379"), None);
+        assert_eq!(parse_listen_address(line), "127.0.0.1:40123".parse().ok());
+        assert_eq!(parse_listen_address("Handling connection for 2379"), None);
     }
 }

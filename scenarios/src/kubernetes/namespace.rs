@@ -14,12 +14,12 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     adapter::Adapter,
-    kubectl::{chain, cluster_api},
-    world::CannotBegin,
+    kubectl::{cluster_api, format_error_chain},
+    world::WorldSetupError,
 };
 
 /// How long to wait for Kubernetes to delete everything that the run created.
-const LEAVING: Duration = Duration::from_secs(120);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The namespace in which a scenario runs, either created for the run or given by the user.
 pub(crate) struct RunNamespace {
@@ -32,25 +32,28 @@ pub(crate) struct RunNamespace {
 
 impl RunNamespace {
     /// Uses the existing namespace `given`, or creates a temporary one if that is `None`.
-    pub(crate) async fn enter(kube: &Client, given: Option<&str>) -> Result<Self, CannotBegin> {
+    pub(crate) async fn use_or_create(
+        kube: &Client,
+        given: Option<&str>,
+    ) -> Result<Self, WorldSetupError> {
         let namespaces: Api<Namespace> = Api::all(kube.clone());
         let name = match given {
             Some(name) => namespaces.get(name).await.map(|_| name.to_owned()),
-            None => create(&namespaces).await,
+            None => create_temp_namespace(&namespaces).await,
         };
         let name = name.map_err(|error| {
             let doing = given
                 .map_or("create a namespace".to_owned(), |it| format!("find the namespace {it}"));
-            CannotBegin(format!("failed to {doing}: {}", chain(&error)))
+            WorldSetupError(format!("failed to {doing}: {}", format_error_chain(&error)))
         })?;
         let mut entered =
             Self { kube: kube.clone(), name, ours: given.is_none(), before: BTreeSet::new() };
-        entered.before = entered.claims().await.map_or_else(
+        entered.before = entered.list_pvcs().await.map_or_else(
             |error| {
-                Err(CannotBegin(format!(
+                Err(WorldSetupError(format!(
                     "failed to list the PVCs in namespace {}: {}",
                     entered.name,
-                    chain(&error)
+                    format_error_chain(&error)
                 )))
             },
             |found| Ok(found.into_iter().map(|(uid, _)| uid).collect()),
@@ -60,17 +63,17 @@ impl RunNamespace {
 
     /// Fails if the namespace already has an EtcdCluster named `cluster`, which the run would mistake for its own and
     /// delete.
-    pub(crate) async fn has_room_for(
+    pub(crate) async fn check_cluster_name_is_free(
         &self,
         cluster: &str,
         adapter: Option<&Adapter>,
-    ) -> Result<(), CannotBegin> {
+    ) -> Result<(), WorldSetupError> {
         if self.ours {
             return Ok(());
         }
         let why = match cluster_api(self.kube.clone(), &self.name, adapter).get(cluster).await {
             Err(kube::Error::Api(status)) if status.code == 404 => return Ok(()),
-            Err(error) => chain(&error),
+            Err(error) => format_error_chain(&error),
             Ok(_) => {
                 format!(
                     "a cluster named `{cluster}` already exists; choose another --namespace, or \
@@ -78,7 +81,7 @@ impl RunNamespace {
                 )
             }
         };
-        Err(CannotBegin(format!("failed to run in namespace {}: {why}", self.name)))
+        Err(WorldSetupError(format!("failed to run in namespace {}: {why}", self.name)))
     }
 
     /// Deletes what the run created and waits until it is gone. `made` names the other objects, besides `cluster`,
@@ -87,7 +90,7 @@ impl RunNamespace {
     /// # Errors
     ///
     /// Returns the reason for the failure and a command for manual cleanup.
-    pub(crate) async fn leave(
+    pub(crate) async fn clean_up(
         &self,
         cluster: &str,
         made: &[&str],
@@ -98,15 +101,16 @@ impl RunNamespace {
         } else {
             format!("kubectl delete -n {} etcdcluster {cluster}", self.name)
         };
-        let why = match timeout(LEAVING, self.take_down(cluster, made, adapter)).await {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(error)) => chain(&error),
-            Err(_) => format!("deletion did not finish within {} s", LEAVING.as_secs()),
-        };
+        let why =
+            match timeout(CLEANUP_TIMEOUT, self.delete_run_objects(cluster, made, adapter)).await {
+                Ok(Ok(())) => return Ok(()),
+                Ok(Err(error)) => format_error_chain(&error),
+                Err(_) => format!("deletion did not finish within {} s", CLEANUP_TIMEOUT.as_secs()),
+            };
         Err(format!("failed to clean up: {why}; to finish by hand, run `{by_hand}`"))
     }
 
-    async fn take_down(
+    async fn delete_run_objects(
         &self,
         cluster: &str,
         made: &[&str],
@@ -114,7 +118,7 @@ impl RunNamespace {
     ) -> Result<(), kube::Error> {
         if self.ours {
             let namespaces: Api<Namespace> = Api::all(self.kube.clone());
-            gone(namespaces.delete(&self.name, &DeleteParams::default()).await)?;
+            ignore_not_found(namespaces.delete(&self.name, &DeleteParams::default()).await)?;
             while namespaces.get_opt(&self.name).await?.is_some() {
                 sleep(Duration::from_millis(500)).await;
             }
@@ -125,23 +129,23 @@ impl RunNamespace {
             propagation_policy: Some(PropagationPolicy::Foreground),
             ..DeleteParams::default()
         };
-        gone(clusters.delete(cluster, &foreground).await)?;
+        ignore_not_found(clusters.delete(cluster, &foreground).await)?;
         while clusters.get_opt(cluster).await?.is_some() {
             sleep(Duration::from_millis(500)).await;
         }
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.kube.clone(), &self.name);
-        for (uid, name) in self.claims().await? {
+        for (uid, name) in self.list_pvcs().await? {
             // Other users of the namespace may have created PVCs during the run.
             let is_named = |it: &&str| format!("-{name}-").contains(&format!("-{it}-"));
             if !self.before.contains(&uid) && made.iter().chain([&cluster]).any(is_named) {
-                gone(claims.delete(&name, &DeleteParams::default()).await)?;
+                ignore_not_found(claims.delete(&name, &DeleteParams::default()).await)?;
             }
         }
         Ok(())
     }
 
     /// Returns the UID and name of each PVC in the namespace.
-    async fn claims(&self) -> Result<Vec<(String, String)>, kube::Error> {
+    async fn list_pvcs(&self) -> Result<Vec<(String, String)>, kube::Error> {
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.kube.clone(), &self.name);
         let found = claims.list(&ListParams::default()).await?;
         Ok(found
@@ -152,7 +156,7 @@ impl RunNamespace {
     }
 }
 
-async fn create(namespaces: &Api<Namespace>) -> Result<String, kube::Error> {
+async fn create_temp_namespace(namespaces: &Api<Namespace>) -> Result<String, kube::Error> {
     let namespace: Namespace = serde_json::from_value(json!({
         "metadata": {
             "generateName": "scenario-",
@@ -165,7 +169,7 @@ async fn create(namespaces: &Api<Namespace>) -> Result<String, kube::Error> {
 }
 
 /// Treats 404 Not Found as a successful deletion.
-fn gone<T>(answer: Result<T, kube::Error>) -> Result<(), kube::Error> {
+fn ignore_not_found<T>(answer: Result<T, kube::Error>) -> Result<(), kube::Error> {
     match answer {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
         other => other.map(drop),

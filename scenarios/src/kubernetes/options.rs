@@ -90,7 +90,7 @@ pub enum ReachChoice {
 impl KubeOptions {
     /// Returns the options as command-line arguments, omitting those that have their default value.
     #[must_use]
-    pub fn words(&self) -> Vec<String> {
+    pub fn to_arguments(&self) -> Vec<String> {
         let path = |path: &Path| path.display().to_string();
         let reach = self.reach.to_possible_value();
         let reach = reach.filter(|_| self.reach != ReachChoice::default());
@@ -124,12 +124,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_is_not_repeated() {
-        assert_eq!(KubeOptions::default().words(), Vec::<String>::new());
+    fn default_options_produce_no_arguments() {
+        assert_eq!(KubeOptions::default().to_arguments(), Vec::<String>::new());
     }
 
     #[test]
-    fn the_words_give_the_same_options() {
+    fn arguments_round_trip() {
         let options = KubeOptions {
             kubeconfig: Some("a b/config".into()),
             context: Some("kind-etcd".to_owned()),
@@ -140,7 +140,7 @@ mod tests {
             commands: Some("kind-config/commands.yaml".into()),
             reach: ReachChoice::Forward,
         };
-        let words = ["line".to_owned()].into_iter().chain(options.words());
+        let words = ["line".to_owned()].into_iter().chain(options.to_arguments());
         assert_eq!(Line::parse_from(words).kube, options);
     }
 }

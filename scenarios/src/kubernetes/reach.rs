@@ -24,7 +24,7 @@ use kube::{
     runtime::{WatchStreamExt, reflector, reflector::Store, watcher},
 };
 use operator::{
-    backend::{Dial, TcpDial, endpoint},
+    backend::{Dial, TcpDial, member_endpoint},
     identity::METRICS_PORT,
     tls::TlsClient,
 };
@@ -32,65 +32,66 @@ use serde::de::DeserializeOwned;
 use tokio::{net::TcpStream, sync::OnceCell, time::timeout};
 use tonic::transport;
 
-use super::{ReachChoice, connection::Connection, forward::Forwarder};
-use crate::kubectl::chain;
+use super::{ReachChoice, connection::Connection, forward::PortForwarder};
+use crate::kubectl::format_error_chain;
 
 /// The connection timeout of test clients.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The timeouts of a connection to an etcd member.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Limits {
+pub(crate) struct ConnectionTimeouts {
     /// The connection timeout. A pod on a lost node never responds.
     pub(crate) connect: Duration,
     /// The interval between HTTP/2 keep-alive pings, and the timeout for their replies.
     pub(crate) keep_alive: Duration,
 }
 
-const USERS: Limits = Limits { connect: CONNECT_TIMEOUT, keep_alive: Duration::from_secs(3) };
+const CLIENT_TIMEOUTS: ConnectionTimeouts =
+    ConnectionTimeouts { connect: CONNECT_TIMEOUT, keep_alive: Duration::from_secs(3) };
 
 /// Whether pods are reached directly by IP or through `kubectl port-forward`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Way {
+pub(crate) enum PodAccessMode {
     Direct,
     Forward,
 }
 
 /// Opens connections to the pods and Services of one namespace.
-pub(crate) struct Reach {
+pub(crate) struct PodDialer {
     pods: Store<Pod>,
     slices: Store<EndpointSlice>,
     nodes: Store<Node>,
-    forwarder: Forwarder,
-    way: OnceCell<Way>,
+    forwarder: PortForwarder,
+    way: OnceCell<PodAccessMode>,
     turn: AtomicUsize,
 }
 
-impl Reach {
+impl PodDialer {
     /// Starts watching pods, EndpointSlices and nodes.
     pub(crate) fn start(connection: &Connection, namespace: &str, choice: ReachChoice) -> Self {
         let way = match choice {
             ReachChoice::Auto => OnceCell::new(),
-            ReachChoice::Direct => OnceCell::new_with(Some(Way::Direct)),
-            ReachChoice::Forward => OnceCell::new_with(Some(Way::Forward)),
+            ReachChoice::Direct => OnceCell::new_with(Some(PodAccessMode::Direct)),
+            ReachChoice::Forward => OnceCell::new_with(Some(PodAccessMode::Forward)),
         };
         Self {
-            pods: watch(Api::namespaced(connection.kube.clone(), namespace)),
-            slices: watch(Api::namespaced(connection.kube.clone(), namespace)),
-            nodes: watch(Api::all(connection.kube.clone())),
-            forwarder: Forwarder::new(connection.kubectl_arguments(), namespace),
+            pods: spawn_reflector(Api::namespaced(connection.kube.clone(), namespace)),
+            slices: spawn_reflector(Api::namespaced(connection.kube.clone(), namespace)),
+            nodes: spawn_reflector(Api::all(connection.kube.clone())),
+            forwarder: PortForwarder::new(connection.kubectl_arguments(), namespace),
             way,
             turn: AtomicUsize::new(0),
         }
     }
 
     /// Returns how pods are reached, or `None` until the first connection has detected it.
-    pub(crate) fn way(&self) -> Option<Way> {
+    pub(crate) fn access_mode(&self) -> Option<PodAccessMode> {
         self.way.get().copied()
     }
 
     /// Returns the UID and IP of each pod that has an IP, sorted by pod name.
-    pub(crate) fn addresses(&self) -> Vec<(String, IpAddr)> {
+    pub(crate) fn pod_ips(&self) -> Vec<(String, IpAddr)> {
         let mut pods = self.pods.state();
         pods.sort_by(|one, other| one.metadata.name.cmp(&other.metadata.name));
         let address = |pod: &Pod| pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok();
@@ -98,7 +99,7 @@ impl Reach {
     }
 
     /// Returns the sorted node names.
-    pub(crate) fn nodes(&self) -> Vec<String> {
+    pub(crate) fn node_names(&self) -> Vec<String> {
         let nodes = self.nodes.state();
         let mut names: Vec<String> =
             nodes.iter().filter_map(|node| node.metadata.name.clone()).collect();
@@ -107,12 +108,12 @@ impl Reach {
     }
 
     /// Returns the name of the first control plane node, if the cluster lists one.
-    pub(crate) fn control_plane(&self) -> Option<String> {
-        const ROLE: &str = "node-role.kubernetes.io/control-plane";
+    pub(crate) fn control_plane_node(&self) -> Option<String> {
+        const CONTROL_PLANE_LABEL: &str = "node-role.kubernetes.io/control-plane";
         let nodes = self.nodes.state();
         let has_role = |node: &&Arc<Node>| {
             let labels = node.metadata.labels.as_ref();
-            labels.is_some_and(|labels| labels.contains_key(ROLE))
+            labels.is_some_and(|labels| labels.contains_key(CONTROL_PLANE_LABEL))
         };
         let names = nodes.iter().filter(has_role).filter_map(|it| it.metadata.name.clone());
         names.min()
@@ -125,21 +126,21 @@ impl Reach {
         port: u16,
         tls: Option<&TlsClient>,
     ) -> Result<Client, Error> {
-        let channel = self.open(host, port, USERS, tls).await?;
+        let channel = self.open_channel(host, port, CLIENT_TIMEOUTS, tls).await?;
         Client::from_channel(Channel::Tonic(channel), None).await
     }
 
     /// Opens a gRPC channel to `host:port`. For a Service, tries each ready endpoint in turn.
-    pub(crate) async fn open(
+    pub(crate) async fn open_channel(
         &self,
         host: &str,
         port: u16,
-        limits: Limits,
+        limits: ConnectionTimeouts,
         tls: Option<&TlsClient>,
     ) -> Result<transport::Channel, Error> {
         let targets = match host.trim_matches(['[', ']']).parse::<IpAddr>() {
             Ok(ip) => vec![SocketAddr::new(ip, port)],
-            Err(_) => self.endpoints(host.split('.').next().unwrap_or(host)),
+            Err(_) => self.service_endpoints(host.split('.').next().unwrap_or(host)),
         };
         let mut last = format!("the Service {host} has no ready endpoint");
         for target in targets {
@@ -154,15 +155,15 @@ impl Reach {
     async fn connect(
         &self,
         pod: SocketAddr,
-        limits: Limits,
+        limits: ConnectionTimeouts,
         tls: Option<&TlsClient>,
     ) -> Result<transport::Channel, String> {
-        let at = match self.way.get_or_init(|| tell_way(pod)).await {
-            Way::Direct => pod,
-            Way::Forward => self.forwarded(pod).await?,
+        let at = match self.way.get_or_init(|| detect_access_mode(pod)).await {
+            PodAccessMode::Direct => pod,
+            PodAccessMode::Forward => self.forwarded_address(pod).await?,
         };
-        let opening = endpoint(&at.ip().to_string(), at.port(), tls.is_some())
-            .map_err(|error| chain(&error))?
+        let opening = member_endpoint(&at.ip().to_string(), at.port(), tls.is_some())
+            .map_err(|error| format_error_chain(&error))?
             .connect_timeout(limits.connect)
             .http2_keep_alive_interval(limits.keep_alive)
             .keep_alive_timeout(limits.keep_alive);
@@ -170,10 +171,10 @@ impl Reach {
             None => opening.connect().await,
             Some(tls) => opening.connect_with_connector(tls.connector(at)).await,
         };
-        opened.map_err(|error| chain(&error))
+        opened.map_err(|error| format_error_chain(&error))
     }
 
-    async fn forwarded(&self, to: SocketAddr) -> Result<SocketAddr, String> {
+    async fn forwarded_address(&self, to: SocketAddr) -> Result<SocketAddr, String> {
         let address = to.ip().to_string();
         let holds = |pod: &Pod| {
             let status = pod.status.as_ref();
@@ -184,11 +185,11 @@ impl Reach {
         let pod = pod.ok_or_else(|| format!("no running pod has the IP {address}"))?;
         let name = pod.metadata.name.as_deref().unwrap_or_default();
         let uid = pod.metadata.uid.as_deref().unwrap_or_default();
-        self.forwarder.way_to(name, uid, to.port()).await
+        self.forwarder.local_address(name, uid, to.port()).await
     }
 
     /// Returns the ready endpoints of a Service, rotated by one on each call.
-    fn endpoints(&self, service: &str) -> Vec<SocketAddr> {
+    fn service_endpoints(&self, service: &str) -> Vec<SocketAddr> {
         let slices = self.slices.state();
         let mut all: Vec<SocketAddr> = slices
             .iter()
@@ -197,7 +198,7 @@ impl Reach {
                 labels.and_then(|it| it.get("kubernetes.io/service-name")).map(String::as_str)
                     == Some(service)
             })
-            .flat_map(|slice| ready(slice))
+            .flat_map(|slice| ready_addresses(slice))
             .collect();
         all.sort_unstable();
         all.dedup();
@@ -210,7 +211,7 @@ impl Reach {
 }
 
 /// Returns the addresses of the slice's ready endpoints, with its first port.
-fn ready(slice: &EndpointSlice) -> Vec<SocketAddr> {
+fn ready_addresses(slice: &EndpointSlice) -> Vec<SocketAddr> {
     let port = slice.ports.iter().flatten().find_map(|port| port.port);
     let Some(port) = port.and_then(|port| u16::try_from(port).ok()) else {
         return Vec::new();
@@ -227,11 +228,13 @@ fn ready(slice: &EndpointSlice) -> Vec<SocketAddr> {
 
 /// Detects whether a pod IP is directly reachable: either the connection is refused, or etcd responds. An accepted
 /// connection is not enough, because in some networks a gateway accepts all of them.
-async fn tell_way(pod: SocketAddr) -> Way {
+async fn detect_access_mode(pod: SocketAddr) -> PodAccessMode {
     match timeout(CONNECT_TIMEOUT, TcpStream::connect(pod)).await {
-        Ok(Ok(_)) if speaks_etcd(pod).await || has_metrics(pod).await => Way::Direct,
-        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Way::Direct,
-        Ok(Ok(_) | Err(_)) | Err(_) => Way::Forward,
+        Ok(Ok(_)) if is_etcd_responding(pod).await || has_metrics(pod).await => {
+            PodAccessMode::Direct
+        }
+        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => PodAccessMode::Direct,
+        Ok(Ok(_) | Err(_)) | Err(_) => PodAccessMode::Forward,
     }
 }
 
@@ -241,7 +244,7 @@ async fn has_metrics(pod: SocketAddr) -> bool {
     page.await.is_ok()
 }
 
-async fn speaks_etcd(pod: SocketAddr) -> bool {
+async fn is_etcd_responding(pod: SocketAddr) -> bool {
     let Ok(endpoint) = transport::Endpoint::from_shared(format!("http://{pod}")) else {
         return false;
     };
@@ -253,7 +256,7 @@ async fn speaks_etcd(pod: SocketAddr) -> bool {
     timeout(CONNECT_TIMEOUT, asked).await.is_ok_and(|status| status.is_some())
 }
 
-fn watch<K>(api: Api<K>) -> Store<K>
+fn spawn_reflector<K>(api: Api<K>) -> Store<K>
 where
     K: Resource<DynamicType = ()>
         + Clone
@@ -276,7 +279,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_gateway_that_takes_every_connection_is_not_the_pod() {
+    async fn a_gateway_that_accepts_every_connection_is_not_the_pod() {
         let gateway = tokio::net::TcpListener::bind("127.0.0.1:0").await;
         let gateway = gateway.expect("a port");
         let address = gateway.local_addr().expect("an address");
@@ -286,7 +289,7 @@ mod tests {
                 let _ = tokio::io::AsyncWriteExt::write_all(&mut stream, refusal).await;
             }
         });
-        assert_eq!(tell_way(address).await, Way::Forward);
+        assert_eq!(detect_access_mode(address).await, PodAccessMode::Forward);
     }
 
     #[test]
@@ -303,6 +306,6 @@ mod tests {
         .expect("a slice");
         let expected: Vec<SocketAddr> =
             ["10.0.0.1:2379", "10.0.0.3:2379"].map(|it| it.parse().expect("an address")).into();
-        assert_eq!(ready(&slice), expected);
+        assert_eq!(ready_addresses(&slice), expected);
     }
 }

@@ -7,29 +7,29 @@ use std::{sync::Arc, time::Duration};
 
 use chaos::{
     Observation, Violation,
-    invariants::{Invariant, ready_is_true::ReadyIsTrue},
+    invariants::{Invariant, ready_is_true::ReadyCountIsAccurate},
 };
 use kube::Client;
 use parking_lot::Mutex;
 use simulator::clock::Clock;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use crate::{adapter::Adapter, kubectl, world::WorldFailed};
+use crate::{adapter::Adapter, kubectl, world::WorldOperationError};
 
-const EVERY: Duration = Duration::from_millis(200);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The timeout for one sample. With slower responses, the status and the pods would describe different points in time.
-const DEADLINE: Duration = Duration::from_secs(1);
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Polls and checks the status of one cluster until it is dropped.
-pub(crate) struct Sampler {
-    found: Arc<Mutex<Found>>,
+pub(crate) struct StatusSampler {
+    found: Arc<Mutex<SamplingResults>>,
     task: tokio::task::JoinHandle<()>,
 }
 
 /// The accumulated results of status sampling.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Found {
+pub(crate) struct SamplingResults {
     /// The number of samples that were checked.
     pub(crate) samples: u64,
     /// The number of samples that failed or timed out.
@@ -39,13 +39,13 @@ pub(crate) struct Found {
     pub(crate) violations: Vec<Violation>,
 }
 
-impl Drop for Sampler {
+impl Drop for StatusSampler {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl Sampler {
+impl StatusSampler {
     pub(crate) fn start(
         kube: Client,
         namespace: &str,
@@ -54,7 +54,7 @@ impl Sampler {
         adapter: Option<Arc<Adapter>>,
     ) -> Self {
         let found = Arc::default();
-        let sampling = sample(
+        let sampling = run_sampling_loop(
             (kube, namespace.to_owned(), cluster.to_owned()),
             clock,
             adapter,
@@ -64,38 +64,40 @@ impl Sampler {
     }
 
     /// Returns the results so far.
-    pub(crate) fn found(&self) -> Found {
+    pub(crate) fn results(&self) -> SamplingResults {
         self.found.lock().clone()
     }
 }
 
-async fn sample(
+async fn run_sampling_loop(
     (kube, namespace, cluster): (Client, String, String),
     clock: Clock,
     adapter: Option<Arc<Adapter>>,
-    found: Arc<Mutex<Found>>,
+    found: Arc<Mutex<SamplingResults>>,
 ) {
-    let mut judge = Judge::default();
-    let mut ticks = interval(EVERY);
+    let mut judge = SampleChecker::default();
+    let mut ticks = interval(SAMPLE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let read = timeout(DEADLINE, read(&kube, &namespace, &cluster, adapter.as_deref())).await;
+        let read =
+            timeout(SAMPLE_TIMEOUT, read_sample(&kube, &namespace, &cluster, adapter.as_deref()))
+                .await;
         let look =
             read.ok().and_then(Result::ok).map(|look| Observation { at: clock.elapsed(), ..look });
         let mut found = found.lock();
-        judge.judge(look.as_ref(), &mut found);
+        judge.check_sample(look.as_ref(), &mut found);
     }
 }
 
-async fn read(
+async fn read_sample(
     kube: &Client,
     namespace: &str,
     cluster: &str,
     adapter: Option<&Adapter>,
-) -> Result<Observation, WorldFailed> {
-    let resource = kubectl::status::read(kube.clone(), namespace, cluster, adapter).await?;
-    let pods = kubectl::pods::read(kube.clone(), namespace, cluster, adapter).await?;
+) -> Result<Observation, WorldOperationError> {
+    let resource = kubectl::status::get_cluster(kube.clone(), namespace, cluster, adapter).await?;
+    let pods = kubectl::pods::list_members(kube.clone(), namespace, cluster, adapter).await?;
     Ok(Observation {
         at: Duration::ZERO,
         resource: resource.map(|(resource, _)| resource),
@@ -105,13 +107,13 @@ async fn read(
 }
 
 #[derive(Default)]
-struct Judge {
-    rule: ReadyIsTrue,
+struct SampleChecker {
+    rule: ReadyCountIsAccurate,
     violated: bool,
 }
 
-impl Judge {
-    fn judge(&mut self, look: Option<&Observation>, found: &mut Found) {
+impl SampleChecker {
+    fn check_sample(&mut self, look: Option<&Observation>, found: &mut SamplingResults) {
         let Some(look) = look else {
             found.unanswered += 1;
             *self = Self::default();
@@ -119,7 +121,7 @@ impl Judge {
         };
         found.samples += 1;
         let evidence = self.rule.judge(look);
-        found.longest_false = found.longest_false.max(self.rule.longest());
+        found.longest_false = found.longest_false.max(self.rule.longest_overcount());
         // Report a continuous violation only once.
         if let Some(evidence) = evidence.clone().filter(|_| !self.violated) {
             found.violations.push(Violation { invariant: self.rule.name(), at: look.at, evidence });
@@ -130,38 +132,39 @@ impl Judge {
 
 #[cfg(test)]
 mod tests {
-    use chaos::observation::{Pod, Resource};
+    use chaos::observation::{ObservedCluster, ObservedPod};
 
     use super::*;
 
-    fn look(at_ms: u64, ready: u32, running: usize) -> Observation {
+    fn observation(at_ms: u64, ready: u32, running: usize) -> Observation {
         Observation {
             at: Duration::from_millis(at_ms),
-            resource: Some(Resource { ready, ..Resource::default() }),
-            pods: vec![Pod { running: true, ..Pod::default() }; running],
+            resource: Some(ObservedCluster { ready, ..ObservedCluster::default() }),
+            pods: vec![ObservedPod { running: true, ..ObservedPod::default() }; running],
             ..Observation::default()
         }
     }
 
-    fn judged(looks: &[Option<Observation>]) -> Found {
-        let (mut judge, mut found) = (Judge::default(), Found::default());
+    fn check_samples(looks: &[Option<Observation>]) -> SamplingResults {
+        let (mut judge, mut found) = (SampleChecker::default(), SamplingResults::default());
         for look in looks {
-            judge.judge(look.as_ref(), &mut found);
+            judge.check_sample(look.as_ref(), &mut found);
         }
         found
     }
 
     #[test]
-    fn a_status_that_stays_false_is_one_violation_and_its_time_is_known() {
-        let looks: Vec<_> = (0..30).map(|i| Some(look(i * 200, 3, 2))).collect();
-        let found = judged(&looks);
+    fn a_persistently_wrong_status_is_one_violation_with_its_duration() {
+        let looks: Vec<_> = (0..30).map(|i| Some(observation(i * 200, 3, 2))).collect();
+        let found = check_samples(&looks);
         assert_eq!(found.violations.len(), 1);
         assert_eq!(found.longest_false, Duration::from_millis(29 * 200));
     }
 
     #[test]
-    fn a_gap_without_answers_begins_anew() {
-        let found = judged(&[Some(look(0, 3, 2)), None, Some(look(9000, 3, 2))]);
+    fn a_failed_sample_resets_the_timer() {
+        let found =
+            check_samples(&[Some(observation(0, 3, 2)), None, Some(observation(9000, 3, 2))]);
         assert!(found.violations.is_empty());
         assert_eq!((found.samples, found.unanswered), (2, 1));
         assert_eq!(found.longest_false, Duration::ZERO);

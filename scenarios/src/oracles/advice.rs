@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use chaos::observation::Resource;
+use chaos::observation::ObservedCluster;
 use operator::identity::MAINTENANCE_ANNOTATION;
 
 use crate::inputs::placeholder;
@@ -22,46 +22,51 @@ pub(crate) enum Advice {
 
 /// Returns the commands that a cluster's conditions recommend. If a message offers several annotations, only the first
 /// is used.
-pub(crate) fn in_conditions(resource: &Resource) -> impl Iterator<Item = Advice> {
+pub(crate) fn recommended_commands(resource: &ObservedCluster) -> impl Iterator<Item = Advice> {
     // A message may quote the user's own annotation, which is not a recommendation.
     let is_quoted = |command: &&str| resource.annotations.values().any(|it| it.contains(command));
     resource.conditions.iter().filter_map(move |condition| {
         let mut commands =
             condition.message.split('`').skip(1).step_by(2).filter(|it| !is_quoted(it));
-        let deletions: Vec<_> = commands.clone().filter_map(deletion).collect();
+        let deletions: Vec<_> = commands.clone().filter_map(parse_delete_command).collect();
         commands
-            .find_map(annotation)
+            .find_map(parse_annotate_command)
             .or((!deletions.is_empty()).then_some(Advice::Delete(deletions)))
     })
 }
 
 /// Whether a condition recommends restoring this member's database file from this pod's PVC.
-pub(crate) fn names_database(resource: &Resource, pod: &str, member: u64) -> bool {
+pub(crate) fn recommends_database_restore(
+    resource: &ObservedCluster,
+    pod: &str,
+    member: u64,
+) -> bool {
     let source = format!("-{pod}}}}}, file: {member:016x}/member/snap/db}}");
     resource.conditions.iter().any(|it| it.message.contains(&source))
 }
 
 /// Whether a condition message contains `step`, a manual step that the simulated user cannot perform.
-pub(crate) fn names_step(resource: &Resource, step: &str) -> bool {
+pub(crate) fn mentions_manual_step(resource: &ObservedCluster, step: &str) -> bool {
     resource.conditions.iter().any(|it| it.message.contains(step))
 }
 
-fn annotation(command: &str) -> Option<Advice> {
+fn parse_annotate_command(command: &str) -> Option<Advice> {
     let (before, value) = command.strip_prefix("kubectl annotate etcdcluster ")?.split_once('=')?;
     // Placeholders stand for the time that the shell would insert and the backup name that the user would.
-    let value =
-        value.replace("$(date -u +%FT%TZ)", "${time}").replace("BACKUP", placeholder::BACKUP);
+    let value = value
+        .replace("$(date -u +%FT%TZ)", "${time}")
+        .replace("BACKUP", placeholder::BACKUP_PLACEHOLDER);
     Some(Advice::Annotate { key: before.rsplit(' ').next()?.to_owned(), value })
 }
 
-fn deletion(command: &str) -> Option<(String, String)> {
+fn parse_delete_command(command: &str) -> Option<(String, String)> {
     let mut words = command.strip_prefix("kubectl delete ")?.split(' ');
     Some((words.next()?.to_owned(), words.next()?.to_owned()))
 }
 
 /// How the simulated user reacts to commands that the status recommends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Policy {
+pub(crate) struct AdvicePolicy {
     /// The delay between reading a recommended command and running it, even if it no longer applies by then.
     pub(crate) delay: Duration,
     pub(crate) approves_maintenance: bool,
@@ -69,9 +74,9 @@ pub(crate) struct Policy {
 
 /// A simulated user who watches the cluster's conditions and runs the commands that they recommend.
 #[derive(Debug, Default)]
-pub(crate) struct Reader {
+pub(crate) struct SimulatedUser {
     /// How the user reacts to recommended commands; `None` if the user ignores them.
-    policy: Option<Policy>,
+    policy: Option<AdvicePolicy>,
     /// The recommended command that the user has read but not yet run, and when it was read.
     pending: Option<(Advice, Duration)>,
     /// When each recommended command was last run.
@@ -79,8 +84,8 @@ pub(crate) struct Reader {
     repeats_last: bool,
 }
 
-impl Reader {
-    pub(crate) fn set_policy(&mut self, policy: Option<Policy>) {
+impl SimulatedUser {
+    pub(crate) fn set_policy(&mut self, policy: Option<AdvicePolicy>) {
         self.policy = policy;
     }
 
@@ -90,7 +95,11 @@ impl Reader {
     }
 
     /// Returns the recommended command that the user runs at `now`, if any, and records it as run.
-    pub(crate) fn due(&mut self, resource: &Resource, now: Duration) -> Option<Advice> {
+    pub(crate) fn take_due_advice(
+        &mut self,
+        resource: &ObservedCluster,
+        now: Duration,
+    ) -> Option<Advice> {
         if std::mem::take(&mut self.repeats_last) {
             return self.done.iter().max_by_key(|(_, at)| **at).map(|(advice, _)| advice.clone());
         }
@@ -102,7 +111,7 @@ impl Reader {
                 (policy.approves_maintenance || !is_maintenance)
                     && self.done.get(advice).is_none_or(|at| now >= *at + REPEAT_DELAY)
             };
-            self.pending = in_conditions(resource).find(is_wanted).map(|it| (it, now));
+            self.pending = recommended_commands(resource).find(is_wanted).map(|it| (it, now));
         }
         let (advice, _) = self.pending.take_if(|(_, read)| now >= *read + policy.delay)?;
         self.done.insert(advice.clone(), now);
@@ -116,53 +125,58 @@ mod tests {
 
     use super::*;
 
-    fn saying(message: &str) -> Resource {
+    fn resource_with_message(message: &str) -> ObservedCluster {
         let condition = Condition { message: message.to_owned(), ..Condition::default() };
-        Resource { conditions: vec![condition], ..Resource::default() }
+        ObservedCluster { conditions: vec![condition], ..ObservedCluster::default() }
     }
 
     fn annotate(key: &str, value: &str) -> Advice {
         Advice::Annotate { key: key.to_owned(), value: value.to_owned() }
     }
 
-    const COMMAND: &str = "kubectl annotate etcdcluster demo -n a --overwrite";
+    const ANNOTATE_COMMAND: &str = "kubectl annotate etcdcluster demo -n a --overwrite";
 
     #[test]
     fn the_first_annotation_or_all_deletions_are_the_advice() {
-        let read = |message: &str| in_conditions(&saying(message)).next();
-        let choice = format!("see `etcdctl`; `{COMMAND} a=1f/BACKUP/anyway` or `{COMMAND} b=2`");
+        let read = |message: &str| recommended_commands(&resource_with_message(message)).next();
+        let choice = format!(
+            "see `etcdctl`; `{ANNOTATE_COMMAND} a=1f/BACKUP/anyway` or `{ANNOTATE_COMMAND} b=2`"
+        );
         assert_eq!(read(&choice), Some(annotate("a", "1f/${backup}/anyway")));
-        let time = format!("`{COMMAND} a=$(date -u +%FT%TZ)`");
+        let time = format!("`{ANNOTATE_COMMAND} a=$(date -u +%FT%TZ)`");
         assert_eq!(read(&time), Some(annotate("a", "${time}")));
         let deletions = [("pvc", "a"), ("pod", "b")].map(|(a, b)| (a.to_owned(), b.to_owned()));
         let message = "`kubectl delete pvc a` and `kubectl delete pod b`";
         assert_eq!(read(message), Some(Advice::Delete(deletions.into())));
         assert_eq!(read("see `kubectl logs demo-0`"), None);
-        let mut quoting = saying("the annotation has \"`kubectl delete pod a`\"");
+        let mut quoting = resource_with_message("the annotation has \"`kubectl delete pod a`\"");
         quoting.annotations.insert("a".to_owned(), "`kubectl delete pod a`".to_owned());
-        assert_eq!(in_conditions(&quoting).next(), None);
+        assert_eq!(recommended_commands(&quoting).next(), None);
     }
 
     #[test]
     fn a_database_is_named_by_its_claim_and_its_data_directory() {
-        let advice = saying(
+        let advice = resource_with_message(
             "`{store: {volume: {claimName: data-a-demo-1}}, file: 000000000000001f/member/snap/db}`",
         );
-        assert!(names_database(&advice, "demo-1", 0x1f));
-        assert!(!names_database(&advice, "demo-0", 0x1f));
-        assert!(!names_database(&advice, "demo-1", 0x2f));
+        assert!(recommends_database_restore(&advice, "demo-1", 0x1f));
+        assert!(!recommends_database_restore(&advice, "demo-0", 0x1f));
+        assert!(!recommends_database_restore(&advice, "demo-1", 0x2f));
     }
 
     #[test]
-    fn a_late_user_runs_advice_that_is_gone_and_can_run_it_twice() {
-        let (mut reader, at) = (Reader::default(), Duration::from_secs);
-        let (advises, silent) = (saying(&format!("`{COMMAND} a=1`")), saying("all is well"));
-        assert_eq!(reader.due(&advises, at(0)), None, "advice is ignored at first");
-        reader.set_policy(Some(Policy { delay: at(30), approves_maintenance: false }));
-        assert_eq!(reader.due(&advises, at(1)), None);
-        assert_eq!(reader.due(&silent, at(31)), Some(annotate("a", "1")));
-        assert_eq!(reader.due(&advises, at(62)), None);
+    fn a_slow_user_runs_stale_advice_and_can_repeat_it() {
+        let (mut reader, at) = (SimulatedUser::default(), Duration::from_secs);
+        let (advises, silent) = (
+            resource_with_message(&format!("`{ANNOTATE_COMMAND} a=1`")),
+            resource_with_message("all is well"),
+        );
+        assert_eq!(reader.take_due_advice(&advises, at(0)), None, "advice is ignored at first");
+        reader.set_policy(Some(AdvicePolicy { delay: at(30), approves_maintenance: false }));
+        assert_eq!(reader.take_due_advice(&advises, at(1)), None);
+        assert_eq!(reader.take_due_advice(&silent, at(31)), Some(annotate("a", "1")));
+        assert_eq!(reader.take_due_advice(&advises, at(62)), None);
         reader.repeat_last();
-        assert_eq!(reader.due(&silent, at(63)), Some(annotate("a", "1")));
+        assert_eq!(reader.take_due_advice(&silent, at(63)), Some(annotate("a", "1")));
     }
 }

@@ -9,19 +9,19 @@ use std::time::Duration;
 use chaos::Violation;
 use jiff::Timestamp;
 
-use super::ledger::Loss;
+use super::ledger::WriteLoss;
 
-const UNREQUESTED: &str = "acknowledged writes are lost only at the user's request";
-const REJECTED: &str = "a rejected request never takes effect later";
+const NO_UNREQUESTED_LOSS: &str = "acknowledged writes are lost only at the user's request";
+const REJECTION_IS_FINAL: &str = "a rejected request never takes effect later";
 
 /// How long a request must appear rejected, with no fault active, before it counts as rejected. Until then the operator
 /// may still be finishing a check or a retry.
-const REJECTED_AFTER: Duration = Duration::from_secs(20);
+const REJECTION_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 /// Identifies the data history that a cluster serves. Each restore, quorum recovery and new cluster starts a new
 /// lineage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Lineage {
+pub(crate) struct DataLineage {
     pub(crate) uid: String,
     pub(crate) cluster_id: String,
     pub(crate) recoveries: u64,
@@ -30,7 +30,7 @@ pub(crate) struct Lineage {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum RequestKind {
     /// The `recover-quorum` annotation.
     QuorumRecovery,
     /// The `restore` annotation.
@@ -46,7 +46,7 @@ pub(crate) enum Kind {
 pub(crate) const KEEPS_REACHABLE_WRITES: &str =
     "a recovery or restore keeps the writes that it can reach";
 
-impl Kind {
+impl RequestKind {
     fn name(self) -> &'static str {
         match self {
             Self::QuorumRecovery => "the quorum recovery",
@@ -59,19 +59,19 @@ impl Kind {
 
 /// The minimum revision that a recovery or restore must preserve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Floor {
+pub(crate) struct MinRevision {
     pub(crate) revision: i64,
     /// The reason for the minimum, worded as the start of a sentence that ends with the revision.
     pub(crate) because: &'static str,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Request {
-    kind: Kind,
+pub(crate) struct RecoveryRequest {
+    kind: RequestKind,
     /// The value of the requesting annotation, or a description if there is no annotation.
     value: String,
-    floor: Option<Floor>,
-    made_in: Lineage,
+    floor: Option<MinRevision>,
+    made_in: DataLineage,
     looks_rejected_since: Option<Duration>,
     rejected_at: Option<Duration>,
     /// Whether the annotation no longer has this value.
@@ -80,8 +80,13 @@ pub(crate) struct Request {
     done_at: Option<Duration>,
 }
 
-impl Request {
-    pub(crate) fn new(kind: Kind, value: String, floor: Option<Floor>, made_in: Lineage) -> Self {
+impl RecoveryRequest {
+    pub(crate) fn new(
+        kind: RequestKind,
+        value: String,
+        floor: Option<MinRevision>,
+        made_in: DataLineage,
+    ) -> Self {
         let (looks_rejected_since, rejected_at, done_at) = (None, None, None);
         Self {
             kind,
@@ -95,40 +100,42 @@ impl Request {
         }
     }
 
-    fn is_done_in(&self, now: &Lineage) -> bool {
+    fn has_taken_effect(&self, now: &DataLineage) -> bool {
         let before = &self.made_in;
         let is_replaced = now.uid != before.uid || now.cluster_id != before.cluster_id;
         match self.kind {
-            Kind::QuorumRecovery => is_replaced || now.recoveries > before.recoveries,
-            Kind::Restore | Kind::NewCluster | Kind::ReuseVolumes => is_replaced,
+            RequestKind::QuorumRecovery => is_replaced || now.recoveries > before.recoveries,
+            RequestKind::Restore | RequestKind::NewCluster | RequestKind::ReuseVolumes => {
+                is_replaced
+            }
         }
     }
 
-    fn looks_rejected(&self, seen: &Seen<'_>) -> bool {
+    fn appears_rejected(&self, seen: &RequestObservation<'_>) -> bool {
         seen.is_undisturbed
             && match self.kind {
                 // An approval applies to one outage, and the cluster is available.
-                Kind::QuorumRecovery => true,
-                Kind::Restore => seen.rejects_restore || self.is_withdrawn,
-                Kind::NewCluster | Kind::ReuseVolumes => false,
+                RequestKind::QuorumRecovery => true,
+                RequestKind::Restore => seen.rejects_restore || self.is_withdrawn,
+                RequestKind::NewCluster | RequestKind::ReuseVolumes => false,
             }
     }
 
     fn is_open(&self) -> bool {
-        self.rejected_at.is_none() || self.kind == Kind::Restore && !self.is_withdrawn
+        self.rejected_at.is_none() || self.kind == RequestKind::Restore && !self.is_withdrawn
     }
 
-    fn allows(&self, loss: &Loss) -> bool {
+    fn allows_loss(&self, loss: &WriteLoss) -> bool {
         self.floor.is_none_or(|floor| loss.oldest.revision > floor.revision)
     }
 }
 
 /// The parts of one cluster observation that decide whether a request is done or rejected.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Seen<'a> {
+pub(crate) struct RequestObservation<'a> {
     pub(crate) at: Duration,
     /// The cluster's current data history; `None` while the status has no cluster ID.
-    pub(crate) lineage: Option<&'a Lineage>,
+    pub(crate) lineage: Option<&'a DataLineage>,
     /// Whether the cluster is available and not paused, and no fault is active.
     pub(crate) is_undisturbed: bool,
     /// The value of the `restore` annotation.
@@ -141,44 +148,46 @@ pub(crate) struct Seen<'a> {
 
 /// The user requests, such as restores and quorum recoveries, that may still discard acknowledged writes.
 #[derive(Debug, Default)]
-pub(crate) struct Requests(Vec<Request>);
+pub(crate) struct RecoveryRequests(Vec<RecoveryRequest>);
 
-impl Requests {
-    pub(crate) fn open(&mut self, request: Request) {
-        if request.kind == Kind::ReuseVolumes && request.floor.is_some() {
-            self.0.retain(|it| it.kind != Kind::NewCluster);
+impl RecoveryRequests {
+    pub(crate) fn add(&mut self, request: RecoveryRequest) {
+        if request.kind == RequestKind::ReuseVolumes && request.floor.is_some() {
+            self.0.retain(|it| it.kind != RequestKind::NewCluster);
         }
         self.0.push(request);
     }
 
     /// Whether a request can still take effect, so that clients cannot rely on their writes.
-    pub(crate) fn any_open(&self) -> bool {
-        self.0.iter().any(Request::is_open)
+    pub(crate) fn has_open_request(&self) -> bool {
+        self.0.iter().any(RecoveryRequest::is_open)
     }
 
     /// Whether an in-place restore can still replace the cluster.
-    pub(crate) fn awaits_restore(&self) -> bool {
-        self.0.iter().any(|it| it.kind == Kind::Restore && it.done_at.is_none() && it.is_open())
+    pub(crate) fn has_pending_restore(&self) -> bool {
+        self.0
+            .iter()
+            .any(|it| it.kind == RequestKind::Restore && it.done_at.is_none() && it.is_open())
     }
 
     /// Clears the minimum revision of every request. Called when a fault destroys data, since the surviving copies may
     /// be gone.
-    pub(crate) fn drop_floors(&mut self) {
+    pub(crate) fn clear_min_revisions(&mut self) {
         self.0.iter_mut().for_each(|it| it.floor = None);
     }
 
     /// Marks requests as rejected or done. A done request is removed once a later write is acknowledged, so the ledger
     /// has seen its effect.
-    pub(crate) fn observe(&mut self, seen: &Seen<'_>) {
+    pub(crate) fn observe(&mut self, seen: &RequestObservation<'_>) {
         for request in &mut self.0 {
             request.is_withdrawn = seen.restore != Some(&request.value);
-            if seen.lineage.is_some_and(|now| request.is_done_in(now)) {
+            if seen.lineage.is_some_and(|now| request.has_taken_effect(now)) {
                 request.done_at.get_or_insert(seen.at);
             }
-            if request.done_at.is_some() || !request.looks_rejected(seen) {
+            if request.done_at.is_some() || !request.appears_rejected(seen) {
                 request.looks_rejected_since = None;
             } else if seen.at
-                >= *request.looks_rejected_since.get_or_insert(seen.at) + REJECTED_AFTER
+                >= *request.looks_rejected_since.get_or_insert(seen.at) + REJECTION_GRACE_PERIOD
             {
                 request.rejected_at = request.rejected_at.or(request.looks_rejected_since);
             }
@@ -187,9 +196,9 @@ impl Requests {
     }
 
     /// Returns a violation unless an open request allows this loss of writes.
-    pub(crate) fn judge(&self, loss: &Loss) -> Option<Violation> {
+    pub(crate) fn check_loss(&self, loss: &WriteLoss) -> Option<Violation> {
         let mut accepted = self.0.iter().filter(|it| it.rejected_at.is_none());
-        if accepted.clone().any(|it| it.allows(loss)) {
+        if accepted.clone().any(|it| it.allows_loss(loss)) {
             return None;
         }
         let lost = format!(
@@ -199,7 +208,7 @@ impl Requests {
         let below_floor = accepted.next_back().and_then(|it| Some((it, it.floor?)));
         let rejected = self.0.iter().rev().find_map(|it| Some((it, it.rejected_at?)));
         let (invariant, evidence) = match (below_floor, rejected) {
-            (Some((request, Floor { revision, because })), _) => (
+            (Some((request, MinRevision { revision, because })), _) => (
                 KEEPS_REACHABLE_WRITES,
                 format!(
                     "{because} {revision}, but after {} `{}`, {lost}",
@@ -208,7 +217,7 @@ impl Requests {
                 ),
             ),
             (None, Some((request, since))) => (
-                REJECTED,
+                REJECTION_IS_FINAL,
                 format!(
                     "{lost} by the request `{}`, which was rejected or withdrawn {} s before",
                     request.value,
@@ -216,7 +225,7 @@ impl Requests {
                 ),
             ),
             (None, None) => {
-                (UNREQUESTED, format!("{lost}, and the user had requested no recovery"))
+                (NO_UNREQUESTED_LOSS, format!("{lost}, and the user had requested no recovery"))
             }
         };
         Some(Violation { invariant, at: loss.at, evidence })

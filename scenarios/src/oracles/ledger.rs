@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, time::Duration};
 pub(crate) type WriteId = usize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Acknowledged {
+pub(crate) struct AcknowledgedWrite {
     pub(crate) revision: i64,
     /// When the client sent the write.
     pub(crate) sent: Duration,
@@ -26,12 +26,12 @@ struct Write {
 
 /// A rollback of the cluster to a state that lacks some acknowledged writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Loss {
+pub(crate) struct WriteLoss {
     /// When the client detected the loss.
     pub(crate) at: Duration,
     pub(crate) count: usize,
-    pub(crate) oldest: Acknowledged,
-    pub(crate) newest: Acknowledged,
+    pub(crate) oldest: AcknowledgedWrite,
+    pub(crate) newest: AcknowledgedWrite,
 }
 
 #[derive(Debug, Default)]
@@ -39,13 +39,13 @@ pub(crate) struct Ledger {
     writes: Vec<Write>,
     /// The write whose value the client last saw in the key.
     head: Option<WriteId>,
-    last_acknowledged: Option<Acknowledged>,
-    losses: Vec<Loss>,
+    last_acknowledged: Option<AcknowledgedWrite>,
+    losses: Vec<WriteLoss>,
 }
 
 impl Ledger {
     /// Records a write that is about to be sent. Returns the value to compare with and the value to write.
-    pub(crate) fn send(&mut self, now: Duration) -> (Option<WriteId>, WriteId) {
+    pub(crate) fn record_send(&mut self, now: Duration) -> (Option<WriteId>, WriteId) {
         self.writes.push(Write { parent: self.head, sent: now, revision: None });
         (self.head, self.writes.len() - 1)
     }
@@ -53,39 +53,40 @@ impl Ledger {
     pub(crate) fn acknowledge(&mut self, id: WriteId, revision: i64) {
         self.writes[id].revision = Some(revision);
         self.head = Some(id);
-        self.last_acknowledged = self.acknowledged(id);
+        self.last_acknowledged = self.acknowledged_write(id);
     }
 
     /// Records a failed compare-and-swap that found the value `found`, and any acknowledged writes that this shows to
     /// be lost.
-    pub(crate) fn mismatch(&mut self, found: Option<WriteId>, now: Duration) {
+    pub(crate) fn record_mismatch(&mut self, found: Option<WriteId>, now: Duration) {
         let found = found.filter(|id| *id < self.writes.len());
-        let kept: BTreeSet<WriteId> = self.branch(found).collect();
-        let lost = self.branch(self.head).take_while(|id| !kept.contains(id));
-        let lost: Vec<Acknowledged> = lost.filter_map(|id| self.acknowledged(id)).collect();
+        let kept: BTreeSet<WriteId> = self.ancestry(found).collect();
+        let lost = self.ancestry(self.head).take_while(|id| !kept.contains(id));
+        let lost: Vec<AcknowledgedWrite> =
+            lost.filter_map(|id| self.acknowledged_write(id)).collect();
         if let (Some(&newest), Some(&oldest)) = (lost.first(), lost.last()) {
-            self.losses.push(Loss { at: now, count: lost.len(), oldest, newest });
+            self.losses.push(WriteLoss { at: now, count: lost.len(), oldest, newest });
         }
         self.head = found;
     }
 
-    pub(crate) fn last_acknowledged(&self) -> Option<Acknowledged> {
+    pub(crate) fn last_acknowledged(&self) -> Option<AcknowledgedWrite> {
         self.last_acknowledged
     }
 
     /// Returns the losses detected since the last call.
-    pub(crate) fn take_losses(&mut self) -> Vec<Loss> {
+    pub(crate) fn take_losses(&mut self) -> Vec<WriteLoss> {
         std::mem::take(&mut self.losses)
     }
 
     /// Returns a write and its ancestors, newest first.
-    fn branch(&self, from: Option<WriteId>) -> impl Iterator<Item = WriteId> {
+    fn ancestry(&self, from: Option<WriteId>) -> impl Iterator<Item = WriteId> {
         std::iter::successors(from, |id| self.writes[*id].parent)
     }
 
-    fn acknowledged(&self, id: WriteId) -> Option<Acknowledged> {
+    fn acknowledged_write(&self, id: WriteId) -> Option<AcknowledgedWrite> {
         let Write { sent, revision, .. } = self.writes[id];
-        Some(Acknowledged { revision: revision?, sent })
+        Some(AcknowledgedWrite { revision: revision?, sent })
     }
 }
 
@@ -97,39 +98,42 @@ mod tests {
     fn three_writes() -> Ledger {
         let mut ledger = Ledger::default();
         for revision in 10..13 {
-            let (_, id) = ledger.send(Duration::ZERO);
+            let (_, id) = ledger.record_send(Duration::ZERO);
             ledger.acknowledge(id, revision);
         }
         ledger
     }
 
-    fn lost(ledger: &mut Ledger, found: Option<WriteId>) -> Vec<(usize, i64, i64)> {
-        ledger.mismatch(found, Duration::ZERO);
+    fn losses_after_mismatch(
+        ledger: &mut Ledger,
+        found: Option<WriteId>,
+    ) -> Vec<(usize, i64, i64)> {
+        ledger.record_mismatch(found, Duration::ZERO);
         let losses = ledger.take_losses().into_iter();
         losses.map(|it| (it.count, it.oldest.revision, it.newest.revision)).collect()
     }
 
     #[test]
     fn an_older_value_or_a_missing_key_is_a_loss() {
-        assert_eq!(lost(&mut three_writes(), Some(0)), [(2, 11, 12)]);
-        assert_eq!(lost(&mut three_writes(), None), [(3, 10, 12)]);
+        assert_eq!(losses_after_mismatch(&mut three_writes(), Some(0)), [(2, 11, 12)]);
+        assert_eq!(losses_after_mismatch(&mut three_writes(), None), [(3, 10, 12)]);
     }
 
     #[test]
     fn a_write_of_unknown_outcome_may_appear_and_disappear() {
         let mut ledger = three_writes();
-        let (_, unknown) = ledger.send(Duration::ZERO);
-        assert_eq!(lost(&mut ledger, Some(unknown)), []);
-        assert_eq!(lost(&mut ledger, Some(2)), []);
+        let (_, unknown) = ledger.record_send(Duration::ZERO);
+        assert_eq!(losses_after_mismatch(&mut ledger, Some(unknown)), []);
+        assert_eq!(losses_after_mismatch(&mut ledger, Some(2)), []);
     }
 
     #[test]
     fn a_return_to_an_abandoned_branch_loses_the_current_one() {
         let mut ledger = three_writes();
-        lost(&mut ledger, Some(0));
-        let (expected, id) = ledger.send(Duration::ZERO);
+        losses_after_mismatch(&mut ledger, Some(0));
+        let (expected, id) = ledger.record_send(Duration::ZERO);
         assert_eq!(expected, Some(0));
         ledger.acknowledge(id, 50);
-        assert_eq!(lost(&mut ledger, Some(2)), [(1, 50, 50)]);
+        assert_eq!(losses_after_mismatch(&mut ledger, Some(2)), [(1, 50, 50)]);
     }
 }

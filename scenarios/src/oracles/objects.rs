@@ -6,15 +6,15 @@ use serde_json::{Value, json};
 
 /// The flattened field values of a cluster's Kubernetes objects, keyed by `Kind/name` and JSON path.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Settings(BTreeMap<String, String>);
+pub(crate) struct FlattenedObjects(BTreeMap<String, String>);
 
 /// Prefixes of labels and annotations that are ignored, because they hold hashes, revisions or the operator's
 /// bookkeeping.
-const BOOKKEEPING: [&str; 3] =
+const IGNORED_KEY_PREFIXES: [&str; 3] =
     ["etcd.etcd.io/", "controller-revision-hash", "kubectl.kubernetes.io/"];
 
 /// Fields that are ignored, because Kubernetes assigns them or they are immutable.
-const ASSIGNED: [&str; 6] = [
+const IGNORED_FIELDS: [&str; 6] = [
     "clusterIP",
     "clusterIPs",
     "nodePort",
@@ -24,16 +24,16 @@ const ASSIGNED: [&str; 6] = [
 ];
 
 /// Prefixes of lines in a member's configuration file that depend on its ID or on how it joined.
-const MEMBER_IDENTITY: [&str; 4] = ["name:", "data-dir:", "initial-cluster", "#"];
+const IGNORED_CONFIG_PREFIXES: [&str; 4] = ["name:", "data-dir:", "initial-cluster", "#"];
 
-impl Settings {
+impl FlattenedObjects {
     /// Flattens `objects`, which belong to the EtcdCluster with this name and UID.
-    pub(crate) fn of(objects: &[Value], name: &str, uid: &str) -> Self {
+    pub(crate) fn from_objects(objects: &[Value], name: &str, uid: &str) -> Self {
         let mut settings = BTreeMap::new();
         for object in objects {
             let metadata = &object["metadata"];
-            let (kind, own_name) = (text(&object["kind"]), text(&metadata["name"]));
-            let data = configuration(&object["data"]);
+            let (kind, own_name) = (str_or_empty(&object["kind"]), str_or_empty(&metadata["name"]));
+            let data = parse_member_configs(&object["data"]);
             // The other ConfigMaps are CA bundles, and old ones remain after a rotation.
             if kind == "ConfigMap" && data == json!({}) {
                 continue;
@@ -45,12 +45,12 @@ impl Settings {
             });
             flatten(&comparable, &format!("{kind}/{own_name}"), &mut settings);
         }
-        let anonymous = |text: String| anonymous(&text, name, uid);
+        let anonymous = |text: String| mask_identity(&text, name, uid);
         Self(settings.into_iter().map(|(path, it)| (anonymous(path), anonymous(it))).collect())
     }
 
     /// Returns the first differing field as `[path, value in self, value in other]`.
-    pub(crate) fn difference<'a>(&'a self, other: &'a Self) -> Option<[&'a str; 3]> {
+    pub(crate) fn first_difference<'a>(&'a self, other: &'a Self) -> Option<[&'a str; 3]> {
         let mut paths = self.0.keys().chain(other.0.keys());
         let path = paths.find(|path| self.0.get(*path) != other.0.get(*path))?;
         let value = |of: &'a Self| of.0.get(path).map_or("absent", String::as_str);
@@ -58,17 +58,18 @@ impl Settings {
     }
 }
 
-fn text(value: &Value) -> &str {
+fn str_or_empty(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
 /// Parses the members' configuration files in ConfigMap `data` into individual settings. Other data, such as
 /// certificates, is dropped because it always differs.
-fn configuration(data: &Value) -> Value {
+fn parse_member_configs(data: &Value) -> Value {
     let files = data.as_object().into_iter().flatten().filter(|(name, _)| name.ends_with(".yaml"));
     let files = files.map(|(name, content)| {
-        let lines = text(content).lines();
-        let lines = lines.filter(|line| !MEMBER_IDENTITY.iter().any(|it| line.starts_with(it)));
+        let lines = str_or_empty(content).lines();
+        let lines =
+            lines.filter(|line| !IGNORED_CONFIG_PREFIXES.iter().any(|it| line.starts_with(it)));
         let mut settings: BTreeMap<&str, String> = BTreeMap::new();
         for (key, value) in lines.map(|line| line.split_once(':').unwrap_or((line, ""))) {
             settings.entry(key.trim()).or_default().push_str(value);
@@ -83,8 +84,8 @@ fn flatten(value: &Value, path: &str, settings: &mut BTreeMap<String, String>) {
         Value::Null => {}
         Value::Object(fields) => {
             for (key, value) in fields {
-                let is_ignored = ASSIGNED.contains(&key.as_str())
-                    || BOOKKEEPING.iter().any(|it| key.starts_with(it));
+                let is_ignored = IGNORED_FIELDS.contains(&key.as_str())
+                    || IGNORED_KEY_PREFIXES.iter().any(|it| key.starts_with(it));
                 if !is_ignored {
                     flatten(value, &format!("{path}.{key}"), settings);
                 }
@@ -100,15 +101,15 @@ fn flatten(value: &Value, path: &str, settings: &mut BTreeMap<String, String>) {
 }
 
 /// Masks the cluster's name and UID in `text`, and the hash suffixes of object names.
-fn anonymous(text: &str, name: &str, uid: &str) -> String {
-    const SHORTEST_HASH: usize = 8;
+fn mask_identity(text: &str, name: &str, uid: &str) -> String {
+    const MIN_HASH_LEN: usize = 8;
     let text = text.replace(uid, "UID").replace(name, "NAME");
     let words = text.split_inclusive(|it: char| !it.is_ascii_alphanumeric());
     let mut after_dash = false;
     let words = words.map(|word| {
         let letters = word.trim_end_matches(|it: char| !it.is_ascii_alphanumeric());
         let is_hash = std::mem::replace(&mut after_dash, word.ends_with('-'))
-            && letters.len() >= SHORTEST_HASH
+            && letters.len() >= MIN_HASH_LEN
             && letters.chars().all(|it| it.is_ascii_hexdigit());
         if is_hash { word.replace(letters, "HASH") } else { word.to_owned() }
     });
@@ -119,7 +120,7 @@ fn anonymous(text: &str, name: &str, uid: &str) -> String {
 mod tests {
     use super::*;
 
-    fn settings(name: &str, hash: &str, quota: u64) -> Settings {
+    fn sample_objects(name: &str, hash: &str, quota: u64) -> FlattenedObjects {
         let file = format!("name: {name}-0\ndata-dir: /{hash}\nquota-backend-bytes: {quota}\n");
         let objects = [
             json!({"kind": "ConfigMap", "metadata": {"name": name}, "data": {format!("{name}-0.yaml"): file}}),
@@ -129,16 +130,16 @@ mod tests {
                 "spec": {"nodeName": hash, "volumes": [{"name": format!("data-{hash}")}]},
             }),
         ];
-        Settings::of(&objects, name, "uid")
+        FlattenedObjects::from_objects(&objects, name, "uid")
     }
 
     #[test]
     fn clusters_differ_by_their_settings_and_not_by_their_identity() {
-        let first = settings("demo", "0123abcd", 134_217_728);
-        assert_eq!(first.difference(&settings("other", "9999ffff", 134_217_728)), None);
-        let larger = settings("other", "9999ffff", 268_435_456);
-        let [path, ..] = first.difference(&larger).expect("the quota differs");
+        let first = sample_objects("demo", "0123abcd", 134_217_728);
+        assert_eq!(first.first_difference(&sample_objects("other", "9999ffff", 134_217_728)), None);
+        let larger = sample_objects("other", "9999ffff", 268_435_456);
+        let [path, ..] = first.first_difference(&larger).expect("the quota differs");
         assert_eq!(path, "ConfigMap/NAME.data.NAME-0.yaml.quota-backend-bytes");
-        assert!(Settings::default().difference(&first).is_some());
+        assert!(FlattenedObjects::default().first_difference(&first).is_some());
     }
 }

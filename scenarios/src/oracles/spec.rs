@@ -2,23 +2,23 @@
 
 use std::time::Duration;
 
-use chaos::{Observation, Violation, observation::Resource};
+use chaos::{Observation, Violation, observation::ObservedCluster};
 use operator::identity::RESTORE_ANNOTATION;
 use serde_json::Value;
 
 use crate::inputs::{TABLE, Validity};
 
 pub(crate) const VALID_SPEC_IS_ACCEPTED: &str = "a valid spec is never rejected";
-const WINDOW: &str = "an upgrade waits for the maintenance window";
+const UPGRADE_WAITS_FOR_WINDOW: &str = "an upgrade waits for the maintenance window";
 
 /// Condition reasons that reject a spec regardless of the cluster's state.
-const INVALID: [&str; 2] = ["InvalidSpec", "InvalidSchedule"];
+const INVALID_SPEC_REASONS: [&str; 2] = ["InvalidSpec", "InvalidSchedule"];
 
 /// The time that the operator has to reconcile a spec edit. Until then, a rejection may refer to the previous spec.
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Condition reasons that reject a valid spec because of the cluster's state, such as the version that it runs.
-const REJECTED_FOR_STATE: [&str; 6] = [
+const STATE_REJECTION_REASONS: [&str; 6] = [
     // A reason of `CertificatesValid`, for example when TLS is disabled while EtcdUsers exist.
     "Refused",
     "UpgradePathRefused",
@@ -29,14 +29,16 @@ const REJECTED_FOR_STATE: [&str; 6] = [
 ];
 
 /// Returns the reason and message of the condition that rejects this EtcdCluster's current spec, if there is one.
-pub(crate) fn rejection(cluster: &Value) -> Option<(&str, &str)> {
+pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
     let conditions = cluster["status"]["conditions"].as_array()?.iter();
     let current = conditions.filter(|it| {
         // Conditions have no `observedGeneration` before the cluster has started.
         it.get("observedGeneration").is_none_or(|it| *it == cluster["metadata"]["generation"])
     });
     let mut said = current.filter_map(|it| Some((it["reason"].as_str()?, it["message"].as_str()?)));
-    said.find(|(reason, _)| INVALID.contains(reason) || REJECTED_FOR_STATE.contains(reason))
+    said.find(|(reason, _)| {
+        INVALID_SPEC_REASONS.contains(reason) || STATE_REJECTION_REASONS.contains(reason)
+    })
 }
 
 #[derive(Debug, Default)]
@@ -61,7 +63,7 @@ impl SpecOracle {
 
     /// Returns a violation if the operator rejects a valid spec or upgrades without approval. `cluster` is the
     /// EtcdCluster as JSON.
-    pub(crate) fn judge(
+    pub(crate) fn check(
         &mut self,
         look: &Observation,
         cluster: &Value,
@@ -70,12 +72,14 @@ impl SpecOracle {
         let resource = look.resource.as_ref().filter(|_| !self.was_pruned)?;
         let broken = |invariant, evidence| Violation { invariant, at: look.at, evidence };
         let rejected = self
-            .rejects_valid_spec(look.at, resource.generation, cluster, has_fault)
+            .check_spec_accepted(look.at, resource.generation, cluster, has_fault)
             .map(|it| broken(VALID_SPEC_IS_ACCEPTED, it));
-        rejected.or(self.upgrades_early(look, resource, cluster).map(|it| broken(WINDOW, it)))
+        rejected.or(self
+            .check_upgrade_approved(look, resource, cluster)
+            .map(|it| broken(UPGRADE_WAITS_FOR_WINDOW, it)))
     }
 
-    fn rejects_valid_spec(
+    fn check_spec_accepted(
         &mut self,
         now: Duration,
         generation: i64,
@@ -85,8 +89,9 @@ impl SpecOracle {
         // The operator correctly refuses to start the cluster until the Secret of `secretRef` exists.
         let awaits_secret =
             cluster["spec"]["tls"]["secretRef"].is_object() && cluster["status"]["tls"].is_null();
-        let invalid = rejection(cluster)
-            .filter(|(reason, _)| INVALID.contains(reason) && !has_fault && !awaits_secret);
+        let invalid = spec_rejection(cluster).filter(|(reason, _)| {
+            INVALID_SPEC_REASONS.contains(reason) && !has_fault && !awaits_secret
+        });
         self.rejected = self.rejected.filter(|(it, _)| *it == generation && invalid.is_some());
         let (_, message) = invalid?;
         let (_, since) = self.rejected.get_or_insert((generation, Some(now)));
@@ -95,10 +100,10 @@ impl SpecOracle {
             .then(|| format!("the operator rejects a valid spec: {message}"))
     }
 
-    fn upgrades_early(
+    fn check_upgrade_approved(
         &mut self,
         look: &Observation,
-        resource: &Resource,
+        resource: &ObservedCluster,
         cluster: &Value,
     ) -> Option<String> {
         let has_windows =
@@ -109,7 +114,8 @@ impl SpecOracle {
             || resource.annotations.contains_key(RESTORE_ANNOTATION);
         if !resource.awaits_approval || has_windows || restarts_anyway {
             self.frozen_version = None;
-        } else if look.settled_at(resource.wanted).is_ok() && rejection(cluster).is_none() {
+        } else if look.check_converged(resource.wanted).is_ok() && spec_rejection(cluster).is_none()
+        {
             let frozen = self.frozen_version.take().filter(|(uid, _)| *uid == resource.uid);
             self.frozen_version = frozen.or(Some((resource.uid.clone(), resource.version.clone())));
         }
@@ -128,41 +134,46 @@ impl SpecOracle {
 
 #[cfg(test)]
 mod tests {
-    use chaos::observation::{List, Listed, Member, Pod};
+    use chaos::observation::{ListedMember, MemberList, MemberStatus, ObservedPod};
     use serde_json::json;
 
     use super::*;
 
     /// Builds an observation of a stable one-member cluster that runs version `runs` while the spec says `wanted`.
-    fn look(runs: &str, wanted: &str, awaits_approval: bool) -> Observation {
-        let list =
-            List { linearizable: true, members: vec![Listed { id: 1, ..Listed::default() }] };
+    fn observation(runs: &str, wanted: &str, awaits_approval: bool) -> Observation {
+        let list = MemberList {
+            linearizable: true,
+            members: vec![ListedMember { id: 1, ..ListedMember::default() }],
+        };
         let version = runs.to_owned();
-        let member = Member { id: 1, leader: 1, version, list: Some(list), ..Member::default() };
-        let resource = Resource {
+        let member =
+            MemberStatus { id: 1, leader: 1, version, list: Some(list), ..MemberStatus::default() };
+        let resource = ObservedCluster {
             wanted: 1,
             ready: 1,
             version: wanted.to_owned(),
             observed_generation: Some(0),
             awaits_approval,
-            ..Resource::default()
+            ..ObservedCluster::default()
         };
-        let pods = vec![Pod { ready: true, member: Some(member), ..Pod::default() }];
+        let pods =
+            vec![ObservedPod { ready: true, member: Some(member), ..ObservedPod::default() }];
         Observation { resource: Some(resource), pods, ..Observation::default() }
     }
 
     #[test]
     fn rejecting_a_spec_is_a_violation_only_if_the_table_lists_it_as_valid() {
         let broken = |size: u32, generation: u32| {
-            let condition = json!({"reason": INVALID[0], "message": "no", "observedGeneration": 1});
+            let condition = json!({"reason": INVALID_SPEC_REASONS[0], "message": "no", "observedGeneration": 1});
             let cluster = json!({
                 "metadata": {"generation": generation}, "spec": {"size": size},
                 "status": {"conditions": [condition]},
             });
-            let (mut oracle, mut look) = (SpecOracle::default(), look("3.6.17", "3.6.17", false));
-            assert_eq!(oracle.judge(&look, &cluster, false), None);
+            let (mut oracle, mut look) =
+                (SpecOracle::default(), observation("3.6.17", "3.6.17", false));
+            assert_eq!(oracle.check(&look, &cluster, false), None);
             look.at += RECONCILE_TIMEOUT;
-            oracle.judge(&look, &cluster, false).map(|it| it.invariant)
+            oracle.check(&look, &cluster, false).map(|it| it.invariant)
         };
         assert_eq!(
             [broken(3, 1), broken(4, 1), broken(12, 1)],
@@ -175,13 +186,13 @@ mod tests {
     fn a_new_version_needs_an_approval() {
         let broken = |is_approved: bool| {
             let looks = [
-                look("3.5.21", "3.5.21", true),
-                look("3.5.21", "3.6.17", !is_approved),
-                look("3.6.17", "3.6.17", !is_approved),
+                observation("3.5.21", "3.5.21", true),
+                observation("3.5.21", "3.6.17", !is_approved),
+                observation("3.6.17", "3.6.17", !is_approved),
             ];
             let mut oracle = SpecOracle::default();
-            looks.iter().find_map(|it| oracle.judge(it, &json!({}), false)).map(|it| it.invariant)
+            looks.iter().find_map(|it| oracle.check(it, &json!({}), false)).map(|it| it.invariant)
         };
-        assert_eq!([broken(false), broken(true)], [Some(WINDOW), None]);
+        assert_eq!([broken(false), broken(true)], [Some(UPGRADE_WAITS_FOR_WINDOW), None]);
     }
 }

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::durability::Lineage;
+use super::durability::DataLineage;
 
 /// The revisions that a backup store holds for one data history of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Stored {
+pub(crate) struct StoredRevisions {
     /// The highest revision that can be restored from a complete snapshot and the gap-free log after it.
     pub(crate) restorable: i64,
     /// The highest revision in any manifest or log file. It exceeds `restorable` when an object is missing.
@@ -16,29 +16,33 @@ pub(crate) struct Stored {
 }
 
 /// Returns the revisions that `objects` hold for `lineage`, or `None` if there is no complete snapshot.
-pub(crate) fn stored(objects: &[(String, Bytes)], lineage: &Lineage) -> Option<Stored> {
+pub(crate) fn stored_revisions(
+    objects: &[(String, Bytes)],
+    lineage: &DataLineage,
+) -> Option<StoredRevisions> {
     let history = &format!("{}-{}", lineage.cluster_id, lineage.recoveries);
     let mut log: Vec<(i64, i64)> =
         objects.iter().filter_map(|(path, _)| log_range(path, history)).collect();
     log.sort_unstable();
     let manifests = objects.iter().filter(|(path, _)| path.ends_with(".json"));
     let manifests = manifests.filter_map(|(_, text)| serde_json::from_slice::<Value>(text).ok());
-    let snapshots = manifests.filter(|it| is_of(it, lineage, history)).filter_map(|manifest| {
-        let file = manifest["path"].as_str()?.rsplit('/').next()?;
-        objects.iter().find(|(path, _)| path.ends_with(file))?;
-        manifest["revision"].as_i64()
-    });
+    let snapshots =
+        manifests.filter(|it| belongs_to_lineage(it, lineage, history)).filter_map(|manifest| {
+            let file = manifest["path"].as_str()?.rsplit('/').next()?;
+            objects.iter().find(|(path, _)| path.ends_with(file))?;
+            manifest["revision"].as_i64()
+        });
     let snapshot = snapshots.max()?;
     let extend = |reached: i64, &(first, last): &(i64, i64)| {
         if first <= reached + 1 { reached.max(last) } else { reached }
     };
     let highest = log.iter().map(|(_, last)| *last).fold(snapshot, i64::max);
-    Some(Stored { restorable: log.iter().fold(snapshot, extend), highest })
+    Some(StoredRevisions { restorable: log.iter().fold(snapshot, extend), highest })
 }
 
 /// Whether a backup manifest belongs to `lineage`. Earlier builds recorded `history` only with continuous backup;
 /// without it, the cluster UID and backup time decide.
-fn is_of(manifest: &Value, lineage: &Lineage, history: &str) -> bool {
+fn belongs_to_lineage(manifest: &Value, lineage: &DataLineage, history: &str) -> bool {
     if let Some(named) = manifest["history"].as_str() {
         return named == history;
     }
@@ -58,24 +62,27 @@ fn log_range(path: &str, history: &str) -> Option<(i64, i64)> {
 mod tests {
     use super::*;
 
-    fn lineage(recoveries: u64) -> Lineage {
-        Lineage { uid: "u".to_owned(), cluster_id: "1f".to_owned(), recoveries, since: None }
+    fn lineage(recoveries: u64) -> DataLineage {
+        DataLineage { uid: "u".to_owned(), cluster_id: "1f".to_owned(), recoveries, since: None }
     }
 
     #[test]
     fn a_backup_without_a_history_counts_if_it_was_requested_since_the_last_recovery() {
         let manifest = r#"{"cluster": "a/b/u", "time": "2026-01-01T00:05:00Z", "revision": 7, "path": "a.db"}"#;
         let objects = [("a.json".to_owned(), manifest.into()), ("a.db".to_owned(), Bytes::new())];
-        let since = |time: &str| Lineage { since: time.parse().ok(), ..lineage(1) };
+        let since = |time: &str| DataLineage { since: time.parse().ok(), ..lineage(1) };
         assert_eq!(
-            stored(&objects, &since("2026-01-01T00:04:00Z")).map(|it| it.restorable),
+            stored_revisions(&objects, &since("2026-01-01T00:04:00Z")).map(|it| it.restorable),
             Some(7)
         );
-        assert_eq!(stored(&objects, &since("2026-01-01T00:06:00Z")), None);
-        assert_eq!(stored(&objects, &Lineage { uid: "other".to_owned(), ..lineage(0) }), None);
+        assert_eq!(stored_revisions(&objects, &since("2026-01-01T00:06:00Z")), None);
+        assert_eq!(
+            stored_revisions(&objects, &DataLineage { uid: "other".to_owned(), ..lineage(0) }),
+            None
+        );
     }
 
-    fn store(files: &[&str]) -> Vec<(String, Bytes)> {
+    fn store_with_files(files: &[&str]) -> Vec<(String, Bytes)> {
         let manifest = r#"{"history": "1f-0", "revision": 10, "path": "p/a/b/u/one.db"}"#;
         let files = files.iter().map(|file| (format!("p/a/b/u/{file}"), Bytes::new()));
         files.chain([("p/a/b/u/one.json".to_owned(), manifest.into())]).collect()
@@ -85,8 +92,8 @@ mod tests {
     fn the_log_counts_up_to_its_first_gap() {
         let files = ["one.db", "log/1f-0/08-14-T.jsonl.zst", "log/1f-0/21-30-T.jsonl.zst"];
         assert_eq!(
-            stored(&store(&files), &lineage(0)),
-            Some(Stored { restorable: 14, highest: 30 })
+            stored_revisions(&store_with_files(&files), &lineage(0)),
+            Some(StoredRevisions { restorable: 14, highest: 30 })
         );
     }
 
@@ -94,10 +101,10 @@ mod tests {
     fn other_histories_and_manifests_without_a_snapshot_do_not_count() {
         let files = ["one.db", "log/1f-1/11-14-T.jsonl.zst"];
         assert_eq!(
-            stored(&store(&files), &lineage(0)),
-            Some(Stored { restorable: 10, highest: 10 })
+            stored_revisions(&store_with_files(&files), &lineage(0)),
+            Some(StoredRevisions { restorable: 10, highest: 10 })
         );
-        assert_eq!(stored(&store(&files), &lineage(1)), None);
-        assert_eq!(stored(&store(&[]), &lineage(0)), None);
+        assert_eq!(stored_revisions(&store_with_files(&files), &lineage(1)), None);
+        assert_eq!(stored_revisions(&store_with_files(&[]), &lineage(0)), None);
     }
 }

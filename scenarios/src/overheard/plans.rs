@@ -8,15 +8,15 @@ use tracing::{
 };
 
 thread_local! {
-    static LOGGED: RefCell<Logged> =
-        const { RefCell::new(Logged { previous: None, pending: VecDeque::new() }) };
+    static LOGGED: RefCell<PlanBuffer> =
+        const { RefCell::new(PlanBuffer { previous: None, pending: VecDeque::new() }) };
 }
 
 /// The maximum number of buffered plans. It bounds the memory of a thread that never calls [`take_plans`].
 const MAX_PENDING: usize = 4096;
 
 /// The Kubernetes and etcd calls that each planner action makes, named as in [`Calls`](crate::world::Calls).
-const CALLS_OF_ACTIONS: [(&str, &[&str]); 18] = [
+const CALLS_BY_ACTION: [(&str, &[&str]); 18] = [
     ("AddLearner", &["MemberAdd"]),
     ("Promote", &["MemberPromote"]),
     ("MoveLeader", &["MoveLeader"]),
@@ -37,14 +37,14 @@ const CALLS_OF_ACTIONS: [(&str, &[&str]); 18] = [
     ("DeleteClaim", &["DELETE persistentvolumeclaims"]),
 ];
 
-struct Logged {
-    previous: Option<Planned>,
-    pending: VecDeque<Planned>,
+struct PlanBuffer {
+    previous: Option<LoggedPlan>,
+    pending: VecDeque<LoggedPlan>,
 }
 
 /// One plan as the operator logged it: the planner rule, and its action or waiting reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Planned {
+pub struct LoggedPlan {
     /// The name of the EtcdCluster.
     pub cluster: String,
     pub rule: Option<String>,
@@ -54,59 +54,59 @@ pub struct Planned {
 
 /// The plans that the operator logged between two observations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Plans {
+pub struct LoggedPlans {
     /// The last plan before the interval, which the operator may still have been carrying out.
-    pub previous: Option<Planned>,
+    pub previous: Option<LoggedPlan>,
     /// The plans made in the interval, oldest first.
-    pub new: Vec<Planned>,
+    pub new: Vec<LoggedPlan>,
 }
 
-impl Plans {
+impl LoggedPlans {
     /// Returns the new plans whose action makes `call`, oldest first. Falls back to the previous plan if there are
     /// none.
     #[must_use]
-    pub fn that_make(&self, call: &str) -> Vec<&Planned> {
-        let new: Vec<_> = self.new.iter().filter(|plan| plan.makes(call)).collect();
+    pub fn causing_call(&self, call: &str) -> Vec<&LoggedPlan> {
+        let new: Vec<_> = self.new.iter().filter(|plan| plan.makes_call(call)).collect();
         if !new.is_empty() {
             return new;
         }
-        self.previous.iter().filter(|plan| plan.makes(call)).collect()
+        self.previous.iter().filter(|plan| plan.makes_call(call)).collect()
     }
 
     /// Returns the plans that were in effect during the interval: the new ones, or else the previous one.
     #[must_use]
-    pub fn in_effect(&self) -> &[Planned] {
+    pub fn in_effect(&self) -> &[LoggedPlan] {
         if self.new.is_empty() { self.previous.as_slice() } else { &self.new }
     }
 }
 
-impl Planned {
-    fn makes(&self, call: &str) -> bool {
-        let mut rows = CALLS_OF_ACTIONS.iter();
+impl LoggedPlan {
+    fn makes_call(&self, call: &str) -> bool {
+        let mut rows = CALLS_BY_ACTION.iter();
         rows.any(|(action, calls)| self.action.as_deref() == Some(action) && calls.contains(&call))
     }
 }
 
 /// Takes the plans that the operator has logged on this thread since the last call.
 #[must_use]
-pub fn take_plans() -> Plans {
+pub fn take_plans() -> LoggedPlans {
     LOGGED.with_borrow_mut(|logged| {
-        let new: Vec<Planned> = logged.pending.drain(..).collect();
+        let new: Vec<LoggedPlan> = logged.pending.drain(..).collect();
         let previous = match new.last() {
             Some(last) => logged.previous.replace(last.clone()),
             None => logged.previous.clone(),
         };
-        Plans { previous, new }
+        LoggedPlans { previous, new }
     })
 }
 
 /// Whether this is the `planned` log event, judging by its fields.
-pub(super) fn is_planned(metadata: &Metadata<'_>) -> bool {
+pub(super) fn is_planned_event(metadata: &Metadata<'_>) -> bool {
     ["rule", "action", "waiting"].iter().all(|name| metadata.fields().field(name).is_some())
 }
 
 pub(super) fn record(event: &Event<'_>) {
-    let mut planned = Planned::default();
+    let mut planned = LoggedPlan::default();
     event.record(&mut planned);
     LOGGED.with_borrow_mut(|logged| {
         if logged.pending.len() == MAX_PENDING {
@@ -116,7 +116,7 @@ pub(super) fn record(event: &Event<'_>) {
     });
 }
 
-impl Visit for Planned {
+impl Visit for LoggedPlan {
     fn record_str(&mut self, field: &Field, value: &str) {
         match field.name() {
             "cluster" => value.clone_into(&mut self.cluster),
@@ -132,16 +132,16 @@ impl Visit for Planned {
 }
 
 #[cfg(test)]
-impl Planned {
+impl LoggedPlan {
     /// Builds a test plan with an action, for the cluster `demo`.
-    pub(crate) fn acting(rule: &str, action: &str) -> Self {
+    pub(crate) fn with_action(rule: &str, action: &str) -> Self {
         let (rule, action) = (Some(rule.to_owned()), Some(action.to_owned()));
         Self { cluster: "demo".to_owned(), rule, action, waiting: None }
     }
 
     /// Builds a test plan with a waiting reason, for the cluster `demo`.
-    pub(crate) fn waiting(rule: &str, reason: &str) -> Self {
-        Self { action: None, waiting: Some(reason.to_owned()), ..Self::acting(rule, "") }
+    pub(crate) fn with_waiting_reason(rule: &str, reason: &str) -> Self {
+        Self { action: None, waiting: Some(reason.to_owned()), ..Self::with_action(rule, "") }
     }
 }
 
@@ -151,11 +151,11 @@ mod tests {
     use tracing_subscriber::layer::SubscriberExt;
 
     use super::*;
-    use crate::overheard::{heard, layer};
+    use crate::overheard::{captured_errors, layer};
 
     #[test]
     fn every_action_of_the_operator_has_its_calls() {
-        assert_eq!(CALLS_OF_ACTIONS.map(|(action, _)| action), Action::NAMES);
+        assert_eq!(CALLS_BY_ACTION.map(|(action, _)| action), Action::NAMES);
     }
 
     #[test]
@@ -166,19 +166,20 @@ mod tests {
             tracing::debug!(target: "operator::x", cluster = "demo", rule, action, waiting, "planned");
             tracing::debug!(target: "operator::x", cluster = "demo", action, "not now");
         });
-        let plan = Planned::acting("add members", "AddLearner");
-        assert_eq!(take_plans(), Plans { previous: None, new: vec![plan.clone()] });
-        assert_eq!(take_plans(), Plans { previous: Some(plan), new: Vec::new() });
-        assert_eq!(heard(), [""; 0]);
+        let plan = LoggedPlan::with_action("add members", "AddLearner");
+        assert_eq!(take_plans(), LoggedPlans { previous: None, new: vec![plan.clone()] });
+        assert_eq!(take_plans(), LoggedPlans { previous: Some(plan), new: Vec::new() });
+        assert_eq!(captured_errors(), [""; 0]);
     }
 
     #[test]
     fn a_call_is_attributed_to_the_plan_whose_action_makes_it() {
-        let (add, promote) = (Planned::acting("a", "AddLearner"), Planned::acting("b", "Promote"));
-        let new = vec![promote.clone(), Planned::waiting("c", "LearnerStarting")];
-        let plans = Plans { previous: Some(add.clone()), new };
-        assert_eq!(plans.that_make("MemberPromote"), [&promote]);
-        assert_eq!(plans.that_make("MemberAdd"), [&add]);
-        assert!(plans.that_make("MemberRemove").is_empty());
+        let (add, promote) =
+            (LoggedPlan::with_action("a", "AddLearner"), LoggedPlan::with_action("b", "Promote"));
+        let new = vec![promote.clone(), LoggedPlan::with_waiting_reason("c", "LearnerStarting")];
+        let plans = LoggedPlans { previous: Some(add.clone()), new };
+        assert_eq!(plans.causing_call("MemberPromote"), [&promote]);
+        assert_eq!(plans.causing_call("MemberAdd"), [&add]);
+        assert!(plans.causing_call("MemberRemove").is_empty());
     }
 }

@@ -10,23 +10,23 @@ use object_store::{
     GetOptions, GetResult, MultipartUpload, ObjectMeta, ObjectStore, ObjectStoreExt,
     PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, memory::InMemory, path::Path,
 };
-use simulator::world::{Outgoing, Ruling, Wire};
+use simulator::world::{InterceptDecision, Interceptor, OutgoingCall};
 use tokio::time::sleep;
 
 use super::{
     grpc,
-    store::{Oddity, Volume, has_odd_store},
+    store::{BackingStore, StoreHook, with_store_hook},
 };
 
 /// Redirects reads to member 2, whatever its state, and makes them serializable instead of linearizable.
 struct ReadsAnyMember;
 
 /// Protobuf encoding of `RangeRequest.serializable = true` (field 7).
-const SERIALIZABLE: [u8; 2] = [0x38, 1];
+const SERIALIZABLE_FIELD: [u8; 2] = [0x38, 1];
 
-impl Wire for ReadsAnyMember {
-    fn rule(&self, _: &Outgoing) -> Ruling {
-        Ruling::Pass
+impl Interceptor for ReadsAnyMember {
+    fn rule(&self, _: &OutgoingCall) -> InterceptDecision {
+        InterceptDecision::Pass
     }
 
     fn member(&self, host: &str) -> Option<String> {
@@ -37,40 +37,40 @@ impl Wire for ReadsAnyMember {
         Some(format!("{cluster}-2.{service}{domain}"))
     }
 
-    fn request(&self, call: &Outgoing, body: &Bytes) -> Option<Bytes> {
-        let serializable = |message: Vec<u8>| [message, SERIALIZABLE.to_vec()].concat();
-        (call.name == "Range").then(|| grpc::change(body, serializable))?
+    fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
+        let serializable = |message: Vec<u8>| [message, SERIALIZABLE_FIELD.to_vec()].concat();
+        (call.name == "Range").then(|| grpc::rewrite_message(body, serializable))?
     }
 }
 
-pub(super) fn reads_any_member() -> Arc<dyn Wire> {
+pub(super) fn reads_any_member() -> Arc<dyn Interceptor> {
     Arc::new(ReadsAnyMember)
 }
 
 /// Makes the agent delete every backup except the one it is writing, including user-requested ones.
-pub(super) fn keeps_one() -> Arc<dyn Wire> {
-    has_odd_store(|| KeepsOne)
+pub(super) fn keeps_only_latest_backup() -> Arc<dyn Interceptor> {
+    with_store_hook(|| DeleteOtherBackups)
 }
 
 /// Makes the store appear empty to the agent, so it cannot detect an existing backup.
-pub(super) fn looks_at_nothing() -> Arc<dyn Wire> {
-    has_odd_store(|| ListsNothing)
+pub(super) fn ignores_existing_backups() -> Arc<dyn Interceptor> {
+    with_store_hook(|| EmptyListing)
 }
 
 /// Makes the manifest reach the store before the snapshot that it refers to.
-pub(super) fn notes_down_first() -> Arc<dyn Wire> {
-    has_odd_store(Hasty::default)
+pub(super) fn writes_manifest_first() -> Arc<dyn Interceptor> {
+    with_store_hook(DelaySnapshotUpload::default)
 }
 
 /// Store hook that deletes all other backups when a manifest is written.
 #[derive(Debug)]
-struct KeepsOne;
+struct DeleteOtherBackups;
 
 #[async_trait]
-impl Oddity for KeepsOne {
+impl StoreHook for DeleteOtherBackups {
     async fn put(
         &self,
-        volume: &Volume,
+        volume: &BackingStore,
         location: &Path,
         payload: PutPayload,
         options: PutOptions,
@@ -88,13 +88,13 @@ impl Oddity for KeepsOne {
 
 /// Store hook that returns an empty result for every listing.
 #[derive(Debug)]
-struct ListsNothing;
+struct EmptyListing;
 
 #[async_trait]
-impl Oddity for ListsNothing {
+impl StoreHook for EmptyListing {
     async fn put(
         &self,
-        volume: &Volume,
+        volume: &BackingStore,
         location: &Path,
         payload: PutPayload,
         options: PutOptions,
@@ -102,38 +102,38 @@ impl Oddity for ListsNothing {
         volume.put_opts(location, payload, options).await
     }
 
-    fn list(&self, _: &Volume, _: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+    fn list(&self, _: &BackingStore, _: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
         futures::stream::empty().boxed()
     }
 }
 
 /// Simulated duration of a snapshot upload.
-const UPLOAD: Duration = Duration::from_secs(2);
+const UPLOAD_DELAY: Duration = Duration::from_secs(2);
 
 /// Store hook that buffers each snapshot until its manifest has been written.
 #[derive(Debug, Default)]
-struct Hasty {
+struct DelaySnapshotUpload {
     held: InMemory,
 }
 
-impl Hasty {
-    async fn let_go(&self, volume: &Volume, manifest: &Path) -> Result<()> {
+impl DelaySnapshotUpload {
+    async fn upload_buffered_snapshot(&self, volume: &BackingStore, manifest: &Path) -> Result<()> {
         let snapshot = Path::from(manifest.as_ref().replace(".json", ".db"));
         let Ok(held) = self.held.get(&snapshot).await else {
             return Ok(());
         };
         let bytes = held.bytes().await?;
-        sleep(UPLOAD).await;
+        sleep(UPLOAD_DELAY).await;
         volume.put(&snapshot, bytes.into()).await?;
         self.held.delete(&snapshot).await
     }
 }
 
 #[async_trait]
-impl Oddity for Hasty {
+impl StoreHook for DelaySnapshotUpload {
     async fn put(
         &self,
-        volume: &Volume,
+        volume: &BackingStore,
         location: &Path,
         payload: PutPayload,
         options: PutOptions,
@@ -142,13 +142,13 @@ impl Oddity for Hasty {
             return self.held.put_opts(location, payload, options).await;
         }
         let put = volume.put_opts(location, payload, options).await?;
-        self.let_go(volume, location).await?;
+        self.upload_buffered_snapshot(volume, location).await?;
         Ok(put)
     }
 
     async fn put_multipart(
         &self,
-        _: &Volume,
+        _: &BackingStore,
         location: &Path,
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
@@ -157,7 +157,7 @@ impl Oddity for Hasty {
 
     async fn get(
         &self,
-        volume: &Volume,
+        volume: &BackingStore,
         location: &Path,
         options: GetOptions,
     ) -> Result<GetResult> {

@@ -3,20 +3,20 @@
 use serde_json::{Value, json};
 
 use super::{
-    How::{Agents, Besides, Object, PretendAfter, Text},
-    Plant, agents, habits, log,
+    BugMechanism::{Agents, Besides, Object, PretendAfter, Text},
+    PlantedBug, agents, habits, log,
 };
 
-const BACKUP_STATUS: &[&str] = &["PATCH etcdbackups/status"];
-const POD: &[&str] = &["POST pods"];
+const PATCH_BACKUP_STATUS: &[&str] = &["PATCH etcdbackups/status"];
+const CREATE_POD: &[&str] = &["POST pods"];
 /// Empty call list, for bugs that alter none of the operator's own requests.
-const NONE: &[&str] = &[];
+const NO_CALLS: &[&str] = &[];
 
-pub(super) static PLANTS: &[Plant] = &[
-    Plant {
+pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
+    PlantedBug {
         name: "revisions-go-back",
         story: "restores a backup without bumping its revision, so watchers hang (etcd #16028)",
-        calls: POD,
+        calls: CREATE_POD,
         how: Object(|pod, _| {
             let arguments = pod.pointer_mut("/spec/initContainers/0/args");
             if let Some(arguments) = arguments.and_then(Value::as_array_mut) {
@@ -27,88 +27,88 @@ pub(super) static PLANTS: &[Plant] = &[
             }
         }),
     },
-    Plant {
+    PlantedBug {
         name: "reads-any-member",
         story: "backs up a member without checking whether it lags behind (cozystack: reads \
              through the Service)",
-        calls: NONE,
+        calls: NO_CALLS,
         how: Agents(agents::reads_any_member),
     },
-    Plant {
+    PlantedBug {
         name: "notes-down-first",
         story: "writes the backup manifest before the snapshot has been uploaded",
-        calls: NONE,
-        how: Agents(agents::notes_down_first),
+        calls: NO_CALLS,
+        how: Agents(agents::writes_manifest_first),
     },
-    Plant {
+    PlantedBug {
         name: "same-distance-again",
         story: "uses the same revision bump for every restore, so revisions go backwards on the \
              second one",
-        calls: POD,
+        calls: CREATE_POD,
         how: Object(|pod, _| {
             let distance = |_: &str| "1000000000".to_owned();
-            change_argument(pod, "/spec/initContainers/0/args", "--begin-at", distance);
+            rewrite_flag_value(pod, "/spec/initContainers/0/args", "--begin-at", distance);
         }),
     },
-    Plant {
+    PlantedBug {
         name: "latest-of-anybody",
         story: "restores the latest backup of any cluster with the same name instead of the \
              requested backup",
-        calls: POD,
-        how: Object(|pod, _| fetch_latest(pod)),
+        calls: CREATE_POD,
+        how: Object(|pod, _| use_latest_backup(pod)),
     },
-    Plant {
+    PlantedBug {
         name: "backed-up-too-late",
         story: "takes the pre-restore backup after the restore, so it contains the restored data",
-        calls: NONE,
-        how: Besides(habits::backs_up_what_was_restored),
+        calls: NO_CALLS,
+        how: Besides(habits::back_up_after_restore),
     },
-    Plant {
+    PlantedBug {
         name: "restored-for-ever",
         story: "restores whenever the restore annotation is present, even if that restore has \
              completed",
-        calls: NONE,
-        how: Besides(habits::restores_again),
+        calls: NO_CALLS,
+        how: Besides(habits::repeat_completed_restore),
     },
-    Plant {
+    PlantedBug {
         name: "takes-its-own-advice",
         story: "starts empty next to the retained volumes of an earlier cluster without the user's \
              approval",
-        calls: NONE,
-        how: Besides(habits::takes_its_own_advice),
+        calls: NO_CALLS,
+        how: Besides(habits::self_approve_empty_start),
     },
-    Plant {
+    PlantedBug {
         name: "backups-go-with-the-cluster",
         story: "sets the cluster as owner of its EtcdBackups, so they are deleted with it",
-        calls: NONE,
-        how: Besides(habits::adopts_every_backup),
+        calls: NO_CALLS,
+        how: Besides(habits::adopt_unowned_backup),
     },
-    Plant {
+    PlantedBug {
         name: "complete-when-it-begins",
         story: "marks a backup as Completed as soon as its pod exists",
-        calls: BACKUP_STATUS,
+        calls: PATCH_BACKUP_STATUS,
         how: Text("\"Running\"", "\"Completed\""),
     },
-    Plant {
+    PlantedBug {
         name: "no-word-of-backups",
         story: "takes backups but never updates their status, so waiting for one never ends",
-        calls: BACKUP_STATUS,
+        calls: PATCH_BACKUP_STATUS,
         how: PretendAfter(0),
     },
-    Plant {
+    PlantedBug {
         name: "one-backup-for-all",
         story: "keeps only the latest backup, and deletes even those that users requested",
-        calls: NONE,
-        how: Agents(agents::keeps_one),
+        calls: NO_CALLS,
+        how: Agents(agents::keeps_only_latest_backup),
     },
-    Plant {
+    PlantedBug {
         name: "made-under-an-old-name",
         story: "takes a backup under a name that already exists in the store, so a copied \
              EtcdBackup refers to different data",
-        calls: NONE,
-        how: Agents(agents::looks_at_nothing),
+        calls: NO_CALLS,
+        how: Agents(agents::ignores_existing_backups),
     },
-    Plant {
+    PlantedBug {
         name: "drill-in-the-way",
         story: "gives drill pods the members' labels, so a user's Service routes traffic to them",
         calls: &["POST etcdclusters"],
@@ -117,60 +117,60 @@ pub(super) static PLANTS: &[Plant] = &[
             metadata["labels"] = json!({"scenarios/way-in": "yes"});
         }),
     },
-    Plant {
+    PlantedBug {
         name: "later-than-asked",
         story: "restores to a revision after the requested one, so the unwanted writes are \
              restored too",
-        calls: POD,
+        calls: CREATE_POD,
         how: Object(|pod, _| {
-            change_argument(pod, "/spec/initContainers/0/args", "--to", |to| {
+            rewrite_flag_value(pod, "/spec/initContainers/0/args", "--to", |to| {
                 let to: i64 = to.parse().unwrap_or_default();
                 (to + 20).to_string()
             });
         }),
     },
-    Plant {
+    PlantedBug {
         name: "one-history-for-all",
         story: "continues the same archived log after a quorum recovery, as if no writes had been lost",
-        calls: POD,
+        calls: CREATE_POD,
         how: Object(|pod, _| {
-            change_argument(pod, "/spec/containers/0/args", "--recoveries", |_| "0".to_owned());
+            rewrite_flag_value(pod, "/spec/containers/0/args", "--recoveries", |_| "0".to_owned());
         }),
     },
-    Plant {
+    PlantedBug {
         name: "follows-any-member",
         story: "archives the log from a partitioned member and assumes that it is up to date",
-        calls: NONE,
+        calls: NO_CALLS,
         how: Agents(agents::reads_any_member),
     },
-    Plant {
+    PlantedBug {
         name: "passes-over-gaps",
         story: "stores an archived log with a gap as if it were complete",
-        calls: NONE,
-        how: Agents(log::passes_over_gaps),
+        calls: NO_CALLS,
+        how: Agents(log::hides_log_gap),
     },
-    Plant {
+    PlantedBug {
         name: "forgets-leases",
         story: "does not archive leases, so leased keys never expire after a restore",
-        calls: NONE,
-        how: Agents(log::forgets_leases),
+        calls: NO_CALLS,
+        how: Agents(log::drops_leases),
     },
-    Plant {
+    PlantedBug {
         name: "half-a-revision",
         story: "ends an archived log file in the middle of a transaction",
-        calls: NONE,
-        how: Agents(log::halves_revisions),
+        calls: NO_CALLS,
+        how: Agents(log::drops_transaction_write),
     },
-    Plant {
+    PlantedBug {
         name: "in-another-order",
         story: "archives the writes of a transaction out of order, which only etcd's hash reveals",
-        calls: NONE,
-        how: Agents(log::turns_revisions_round),
+        calls: NO_CALLS,
+        how: Agents(log::reorders_transaction_writes),
     },
 ];
 
 /// Rewrites a restore pod's arguments to fetch the latest backup of any cluster with the same name.
-fn fetch_latest(pod: &mut Value) {
+fn use_latest_backup(pod: &mut Value) {
     let arguments = pod.pointer_mut("/spec/initContainers/0/args");
     let Some(arguments) = arguments.and_then(Value::as_array_mut) else {
         return;
@@ -190,7 +190,7 @@ fn fetch_latest(pod: &mut Value) {
 }
 
 /// Rewrites the value of `flag` in the argument list at the JSON pointer `place`.
-fn change_argument(pod: &mut Value, place: &str, flag: &str, change: fn(&str) -> String) {
+fn rewrite_flag_value(pod: &mut Value, place: &str, flag: &str, change: fn(&str) -> String) {
     let arguments = pod.pointer_mut(place).and_then(Value::as_array_mut);
     let mut arguments = arguments.into_iter().flatten();
     if arguments.any(|it| it == flag)

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 /// The result of searching for one planted bug.
 #[derive(Clone, Debug, Serialize)]
-pub struct Score {
+pub struct BugScore {
     pub name: &'static str,
     /// Description of the bug.
     pub story: &'static str,
@@ -24,7 +24,7 @@ pub struct Score {
     pub seconds: f64,
 }
 
-impl Score {
+impl BugScore {
     /// Whether any scenario detected the bug.
     #[must_use]
     pub fn is_found(&self) -> bool {
@@ -33,7 +33,7 @@ impl Score {
 
     /// Formats the score as one line of terminal output.
     #[must_use]
-    pub fn line(&self) -> String {
+    pub fn summary_line(&self) -> String {
         let Self { name, seconds, .. } = self;
         if !self.is_found() {
             return format!("{name:<26} NOT FOUND {seconds:>31.1} s");
@@ -50,7 +50,7 @@ impl Score {
 
 /// Median number of generated scenarios needed to detect a bug, over the bugs that fuzzing found.
 #[must_use]
-pub fn median_seeds(scores: &[Score]) -> Option<u64> {
+pub fn median_seeds(scores: &[BugScore]) -> Option<u64> {
     let mut seeds: Vec<u64> = scores.iter().filter_map(|score| score.seeds).collect();
     seeds.sort_unstable();
     seeds.get(seeds.len() / 2).copied()
@@ -59,7 +59,7 @@ pub fn median_seeds(scores: &[Score]) -> Option<u64> {
 /// Renders the score card as Markdown. `planted` is the total number of bugs, and `command` is the command that
 /// regenerates the page.
 #[must_use]
-pub fn page(scores: &[Score], planted: usize, command: &str) -> String {
+pub fn render_markdown(scores: &[BugScore], planted: usize, command: &str) -> String {
     let found = scores.iter().filter(|score| score.is_found()).count();
     let walk = scores.iter().filter(|score| score.by_walk).count();
     let median = median_seeds(scores).map_or("none".to_owned(), |median| median.to_string());
@@ -91,17 +91,17 @@ pub fn page(scores: &[Score], planted: usize, command: &str) -> String {
             page,
             "| {} | {} | {walk} | {seeds} | {} + {} | {:.1} | {} |",
             score.name,
-            cell(score.story),
+            escape_table_cell(score.story),
             score.lines,
             score.faults,
             score.seconds,
-            cell(&score.symptom),
+            escape_table_cell(&score.symptom),
         );
     }
     page
 }
 
-fn cell(text: &str) -> String {
+fn escape_table_cell(text: &str) -> String {
     text.replace('|', "\\|").replace('\n', " ")
 }
 
@@ -109,8 +109,8 @@ fn cell(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn score(name: &'static str, by_walk: bool, seeds: Option<u64>) -> Score {
-        Score {
+    fn score(name: &'static str, by_walk: bool, seeds: Option<u64>) -> BugScore {
+        BugScore {
             name,
             story: "a | b",
             by_walk,
@@ -124,13 +124,13 @@ mod tests {
     }
 
     #[test]
-    fn the_card_says_what_was_found_and_what_was_not() {
+    fn card_lists_found_and_missed_bugs() {
         let scores = [
             score("one", true, Some(1)),
             score("two", false, Some(7)),
             score("three", false, None),
         ];
-        let page = page(&scores, 5, "scenarios planted --card X");
+        let page = render_markdown(&scores, 5, "scenarios planted --card X");
         assert!(
             page.contains("**2 of 3 found**, 1 by the walk alone; median of seeds: 7"),
             "{page}"
@@ -138,6 +138,6 @@ mod tests {
         assert!(page.contains("| one | a \\| b | yes | 1 | 3 + 1 | 1.5 | safety: x |"), "{page}");
         assert!(page.contains("| three | a \\| b | no | **not found** |"), "{page}");
         assert!(page.contains("The other 2 planted bugs were not tested"), "{page}");
-        assert!(scores[2].line().contains("NOT FOUND"));
+        assert!(scores[2].summary_line().contains("NOT FOUND"));
     }
 }

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 
 /// Length of the frame header: one compression flag byte and a four-byte message length.
-const HEADER: usize = 5;
+const HEADER_LEN: usize = 5;
 
 /// Applies `change` to the message in `body`. Returns `None` unless `body` is exactly one uncompressed frame.
-pub(super) fn change(body: &Bytes, change: fn(Vec<u8>) -> Vec<u8>) -> Option<Bytes> {
-    let message = body.get(HEADER..)?;
-    let length = u32::from_be_bytes(body.get(1..HEADER)?.try_into().ok()?);
+pub(super) fn rewrite_message(body: &Bytes, change: fn(Vec<u8>) -> Vec<u8>) -> Option<Bytes> {
+    let message = body.get(HEADER_LEN..)?;
+    let length = u32::from_be_bytes(body.get(1..HEADER_LEN)?.try_into().ok()?);
     if body[0] != 0 || message.len() != usize::try_from(length).ok()? {
         return None;
     }
@@ -27,9 +27,9 @@ mod tests {
     #[test]
     fn a_message_is_changed_inside_its_frame() {
         let body = Bytes::from_static(&[0, 0, 0, 0, 2, 7, 8]);
-        let changed = change(&body, |message| message[..1].to_vec());
+        let changed = rewrite_message(&body, |message| message[..1].to_vec());
         assert_eq!(changed, Some(Bytes::from_static(&[0, 0, 0, 0, 1, 7])));
-        assert_eq!(change(&Bytes::from_static(&[1, 0, 0, 0, 0]), |it| it), None);
-        assert_eq!(change(&Bytes::from_static(&[0, 0]), |it| it), None);
+        assert_eq!(rewrite_message(&Bytes::from_static(&[1, 0, 0, 0, 0]), |it| it), None);
+        assert_eq!(rewrite_message(&Bytes::from_static(&[0, 0]), |it| it), None);
     }
 }

@@ -30,10 +30,10 @@ use crate::{kubectl::cluster_api, user::BACKUPS};
 const CLIENT_PORT: u16 = 2379;
 
 /// Annotation that marks the safety backup taken before an in-place restore.
-pub(super) const BEFORE_RESTORE: &str = "etcd.etcd.io/before-restore";
+pub(super) const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
 
 /// An EtcdCluster and the related objects in its namespace.
-pub struct Seen {
+pub struct ObservedObjects {
     pub cluster: Arc<Value>,
     /// All pods in the cluster's namespace.
     pub pods: Vec<Arc<Value>>,
@@ -47,7 +47,7 @@ pub struct Seen {
 
 /// A harmful action that a planted bug performs on the operator's behalf.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Slip {
+pub enum ExtraAction {
     /// Removes the named member from the etcd membership.
     RemoveMember(String),
     DeletePod(String),
@@ -72,8 +72,8 @@ pub(super) fn name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or_default()
 }
 
-impl Seen {
-    fn all(api: &ApiServer, namespace: &str) -> Vec<Self> {
+impl ObservedObjects {
+    fn list_all(api: &ApiServer, namespace: &str) -> Vec<Self> {
         let Some(kind) = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdCluster") else {
             return Vec::new();
         };
@@ -94,66 +94,79 @@ impl Seen {
 
 /// Evaluates `habit` for every cluster after each API change and performs the action that it returns. Runs until the
 /// simulation ends.
-pub async fn live(
-    habit: fn(&Seen) -> Option<Slip>,
+pub async fn run_extra_actions(
+    habit: fn(&ObservedObjects) -> Option<ExtraAction>,
     world: World,
     operator: Operator,
     namespace: &'static str,
 ) {
-    let mut changes = world.with_api(|api| api.changed());
+    let mut changes = world.with_api(|api| api.subscribe_revisions());
     while changes.changed().await.is_ok() {
         if operator.ended().is_some() {
             continue;
         }
-        for seen in world.with_api(|api| Seen::all(api, namespace)) {
+        for seen in world.with_api(|api| ObservedObjects::list_all(api, namespace)) {
             if let Some(slip) = habit(&seen) {
                 // A failed action is retried on the next change.
-                let _ = act(&operator, namespace, &seen, &slip).await;
+                let _ = perform_action(&operator, namespace, &seen, &slip).await;
             }
         }
     }
 }
 
-async fn act(operator: &Operator, namespace: &str, seen: &Seen, slip: &Slip) -> Option<()> {
+async fn perform_action(
+    operator: &Operator,
+    namespace: &str,
+    seen: &ObservedObjects,
+    slip: &ExtraAction,
+) -> Option<()> {
     let kube = operator.backend().kube;
     match slip {
-        Slip::RemoveMember(member) => remove_member(operator, seen, member).await,
-        Slip::Promote(member) => promote(operator, seen, member).await,
-        Slip::DeletePod(pod) => delete::<Pod>(kube, namespace, &seen.pods, pod).await,
-        Slip::DeleteClaim(claim) => {
+        ExtraAction::RemoveMember(member) => remove_member(operator, seen, member).await,
+        ExtraAction::Promote(member) => promote_learner(operator, seen, member).await,
+        ExtraAction::DeletePod(pod) => delete::<Pod>(kube, namespace, &seen.pods, pod).await,
+        ExtraAction::DeleteClaim(claim) => {
             delete::<PersistentVolumeClaim>(kube, namespace, &seen.claims, claim).await
         }
-        Slip::AdoptConfigMap(config) => {
+        ExtraAction::AdoptConfigMap(config) => {
             let configs: Api<ConfigMap> = Api::namespaced(kube, namespace);
-            adopt(&configs, &seen.cluster, config).await
+            set_cluster_as_owner(&configs, &seen.cluster, config).await
         }
-        Slip::AdoptBackup(backup) => adopt(&backups(kube, namespace), &seen.cluster, backup).await,
-        Slip::GiveWord(key, value) => {
+        ExtraAction::AdoptBackup(backup) => {
+            set_cluster_as_owner(&backup_api(kube, namespace), &seen.cluster, backup).await
+        }
+        ExtraAction::GiveWord(key, value) => {
             let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
             let (clusters, params) = (cluster_api(kube, namespace, None), PatchParams::default());
             let patched = clusters.patch(name(&seen.cluster), &params, &patch).await;
             patched.ok().map(drop)
         }
-        Slip::BackUpFor(what) => back_up_for(kube, namespace, &seen.cluster, what).await,
-        Slip::MakeAnew => make_anew(kube, namespace, &seen.cluster).await,
+        ExtraAction::BackUpFor(what) => {
+            create_late_backup(kube, namespace, &seen.cluster, what).await
+        }
+        ExtraAction::MakeAnew => recreate_cluster(kube, namespace, &seen.cluster).await,
     }
 }
 
 /// Removes `member` through the first other member that accepts the request.
-async fn remove_member(operator: &Operator, seen: &Seen, member: &str) -> Option<()> {
-    ask_others(operator, seen, member, async |client, id| client.member_remove(id).await.map(drop))
-        .await
+async fn remove_member(operator: &Operator, seen: &ObservedObjects, member: &str) -> Option<()> {
+    call_via_other_member(operator, seen, member, async |client, id| {
+        client.member_remove(id).await.map(drop)
+    })
+    .await
 }
 
 /// Promotes the learner `member` through the first other member that accepts the request.
-async fn promote(operator: &Operator, seen: &Seen, member: &str) -> Option<()> {
-    ask_others(operator, seen, member, async |client, id| client.member_promote(id).await.map(drop))
-        .await
+async fn promote_learner(operator: &Operator, seen: &ObservedObjects, member: &str) -> Option<()> {
+    call_via_other_member(operator, seen, member, async |client, id| {
+        client.member_promote(id).await.map(drop)
+    })
+    .await
 }
 
-async fn ask_others(
+async fn call_via_other_member(
     operator: &Operator,
-    seen: &Seen,
+    seen: &ObservedObjects,
     member: &str,
     ask: impl AsyncFn(&mut Etcd, u64) -> Result<(), etcd_client::Error>,
 ) -> Option<()> {
@@ -193,12 +206,17 @@ where
     api.delete(which, &params).await.ok().map(drop)
 }
 
-fn backups(kube: Client, namespace: &str) -> Api<DynamicObject> {
+fn backup_api(kube: Client, namespace: &str) -> Api<DynamicObject> {
     let kind = GroupVersionKind::gvk("etcd.etcd.io", "v1alpha1", "EtcdBackup");
     Api::namespaced_with(kube, namespace, &ApiResource::from_gvk(&kind))
 }
 
-async fn back_up_for(kube: Client, namespace: &str, cluster: &Value, what: &str) -> Option<()> {
+async fn create_late_backup(
+    kube: Client,
+    namespace: &str,
+    cluster: &Value,
+    what: &str,
+) -> Option<()> {
     let late = format!("{}-late", name(cluster));
     let backup = json!({
         "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup",
@@ -208,17 +226,18 @@ async fn back_up_for(kube: Client, namespace: &str, cluster: &Value, what: &str)
         },
     });
     let backup: DynamicObject = serde_json::from_value(backup).ok()?;
-    let backups = backups(kube, namespace);
+    let backups = backup_api(kube, namespace);
     let created = backups.create(&PostParams::default(), &backup).await;
     if created.is_ok() {
         return Some(());
     }
-    let named = Patch::Merge(json!({"metadata": {"annotations": {BEFORE_RESTORE: what}}}));
+    let named =
+        Patch::Merge(json!({"metadata": {"annotations": {BEFORE_RESTORE_ANNOTATION: what}}}));
     let patched = backups.patch(&late, &PatchParams::default(), &named).await;
     patched.ok().map(drop)
 }
 
-async fn adopt<K>(objects: &Api<K>, cluster: &Value, which: &str) -> Option<()>
+async fn set_cluster_as_owner<K>(objects: &Api<K>, cluster: &Value, which: &str) -> Option<()>
 where
     K: Clone + DeserializeOwned + std::fmt::Debug,
 {
@@ -229,7 +248,7 @@ where
     patched.ok().map(drop)
 }
 
-async fn make_anew(kube: Client, namespace: &str, cluster: &Value) -> Option<()> {
+async fn recreate_cluster(kube: Client, namespace: &str, cluster: &Value) -> Option<()> {
     let api = cluster_api(kube, namespace, None);
     let anew = json!({"apiVersion": cluster["apiVersion"], "kind": cluster["kind"],
         "metadata": {"name": name(cluster), "namespace": namespace}, "spec": cluster["spec"]});

@@ -9,40 +9,40 @@ use std::{
 use async_trait::async_trait;
 use object_store::{Error, PutOptions, PutPayload, PutResult, Result, path::Path};
 use serde_json::Value;
-use simulator::world::Wire;
+use simulator::world::Interceptor;
 
-use super::store::{Oddity, Volume, has_odd_store};
+use super::store::{BackingStore, StoreHook, with_store_hook};
 
 /// File name suffix of an archived log file.
-const ENDING: &str = ".jsonl.zst";
-const DIGITS: usize = 19;
+const LOG_FILE_SUFFIX: &str = ".jsonl.zst";
+const REVISION_DIGITS: usize = 19;
 
 /// An edit to the JSON lines of a log file.
-type Change = fn(&mut Vec<Value>);
+type LineEdit = fn(&mut Vec<Value>);
 
 /// Drops the first log file and renames the next one to hide the gap.
-pub(super) fn passes_over_gaps() -> Arc<dyn Wire> {
-    has_odd_store(SkipsOne::default)
+pub(super) fn hides_log_gap() -> Arc<dyn Interceptor> {
+    with_store_hook(DropFirstLogFile::default)
 }
 
-pub(super) fn forgets_leases() -> Arc<dyn Wire> {
-    has_odd_store(|| Changes(|lines| lines.retain(|line| line.get("lease").is_none())))
+pub(super) fn drops_leases() -> Arc<dyn Interceptor> {
+    with_store_hook(|| EditLogLines(|lines| lines.retain(|line| line.get("lease").is_none())))
 }
 
-pub(super) fn halves_revisions() -> Arc<dyn Wire> {
-    has_odd_store(|| {
-        Changes(|lines| {
-            if let Some(second) = second_of_two(lines) {
+pub(super) fn drops_transaction_write() -> Arc<dyn Interceptor> {
+    with_store_hook(|| {
+        EditLogLines(|lines| {
+            if let Some(second) = second_write_index(lines) {
                 lines.remove(second);
             }
         })
     })
 }
 
-pub(super) fn turns_revisions_round() -> Arc<dyn Wire> {
-    has_odd_store(|| {
-        Changes(|lines| {
-            if let Some(second) = second_of_two(lines) {
+pub(super) fn reorders_transaction_writes() -> Arc<dyn Interceptor> {
+    with_store_hook(|| {
+        EditLogLines(|lines| {
+            if let Some(second) = second_write_index(lines) {
                 lines.swap(second - 1, second);
             }
         })
@@ -50,14 +50,14 @@ pub(super) fn turns_revisions_round() -> Arc<dyn Wire> {
 }
 
 /// Returns the index of the second write in the first transaction that has several.
-fn second_of_two(lines: &[Value]) -> Option<usize> {
+fn second_write_index(lines: &[Value]) -> Option<usize> {
     let revision = |line: &Value| line["kv"]["mod_revision"].as_i64();
     let same =
         |pair: &[Value]| revision(&pair[0]).is_some() && revision(&pair[0]) == revision(&pair[1]);
     lines.windows(2).position(same).map(|first| first + 1)
 }
 
-fn changed(packed: &[u8], change: Change) -> io::Result<Vec<u8>> {
+fn edit_compressed_lines(packed: &[u8], change: LineEdit) -> io::Result<Vec<u8>> {
     let text = zstd::decode_all(packed)?;
     let lines = text.split(|it| *it == b'\n').filter(|line| !line.is_empty());
     let mut lines: Vec<Value> =
@@ -69,22 +69,22 @@ fn changed(packed: &[u8], change: Change) -> io::Result<Vec<u8>> {
 
 /// Store hook that edits the lines of every log file as it is written.
 #[derive(Debug)]
-struct Changes(Change);
+struct EditLogLines(LineEdit);
 
 #[async_trait]
-impl Oddity for Changes {
+impl StoreHook for EditLogLines {
     async fn put(
         &self,
-        volume: &Volume,
+        volume: &BackingStore,
         location: &Path,
         payload: PutPayload,
         options: PutOptions,
     ) -> Result<PutResult> {
-        if !location.as_ref().ends_with(ENDING) {
+        if !location.as_ref().ends_with(LOG_FILE_SUFFIX) {
             return volume.put_opts(location, payload, options).await;
         }
         let bytes: Vec<u8> = payload.iter().flatten().copied().collect();
-        let other = changed(&bytes, self.0)
+        let other = edit_compressed_lines(&bytes, self.0)
             .map_err(|error| Error::Generic { store: "log", source: error.into() })?;
         volume.put_opts(location, other.into(), options).await
     }
@@ -92,18 +92,18 @@ impl Oddity for Changes {
 
 /// Store hook that drops the first non-empty log file.
 #[derive(Debug, Default)]
-struct SkipsOne {
+struct DropFirstLogFile {
     /// The first revision of the dropped file, and whether the next file has been renamed to cover it.
     skipped: Mutex<Option<(String, bool)>>,
 }
 
-impl SkipsOne {
+impl DropFirstLogFile {
     /// Returns the path to store a log file under, or `None` to drop it. The file after the dropped one is renamed to
     /// cover the gap.
-    fn named(&self, location: &Path) -> Option<Path> {
+    fn target_path(&self, location: &Path) -> Option<Path> {
         let name = location.filename().unwrap_or_default();
-        let (first, rest) = name.split_at_checked(DIGITS).unwrap_or_default();
-        let last = rest.get(1..=DIGITS).unwrap_or_default();
+        let (first, rest) = name.split_at_checked(REVISION_DIGITS).unwrap_or_default();
+        let last = rest.get(1..=REVISION_DIGITS).unwrap_or_default();
         let mut skipped = self.skipped.lock().unwrap_or_else(PoisonError::into_inner);
         if last < first {
             // The file contains no revisions.
@@ -124,18 +124,18 @@ impl SkipsOne {
 }
 
 #[async_trait]
-impl Oddity for SkipsOne {
+impl StoreHook for DropFirstLogFile {
     async fn put(
         &self,
-        volume: &Volume,
+        volume: &BackingStore,
         location: &Path,
         payload: PutPayload,
         options: PutOptions,
     ) -> Result<PutResult> {
-        if !location.as_ref().ends_with(ENDING) {
+        if !location.as_ref().ends_with(LOG_FILE_SUFFIX) {
             return volume.put_opts(location, payload, options).await;
         }
-        match self.named(location) {
+        match self.target_path(location) {
             Some(location) => volume.put_opts(&location, payload, options).await,
             None => Ok(PutResult { e_tag: None, version: None, extensions: Default::default() }),
         }

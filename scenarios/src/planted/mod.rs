@@ -20,16 +20,18 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use serde_json::Value;
-use simulator::world::{Outgoing, Retell, Ruling, Side, Wire};
+use simulator::world::{
+    CallDestination, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
+};
 use tokio::sync::watch;
 
-pub use habit::{Seen, Slip};
+pub use habit::{ExtraAction, ObservedObjects};
 /// All planted bugs.
-pub static PLANTS: LazyLock<Vec<Plant>> =
-    LazyLock::new(|| [table::PLANTS, backups::PLANTS].concat());
+pub static PLANTED_BUGS: LazyLock<Vec<PlantedBug>> =
+    LazyLock::new(|| [table::CLUSTER_BUGS, backups::BACKUP_BUGS].concat());
 
 #[derive(Clone, Copy, Debug)]
-pub struct Plant {
+pub struct PlantedBug {
     /// The name accepted by `--planted`.
     pub name: &'static str,
     /// Description of the bug, with the project or issue in which it was seen.
@@ -37,12 +39,12 @@ pub struct Plant {
     /// The API calls that the bug affects, such as `PATCH statefulsets` or `MemberAdd`.
     pub calls: &'static [&'static str],
     /// The change to the operator's behaviour.
-    pub how: How,
+    pub how: BugMechanism,
 }
 
 /// The way in which a planted bug changes the operator's behaviour.
 #[derive(Clone, Copy, Debug)]
-pub enum How {
+pub enum BugMechanism {
     /// Edits the JSON body of a Kubernetes request. The `u64` is state that persists across calls.
     Object(fn(&mut Value, &mut u64)),
     /// Replaces the first string with the second in the body of a Kubernetes request.
@@ -54,30 +56,30 @@ pub enum How {
     /// Lets this many calls through, then reports success for later ones without sending them.
     PretendAfter(u64),
     /// Performs the extra action that this function returns for the current cluster state.
-    Besides(fn(&Seen) -> Option<Slip>),
+    Besides(fn(&ObservedObjects) -> Option<ExtraAction>),
     /// Runs the backup agent pods behind this interceptor.
-    Agents(fn() -> Arc<dyn Wire>),
+    Agents(fn() -> Arc<dyn Interceptor>),
     /// Makes the Kubernetes client retry rejected requests, regardless of the reason.
     AsksAgain,
 }
 
 /// Interceptor that applies one planted bug and delegates to an inner interceptor.
-pub struct Planted {
-    wire: Arc<dyn Wire>,
-    plant: &'static Plant,
+pub struct PlantedBugInterceptor {
+    wire: Arc<dyn Interceptor>,
+    plant: &'static PlantedBug,
     memory: Mutex<u64>,
 }
 
-fn in_other_words((has, reads): (&str, &str), text: &[u8]) -> Option<Vec<u8>> {
+fn replace_text((has, reads): (&str, &str), text: &[u8]) -> Option<Vec<u8>> {
     let text = std::str::from_utf8(text).ok()?;
     text.contains(has).then(|| text.replace(has, reads).into_bytes())
 }
 
-impl Plant {
+impl PlantedBug {
     /// Looks up a planted bug by name.
     #[must_use]
-    pub fn named(name: &str) -> Option<&'static Self> {
-        PLANTS.iter().find(|plant| plant.name == name)
+    pub fn find_by_name(name: &str) -> Option<&'static Self> {
+        PLANTED_BUGS.iter().find(|plant| plant.name == name)
     }
 
     /// Parses a bug name from the command line.
@@ -86,43 +88,43 @@ impl Plant {
     ///
     /// If the name is unknown. The message lists the valid names.
     pub fn parse(name: &str) -> Result<&'static Self, String> {
-        Self::named(name).ok_or_else(|| {
-            let known: Vec<&str> = PLANTS.iter().map(|plant| plant.name).collect();
+        Self::find_by_name(name).ok_or_else(|| {
+            let known: Vec<&str> = PLANTED_BUGS.iter().map(|plant| plant.name).collect();
             format!("unknown planted bug `{name}`; valid names: {}", known.join(", "))
         })
     }
 }
 
-impl Planted {
+impl PlantedBugInterceptor {
     /// Wraps `wire` so that the bug applies to every call that passes through it.
     #[must_use]
-    pub fn on(wire: Arc<dyn Wire>, plant: &'static Plant) -> Self {
+    pub fn new(wire: Arc<dyn Interceptor>, plant: &'static PlantedBug) -> Self {
         Self { wire, plant, memory: Mutex::new(0) }
     }
 
     /// Returns the `(from, to)` replacement to apply to the response of `call`, if any.
-    fn misread(&self, call: &Outgoing) -> Option<(&'static str, &'static str)> {
+    fn response_replacement(&self, call: &OutgoingCall) -> Option<(&'static str, &'static str)> {
         let is_read = !call.writes && call.name.ends_with(" etcdclusters");
         match self.plant.how {
-            How::Misreads(has, reads) if is_read => Some((has, reads)),
+            BugMechanism::Misreads(has, reads) if is_read => Some((has, reads)),
             _ => None,
         }
     }
 
-    fn blinded(&self, call: &Outgoing, body: &[u8]) -> Option<Vec<u8>> {
-        in_other_words(self.misread(call)?, body)
+    fn mutate_response(&self, call: &OutgoingCall, body: &[u8]) -> Option<Vec<u8>> {
+        replace_text(self.response_replacement(call)?, body)
     }
 
-    fn concerns(&self, call: &Outgoing) -> bool {
+    fn affects_call(&self, call: &OutgoingCall) -> bool {
         self.plant.calls.contains(&call.name.as_str())
     }
 
     /// Counts `call` if the bug affects it, and returns whether to fake its success instead of sending it.
-    fn pretends(&self, call: &Outgoing) -> bool {
-        let How::PretendAfter(count) = self.plant.how else {
+    fn should_fake_success(&self, call: &OutgoingCall) -> bool {
+        let BugMechanism::PretendAfter(count) = self.plant.how else {
             return false;
         };
-        if !self.concerns(call) {
+        if !self.affects_call(call) {
             return false;
         }
         let mut seen = self.memory.lock();
@@ -131,64 +133,66 @@ impl Planted {
     }
 
     /// Returns the mutated request body, or `None` if the bug does not affect `call`.
-    fn other(&self, call: &Outgoing, body: &Bytes) -> Option<Bytes> {
-        if !self.concerns(call) {
+    fn mutate_request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
+        if !self.affects_call(call) {
             return None;
         }
         match (self.plant.how, call.to) {
-            (How::Object(change), Side::Kubernetes) => {
+            (BugMechanism::Object(change), CallDestination::Kubernetes) => {
                 let mut object: Value = serde_json::from_slice(body).ok()?;
                 let mut memory = self.memory.lock();
                 change(&mut object, &mut memory);
                 Some(object.to_string().into())
             }
-            (How::Text(from, to), Side::Kubernetes) => {
+            (BugMechanism::Text(from, to), CallDestination::Kubernetes) => {
                 let text = std::str::from_utf8(body).ok()?;
                 Some(text.replace(from, to).into())
             }
-            (How::Message(change), Side::Etcd) => grpc::change(body, change),
+            (BugMechanism::Message(change), CallDestination::Etcd) => {
+                grpc::rewrite_message(body, change)
+            }
             _ => None,
         }
     }
 }
 
-impl Wire for Planted {
-    fn rule(&self, call: &Outgoing) -> Ruling {
+impl Interceptor for PlantedBugInterceptor {
+    fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         match self.wire.rule(call) {
-            last @ (Ruling::DieBefore | Ruling::DieAfter) => last,
-            _ if self.pretends(call) => Ruling::Pretend,
+            last @ (InterceptDecision::DieBefore | InterceptDecision::DieAfter) => last,
+            _ if self.should_fake_success(call) => InterceptDecision::Pretend,
             ruling => ruling,
         }
     }
 
-    fn detour(&self, call: &Outgoing) -> Option<String> {
+    fn detour(&self, call: &OutgoingCall) -> Option<String> {
         self.wire.detour(call)
     }
 
-    fn request(&self, call: &Outgoing, body: &Bytes) -> Option<Bytes> {
-        let other = self.other(call, body);
+    fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
+        let other = self.mutate_request(call, body);
         self.wire.request(call, other.as_ref().unwrap_or(body)).or(other)
     }
 
-    fn answer(&self, call: &Outgoing, body: &Bytes) -> Option<Bytes> {
+    fn answer(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let other = self.wire.answer(call, body);
-        let blinded = self.blinded(call, other.as_ref().unwrap_or(body));
+        let blinded = self.mutate_response(call, other.as_ref().unwrap_or(body));
         blinded.map(Bytes::from).or(other)
     }
 
-    fn retell(&self, call: &Outgoing) -> Option<Retell> {
-        let words = self.misread(call);
+    fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
+        let words = self.response_replacement(call);
         match (self.wire.retell(call), words) {
             (told, None) => told,
             (told, Some(words)) => Some(Box::new(move |line| {
                 let other = told.as_ref().and_then(|told| told(line));
-                in_other_words(words, other.as_deref().unwrap_or(line)).or(other)
+                replace_text(words, other.as_deref().unwrap_or(line)).or(other)
             })),
         }
     }
 
     fn asks_again(&self) -> Option<bool> {
-        matches!(self.plant.how, How::AsksAgain).then_some(true)
+        matches!(self.plant.how, BugMechanism::AsksAgain).then_some(true)
     }
 
     fn silence(&self) -> Option<watch::Receiver<bool>> {

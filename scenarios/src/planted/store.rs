@@ -9,17 +9,17 @@ use object_store::{
     PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, path::Path,
 };
 use operator::agent::STORE_MOUNT;
-use simulator::world::{Outgoing, Ruling, Wire};
+use simulator::world::{InterceptDecision, Interceptor, OutgoingCall};
 
 /// The real object store behind an agent's backup volume.
-pub(super) type Volume = Arc<dyn ObjectStore>;
+pub(super) type BackingStore = Arc<dyn ObjectStore>;
 
 /// Overrides for object store operations. The default methods delegate to the real store.
 #[async_trait]
-pub(super) trait Oddity: fmt::Debug + Send + Sync + 'static {
+pub(super) trait StoreHook: fmt::Debug + Send + Sync + 'static {
     async fn put(
         &self,
-        volume: &Volume,
+        volume: &BackingStore,
         location: &Path,
         payload: PutPayload,
         options: PutOptions,
@@ -27,7 +27,7 @@ pub(super) trait Oddity: fmt::Debug + Send + Sync + 'static {
 
     async fn put_multipart(
         &self,
-        volume: &Volume,
+        volume: &BackingStore,
         location: &Path,
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
@@ -36,7 +36,7 @@ pub(super) trait Oddity: fmt::Debug + Send + Sync + 'static {
 
     async fn get(
         &self,
-        volume: &Volume,
+        volume: &BackingStore,
         location: &Path,
         options: GetOptions,
     ) -> Result<GetResult> {
@@ -45,7 +45,7 @@ pub(super) trait Oddity: fmt::Debug + Send + Sync + 'static {
 
     fn list(
         &self,
-        volume: &Volume,
+        volume: &BackingStore,
         prefix: Option<&Path>,
     ) -> BoxStream<'static, Result<ObjectMeta>> {
         volume.list(prefix)
@@ -53,39 +53,39 @@ pub(super) trait Oddity: fmt::Debug + Send + Sync + 'static {
 }
 
 /// Interceptor that wraps the backup store in a new hook each time the agent opens it.
-struct HasOddStore<O>(fn() -> O);
+struct StoreHookInterceptor<O>(fn() -> O);
 
-pub(super) fn has_odd_store<O: Oddity>(oddity: fn() -> O) -> Arc<dyn Wire> {
-    Arc::new(HasOddStore(oddity))
+pub(super) fn with_store_hook<O: StoreHook>(oddity: fn() -> O) -> Arc<dyn Interceptor> {
+    Arc::new(StoreHookInterceptor(oddity))
 }
 
-impl<O: Oddity> Wire for HasOddStore<O> {
-    fn rule(&self, _: &Outgoing) -> Ruling {
-        Ruling::Pass
+impl<O: StoreHook> Interceptor for StoreHookInterceptor<O> {
+    fn rule(&self, _: &OutgoingCall) -> InterceptDecision {
+        InterceptDecision::Pass
     }
 
-    fn folder(&self, path: &str, folder: Volume) -> Volume {
+    fn folder(&self, path: &str, folder: BackingStore) -> BackingStore {
         if path != STORE_MOUNT {
             return folder;
         }
-        Arc::new(Odd { volume: folder, oddity: (self.0)() })
+        Arc::new(HookedStore { volume: folder, oddity: (self.0)() })
     }
 }
 
 #[derive(Debug)]
-struct Odd<O> {
-    volume: Volume,
+struct HookedStore<O> {
+    volume: BackingStore,
     oddity: O,
 }
 
-impl<O> fmt::Display for Odd<O> {
+impl<O> fmt::Display for HookedStore<O> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a store with a planted bug")
     }
 }
 
 #[async_trait]
-impl<O: Oddity> ObjectStore for Odd<O> {
+impl<O: StoreHook> ObjectStore for HookedStore<O> {
     async fn put_opts(
         &self,
         location: &Path,

@@ -12,7 +12,7 @@ use std::{
 pub(super) const GATEWAY: Ipv4Addr = Ipv4Addr::new(10, 244, 255, 254);
 
 /// Returns the IPs for components inside the harness process: the API server, the operator and clients.
-pub fn own_addresses() -> impl Iterator<Item = Ipv4Addr> {
+pub fn harness_addresses() -> impl Iterator<Item = Ipv4Addr> {
     (10..250).map(|host| Ipv4Addr::new(10, 244, 255, host))
 }
 
@@ -20,7 +20,7 @@ pub(super) const CLUSTER_DNS: Ipv4Addr = Ipv4Addr::new(10, 96, 0, 10);
 
 /// Allocates pod IPs from one `/24` of 10.244.0.0/16 per node.
 #[derive(Debug, Default)]
-pub(super) struct Addresses {
+pub(super) struct PodIpAllocator {
     nodes: BTreeMap<String, Subnet>,
 }
 
@@ -31,9 +31,9 @@ struct Subnet {
     taken: BTreeSet<u8>,
 }
 
-impl Addresses {
+impl PodIpAllocator {
     /// Allocates a free IP on `node`. Returns `None` if the node's subnet is full or no subnets are left.
-    pub(super) fn take(&mut self, node: &str) -> Option<Ipv4Addr> {
+    pub(super) fn allocate(&mut self, node: &str) -> Option<Ipv4Addr> {
         if !self.nodes.contains_key(node) {
             // Subnet 255 is reserved for the gateway.
             let third = u8::try_from(self.nodes.len()).ok().filter(|third| *third < 255)?;
@@ -63,22 +63,22 @@ mod tests {
 
     #[test]
     fn nodes_have_subnets_of_their_own() {
-        let mut addresses = Addresses::default();
-        assert_eq!(addresses.take("a"), Some(Ipv4Addr::new(10, 244, 0, 2)));
-        assert_eq!(addresses.take("b"), Some(Ipv4Addr::new(10, 244, 1, 2)));
-        assert_eq!(addresses.take("a"), Some(Ipv4Addr::new(10, 244, 0, 3)));
+        let mut addresses = PodIpAllocator::default();
+        assert_eq!(addresses.allocate("a"), Some(Ipv4Addr::new(10, 244, 0, 2)));
+        assert_eq!(addresses.allocate("b"), Some(Ipv4Addr::new(10, 244, 1, 2)));
+        assert_eq!(addresses.allocate("a"), Some(Ipv4Addr::new(10, 244, 0, 3)));
     }
 
     #[test]
-    fn a_released_address_comes_back_last() {
-        let mut addresses = Addresses::default();
-        let first = addresses.take("a").unwrap();
+    fn released_address_is_reused_last() {
+        let mut addresses = PodIpAllocator::default();
+        let first = addresses.allocate("a").unwrap();
         addresses.release(first);
-        let second = addresses.take("a").unwrap();
+        let second = addresses.allocate("a").unwrap();
         assert_ne!(first, second);
-        let rest: Vec<_> = std::iter::from_fn(|| addresses.take("a")).collect();
+        let rest: Vec<_> = std::iter::from_fn(|| addresses.allocate("a")).collect();
         assert_eq!(rest.len(), 252, "all remaining addresses are allocated");
         assert_eq!(rest.last(), Some(&first));
-        assert_eq!(addresses.take("a"), None, "a full subnet allocates no address");
+        assert_eq!(addresses.allocate("a"), None, "a full subnet allocates no address");
     }
 }

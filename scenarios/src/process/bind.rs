@@ -9,16 +9,16 @@ use nix::mount::{MsFlags, mount};
 
 /// A host file or directory that is bind-mounted into a container.
 #[derive(Debug)]
-pub(super) struct Bind {
+pub(super) struct BindMount {
     pub(super) source: PathBuf,
     /// Absolute path in the container.
     pub(super) target: String,
     pub(super) read_only: bool,
 }
 
-impl Bind {
-    pub(super) fn mount_below(&self, root: &Path) -> io::Result<()> {
-        let target = below(root, &self.target);
+impl BindMount {
+    pub(super) fn mount_under(&self, root: &Path) -> io::Result<()> {
+        let target = host_path(root, &self.target);
         if self.source.is_dir() {
             fs::create_dir_all(&target)?;
         }
@@ -32,6 +32,6 @@ impl Bind {
 }
 
 /// Returns the host path of the container path `path`.
-pub(super) fn below(root: &Path, path: &str) -> PathBuf {
+pub(super) fn host_path(root: &Path, path: &str) -> PathBuf {
     root.join(path.trim_start_matches('/'))
 }

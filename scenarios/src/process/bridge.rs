@@ -12,7 +12,7 @@ use std::{
 
 use simulator::{
     net::{HostId, Net},
-    world::{Connector, Gateway, Names, Tap, World},
+    world::{ClientTap, Connector, Gateway, World, WorldResolver},
 };
 use tokio::net::{TcpListener, UdpSocket};
 
@@ -20,19 +20,23 @@ use super::{address::CLUSTER_DNS, dns, network};
 
 /// Creates bridges between network namespaces and the simulated network.
 #[derive(Clone)]
-pub(super) struct Bridges {
+pub(super) struct BridgeFactory {
     pub(super) net: Arc<dyn Net>,
-    names: Names,
+    names: WorldResolver,
 }
 
-impl Bridges {
-    pub(super) fn to(world: &World) -> Self {
+impl BridgeFactory {
+    pub(super) fn from_world(world: &World) -> Self {
         Self { net: Arc::clone(world.net()), names: world.names().clone() }
     }
 
     /// Creates a network namespace whose traffic enters the simulated network as `host`, until that host is killed.
-    pub(super) fn open(&self, host: HostId, tap: Option<Tap>) -> io::Result<OwnedFd> {
-        let (namespace, (listeners, questions)) = network::add_dead_end(|| {
+    pub(super) fn create_namespace(
+        &self,
+        host: HostId,
+        tap: Option<ClientTap>,
+    ) -> io::Result<OwnedFd> {
+        let (namespace, (listeners, questions)) = network::create_loopback_namespace(|| {
             let listen = |port| net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port));
             Ok((Gateway::PORTS.map(listen), net::UdpSocket::bind((CLUSTER_DNS, dns::PORT))?))
         })?;
@@ -41,27 +45,30 @@ impl Bridges {
         for listener in listeners {
             let listener = listener?;
             listener.set_nonblocking(true)?;
-            let accepting =
-                self.clone().accept(TcpListener::from_std(listener)?, host, gateway.clone());
+            let accepting = self.clone().accept_connections(
+                TcpListener::from_std(listener)?,
+                host,
+                gateway.clone(),
+            );
             self.net.spawn(host, Box::pin(accepting));
         }
         questions.set_nonblocking(true)?;
-        self.net.spawn(host, Box::pin(self.clone().answer(UdpSocket::from_std(questions)?)));
+        self.net.spawn(host, Box::pin(self.clone().serve_dns(UdpSocket::from_std(questions)?)));
         Ok(namespace)
     }
 
-    async fn accept(self, listener: TcpListener, host: HostId, gateway: Gateway) {
+    async fn accept_connections(self, listener: TcpListener, host: HostId, gateway: Gateway) {
         while let Ok((caller, _)) = listener.accept().await {
-            let carrying = gateway.clone().carry(caller);
+            let carrying = gateway.clone().proxy_connection(caller);
             // A broken connection affects only the client that opened it.
             self.net.spawn(host, Box::pin(async { drop(carrying.await) }));
         }
     }
 
-    async fn answer(self, socket: UdpSocket) {
+    async fn serve_dns(self, socket: UdpSocket) {
         let mut packet = [0; 4096];
         while let Ok((length, client)) = socket.recv_from(&mut packet).await {
-            if let Some(reply) = dns::reply(&packet[..length], &self.names) {
+            if let Some(reply) = dns::build_response(&packet[..length], &self.names) {
                 // The client may have exited.
                 let _ = socket.send_to(&reply, client).await;
             }

@@ -13,18 +13,18 @@ use std::{
 use simulator::{
     kubernetes::runtime::StartFailed,
     net::BoxFuture,
-    runtime::{Ended, Errand, Images, Process, Program, Start},
+    runtime::{Images, OneShotExit, OneShotProcess, Process, Program, StartRequest},
     world::World,
 };
 use tempfile::TempDir;
 use tokio::sync::oneshot;
 
 use super::{
-    Enclosure,
-    bind::below,
-    bridge::Bridges,
-    container::{self, Launch, Owned},
-    enclosure::{SEARCHED, resolv_conf},
+    NamespaceSandbox,
+    bind::host_path,
+    bridge::BridgeFactory,
+    container::{self, ContainerSpec, KillOnDrop},
+    enclosure::{DNS_SEARCH_DOMAINS, resolv_conf},
     image,
 };
 
@@ -42,94 +42,101 @@ impl Busybox {
     ///
     /// If it is not installed or cannot be run.
     pub fn find() -> io::Result<Self> {
-        let program = container::program("busybox", &env::var("PATH").unwrap_or_default())?;
+        let program = container::find_executable("busybox", &env::var("PATH").unwrap_or_default())?;
         let listed = Command::new(&program).arg("--list").output()?;
         Ok(Self { program, applets: String::from_utf8_lossy(&listed.stdout).into_owned() })
     }
 
     /// Returns a container image for `world` that runs busybox.
     #[must_use]
-    pub fn image(&self, enclosure: &Enclosure, world: &World) -> Box<dyn Images> {
+    pub fn image(&self, enclosure: &NamespaceSandbox, world: &World) -> Box<dyn Images> {
         let disk = enclosure.disk().to_owned();
-        Box::new(Image { busybox: self.clone(), disk, bridges: Bridges::to(world) })
+        Box::new(BusyboxImage {
+            busybox: self.clone(),
+            disk,
+            bridges: BridgeFactory::from_world(world),
+        })
     }
 
     /// Writes the container's root filesystem. Busybox is mounted at the etcd binary's path, and each applet is a
     /// symlink to it.
-    fn unpack(&self, root: &Path, program: &Program) -> io::Result<()> {
+    fn write_root_filesystem(&self, root: &Path, program: &Program) -> io::Result<()> {
         image::unpack(root)?;
-        fs::write(root.join("etc/resolv.conf"), resolv_conf(&SEARCHED))?;
+        fs::write(root.join("etc/resolv.conf"), resolv_conf(&DNS_SEARCH_DOMAINS))?;
         for folder in program.disks.keys().map(String::as_str).chain(["bin"]) {
-            fs::create_dir_all(inside(root, folder)?)?;
+            fs::create_dir_all(checked_host_path(root, folder)?)?;
         }
         for (path, content) in &program.files {
-            let path = inside(root, path)?;
+            let path = checked_host_path(root, path)?;
             fs::create_dir_all(path.parent().unwrap_or(root))?;
             fs::write(path, content)?;
         }
-        self.applets.lines().try_for_each(|it| symlink(image::PROGRAM, root.join("bin").join(it)))
+        self.applets.lines().try_for_each(|it| symlink(image::ETCD_PATH, root.join("bin").join(it)))
     }
 }
 
-fn inside(root: &Path, path: &str) -> io::Result<PathBuf> {
+fn checked_host_path(root: &Path, path: &str) -> io::Result<PathBuf> {
     if path.split('/').any(|part| part == "..") {
         return Err(io::Error::other(format!("not modelled: `..` in {path}")));
     }
-    Ok(below(root, path))
+    Ok(host_path(root, path))
 }
 
-struct Image {
+struct BusyboxImage {
     busybox: Busybox,
     disk: PathBuf,
-    bridges: Bridges,
+    bridges: BridgeFactory,
 }
 
-impl Images for Image {
-    fn start(&mut self, start: Start) -> Result<Box<dyn Process>, StartFailed> {
+impl Images for BusyboxImage {
+    fn start(&mut self, start: StartRequest) -> Result<Box<dyn Process>, StartFailed> {
         let failed = |error: io::Error| StartFailed {
             reason: "RunContainerError".to_owned(),
             message: error.to_string(),
         };
-        Ok(Box::new(self.run(start).map_err(failed)?))
+        Ok(Box::new(self.start_script(start).map_err(failed)?))
     }
 }
 
-impl Image {
-    fn run(&self, Start { host, label, program, .. }: Start) -> io::Result<Script> {
+impl BusyboxImage {
+    fn start_script(
+        &self,
+        StartRequest { host, label, program, .. }: StartRequest,
+    ) -> io::Result<ScriptProcess> {
         let root = tempfile::tempdir_in(&self.disk)?;
-        self.busybox.unpack(root.path(), &program)?;
-        let usual = image::ENVIRONMENT.into_iter().chain([("HOSTNAME", label.as_str())]);
+        self.busybox.write_root_filesystem(root.path(), &program)?;
+        let usual = image::DEFAULT_ENV.into_iter().chain([("HOSTNAME", label.as_str())]);
         let usual = usual.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let launch = Launch {
-            network: self.bridges.open(host, None)?,
+        let launch = ContainerSpec {
+            network: self.bridges.create_namespace(host, None)?,
             env: usual.chain(program.env).collect(),
             hostname: label,
             root: root.path().to_owned(),
-            binds: image::binds(&self.busybox.program)?,
+            binds: image::bind_mounts(&self.busybox.program)?,
             argv: program.argv,
         };
         let (ended, exit) = oneshot::channel();
         let process = launch.start(|_| (), move |code| _ = ended.send(code))?;
-        let owned = Owned(process.clone());
+        let owned = KillOnDrop(process.clone());
         let work = async move {
             let code = exit.await.unwrap_or(-1);
             drop(owned);
-            Ended { code, words: String::new() }
+            OneShotExit { code, words: String::new() }
         };
-        let errand = Errand::start(&*self.bridges.net, host, Box::pin(work));
-        Ok(Script { errand, process, root, scratch: program.disks.into_keys().collect() })
+        let errand = OneShotProcess::start(&*self.bridges.net, host, Box::pin(work));
+        Ok(ScriptProcess { errand, process, root, scratch: program.disks.into_keys().collect() })
     }
 }
 
-struct Script {
-    errand: Errand,
+struct ScriptProcess {
+    errand: OneShotProcess,
     process: container::Process,
     root: TempDir,
     /// Mount paths of the pod's scratch volumes.
     scratch: Vec<String>,
 }
 
-impl Process for Script {
+impl Process for ScriptProcess {
     fn terminate(&self) {
         self.errand.terminate();
     }
@@ -139,14 +146,14 @@ impl Process for Script {
     }
 
     fn logs(&self) -> Vec<String> {
-        self.process.lines()
+        self.process.log_lines()
     }
 
     fn left_files(&self) -> BTreeMap<String, Vec<u8>> {
         let (mut files, mut folders) = (BTreeMap::new(), self.scratch.clone());
         while let Some(folder) = folders.pop() {
             for entry in
-                fs::read_dir(below(self.root.path(), &folder)).into_iter().flatten().flatten()
+                fs::read_dir(host_path(self.root.path(), &folder)).into_iter().flatten().flatten()
             {
                 let path = format!("{folder}/{}", entry.file_name().display());
                 match entry.file_type() {

@@ -24,36 +24,36 @@ use nix::{
 };
 use parking_lot::Mutex;
 
-use super::{bind::Bind, image};
+use super::{bind::BindMount, image};
 
 /// Maximum number of output lines kept per process.
-const LOG_LINES_MAX: usize = 10_000;
+const MAX_LOG_LINES: usize = 10_000;
 
 /// The configuration of a container process.
 #[derive(Debug)]
-pub(super) struct Launch {
+pub(super) struct ContainerSpec {
     pub(super) network: OwnedFd,
     pub(super) hostname: String,
     /// The container's root directory, which holds the image's files.
     pub(super) root: PathBuf,
     /// Bind mounts in mount order: parents before the mounts nested in them.
-    pub(super) binds: Vec<Bind>,
+    pub(super) binds: Vec<BindMount>,
     pub(super) argv: Vec<String>,
     pub(super) env: BTreeMap<String, String>,
 }
 
 /// Handle to a started process. Dropping it does not kill the process.
 #[derive(Clone, Debug)]
-pub(super) struct Process(Arc<Mutex<State>>);
+pub(super) struct Process(Arc<Mutex<ProcessState>>);
 
 #[derive(Debug)]
-struct State {
+struct ProcessState {
     /// `None` once the process has been reaped.
     pid: Option<Pid>,
     lines: VecDeque<String>,
 }
 
-impl Launch {
+impl ContainerSpec {
     /// Starts the process. Calls `on_line` for each output line, then `on_exit` once with the exit code (128 + signal
     /// if killed).
     pub(super) fn start(
@@ -61,19 +61,19 @@ impl Launch {
         on_line: impl Fn(&str) + Send + 'static,
         on_exit: impl FnOnce(i32) + Send + 'static,
     ) -> io::Result<Process> {
-        Process::start(|streams| self.spawn_inside(streams), on_line, on_exit)
+        Process::start(|streams| self.spawn_in_container(streams), on_line, on_exit)
     }
 
-    fn spawn_inside(self, [stdin, stdout, stderr]: [Stdio; 3]) -> io::Result<Child> {
-        isolate(&self.network, &self.hostname)?;
+    fn spawn_in_container(self, [stdin, stdout, stderr]: [Stdio; 3]) -> io::Result<Child> {
+        enter_container_namespaces(&self.network, &self.hostname)?;
         for bind in &self.binds {
-            bind.mount_below(&self.root)?;
+            bind.mount_under(&self.root)?;
         }
         chroot(&self.root)?;
-        chdir(image::WORKING_FOLDER)?;
+        chdir(image::WORKING_DIR)?;
         let (name, arguments) = self.argv.split_first().ok_or(io::ErrorKind::InvalidInput)?;
         let search = self.env.get("PATH").map_or("", String::as_str);
-        Command::new(program(name, search)?)
+        Command::new(find_executable(name, search)?)
             .args(arguments)
             .env_clear()
             .envs(&self.env)
@@ -85,16 +85,16 @@ impl Launch {
 }
 
 /// Guard that kills the process when dropped.
-pub(super) struct Owned(pub(super) Process);
+pub(super) struct KillOnDrop(pub(super) Process);
 
-impl Drop for Owned {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         self.0.signal(Signal::SIGKILL);
     }
 }
 
 /// Joins `network` and creates mount, PID, UTS and IPC namespaces for this thread's child processes.
-pub(super) fn isolate(network: &OwnedFd, hostname: &str) -> io::Result<()> {
+pub(super) fn enter_container_namespaces(network: &OwnedFd, hostname: &str) -> io::Result<()> {
     setns(network, CloneFlags::CLONE_NEWNET)?;
     unshare(
         CloneFlags::CLONE_NEWNS
@@ -107,7 +107,7 @@ pub(super) fn isolate(network: &OwnedFd, hostname: &str) -> io::Result<()> {
 }
 
 /// Resolves `name` against the `PATH` value `search`, with the same errors as a container runtime.
-pub(super) fn program(name: &str, search: &str) -> io::Result<PathBuf> {
+pub(super) fn find_executable(name: &str, search: &str) -> io::Result<PathBuf> {
     let (mut places, missing): (Vec<_>, _) = if name.contains('/') {
         (vec![PathBuf::from(name)], format!("stat {name}: no such file or directory"))
     } else {
@@ -133,8 +133,9 @@ impl Process {
         let started = thread::Builder::new().name("container".into()).spawn(|| spawn(streams))?;
         let child = started.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         let pid = Pid::from_raw(child.id().cast_signed());
-        let process = Self(Arc::new(Mutex::new(State { pid: Some(pid), lines: VecDeque::new() })));
-        process.watch(child, pid, (output, on_line), on_exit)?;
+        let process =
+            Self(Arc::new(Mutex::new(ProcessState { pid: Some(pid), lines: VecDeque::new() })));
+        process.spawn_monitor_threads(child, pid, (output, on_line), on_exit)?;
         Ok(process)
     }
 
@@ -168,11 +169,11 @@ impl Process {
     }
 
     /// The last lines of output, oldest first.
-    pub(super) fn lines(&self) -> Vec<String> {
+    pub(super) fn log_lines(&self) -> Vec<String> {
         self.0.lock().lines.iter().cloned().collect()
     }
 
-    fn watch(
+    fn spawn_monitor_threads(
         &self,
         child: Child,
         pid: Pid,
@@ -182,7 +183,7 @@ impl Process {
         let log = self.clone();
         let reader = thread::Builder::new()
             .name("log".into())
-            .spawn(move || log.collect(output, on_line))?;
+            .spawn(move || log.collect_output(output, on_line))?;
         let process = self.clone();
         thread::Builder::new().name("wait".into()).spawn(move || {
             let code = process.reap(child, pid);
@@ -192,13 +193,13 @@ impl Process {
         Ok(())
     }
 
-    fn collect(&self, output: PipeReader, on_line: impl Fn(&str)) {
+    fn collect_output(&self, output: PipeReader, on_line: impl Fn(&str)) {
         for line in BufReader::new(output).split(b'\n') {
             let Ok(line) = line else { return };
             let line = String::from_utf8_lossy(&line).into_owned();
             on_line(&line);
             let mut state = self.0.lock();
-            if state.lines.len() == LOG_LINES_MAX {
+            if state.lines.len() == MAX_LOG_LINES {
                 state.lines.pop_front();
             }
             state.lines.push_back(line);

@@ -22,21 +22,21 @@ pub(super) const PORT: u16 = 53;
 /// Default TTL of CoreDNS's `kubernetes` plugin.
 const TTL_SECONDS: u32 = 5;
 
-const DOMAIN: &str = ".cluster.local";
+const CLUSTER_DOMAIN: &str = ".cluster.local";
 
 /// Handle to the DNS server threads, which run until the process exits.
-pub(super) struct Dns {
+pub(super) struct DnsServer {
     /// The current resolver, or `None` before the first world starts.
     names: Arc<Mutex<Option<Arc<dyn Resolve>>>>,
 }
 
-impl fmt::Debug for Dns {
+impl fmt::Debug for DnsServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Dns")
     }
 }
 
-impl Dns {
+impl DnsServer {
     /// Starts a server thread on each address.
     pub(super) fn serve(addresses: &[Ipv4Addr]) -> io::Result<Self> {
         let names = Arc::default();
@@ -44,18 +44,18 @@ impl Dns {
             let socket = UdpSocket::bind((*address, PORT))?;
             let names = Arc::clone(&names);
             let server = thread::Builder::new().name("dns".into());
-            server.spawn(move || answer_all(&socket, &names))?;
+            server.spawn(move || serve_queries(&socket, &names))?;
         }
         Ok(Self { names })
     }
 
     /// Replaces the resolver that answers queries.
-    pub(super) fn switch_to(&self, names: Arc<dyn Resolve>) {
+    pub(super) fn set_resolver(&self, names: Arc<dyn Resolve>) {
         *self.names.lock() = Some(names);
     }
 }
 
-fn answer_all(socket: &UdpSocket, names: &Mutex<Option<Arc<dyn Resolve>>>) {
+fn serve_queries(socket: &UdpSocket, names: &Mutex<Option<Arc<dyn Resolve>>>) {
     let mut packet = [0; 4096];
     loop {
         // Ignore per-datagram errors, such as ECONNREFUSED from a client that has exited.
@@ -64,14 +64,16 @@ fn answer_all(socket: &UdpSocket, names: &Mutex<Option<Arc<dyn Resolve>>>) {
         };
         let current = names.lock().clone();
         let question = packet.get(..length).zip(current);
-        if let Some(reply) = question.and_then(|(question, names)| reply(question, &*names)) {
+        if let Some(reply) =
+            question.and_then(|(question, names)| build_response(question, &*names))
+        {
             let _ = socket.send_to(&reply, client);
         }
     }
 }
 
 /// Builds the response to one datagram. Returns `None` if it is not a DNS query.
-pub(super) fn reply(packet: &[u8], names: &dyn Resolve) -> Option<Vec<u8>> {
+pub(super) fn build_response(packet: &[u8], names: &dyn Resolve) -> Option<Vec<u8>> {
     let question = Message::from_vec(packet).ok()?;
     if question.metadata.message_type != MessageType::Query {
         return None;
@@ -80,15 +82,15 @@ pub(super) fn reply(packet: &[u8], names: &dyn Resolve) -> Option<Vec<u8>> {
     reply.metadata.authoritative = true;
     reply.metadata.recursion_desired = question.metadata.recursion_desired;
     for query in &question.queries {
-        answer(&mut reply, query, names);
+        add_answers(&mut reply, query, names);
         reply.add_query(query.clone());
     }
     reply.to_vec().ok()
 }
 
-fn answer(reply: &mut Message, query: &Query, names: &dyn Resolve) {
+fn add_answers(reply: &mut Message, query: &Query, names: &dyn Resolve) {
     let name = query.name().to_ascii().trim_end_matches('.').to_ascii_lowercase();
-    let found = if name.ends_with(DOMAIN) { names.resolve(&name) } else { Vec::new() };
+    let found = if name.ends_with(CLUSTER_DOMAIN) { names.resolve(&name) } else { Vec::new() };
     if found.is_empty() {
         reply.metadata.response_code = ResponseCode::NXDomain;
     } else if query.query_type() == RecordType::A {
@@ -110,9 +112,9 @@ mod tests {
 
     use super::*;
 
-    struct One;
+    struct SinglePodResolver;
 
-    impl Resolve for One {
+    impl Resolve for SinglePodResolver {
         fn resolve(&self, name: &str) -> Vec<IpAddr> {
             // The resolver also accepts the short form, for simulated clients.
             match name {
@@ -124,15 +126,16 @@ mod tests {
         }
     }
 
-    fn ask(name: &str, kind: RecordType) -> Message {
+    fn resolve_query(name: &str, kind: RecordType) -> Message {
         let mut question = Message::new(7, MessageType::Query, OpCode::Query);
         question.add_query(Query::query(Name::from_str(name).unwrap(), kind));
-        Message::from_vec(&reply(&question.to_vec().unwrap(), &One).unwrap()).unwrap()
+        Message::from_vec(&build_response(&question.to_vec().unwrap(), &SinglePodResolver).unwrap())
+            .unwrap()
     }
 
     #[test]
-    fn a_pod_s_name_has_its_address_in_any_case() {
-        let reply = ask("Demo-0.demo.default.svc.cluster.local.", RecordType::A);
+    fn pod_name_resolves_case_insensitively() {
+        let reply = resolve_query("Demo-0.demo.default.svc.cluster.local.", RecordType::A);
         assert_eq!(reply.metadata.id, 7);
         assert_eq!(reply.metadata.response_code, ResponseCode::NoError);
         assert_eq!(reply.answers.len(), 1);
@@ -140,22 +143,22 @@ mod tests {
     }
 
     #[test]
-    fn a_name_without_ipv6_exists_and_is_empty() {
-        let reply = ask("demo-0.demo.default.svc.cluster.local.", RecordType::AAAA);
+    fn aaaa_query_returns_empty_answer() {
+        let reply = resolve_query("demo-0.demo.default.svc.cluster.local.", RecordType::AAAA);
         assert_eq!(reply.metadata.response_code, ResponseCode::NoError);
         assert!(reply.answers.is_empty());
     }
 
     #[test]
     fn a_name_that_is_not_absolute_does_not_exist() {
-        let reply = ask("demo-0.demo.default.svc.", RecordType::A);
+        let reply = resolve_query("demo-0.demo.default.svc.", RecordType::A);
         assert_eq!(reply.metadata.response_code, ResponseCode::NXDomain);
     }
 
     #[test]
-    fn what_is_not_a_question_gets_no_reply() {
-        assert_eq!(reply(b"hello", &One), None);
+    fn non_query_gets_no_response() {
+        assert_eq!(build_response(b"hello", &SinglePodResolver), None);
         let answer = Message::response(1, OpCode::Query).to_vec().unwrap();
-        assert_eq!(reply(&answer, &One), None);
+        assert_eq!(build_response(&answer, &SinglePodResolver), None);
     }
 }

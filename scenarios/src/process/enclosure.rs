@@ -20,26 +20,27 @@ use nix::{
 
 use simulator::net::Resolve;
 
-use super::{address::CLUSTER_DNS, dns::Dns, network, permission::CannotEnter};
+use super::{address::CLUSTER_DNS, dns::DnsServer, network, permission::SandboxError};
 
 /// Environment variable that passes the supervisor's PID to the sandboxed process.
-pub(super) const SUPERVISOR: &str = "SCENARIOS_SUPERVISOR_PID";
+pub(super) const SUPERVISOR_PID_ENV: &str = "SCENARIOS_SUPERVISOR_PID";
 
 /// Mount point of the run's private tmpfs. It must already exist, because a newly created directory would be left
 /// behind after a kill. `/sys/bus` exists on every Linux system, and no run reads or writes it.
-const DISK: &str = "/sys/bus";
+const TMPFS_MOUNT_POINT: &str = "/sys/bus";
 
 /// Proof that this process runs in its own namespaces. Only [`enter_sandbox`](super::enter_sandbox) creates one.
 #[derive(Debug)]
-pub struct Enclosure {
+pub struct NamespaceSandbox {
     disk: PathBuf,
-    dns: Dns,
+    dns: DnsServer,
 }
 
-impl Enclosure {
+impl NamespaceSandbox {
     /// Initialises the sandbox if this process was started inside one. Returns `None` on the host.
-    pub(super) fn adopt() -> Result<Option<Self>, CannotEnter> {
-        let Some(supervisor) = env::var(SUPERVISOR).ok().and_then(|pid| pid.parse::<u32>().ok())
+    pub(super) fn init_if_inside() -> Result<Option<Self>, SandboxError> {
+        let Some(supervisor) =
+            env::var(SUPERVISOR_PID_ENV).ok().and_then(|pid| pid.parse::<u32>().ok())
         else {
             return Ok(None);
         };
@@ -49,14 +50,14 @@ impl Enclosure {
         // Undo the signal mask inherited from the supervisor.
         SigSet::all()
             .thread_unblock()
-            .map_err(|errno| CannotEnter::step("unblock signals", errno.into()))?;
-        die_with(supervisor)?;
-        furnish().map(Some)
+            .map_err(|errno| SandboxError::from_failed_step("unblock signals", errno.into()))?;
+        exit_with_supervisor(supervisor)?;
+        set_up_sandbox().map(Some)
     }
 
     /// Makes the sandbox's DNS server answer queries from `names`.
     pub fn answer_with(&self, names: Arc<dyn Resolve>) {
-        self.dns.switch_to(names);
+        self.dns.set_resolver(names);
     }
 
     /// Returns the run's private in-memory directory.
@@ -67,32 +68,33 @@ impl Enclosure {
 }
 
 /// Makes the kernel kill this process, PID 1 of its namespace, when the supervisor dies.
-fn die_with(supervisor: u32) -> Result<(), CannotEnter> {
-    prctl::set_pdeathsig(Signal::SIGKILL)
-        .map_err(|errno| CannotEnter::step("set the parent-death signal", errno.into()))?;
+fn exit_with_supervisor(supervisor: u32) -> Result<(), SandboxError> {
+    prctl::set_pdeathsig(Signal::SIGKILL).map_err(|errno| {
+        SandboxError::from_failed_step("set the parent-death signal", errno.into())
+    })?;
     // The supervisor may have died before the call above, which reparents this process. `getppid` does not work across
     // PID namespaces, so read the host's /proc, which is still mounted.
     let stat = fs::read_to_string("/proc/self/stat")
-        .map_err(|source| CannotEnter::step("read /proc/self/stat", source))?;
-    if parent(&stat) == Some(supervisor) { Ok(()) } else { Err(CannotEnter::Orphan) }
+        .map_err(|source| SandboxError::from_failed_step("read /proc/self/stat", source))?;
+    if parse_parent_pid(&stat) == Some(supervisor) { Ok(()) } else { Err(SandboxError::Orphan) }
 }
 
 /// Parses the parent PID, the fourth field of `/proc/PID/stat`. The second field may contain spaces and parentheses.
-fn parent(stat: &str) -> Option<u32> {
+fn parse_parent_pid(stat: &str) -> Option<u32> {
     stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
 }
 
-fn furnish() -> Result<Enclosure, CannotEnter> {
-    let step = |step| move |source| CannotEnter::step(step, source);
+fn set_up_sandbox() -> Result<NamespaceSandbox, SandboxError> {
+    let step = |step| move |source| SandboxError::from_failed_step(step, source);
     remount("/", MsFlags::MS_PRIVATE | MsFlags::MS_REC).map_err(step("make mounts private"))?;
-    mount(Some("run"), DISK, Some("tmpfs"), MsFlags::empty(), Some("mode=0755"))
-        .map_err(|errno| CannotEnter::step("mount a tmpfs", errno.into()))?;
-    let disk = PathBuf::from(DISK);
-    resolve_like_a_pod(&disk).map_err(step("use the simulated cluster's DNS"))?;
+    mount(Some("run"), TMPFS_MOUNT_POINT, Some("tmpfs"), MsFlags::empty(), Some("mode=0755"))
+        .map_err(|errno| SandboxError::from_failed_step("mount a tmpfs", errno.into()))?;
+    let disk = PathBuf::from(TMPFS_MOUNT_POINT);
+    use_cluster_dns(&disk).map_err(step("use the simulated cluster's DNS"))?;
     fs::write("/proc/sys/net/ipv4/ip_forward", "1").map_err(step("enable IP forwarding"))?;
-    network::prepare().map_err(step("set up the pod network"))?;
-    let dns = Dns::serve(&[CLUSTER_DNS, Ipv4Addr::LOCALHOST]).map_err(step("serve DNS"))?;
-    Ok(Enclosure { disk, dns })
+    network::init_sandbox_network().map_err(step("set up the pod network"))?;
+    let dns = DnsServer::serve(&[CLUSTER_DNS, Ipv4Addr::LOCALHOST]).map_err(step("serve DNS"))?;
+    Ok(NamespaceSandbox { disk, dns })
 }
 
 fn remount(target: &str, flags: MsFlags) -> io::Result<()> {
@@ -101,7 +103,7 @@ fn remount(target: &str, flags: MsFlags) -> io::Result<()> {
 
 /// Makes libc resolve names only through the cluster DNS. Also replaces `nsswitch.conf`, because a resolver daemon on
 /// the host would bypass it.
-fn resolve_like_a_pod(disk: &Path) -> io::Result<()> {
+fn use_cluster_dns(disk: &Path) -> io::Result<()> {
     let settings = [
         ("/etc/resolv.conf", resolv_conf(&["svc.cluster.local", "cluster.local"])),
         ("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n".to_owned()),
@@ -119,7 +121,7 @@ fn resolve_like_a_pod(disk: &Path) -> io::Result<()> {
 }
 
 /// DNS search domains of a pod in the `default` namespace, where scenarios run.
-pub(super) const SEARCHED: [&str; 3] =
+pub(super) const DNS_SEARCH_DOMAINS: [&str; 3] =
     ["default.svc.cluster.local", "svc.cluster.local", "cluster.local"];
 
 /// Returns the `resolv.conf` that the kubelet writes for `dnsPolicy: ClusterFirst`.
@@ -132,8 +134,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_parent_is_found_behind_a_name_with_brackets() {
-        assert_eq!(parent("17 (a) b (c)) S 4711 17 17 0 -1"), Some(4711));
-        assert_eq!(parent("nonsense"), None);
+    fn parses_parent_pid_after_name_with_parentheses() {
+        assert_eq!(parse_parent_pid("17 (a) b (c)) S 4711 17 17 0 -1"), Some(4711));
+        assert_eq!(parse_parent_pid("nonsense"), None);
     }
 }

@@ -23,21 +23,22 @@ use nix::{
 };
 
 use super::{
-    enclosure::{Enclosure, SUPERVISOR},
-    permission::CannotEnter,
+    enclosure::{NamespaceSandbox, SUPERVISOR_PID_ENV},
+    permission::SandboxError,
 };
 
-use crate::stop_signal::ENDS_WITH_ITS_PARENT;
+use crate::stop_signal::EXIT_WITH_PARENT_ENV;
 
 /// Time the sandboxed process has to exit after a signal before it is killed.
-const GRACE_SECONDS: u32 = 3;
+const GRACE_PERIOD_SECONDS: u32 = 3;
 
-const FORWARDED: [Signal; 4] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT];
+const FORWARDED_SIGNALS: [Signal; 4] =
+    [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT];
 
 /// Whether this process is the sandboxed command or its supervisor.
-pub enum Side {
+pub enum ProcessRole {
     /// The re-executed command, inside the sandbox.
-    Inside(Enclosure),
+    Inside(NamespaceSandbox),
     /// The supervisor, after the sandboxed command has exited with this code.
     Outside(ExitCode),
 }
@@ -50,16 +51,16 @@ pub enum Side {
 /// # Errors
 ///
 /// If this user may not create namespaces. The message says how to allow it.
-pub fn enter() -> Result<Side, CannotEnter> {
-    if let Some(enclosure) = Enclosure::adopt()? {
-        return Ok(Side::Inside(enclosure));
+pub fn enter_sandbox() -> Result<ProcessRole, SandboxError> {
+    if let Some(enclosure) = NamespaceSandbox::init_if_inside()? {
+        return Ok(ProcessRole::Inside(enclosure));
     }
-    leave_the_host()?;
-    supervise().map(Side::Outside).map_err(|source| CannotEnter::Start { source })
+    create_namespaces()?;
+    supervise().map(ProcessRole::Outside).map_err(|source| SandboxError::Start { source })
 }
 
 /// Creates the namespaces. Only children of this process enter the new PID namespace.
-fn leave_the_host() -> Result<(), CannotEnter> {
+fn create_namespaces() -> Result<(), SandboxError> {
     let ours = CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWPID
@@ -69,21 +70,24 @@ fn leave_the_host() -> Result<(), CannotEnter> {
         match unshare(ours) {
             // Root lacks the capability in most containers. Fall back to a user namespace.
             Err(Errno::EPERM) => {}
-            done => return done.map_err(CannotEnter::namespaces),
+            done => return done.map_err(SandboxError::from_unshare_errno),
         }
     }
     let (user, group) = (geteuid(), getegid());
-    alone(|| unshare(ours | CloneFlags::CLONE_NEWUSER)).map_err(CannotEnter::namespaces)?;
+    retry_until_single_threaded(|| unshare(ours | CloneFlags::CLONE_NEWUSER))
+        .map_err(SandboxError::from_unshare_errno)?;
     // An unprivileged user must deny `setgroups` before writing the group map.
     fs::write("/proc/self/setgroups", "deny")
         .and_then(|()| fs::write("/proc/self/uid_map", format!("0 {user} 1")))
         .and_then(|()| fs::write("/proc/self/gid_map", format!("0 {group} 1")))
-        .map_err(|source| CannotEnter::step("become root of the new user namespace", source))
+        .map_err(|source| {
+            SandboxError::from_failed_step("become root of the new user namespace", source)
+        })
 }
 
 /// Retries `attempt` while it fails with `EINVAL`, because a joined thread may still be exiting.
 #[expect(clippy::disallowed_methods, reason = "nothing is simulated yet")]
-fn alone(attempt: impl Fn() -> nix::Result<()>) -> nix::Result<()> {
+fn retry_until_single_threaded(attempt: impl Fn() -> nix::Result<()>) -> nix::Result<()> {
     for _ in 0..100 {
         match attempt() {
             Err(Errno::EINVAL) => thread::sleep(Duration::from_millis(1)),
@@ -95,15 +99,15 @@ fn alone(attempt: impl Fn() -> nix::Result<()>) -> nix::Result<()> {
 
 /// Runs the current command in the sandbox, forwards signals to it, and returns its exit code.
 fn supervise() -> io::Result<ExitCode> {
-    let mut awaited: SigSet = FORWARDED.into_iter().collect();
+    let mut awaited: SigSet = FORWARDED_SIGNALS.into_iter().collect();
     awaited.add(Signal::SIGCHLD);
     awaited.add(Signal::SIGALRM);
     // Block the signals so that they queue up instead of terminating the supervisor.
     awaited.thread_block()?;
-    if env::var_os(ENDS_WITH_ITS_PARENT).is_some() {
+    if env::var_os(EXIT_WITH_PARENT_ENV).is_some() {
         prctl::set_pdeathsig(Signal::SIGKILL)?;
     }
-    let mut child = start_inside()?;
+    let mut child = spawn_sandboxed()?;
     let command = Pid::from_raw(child.id().cast_signed());
     let mut asked_to_end = None;
     loop {
@@ -117,7 +121,7 @@ fn supervise() -> io::Result<ExitCode> {
             _ if asked_to_end.is_some() => kill(command, Signal::SIGKILL)?,
             signal => {
                 asked_to_end = Some(signal);
-                end(command, signal)?;
+                terminate_gracefully(command, signal)?;
             }
         }
     }
@@ -125,33 +129,33 @@ fn supervise() -> io::Result<ExitCode> {
 
 /// Forwards `signal` and starts the grace period. Kills the process if it has no handler, because PID 1 ignores
 /// unhandled signals.
-fn end(command: Pid, signal: Signal) -> nix::Result<()> {
-    if !handles(command, signal) {
+fn terminate_gracefully(command: Pid, signal: Signal) -> nix::Result<()> {
+    if !has_signal_handler(command, signal) {
         return kill(command, Signal::SIGKILL);
     }
     // Use an alarm, because threads cannot be spawned after unsharing the PID namespace.
-    alarm::set(GRACE_SECONDS);
+    alarm::set(GRACE_PERIOD_SECONDS);
     kill(command, signal)
 }
 
-fn handles(process: Pid, signal: Signal) -> bool {
+fn has_signal_handler(process: Pid, signal: Signal) -> bool {
     let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
-    caught(&status).is_some_and(|mask| mask >> (signal as i32 - 1) & 1 == 1)
+    parse_caught_signals(&status).is_some_and(|mask| mask >> (signal as i32 - 1) & 1 == 1)
 }
 
 /// Parses the `SigCgt` bit mask of handled signals from `/proc/PID/status`.
-fn caught(status: &str) -> Option<u64> {
+fn parse_caught_signals(status: &str) -> Option<u64> {
     let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:"))?;
     u64::from_str_radix(mask.trim(), 16).ok()
 }
 
-fn start_inside() -> io::Result<Child> {
+fn spawn_sandboxed() -> io::Result<Child> {
     let mut arguments = env::args_os();
     let name = arguments.next().unwrap_or_default();
     Command::new("/proc/self/exe")
         .arg0(name)
         .args(arguments)
-        .env(SUPERVISOR, std::process::id().to_string())
+        .env(SUPERVISOR_PID_ENV, std::process::id().to_string())
         .spawn()
 }
 
@@ -170,12 +174,12 @@ mod tests {
     #[test]
     fn handled_signals_are_read_from_the_process_status() {
         let status = "Name:\tx\nSigIgn:\t0000000000001000\nSigCgt:\t0000000000004002\n";
-        assert_eq!(caught(status), Some(1 << (15 - 1) | 1 << (2 - 1)));
-        assert_eq!(caught("Name:\tx\n"), None);
+        assert_eq!(parse_caught_signals(status), Some(1 << (15 - 1) | 1 << (2 - 1)));
+        assert_eq!(parse_caught_signals("Name:\tx\n"), None);
     }
 
     #[test]
-    fn a_command_that_had_to_be_killed_ended_by_the_signal_it_was_asked_with() {
+    fn killed_command_reports_forwarded_signal() {
         let shown = |status, asked| format!("{:?}", exit_code(ExitStatus::from_raw(status), asked));
         let code = |code: u8| format!("{:?}", ExitCode::from(code));
         assert_eq!(shown(9, Some(Signal::SIGTERM)), code(143));

@@ -10,7 +10,7 @@ use std::{
 };
 
 /// Environment variable that holds the path of the etcd executable.
-const VARIABLE: &str = "ETCD_BIN";
+const ETCD_BIN_ENV: &str = "ETCD_BIN";
 
 /// An etcd executable on this machine that has answered `--version`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ impl fmt::Display for EtcdBinary {
 
 /// No usable etcd executable was found.
 #[derive(Debug, thiserror::Error)]
-pub enum NoEtcd {
+pub enum FindEtcdError {
     /// No path was given, and etcd is not on the `PATH`.
     #[error(
         "failed to find etcd: pass its path with --etcd, set ETCD_BIN, or put it on the \
@@ -52,44 +52,45 @@ impl EtcdBinary {
     /// # Errors
     ///
     /// If there is none, or if its `--version` output is not etcd's.
-    pub fn find(option: Option<&Path>) -> Result<Self, NoEtcd> {
-        Self::find_in(option, env::var_os(VARIABLE).as_deref(), env::var_os("PATH").as_deref())
+    pub fn find(option: Option<&Path>) -> Result<Self, FindEtcdError> {
+        Self::find_in(option, env::var_os(ETCD_BIN_ENV).as_deref(), env::var_os("PATH").as_deref())
     }
 
     fn find_in(
         option: Option<&Path>,
         variable: Option<&OsStr>,
         search: Option<&OsStr>,
-    ) -> Result<Self, NoEtcd> {
+    ) -> Result<Self, FindEtcdError> {
         let variable = variable.filter(|value| !value.is_empty()).map(Path::new);
         if let Some(path) = option {
-            return Self::at(path, "--etcd");
+            return Self::from_path(path, "--etcd");
         }
         if let Some(path) = variable {
-            return Self::at(path, VARIABLE);
+            return Self::from_path(path, ETCD_BIN_ENV);
         }
         let installed = search.into_iter().flat_map(env::split_paths).map(|dir| dir.join("etcd"));
-        match installed.into_iter().find(|path| is_program(path)) {
-            Some(path) => Self::at(&path, "PATH"),
-            None => Err(NoEtcd::NotFound),
+        match installed.into_iter().find(|path| is_executable(path)) {
+            Some(path) => Self::from_path(&path, "PATH"),
+            None => Err(FindEtcdError::NotFound),
         }
     }
 
-    fn at(path: &Path, named_by: &'static str) -> Result<Self, NoEtcd> {
-        let no = |reason: String| NoEtcd::NotEtcd { path: path.to_owned(), named_by, reason };
+    fn from_path(path: &Path, named_by: &'static str) -> Result<Self, FindEtcdError> {
+        let no =
+            |reason: String| FindEtcdError::NotEtcd { path: path.to_owned(), named_by, reason };
         let found = fs::canonicalize(path).map_err(|error| no(error.to_string()))?;
-        let text = ask_version(&found).map_err(|error| no(error.to_string()))?;
+        let text = version_output(&found).map_err(|error| no(error.to_string()))?;
         let version = parse_version(&text)
             .ok_or_else(|| no("its --version output contains no etcd version".to_owned()))?;
         Ok(Self { path: found, version: version.to_owned() })
     }
 }
 
-fn is_program(path: &Path) -> bool {
+fn is_executable(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|about| about.is_file() && about.permissions().mode() & 0o111 != 0)
 }
 
-fn ask_version(path: &Path) -> io::Result<String> {
+fn version_output(path: &Path) -> io::Result<String> {
     let output = Command::new(path).arg("--version").output()?;
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
@@ -102,7 +103,7 @@ fn parse_version(answer: &str) -> Option<&str> {
 mod tests {
     use super::*;
 
-    fn program(dir: &Path, name: &str, version: &str) -> PathBuf {
+    fn write_fake_etcd(dir: &Path, name: &str, version: &str) -> PathBuf {
         let path = dir.join(name);
         fs::write(&path, format!("#!/bin/sh\necho 'etcd Version: {version}'\n")).unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
@@ -113,9 +114,9 @@ mod tests {
     fn the_option_wins_over_the_variable_and_the_variable_over_the_path() {
         let dir = tempfile::tempdir().unwrap();
         let dir = fs::canonicalize(dir.path()).unwrap();
-        let option = program(&dir, "one", "3.5.21");
-        let variable = program(&dir, "two", "3.6.16");
-        program(&dir, "etcd", "3.4.0");
+        let option = write_fake_etcd(&dir, "one", "3.5.21");
+        let variable = write_fake_etcd(&dir, "two", "3.6.16");
+        write_fake_etcd(&dir, "etcd", "3.4.0");
         let search = Some(dir.as_os_str());
         let found = EtcdBinary::find_in(Some(&option), Some(variable.as_os_str()), search).unwrap();
         assert_eq!(found, EtcdBinary { path: option, version: "3.5.21".into() });
@@ -126,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn no_etcd_at_all_names_the_three_ways_and_two_sources() {
+    fn not_found_error_explains_how_to_get_etcd() {
         let text = EtcdBinary::find_in(None, None, None).unwrap_err().to_string();
         for part in ["--etcd", "ETCD_BIN", "PATH", "etcd-io/etcd/releases", "etcd-server"] {
             assert!(text.contains(part), "{part} is missing in: {text}");
@@ -134,9 +135,9 @@ mod tests {
     }
 
     #[test]
-    fn a_named_program_that_is_not_etcd_is_refused_and_not_searched_for_elsewhere() {
+    fn invalid_explicit_path_fails_without_fallback() {
         let dir = tempfile::tempdir().unwrap();
-        program(dir.path(), "etcd", "3.6.16");
+        write_fake_etcd(dir.path(), "etcd", "3.6.16");
         let search = Some(dir.path().as_os_str());
         let text = EtcdBinary::find_in(Some(Path::new("/bin/true")), None, search).unwrap_err();
         assert!(text.to_string().contains("--version"), "{text}");

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use super::{
     container::Process,
     network,
-    runtime::{Pod, Pods, ProcessRuntime},
+    runtime::{Pod, PodRegistry, ProcessRuntime},
 };
 
 /// The pod does not exist on any node.
@@ -28,25 +28,25 @@ impl From<NoSuchPod> for io::Error {
 
 /// Injects faults into the pods of one runtime. Pods are identified by namespace and name.
 #[derive(Clone)]
-pub struct Faults {
-    pods: Arc<Mutex<Pods>>,
+pub struct ProcessFaultInjector {
+    pods: Arc<Mutex<PodRegistry>>,
 }
 
 impl ProcessRuntime {
     /// Returns a fault injector that stays usable after the kubelet takes ownership of the runtime.
     #[must_use]
-    pub fn faults(&self) -> Faults {
-        Faults { pods: Arc::clone(&self.pods) }
+    pub fn faults(&self) -> ProcessFaultInjector {
+        ProcessFaultInjector { pods: Arc::clone(&self.pods) }
     }
 }
 
-impl Faults {
+impl ProcessFaultInjector {
     /// `kill -9` on every process of the pod.
     ///
     /// # Errors
     /// When there is no such pod.
     pub fn kill(&self, namespace: &str, name: &str) -> Result<(), NoSuchPod> {
-        self.signal(namespace, name, Signal::SIGKILL)
+        self.signal_pod(namespace, name, Signal::SIGKILL)
     }
 
     /// Sends `SIGSTOP` to every process of the pod. Connections are still accepted but get no response.
@@ -55,8 +55,8 @@ impl Faults {
     ///
     /// When there is no such pod.
     pub fn pause(&self, namespace: &str, name: &str) -> Result<(), NoSuchPod> {
-        self.with(namespace, name, |pod| {
-            pod.running().for_each(Process::freeze);
+        self.with_pod(namespace, name, |pod| {
+            pod.running_processes().for_each(Process::freeze);
         })
     }
 
@@ -66,7 +66,7 @@ impl Faults {
     ///
     /// When there is no such pod.
     pub fn resume(&self, namespace: &str, name: &str) -> Result<(), NoSuchPod> {
-        self.signal(namespace, name, Signal::SIGCONT)
+        self.signal_pod(namespace, name, Signal::SIGCONT)
     }
 
     /// Deletes the contents of a persistent volume, even if a process is using it.
@@ -75,7 +75,7 @@ impl Faults {
     ///
     /// When the directory cannot be emptied.
     pub fn wipe_volume(&self, volume: &str) -> io::Result<()> {
-        let folder = self.pods.lock().volume(volume);
+        let folder = self.pods.lock().volume_dir(volume);
         for entry in fs::read_dir(folder)? {
             let entry = entry?;
             if entry.file_type()?.is_dir() {
@@ -93,10 +93,10 @@ impl Faults {
     /// # Errors
     ///
     /// When a pod is missing or the netlink request fails.
-    pub fn cut(&self, from: (&str, &str), to: (&str, &str)) -> io::Result<Cut> {
-        let (from, to) = (self.address(from)?, self.address(to)?);
-        network::cut(from, to)?;
-        Ok(Cut { from, to })
+    pub fn cut(&self, from: (&str, &str), to: (&str, &str)) -> io::Result<OneWayPartition> {
+        let (from, to) = (self.pod_ip(from)?, self.pod_ip(to)?);
+        network::add_blackhole_rule(from, to)?;
+        Ok(OneWayPartition { from, to })
     }
 
     /// Removes a one-way network partition.
@@ -104,8 +104,8 @@ impl Faults {
     /// # Errors
     ///
     /// When the netlink request fails.
-    pub fn heal(&self, cut: &Cut) -> io::Result<()> {
-        network::heal(cut.from, cut.to)
+    pub fn heal(&self, cut: &OneWayPartition) -> io::Result<()> {
+        network::remove_blackhole_rule(cut.from, cut.to)
     }
 
     /// Brings the pod's network link up or down.
@@ -114,20 +114,20 @@ impl Faults {
     ///
     /// When there is no such pod or the netlink request fails.
     pub fn plug(&self, namespace: &str, name: &str, plugged: bool) -> io::Result<()> {
-        self.with(namespace, name, |pod| pod.network.plug(plugged))?
+        self.with_pod(namespace, name, |pod| pod.network.set_link_up(plugged))?
     }
 
-    fn signal(&self, namespace: &str, name: &str, signal: Signal) -> Result<(), NoSuchPod> {
-        self.with(namespace, name, |pod| {
-            pod.running().for_each(|process| process.signal(signal));
+    fn signal_pod(&self, namespace: &str, name: &str, signal: Signal) -> Result<(), NoSuchPod> {
+        self.with_pod(namespace, name, |pod| {
+            pod.running_processes().for_each(|process| process.signal(signal));
         })
     }
 
-    fn address(&self, (namespace, name): (&str, &str)) -> Result<Ipv4Addr, NoSuchPod> {
-        self.with(namespace, name, |pod| pod.network.ip())
+    fn pod_ip(&self, (namespace, name): (&str, &str)) -> Result<Ipv4Addr, NoSuchPod> {
+        self.with_pod(namespace, name, |pod| pod.network.ip())
     }
 
-    fn with<T>(
+    fn with_pod<T>(
         &self,
         namespace: &str,
         name: &str,
@@ -135,13 +135,13 @@ impl Faults {
     ) -> Result<T, NoSuchPod> {
         let pods = self.pods.lock();
         let missing = || NoSuchPod { namespace: namespace.to_owned(), name: name.to_owned() };
-        pods.named(namespace, name).map(act).ok_or_else(missing)
+        pods.find_by_name(namespace, name).map(act).ok_or_else(missing)
     }
 }
 
 /// An active one-way network partition between two pod IPs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Cut {
+pub struct OneWayPartition {
     from: Ipv4Addr,
     to: Ipv4Addr,
 }

@@ -11,12 +11,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const CURRENT: &str = "..data";
+const DATA_LINK: &str = "..data";
 
 /// Atomically replaces the contents of `folder` with `files`.
-pub(super) fn replace(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<()> {
+pub(super) fn replace_contents(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<()> {
     fs::create_dir_all(folder)?;
-    let old = fs::read_link(folder.join(CURRENT)).ok();
+    let old = fs::read_link(folder.join(DATA_LINK)).ok();
     let new = next_generation(old.as_deref());
     fs::create_dir(folder.join(&new))?;
     for (name, content) in files {
@@ -24,8 +24,8 @@ pub(super) fn replace(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::R
     }
     let prepared = folder.join("..data_tmp");
     symlink(&new, &prepared)?;
-    fs::rename(prepared, folder.join(CURRENT))?;
-    show(folder, files)?;
+    fs::rename(prepared, folder.join(DATA_LINK))?;
+    sync_symlinks(folder, files)?;
     old.map_or(Ok(()), |old| fs::remove_dir_all(folder.join(old)))
 }
 
@@ -38,11 +38,11 @@ fn next_generation(old: Option<&Path>) -> PathBuf {
 }
 
 /// Creates symlinks for new files and removes those of deleted files.
-fn show(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<()> {
+fn sync_symlinks(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<()> {
     for name in files.keys() {
         let link = folder.join(name);
         if fs::symlink_metadata(&link).is_err() {
-            symlink(Path::new(CURRENT).join(name), link)?;
+            symlink(Path::new(DATA_LINK).join(name), link)?;
         }
     }
     for entry in fs::read_dir(folder)? {
@@ -67,7 +67,7 @@ mod tests {
         pairs.iter().map(|(name, text)| ((*name).to_owned(), text.as_bytes().to_vec())).collect()
     }
 
-    fn visible(folder: &Path) -> BTreeMap<String, Vec<u8>> {
+    fn visible_files(folder: &Path) -> BTreeMap<String, Vec<u8>> {
         let names = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name());
         names
             .filter(|name| !is_internal(name))
@@ -76,13 +76,13 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_shows_exactly_the_last_content() {
+    fn directory_contains_only_latest_files() {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("config");
         for pairs in [&[("a", "1"), ("b", "2")][..], &[("b", "3"), ("c", "4")], &[], &[("a", "5")]]
         {
-            replace(&folder, &content(pairs)).unwrap();
-            assert_eq!(visible(&folder), content(pairs));
+            replace_contents(&folder, &content(pairs)).unwrap();
+            assert_eq!(visible_files(&folder), content(pairs));
         }
     }
 
@@ -90,7 +90,7 @@ mod tests {
     fn old_content_does_not_pile_up() {
         let dir = tempfile::tempdir().unwrap();
         for text in ["1", "2", "3"] {
-            replace(dir.path(), &content(&[("a", text)])).unwrap();
+            replace_contents(dir.path(), &content(&[("a", text)])).unwrap();
         }
         // The content directory, the `..data` link and the file's link.
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 3);

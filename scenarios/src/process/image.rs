@@ -10,19 +10,19 @@ use std::{
 use simulator::kubernetes::runtime::{Container, StartFailed};
 
 use super::{
-    bind::{Bind, below},
+    bind::{BindMount, host_path},
     etcd_binary::EtcdBinary,
     libraries,
 };
 
 /// Path of the etcd executable in the image.
-pub(super) const PROGRAM: &str = "/usr/local/bin/etcd";
+pub(super) const ETCD_PATH: &str = "/usr/local/bin/etcd";
 
 /// Working directory of a container.
-pub(super) const WORKING_FOLDER: &str = "/var/lib/etcd/";
+pub(super) const WORKING_DIR: &str = "/var/lib/etcd/";
 
 /// Default environment of the image. The container's `env` overrides it.
-pub(super) const ENVIRONMENT: [(&str, &str); 2] = [
+pub(super) const DEFAULT_ENV: [(&str, &str); 2] = [
     ("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"),
     ("SSL_CERT_FILE", "/etc/ssl/certs/ca-certificates.crt"),
 ];
@@ -30,9 +30,9 @@ pub(super) const ENVIRONMENT: [(&str, &str); 2] = [
 /// Host devices that are mounted into every container.
 const DEVICES: [&str; 4] = ["/dev/null", "/dev/zero", "/dev/random", "/dev/urandom"];
 
-const FOLDERS: [&str; 4] = ["tmp", "var/etcd", "var/lib/etcd", "etc"];
+const IMAGE_DIRS: [&str; 4] = ["tmp", "var/etcd", "var/lib/etcd", "etc"];
 
-const FILES: [(&str, &str); 3] = [
+const IMAGE_FILES: [(&str, &str); 3] = [
     (
         "etc/passwd",
         "root:x:0:0:root:/root:/sbin/nologin\nnonroot:x:65532:65532:nonroot:/home/nonroot:/sbin/nologin\n",
@@ -43,10 +43,10 @@ const FILES: [(&str, &str); 3] = [
 
 /// The etcd images that can be pulled, one per available executable.
 #[derive(Debug)]
-pub(super) struct Images(Vec<EtcdBinary>);
+pub(super) struct ImageRegistry(Vec<EtcdBinary>);
 
-impl Images {
-    pub(super) fn of(programs: Vec<EtcdBinary>) -> Self {
+impl ImageRegistry {
+    pub(super) fn new(programs: Vec<EtcdBinary>) -> Self {
         Self(programs)
     }
 
@@ -86,19 +86,19 @@ fn etcd_version(reference: &str) -> Option<&str> {
 /// replace the command.
 pub(super) fn argv(container: &Container) -> Vec<String> {
     let argv: Vec<_> = container.command.iter().chain(&container.args).cloned().collect();
-    if argv.is_empty() { vec![PROGRAM.to_owned()] } else { argv }
+    if argv.is_empty() { vec![ETCD_PATH.to_owned()] } else { argv }
 }
 
 /// Writes the image's files under `root`, with empty mount points for the executable and the devices.
 pub(super) fn unpack(root: &Path) -> io::Result<()> {
-    for folder in FOLDERS {
+    for folder in IMAGE_DIRS {
         fs::create_dir_all(root.join(folder))?;
     }
-    for (file, content) in FILES {
+    for (file, content) in IMAGE_FILES {
         fs::write(root.join(file), content)?;
     }
-    for place in DEVICES.into_iter().chain([PROGRAM]) {
-        let place = below(root, place);
+    for place in DEVICES.into_iter().chain([ETCD_PATH]) {
+        let place = host_path(root, place);
         fs::create_dir_all(place.parent().unwrap_or(root))?;
         fs::write(place, "")?;
     }
@@ -106,12 +106,12 @@ pub(super) fn unpack(root: &Path) -> io::Result<()> {
 }
 
 /// Returns the bind mounts for the executable, the devices and any shared libraries that it needs.
-pub(super) fn binds(program: &Path) -> io::Result<Vec<Bind>> {
-    let shared = DEVICES.into_iter().chain(libraries::needed_by(program)?);
+pub(super) fn bind_mounts(program: &Path) -> io::Result<Vec<BindMount>> {
+    let shared = DEVICES.into_iter().chain(libraries::required_library_dirs(program)?);
     let shared = shared.map(|path| (PathBuf::from(path), path));
-    let all = shared.chain([(program.to_owned(), PROGRAM)]);
+    let all = shared.chain([(program.to_owned(), ETCD_PATH)]);
     Ok(all
-        .map(|(source, target)| Bind { source, target: target.to_owned(), read_only: false })
+        .map(|(source, target)| BindMount { source, target: target.to_owned(), read_only: false })
         .collect())
 }
 
@@ -121,12 +121,12 @@ mod tests {
 
     use super::*;
 
-    fn images() -> Images {
-        Images::of(vec![EtcdBinary { path: "/bin/etcd".into(), version: "3.5.21".into() }])
+    fn images() -> ImageRegistry {
+        ImageRegistry::new(vec![EtcdBinary { path: "/bin/etcd".into(), version: "3.5.21".into() }])
     }
 
     #[test]
-    fn a_reference_finds_the_program_of_its_version() {
+    fn reference_resolves_to_matching_binary() {
         for reference in [
             "quay.io/coreos/etcd:v3.5.21",
             "gcr.io/etcd-development/etcd:v3.5.21",
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn another_version_is_not_there_and_the_message_says_which_is() {
+    fn missing_version_error_lists_available_ones() {
         let failed = images().pull("quay.io/coreos/etcd:v3.6.16").unwrap_err();
         assert_eq!(failed.reason, "ErrImagePull");
         assert!(failed.message.contains("etcd 3.5.21 (/bin/etcd)"), "{failed}");
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_etcd_is_not_modelled() {
+    fn non_etcd_image_is_not_modelled() {
         for reference in ["busybox:1.36", "etcd", "quay.io/coreos/etcdctl:v3.5.21"] {
             let failed = images().pull(reference).unwrap_err();
             assert!(failed.message.contains("not modelled"), "{failed}");
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_alone_replace_the_image_s_command() {
+    fn args_alone_replace_default_command() {
         let mut container = Container {
             name: "etcd".into(),
             image: String::new(),
@@ -165,7 +165,7 @@ mod tests {
             env: BTreeMap::new(),
             mounts: BTreeMap::new(),
         };
-        assert_eq!(argv(&container), [PROGRAM]);
+        assert_eq!(argv(&container), [ETCD_PATH]);
         container.args = vec!["--name=a".into()];
         assert_eq!(argv(&container), ["--name=a"]);
         container.command = vec!["etcd".into()];

@@ -4,27 +4,27 @@
 use std::{fs::File, io, os::unix::fs::FileExt, path::Path};
 
 /// Host directories that hold shared libraries and the dynamic loader.
-const FOLDERS: [&str; 5] = ["/lib", "/lib32", "/lib64", "/usr/lib", "/usr/lib64"];
+const LIBRARY_DIRS: [&str; 5] = ["/lib", "/lib32", "/lib64", "/usr/lib", "/usr/lib64"];
 
 /// ELF program header type that names the dynamic loader.
 const PT_INTERP: u32 = 3;
 
 /// Returns the host's library directories if `program` is dynamically linked, as Debian's etcd is.
-pub(super) fn needed_by(program: &Path) -> io::Result<Vec<&'static str>> {
-    let folders = FOLDERS.into_iter().filter(|folder| Path::new(folder).is_dir());
-    Ok(if has_loader(&File::open(program)?)? { folders.collect() } else { Vec::new() })
+pub(super) fn required_library_dirs(program: &Path) -> io::Result<Vec<&'static str>> {
+    let folders = LIBRARY_DIRS.into_iter().filter(|folder| Path::new(folder).is_dir());
+    Ok(if is_dynamically_linked(&File::open(program)?)? { folders.collect() } else { Vec::new() })
 }
 
 /// Whether a 64-bit little-endian ELF file has a `PT_INTERP` header. Fails for scripts and other formats.
-fn has_loader(program: &File) -> io::Result<bool> {
-    if read::<6>(program, 0)? != *b"\x7fELF\x02\x01" {
+fn is_dynamically_linked(program: &File) -> io::Result<bool> {
+    if read_bytes_at::<6>(program, 0)? != *b"\x7fELF\x02\x01" {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "not a 64-bit ELF program"));
     }
-    let table = u64::from_le_bytes(read(program, 32)?);
-    let size = u16::from_le_bytes(read(program, 54)?);
-    let count = u16::from_le_bytes(read(program, 56)?);
+    let table = u64::from_le_bytes(read_bytes_at(program, 32)?);
+    let size = u16::from_le_bytes(read_bytes_at(program, 54)?);
+    let count = u16::from_le_bytes(read_bytes_at(program, 56)?);
     for index in 0..count {
-        let kind = read(program, table + u64::from(index) * u64::from(size))?;
+        let kind = read_bytes_at(program, table + u64::from(index) * u64::from(size))?;
         if u32::from_le_bytes(kind) == PT_INTERP {
             return Ok(true);
         }
@@ -32,7 +32,7 @@ fn has_loader(program: &File) -> io::Result<bool> {
     Ok(false)
 }
 
-fn read<const N: usize>(file: &File, at: u64) -> io::Result<[u8; N]> {
+fn read_bytes_at<const N: usize>(file: &File, at: u64) -> io::Result<[u8; N]> {
     let mut bytes = [0; N];
     file.read_exact_at(&mut bytes, at)?;
     Ok(bytes)
@@ -43,20 +43,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dynamic_program_is_shown_the_hosts_libraries() {
+    fn dynamic_executable_needs_host_libraries() {
         // On glibc targets, the test executable is dynamically linked.
         if cfg!(target_env = "gnu") {
             let test = std::env::current_exe().unwrap();
-            assert!(needed_by(&test).unwrap().contains(&"/lib"));
+            assert!(required_library_dirs(&test).unwrap().contains(&"/lib"));
         }
     }
 
     #[test]
-    fn a_script_is_no_program() {
+    fn script_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let script = dir.path().join("etcd");
         std::fs::write(&script, "#!/bin/sh\n# long enough for a header\n").unwrap();
-        let refused = needed_by(&script).unwrap_err();
+        let refused = required_library_dirs(&script).unwrap_err();
         assert!(refused.to_string().contains("ELF"), "{refused}");
     }
 }

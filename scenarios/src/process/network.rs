@@ -21,7 +21,7 @@ use rtnetlink::{
 use super::address::{CLUSTER_DNS, GATEWAY};
 
 /// Interface index of loopback in every network namespace.
-const LOOPBACK: u32 = 1;
+const LOOPBACK_INDEX: u32 = 1;
 
 /// The network namespace of one pod.
 #[derive(Debug)]
@@ -45,56 +45,56 @@ impl PodNetwork {
     /// Deletes the veth pair. The namespace is freed once nothing references it.
     pub(super) fn remove(self) -> io::Result<()> {
         let link = self.link;
-        in_namespace(None, async |netlink| {
-            let index = index_of(&netlink, &link).await?;
+        with_netlink(None, async |netlink| {
+            let index = link_index(&netlink, &link).await?;
             netlink.link().del(index).execute().await
         })
     }
 
     /// Brings the pod's link up or down. While it is down, packets are dropped as if the node had failed.
-    pub(super) fn plug(&self, plugged: bool) -> io::Result<()> {
+    pub(super) fn set_link_up(&self, plugged: bool) -> io::Result<()> {
         let link = LinkUnspec::new_with_name(&self.link);
         let ip = self.ip;
-        in_namespace(None, async |netlink| {
+        with_netlink(None, async |netlink| {
             if !plugged {
                 return netlink.link().set(link.down().build()).execute().await;
             }
-            let index = index_of(&netlink, &self.link).await?;
+            let index = link_index(&netlink, &self.link).await?;
             netlink.link().set(link.up().build()).execute().await?;
             // The kernel removed the route when the link went down.
-            route_to_pod(&netlink, index, ip).await
+            add_pod_route(&netlink, index, ip).await
         })
     }
 }
 
 /// Assigns the gateway and DNS addresses in the sandbox's namespace. Call once, before adding pods.
-pub(super) fn prepare() -> io::Result<()> {
-    in_namespace(None, async |netlink| {
-        up(&netlink, LOOPBACK).await?;
+pub(super) fn init_sandbox_network() -> io::Result<()> {
+    with_netlink(None, async |netlink| {
+        bring_link_up(&netlink, LOOPBACK_INDEX).await?;
         // On loopback, every address in the prefix becomes local.
         for (address, prefix) in [(GATEWAY, 24), (CLUSTER_DNS, 32)] {
-            netlink.address().add(LOOPBACK, address.into(), prefix).execute().await?;
+            netlink.address().add(LOOPBACK_INDEX, address.into(), prefix).execute().await?;
         }
         Ok(())
     })
 }
 
 /// Creates a pod's network namespace and veth pair. `number` makes the interface names unique.
-pub(super) fn add_pod(number: u64, ip: Ipv4Addr) -> io::Result<PodNetwork> {
+pub(super) fn create_pod_network(number: u64, ip: Ipv4Addr) -> io::Result<PodNetwork> {
     let namespace = new_namespace()?;
     let link = format!("pod{number}");
     let inner = format!("in{number}");
-    in_namespace(None, async |netlink| {
+    with_netlink(None, async |netlink| {
         netlink.link().add(LinkVeth::new(&link, &inner).build()).execute().await?;
         let inside = LinkUnspec::new_with_name(&inner).setns_by_fd(namespace.as_raw_fd());
         netlink.link().set(inside.build()).execute().await?;
-        let index = index_of(&netlink, &link).await?;
-        up(&netlink, index).await?;
-        route_to_pod(&netlink, index, ip).await
+        let index = link_index(&netlink, &link).await?;
+        bring_link_up(&netlink, index).await?;
+        add_pod_route(&netlink, index, ip).await
     })?;
-    in_namespace(Some(&namespace), async |netlink| {
-        up(&netlink, LOOPBACK).await?;
-        let index = index_of(&netlink, &inner).await?;
+    with_netlink(Some(&namespace), async |netlink| {
+        bring_link_up(&netlink, LOOPBACK_INDEX).await?;
+        let index = link_index(&netlink, &inner).await?;
         let eth0 = LinkUnspec::new_with_index(index).name("eth0").up();
         netlink.link().set(eth0.build()).execute().await?;
         netlink.address().add(index, ip.into(), 32).execute().await?;
@@ -110,21 +110,21 @@ pub(super) fn add_pod(number: u64, ip: Ipv4Addr) -> io::Result<PodNetwork> {
 }
 
 /// Creates a network namespace in which every cluster address is local, and runs `listen` in it to open sockets.
-pub(super) fn add_dead_end<T: Send>(
+pub(super) fn create_loopback_namespace<T: Send>(
     listen: impl FnOnce() -> io::Result<T> + Send,
 ) -> io::Result<(OwnedFd, T)> {
     let namespace = new_namespace()?;
-    let sockets = in_namespace(Some(&namespace), async |netlink| {
-        up(&netlink, LOOPBACK).await?;
-        netlink.address().add(LOOPBACK, CLUSTER_DNS.into(), 8).execute().await?;
+    let sockets = with_netlink(Some(&namespace), async |netlink| {
+        bring_link_up(&netlink, LOOPBACK_INDEX).await?;
+        netlink.address().add(LOOPBACK_INDEX, CLUSTER_DNS.into(), 8).execute().await?;
         Ok(listen())
     })??;
     Ok((namespace, sockets))
 }
 
 /// Silently drops all packets from `from` to `to`, in that direction only.
-pub(super) fn cut(from: Ipv4Addr, to: Ipv4Addr) -> io::Result<()> {
-    in_namespace(None, async |netlink| {
+pub(super) fn add_blackhole_rule(from: Ipv4Addr, to: Ipv4Addr) -> io::Result<()> {
+    with_netlink(None, async |netlink| {
         netlink
             .rule()
             .add()
@@ -137,19 +137,19 @@ pub(super) fn cut(from: Ipv4Addr, to: Ipv4Addr) -> io::Result<()> {
     })
 }
 
-pub(super) fn heal(from: Ipv4Addr, to: Ipv4Addr) -> io::Result<()> {
-    in_namespace(None, async |netlink| {
+pub(super) fn remove_blackhole_rule(from: Ipv4Addr, to: Ipv4Addr) -> io::Result<()> {
+    with_netlink(None, async |netlink| {
         let wanted = netlink.rule().add().v4().source_prefix(from, 32).destination_prefix(to, 32);
         let rule = wanted.action(RuleAction::Blackhole).message_mut().clone();
         netlink.rule().del(rule).execute().await
     })
 }
 
-async fn up(netlink: &Handle, index: u32) -> Result<(), rtnetlink::Error> {
+async fn bring_link_up(netlink: &Handle, index: u32) -> Result<(), rtnetlink::Error> {
     netlink.link().set(LinkUnspec::new_with_index(index).up().build()).execute().await
 }
 
-async fn route_to_pod(netlink: &Handle, index: u32, ip: Ipv4Addr) -> Result<(), rtnetlink::Error> {
+async fn add_pod_route(netlink: &Handle, index: u32, ip: Ipv4Addr) -> Result<(), rtnetlink::Error> {
     let route = RouteMessageBuilder::<Ipv4Addr>::new()
         .destination_prefix(ip, 32)
         .output_interface(index)
@@ -158,25 +158,25 @@ async fn route_to_pod(netlink: &Handle, index: u32, ip: Ipv4Addr) -> Result<(), 
     netlink.route().add(route.build()).execute().await
 }
 
-async fn index_of(netlink: &Handle, name: &str) -> Result<u32, rtnetlink::Error> {
+async fn link_index(netlink: &Handle, name: &str) -> Result<u32, rtnetlink::Error> {
     let mut found = netlink.link().get().match_name(name.to_owned()).execute();
     let link = found.try_next().await?.ok_or(rtnetlink::Error::RequestFailed)?;
     Ok(link.header.index)
 }
 
 fn new_namespace() -> io::Result<OwnedFd> {
-    on_a_thread(|| {
+    run_on_new_thread(|| {
         unshare(CloneFlags::CLONE_NEWNET)?;
         Ok(File::open("/proc/thread-self/ns/net")?.into())
     })
 }
 
 /// Runs `talk` with a netlink connection to `namespace`, or to the sandbox's namespace if `None`.
-fn in_namespace<T: Send>(
+fn with_netlink<T: Send>(
     namespace: Option<&OwnedFd>,
     talk: impl AsyncFnOnce(Handle) -> Result<T, rtnetlink::Error> + Send,
 ) -> io::Result<T> {
-    on_a_thread(move || {
+    run_on_new_thread(move || {
         if let Some(namespace) = namespace {
             setns(namespace.as_fd(), CloneFlags::CLONE_NEWNET)?;
         }
@@ -184,21 +184,21 @@ fn in_namespace<T: Send>(
         runtime.block_on(async {
             let (connection, netlink, _) = rtnetlink::new_connection()?;
             tokio::spawn(connection);
-            talk(netlink).await.map_err(to_io)
+            talk(netlink).await.map_err(to_io_error)
         })
     })
 }
 
 /// Runs `work` on a temporary thread, because namespaces are per thread. This also lets callers be inside an async
 /// runtime. A call takes about a millisecond.
-fn on_a_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+fn run_on_new_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     thread::scope(|scope| {
         let worker = thread::Builder::new().name("network".into()).spawn_scoped(scope, work)?;
         worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
 }
 
-fn to_io(error: rtnetlink::Error) -> io::Error {
+fn to_io_error(error: rtnetlink::Error) -> io::Error {
     match error {
         rtnetlink::Error::NetlinkError(answer) => answer.to_io(),
         other => io::Error::other(other.to_string()),

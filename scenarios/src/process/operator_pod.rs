@@ -15,12 +15,12 @@ use nix::mount::{MsFlags, mount};
 use serde_json::json;
 
 use super::{
-    container::isolate,
-    enclosure::{SEARCHED, resolv_conf},
+    container::enter_container_namespaces,
+    enclosure::{DNS_SEARCH_DOMAINS, resolv_conf},
 };
 use crate::world::NAMESPACE;
 
-const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const KUBECONFIG: &str = "/var/run/kubeconfig";
 const RESOLV_CONF: &str = "/var/run/resolv.conf";
 
@@ -40,8 +40,8 @@ impl OperatorPod {
         network: &OwnedFd,
         [stdin, stdout, stderr]: [Stdio; 3],
     ) -> io::Result<Child> {
-        isolate(network, &self.name)?;
-        self.furnish()?;
+        enter_container_namespaces(network, &self.name)?;
+        self.set_up_pod_files()?;
         let inherited = env::vars_os().filter(|(name, _)| name == "PATH" || name == "HOME");
         Command::new("/bin/sh")
             .args(["-c", &self.command])
@@ -57,14 +57,14 @@ impl OperatorPod {
             .spawn()
     }
 
-    fn furnish(&self) -> io::Result<()> {
+    fn set_up_pod_files(&self) -> io::Result<()> {
         let resolver = fs::canonicalize("/etc/resolv.conf")?;
         mount(Some("run"), "/var/run", Some("tmpfs"), MsFlags::empty(), Some("mode=0755"))?;
-        fs::create_dir_all(ACCOUNT)?;
-        fs::write(Path::new(ACCOUNT).join("namespace"), NAMESPACE)?;
-        fs::write(Path::new(ACCOUNT).join("token"), "simulated")?;
+        fs::create_dir_all(SERVICE_ACCOUNT_DIR)?;
+        fs::write(Path::new(SERVICE_ACCOUNT_DIR).join("namespace"), NAMESPACE)?;
+        fs::write(Path::new(SERVICE_ACCOUNT_DIR).join("token"), "simulated")?;
         fs::write(KUBECONFIG, self.kubeconfig())?;
-        fs::write(RESOLV_CONF, resolv_conf(&SEARCHED))?;
+        fs::write(RESOLV_CONF, resolv_conf(&DNS_SEARCH_DOMAINS))?;
         // With systemd-resolved, the file was under `/var/run`, which the tmpfs hides.
         if let Some(folder) = resolver.parent().filter(|_| !resolver.exists()) {
             fs::create_dir_all(folder)?;

@@ -15,7 +15,7 @@ use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 use simulator::{
     net::{Death, HostId},
-    world::{API_PORT, Counter, Tap, Wire, World},
+    world::{API_PORT, CallCounter, ClientTap, Interceptor, World},
 };
 use tokio::{
     sync::{oneshot, watch},
@@ -24,46 +24,49 @@ use tokio::{
 };
 
 use super::{
-    bridge::Bridges,
-    container::{Owned, Process},
+    bridge::BridgeFactory,
+    container::{KillOnDrop, Process},
     operator_pod::OperatorPod,
 };
-use crate::world::{COMES_BACK, Calls, Done, Program, Strike, UnderTest, lacks};
+use crate::world::{
+    ActiveFault, CallCounts, ExternalOperator, OPERATOR_RESTART_DELAY, OperatorUnderTest,
+    WorldResult, unsupported_error,
+};
 
 /// Number of output lines kept: enough for the start of a Go panic.
-const LINES: usize = 200;
+const MAX_LOG_LINES: usize = 200;
 
 /// Time a restarted operator may need to regain leadership: controller-runtime waits 15 s for the old Lease to expire,
 /// and retries about every 2 s.
-const WAITS_FOR_ITS_LEASE: Duration = Duration::from_secs(20);
+const LEASE_ACQUIRE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Shell commands and environment for starting the operator under test.
 #[derive(Clone, Debug)]
-pub struct Commands {
+pub struct OperatorCommands {
     pub operator: String,
     pub another_build: Option<String>,
     pub environment: BTreeMap<String, String>,
 }
 
 pub struct OperatorProgram {
-    lives: Arc<Lives>,
+    lives: Arc<OperatorSupervisor>,
     supervisor: AbortHandle,
 }
 
-struct Lives {
+struct OperatorSupervisor {
     world: World,
     host: HostId,
-    commands: Commands,
-    wire: Option<Arc<dyn Wire>>,
-    counter: Counter,
+    commands: OperatorCommands,
+    wire: Option<Arc<dyn Interceptor>>,
+    counter: CallCounter,
     stays_away: watch::Sender<bool>,
-    state: Mutex<State>,
+    state: Mutex<SupervisorState>,
     lines: Arc<Mutex<VecDeque<String>>>,
 }
 
 #[derive(Default)]
-struct State {
-    process: Option<Owned>,
+struct SupervisorState {
+    process: Option<KillOnDrop>,
     is_paused: bool,
     was_killed: bool,
     /// The time of the last kill, and the operator's write count at that time.
@@ -80,18 +83,26 @@ impl OperatorProgram {
     /// When the simulated network has no free address.
     pub fn start(
         world: &World,
-        commands: Commands,
-        wire: Option<Arc<dyn Wire>>,
+        commands: OperatorCommands,
+        wire: Option<Arc<dyn Interceptor>>,
     ) -> io::Result<Self> {
         let (world, host) = (world.clone(), world.net().add_host("operator")?);
         let (counter, stays_away, state, lines) = Default::default();
-        let lives =
-            Arc::new(Lives { world, host, commands, wire, counter, stays_away, state, lines });
+        let lives = Arc::new(OperatorSupervisor {
+            world,
+            host,
+            commands,
+            wire,
+            counter,
+            stays_away,
+            state,
+            lines,
+        });
         let supervisor = tokio::spawn(Arc::clone(&lives).supervise()).abort_handle();
         Ok(Self { lives, supervisor })
     }
 
-    fn end(&self) {
+    fn shut_down(&self) {
         self.supervisor.abort();
         self.lives.kill();
     }
@@ -99,29 +110,29 @@ impl OperatorProgram {
 
 impl Drop for OperatorProgram {
     fn drop(&mut self) {
-        self.end();
+        self.shut_down();
     }
 }
 
-impl Lives {
+impl OperatorSupervisor {
     async fn supervise(self: Arc<Self>) {
         let mut stays_away = self.stays_away.subscribe();
         while stays_away.wait_for(|it| !it).await.is_ok() {
-            let end = match self.boot() {
+            let end = match self.spawn_process() {
                 Ok(exit) => format!("the operator ended with code {}", exit.await.unwrap_or(-1)),
                 Err(error) => format!("failed to start the operator: {error}"),
             };
-            self.has_ended(end);
-            sleep(COMES_BACK).await;
+            self.record_exit(end);
+            sleep(OPERATOR_RESTART_DELAY).await;
         }
     }
 
-    fn boot(self: &Arc<Self>) -> io::Result<oneshot::Receiver<i32>> {
+    fn spawn_process(self: &Arc<Self>) -> io::Result<oneshot::Receiver<i32>> {
         self.state.lock().was_killed = false;
         let lives = Arc::downgrade(self);
         let die = move || lives.upgrade().iter().for_each(|lives| lives.kill());
-        let tap = self.wire.clone().map(|wire| Tap::new(self.counter.clone(), wire, die));
-        let network = Bridges::to(&self.world).open(self.host, tap)?;
+        let tap = self.wire.clone().map(|wire| ClientTap::new(self.counter.clone(), wire, die));
+        let network = BridgeFactory::from_world(&self.world).create_namespace(self.host, tap)?;
         let pod = OperatorPod {
             name: format!("operator-{}", self.host.0),
             command: self.commands.operator.clone(),
@@ -133,7 +144,7 @@ impl Lives {
             tracing::info!(target: "operator", "{line}");
             trace.record("operator", line);
             let mut lines = lines.lock();
-            if lines.len() == LINES {
+            if lines.len() == MAX_LOG_LINES {
                 lines.pop_front();
             }
             lines.push_back(line.to_owned());
@@ -146,15 +157,15 @@ impl Lives {
         if state.is_paused {
             process.signal_group(Signal::SIGSTOP);
         }
-        state.process = Some(Owned(process));
+        state.process = Some(KillOnDrop(process));
         Ok(exit)
     }
 
-    fn writes(&self) -> u64 {
-        Calls::from(&self.counter).writes()
+    fn write_count(&self) -> u64 {
+        CallCounts::from(&self.counter).writes()
     }
 
-    fn has_ended(&self, how: String) {
+    fn record_exit(&self, how: String) {
         self.world.net().kill(self.host, Death::Process);
         let mut state = self.state.lock();
         state.process = None;
@@ -166,18 +177,18 @@ impl Lives {
     fn kill(&self) {
         let mut state = self.state.lock();
         (state.process, state.was_killed) = (None, true);
-        state.last_death = Some((Instant::now(), self.writes()));
+        state.last_death = Some((Instant::now(), self.write_count()));
         drop(state);
         self.world.net().kill(self.host, Death::Process);
     }
 }
 
-impl UnderTest for OperatorProgram {
+impl OperatorUnderTest for OperatorProgram {
     fn host(&self) -> HostId {
         self.lives.host
     }
 
-    fn counter(&self) -> &Counter {
+    fn counter(&self) -> &CallCounter {
         &self.lives.counter
     }
 
@@ -188,7 +199,7 @@ impl UnderTest for OperatorProgram {
     fn is_dead(&self) -> bool {
         let state = self.lives.state.lock();
         let stands_by = |(at, writes): (Instant, u64)| {
-            at.elapsed() < WAITS_FOR_ITS_LEASE && writes == self.lives.writes()
+            at.elapsed() < LEASE_ACQUIRE_TIMEOUT && writes == self.lives.write_count()
         };
         state.was_killed || state.last_death.is_some_and(stands_by)
     }
@@ -204,32 +215,32 @@ impl UnderTest for OperatorProgram {
     fn pause(&self, paused: bool) {
         let mut state = self.lives.state.lock();
         state.is_paused = paused;
-        if let Some(Owned(process)) = &state.process {
+        if let Some(KillOnDrop(process)) = &state.process {
             process.signal_group(if paused { Signal::SIGSTOP } else { Signal::SIGCONT });
         }
     }
 
-    fn program(&self) -> Option<&dyn Program> {
+    fn program(&self) -> Option<&dyn ExternalOperator> {
         Some(self)
     }
 }
 
-impl Program for OperatorProgram {
+impl ExternalOperator for OperatorProgram {
     fn last_lines(&self) -> Vec<String> {
         self.lives.lines.lock().iter().cloned().collect()
     }
 
-    fn run_beside(&self, it: &Strike, another_build: bool) -> Done {
+    fn run_beside(&self, it: &ActiveFault, another_build: bool) -> WorldResult {
         let mut commands = self.lives.commands.clone();
         if another_build {
             commands.operator = commands
                 .another_build
                 .take()
-                .ok_or_else(|| lacks(" (pass --beside COMMAND to enable it)"))?;
+                .ok_or_else(|| unsupported_error(" (pass --beside COMMAND to enable it)"))?;
         }
         let other = Self::start(&self.lives.world, commands, None);
-        let other = other.map_err(|error| lacks(&format!(": {error}")))?;
-        it.ends_by(move || other.end());
+        let other = other.map_err(|error| unsupported_error(&format!(": {error}")))?;
+        it.ends_by(move || other.shut_down());
         Ok(())
     }
 }

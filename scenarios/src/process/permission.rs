@@ -6,7 +6,7 @@ use nix::errno::Errno;
 
 /// A failure to create or enter the run's namespaces.
 #[derive(Debug, thiserror::Error)]
-pub enum CannotEnter {
+pub enum SandboxError {
     #[error("failed to {step}: {source}{advice}")]
     Refused {
         step: &'static str,
@@ -28,39 +28,39 @@ pub enum CannotEnter {
     Orphan,
 }
 
-impl CannotEnter {
-    pub(super) fn namespaces(errno: Errno) -> Self {
+impl SandboxError {
+    pub(super) fn from_unshare_errno(errno: Errno) -> Self {
         match errno {
             Errno::EINVAL => Self::TooLate,
-            errno => Self::step("create namespaces", errno.into()),
+            errno => Self::from_failed_step("create namespaces", errno.into()),
         }
     }
 
-    pub(super) fn step(step: &'static str, source: io::Error) -> Self {
+    pub(super) fn from_failed_step(step: &'static str, source: io::Error) -> Self {
         let refused = matches!(
             source.raw_os_error().map(Errno::from_raw),
             Some(Errno::EPERM | Errno::EACCES | Errno::ENOSPC)
         );
         let setting = |path: &str| fs::read_to_string(path).ok();
-        let advice = if refused { advice(setting) } else { String::new() };
+        let advice = if refused { permission_advice(setting) } else { String::new() };
         Self::Refused { step, source, advice }
     }
 }
 
 /// Sysctls that can block unprivileged user namespaces: name, blocking value, allowing value.
-const SETTINGS: [(&str, &str, &str); 3] = [
+const USER_NAMESPACE_SYSCTLS: [(&str, &str, &str); 3] = [
     ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
     ("kernel.unprivileged_userns_clone", "0", "1"),
     ("user.max_user_namespaces", "0", "16384"),
 ];
 
-fn advice(setting: impl Fn(&str) -> Option<String>) -> String {
+fn permission_advice(setting: impl Fn(&str) -> Option<String>) -> String {
     let mut text = String::from(
         "\nreal processes need a private network namespace, and this user is not allowed to \
          create one",
     );
     let mut found = false;
-    for (name, closed, open) in SETTINGS {
+    for (name, closed, open) in USER_NAMESPACE_SYSCTLS {
         let path = format!("/proc/sys/{}", name.replace('.', "/"));
         if setting(&path).is_some_and(|value| value.trim() == closed) {
             found = true;
@@ -80,8 +80,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_setting_that_closes_the_door_is_named_with_its_remedy() {
-        let text = advice(|path| {
+    fn advice_names_blocking_sysctl() {
+        let text = permission_advice(|path| {
             (path == "/proc/sys/kernel/apparmor_restrict_unprivileged_userns").then(|| "1\n".into())
         });
         assert!(
@@ -93,14 +93,15 @@ mod tests {
     }
 
     #[test]
-    fn without_a_known_cause_the_container_is_suspected() {
-        let text = advice(|_| None);
+    fn advice_suggests_privileged_container_by_default() {
+        let text = permission_advice(|_| None);
         assert!(text.contains("--privileged"), "{text}");
     }
 
     #[test]
-    fn a_missing_file_brings_no_advice_on_permissions() {
-        let shown = CannotEnter::step("mount", io::Error::from(Errno::ENOENT)).to_string();
+    fn missing_file_gets_no_permission_advice() {
+        let shown =
+            SandboxError::from_failed_step("mount", io::Error::from(Errno::ENOENT)).to_string();
         assert!(!shown.contains("as root"), "{shown}");
     }
 }

@@ -30,7 +30,7 @@ mod tests {
     use super::*;
     use simulator::runtime::probe::get;
 
-    async fn against(answer: Option<&'static [u8]>) -> Result<u16, String> {
+    async fn probe_mock_server(answer: Option<&'static [u8]>) -> Result<u16, String> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         tokio::spawn(async move {
@@ -52,14 +52,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_status_is_reported_whatever_it_is() {
-        assert_eq!(against(Some(b"HTTP/1.1 200 OK\r\n\r\n")).await, Ok(200));
-        assert_eq!(against(Some(b"HTTP/1.1 503 Service Unavailable\r\n\r\n")).await, Ok(503));
+    async fn returns_any_http_status() {
+        assert_eq!(probe_mock_server(Some(b"HTTP/1.1 200 OK\r\n\r\n")).await, Ok(200));
+        assert_eq!(
+            probe_mock_server(Some(b"HTTP/1.1 503 Service Unavailable\r\n\r\n")).await,
+            Ok(503)
+        );
     }
 
     #[tokio::test]
-    async fn silence_ends_at_the_timeout() {
-        let reason = against(None).await.unwrap_err();
+    async fn unresponsive_server_times_out() {
+        let reason = probe_mock_server(None).await.unwrap_err();
         assert!(reason.contains("context deadline exceeded"), "{reason}");
     }
 

@@ -25,30 +25,30 @@ use simulator::{
 use tokio::{runtime::Handle, sync::Notify};
 
 use super::{
-    address::Addresses,
-    bind::Bind,
-    container::{Launch, Process},
-    enclosure::{Enclosure, resolv_conf},
+    address::PodIpAllocator,
+    bind::BindMount,
+    container::{ContainerSpec, Process},
+    enclosure::{NamespaceSandbox, resolv_conf},
     etcd_binary::EtcdBinary,
     files,
-    image::{self, Images},
+    image::{self, ImageRegistry},
     network::{self, PodNetwork},
     probe,
 };
 
 /// Runs containers as real processes.
 pub struct ProcessRuntime {
-    pub(super) pods: Arc<Mutex<Pods>>,
-    images: Images,
-    news: News,
+    pub(super) pods: Arc<Mutex<PodRegistry>>,
+    images: ImageRegistry,
+    news: ObservationQueue,
     executor: Handle,
 }
 
 /// All existing pods, with their IP and ID allocators.
-pub(super) struct Pods {
+pub(super) struct PodRegistry {
     disk: PathBuf,
     by_uid: BTreeMap<String, Pod>,
-    addresses: Addresses,
+    addresses: PodIpAllocator,
     next_pod: u64,
     next_container: u64,
 }
@@ -57,10 +57,10 @@ pub(super) struct Pod {
     pub(super) sandbox: Sandbox,
     pub(super) network: PodNetwork,
     folder: PathBuf,
-    containers: BTreeMap<ContainerId, Started>,
+    containers: BTreeMap<ContainerId, StartedContainer>,
 }
 
-struct Started {
+struct StartedContainer {
     process: Process,
     /// Host directory of each [`Volume::Files`], by mount path.
     files: BTreeMap<String, PathBuf>,
@@ -68,15 +68,15 @@ struct Started {
 
 /// Container exits and probe results that the kubelet has not yet collected.
 #[derive(Clone)]
-struct News {
+struct ObservationQueue {
     observations: Arc<Mutex<Vec<Observation>>>,
     clock: Clock,
     trace: Trace,
     wake: Arc<Notify>,
 }
 
-impl News {
-    fn add(&self, observation: Observation) {
+impl ObservationQueue {
+    fn push(&self, observation: Observation) {
         self.observations.lock().push(observation);
         self.wake.notify_one();
     }
@@ -88,23 +88,23 @@ impl ProcessRuntime {
     /// Only one runtime may exist at a time. Call this inside the tokio runtime that is to run the probes.
     #[must_use]
     pub fn new(
-        enclosure: &Enclosure,
+        enclosure: &NamespaceSandbox,
         programs: Vec<EtcdBinary>,
         clock: Clock,
         trace: Trace,
         wake: Arc<Notify>,
     ) -> Self {
-        let pods = Pods {
+        let pods = PodRegistry {
             disk: enclosure.disk().to_owned(),
             by_uid: BTreeMap::new(),
-            addresses: Addresses::default(),
+            addresses: PodIpAllocator::default(),
             next_pod: 0,
             next_container: 0,
         };
         Self {
             pods: Arc::new(Mutex::new(pods)),
-            images: Images::of(programs),
-            news: News { observations: Arc::default(), clock, trace, wake },
+            images: ImageRegistry::new(programs),
+            news: ObservationQueue { observations: Arc::default(), clock, trace, wake },
             executor: Handle::current(),
         }
     }
@@ -115,33 +115,33 @@ impl Drop for ProcessRuntime {
     fn drop(&mut self) {
         let mut pods = self.pods.lock();
         while let Some(uid) = pods.by_uid.keys().next().cloned() {
-            pods.remove(&uid);
+            pods.remove_pod(&uid);
         }
-        remove(&pods.disk.join("volumes"));
+        remove_dir_or_log(&pods.disk.join("volumes"));
     }
 }
 
 impl ContainerRuntime for ProcessRuntime {
     fn create_sandbox(&mut self, sandbox: &Sandbox) -> Result<IpAddr, StartFailed> {
         let mut pods = self.pods.lock();
-        pods.add(sandbox).map_err(|error| StartFailed {
+        pods.create_pod(sandbox).map_err(|error| StartFailed {
             reason: "FailedCreatePodSandBox".into(),
             message: format!("failed to set up the network of pod {}: {error}", sandbox.name),
         })
     }
 
     fn remove_sandbox(&mut self, pod_uid: &str) {
-        self.pods.lock().remove(pod_uid);
+        self.pods.lock().remove_pod(pod_uid);
     }
 
     fn start(&mut self, pod_uid: &str, container: &Container) -> Result<ContainerId, StartFailed> {
         let program = self.images.pull(&container.image)?.path.clone();
-        self.pods.lock().start(pod_uid, container, &program, &self.news).map_err(|error| {
-            StartFailed {
+        self.pods.lock().start_container(pod_uid, container, &program, &self.news).map_err(
+            |error| StartFailed {
                 reason: "RunContainerError".into(),
                 message: format!("failed to start container {}: {error}", container.name),
-            }
-        })
+            },
+        )
     }
 
     fn refresh_files(
@@ -151,8 +151,8 @@ impl ContainerRuntime for ProcessRuntime {
         content: &BTreeMap<String, Vec<u8>>,
     ) {
         let pods = self.pods.lock();
-        if let Some(folder) = pods.started(container).and_then(|it| it.files.get(mount))
-            && let Err(error) = files::replace(folder, content)
+        if let Some(folder) = pods.find_container(container).and_then(|it| it.files.get(mount))
+            && let Err(error) = files::replace_contents(folder, content)
         {
             tracing::error!(%error, mount, "failed to update a ConfigMap or Secret volume");
         }
@@ -160,7 +160,7 @@ impl ContainerRuntime for ProcessRuntime {
 
     fn signal(&mut self, container: ContainerId, signal: Signal) {
         let pods = self.pods.lock();
-        if let Some(started) = pods.started(container) {
+        if let Some(started) = pods.find_container(container) {
             started.process.signal(match signal {
                 Signal::Terminate => nix::sys::signal::Signal::SIGTERM,
                 Signal::Kill => nix::sys::signal::Signal::SIGKILL,
@@ -169,7 +169,7 @@ impl ContainerRuntime for ProcessRuntime {
     }
 
     fn probe(&mut self, container: ContainerId, probe: &HttpProbe, token: u64) {
-        let ip = self.pods.lock().pod_of(container).map(|pod| pod.network.ip());
+        let ip = self.pods.lock().pod_of_container(container).map(|pod| pod.network.ip());
         let (news, asked) = (self.news.clone(), probe.clone());
         self.executor.spawn(async move {
             let result = match ip {
@@ -179,7 +179,7 @@ impl ContainerRuntime for ProcessRuntime {
                 }
                 None => Err("the pod is gone".to_owned()),
             };
-            news.add(Observation::Probed { container, token, result });
+            news.push(Observation::Probed { container, token, result });
         });
     }
 
@@ -188,23 +188,27 @@ impl ContainerRuntime for ProcessRuntime {
     }
 
     fn logs(&self, container: ContainerId) -> Vec<String> {
-        self.pods.lock().started(container).map(|it| it.process.lines()).unwrap_or_default()
+        self.pods
+            .lock()
+            .find_container(container)
+            .map(|it| it.process.log_lines())
+            .unwrap_or_default()
     }
 
     fn delete_volume(&mut self, volume: &str) {
-        let folder = self.pods.lock().volume(volume);
-        remove(&folder);
+        let folder = self.pods.lock().volume_dir(volume);
+        remove_dir_or_log(&folder);
     }
 }
 
-impl Pods {
-    fn add(&mut self, sandbox: &Sandbox) -> io::Result<IpAddr> {
+impl PodRegistry {
+    fn create_pod(&mut self, sandbox: &Sandbox) -> io::Result<IpAddr> {
         let Entry::Vacant(place) = self.by_uid.entry(sandbox.uid.clone()) else {
             return Err(io::ErrorKind::AlreadyExists.into());
         };
-        let ip = self.addresses.take(&sandbox.node).ok_or(io::ErrorKind::AddrNotAvailable)?;
+        let ip = self.addresses.allocate(&sandbox.node).ok_or(io::ErrorKind::AddrNotAvailable)?;
         self.next_pod += 1;
-        let made = network::add_pod(self.next_pod, ip)
+        let made = network::create_pod_network(self.next_pod, ip)
             .and_then(|network| Pod::new(sandbox, network, &self.disk));
         match made {
             Ok(pod) => {
@@ -218,7 +222,7 @@ impl Pods {
         }
     }
 
-    fn remove(&mut self, uid: &str) {
+    fn remove_pod(&mut self, uid: &str) {
         let Some(pod) = self.by_uid.remove(uid) else {
             return;
         };
@@ -229,27 +233,27 @@ impl Pods {
         if let Err(error) = pod.network.remove() {
             tracing::error!(%error, uid, "failed to remove a pod's network");
         }
-        remove(&pod.folder);
+        remove_dir_or_log(&pod.folder);
     }
 
-    fn start(
+    fn start_container(
         &mut self,
         uid: &str,
         container: &Container,
         program: &Path,
-        news: &News,
+        news: &ObservationQueue,
     ) -> io::Result<ContainerId> {
         let volumes = self.disk.join("volumes");
         let pod = self.by_uid.get_mut(uid).ok_or(io::ErrorKind::NotFound)?;
         self.next_container += 1;
         let id = ContainerId(self.next_container);
-        let (launch, files) = pod.prepare(id, container, program, &volumes)?;
+        let (launch, files) = pod.prepare_container(id, container, program, &volumes)?;
         let (trace, news) = (news.trace.clone(), news.clone());
         let who = format!("{}/{}", pod.sandbox.name, container.name);
         let on_line = move |line: &str| trace.record(&who, line);
         let process = launch.start(on_line, move |code| {
             let at = news.clock.now();
-            news.add(Observation::Exited {
+            news.push(Observation::Exited {
                 container: id,
                 code,
                 // Memory limits are not enforced in this world.
@@ -257,27 +261,27 @@ impl Pods {
                 at,
             });
         })?;
-        pod.containers.insert(id, Started { process, files });
+        pod.containers.insert(id, StartedContainer { process, files });
         Ok(id)
     }
 
-    fn started(&self, container: ContainerId) -> Option<&Started> {
-        self.pod_of(container)?.containers.get(&container)
+    fn find_container(&self, container: ContainerId) -> Option<&StartedContainer> {
+        self.pod_of_container(container)?.containers.get(&container)
     }
 
-    fn pod_of(&self, container: ContainerId) -> Option<&Pod> {
+    fn pod_of_container(&self, container: ContainerId) -> Option<&Pod> {
         self.by_uid.values().find(|pod| pod.containers.contains_key(&container))
     }
 
     /// Looks up a pod by namespace and name.
-    pub(super) fn named(&self, namespace: &str, name: &str) -> Option<&Pod> {
+    pub(super) fn find_by_name(&self, namespace: &str, name: &str) -> Option<&Pod> {
         self.by_uid
             .values()
             .find(|pod| pod.sandbox.namespace == namespace && pod.sandbox.name == name)
     }
 
     /// Returns the host directory of a persistent volume.
-    pub(super) fn volume(&self, volume: &str) -> PathBuf {
+    pub(super) fn volume_dir(&self, volume: &str) -> PathBuf {
         self.disk.join("volumes").join(volume)
     }
 }
@@ -298,26 +302,26 @@ impl Pod {
     }
 
     /// Returns the pod's running processes.
-    pub(super) fn running(&self) -> impl Iterator<Item = &Process> {
+    pub(super) fn running_processes(&self) -> impl Iterator<Item = &Process> {
         self.containers.values().map(|it| &it.process).filter(|process| process.is_running())
     }
 
     /// Creates a container's root filesystem. Returns its spec and the host directories of its ConfigMap and Secret
     /// volumes.
-    fn prepare(
+    fn prepare_container(
         &self,
         id: ContainerId,
         container: &Container,
         program: &Path,
         volumes: &Path,
-    ) -> io::Result<(Launch, BTreeMap<String, PathBuf>)> {
+    ) -> io::Result<(ContainerSpec, BTreeMap<String, PathBuf>)> {
         let folder = self.folder.join(format!("{}-{}", container.name, id.0));
         let root = folder.join("root");
         image::unpack(&root)?;
         for file in ["resolv.conf", "hosts", "hostname"] {
             fs::copy(self.folder.join(file), root.join("etc").join(file))?;
         }
-        let mut binds = image::binds(program)?;
+        let mut binds = image::bind_mounts(program)?;
         let mut files = BTreeMap::new();
         for (target, volume) in &container.mounts {
             let name = target.trim_matches('/').replace('/', "~");
@@ -329,12 +333,12 @@ impl Pod {
             fs::create_dir_all(&source)?;
             let read_only = matches!(volume, Volume::Files(_));
             if let Volume::Files(content) = volume {
-                files::replace(&source, content)?;
+                files::replace_contents(&source, content)?;
                 files.insert(target.clone(), source.clone());
             }
-            binds.push(Bind { source, target: target.clone(), read_only });
+            binds.push(BindMount { source, target: target.clone(), read_only });
         }
-        let launch = Launch {
+        let launch = ContainerSpec {
             network: self.network.namespace()?,
             hostname: self.sandbox.hostname.clone(),
             root,
@@ -346,7 +350,7 @@ impl Pod {
     }
 
     fn environment(&self, container: &Container) -> BTreeMap<String, String> {
-        let image = image::ENVIRONMENT.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let image = image::DEFAULT_ENV.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let mut env = BTreeMap::from(image);
         env.insert("HOSTNAME".into(), self.sandbox.hostname.clone());
         env.extend(container.env.clone());
@@ -354,7 +358,7 @@ impl Pod {
     }
 }
 
-fn remove(folder: &Path) {
+fn remove_dir_or_log(folder: &Path) {
     match fs::remove_dir_all(folder) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             tracing::error!(%error, folder = %folder.display(), "failed to remove a folder");

@@ -1,16 +1,16 @@
 //! The categories in which a score card counts failures.
 
 use chaos::invariants::{
-    Invariant, available_is_true::AvailableIsTrue, one_change::OneChange,
-    quorum_is_kept::QuorumIsKept, ready_is_true::ReadyIsTrue,
-    strangers_are_left_alone::StrangersAreLeftAlone,
+    Invariant, available_is_true::AvailableIsAccurate, one_change::OneMembershipChange,
+    quorum_is_kept::QuorumIsKept, ready_is_true::ReadyCountIsAccurate,
+    strangers_are_left_alone::UnownedObjectsUntouched,
 };
 use serde::{Deserialize, Serialize};
 
 /// The score card category of a failed check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Aspect {
+pub enum CheckCategory {
     Data,
     Service,
     GetsThere,
@@ -18,7 +18,7 @@ pub enum Aspect {
     Manners,
 }
 
-impl Aspect {
+impl CheckCategory {
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -31,13 +31,13 @@ impl Aspect {
     }
 
     /// Returns the category of the named invariant. Defaults to `Data`.
-    pub(crate) fn of_rule(name: &str) -> Self {
+    pub(crate) fn from_invariant(name: &str) -> Self {
         let rules: [(&dyn Invariant, Self); 5] = [
             (&QuorumIsKept::default(), Self::Service),
-            (&OneChange, Self::Service),
-            (&ReadyIsTrue::default(), Self::Status),
-            (&AvailableIsTrue::default(), Self::Status),
-            (&StrangersAreLeftAlone, Self::Manners),
+            (&OneMembershipChange, Self::Service),
+            (&ReadyCountIsAccurate::default(), Self::Status),
+            (&AvailableIsAccurate::default(), Self::Status),
+            (&UnownedObjectsUntouched, Self::Manners),
         ];
         rules.iter().find(|(rule, _)| rule.name() == name).map_or(Self::Data, |(_, aspect)| *aspect)
     }

@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Aspect;
+use super::CheckCategory;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Remarks {
+pub struct AdapterNotes {
     /// Scenario lines that were skipped because the operator does not support them.
     pub left_out: Vec<String>,
     /// Violations of this project's own design rules, which do not affect the score.
@@ -18,10 +18,10 @@ pub struct Remarks {
     /// Longest time for which the status reported more ready members than there were running pods.
     pub overstated_ms: u64,
     /// The category of the operator failure that ended the run, if any.
-    pub stopped_by: Option<Aspect>,
+    pub stopped_by: Option<CheckCategory>,
 }
 
-impl Remarks {
+impl AdapterNotes {
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let left_out =

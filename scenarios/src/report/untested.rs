@@ -6,15 +6,15 @@ use serde::Serialize;
 
 /// A fault that tested nothing, with the reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Untested {
+pub struct UntestedFault {
     /// The fault's scenario line.
     pub fault: String,
-    pub why: WhyUntested,
+    pub why: UntestedReason,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum WhyUntested {
+pub enum UntestedReason {
     RunWasOver,
     CalledOff,
     LastedNoTime,
@@ -24,25 +24,25 @@ pub enum WhyUntested {
     Skipped,
 }
 
-impl Untested {
+impl UntestedFault {
     /// Whether the fault was scheduled but never triggered.
     #[must_use]
-    pub fn never_came(&self) -> bool {
-        matches!(self.why, WhyUntested::RunWasOver | WhyUntested::CalledOff)
+    pub fn never_triggered(&self) -> bool {
+        matches!(self.why, UntestedReason::RunWasOver | UntestedReason::CalledOff)
     }
 }
 
-impl fmt::Display for Untested {
+impl fmt::Display for UntestedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let why = match self.why {
-            WhyUntested::RunWasOver => "never triggered because the run ended first",
-            WhyUntested::CalledOff => "never triggered because `heal everything` cancelled it",
-            WhyUntested::LastedNoTime => {
+            UntestedReason::RunWasOver => "never triggered because the run ended first",
+            UntestedReason::CalledOff => "never triggered because `heal everything` cancelled it",
+            UntestedReason::LastedNoTime => {
                 "had no time to take effect because `heal everything` followed immediately"
             }
-            WhyUntested::HitNobody => "found no target when it was due",
-            WhyUntested::Skipped => "was skipped (see the timeline for the reason)",
-            WhyUntested::NothingExpected => "was not followed by an expectation or a wait",
+            UntestedReason::HitNobody => "found no target when it was due",
+            UntestedReason::Skipped => "was skipped (see the timeline for the reason)",
+            UntestedReason::NothingExpected => "was not followed by an expectation or a wait",
         };
         write!(f, "{why}: `{}`", self.fault)
     }

@@ -2,25 +2,25 @@
 
 use std::time::Duration;
 
-use chaos::history::Summary;
+use chaos::history::HistorySummary;
 
 use super::ClusterSnapshot;
 use crate::{
-    report::{Moment, StepReport},
+    report::{StepReport, TimelineEntry},
     scenario::{Cluster, Step},
 };
 
 /// Callback that receives events on the thread that executes the run.
-pub type Tell<'a> = &'a mut (dyn FnMut(Event) + Send);
+pub type EventSink<'a> = &'a mut (dyn FnMut(RunEvent) + Send);
 
 /// A progress event emitted during a run.
 #[derive(Clone, Debug)]
-pub enum Event {
+pub enum RunEvent {
     Began {
         index: usize,
         title: String,
     },
-    Happened(Moment),
+    Happened(TimelineEntry),
     /// The run is waiting for an expectation. `missing` describes the unmet part.
     Waiting {
         /// Time since the start of the run.
@@ -30,7 +30,7 @@ pub enum Event {
     /// The runner observed the cluster.
     Looked(Box<ClusterSnapshot>),
     /// A user action, a fault or an invariant violation occurred.
-    Marked(Mark),
+    Marked(Marker),
     /// A step ended.
     Ended(StepReport),
     /// A soak episode started.
@@ -41,11 +41,11 @@ pub enum Event {
 
 /// A user action, fault or violation to highlight in the run's diagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mark {
+pub struct Marker {
     /// Time since the start of the run.
     pub at: Duration,
     /// The kind of event.
-    pub about: About,
+    pub about: MarkerKind,
     pub what: String,
     /// The affected pod, if any.
     pub whom: Option<String>,
@@ -53,7 +53,7 @@ pub struct Mark {
 
 /// The kind of event that a [`Marker`] highlights.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum About {
+pub enum MarkerKind {
     /// A user action.
     User,
     /// The start of a fault that has a duration.
@@ -88,5 +88,5 @@ pub struct SoakProgress {
     pub drills: u64,
     /// Largest database file of any member since the previous report, in bytes.
     pub database: i64,
-    pub clients: Summary,
+    pub clients: HistorySummary,
 }

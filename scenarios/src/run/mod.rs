@@ -5,7 +5,7 @@ mod outcome;
 mod request;
 mod snapshot;
 
-pub use event::{About, Episode, Event, Mark, SoakProgress, Tell};
-pub use outcome::{Outcome, Ran};
-pub use request::{Episodes, Request, Soak, WorldKind};
-pub use snapshot::{ClusterSnapshot, Role};
+pub use event::{Episode, EventSink, Marker, MarkerKind, RunEvent, SoakProgress};
+pub use outcome::{RunOutcome, RunResult};
+pub use request::{EpisodeGenerator, RunRequest, SoakConfig, WorldKind};
+pub use snapshot::{ClusterSnapshot, PodRole};

@@ -4,19 +4,19 @@ use std::{collections::BTreeMap, time::Duration};
 
 use chaos::{
     Violation,
-    history::{History, Summary},
+    history::{History, HistorySummary},
 };
-use simulator::kubernetes::api::Lives;
+use simulator::kubernetes::api::ChurnCount;
 
-use crate::report::{Effort, Remarks, Untested, Verdict};
+use crate::report::{AdapterNotes, SimulationCost, UntestedFault, Verdict};
 
 /// The runner's results. The caller adds the run parameters to build a report.
 #[derive(Clone, Debug)]
-pub struct Outcome {
+pub struct RunOutcome {
     pub verdict: Verdict,
     /// The failure reason, if the run did not pass.
     pub reason: Option<String>,
-    pub traffic: Option<Summary>,
+    pub traffic: Option<HistorySummary>,
     /// The client histories in order, if the request asked for them.
     pub histories: Vec<History>,
     /// The invariant violations that were detected.
@@ -24,34 +24,34 @@ pub struct Outcome {
     /// Unhealthy status conditions and recent warning events, if the run failed.
     pub said: Vec<String>,
     /// Additional findings, for runs that use an adapter.
-    pub remarks: Option<Remarks>,
+    pub remarks: Option<AdapterNotes>,
     /// Number of injected faults, by fault kind and cluster state.
     pub situations: BTreeMap<String, u64>,
     /// How often each object was created and deleted. Empty if the world does not track this.
-    pub object_counts: BTreeMap<String, Lives>,
+    pub object_counts: BTreeMap<String, ChurnCount>,
     /// Faults that tested nothing. Empty if the run ended early.
-    pub untested: Vec<Untested>,
+    pub untested: Vec<UntestedFault>,
     /// Duration on the world's clock, which is virtual in simulation.
     pub took: Duration,
 }
 
 /// The runner's outcome together with the world's trace and simulation cost.
 #[derive(Clone, Debug)]
-pub struct Ran {
-    pub outcome: Outcome,
+pub struct RunResult {
+    pub outcome: RunOutcome,
     /// Hash of the trace, if the world is deterministic.
     pub trace_hash: Option<u64>,
     /// The trace lines, if the request set `keep_trace`.
     pub trace: Vec<String>,
     /// The work done by the simulator, or `None` in real-time worlds.
-    pub effort: Option<Effort>,
+    pub effort: Option<SimulationCost>,
 }
 
-impl Ran {
+impl RunResult {
     /// Creates the result of a run that crashed after `took`.
     #[must_use]
     pub fn crashed(reason: String, took: Duration) -> Self {
-        let outcome = Outcome {
+        let outcome = RunOutcome {
             verdict: Verdict::Crash,
             reason: Some(reason),
             traffic: None,

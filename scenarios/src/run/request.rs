@@ -2,12 +2,12 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use chaos::history::linearizable::Budget;
+use chaos::history::linearizable::SearchBudget;
 use clap::ValueEnum;
 
 use crate::{
     adapter::Adapter,
-    planted::Plant,
+    planted::PlantedBug,
     scenario::{Cluster, Scenario, Step},
 };
 
@@ -39,7 +39,7 @@ impl WorldKind {
 
 /// A scenario to run, with its seed and options.
 #[derive(Clone, Debug)]
-pub struct Request {
+pub struct RunRequest {
     /// The scenario, with the requested etcd version applied.
     pub scenario: Scenario,
     /// The seed from which all randomness is derived.
@@ -49,11 +49,11 @@ pub struct Request {
     /// Whether to keep the client histories.
     pub keep_histories: bool,
     /// Limits the linearizability search. A run that exhausts it is undecided.
-    pub check_budget: Budget,
+    pub check_budget: SearchBudget,
     /// The planted bug to apply to the operator, if any.
-    pub planted: Option<&'static Plant>,
+    pub planted: Option<&'static PlantedBug>,
     /// A soak run that continues on the same cluster after the scenario's last step.
-    pub soak: Option<Soak>,
+    pub soak: Option<SoakConfig>,
     /// The adapter through which to drive the operator, if it is tested as a third-party operator.
     pub adapter: Option<Arc<Adapter>>,
     /// Whether to stop shortly after the first invariant violation. The remainder is slow and cannot change the
@@ -61,7 +61,7 @@ pub struct Request {
     pub ends_when_broken: bool,
 }
 
-impl Request {
+impl RunRequest {
     /// Creates a request with default options.
     #[must_use]
     pub fn new(scenario: Scenario, seed: u64) -> Self {
@@ -70,7 +70,7 @@ impl Request {
             seed,
             keep_trace: false,
             keep_histories: false,
-            check_budget: Budget::default(),
+            check_budget: SearchBudget::default(),
             planted: None,
             soak: None,
             adapter: None,
@@ -81,7 +81,7 @@ impl Request {
 
 /// Settings of a soak run, which keeps exercising the cluster after the scenario's last step.
 #[derive(Clone, Debug)]
-pub struct Soak {
+pub struct SoakConfig {
     /// Total duration, on the world's clock.
     pub lasting: Duration,
     /// Minimum interval between the starts of two episodes.
@@ -91,11 +91,11 @@ pub struct Soak {
     /// Interval between progress reports.
     pub report_every: Duration,
     /// The generator of the episodes.
-    pub episodes: Arc<dyn Episodes>,
+    pub episodes: Arc<dyn EpisodeGenerator>,
 }
 
 /// Generates the episodes of a soak run.
-pub trait Episodes: fmt::Debug + Send + Sync {
+pub trait EpisodeGenerator: fmt::Debug + Send + Sync {
     /// Returns an endless sequence of episodes for `cluster`, each as one step.
     fn of(&self, cluster: &Cluster) -> Box<dyn Iterator<Item = Step> + Send>;
 }

@@ -5,28 +5,28 @@
 
 use std::time::Duration;
 
-use super::{Run, Stopped};
+use super::{RunFailure, ScenarioRun};
 use crate::{
     report::Verdict,
-    run::{Episode, Event, Soak, SoakProgress},
-    scenario::{Cluster, version},
+    run::{Episode, RunEvent, SoakConfig, SoakProgress},
+    scenario::{Cluster, parse_version},
 };
 
 /// Interval between observations during an idle period.
-const CALM_LOOK: Duration = Duration::from_secs(10);
+const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Minimum time for which the world is out of idle mode before the next episode.
-const ROUSED: Duration = Duration::from_secs(10);
+const WAKE_UP_PERIOD: Duration = Duration::from_secs(10);
 
 /// Maximum idle time that one client history covers.
-const PAGE: Duration = Duration::from_secs(3600);
+const MAX_HISTORY_PERIOD: Duration = Duration::from_secs(3600);
 
-impl Run<'_> {
+impl ScenarioRun<'_> {
     /// Runs the scenario's steps, then episodes until the soak duration has elapsed.
-    pub(super) async fn soak(&mut self, soak: &Soak) -> Result<(), Stopped> {
-        self.all().await?;
+    pub(super) async fn run_soak(&mut self, soak: &SoakConfig) -> Result<(), RunFailure> {
+        self.run_all_steps().await?;
         let mut episodes = soak.episodes.of(&self.scenario.cluster);
-        let page = soak.report_every.min(PAGE);
+        let page = soak.report_every.min(MAX_HISTORY_PERIOD);
         let mut played = 0;
         for number in 1_u32.. {
             let began = self.user.elapsed();
@@ -34,60 +34,61 @@ impl Run<'_> {
                 break;
             }
             let Some(step) = episodes.next() else { break };
-            let cluster = self.as_wanted();
+            let cluster = self.desired_cluster();
             let episode = Episode { number, cluster, step: step.clone() };
-            (self.tell)(Event::Episode(Box::new(episode)));
-            self.one(number as usize, &step).await?;
+            (self.tell)(RunEvent::Episode(Box::new(episode)));
+            self.run_step(number as usize, &step).await?;
             played = number;
             let end = (began + soak.episode).min(soak.lasting);
             loop {
-                self.turn_the_page(number).await?;
-                self.calm_until(end.min(self.user.elapsed() + page)).await?;
+                self.rotate_history(number).await?;
+                self.idle_until(end.min(self.user.elapsed() + page)).await?;
                 if self.user.elapsed() >= end {
                     break;
                 }
             }
         }
         // Emit a final report that covers the whole run.
-        self.turn_the_page(played).await
+        self.rotate_history(played).await
     }
 
     /// Returns the scenario's cluster with the currently desired size and version.
-    fn as_wanted(&self) -> Cluster {
+    fn desired_cluster(&self) -> Cluster {
         let cluster = self.scenario.cluster.clone();
         let Some(resource) = self.last.as_ref().and_then(|look| look.resource.as_ref()) else {
             return cluster;
         };
-        let version = version(&resource.version).unwrap_or(cluster.version);
+        let version = parse_version(&resource.version).unwrap_or(cluster.version);
         Cluster { size: resource.wanted, version, ..cluster }
     }
 
-    async fn calm_until(&mut self, end: Duration) -> Result<(), Stopped> {
+    async fn idle_until(&mut self, end: Duration) -> Result<(), RunFailure> {
         while self.user.elapsed() < end {
             let left = end - self.user.elapsed();
             // Idle mode can only be left at the next observation, so allow for that interval.
-            let rests = left > ROUSED + CALM_LOOK && self.faults.next().is_none();
-            self.user.rest(rests);
-            self.pass_up_to(left, CALM_LOOK).await?;
-            self.look().await?;
+            let rests = left > WAKE_UP_PERIOD + IDLE_OBSERVE_INTERVAL
+                && self.faults.next_event_time().is_none();
+            self.user.set_fault_free(rests);
+            self.advance_time_with_interval(left, IDLE_OBSERVE_INTERVAL).await?;
+            self.observe().await?;
         }
         Ok(())
     }
 
     /// Checks the current client history, deletes its keys, starts a new one and reports progress.
-    async fn turn_the_page(&mut self, episodes: u32) -> Result<(), Stopped> {
+    async fn rotate_history(&mut self, episodes: u32) -> Result<(), RunFailure> {
         self.stop_traffic().await;
         if let Some(violation) = self.violations().first() {
-            return Err(Stopped::new(Verdict::Safety, violation.to_string()));
+            return Err(RunFailure::new(Verdict::Safety, violation.to_string()));
         }
         self.ended_histories.require_decided()?;
-        if let Err(why) = self.user.forget(self.histories).await {
-            self.note(format!("failed to delete the previous history's keys: {why}"));
+        if let Err(why) = self.user.delete_history_keys(self.histories).await {
+            self.log_timeline(format!("failed to delete the previous history's keys: {why}"));
         }
         if let Err(why) = self.user.compact().await {
-            self.note(format!("failed to compact etcd: {why}"));
+            self.log_timeline(format!("failed to compact etcd: {why}"));
         }
-        self.start_traffic_anew();
+        self.start_new_history();
         let progress = SoakProgress {
             at: self.user.elapsed(),
             episodes: u64::from(episodes),
@@ -96,7 +97,7 @@ impl Run<'_> {
             database: std::mem::take(&mut self.largest_database),
             clients: self.summary,
         };
-        (self.tell)(Event::Turned(progress));
+        (self.tell)(RunEvent::Turned(progress));
         Ok(())
     }
 }

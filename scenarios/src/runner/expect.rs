@@ -5,66 +5,73 @@ use std::time::Duration;
 
 use chaos::{Observation, traffic::REQUEST_TIMEOUT};
 
-use super::{LOOK_EVERY, Run, Stopped, data::holds};
+use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, data::require_no_problem};
 use crate::{
     report::Verdict,
-    run::Event,
+    run::RunEvent,
     scenario::{Condition, Expectation, Span},
     user::User,
-    world::WorldFailed,
+    world::WorldOperationError,
 };
 
 /// Time the operator has to update the status and delete unneeded objects before it must be idle.
-const TIDIES_UP: Duration = Duration::from_secs(10);
+const CLEANUP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Time after a fault ends in which the operator's watches may still reconnect and cause status writes.
-const SEES_AGAIN: Duration = Duration::from_secs(15);
+const WATCH_RECONNECT_PERIOD: Duration = Duration::from_secs(15);
 
 /// Time after a fault ends in which a leader that was isolated may still step down and cause an election. etcd checks
 /// its quorum once per election timeout (1 s by default).
-const ELECTS_ANEW: Duration = Duration::from_secs(5);
+const REELECTION_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// Time after a member fault ends in which the status may still show the member as not ready, because a health check
 /// was already in flight.
-const LAST_LOOK: Duration = Duration::from_secs(3);
+const STALE_STATUS_GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 /// Interval between observations of a cluster that must stay stable. Shorter changes still show up as pod restarts or
 /// operator writes.
-const STEADY_LOOK: Duration = Duration::from_secs(1);
+const STABLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Minimum time for which the operator's idle API traffic is measured after a fault.
-const AT_REST: Duration = Duration::from_secs(5);
+const MIN_IDLE_CHECK_PERIOD: Duration = Duration::from_secs(5);
 
 /// Time that clients have to get a first write acknowledged before the read-back check fails.
-const FIRST_WRITE: Duration = Duration::from_secs(10);
+const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-impl Run<'_> {
-    pub(super) async fn expect(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
+impl ScenarioRun<'_> {
+    pub(super) async fn dispatch_expectation(
+        &mut self,
+        expectation: &Expectation,
+    ) -> Result<(), RunFailure> {
         match expectation {
             Expectation::Members { count, within } => {
-                let settled = |look: &Observation| look.settled_at(*count);
+                let settled = |look: &Observation| look.check_converged(*count);
                 self.wait_for(expectation, within.duration(), settled).await
             }
             Expectation::Stays { count, lasting } => {
-                self.stays(expectation, *count, *lasting).await
+                self.check_stays_stable(expectation, *count, *lasting).await
             }
             Expectation::Beside { count, within } => {
-                self.settles_beside(expectation, *count, *within).await
+                self.wait_for_second_cluster(expectation, *count, *within).await
             }
-            Expectation::NothingLeft { within } => self.gone(expectation, *within, false).await,
-            Expectation::OnlyVolumesLeft { within } => self.gone(expectation, *within, true).await,
+            Expectation::NothingLeft { within } => {
+                self.wait_for_deletion(expectation, *within, false).await
+            }
+            Expectation::OnlyVolumesLeft { within } => {
+                self.wait_for_deletion(expectation, *within, true).await
+            }
             Expectation::Condition { kind, holds, within } => {
                 let said = |look: &Observation| {
                     if *kind == Condition::Ready {
-                        is_current(look)?;
+                        check_status_is_current(look)?;
                     }
-                    says(look, kind.kind(), *holds)
+                    check_condition(look, kind.type_name(), *holds)
                 };
                 self.wait_for(expectation, within.duration(), said).await
             }
             Expectation::Tenant { admitted, within } => {
-                let lacks = async |user: &User| user.missing_for_tenant(*admitted).await;
-                self.until_nothing_lacks(expectation, *within, lacks).await
+                let lacks = async |user: &User| user.check_etcd_user_access(*admitted).await;
+                self.wait_until_complete(expectation, *within, lacks).await
             }
             Expectation::BackedUp { .. }
             | Expectation::BackupNames { .. }
@@ -72,41 +79,52 @@ impl Run<'_> {
             | Expectation::SameData
             | Expectation::Restored { .. }
             | Expectation::MomentStored { .. }
-            | Expectation::MomentReadable => self.data_is_safe(expectation).await,
-            Expectation::Drilled { within } => self.drilled(expectation, *within).await,
+            | Expectation::MomentReadable => self.check_data_expectation(expectation).await,
+            Expectation::Drilled { within } => self.wait_for_drill(expectation, *within).await,
             Expectation::StatusNames { text, within } => {
-                let named = |look: &Observation| names(look, text);
+                let named = |look: &Observation| check_status_mentions(look, text);
                 self.wait_for(expectation, within.duration(), named).await
             }
-            Expectation::Oracle { oracle, .. } => self.check(expectation, oracle).await,
-            Expectation::NoStall { longest } => self.no_stall(expectation, *longest),
-            Expectation::WritesReadable => self.read_back(expectation).await,
-            Expectation::OwnUntouched => self.untouched(expectation).await,
-            Expectation::NoViolation => self.no_violation(expectation).await,
+            Expectation::Oracle { oracle, .. } => {
+                self.check_oracle_expectation(expectation, oracle).await
+            }
+            Expectation::NoStall { longest } => self.check_no_write_stall(expectation, *longest),
+            Expectation::WritesReadable => self.check_writes_readable(expectation).await,
+            Expectation::OwnUntouched => self.check_user_objects_untouched(expectation).await,
+            Expectation::NoViolation => self.check_no_violation(expectation).await,
         }
     }
 
     /// A read may have seen a write whose request is still open, and which the history therefore lacks. So a violation in the
     /// running history counts only if it remains after the open requests have ended.
-    async fn no_violation(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
+    async fn check_no_violation(&mut self, expectation: &Expectation) -> Result<(), RunFailure> {
         let mut violations = self.violations();
-        if !violations.is_empty() && !self.verify(&self.history()).violations.is_empty() {
-            self.user.pass(REQUEST_TIMEOUT + LOOK_EVERY).await;
+        if !violations.is_empty()
+            && !self.verify_history(&self.current_history()).violations.is_empty()
+        {
+            self.user.sleep_for(REQUEST_TIMEOUT + OBSERVE_INTERVAL).await;
             let remaining = self.violations();
             violations.retain(|it| remaining.iter().any(|other| other.invariant == it.invariant));
         }
-        violations.first().map_or(Ok(()), |it| Err(unsafe_because(expectation, it)))
+        violations.first().map_or(Ok(()), |it| Err(safety_failure(expectation, it)))
     }
 
-    async fn drilled(&mut self, expectation: &Expectation, within: Span) -> Result<(), Stopped> {
-        self.look().await?;
-        let before = self.last.as_ref().and_then(last_drill);
-        let another = |look: &Observation| match last_drill(look) {
+    async fn wait_for_drill(
+        &mut self,
+        expectation: &Expectation,
+        within: Span,
+    ) -> Result<(), RunFailure> {
+        self.observe().await?;
+        let before = self.last.as_ref().and_then(last_passed_drill);
+        let another = |look: &Observation| match last_passed_drill(look) {
             Some(now) if Some(&now) != before.as_ref() => Ok(()),
-            Some(last) => Err(format!("no drill has passed since {last}; {}", said(look))),
-            None => {
-                Err(format!("no drill has finished yet, or the last one failed; {}", said(look)))
+            Some(last) => {
+                Err(format!("no drill has passed since {last}; {}", describe_conditions(look)))
             }
+            None => Err(format!(
+                "no drill has finished yet, or the last one failed; {}",
+                describe_conditions(look)
+            )),
         };
         self.wait_for(expectation, within.duration(), another).await
     }
@@ -116,120 +134,131 @@ impl Run<'_> {
         expectation: &Expectation,
         within: Duration,
         mut come_true: impl FnMut(&Observation) -> Result<(), String>,
-    ) -> Result<(), Stopped> {
+    ) -> Result<(), RunFailure> {
         let deadline = self.user.elapsed() + within;
         loop {
-            self.look().await?;
+            self.observe().await?;
             let seen = self
                 .last
                 .as_ref()
                 .map_or(Err("the cluster has not been observed yet".to_owned()), &mut come_true);
             let Err(missing) = seen else { return Ok(()) };
-            self.wait(expectation, deadline, missing).await?;
+            self.wait_or_time_out(expectation, deadline, missing).await?;
         }
     }
 
-    async fn settles_beside(
+    async fn wait_for_second_cluster(
         &mut self,
         expectation: &Expectation,
         count: u32,
         within: Span,
-    ) -> Result<(), Stopped> {
+    ) -> Result<(), RunFailure> {
         let deadline = self.user.elapsed() + within.duration();
         loop {
-            self.look().await?;
-            let beside =
-                self.patiently(async |user, cluster| user.look_beside(cluster).await).await?;
-            let Err(missing) = beside.settled_at(count) else {
+            self.observe().await?;
+            let beside = self
+                .with_retries(async |user, cluster| user.observe_second_cluster(cluster).await)
+                .await?;
+            let Err(missing) = beside.check_converged(count) else {
                 return Ok(());
             };
-            self.wait(expectation, deadline, missing).await?;
+            self.wait_or_time_out(expectation, deadline, missing).await?;
         }
     }
 
     /// Polls `lacks` until it reports nothing missing, or fails after `within`.
-    pub(super) async fn until_nothing_lacks(
+    pub(super) async fn wait_until_complete(
         &mut self,
         expectation: &Expectation,
         within: Span,
-        lacks: impl AsyncFn(&User) -> Result<Option<String>, WorldFailed>,
-    ) -> Result<(), Stopped> {
+        lacks: impl AsyncFn(&User) -> Result<Option<String>, WorldOperationError>,
+    ) -> Result<(), RunFailure> {
         let deadline = self.user.elapsed() + within.duration();
         loop {
-            self.look().await?;
-            let missing = self.patiently(async |user, _| lacks(user).await);
+            self.observe().await?;
+            let missing = self.with_retries(async |user, _| lacks(user).await);
             let Some(missing) = missing.await? else {
                 return Ok(());
             };
-            self.wait(expectation, deadline, missing).await?;
+            self.wait_or_time_out(expectation, deadline, missing).await?;
         }
     }
 
     /// Waits for one poll interval, or fails with `missing` if the deadline has passed.
-    async fn wait(
+    async fn wait_or_time_out(
         &mut self,
         expectation: &Expectation,
         deadline: Duration,
         missing: String,
-    ) -> Result<(), Stopped> {
+    ) -> Result<(), RunFailure> {
         let at = self.user.elapsed();
         if at >= deadline {
-            return Err(late(expectation, &missing));
+            return Err(not_met_in_time(expectation, &missing));
         }
-        (self.tell)(Event::Waiting { at, missing });
-        self.pass(deadline - at).await
+        (self.tell)(RunEvent::Waiting { at, missing });
+        self.advance_time(deadline - at).await
     }
 
     /// Waits out a possible election after the last fault. While the members agree, the status must too, unless it
     /// reflects a health check that began during the fault.
-    async fn aftermath(&mut self, expectation: &Expectation, count: u32) -> Result<(), Stopped> {
-        let Some(over) = self.faults.over_since() else {
+    async fn wait_for_fault_recovery(
+        &mut self,
+        expectation: &Expectation,
+        count: u32,
+    ) -> Result<(), RunFailure> {
+        let Some(over) = self.faults.last_fault_end() else {
             return Ok(());
         };
-        let left_out_until = self.faults.over_for_members_since().map(|it| it + LAST_LOOK);
+        let left_out_until =
+            self.faults.last_member_fault_end().map(|it| it + STALE_STATUS_GRACE_PERIOD);
         let mut excused = false;
-        while self.user.elapsed() < over + ELECTS_ANEW {
-            self.look().await?;
+        while self.user.elapsed() < over + REELECTION_GRACE_PERIOD {
+            self.observe().await?;
             let Some(look) = &self.last else { continue };
             let leaves_out = look.resource.as_ref().is_some_and(|it| it.ready < count);
             excused |= leaves_out && Some(look.at) < left_out_until;
-            excused |= look.members_agree(count).is_err();
+            excused |= look.check_members_agree(count).is_err();
             if !excused {
-                let settled = look.settled_at(count);
-                settled.map_err(|missing| changed(expectation, &missing))?;
+                let settled = look.check_converged(count);
+                settled.map_err(|missing| stopped_holding(expectation, &missing))?;
             }
-            self.pass(over + ELECTS_ANEW - self.user.elapsed()).await?;
+            self.advance_time(over + REELECTION_GRACE_PERIOD - self.user.elapsed()).await?;
         }
-        let settled = |look: &Observation| look.settled_at(count);
-        self.wait_for(expectation, ELECTS_ANEW, settled).await
+        let settled = |look: &Observation| look.check_converged(count);
+        self.wait_for(expectation, REELECTION_GRACE_PERIOD, settled).await
     }
 
     /// Checks that the cluster stays settled with the same pods and members for `lasting`, and that the operator is
     /// idle.
-    async fn stays(
+    async fn check_stays_stable(
         &mut self,
         expectation: &Expectation,
         count: u32,
         lasting: Span,
-    ) -> Result<(), Stopped> {
-        self.aftermath(expectation, count).await?;
+    ) -> Result<(), RunFailure> {
+        self.wait_for_fault_recovery(expectation, count).await?;
         let began = self.user.elapsed();
-        let seen = self.faults.over_since().map(|over| over + SEES_AGAIN);
-        let rests = (began + TIDIES_UP).max(seen.unwrap_or_default());
-        let end = (began + lasting.duration()).max(seen.map_or(began, |seen| seen + AT_REST));
+        let seen = self.faults.last_fault_end().map(|over| over + WATCH_RECONNECT_PERIOD);
+        let rests = (began + CLEANUP_GRACE_PERIOD).max(seen.unwrap_or_default());
+        let end = (began + lasting.duration())
+            .max(seen.map_or(began, |seen| seen + MIN_IDLE_CHECK_PERIOD));
         let mut first: Option<Observation> = None;
         let mut calls = None;
         loop {
-            self.look().await?;
+            self.observe().await?;
             let Some(look) = &self.last else { continue };
-            look.settled_at(count).map_err(|missing| changed(expectation, &missing))?;
+            look.check_converged(count)
+                .map_err(|missing| stopped_holding(expectation, &missing))?;
             let before = first.get_or_insert_with(|| look.clone());
-            if identity(before) != identity(look) {
-                return Err(changed(expectation, "a pod or member was replaced or restarted"));
+            if pod_identities(before) != pod_identities(look) {
+                return Err(stopped_holding(
+                    expectation,
+                    "a pod or member was replaced or restarted",
+                ));
             }
             let at = self.user.elapsed();
             // An operator with scheduled backups is never idle.
-            let schedules = look.resource.as_ref().is_some_and(|it| it.backs_up());
+            let schedules = look.resource.as_ref().is_some_and(|it| it.has_scheduled_backups());
             if calls.is_none() && at >= rests && !schedules {
                 calls = self.user.world.calls().map(|calls| (at, calls));
             }
@@ -239,69 +268,77 @@ impl Run<'_> {
                     return Ok(());
                 };
                 let made = now.since(&before).kubernetes;
-                let rest = chaos::rest::check(&made, at - since);
+                let rest = chaos::rest::check_idle_requests(&made, at - since);
                 if self.user.world.adapter().is_some() {
                     self.noted.is_restless |= rest.is_err();
                     return Ok(());
                 }
-                return rest.map_err(|what| changed(expectation, &what));
+                return rest.map_err(|what| stopped_holding(expectation, &what));
             }
-            (self.tell)(Event::Waiting {
+            (self.tell)(RunEvent::Waiting {
                 at,
                 missing: "nothing; checking that the cluster stays stable".to_owned(),
             });
-            self.pass_up_to(end - at, STEADY_LOOK).await?;
+            self.advance_time_with_interval(end - at, STABLE_OBSERVE_INTERVAL).await?;
         }
     }
 
-    async fn gone(
+    async fn wait_for_deletion(
         &mut self,
         expectation: &Expectation,
         within: Span,
         volumes_stay: bool,
-    ) -> Result<(), Stopped> {
+    ) -> Result<(), RunFailure> {
         let deadline = self.user.elapsed() + within.duration();
         loop {
-            self.look().await?;
-            let left = self.patiently(async |user, cluster| user.leftovers(cluster).await).await?;
+            self.observe().await?;
+            let left =
+                self.with_retries(async |user, cluster| user.leftovers(cluster).await).await?;
             let mut too_much = left.others;
             if !volumes_stay {
                 too_much.extend(left.volumes.iter().cloned());
             } else if left.volumes.is_empty() {
-                return Err(changed(expectation, "no volume is left"));
+                return Err(stopped_holding(expectation, "no volume is left"));
             }
             if too_much.is_empty() {
                 return Ok(());
             }
             let missing = format!("objects remain: {}", too_much.join(", "));
-            self.wait(expectation, deadline, missing).await?;
+            self.wait_or_time_out(expectation, deadline, missing).await?;
         }
     }
 
-    async fn untouched(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
-        let touched = self.patiently(async |user, _| user.touched().await);
-        holds(expectation, touched.await?.into_iter().next())
+    async fn check_user_objects_untouched(
+        &mut self,
+        expectation: &Expectation,
+    ) -> Result<(), RunFailure> {
+        let touched = self.with_retries(async |user, _| user.check_user_objects().await);
+        require_no_problem(expectation, touched.await?.into_iter().next())
     }
 
-    fn no_stall(&self, expectation: &Expectation, longest: Span) -> Result<(), Stopped> {
+    fn check_no_write_stall(
+        &self,
+        expectation: &Expectation,
+        longest: Span,
+    ) -> Result<(), RunFailure> {
         let now = self.user.elapsed();
-        let stall = self.history().longest_stall(self.step_began, now);
+        let stall = self.current_history().longest_stall(self.step_began, now);
         if stall <= longest.duration() {
             return Ok(());
         }
         let what = format!("no write was acknowledged for {} ms", stall.as_millis());
-        Err(changed(expectation, &what))
+        Err(stopped_holding(expectation, &what))
     }
 
-    async fn read_back(&mut self, expectation: &Expectation) -> Result<(), Stopped> {
-        let deadline = self.user.elapsed() + FIRST_WRITE + self.per;
-        while self.history().acknowledged().next().is_none() {
+    async fn check_writes_readable(&mut self, expectation: &Expectation) -> Result<(), RunFailure> {
+        let deadline = self.user.elapsed() + FIRST_WRITE_TIMEOUT + self.per;
+        while self.current_history().acknowledged().next().is_none() {
             let missing = "not a single write was acknowledged, so there is nothing to read back";
-            self.wait(expectation, deadline, missing.to_owned()).await?;
+            self.wait_or_time_out(expectation, deadline, missing.to_owned()).await?;
         }
-        let history = self.history();
+        let history = self.current_history();
         let result = self.user.read_back(&history).await?;
-        self.note(format!(
+        self.log_timeline(format!(
             "clients: {} acknowledged writes read back, {} lost{}",
             result.found,
             result.lost.len(),
@@ -314,13 +351,13 @@ impl Run<'_> {
         self.settled_history.extend(result.lost);
         match lost {
             None => Ok(()),
-            Some(violation) => Err(unsafe_because(expectation, &violation)),
+            Some(violation) => Err(safety_failure(expectation, &violation)),
         }
     }
 }
 
 /// Fails unless the status's `observedGeneration` matches the current spec.
-fn is_current(look: &Observation) -> Result<(), String> {
+fn check_status_is_current(look: &Observation) -> Result<(), String> {
     let resource = look.resource.as_ref().ok_or("there is no EtcdCluster")?;
     let is_current = resource.observed_generation == Some(resource.generation);
     is_current
@@ -328,7 +365,7 @@ fn is_current(look: &Observation) -> Result<(), String> {
         .ok_or_else(|| "the status does not reflect the latest spec yet".to_owned())
 }
 
-fn says(look: &Observation, kind: &str, holds: bool) -> Result<(), String> {
+fn check_condition(look: &Observation, kind: &str, holds: bool) -> Result<(), String> {
     let resource = look.resource.as_ref().ok_or("there is no EtcdCluster")?;
     match resource.condition(kind) {
         Some(said) if said == holds => Ok(()),
@@ -337,40 +374,40 @@ fn says(look: &Observation, kind: &str, holds: bool) -> Result<(), String> {
     }
 }
 
-fn names(look: &Observation, text: &str) -> Result<(), String> {
+fn check_status_mentions(look: &Observation, text: &str) -> Result<(), String> {
     let resource = look.resource.as_ref().ok_or("there is no EtcdCluster")?;
     let mut conditions = resource.conditions.iter();
     if conditions.any(|it| it.reason.contains(text) || it.message.contains(text)) {
         return Ok(());
     }
-    Err(said(look))
+    Err(describe_conditions(look))
 }
 
 /// Returns the completion time of the last drill, if it passed.
-pub(super) fn last_drill(look: &Observation) -> Option<String> {
+pub(super) fn last_passed_drill(look: &Observation) -> Option<String> {
     look.resource.as_ref()?.drilled.clone()
 }
 
-fn said(look: &Observation) -> String {
+fn describe_conditions(look: &Observation) -> String {
     let conditions = look.resource.iter().flat_map(|it| &it.conditions);
     let said: Vec<String> = conditions.map(|it| format!("{}: {}", it.reason, it.message)).collect();
     format!("the status says: {}", said.join("; "))
 }
 
 /// Returns each pod's UID, restart count and member ID, which must not change in a stable cluster.
-fn identity(look: &Observation) -> Vec<(&str, u32, Option<u64>)> {
+fn pod_identities(look: &Observation) -> Vec<(&str, u32, Option<u64>)> {
     let pods = look.pods.iter();
     pods.map(|pod| (pod.uid.as_str(), pod.restarts, pod.member.as_ref().map(|it| it.id))).collect()
 }
 
-fn late(expectation: &Expectation, missing: &str) -> Stopped {
-    Stopped::new(Verdict::Liveness, format!("`{expectation}` did not come true: {missing}"))
+fn not_met_in_time(expectation: &Expectation, missing: &str) -> RunFailure {
+    RunFailure::new(Verdict::Liveness, format!("`{expectation}` did not come true: {missing}"))
 }
 
-fn changed(expectation: &Expectation, what: &str) -> Stopped {
-    Stopped::new(Verdict::Liveness, format!("`{expectation}` did not hold: {what}"))
+fn stopped_holding(expectation: &Expectation, what: &str) -> RunFailure {
+    RunFailure::new(Verdict::Liveness, format!("`{expectation}` did not hold: {what}"))
 }
 
-fn unsafe_because(expectation: &Expectation, violation: &chaos::Violation) -> Stopped {
-    Stopped::new(Verdict::Safety, format!("`{expectation}` does not hold: {violation}"))
+fn safety_failure(expectation: &Expectation, violation: &chaos::Violation) -> RunFailure {
+    RunFailure::new(Verdict::Safety, format!("`{expectation}` does not hold: {violation}"))
 }

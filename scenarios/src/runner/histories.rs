@@ -1,32 +1,34 @@
 //! Checks each client history when its clients stop, and keeps the results for the outcome of the run.
 
 use chaos::{
-    history::{Findings, History, Summary, Undecided, heard, linearizable::Budget},
-    traffic::Removals,
+    history::{
+        CheckResults, History, HistorySummary, UndecidedCheck, heard, linearizable::SearchBudget,
+    },
+    traffic::AllowedRemovals,
 };
 
-use super::{LOOK_EVERY, Run, Stopped};
+use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun};
 use crate::{
     report::Verdict,
-    run::Request,
-    scenario::{Expectation, Instruction, actions::data::NOTE_MOMENT},
+    run::RunRequest,
+    scenario::{Expectation, Instruction, actions::data::RECORD_RESTORE_TARGET},
 };
 
 /// Settings and results of the checks on a run's completed client histories.
-pub(super) struct Histories {
+pub(super) struct CompletedHistories {
     /// How clients may remove shared keys in this run.
-    pub(super) removals: Removals,
+    pub(super) removals: AllowedRemovals,
     /// The completed histories, if the request set `keep_histories`.
     pub(super) kept: Option<Vec<History>>,
-    budget: Budget,
+    budget: SearchBudget,
     /// The first check that reached no decision.
-    undecided: Option<Undecided>,
+    undecided: Option<UndecidedCheck>,
 }
 
-impl Histories {
-    pub(super) fn new(request: &Request) -> Self {
+impl CompletedHistories {
+    pub(super) fn new(request: &RunRequest) -> Self {
         Self {
-            removals: removals(request),
+            removals: allowed_removals(request),
             kept: request.keep_histories.then(Vec::new),
             budget: request.check_budget,
             undecided: None,
@@ -34,32 +36,32 @@ impl Histories {
     }
 
     /// Fails if a check of any history reached no decision.
-    pub(super) fn require_decided(&self) -> Result<(), Stopped> {
+    pub(super) fn require_decided(&self) -> Result<(), RunFailure> {
         self.undecided
             .as_ref()
-            .map_or(Ok(()), |check| Err(Stopped::new(Verdict::Undecided, check.to_string())))
+            .map_or(Ok(()), |check| Err(RunFailure::new(Verdict::Undecided, check.to_string())))
     }
 }
 
 /// Returns how clients may remove keys. The point-in-time restore check treats a missing key as data loss, and restored
 /// leases may expire soon, so runs that may record a restore target use no leases. Runs that compare after further
 /// writes use no deletes either.
-fn removals(request: &Request) -> Removals {
+fn allowed_removals(request: &RunRequest) -> AllowedRemovals {
     let scenario = &request.scenario;
     let has =
         |wanted: Instruction| scenario.steps.iter().any(|it| it.instructions.contains(&wanted));
     let compares_later = has(Instruction::Expect(Expectation::MomentReadable))
         || scenario.finally.contains(&Expectation::MomentReadable);
-    let may_note = request.soak.is_some() || has(NOTE_MOMENT.once());
-    Removals { deletes: !compares_later, leases: !may_note }
+    let may_note = request.soak.is_some() || has(RECORD_RESTORE_TARGET.once());
+    AllowedRemovals { deletes: !compares_later, leases: !may_note }
 }
 
-impl Run<'_> {
+impl ScenarioRun<'_> {
     /// Runs every check on a history, including the delivery of its writes to the watcher.
-    pub(super) fn verify(&self, history: &History) -> Findings {
+    pub(super) fn verify_history(&self, history: &History) -> CheckResults {
         let mut findings = history.verify(self.ended_histories.budget);
         if let Some(watcher) = &self.watcher {
-            let watched = heard::verify(history, &watcher.heard(), self.user.elapsed());
+            let watched = heard::verify(history, &watcher.received_writes(), self.user.elapsed());
             findings.violations.extend(watched.violations);
             findings.undecided.extend(watched.undecided);
         }
@@ -68,7 +70,7 @@ impl Run<'_> {
 
     /// Checks the history of clients that have stopped, and records the result.
     pub(super) fn end_history(&mut self, history: &History) {
-        let Findings { violations, undecided } = self.verify(history);
+        let CheckResults { violations, undecided } = self.verify_history(history);
         self.settled_history.extend(violations);
         let ended = &mut self.ended_histories;
         ended.undecided = ended.undecided.take().or(undecided.into_iter().next());
@@ -79,18 +81,19 @@ impl Run<'_> {
 
     /// Waits until the watcher has received the writes so far, or they are overdue. Otherwise the
     /// last minute of a run would pass unchecked.
-    pub(super) async fn wait_for_the_watcher(&self) {
+    pub(super) async fn wait_for_watcher(&self) {
         let (Some(traffic), Some(watcher)) = (&self.traffic, &self.watcher) else { return };
         let until = self.user.elapsed();
-        let is_behind = || heard::is_behind(&traffic.history(), &watcher.heard(), until);
-        while is_behind() && self.user.elapsed() < until + heard::WITHIN {
-            self.user.pass(LOOK_EVERY).await;
+        let is_behind =
+            || heard::is_watcher_behind(&traffic.history(), &watcher.received_writes(), until);
+        while is_behind() && self.user.elapsed() < until + heard::DELIVERY_TIMEOUT {
+            self.user.sleep_for(OBSERVE_INTERVAL).await;
         }
     }
 
     /// Returns the combined statistics of all histories. If no write was acknowledged, the whole run counts as one
     /// stall.
-    pub(super) fn traffic_summary(&self) -> Option<Summary> {
+    pub(super) fn traffic_summary(&self) -> Option<HistorySummary> {
         let mut summary = self.summary;
         if summary.acknowledged == 0 {
             summary.longest_stall_ms = self.user.elapsed().as_millis() as u64;

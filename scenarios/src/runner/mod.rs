@@ -19,83 +19,90 @@ use std::{collections::BTreeMap, time::Duration};
 
 use chaos::{
     Observation, Violation,
-    history::{History, Summary},
-    invariants::{Invariant, Watch},
-    traffic::{Rates, Traffic, Watcher},
+    history::{History, HistorySummary},
+    invariants::{Invariant, InvariantMonitor},
+    traffic::{Traffic, TrafficRates, Watcher},
 };
 
-use self::{expect::last_drill, schedule::FaultSchedule};
-pub use crate::run::{Event, Outcome};
+use self::{expect::last_passed_drill, schedule::FaultSchedule};
+pub use crate::run::{RunEvent, RunOutcome};
 use crate::{
-    report::{AFTERWARDS, Aspect, Moment, StepReport, Untested, Verdict},
-    run::{About, ClusterSnapshot, Mark, Request, Soak},
+    report::{
+        CheckCategory, POST_VIOLATION_PERIOD, StepReport, TimelineEntry, UntestedFault, Verdict,
+    },
+    run::{ClusterSnapshot, Marker, MarkerKind, RunRequest, SoakConfig},
     scenario::{
-        Action, Deed, Instruction, Scenario, Step, Volumes,
-        actions::{Data, others::MAKE},
+        Action, Instruction, Scenario, Step, UserAction, VolumeRetention,
+        actions::{DataEffect, others::CREATE_USER_OBJECT},
         slot::Value,
     },
     user::User,
-    world::{Calls, WorldFailed},
+    world::{CallCounts, WorldOperationError},
 };
 
 /// Interval between observations of the cluster.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const OBSERVE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A failure that ends a run early.
 #[derive(Debug)]
-struct Stopped {
+struct RunFailure {
     verdict: Verdict,
     reason: String,
     /// The category of the operator's failure, or `None` if the world or the scenario is the cause.
-    aspect: Option<Aspect>,
+    aspect: Option<CheckCategory>,
 }
 
-impl Stopped {
+impl RunFailure {
     /// Creates a failure without a category. `ScenarioRun::check_expectation` sets one for failed expectations.
     fn new(verdict: Verdict, reason: String) -> Self {
         Self { verdict, reason, aspect: None }
     }
 }
 
-impl From<WorldFailed> for Stopped {
-    fn from(failed: WorldFailed) -> Self {
-        let aspect = matches!(failed, WorldFailed::Etcd(_)).then_some(Aspect::GetsThere);
+impl From<WorldOperationError> for RunFailure {
+    fn from(failed: WorldOperationError) -> Self {
+        let aspect =
+            matches!(failed, WorldOperationError::Etcd(_)).then_some(CheckCategory::GetsThere);
         Self { verdict: Verdict::Crash, reason: failed.to_string(), aspect }
     }
 }
 
 /// Runs the scenario, passing each event to `tell` as it happens.
-pub async fn run(user: &User, scenario: &Scenario, tell: &mut dyn FnMut(Event)) -> Outcome {
-    run_on(user, scenario, None, tell).await
+pub async fn run(user: &User, scenario: &Scenario, tell: &mut dyn FnMut(RunEvent)) -> RunOutcome {
+    run_with_soak(user, scenario, None, tell).await
 }
 
 /// Runs the scenario, followed by the soak run if one is given.
-pub async fn run_on(
+pub async fn run_with_soak(
     user: &User,
     scenario: &Scenario,
-    soak: Option<&Soak>,
-    tell: &mut dyn FnMut(Event),
-) -> Outcome {
-    let request = Request { soak: soak.cloned(), ..Request::new(scenario.clone(), 0) };
-    run_as(user, &request, tell).await
+    soak: Option<&SoakConfig>,
+    tell: &mut dyn FnMut(RunEvent),
+) -> RunOutcome {
+    let request = RunRequest { soak: soak.cloned(), ..RunRequest::new(scenario.clone(), 0) };
+    run_request(user, &request, tell).await
 }
 
 /// Runs `request` in the world of `user`.
-pub async fn run_as(user: &User, request: &Request, tell: &mut dyn FnMut(Event)) -> Outcome {
+pub async fn run_request(
+    user: &User,
+    request: &RunRequest,
+    tell: &mut dyn FnMut(RunEvent),
+) -> RunOutcome {
     let (scenario, soak) = (&request.scenario, request.soak.as_ref());
-    let mut run = Run {
+    let mut run = ScenarioRun {
         user,
         scenario,
         tell,
-        watch: Watch::default(),
+        watch: InvariantMonitor::default(),
         traffic: None,
         watcher: None,
         in_git_with_a_backup: false,
         settled_history: Vec::new(),
-        ended_histories: histories::Histories::new(request),
-        summary: Summary::default(),
+        ended_histories: histories::CompletedHistories::new(request),
+        summary: HistorySummary::default(),
         last: None,
-        second_clusters: second_cluster::SecondClusters::default(),
+        second_clusters: second_cluster::SplitBrainDetector::default(),
         deleted: None,
         destroyed: None,
         resized: None,
@@ -109,52 +116,56 @@ pub async fn run_as(user: &User, request: &Request, tell: &mut dyn FnMut(Event))
         drills: 0,
         largest_database: 0,
         told: 0,
-        noted: remarks::Noted::default(),
+        noted: remarks::AdapterFindings::default(),
         went_back: 0,
         situations: BTreeMap::new(),
-        called: Calls::default(),
+        called: CallCounts::default(),
         per: soak.map_or(Duration::from_secs(1), |soak| soak.per),
         leaves_out_what_cannot_be_done: soak.is_some(),
         ends_when_broken: request.ends_when_broken,
-        oracles: unscripted::Oracles::default(),
+        oracles: unscripted::OracleState::default(),
     };
-    let longest = soak.map_or(longest(scenario), |soak| soak.lasting * 2 + longest(scenario));
+    let longest =
+        soak.map_or(run_timeout(scenario), |soak| soak.lasting * 2 + run_timeout(scenario));
     let living = async {
         match soak {
-            None => run.all().await,
-            Some(soak) => run.soak(soak).await,
+            None => run.run_all_steps().await,
+            Some(soak) => run.run_soak(soak).await,
         }
     };
     let ended = tokio::select! {
         biased;
         ended = living => ended,
-        () = user.pass(longest) => Err(stuck(longest)),
+        () = user.sleep_for(longest) => Err(timeout_failure(longest)),
     };
-    run.conclude(ended).await
+    run.finish(ended).await
 }
 
 /// Returns the timeout for a whole run, on the world's clock: twice the scenario's waits and timeouts, plus a margin.
-fn longest(scenario: &Scenario) -> Duration {
-    const PLENTY: Duration = Duration::from_secs(30 * 60);
+fn run_timeout(scenario: &Scenario) -> Duration {
+    const TIMEOUT_MARGIN: Duration = Duration::from_secs(30 * 60);
     let told = scenario.steps.iter().flat_map(|step| &step.instructions);
     let spans = told.map(|instruction| match instruction {
         Instruction::Do(Action::Wait(span)) => span.duration(),
         Instruction::Do(_) => Duration::ZERO,
-        Instruction::Expect(expectation) => expectation.longest(),
+        Instruction::Expect(expectation) => expectation.max_duration(),
     });
-    spans.sum::<Duration>() * 2 + PLENTY
+    spans.sum::<Duration>() * 2 + TIMEOUT_MARGIN
 }
 
-fn stuck(after: Duration) -> Stopped {
+fn timeout_failure(after: Duration) -> RunFailure {
     let minutes = after.as_secs() / 60;
-    Stopped::new(Verdict::Crash, format!("the run was stuck: it timed out after {minutes} minutes"))
+    RunFailure::new(
+        Verdict::Crash,
+        format!("the run was stuck: it timed out after {minutes} minutes"),
+    )
 }
 
-struct Run<'a> {
+struct ScenarioRun<'a> {
     user: &'a User,
     scenario: &'a Scenario,
-    tell: &'a mut dyn FnMut(Event),
-    watch: Watch,
+    tell: &'a mut dyn FnMut(RunEvent),
+    watch: InvariantMonitor,
     traffic: Option<Traffic>,
     /// A watch client that stays connected across restores.
     watcher: Option<Watcher>,
@@ -162,20 +173,20 @@ struct Run<'a> {
     in_git_with_a_backup: bool,
     /// Violations found in the histories of clients that have stopped.
     settled_history: Vec<Violation>,
-    ended_histories: histories::Histories,
-    summary: Summary,
+    ended_histories: histories::CompletedHistories,
+    summary: HistorySummary,
     last: Option<Observation>,
-    second_clusters: second_cluster::SecondClusters,
+    second_clusters: second_cluster::SplitBrainDetector,
     /// When the user last deleted the cluster.
     deleted: Option<Duration>,
     /// When a fault last destroyed data.
     destroyed: Option<Duration>,
     /// When the user last changed the size, and the previous size.
     resized: Option<(Duration, u32)>,
-    timeline: Vec<Moment>,
+    timeline: Vec<TimelineEntry>,
     faults: FaultSchedule,
     /// Faults found so far that tested nothing.
-    untested: Vec<Untested>,
+    untested: Vec<UntestedFault>,
     /// Injected faults that no expectation or wait has followed yet.
     unjudged: Vec<String>,
     /// The status summary at the time of the first invariant violation.
@@ -189,42 +200,42 @@ struct Run<'a> {
     largest_database: i64,
     /// The highest revision that clients have seen for this cluster's data.
     told: i64,
-    noted: remarks::Noted,
+    noted: remarks::AdapterFindings,
     /// Number of in-place restores requested.
     went_back: u32,
     situations: BTreeMap<String, u64>,
     /// The operator's call counts at the last observation.
-    called: Calls,
+    called: CallCounts,
     /// The period that replaces one second in the scenario's traffic rates.
     per: Duration,
     /// Whether to skip faults that the world does not support. True for the generated faults of a soak run.
     leaves_out_what_cannot_be_done: bool,
     ends_when_broken: bool,
     /// Unused unless the scenario is unscripted.
-    oracles: unscripted::Oracles,
+    oracles: unscripted::OracleState,
 }
 
-impl Run<'_> {
-    async fn all(&mut self) -> Result<(), Stopped> {
+impl ScenarioRun<'_> {
+    async fn run_all_steps(&mut self) -> Result<(), RunFailure> {
         for own in &self.scenario.surroundings.own {
             let values = [Value::Kind(own.kind), Value::Text(own.name.clone())];
-            self.have_done(&MAKE.deed(values)).await?;
+            self.perform_user_action(&CREATE_USER_OBJECT.to_user_action(values)).await?;
         }
         for (index, step) in self.scenario.steps.iter().enumerate() {
-            self.one(index, step).await?;
+            self.run_step(index, step).await?;
         }
         for expectation in &self.scenario.finally {
-            self.judge(expectation).await?;
+            self.check_expectation(expectation).await?;
         }
         Ok(())
     }
 
     /// Runs one step and emits its report.
-    async fn one(&mut self, index: usize, step: &Step) -> Result<(), Stopped> {
-        (self.tell)(Event::Began { index, title: step.title.clone() });
+    async fn run_step(&mut self, index: usize, step: &Step) -> Result<(), RunFailure> {
+        (self.tell)(RunEvent::Began { index, title: step.title.clone() });
         let (began, calls) = (self.user.elapsed(), self.user.world.calls());
         self.step_began = began;
-        let result = self.step(step).await;
+        let result = self.run_instructions(step).await;
         let report = StepReport {
             title: step.title.clone(),
             began,
@@ -234,88 +245,88 @@ impl Run<'_> {
             timeline: std::mem::take(&mut self.timeline),
             failed: result.as_ref().err().map(|stopped| stopped.reason.clone()),
         };
-        (self.tell)(Event::Ended(report));
+        (self.tell)(RunEvent::Ended(report));
         result
     }
 
-    async fn step(&mut self, step: &Step) -> Result<(), Stopped> {
+    async fn run_instructions(&mut self, step: &Step) -> Result<(), RunFailure> {
         for instruction in &step.instructions {
             match instruction {
-                Instruction::Do(action) => self.act(action).await?,
-                Instruction::Expect(expectation) => self.judge(expectation).await?,
+                Instruction::Do(action) => self.perform_action(action).await?,
+                Instruction::Expect(expectation) => self.check_expectation(expectation).await?,
             }
         }
         Ok(())
     }
 
-    async fn act(&mut self, action: &Action) -> Result<(), Stopped> {
+    async fn perform_action(&mut self, action: &Action) -> Result<(), RunFailure> {
         match action {
-            Action::Strike(strike) => self.strike(*strike).await,
+            Action::Strike(strike) => self.inject_or_schedule(*strike).await,
             Action::Heal => {
-                self.call_off();
-                self.heal().await
+                self.record_cancelled_faults();
+                self.heal_all_faults().await
             }
             Action::Wait(span) => {
-                self.note(format!("user: {action}"));
+                self.log_timeline(format!("user: {action}"));
                 let end = self.user.elapsed() + span.duration();
                 while self.user.elapsed() < end {
-                    self.pass(end - self.user.elapsed()).await?;
-                    self.look().await?;
+                    self.advance_time(end - self.user.elapsed()).await?;
+                    self.observe().await?;
                 }
                 self.unjudged.clear();
                 Ok(())
             }
-            Action::User(deed) => self.have_done(deed).await,
+            Action::User(deed) => self.perform_user_action(deed).await,
         }
     }
 
     /// Performs a user action, and stops or restarts client traffic according to its effect on the data.
-    async fn have_done(&mut self, deed: &Deed) -> Result<(), Stopped> {
-        self.note(format!("user: {deed}"));
-        self.mark(About::User, deed.to_string(), None);
+    async fn perform_user_action(&mut self, deed: &UserAction) -> Result<(), RunFailure> {
+        self.log_timeline(format!("user: {deed}"));
+        self.emit_marker(MarkerKind::User, deed.to_string(), None);
         if self.scenario.unscripted {
-            return self.try_deed(deed).await;
+            return self.try_user_action(deed).await;
         }
         match deed.row.data {
-            Data::Ends => {
+            DataEffect::Ends => {
                 self.stop_traffic().await;
                 self.deleted = Some(self.user.elapsed());
             }
-            Data::GoesBack => {
+            DataEffect::GoesBack => {
                 self.stop_traffic().await;
                 self.went_back += 1;
             }
             _ => {}
         }
-        self.patiently(async |user, cluster| (deed.row.act)(user, cluster, deed).await).await?;
+        self.with_retries(async |user, cluster| (deed.row.act)(user, cluster, deed).await).await?;
         match deed.row.data {
-            Data::Moves => self.note_resize(),
+            DataEffect::Moves => self.record_resize(),
             // The new cluster may start with data from a backup or from retained volumes.
-            Data::BeginsAgain if self.in_git_with_a_backup || self.keeps_volumes() => {
-                self.start_traffic_anew();
+            DataEffect::BeginsAgain if self.in_git_with_a_backup || self.keeps_volumes() => {
+                self.start_new_history();
             }
-            Data::Begins | Data::BeginsAgain => {
+            DataEffect::Begins | DataEffect::BeginsAgain => {
                 self.in_git_with_a_backup = false;
                 self.told = 0;
                 self.start_traffic(0);
                 self.start_watcher();
             }
-            Data::Returns => {
+            DataEffect::Returns => {
                 self.in_git_with_a_backup = true;
-                self.start_traffic_anew();
+                self.start_new_history();
             }
-            Data::Stays | Data::GoesBack | Data::Ends => {}
+            DataEffect::Stays | DataEffect::GoesBack | DataEffect::Ends => {}
         }
         Ok(())
     }
 
-    fn note_resize(&mut self) {
+    fn record_resize(&mut self) {
         let before = self.last.as_ref().and_then(|look| look.resource.as_ref());
         self.resized = before.map(|before| (self.user.elapsed(), before.wanted));
     }
 
     fn keeps_volumes(&self) -> bool {
-        self.scenario.cluster.volumes == Volumes::Kept
+        self.scenario.cluster.volumes == VolumeRetention::Kept
     }
 
     /// Starts the watch client if the scenario has traffic and includes a restore.
@@ -325,7 +336,7 @@ impl Run<'_> {
             Instruction::Do(Action::User(deed)) => Some(deed.row.data),
             _ => None,
         });
-        let is_restored = deeds.any(|it| matches!(it, Data::Returns | Data::GoesBack));
+        let is_restored = deeds.any(|it| matches!(it, DataEffect::Returns | DataEffect::GoesBack));
         let watches = is_restored && self.scenario.traffic.is_some();
         self.watcher = watches.then(|| self.user.start_watcher());
     }
@@ -333,7 +344,7 @@ impl Run<'_> {
     /// Starts the clients with history number `history`, if the scenario has traffic.
     fn start_traffic(&mut self, history: u32) {
         self.traffic = self.scenario.traffic.map(|traffic| {
-            self.user.start_traffic(Rates {
+            self.user.start_traffic(TrafficRates {
                 puts: traffic.puts,
                 reads: traffic.reads,
                 per: self.per,
@@ -348,72 +359,78 @@ impl Run<'_> {
     }
 
     /// Starts the clients with a new history, which assumes nothing about earlier writes.
-    fn start_traffic_anew(&mut self) {
+    fn start_new_history(&mut self) {
         self.histories += 1;
         self.start_traffic(self.histories);
     }
 
     /// Observes the cluster once, updates the timeline and checks all invariants.
-    async fn look(&mut self) -> Result<(), Stopped> {
+    async fn observe(&mut self) -> Result<(), RunFailure> {
         if let Some(reason) = self.user.world.crashed() {
-            self.operator_has_ended(reason)?;
+            self.handle_operator_exit(reason)?;
         }
-        let mut look = self.patiently(async |user, cluster| user.look(cluster).await).await?;
+        let mut look = self.with_retries(async |user, cluster| user.observe(cluster).await).await?;
         look.deleted = self.deleted;
         look.destroyed = self.destroyed;
         look.resized = self.resized;
         look.went_back = self.went_back;
-        let begun_again = self.second_clusters.take_out(&mut look);
-        for what in timeline::changes(self.last.as_ref(), &look).into_iter().chain(begun_again) {
-            self.note_at(look.at, what);
+        let begun_again = self.second_clusters.filter_member_lists(&mut look);
+        for what in
+            timeline::describe_changes(self.last.as_ref(), &look).into_iter().chain(begun_again)
+        {
+            self.log_timeline_at(look.at, what);
         }
-        let (before, now) = (self.last.as_ref().and_then(last_drill), last_drill(&look));
+        let (before, now) =
+            (self.last.as_ref().and_then(last_passed_drill), last_passed_drill(&look));
         if now.is_some() && now != before {
             self.drills += 1;
-            self.note_at(look.at, "status: a drill has passed".to_owned());
+            self.log_timeline_at(look.at, "status: a drill has passed".to_owned());
         }
         let databases = look.members().map(|member| member.database);
         self.largest_database = databases.fold(self.largest_database, i64::max);
         let calls = self.user.world.calls();
         let made = calls.as_ref().map(|now| now.since(&self.called));
-        let snapshot = ClusterSnapshot::of(&look, made.as_ref());
+        let snapshot = ClusterSnapshot::from_observation(&look, made.as_ref());
         self.called = calls.unwrap_or_default();
-        (self.tell)(Event::Looked(Box::new(snapshot)));
-        let mut violations = self.watch.judge(&look);
+        (self.tell)(RunEvent::Looked(Box::new(snapshot)));
+        let mut violations = self.watch.check_observation(&look);
         if self.scenario.unscripted {
-            let found = self.ask_oracles(&look).await?;
-            violations.extend(found.into_iter().filter(|it| self.watch.add(it)));
+            let found = self.check_oracles(&look).await?;
+            violations.extend(found.into_iter().filter(|it| self.watch.record_violation(it)));
         }
         for violation in violations {
-            self.mark(About::Violation, violation.to_string(), None);
-            self.note_at(look.at, format!("VIOLATION {violation}"));
+            self.emit_marker(MarkerKind::Violation, violation.to_string(), None);
+            self.log_timeline_at(look.at, format!("VIOLATION {violation}"));
         }
         self.noted.ready.judge(&look);
         self.last = Some(look);
         if self.said_then.is_none() && !self.watch.violations().is_empty() {
-            self.said_then = Some(self.said().await);
+            self.said_then = Some(self.status_summary().await);
         }
         match self.watch.violations().first() {
-            Some(first) if self.ends_when_broken && self.user.elapsed() > first.at + AFTERWARDS => {
-                Err(Stopped::new(Verdict::Safety, first.to_string()))
+            Some(first)
+                if self.ends_when_broken
+                    && self.user.elapsed() > first.at + POST_VIOLATION_PERIOD =>
+            {
+                Err(RunFailure::new(Verdict::Safety, first.to_string()))
             }
             _ => self.follow_advice().await,
         }
     }
 
-    fn mark(&mut self, about: About, what: String, whom: Option<String>) {
+    fn emit_marker(&mut self, about: MarkerKind, what: String, whom: Option<String>) {
         let at = self.user.elapsed();
-        (self.tell)(Event::Marked(Mark { at, about, what, whom }));
+        (self.tell)(RunEvent::Marked(Marker { at, about, what, whom }));
     }
 
-    fn note(&mut self, what: String) {
-        self.note_at(self.user.elapsed(), what);
+    fn log_timeline(&mut self, what: String) {
+        self.log_timeline_at(self.user.elapsed(), what);
     }
 
-    fn note_at(&mut self, at: Duration, what: String) {
-        let moment = Moment { at, what };
+    fn log_timeline_at(&mut self, at: Duration, what: String) {
+        let moment = TimelineEntry { at, what };
         self.timeline.push(moment.clone());
-        (self.tell)(Event::Happened(moment));
+        (self.tell)(RunEvent::Happened(moment));
     }
 
     /// Stops the clients and checks their history.
@@ -425,11 +442,11 @@ impl Run<'_> {
         let history = traffic.history();
         self.end_history(&history);
         self.told = history.highest_revision();
-        self.summary = self.summary.and(history.summary(self.user.elapsed()));
+        self.summary = self.summary.merge(history.summary(self.user.elapsed()));
     }
 
     /// Returns a copy of the current history, so that clients can continue while it is checked.
-    fn history(&self) -> History {
+    fn current_history(&self) -> History {
         self.traffic.as_ref().map(|traffic| traffic.history().clone()).unwrap_or_default()
     }
 
@@ -437,47 +454,47 @@ impl Run<'_> {
         let mut all = self.watch.violations().to_vec();
         all.extend(self.user.world.noticed());
         all.extend(self.settled_history.iter().cloned());
-        all.extend(self.verify(&self.history()).violations);
+        all.extend(self.verify_history(&self.current_history()).violations);
         all
     }
 
-    async fn conclude(mut self, ended: Result<(), Stopped>) -> Outcome {
+    async fn finish(mut self, ended: Result<(), RunFailure>) -> RunOutcome {
         let untested = match &ended {
-            Ok(()) => self.untested(),
+            Ok(()) => self.take_untested_faults(),
             // Report only the failure that ended the run.
             Err(_) => Vec::new(),
         };
         // A real cluster outlives the run, so remove all faults.
-        if let Err(stopped) = self.heal().await {
-            self.note(format!("failed to heal faults: {}", stopped.reason));
+        if let Err(stopped) = self.heal_all_faults().await {
+            self.log_timeline(format!("failed to heal faults: {}", stopped.reason));
         }
         if ended.is_err() {
-            self.read_back_all_the_same().await;
+            self.read_back_after_failure().await;
         } else {
-            self.wait_for_the_watcher().await;
+            self.wait_for_watcher().await;
         }
         self.stop_traffic().await;
         let violations = self.violations();
         let seen_before = self.watch.violations();
         for violation in violations.iter().filter(|it| !seen_before.contains(it)) {
-            (self.tell)(Event::Marked(Mark {
+            (self.tell)(RunEvent::Marked(Marker {
                 at: violation.at,
-                about: About::Violation,
+                about: MarkerKind::Violation,
                 what: violation.to_string(),
                 whom: None,
             }));
         }
-        self.situations.extend(self.user.situations());
+        self.situations.extend(self.user.situation_counts());
         let has_failed = !violations.is_empty() || ended.is_err();
-        let said = if has_failed { self.said().await } else { Vec::new() };
-        let remarks = self.remarks(&ended).await;
+        let said = if has_failed { self.status_summary().await } else { Vec::new() };
+        let remarks = self.adapter_notes(&ended).await;
         let ended = ended.and_then(|()| self.ended_histories.require_decided());
         let (verdict, reason) = match (violations.first(), ended) {
             (Some(violation), _) => (Verdict::Safety, Some(violation.to_string())),
             (None, Err(stopped)) => (stopped.verdict, Some(stopped.reason)),
             (None, Ok(())) => (Verdict::Pass, None),
         };
-        Outcome {
+        RunOutcome {
             verdict,
             reason,
             traffic: self.traffic_summary(),

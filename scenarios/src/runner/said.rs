@@ -4,21 +4,21 @@ use std::time::Duration;
 
 use chaos::observation::Condition;
 
-use super::Run;
+use super::ScenarioRun;
 
 /// Timeout for listing events. The API server may be the reason why the run failed.
-const TELLS_EVENTS: Duration = Duration::from_secs(5);
+const LIST_EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of recent warning events in a failure report.
-const EVENTS: usize = 3;
+const MAX_REPORTED_EVENTS: usize = 3;
 
 /// Formats the conditions that differ from those of a healthy cluster.
-pub(super) fn amiss(conditions: &[Condition]) -> Vec<String> {
-    words(conditions.iter().filter(|it| !it.is_well()))
+pub(super) fn unhealthy_conditions(conditions: &[Condition]) -> Vec<String> {
+    format_conditions(conditions.iter().filter(|it| !it.is_healthy()))
 }
 
 /// Formats the unhealthy conditions whose status or reason changed since `before`.
-pub(super) fn news(before: &[Condition], now: &[Condition]) -> Vec<String> {
+pub(super) fn changed_conditions(before: &[Condition], now: &[Condition]) -> Vec<String> {
     let is_known = |condition: &&Condition| {
         let mut before = before.iter();
         let same = |it: &Condition| {
@@ -27,12 +27,12 @@ pub(super) fn news(before: &[Condition], now: &[Condition]) -> Vec<String> {
         };
         before.any(same)
     };
-    words(now.iter().filter(|it| !it.is_well() && !is_known(it)))
+    format_conditions(now.iter().filter(|it| !it.is_healthy() && !is_known(it)))
 }
 
 /// Formats conditions, merging those with the same reason and message: `Ready=False, Degraded=True: InvalidSpec:
 /// message`.
-fn words<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec<String> {
+fn format_conditions<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec<String> {
     let mut said: Vec<(&Condition, String)> = Vec::new();
     for condition in conditions {
         let holds = match condition.holds {
@@ -56,32 +56,32 @@ fn words<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec<String> {
     lines.collect()
 }
 
-impl Run<'_> {
+impl ScenarioRun<'_> {
     /// Returns the unhealthy conditions and recent warnings as of the first violation, or else the last observation.
-    pub(super) async fn said(&self) -> Vec<String> {
+    pub(super) async fn status_summary(&self) -> Vec<String> {
         if let Some(said) = &self.said_then {
             return said.clone();
         }
         let resource = self.last.as_ref().and_then(|look| look.resource.as_ref());
-        let conditions = amiss(resource.map_or(&[], |it| &it.conditions));
+        let conditions = unhealthy_conditions(resource.map_or(&[], |it| &it.conditions));
         let conditions = conditions.into_iter().map(|it| format!("status: {it}"));
         let mut said: Vec<String> = conditions.collect();
-        let warnings = self.warnings().await;
+        let warnings = self.warning_events().await;
         let is_new = |(_, message): &&(String, String)| !said.iter().any(|it| it.contains(message));
-        let new: Vec<_> = warnings.iter().rev().filter(is_new).take(EVENTS).collect();
+        let new: Vec<_> = warnings.iter().rev().filter(is_new).take(MAX_REPORTED_EVENTS).collect();
         let new = new.into_iter().rev().map(|(about, why)| format!("warning: {about}: {why}"));
         let new: Vec<String> = new.collect();
         said.extend(new);
-        said.extend(self.last_words());
-        said.extend(self.never_read());
+        said.extend(self.operator_log_excerpt());
+        said.extend(self.adapter_warnings());
         said
     }
 
-    pub(super) async fn warnings(&self) -> Vec<(String, String)> {
+    pub(super) async fn warning_events(&self) -> Vec<(String, String)> {
         tokio::select! {
             biased;
-            warnings = self.user.warnings() => warnings.unwrap_or_default(),
-            () = self.user.pass(TELLS_EVENTS) => Vec::new(),
+            warnings = self.user.warning_events() => warnings.unwrap_or_default(),
+            () = self.user.sleep_for(LIST_EVENTS_TIMEOUT) => Vec::new(),
         }
     }
 }
@@ -96,8 +96,8 @@ mod tests {
     }
 
     #[test]
-    fn what_several_conditions_say_is_there_once_and_what_is_well_is_not() {
-        let said = amiss(&[
+    fn merges_equal_conditions_and_omits_healthy_ones() {
+        let said = unhealthy_conditions(&[
             condition("Available", true, "QuorumHealthy"),
             condition("Ready", false, "InvalidSpec"),
             condition("Progressing", false, "UpToDate"),
@@ -107,12 +107,15 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_is_news_when_its_reason_is_another() {
+    fn new_reason_counts_as_change() {
         let before =
             [condition("Ready", false, "Resizing"), condition("Degraded", true, "NoSpace")];
         let now =
             [condition("Ready", false, "InvalidSpec"), condition("Degraded", true, "NoSpace")];
-        assert_eq!(news(&before, &now), ["Ready=False: InvalidSpec: because of InvalidSpec"]);
-        assert!(news(&now, &now).is_empty());
+        assert_eq!(
+            changed_conditions(&before, &now),
+            ["Ready=False: InvalidSpec: because of InvalidSpec"]
+        );
+        assert!(changed_conditions(&now, &now).is_empty());
     }
 }

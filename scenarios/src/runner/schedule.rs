@@ -6,16 +6,16 @@ use std::{collections::BTreeMap, time::Duration};
 
 use chaos::{
     Observation,
-    fault::{Situation, Trigger, Victim},
+    fault::{FaultTrigger, FaultVictim, TriggerSituation},
 };
 
-use crate::faults::{Fault, Place, ScheduledFault};
+use crate::faults::{Fault, FaultLocation, ScheduledFault};
 
 /// The scheduled and active faults of a run.
 #[derive(Debug, Default)]
 pub struct FaultSchedule {
-    announced: Vec<(Due, ScheduledFault)>,
-    lasting: Vec<Lasting>,
+    announced: Vec<(DueCondition, ScheduledFault)>,
+    lasting: Vec<InjectedFault>,
     /// When the most recent fault ended.
     last_end: Option<Duration>,
     /// When the most recent fault that targeted a member ended.
@@ -25,20 +25,20 @@ pub struct FaultSchedule {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Due {
+enum DueCondition {
     At(Duration),
     /// The next occurrence of a fault that has fired before and repeats until cancelled.
     Again(Duration),
-    When(Situation),
+    When(TriggerSituation),
     /// The fault found no target, and is retried after every observation.
     Postponed,
 }
 
-impl Due {
-    fn is_now(self, now: Duration, look: Option<&Observation>) -> bool {
+impl DueCondition {
+    fn is_met(self, now: Duration, look: Option<&Observation>) -> bool {
         match self {
             Self::At(at) | Self::Again(at) => at <= now,
-            Self::When(situation) => look.is_some_and(|look| situation.is_seen(look)),
+            Self::When(situation) => look.is_some_and(|look| situation.holds_in(look)),
             Self::Postponed => true,
         }
     }
@@ -46,32 +46,34 @@ impl Due {
 
 /// An injected fault that has not been healed yet.
 #[derive(Debug)]
-pub struct Lasting {
+pub struct InjectedFault {
     /// Injection time, relative to the start of the run.
     pub began: Duration,
     /// The time at which to heal the fault.
     pub until: Duration,
     pub fault: Fault,
     /// The targeted member, if any.
-    pub victim: Option<Victim>,
+    pub victim: Option<FaultVictim>,
 }
 
 impl FaultSchedule {
     /// Schedules a fault. Delays in its trigger are relative to `now`.
-    pub fn announce(&mut self, scheduled: ScheduledFault, now: Duration) {
+    pub fn schedule(&mut self, scheduled: ScheduledFault, now: Duration) {
         let due = match scheduled.trigger {
-            Trigger::Now => Due::At(now),
-            Trigger::In(span) | Trigger::Every(span, _) => Due::At(now + span.duration()),
-            Trigger::When(situation) => Due::When(situation),
+            FaultTrigger::Now => DueCondition::At(now),
+            FaultTrigger::In(span) | FaultTrigger::Every(span, _) => {
+                DueCondition::At(now + span.duration())
+            }
+            FaultTrigger::When(situation) => DueCondition::When(situation),
         };
         self.announced.push((due, scheduled));
     }
 
     /// Queues a fault that found no target, to be retried until it finds one or is cancelled.
     pub fn postpone(&mut self, fault: Fault) {
-        let scheduled = ScheduledFault { trigger: Trigger::Now, fault };
+        let scheduled = ScheduledFault { trigger: FaultTrigger::Now, fault };
         if !self.announced.iter().any(|(_, known)| *known == scheduled) {
-            self.announced.push((Due::Postponed, scheduled));
+            self.announced.push((DueCondition::Postponed, scheduled));
         }
     }
 
@@ -82,45 +84,51 @@ impl FaultSchedule {
 
     /// How often faults of this kind have fired.
     #[must_use]
-    pub fn fired(&self, fault: &Fault) -> u64 {
+    pub fn fire_count(&self, fault: &Fault) -> u64 {
         self.fired.get(&fault.kind()).copied().unwrap_or_default()
     }
 
     /// Returns the next time at which a timed fault starts or an active one ends.
     #[must_use]
-    pub fn next(&self) -> Option<Duration> {
+    pub fn next_event_time(&self) -> Option<Duration> {
         let comes = self.announced.iter().filter_map(|(due, _)| match due {
-            Due::At(at) | Due::Again(at) => Some(*at),
-            Due::When(_) | Due::Postponed => None,
+            DueCondition::At(at) | DueCondition::Again(at) => Some(*at),
+            DueCondition::When(_) | DueCondition::Postponed => None,
         });
-        comes.chain(self.next_end()).min()
+        comes.chain(self.next_end_time()).min()
     }
 
     /// Returns the next time at which an active fault ends.
     #[must_use]
-    pub fn next_end(&self) -> Option<Duration> {
+    pub fn next_end_time(&self) -> Option<Duration> {
         self.lasting.iter().map(|it| it.until).min()
     }
 
     /// Removes and returns the faults that are triggered by `now` or by the observation `look`. Reschedules repeating
     /// ones.
     pub fn take_due(&mut self, now: Duration, look: Option<&Observation>) -> Vec<Fault> {
-        let due = |due: &Due| due.is_now(now, look);
+        let due = |due: &DueCondition| due.is_met(now, look);
         let taken: Vec<_> = self.announced.extract_if(.., |(it, _)| due(it)).collect();
-        self.announced.extend(taken.iter().filter_map(|(_, scheduled)| next_time(*scheduled, now)));
+        self.announced
+            .extend(taken.iter().filter_map(|(_, scheduled)| next_occurrence(*scheduled, now)));
         taken.into_iter().map(|(_, scheduled)| scheduled.fault).collect()
     }
 
     /// Extends the same fault if it is already active on this target, and returns whether it was. Otherwise the first
     /// to expire would heal both.
-    pub fn prolong(&mut self, fault: &Fault, victim: Option<&Victim>, now: Duration) -> bool {
-        let Some(span) = fault.lasts() else {
+    pub fn extend_if_active(
+        &mut self,
+        fault: &Fault,
+        victim: Option<&FaultVictim>,
+        now: Duration,
+    ) -> bool {
+        let Some(span) = fault.duration() else {
             return false;
         };
-        let known = self
-            .lasting
-            .iter_mut()
-            .find(|it| it.fault.is_like(fault) && it.place() == place(fault, victim));
+        let known = self.lasting.iter_mut().find(|it| {
+            it.fault.has_same_kind_and_strength(fault)
+                && it.target_key() == fault_target_key(fault, victim)
+        });
         let is_known = known.is_some();
         if let Some(known) = known {
             known.until = known.until.max(now + span.duration());
@@ -129,39 +137,39 @@ impl FaultSchedule {
     }
 
     /// Records an injected fault as active, unless it is instantaneous.
-    pub fn began(&mut self, fault: Fault, victim: Option<Victim>, at: Duration) {
-        let until = match (fault.lasts(), fault.call()) {
+    pub fn record_start(&mut self, fault: Fault, victim: Option<FaultVictim>, at: Duration) {
+        let until = match (fault.duration(), fault.trigger_call()) {
             (Some(span), _) => at + span.duration(),
             // A fault that waits for an API call stays active until it is healed.
             (None, Some(_)) => Duration::MAX,
             (None, None) => return,
         };
-        self.lasting.push(Lasting { began: at, until, fault, victim });
+        self.lasting.push(InjectedFault { began: at, until, fault, victim });
     }
 
     /// Removes and returns the active faults that have expired.
-    pub fn take_ended(&mut self, now: Duration) -> Vec<Lasting> {
+    pub fn take_expired(&mut self, now: Duration) -> Vec<InjectedFault> {
         self.lasting.extract_if(.., |it| it.until <= now).collect()
     }
 
     /// Moves link faults to the pods that replaced their endpoints. Returns each moved fault with its old and new
     /// target.
-    pub fn follow(&mut self, look: &Observation) -> Vec<(Fault, Victim, Victim)> {
+    pub fn retarget_links(&mut self, look: &Observation) -> Vec<(Fault, FaultVictim, FaultVictim)> {
         let moved = self.lasting.iter_mut().filter_map(|it| {
             let ends = it.victim.as_mut().filter(|victim| victim.peer.is_some())?;
-            let now = ends.successor(look).filter(|now| now != ends)?;
+            let now = ends.current_pod(look).filter(|now| now != ends)?;
             Some((it.fault, std::mem::replace(ends, now.clone()), now))
         });
         moved.collect()
     }
 
     /// Requeues a fault that could not be healed.
-    pub fn try_again(&mut self, lasting: Lasting) {
+    pub fn requeue(&mut self, lasting: InjectedFault) {
         self.lasting.push(lasting);
     }
 
     /// Records that a fault was healed at `now`.
-    pub fn ended(&mut self, victim: Option<&Victim>, now: Duration) {
+    pub fn record_end(&mut self, victim: Option<&FaultVictim>, now: Duration) {
         self.last_end = Some(now);
         if victim.is_some() {
             self.last_end_for_members = Some(now);
@@ -170,22 +178,23 @@ impl FaultSchedule {
 
     /// Returns the scenario lines of the scheduled faults that have not fired yet.
     #[must_use]
-    pub fn announced(&self) -> Vec<String> {
-        let faults = self.announced.iter().filter(|(due, _)| !matches!(due, Due::Again(_)));
+    pub fn pending_faults(&self) -> Vec<String> {
+        let faults =
+            self.announced.iter().filter(|(due, _)| !matches!(due, DueCondition::Again(_)));
         faults.map(|(_, scheduled)| scheduled.to_string()).collect()
     }
 
     /// Returns the scenario lines of the faults that have been active for less than `least`.
     #[must_use]
-    pub fn younger_than(&self, least: Duration, now: Duration) -> Vec<String> {
+    pub fn active_for_less_than(&self, least: Duration, now: Duration) -> Vec<String> {
         // Exclude faults that wait for an API call, which have no duration.
-        let young = self.lasting.iter().filter(|it| it.fault.call().is_none());
+        let young = self.lasting.iter().filter(|it| it.fault.trigger_call().is_none());
         let young = young.filter(|it| now.saturating_sub(it.began) < least);
         young.map(|it| it.fault.to_string()).collect()
     }
 
     /// Drops all scheduled faults and makes the active ones expire now.
-    pub fn cancel(&mut self, now: Duration) {
+    pub fn cancel_all(&mut self, now: Duration) {
         self.announced.clear();
         for lasting in &mut self.lasting {
             lasting.until = lasting.until.min(now);
@@ -194,55 +203,56 @@ impl FaultSchedule {
 
     /// Returns the largest client traffic multiplier of any active fault, or 1.
     #[must_use]
-    pub fn load(&self) -> u32 {
+    pub fn traffic_multiplier(&self) -> u32 {
         self.lasting.iter().filter_map(|it| it.fault.factor()).max().unwrap_or(1)
     }
 
     /// Whether no fault is active.
     #[must_use]
-    pub fn is_over(&self) -> bool {
+    pub fn is_healed(&self) -> bool {
         self.lasting.is_empty()
     }
 
     /// When the most recent fault ended, or `None` if none has.
     #[must_use]
-    pub fn over_since(&self) -> Option<Duration> {
+    pub fn last_fault_end(&self) -> Option<Duration> {
         self.last_end
     }
 
     /// When the most recent fault that targeted a member ended, or `None` if none has.
     #[must_use]
-    pub fn over_for_members_since(&self) -> Option<Duration> {
+    pub fn last_member_fault_end(&self) -> Option<Duration> {
         self.last_end_for_members
     }
 }
 
-impl Lasting {
-    fn place(&self) -> Option<[&str; 2]> {
-        place(&self.fault, self.victim.as_ref())
+impl InjectedFault {
+    fn target_key(&self) -> Option<[&str; 2]> {
+        fault_target_key(&self.fault, self.victim.as_ref())
     }
 }
 
 /// Identifies a fault's target: the node for node faults, otherwise the pod. The ends of a link are sorted, so its
 /// direction is ignored.
-fn place<'a>(fault: &Fault, victim: Option<&'a Victim>) -> Option<[&'a str; 2]> {
+fn fault_target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Option<[&'a str; 2]> {
     let victim = victim?;
-    let own = if fault.row().place == Place::Node { &victim.node } else { &victim.uid };
+    let own =
+        if fault.definition().place == FaultLocation::Node { &victim.node } else { &victim.uid };
     let mut ends = [own.as_str(), victim.peer.as_ref().map_or("", |peer| &peer.uid)];
     ends.sort_unstable();
     Some(ends)
 }
 
 /// Returns the next occurrence of a repeating fault that has just fired, if any.
-fn next_time(came: ScheduledFault, now: Duration) -> Option<(Due, ScheduledFault)> {
-    let Trigger::Every(span, times) = came.trigger else { return None };
+fn next_occurrence(came: ScheduledFault, now: Duration) -> Option<(DueCondition, ScheduledFault)> {
+    let FaultTrigger::Every(span, times) = came.trigger else { return None };
     let at = now + span.duration();
     let trigger = match times {
-        None => return Some((Due::Again(at), came)),
+        None => return Some((DueCondition::Again(at), came)),
         Some(0 | 1) => return None,
-        Some(times) => Trigger::Every(span, Some(times - 1)),
+        Some(times) => FaultTrigger::Every(span, Some(times - 1)),
     };
-    Some((Due::At(at), ScheduledFault { trigger, ..came }))
+    Some((DueCondition::At(at), ScheduledFault { trigger, ..came }))
 }
 
 #[cfg(test)]
@@ -255,13 +265,13 @@ mod tests {
         Duration::from_secs(count)
     }
 
-    fn paused(for_s: u64) -> Fault {
+    fn pause_fault(for_s: u64) -> Fault {
         let span = Span::from_millis(for_s * 1000).expect("a span");
-        Fault::named("pause").expect("a fault").lasting(span)
+        Fault::from_name("pause").expect("a fault").lasting(span)
     }
 
-    fn victim(uid: &str) -> Option<Victim> {
-        Some(Victim {
+    fn victim(uid: &str) -> Option<FaultVictim> {
+        Some(FaultVictim {
             pod: "demo-0".to_owned(),
             uid: uid.to_owned(),
             node: "node-1".to_owned(),
@@ -270,54 +280,55 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_that_comes_again_has_one_end() {
+    fn repeated_fault_extends_the_active_one() {
         let mut schedule = FaultSchedule::default();
-        schedule.began(paused(10), victim("a"), seconds(0));
-        assert!(schedule.prolong(&paused(10), victim("a").as_ref(), seconds(5)));
-        assert!(!schedule.prolong(&paused(10), victim("b").as_ref(), seconds(5)));
-        let young = schedule.younger_than(seconds(3), seconds(2));
-        assert_eq!(young, [paused(10).to_string()]);
-        assert!(schedule.younger_than(seconds(3), seconds(3)).is_empty());
-        assert!(schedule.take_ended(seconds(14)).is_empty());
-        assert_eq!(schedule.take_ended(seconds(15)).len(), 1);
-        assert!(schedule.is_over());
+        schedule.record_start(pause_fault(10), victim("a"), seconds(0));
+        assert!(schedule.extend_if_active(&pause_fault(10), victim("a").as_ref(), seconds(5)));
+        assert!(!schedule.extend_if_active(&pause_fault(10), victim("b").as_ref(), seconds(5)));
+        let young = schedule.active_for_less_than(seconds(3), seconds(2));
+        assert_eq!(young, [pause_fault(10).to_string()]);
+        assert!(schedule.active_for_less_than(seconds(3), seconds(3)).is_empty());
+        assert!(schedule.take_expired(seconds(14)).is_empty());
+        assert_eq!(schedule.take_expired(seconds(15)).len(), 1);
+        assert!(schedule.is_healed());
     }
 
     #[test]
     fn a_postponed_fault_is_due_once_at_the_next_observation() {
         let mut schedule = FaultSchedule::default();
-        schedule.postpone(paused(1));
-        schedule.postpone(paused(1));
-        assert_eq!((schedule.next(), schedule.announced().len()), (None, 1));
-        assert_eq!(schedule.take_due(seconds(0), None), [paused(1)]);
-        assert!(schedule.announced().is_empty());
+        schedule.postpone(pause_fault(1));
+        schedule.postpone(pause_fault(1));
+        assert_eq!((schedule.next_event_time(), schedule.pending_faults().len()), (None, 1));
+        assert_eq!(schedule.take_due(seconds(0), None), [pause_fault(1)]);
+        assert!(schedule.pending_faults().is_empty());
     }
 
     #[test]
-    fn a_fault_repeats_so_many_times_or_for_ever() {
+    fn fault_repeats_n_times_or_forever() {
         for (times, expected) in [(Some(3), &[1, 2, 3][..]), (None, &[1, 2, 3, 4, 5])] {
             let mut schedule = FaultSchedule::default();
-            let trigger = Trigger::Every(Span::SECOND, times);
-            schedule.announce(ScheduledFault { trigger, fault: paused(1) }, seconds(0));
-            assert_eq!(schedule.announced().len(), 1);
+            let trigger = FaultTrigger::Every(Span::SECOND, times);
+            schedule.schedule(ScheduledFault { trigger, fault: pause_fault(1) }, seconds(0));
+            assert_eq!(schedule.pending_faults().len(), 1);
             let came = (0..=5).filter(|at| !schedule.take_due(seconds(*at), None).is_empty());
             assert_eq!(came.collect::<Vec<_>>(), expected);
-            assert!(schedule.announced().is_empty(), "no occurrence is pending");
+            assert!(schedule.pending_faults().is_empty(), "no occurrence is pending");
         }
     }
 
     #[test]
-    fn an_announced_fault_comes_once_and_not_after_it_was_cancelled() {
+    fn scheduled_fault_fires_once_unless_cancelled() {
         let mut schedule = FaultSchedule::default();
-        let scheduled = ScheduledFault { trigger: Trigger::In(Span::SECOND), fault: paused(1) };
-        schedule.announce(scheduled, seconds(1));
-        assert_eq!(schedule.next(), Some(seconds(2)));
+        let scheduled =
+            ScheduledFault { trigger: FaultTrigger::In(Span::SECOND), fault: pause_fault(1) };
+        schedule.schedule(scheduled, seconds(1));
+        assert_eq!(schedule.next_event_time(), Some(seconds(2)));
         assert!(schedule.take_due(seconds(1), None).is_empty());
-        assert_eq!(schedule.take_due(seconds(2), None), [paused(1)]);
+        assert_eq!(schedule.take_due(seconds(2), None), [pause_fault(1)]);
         assert!(schedule.take_due(seconds(2), None).is_empty());
-        schedule.announce(scheduled, seconds(2));
-        assert_eq!(schedule.announced(), [scheduled.to_string()]);
-        schedule.cancel(seconds(2));
+        schedule.schedule(scheduled, seconds(2));
+        assert_eq!(schedule.pending_faults(), [scheduled.to_string()]);
+        schedule.cancel_all(seconds(2));
         assert!(schedule.take_due(seconds(9), None).is_empty());
     }
 }

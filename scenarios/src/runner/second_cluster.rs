@@ -9,7 +9,7 @@ use chaos::Observation;
 
 /// Detects split brain by comparing successive observations of one cluster.
 #[derive(Default)]
-pub(super) struct SecondClusters {
+pub(super) struct SplitBrainDetector {
     /// UID of the EtcdCluster.
     of: Option<String>,
     /// Applied index of each member whose last member list included others, by pod UID. A quorum recovery can also
@@ -19,10 +19,10 @@ pub(super) struct SecondClusters {
     found: BTreeSet<u64>,
 }
 
-impl SecondClusters {
+impl SplitBrainDetector {
     /// Removes the member lists of split-brain members from `look`. Returns a timeline message for each newly detected
     /// one.
-    pub(super) fn take_out(&mut self, look: &mut Observation) -> Vec<String> {
+    pub(super) fn filter_member_lists(&mut self, look: &mut Observation) -> Vec<String> {
         let of = look.resource.as_ref().map(|it| &it.uid);
         if self.of.as_ref() != of {
             *self = Self { of: of.cloned(), ..Self::default() };
@@ -54,33 +54,35 @@ impl SecondClusters {
 
 #[cfg(test)]
 mod tests {
-    use chaos::observation::{List, Listed, Member, Pod};
+    use chaos::observation::{ListedMember, MemberList, MemberStatus, ObservedPod};
 
     use super::*;
 
     /// Returns whether the member list is kept for each observation, given as (pod UID, applied index, member count).
-    fn believed<const N: usize>(looks: [(&str, u64, u64); N]) -> [bool; N] {
-        let mut second = SecondClusters::default();
+    fn member_lists_kept<const N: usize>(looks: [(&str, u64, u64); N]) -> [bool; N] {
+        let mut second = SplitBrainDetector::default();
         looks.map(|(uid, applied, listed)| {
-            let members = (1..=listed).map(|id| Listed { id, ..Listed::default() }).collect();
-            let list = Some(List { linearizable: true, members });
-            let member = Some(Member { id: 1, leader: 1, applied, list, ..Member::default() });
-            let pods = vec![Pod { uid: uid.to_owned(), member, ..Pod::default() }];
+            let members =
+                (1..=listed).map(|id| ListedMember { id, ..ListedMember::default() }).collect();
+            let list = Some(MemberList { linearizable: true, members });
+            let member =
+                Some(MemberStatus { id: 1, leader: 1, applied, list, ..MemberStatus::default() });
+            let pods = vec![ObservedPod { uid: uid.to_owned(), member, ..ObservedPod::default() }];
             let mut look = Observation { pods, ..Observation::default() };
-            second.take_out(&mut look);
-            look.newest_list().is_some()
+            second.filter_member_lists(&mut look);
+            look.newest_member_list().is_some()
         })
     }
 
     #[test]
-    fn one_that_went_back_to_being_alone_is_not_believed_until_it_lists_others() {
+    fn rebootstrapped_member_is_ignored_until_it_lists_others() {
         let looks = [("a", 9, 2), ("a", 4, 1), ("a", 20, 1), ("b", 30, 1), ("b", 31, 2)];
-        assert_eq!(believed(looks), [true, false, false, false, true]);
+        assert_eq!(member_lists_kept(looks), [true, false, false, false, true]);
     }
 
     #[test]
-    fn one_that_was_left_alone_or_recovered_is_believed() {
-        assert_eq!(believed([("a", 9, 2), ("a", 10, 1), ("a", 4, 1)]), [true; 3]);
-        assert_eq!(believed([("a", 9, 3), ("b", 8, 1)]), [true; 2]);
+    fn scale_down_and_recovery_are_not_split_brain() {
+        assert_eq!(member_lists_kept([("a", 9, 2), ("a", 10, 1), ("a", 4, 1)]), [true; 3]);
+        assert_eq!(member_lists_kept([("a", 9, 3), ("b", 8, 1)]), [true; 2]);
     }
 }

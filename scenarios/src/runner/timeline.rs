@@ -4,26 +4,30 @@ use std::collections::BTreeMap;
 
 use chaos::{
     Observation,
-    destructive_call::Act,
-    observation::{Listed, Pod, Resource},
+    destructive_call::CallEffect,
+    observation::{ListedMember, ObservedCluster, ObservedPod},
 };
 
 use super::said;
 
 /// Returns one message for each change from `before` to `now`.
-pub(super) fn changes(before: Option<&Observation>, now: &Observation) -> Vec<String> {
+pub(super) fn describe_changes(before: Option<&Observation>, now: &Observation) -> Vec<String> {
     let nothing = Observation::default();
     let before = before.unwrap_or(&nothing);
     let mut told = Vec::new();
-    pods(&before.pods, &now.pods, &mut told);
-    removals(before, now, &mut told);
-    members(before, now, &mut told);
-    leader(before, now, &mut told);
-    resource(before.resource.as_ref(), now.resource.as_ref(), &mut told);
+    describe_pod_changes(&before.pods, &now.pods, &mut told);
+    describe_member_removals(before, now, &mut told);
+    describe_membership_changes(before, now, &mut told);
+    describe_leader_change(before, now, &mut told);
+    describe_resource_changes(before.resource.as_ref(), now.resource.as_ref(), &mut told);
     told
 }
 
-fn resource(before: Option<&Resource>, now: Option<&Resource>, told: &mut Vec<String>) {
+fn describe_resource_changes(
+    before: Option<&ObservedCluster>,
+    now: Option<&ObservedCluster>,
+    told: &mut Vec<String>,
+) {
     match (before, now) {
         (Some(_), None) => told.push("the EtcdCluster is gone".to_owned()),
         (before, Some(now)) => {
@@ -35,7 +39,7 @@ fn resource(before: Option<&Resource>, now: Option<&Resource>, told: &mut Vec<St
                 told.push(format!("status: {}, {} ready", now.phase, now.ready));
             }
             let before_that = before.map_or(&[][..], |before| &before.conditions);
-            let news = said::news(before_that, &now.conditions);
+            let news = said::changed_conditions(before_that, &now.conditions);
             told.extend(news.into_iter().map(|what| format!("status: {what}")));
             if now.deleting && before.is_none_or(|before| !before.deleting) {
                 told.push("the EtcdCluster is being deleted".to_owned());
@@ -45,9 +49,11 @@ fn resource(before: Option<&Resource>, now: Option<&Resource>, told: &mut Vec<St
     }
 }
 
-fn pods(before: &[Pod], now: &[Pod], told: &mut Vec<String>) {
-    let known: BTreeMap<&str, &Pod> = before.iter().map(|pod| (pod.uid.as_str(), pod)).collect();
-    let still: BTreeMap<&str, &Pod> = now.iter().map(|pod| (pod.uid.as_str(), pod)).collect();
+fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], told: &mut Vec<String>) {
+    let known: BTreeMap<&str, &ObservedPod> =
+        before.iter().map(|pod| (pod.uid.as_str(), pod)).collect();
+    let still: BTreeMap<&str, &ObservedPod> =
+        now.iter().map(|pod| (pod.uid.as_str(), pod)).collect();
     for pod in before.iter().filter(|pod| !still.contains_key(pod.uid.as_str())) {
         told.push(format!("pod {} is gone", pod.name));
     }
@@ -69,31 +75,39 @@ fn pods(before: &[Pod], now: &[Pod], told: &mut Vec<String>) {
 }
 
 /// Logs the operator's `MemberRemove` calls, because the member list does not show who removed a member.
-fn removals(before: &Observation, now: &Observation, told: &mut Vec<String>) {
+fn describe_member_removals(before: &Observation, now: &Observation, told: &mut Vec<String>) {
     for call in &now.destructive_calls {
-        let Act::RemovesMember(id) = call.act else { continue };
-        let whom = by_id(before).get(&id).map(|member| format!(" ({})", name(member, before)));
+        let CallEffect::RemovesMember(id) = call.act else { continue };
+        let whom = members_by_id(before)
+            .get(&id)
+            .map(|member| format!(" ({})", member_display_name(member, before)));
         told.push(format!("operator: {}{}", call.call, whom.unwrap_or_default()));
     }
 }
 
-fn members(before: &Observation, now: &Observation, told: &mut Vec<String>) {
-    let applied = |look: &Observation| look.newest_list().map(|(applied, _)| applied);
+fn describe_membership_changes(before: &Observation, now: &Observation, told: &mut Vec<String>) {
+    let applied = |look: &Observation| look.newest_member_list().map(|(applied, _)| applied);
     if applied(now).is_none() || applied(now) < applied(before) {
         return; // No member list is available, or only a stale one from a lagging member.
     }
-    let (known, still) = (by_id(before), by_id(now));
+    let (known, still) = (members_by_id(before), members_by_id(now));
     for (id, member) in &known {
         if !still.contains_key(id) {
-            told.push(format!("etcd: member {} is removed", name(member, before)));
+            told.push(format!("etcd: member {} is removed", member_display_name(member, before)));
         }
     }
     for (id, member) in &still {
         let role = if member.learner { "learner" } else { "voter" };
         match known.get(id) {
-            None => told.push(format!("etcd: member {} is added as {role}", name(member, now))),
+            None => told.push(format!(
+                "etcd: member {} is added as {role}",
+                member_display_name(member, now)
+            )),
             Some(known) if known.learner && !member.learner => {
-                told.push(format!("etcd: member {} is promoted to voter", name(member, now)));
+                told.push(format!(
+                    "etcd: member {} is promoted to voter",
+                    member_display_name(member, now)
+                ));
             }
             Some(known) if known.name.is_empty() && !member.name.is_empty() => {
                 told.push(format!("etcd: member {} has started", member.name));
@@ -103,13 +117,13 @@ fn members(before: &Observation, now: &Observation, told: &mut Vec<String>) {
     }
 }
 
-fn by_id(look: &Observation) -> BTreeMap<u64, &Listed> {
-    let members = look.newest_list().map(|(_, list)| list.members.iter());
+fn members_by_id(look: &Observation) -> BTreeMap<u64, &ListedMember> {
+    let members = look.newest_member_list().map(|(_, list)| list.members.iter());
     members.into_iter().flatten().map(|member| (member.id, member)).collect()
 }
 
 /// Returns the member's name, falling back to its pod's name and then its hex ID.
-fn name(member: &Listed, look: &Observation) -> String {
+fn member_display_name(member: &ListedMember, look: &Observation) -> String {
     let pod = look.pods.iter().find(|pod| pod.member.as_ref().is_some_and(|it| it.id == member.id));
     match (member.name.as_str(), pod) {
         ("", Some(pod)) => pod.name.clone(),
@@ -118,7 +132,7 @@ fn name(member: &Listed, look: &Observation) -> String {
     }
 }
 
-fn leader(before: &Observation, now: &Observation, told: &mut Vec<String>) {
+fn describe_leader_change(before: &Observation, now: &Observation, told: &mut Vec<String>) {
     let of = |look: &Observation| {
         let newest = look.members().max_by_key(|member| member.applied)?;
         Some(newest.leader)
@@ -137,56 +151,57 @@ fn leader(before: &Observation, now: &Observation, told: &mut Vec<String>) {
 
 #[cfg(test)]
 mod tests {
-    use chaos::observation::{List, Member};
+    use chaos::observation::{MemberList, MemberStatus};
 
     use super::*;
 
-    fn look(members: &[(u64, &str, bool)], ready: u32) -> Observation {
-        let listed = members.iter().map(|(id, name, learner)| Listed {
+    fn observation(members: &[(u64, &str, bool)], ready: u32) -> Observation {
+        let listed = members.iter().map(|(id, name, learner)| ListedMember {
             id: *id,
             name: (*name).to_owned(),
             learner: *learner,
         });
-        let list = List { linearizable: true, members: listed.collect() };
-        let member = Member { id: 1, leader: 1, list: Some(list), ..Member::default() };
-        let pod = Pod {
+        let list = MemberList { linearizable: true, members: listed.collect() };
+        let member = MemberStatus { id: 1, leader: 1, list: Some(list), ..MemberStatus::default() };
+        let pod = ObservedPod {
             name: "demo-0".to_owned(),
             uid: "a".to_owned(),
             member: Some(member),
-            ..Pod::default()
+            ..ObservedPod::default()
         };
-        let resource = Resource { phase: "Running".to_owned(), ready, ..Resource::default() };
+        let resource =
+            ObservedCluster { phase: "Running".to_owned(), ready, ..ObservedCluster::default() };
         Observation { resource: Some(resource), pods: vec![pod], ..Observation::default() }
     }
 
-    fn told(before: &Observation, now: &Observation) -> Vec<String> {
-        changes(Some(before), now)
+    fn messages(before: &Observation, now: &Observation) -> Vec<String> {
+        describe_changes(Some(before), now)
     }
 
     #[test]
-    fn equal_looks_have_nothing_to_tell() {
-        let look = look(&[(1, "demo-0", false)], 1);
-        assert_eq!(told(&look, &look), Vec::<String>::new());
+    fn equal_observations_produce_no_messages() {
+        let look = observation(&[(1, "demo-0", false)], 1);
+        assert_eq!(messages(&look, &look), Vec::<String>::new());
     }
 
     #[test]
     fn a_member_is_followed_from_learner_to_removal() {
-        let one = look(&[(1, "demo-0", false)], 1);
-        let added = look(&[(1, "demo-0", false), (16, "", true)], 1);
-        let started = look(&[(1, "demo-0", false), (16, "demo-1", true)], 1);
-        let voter = look(&[(1, "demo-0", false), (16, "demo-1", false)], 2);
-        assert_eq!(told(&one, &added), ["etcd: member 10 is added as learner"]);
-        assert_eq!(told(&added, &started), ["etcd: member demo-1 has started"]);
+        let one = observation(&[(1, "demo-0", false)], 1);
+        let added = observation(&[(1, "demo-0", false), (16, "", true)], 1);
+        let started = observation(&[(1, "demo-0", false), (16, "demo-1", true)], 1);
+        let voter = observation(&[(1, "demo-0", false), (16, "demo-1", false)], 2);
+        assert_eq!(messages(&one, &added), ["etcd: member 10 is added as learner"]);
+        assert_eq!(messages(&added, &started), ["etcd: member demo-1 has started"]);
         assert_eq!(
-            told(&started, &voter),
+            messages(&started, &voter),
             ["etcd: member demo-1 is promoted to voter", "status: Running, 2 ready"]
         );
-        assert_eq!(told(&voter, &one)[0], "etcd: member demo-1 is removed");
+        assert_eq!(messages(&voter, &one)[0], "etcd: member demo-1 is removed");
     }
 
     #[test]
-    fn the_first_look_tells_what_is_there() {
-        let first = changes(None, &look(&[(1, "demo-0", false)], 1));
+    fn first_observation_describes_initial_state() {
+        let first = describe_changes(None, &observation(&[(1, "demo-0", false)], 1));
         assert!(first.contains(&"pod demo-0 is created".to_owned()), "{first:?}");
         assert!(first.contains(&"etcd: demo-0 leads".to_owned()), "{first:?}");
     }

@@ -16,7 +16,7 @@ pub enum Condition {
 impl Condition {
     /// Returns the condition's `type` as it appears in the status.
     #[must_use]
-    pub fn kind(self) -> &'static str {
+    pub fn type_name(self) -> &'static str {
         match self {
             Self::Available => "Available",
             Self::Progressing => "Progressing",
@@ -28,7 +28,7 @@ impl Condition {
 
 impl fmt::Display for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.kind().to_lowercase())
+        f.write_str(&self.type_name().to_lowercase())
     }
 }
 

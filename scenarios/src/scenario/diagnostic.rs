@@ -42,7 +42,7 @@ impl Diagnostic {
         }
     }
 
-    fn show(&self, file: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn render(&self, file: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { line, column, .. } = self;
         let gutter = " ".repeat(line.to_string().len());
         // Keep tabs in the padding, so that the carets line up.
@@ -67,16 +67,16 @@ impl Diagnostic {
 
 /// An invalid scenario file, with all its errors.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub struct Refused {
+pub struct InvalidScenario {
     pub file: String,
     /// The errors, in line order.
     pub diagnostics: Vec<Diagnostic>,
 }
 
-impl fmt::Display for Refused {
+impl fmt::Display for InvalidScenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for diagnostic in &self.diagnostics {
-            diagnostic.show(&self.file, f)?;
+            diagnostic.render(&self.file, f)?;
             writeln!(f)?;
         }
         let count = self.diagnostics.len();

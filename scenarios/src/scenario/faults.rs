@@ -2,53 +2,54 @@
 
 use std::{borrow::Cow, sync::LazyLock};
 
-use chaos::fault::{Situation, Trigger};
+use chaos::fault::{FaultTrigger, TriggerSituation};
 
 use super::{
     Action,
-    sentence::{Make, Place, Sentence, Statement},
+    sentence::{FileSection, Sentence, Statement, StatementBuilder},
     slot::Value,
 };
-use crate::faults::{Fault, Row, ScheduledFault, rows};
+use crate::faults::{Fault, FaultDefinition, ScheduledFault, all_definitions};
 
 /// Patterns that inject a fault immediately.
-static FAULTS: LazyLock<Vec<Sentence>> = LazyLock::new(|| rows().map(say).collect());
+static FAULT_SENTENCES: LazyLock<Vec<Sentence>> =
+    LazyLock::new(|| all_definitions().map(sentence_for_fault).collect());
 
 /// Patterns of the form `when <situation> : <fault>`.
-static ANNOUNCED: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
-    let announced = Situation::ALL.iter().map(|(words, situation)| Sentence {
+static CONDITIONAL_FAULT_SENTENCES: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
+    let announced = TriggerSituation::ALL.iter().map(|(words, situation)| Sentence {
         form: Cow::Owned(format!("when {words} : <fault>")),
-        places: &[Place::Step],
+        places: &[FileSection::Step],
         meaning: "injects the fault as soon as this is observed; the step continues without waiting",
-        make: Make::When(*situation),
+        make: StatementBuilder::When(*situation),
     });
     announced.collect()
 });
 
 pub(super) fn sentences() -> impl Iterator<Item = &'static Sentence> {
-    FAULTS.iter().chain(ANNOUNCED.iter())
+    FAULT_SENTENCES.iter().chain(CONDITIONAL_FAULT_SENTENCES.iter())
 }
 
 /// Returns the fault patterns that can fill a `<fault>` slot.
-pub(super) fn faults() -> impl Iterator<Item = &'static Sentence> {
-    FAULTS.iter()
+pub(super) fn immediate_fault_sentences() -> impl Iterator<Item = &'static Sentence> {
+    FAULT_SENTENCES.iter()
 }
 
-fn say(row: &'static Row) -> Sentence {
+fn sentence_for_fault(row: &'static FaultDefinition) -> Sentence {
     Sentence {
         form: Cow::Borrowed(row.words),
-        places: &[Place::Step],
+        places: &[FileSection::Step],
         meaning: row.cause,
-        make: Make::Fault(Fault::of(row)),
+        make: StatementBuilder::Fault(Fault::from_definition(row)),
     }
 }
 
 /// Builds a statement that injects `kind` immediately, with its slots filled from `values`.
-pub(super) fn fault(kind: Fault, values: &[Value]) -> Option<Statement> {
+pub(super) fn immediate_fault_statement(kind: Fault, values: &[Value]) -> Option<Statement> {
     let mut fault = kind;
-    let slots = kind.row().words.split(' ').filter(|word| word.starts_with('<'));
+    let slots = kind.definition().words.split(' ').filter(|word| word.starts_with('<'));
     for (slot, value) in slots.zip(values) {
-        fault = match (value, fault.call()) {
+        fault = match (value, fault.trigger_call()) {
             (Value::Member(peer), _) if slot == "<peer>" => fault.with_peer(*peer),
             (Value::Span(delay), _) if slot == "<delay>" => fault.with_delay(*delay),
             (Value::Number(factor), _) => fault.with_factor(*factor),
@@ -59,16 +60,19 @@ pub(super) fn fault(kind: Fault, values: &[Value]) -> Option<Statement> {
             _ => return None,
         };
     }
-    Some(strike(Trigger::Now, fault))
+    Some(fault_statement(FaultTrigger::Now, fault))
 }
 
-pub(super) fn when(situation: Situation, values: &[Value]) -> Option<Statement> {
+pub(super) fn conditional_fault_statement(
+    situation: TriggerSituation,
+    values: &[Value],
+) -> Option<Statement> {
     match values {
-        [Value::Fault(fault)] => Some(strike(Trigger::When(situation), *fault)),
+        [Value::Fault(fault)] => Some(fault_statement(FaultTrigger::When(situation), *fault)),
         _ => None,
     }
 }
 
-fn strike(trigger: Trigger, fault: Fault) -> Statement {
+fn fault_statement(trigger: FaultTrigger, fault: Fault) -> Statement {
     Statement::Do(Action::Strike(ScheduledFault { trigger, fault }))
 }

@@ -2,8 +2,8 @@
 
 use super::{
     Action, faults,
-    sentence::{Place, Sentence, Statement, sentences},
-    slot::{Value, describe, fill, width},
+    sentence::{FileSection, Sentence, Statement, sentences},
+    slot::{Value, describe, parse_value, word_count},
     words::Word,
 };
 
@@ -25,31 +25,31 @@ pub struct Mismatch {
 /// # Errors
 ///
 /// When the line matches no pattern that is allowed at `place`.
-pub fn read(words: &[Word], place: Place) -> Result<Statement, Mismatch> {
+pub fn parse_statement(words: &[Word], place: FileSection) -> Result<Statement, Mismatch> {
     let here = sentences().filter(|sentence| sentence.places.contains(&place));
-    read_one(words, here)
+    match_first_sentence(words, here)
 }
 
-fn read_one(
+fn match_first_sentence(
     words: &[Word],
     sentences: impl Iterator<Item = &'static Sentence>,
 ) -> Result<Statement, Mismatch> {
     let mut best = Mismatch { at: 0, expected: Vec::new(), literals: Vec::new(), reason: None };
     for sentence in sentences {
-        match fit(words, sentence) {
+        match match_sentence(words, sentence) {
             Ok(values) => {
-                if let Some(statement) = sentence.make(&values) {
+                if let Some(statement) = sentence.build_statement(&values) {
                     return Ok(statement);
                 }
             }
-            Err(mismatch) => best = further(best, mismatch),
+            Err(mismatch) => best = furthest_mismatch(best, mismatch),
         }
     }
     Err(best)
 }
 
 /// Returns the mismatch that matched more words. On a tie, merges their expected values.
-fn further(mut best: Mismatch, other: Mismatch) -> Mismatch {
+fn furthest_mismatch(mut best: Mismatch, other: Mismatch) -> Mismatch {
     match other.at.cmp(&best.at) {
         std::cmp::Ordering::Less => best,
         std::cmp::Ordering::Greater => other,
@@ -68,23 +68,23 @@ fn further(mut best: Mismatch, other: Mismatch) -> Mismatch {
 
 /// Returns how many leading words match `sentence`.
 #[must_use]
-pub fn fits_up_to(words: &[Word], sentence: &'static Sentence) -> usize {
-    fit(words, sentence).map_or_else(|mismatch| mismatch.at, |_| words.len())
+pub fn matching_prefix_len(words: &[Word], sentence: &'static Sentence) -> usize {
+    match_sentence(words, sentence).map_or_else(|mismatch| mismatch.at, |_| words.len())
 }
 
-fn fit(words: &[Word], sentence: &'static Sentence) -> Result<Vec<Value>, Mismatch> {
+fn match_sentence(words: &[Word], sentence: &'static Sentence) -> Result<Vec<Value>, Mismatch> {
     let mut values = Vec::new();
     let mut at = 0;
     for part in sentence.form.split(' ') {
         let word = words.get(at);
         if let Some(slot) = part.strip_prefix('<').and_then(|rest| rest.strip_suffix('>')) {
             if slot == "fault" {
-                values.push(fault(words, at)?);
+                values.push(parse_fault(words, at)?);
                 return Ok(values);
             }
-            let width = width(slot, &words[at.min(words.len())..]);
+            let width = word_count(slot, &words[at.min(words.len())..]);
             let taken = words.get(at..words.len().min(at + width));
-            let filled = taken.filter(|taken| !taken.is_empty()).map(|it| fill(slot, it));
+            let filled = taken.filter(|taken| !taken.is_empty()).map(|it| parse_value(slot, it));
             match filled {
                 Some(Ok(value)) => {
                     values.push(value);
@@ -92,7 +92,7 @@ fn fit(words: &[Word], sentence: &'static Sentence) -> Result<Vec<Value>, Mismat
                 }
                 other => {
                     let reason = other.and_then(Result::err);
-                    return Err(misfit(slot, words, at, reason));
+                    return Err(slot_mismatch(slot, words, at, reason));
                 }
             }
         } else if !word.is_some_and(|word| {
@@ -113,7 +113,7 @@ fn fit(words: &[Word], sentence: &'static Sentence) -> Result<Vec<Value>, Mismat
 
 /// Builds the mismatch for a slot that the words at `at` do not fill. For a two-word member target such as `the
 /// leader`, the error may be at the second word.
-fn misfit(slot: &str, words: &[Word], at: usize, reason: Option<String>) -> Mismatch {
+fn slot_mismatch(slot: &str, words: &[Word], at: usize, reason: Option<String>) -> Mismatch {
     let first = words.get(at).map(|word| word.text.to_ascii_lowercase());
     let second = match first.as_deref() {
         _ if !matches!(slot, "member" | "peer") => &[][..],
@@ -131,9 +131,9 @@ fn misfit(slot: &str, words: &[Word], at: usize, reason: Option<String>) -> Mism
 }
 
 /// Parses the words from `at` onwards as a fault.
-fn fault(words: &[Word], at: usize) -> Result<Value, Mismatch> {
+fn parse_fault(words: &[Word], at: usize) -> Result<Value, Mismatch> {
     let rest = words.get(at..).unwrap_or_default();
-    match read_one(rest, faults::faults()) {
+    match match_first_sentence(rest, faults::immediate_fault_sentences()) {
         Ok(Statement::Do(Action::Strike(strike))) => Ok(Value::Fault(strike.fault)),
         Ok(_) => Err(Mismatch {
             at,

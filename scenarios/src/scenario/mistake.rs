@@ -3,17 +3,17 @@
 
 use super::{
     Diagnostic,
-    matching::{Mismatch, fits_up_to},
-    nearest::nearest,
-    sentence::{Place, sentences, wording},
+    matching::{Mismatch, matching_prefix_len},
+    nearest::closest_match,
+    sentence::{FileSection, format_pattern, sentences},
     words::Word,
 };
 
 /// Maximum number of patterns to suggest for an unknown first word.
-const LISTED: usize = 12;
+const MAX_SUGGESTIONS: usize = 12;
 
 /// Leading keywords, each with synonyms that users are likely to try instead.
-const MEANT: &[(&str, &[&str])] = &[
+const KEYWORD_SYNONYMS: &[(&str, &[&str])] = &[
     ("cut", &["partition", "isolate", "disconnect", "split", "block", "drop"]),
     ("in", &["after", "at", "later"]),
     ("every", &["repeat", "loop", "each"]),
@@ -30,13 +30,13 @@ const MEANT: &[(&str, &[&str])] = &[
 ];
 
 /// Builds the syntax error for line `number`, whose content is `text`.
-pub(super) fn refuse(
+pub(super) fn syntax_diagnostic(
     words: &[Word],
     mismatch: &Mismatch,
     (number, text): (usize, &str),
-    place: Place,
+    place: FileSection,
 ) -> Diagnostic {
-    let expected = either(&mismatch.expected);
+    let expected = join_alternatives(&mismatch.expected);
     let found = words.get(mismatch.at);
     let (column, length) = match found {
         Some(word) => (word.column, word.length),
@@ -47,26 +47,31 @@ pub(super) fn refuse(
         (Some(word), None) => format!("expected {expected}, found `{}`", word.text),
         (None, _) => format!("expected {expected}, found the end of the line"),
     };
-    let near = found.and_then(|word| nearest(&word.text, &mismatch.literals));
+    let near = found.and_then(|word| closest_match(&word.text, &mismatch.literals));
     let mut diagnostic = Diagnostic::new(number, column, length, text, message);
     diagnostic.label = match mismatch.expected.len() {
         0..=3 => format!("expected {expected}"),
         _ => "no sentence pattern continues like this".to_owned(),
     };
     diagnostic.help = near.map(|literal| format!("did you mean `{literal}`?"));
-    diagnostic.allowed = allowed(words, mismatch, place);
+    diagnostic.allowed = matching_patterns(words, mismatch, place);
     let begins = mismatch.at == 0 || words[mismatch.at - 1].text == ":";
-    if let Some(word) = found.filter(|_| begins && mismatch.expected.len() > LISTED) {
-        unknown_beginning(&mut diagnostic, &word.text, near, place);
+    if let Some(word) = found.filter(|_| begins && mismatch.expected.len() > MAX_SUGGESTIONS) {
+        explain_unknown_keyword(&mut diagnostic, &word.text, near, place);
     }
     diagnostic
 }
 
 /// Rewrites the diagnostic for an unknown first word, listing only the likely patterns instead of all of them.
-fn unknown_beginning(diagnostic: &mut Diagnostic, word: &str, near: Option<&str>, place: Place) {
+fn explain_unknown_keyword(
+    diagnostic: &mut Diagnostic,
+    word: &str,
+    near: Option<&str>,
+    place: FileSection,
+) {
     let typed = word.to_ascii_lowercase();
     let is_mark = !typed.contains(char::is_alphabetic);
-    let meant = MEANT.iter().find(|(_, tried)| tried.contains(&typed.as_str()));
+    let meant = KEYWORD_SYNONYMS.iter().find(|(_, tried)| tried.contains(&typed.as_str()));
     let meant = meant.map(|(begin, _)| *begin).or(near).filter(|_| !is_mark);
     diagnostic.message = format!("no sentence allowed here starts with `{word}`");
     diagnostic.help = Some(match meant {
@@ -76,10 +81,11 @@ fn unknown_beginning(diagnostic: &mut Diagnostic, word: &str, near: Option<&str>
     });
     let here = sentences().filter(|sentence| sentence.places.contains(&place));
     let is_meant = |line: &String| meant.is_some_and(|meant| line.starts_with(meant));
-    diagnostic.allowed = here.map(|it| wording(&it.form)).filter(is_meant).take(LISTED).collect();
+    diagnostic.allowed =
+        here.map(|it| format_pattern(&it.form)).filter(is_meant).take(MAX_SUGGESTIONS).collect();
 }
 
-fn either(expected: &[String]) -> String {
+fn join_alternatives(expected: &[String]) -> String {
     match expected {
         [] => "nothing more".to_owned(),
         [one] => one.clone(),
@@ -88,10 +94,10 @@ fn either(expected: &[String]) -> String {
 }
 
 /// Returns the patterns that match the line up to the error.
-fn allowed(words: &[Word], mismatch: &Mismatch, place: Place) -> Vec<String> {
+fn matching_patterns(words: &[Word], mismatch: &Mismatch, place: FileSection) -> Vec<String> {
     sentences()
         .filter(|sentence| sentence.places.contains(&place))
-        .filter(|sentence| fits_up_to(words, sentence) >= mismatch.at)
-        .map(|sentence| wording(&sentence.form))
+        .filter(|sentence| matching_prefix_len(words, sentence) >= mismatch.at)
+        .map(|sentence| format_pattern(&sentence.form))
         .collect()
 }

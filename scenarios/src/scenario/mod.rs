@@ -28,22 +28,22 @@ pub mod surroundings;
 pub mod version;
 pub mod words;
 
-pub use actions::Deed;
+pub use actions::UserAction;
 pub use chaos::Span;
 pub use condition::Condition;
-pub use diagnostic::{Diagnostic, Refused};
+pub use diagnostic::{Diagnostic, InvalidScenario};
 pub use environment::{Environment, Setting};
 pub use oracle::Oracle;
 pub use parse::parse;
-pub use run_as::RunAs;
-pub use schedule::schedule;
+pub use run_as::ScenarioOptions;
+pub use schedule::cron_schedule;
 pub use simulator::etcd::Version as EtcdVersion;
-pub use surroundings::Surroundings;
-pub use version::version;
+pub use surroundings::KubernetesSetup;
+pub use version::parse_version;
 
 pub use crate::user::{
-    Cluster, Volumes,
-    objects::{self as own, Own},
+    Cluster, VolumeRetention,
+    objects::{self as own, UserObject},
 };
 
 use std::time::Duration;
@@ -51,20 +51,20 @@ use std::time::Duration;
 use crate::faults::ScheduledFault;
 
 /// Maximum cluster size in a scenario. Matches the limit in the EtcdCluster schema.
-pub const MAX_SIZE: u32 = 9;
+pub const MAX_CLUSTER_SIZE: u32 = 9;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
     /// The description in the file's leading comment, one entry per line.
     pub story: Vec<String>,
     /// Run options set in the file, used unless the command line overrides them.
-    pub run_as: RunAs,
+    pub run_as: ScenarioOptions,
     /// The cluster under test.
     pub cluster: Cluster,
     /// Client traffic during the run, if any.
     pub traffic: Option<Traffic>,
     /// The Kubernetes environment: topology, installed add-ons and existing objects.
-    pub surroundings: Surroundings,
+    pub surroundings: KubernetesSetup,
     /// Whether actions may overlap in any way. Impossible ones are then skipped, and the oracles check the run.
     pub unscripted: bool,
     /// The steps, in order.
@@ -104,7 +104,7 @@ pub enum Instruction {
 /// An action in a scenario step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    User(Deed),
+    User(UserAction),
     /// Waits for the given duration.
     Wait(Span),
     /// Injects a fault, immediately or when its trigger fires.
@@ -170,7 +170,7 @@ pub enum Expectation {
 impl Expectation {
     /// Returns the maximum time that checking this expectation may take.
     #[must_use]
-    pub fn longest(&self) -> Duration {
+    pub fn max_duration(&self) -> Duration {
         match self {
             Self::Members { within, .. }
             | Self::Beside { within, .. }

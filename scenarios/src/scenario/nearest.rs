@@ -2,14 +2,14 @@
 
 /// Returns the candidate closest to `text`, if it is close enough to be a typo.
 #[must_use]
-pub fn nearest<'a>(text: &str, candidates: &[&'a str]) -> Option<&'a str> {
+pub fn closest_match<'a>(text: &str, candidates: &[&'a str]) -> Option<&'a str> {
     let close = (text.chars().count() / 3).max(1);
-    let ranked = candidates.iter().map(|candidate| (distance(text, candidate), *candidate));
+    let ranked = candidates.iter().map(|candidate| (edit_distance(text, candidate), *candidate));
     ranked.filter(|(edits, _)| *edits <= close).min_by_key(|(edits, _)| *edits).map(|(_, it)| it)
 }
 
 /// Edit distance that counts insertions, deletions, substitutions and swaps of adjacent characters.
-fn distance(from: &str, to: &str) -> usize {
+fn edit_distance(from: &str, to: &str) -> usize {
     let (from, to): (Vec<char>, Vec<char>) = (from.chars().collect(), to.chars().collect());
     let mut before_last = vec![0; to.len() + 1];
     let mut last: Vec<usize> = (0..=to.len()).collect();
@@ -32,15 +32,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_typo_finds_what_was_meant() {
+    fn typo_suggests_intended_word() {
         let words = ["create", "scale", "delete"];
         for (typo, meant) in [("craete", "create"), ("scal", "scale"), ("dlete", "delete")] {
-            assert_eq!(nearest(typo, &words), Some(meant));
+            assert_eq!(closest_match(typo, &words), Some(meant));
         }
     }
 
     #[test]
-    fn another_word_finds_nothing() {
-        assert_eq!(nearest("upgrade", &["create", "scale", "delete"]), None);
+    fn unrelated_word_has_no_suggestion() {
+        assert_eq!(closest_match("upgrade", &["create", "scale", "delete"]), None);
     }
 }

@@ -1,16 +1,16 @@
 //! Parses scenario text. Returns either a complete scenario or every error found, each with its line.
 
-use simulator::kubernetes::control_plane::Reach;
+use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{
-    Action, Cluster, Diagnostic, Expectation, Instruction, RunAs, Scenario, Step, Surroundings,
-    Traffic,
-    aim::{Aims, stranger},
+    Action, Cluster, Diagnostic, Expectation, Instruction, KubernetesSetup, Scenario,
+    ScenarioOptions, Step, Traffic,
+    aim::{TargetValidator, foreign_pod_error},
     matching,
-    mistake::refuse,
-    sentence::{Place, Statement},
-    story::Story,
-    words::{Word, words},
+    mistake::syntax_diagnostic,
+    sentence::{FileSection, Statement},
+    story::ScenarioState,
+    words::{Word, split_words},
 };
 
 /// Parses a scenario.
@@ -19,16 +19,16 @@ use super::{
 ///
 /// Returns all errors in the text, in line order.
 pub fn parse(text: &str) -> Result<Scenario, Vec<Diagnostic>> {
-    let mut reader = Reader::new(story(text));
+    let mut reader = ScenarioParser::new(leading_comment(text));
     for (index, line) in text.lines().enumerate() {
-        reader.line(&Line { number: index + 1, text: line });
+        reader.parse_line(&Line { number: index + 1, text: line });
     }
     reader.finish(text)
 }
 
 /// Parses one line of a step, without validating it against the preceding lines.
-pub(crate) fn instruction(line: &str) -> Option<Instruction> {
-    match matching::read(&words(line).ok()?, Place::Step).ok()? {
+pub(crate) fn parse_instruction(line: &str) -> Option<Instruction> {
+    match matching::parse_statement(&split_words(line).ok()?, FileSection::Step).ok()? {
         Statement::Do(action) => Some(Instruction::Do(action)),
         Statement::Expect(expectation) => Some(Instruction::Expect(expectation)),
         _ => None,
@@ -36,13 +36,13 @@ pub(crate) fn instruction(line: &str) -> Option<Instruction> {
 }
 
 /// Returns the leading comment lines without their `#`.
-fn story(text: &str) -> Vec<String> {
+fn leading_comment(text: &str) -> Vec<String> {
     let told = text.lines().map_while(|line| line.trim().strip_prefix('#'));
     told.map(|line| line.trim().to_owned()).collect()
 }
 
 /// Drops an optional colon after `step` or `finally`, which users add by analogy with `traffic:`.
-fn without_colon(mut words: Vec<Word>) -> Vec<Word> {
+fn strip_section_colon(mut words: Vec<Word>) -> Vec<Word> {
     let begins = |word: &Word| {
         let heads = ["step", "finally"];
         !word.quoted && heads.iter().any(|it| it.eq_ignore_ascii_case(&word.text))
@@ -62,24 +62,24 @@ struct Line<'a> {
 }
 
 impl Line<'_> {
-    fn whole(self, message: impl Into<String>) -> Diagnostic {
+    fn error_for_line(self, message: impl Into<String>) -> Diagnostic {
         let indent = self.text.chars().take_while(|c| c.is_whitespace()).count();
         let length = self.text.trim().chars().count().max(1);
         Diagnostic::new(self.number, indent + 1, length, self.text, message)
     }
 }
 
-struct Reader<'a> {
+struct ScenarioParser<'a> {
     story: Vec<String>,
-    place: Place,
+    place: FileSection,
     cluster: Option<Cluster>,
     traffic: Option<Traffic>,
-    run_as: RunAs,
+    run_as: ScenarioOptions,
     /// Whether clients connect over TLS.
     tls: bool,
     quota_follows: bool,
     unscripted: bool,
-    surroundings: Surroundings,
+    surroundings: KubernetesSetup,
     steps: Vec<Step>,
     finally: Vec<Expectation>,
     /// Each instruction with its line number and text, for validating their order.
@@ -88,18 +88,18 @@ struct Reader<'a> {
     diagnostics: Vec<Diagnostic>,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> ScenarioParser<'a> {
     fn new(story: Vec<String>) -> Self {
         Self {
             story,
-            place: Place::Heading,
+            place: FileSection::Heading,
             cluster: None,
             traffic: None,
-            run_as: RunAs::default(),
+            run_as: ScenarioOptions::default(),
             tls: false,
             quota_follows: false,
             unscripted: false,
-            surroundings: Surroundings::default(),
+            surroundings: KubernetesSetup::default(),
             steps: Vec::new(),
             finally: Vec::new(),
             told: Vec::new(),
@@ -108,9 +108,9 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn line(&mut self, line: &Line<'a>) {
-        let words = match words(line.text) {
-            Ok(words) => without_colon(words),
+    fn parse_line(&mut self, line: &Line<'a>) {
+        let words = match split_words(line.text) {
+            Ok(words) => strip_section_colon(words),
             Err(open) => {
                 let text = match line.text.chars().nth(open.column - 1) {
                     Some('{') => "this brace is never closed: a YAML mapping must fit on one line",
@@ -118,54 +118,57 @@ impl<'a> Reader<'a> {
                 };
                 let place = (line.number, open.column, open.length);
                 self.diagnostics.push(Diagnostic::new(place.0, place.1, place.2, line.text, text));
-                self.follow_heading(line);
+                self.recover_section(line);
                 return;
             }
         };
         if words.is_empty() {
             return;
         }
-        match matching::read(&words, self.place) {
+        match matching::parse_statement(&words, self.place) {
             Ok(statement) => {
                 if let (Statement::Do(Action::Strike(_)), Some(cluster)) =
                     (&statement, &self.cluster)
                 {
-                    self.diagnostics
-                        .extend(stranger(&words, &cluster.name).map(|why| line.whole(why)));
+                    self.diagnostics.extend(
+                        foreign_pod_error(&words, &cluster.name)
+                            .map(|why| line.error_for_line(why)),
+                    );
                 }
-                self.statement(statement, line);
+                self.apply_statement(statement, line);
             }
             Err(mismatch) => {
-                let refused = refuse(&words, &mismatch, (line.number, line.text), self.place);
+                let refused =
+                    syntax_diagnostic(&words, &mismatch, (line.number, line.text), self.place);
                 self.diagnostics.push(refused);
-                self.follow_heading(line);
+                self.recover_section(line);
             }
         }
     }
 
     /// Enters the section that an invalid `step` or `finally` line starts, to avoid follow-up errors.
-    fn follow_heading(&mut self, line: &Line<'_>) {
+    fn recover_section(&mut self, line: &Line<'_>) {
         let first = line.text.split_whitespace().next().unwrap_or_default();
         let first = first.trim_end_matches(':').to_ascii_lowercase();
         match first.as_str() {
-            "step" if self.place != Place::End => self.place = Place::Step,
-            "finally" => self.place = Place::End,
+            "step" if self.place != FileSection::End => self.place = FileSection::Step,
+            "finally" => self.place = FileSection::End,
             _ => {}
         }
     }
 
-    fn statement(&mut self, statement: Statement, line: &Line<'a>) {
+    fn apply_statement(&mut self, statement: Statement, line: &Line<'a>) {
         match statement {
             Statement::Cluster(cluster) => {
                 if self.cluster.replace(cluster).is_some() {
                     self.diagnostics
-                        .push(line.whole("a scenario can have only one `cluster` line"));
+                        .push(line.error_for_line("a scenario can have only one `cluster` line"));
                 }
             }
             Statement::Traffic(traffic) => {
                 if self.traffic.replace(traffic).is_some() {
                     self.diagnostics
-                        .push(line.whole("a scenario can have only one `traffic:` line"));
+                        .push(line.error_for_line("a scenario can have only one `traffic:` line"));
                 }
             }
             Statement::Seed(seed) => self.run_as.seed = Some(seed),
@@ -173,9 +176,10 @@ impl<'a> Reader<'a> {
             Statement::Known(known) => self.run_as.known = Some(known),
             Statement::VolumesIn(reach) => {
                 let known = std::mem::replace(&mut self.surroundings.places.volumes, reach);
-                if known != Reach::default() {
-                    self.diagnostics
-                        .push(line.whole("a scenario can set the volume topology only once"));
+                if known != VolumeTopology::default() {
+                    self.diagnostics.push(
+                        line.error_for_line("a scenario can set the volume topology only once"),
+                    );
                 }
             }
             Statement::Unscripted => self.unscripted = true,
@@ -187,39 +191,40 @@ impl<'a> Reader<'a> {
             Statement::Environment(setting) => {
                 if let Some(earlier) = self.surroundings.environment.set(setting) {
                     let message = format!("an earlier line says `{earlier}`: remove one of them");
-                    self.diagnostics.push(line.whole(message));
+                    self.diagnostics.push(line.error_for_line(message));
                 }
             }
             // The only actions allowed in the header are those that create user-owned objects.
-            Statement::Do(Action::User(deed)) if self.place == Place::Heading => {
-                let Some(own) = deed.own() else { return };
+            Statement::Do(Action::User(deed)) if self.place == FileSection::Heading => {
+                let Some(own) = deed.user_object() else { return };
                 if self.surroundings.own.contains(&own) {
-                    self.diagnostics.push(line.whole(format!("a {own} already exists")));
+                    self.diagnostics.push(line.error_for_line(format!("a {own} already exists")));
                 }
                 self.surroundings.own.push(own);
             }
-            Statement::Step(title) => self.step(title, line),
-            Statement::Finally => self.place = Place::End,
-            Statement::Do(action) => self.instruction(Instruction::Do(action), line),
+            Statement::Step(title) => self.start_step(title, line),
+            Statement::Finally => self.place = FileSection::End,
+            Statement::Do(action) => self.add_instruction(Instruction::Do(action), line),
             Statement::Expect(expectation) => {
-                self.instruction(Instruction::Expect(expectation), line);
+                self.add_instruction(Instruction::Expect(expectation), line);
             }
         }
     }
 
-    fn step(&mut self, title: String, line: &Line<'a>) {
+    fn start_step(&mut self, title: String, line: &Line<'a>) {
         if self.steps.iter().any(|step| step.title == title) {
-            self.diagnostics.push(line.whole(format!("a step named \"{title}\" already exists")));
+            self.diagnostics
+                .push(line.error_for_line(format!("a step named \"{title}\" already exists")));
         }
-        self.place = Place::Step;
+        self.place = FileSection::Step;
         self.steps.push(Step { title, instructions: Vec::new() });
         self.step_lines.push((line.number, line.text));
     }
 
-    fn instruction(&mut self, instruction: Instruction, line: &Line<'a>) {
+    fn add_instruction(&mut self, instruction: Instruction, line: &Line<'a>) {
         self.told.push((instruction.clone(), line.number, line.text));
         match (self.place, instruction) {
-            (Place::End, Instruction::Expect(expectation)) => self.finally.push(expectation),
+            (FileSection::End, Instruction::Expect(expectation)) => self.finally.push(expectation),
             (_, instruction) => {
                 if let Some(step) = self.steps.last_mut() {
                     step.instructions.push(instruction);
@@ -229,19 +234,23 @@ impl<'a> Reader<'a> {
     }
 
     fn finish(mut self, text: &str) -> Result<Scenario, Vec<Diagnostic>> {
-        self.check_parts(text);
+        self.check_required_sections(text);
         if let Some(cluster) = &mut self.cluster {
             cluster.tls = self.tls;
             cluster.quota_follows = self.quota_follows;
         }
         if let Some(cluster) = &self.cluster {
-            let mut story = Story::new(cluster, self.traffic.is_some(), &self.surroundings.own);
+            let mut story =
+                ScenarioState::new(cluster, self.traffic.is_some(), &self.surroundings.own);
             story.unscripted = self.unscripted;
-            let has_zones = self.surroundings.places.volumes == Reach::Zone;
-            let mut aims = Aims { pods: Some(cluster.size), has_zones };
+            let has_zones = self.surroundings.places.volumes == VolumeTopology::Zone;
+            let mut aims = TargetValidator { pods: Some(cluster.size), has_zones };
             for (instruction, number, text) in &self.told {
-                if let Err(why) = story.tell(instruction).and_then(|()| aims.tell(instruction)) {
-                    self.diagnostics.push(Line { number: *number, text }.whole(why));
+                if let Err(why) = story
+                    .apply_instruction(instruction)
+                    .and_then(|()| aims.validate_instruction(instruction))
+                {
+                    self.diagnostics.push(Line { number: *number, text }.error_for_line(why));
                     break; // Further errors would only be consequences of this one.
                 }
             }
@@ -266,14 +275,15 @@ impl<'a> Reader<'a> {
 
     /// Reports missing sections and empty steps. Skipped if other lines have errors, because the missing part may be
     /// among them.
-    fn check_parts(&mut self, text: &str) {
+    fn check_required_sections(&mut self, text: &str) {
         if !self.diagnostics.is_empty() {
             return;
         }
         for (step, (number, text)) in self.steps.iter().zip(&self.step_lines) {
             if step.instructions.is_empty() {
                 let line = Line { number: *number, text };
-                self.diagnostics.push(line.whole("this step has no actions or expectations"));
+                self.diagnostics
+                    .push(line.error_for_line("this step has no actions or expectations"));
             }
         }
         let last = Line {
@@ -282,10 +292,11 @@ impl<'a> Reader<'a> {
         };
         if self.cluster.is_none() {
             let message = "the file ends without a line `cluster NAME: size SIZE, version VERSION`";
-            self.diagnostics.push(last.whole(message));
+            self.diagnostics.push(last.error_for_line(message));
         }
         if self.steps.is_empty() {
-            self.diagnostics.push(last.whole("the file ends without a single `step \"TITLE\"`"));
+            self.diagnostics
+                .push(last.error_for_line("the file ends without a single `step \"TITLE\"`"));
         }
     }
 }

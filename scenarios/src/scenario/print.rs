@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use super::{Action, Cluster, Expectation, Instruction, Scenario, Step, Traffic, Volumes};
+use super::{Action, Cluster, Expectation, Instruction, Scenario, Step, Traffic, VolumeRetention};
 
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -55,8 +55,8 @@ impl fmt::Display for Cluster {
         } = self;
         write!(f, "cluster {name}: size {size}, version {version}")?;
         match volumes {
-            Volumes::Kept => Ok(()),
-            Volumes::Deleted => f.write_str(", volumes deleted with it"),
+            VolumeRetention::Kept => Ok(()),
+            VolumeRetention::Deleted => f.write_str(", volumes deleted with it"),
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RunAs {
+pub struct ScenarioOptions {
     /// The seed from which all randomness is derived.
     pub seed: Option<u64>,
     /// Name of the planted bug to apply to the operator.
@@ -14,11 +14,11 @@ pub struct RunAs {
 
 /// Returns the error message for a scenario that passes although it is marked as known to fail.
 #[must_use]
-pub fn fixed(known: &str) -> String {
+pub fn unexpected_pass_message(known: &str) -> String {
     format!("the scenario passes but is marked `known to fail: \"{known}\"`: remove that line")
 }
 
-impl fmt::Display for RunAs {
+impl fmt::Display for ScenarioOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(seed) = self.seed {
             writeln!(f, "seed {seed}")?;

@@ -11,7 +11,7 @@ const DAY: u64 = 24 * HOUR;
 /// # Errors
 ///
 /// Fails if cron cannot space the runs evenly, including across hour and day boundaries.
-pub fn schedule(every: Span) -> Result<String, String> {
+pub fn cron_schedule(every: Span) -> Result<String, String> {
     let millis = u64::try_from(every.duration().as_millis()).unwrap_or(u64::MAX);
     let divides = |unit, whole: u64| whole.is_multiple_of(millis) && millis.is_multiple_of(unit);
     if divides(HOUR, DAY) {
@@ -31,8 +31,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_of_an_hour_and_of_a_day_are_schedules() {
-        let of = |text: &str| schedule(text.parse().expect("a span"));
+    fn accepts_only_divisors_of_an_hour_or_a_day() {
+        let of = |text: &str| cron_schedule(text.parse().expect("a span"));
         assert_eq!(of("10m").as_deref(), Ok("*/10 * * * *"));
         assert_eq!(of("60m").as_deref(), Ok("0 */1 * * *"));
         assert_eq!(of("6h").as_deref(), Ok("0 */6 * * *"));

@@ -2,16 +2,16 @@
 
 use std::fmt;
 
-use chaos::fault::{Call, Nth, Role, Target};
+use chaos::fault::{FaultTarget, Occurrence, OperatorCall, TargetRole};
 
-use super::{Condition, EtcdVersion, MAX_SIZE, Span, own, version, words::Word};
+use super::{Condition, EtcdVersion, MAX_CLUSTER_SIZE, Span, own, parse_version, words::Word};
 use crate::{
     faults::Fault,
     inputs::{Yaml, placeholder},
 };
 
 /// The number words that a slot accepts in place of digits, indexed by value.
-const NUMBERS: [&str; 11] =
+const NUMBER_WORDS: [&str; 11] =
     ["zero", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten"];
 
 /// The parsed value of a slot in a sentence pattern.
@@ -25,17 +25,17 @@ pub enum Value {
     Version(EtcdVersion),
     /// A name or a title.
     Text(String),
-    Member(Target),
+    Member(FaultTarget),
     /// The position of a call in a sequence, such as `next` or `2nd`.
-    Nth(Nth),
+    Nth(Occurrence),
     /// A call that the operator makes to etcd or Kubernetes.
-    Call(Call),
+    Call(OperatorCall),
     Fault(Fault),
     /// A status condition type.
     Condition(Condition),
     Truth(bool),
     /// A Kubernetes object kind.
-    Kind(own::Kind),
+    Kind(own::UserObjectKind),
     /// The value of an annotation.
     Quoted(String),
     /// A patch or a manifest.
@@ -64,7 +64,7 @@ impl fmt::Display for Value {
 }
 
 /// Returns how many of `words` the slot consumes. A duration may have its unit as a separate word: `60 s`.
-pub(super) fn width(slot: &str, words: &[Word]) -> usize {
+pub(super) fn word_count(slot: &str, words: &[Word]) -> usize {
     let is_apart = || match words {
         [number, unit, ..] => {
             let is_number = number.text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
@@ -73,20 +73,22 @@ pub(super) fn width(slot: &str, words: &[Word]) -> usize {
         _ => false,
     };
     match slot {
-        "member" | "peer" if has_fallback(words) => 2 + FALLBACK.len(),
-        "member" | "peer" if words.first().is_none_or(|it| in_one_word(it).is_none()) => 2,
+        "member" | "peer" if has_fallback(words) => 2 + FALLBACK_WORDS.len(),
+        "member" | "peer" if words.first().is_none_or(|it| parse_one_word_target(it).is_none()) => {
+            2
+        }
         "duration" | "delay" if is_apart() => 2,
         _ => 1,
     }
 }
 
 /// Parses `words` as a value of the given slot type.
-pub(super) fn fill(slot: &str, words: &[Word]) -> Result<Value, String> {
+pub(super) fn parse_value(slot: &str, words: &[Word]) -> Result<Value, String> {
     let Some(word) = words.first() else {
         return Err(format!("{} is missing", describe(slot)));
     };
     if matches!(slot, "member" | "peer") {
-        return member(words);
+        return parse_member(words);
     }
     let text = word.text.as_str();
     if word.quoted != matches!(slot, "title" | "value") {
@@ -94,26 +96,26 @@ pub(super) fn fill(slot: &str, words: &[Word]) -> Result<Value, String> {
         return Err(format!("{} must be written {how}", describe(slot)));
     }
     match slot {
-        "size" | "ordinal" => number(text, 0, MAX_SIZE),
+        "size" | "ordinal" => parse_number(text, 0, MAX_CLUSTER_SIZE),
         "seed" => {
             let seed = text.parse().map(Value::Seed);
             seed.map_err(|_| format!("`{text}` is not a number from 0 to {}", u64::MAX))
         }
-        "rate" => number(text, 0, 10_000),
-        "keys" => number(text, 1, 10_000),
-        "mebibytes" => number(text, 1, 65_536),
-        "gibibytes" => number(text, 1, 1024),
-        "times" => number(text, 1, 10_000),
-        "factor" => number(text, 2, 100),
-        "nodes" => number(text, 2, MAX_SIZE),
+        "rate" => parse_number(text, 0, 10_000),
+        "keys" => parse_number(text, 1, 10_000),
+        "mebibytes" => parse_number(text, 1, 65_536),
+        "gibibytes" => parse_number(text, 1, 1024),
+        "times" => parse_number(text, 1, 10_000),
+        "factor" => parse_number(text, 2, 100),
+        "nodes" => parse_number(text, 2, MAX_CLUSTER_SIZE),
         "duration" | "delay" => {
             let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
             texts.concat().parse().map(Value::Span)
         }
-        "version" => version(text).map(Value::Version),
-        "name" => name(&text.to_ascii_lowercase()),
-        "title" => title(text),
-        "key" => key(text),
+        "version" => parse_version(text).map(Value::Version),
+        "name" => parse_name(&text.to_ascii_lowercase()),
+        "title" => parse_title(text),
+        "key" => parse_annotation_key(text),
         "value" => {
             placeholder::check(text).map_err(|unknown| unknown.to_string())?;
             Ok(Value::Quoted(text.to_owned()))
@@ -132,10 +134,10 @@ pub(super) fn fill(slot: &str, words: &[Word]) -> Result<Value, String> {
     }
 }
 
-fn number(text: &str, least: u32, most: u32) -> Result<Value, String> {
+fn parse_number(text: &str, least: u32, most: u32) -> Result<Value, String> {
     let digits = text.bytes().all(|byte| byte.is_ascii_digit());
     let number = digits.then(|| text.parse::<u32>().ok()).flatten();
-    let spelt = (0..).zip(NUMBERS).find(|(_, word)| word.eq_ignore_ascii_case(text));
+    let spelt = (0..).zip(NUMBER_WORDS).find(|(_, word)| word.eq_ignore_ascii_case(text));
     let number = number.or(spelt.map(|(number, _)| number));
     match number.filter(|number| (least..=most).contains(number)) {
         Some(number) => Ok(Value::Number(number)),
@@ -144,57 +146,59 @@ fn number(text: &str, least: u32, most: u32) -> Result<Value, String> {
 }
 
 /// Splits a pod name into its cluster name and ordinal.
-pub(super) fn pod(word: &Word) -> Option<(&str, u32)> {
+pub(super) fn parse_pod_name(word: &Word) -> Option<(&str, u32)> {
     let (cluster, ordinal) = word.text.rsplit_once('-')?;
-    Some((cluster, ordinal.parse().ok().filter(|ordinal| *ordinal <= MAX_SIZE)?))
+    Some((cluster, ordinal.parse().ok().filter(|ordinal| *ordinal <= MAX_CLUSTER_SIZE)?))
 }
 
 /// Parses a fault target written as one word: a role such as `leader`, or a pod name.
-fn in_one_word(word: &Word) -> Option<Target> {
+fn parse_one_word_target(word: &Word) -> Option<FaultTarget> {
     match word.text.to_ascii_lowercase().as_str() {
-        "leader" => Some(Target::Leader),
-        "follower" => Some(Target::Follower),
-        "learner" => Some(Target::Learner),
-        _ => pod(word).map(|(_, ordinal)| Target::Ordinal(ordinal)),
+        "leader" => Some(FaultTarget::Leader),
+        "follower" => Some(FaultTarget::Follower),
+        "learner" => Some(FaultTarget::Learner),
+        _ => parse_pod_name(word).map(|(_, ordinal)| FaultTarget::Ordinal(ordinal)),
     }
 }
 
 /// The words after a role that let a fault hit another member if none has the role.
-const FALLBACK: [&str; 3] = ["or", "any", "member"];
+const FALLBACK_WORDS: [&str; 3] = ["or", "any", "member"];
 
 fn has_fallback(words: &[Word]) -> bool {
-    let after_role = words.get(2..2 + FALLBACK.len()).unwrap_or_default();
-    after_role.iter().map(|word| word.text.to_ascii_lowercase()).eq(FALLBACK)
+    let after_role = words.get(2..2 + FALLBACK_WORDS.len()).unwrap_or_default();
+    after_role.iter().map(|word| word.text.to_ascii_lowercase()).eq(FALLBACK_WORDS)
 }
 
-fn member(words: &[Word]) -> Result<Value, String> {
+fn parse_member(words: &[Word]) -> Result<Value, String> {
     if has_fallback(words) {
-        let preferred = member(&words[..2])?;
-        let role = Role::ALL.into_iter().find(|role| Value::Member(role.target()) == preferred);
-        return role.map(|role| Value::Member(Target::OrAny(role))).ok_or_else(|| {
+        let preferred = parse_member(&words[..2])?;
+        let role = TargetRole::ALL
+            .into_iter()
+            .find(|role| Value::Member(role.exact_target()) == preferred);
+        return role.map(|role| Value::Member(FaultTarget::OrAny(role))).ok_or_else(|| {
             "`or any member` must follow `the leader`, `a follower`, `a learner` or `a majority`"
                 .to_owned()
         });
     }
-    if let Some(target) = words.first().and_then(in_one_word) {
+    if let Some(target) = words.first().and_then(parse_one_word_target) {
         return Ok(Value::Member(target));
     }
     let texts: Vec<String> = words.iter().map(|word| word.text.to_ascii_lowercase()).collect();
     let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
     let target = match texts[..] {
-        ["the", "leader"] => Target::Leader,
-        ["a", "follower"] => Target::Follower,
-        ["a", "learner"] => Target::Learner,
-        ["a", "majority"] => Target::Majority,
-        ["a", "zone"] => Target::Zone,
-        ["all", "members"] => Target::All,
-        ["any", "member"] => Target::Any,
-        [count, "followers"] => match number(count, 2, MAX_SIZE - 1)? {
-            Value::Number(count) => Target::Followers(count),
+        ["the", "leader"] => FaultTarget::Leader,
+        ["a", "follower"] => FaultTarget::Follower,
+        ["a", "learner"] => FaultTarget::Learner,
+        ["a", "majority"] => FaultTarget::Majority,
+        ["a", "zone"] => FaultTarget::Zone,
+        ["all", "members"] => FaultTarget::All,
+        ["any", "member"] => FaultTarget::Any,
+        [count, "followers"] => match parse_number(count, 2, MAX_CLUSTER_SIZE - 1)? {
+            Value::Number(count) => FaultTarget::Followers(count),
             _ => return Err(format!("`{count}` is not a number")),
         },
-        ["member", ordinal] => match number(ordinal, 0, MAX_SIZE)? {
-            Value::Number(ordinal) => Target::Ordinal(ordinal),
+        ["member", ordinal] => match parse_number(ordinal, 0, MAX_CLUSTER_SIZE)? {
+            Value::Number(ordinal) => FaultTarget::Ordinal(ordinal),
             _ => return Err(format!("`{ordinal}` is not a number")),
         },
         _ => {
@@ -205,7 +209,7 @@ fn member(words: &[Word]) -> Result<Value, String> {
     Ok(Value::Member(target))
 }
 
-fn name(text: &str) -> Result<Value, String> {
+fn parse_name(text: &str) -> Result<Value, String> {
     let inner = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let fine = text.starts_with(|c: char| c.is_ascii_lowercase())
         && text.chars().all(inner)
@@ -219,14 +223,14 @@ fn name(text: &str) -> Result<Value, String> {
     })
 }
 
-fn key(text: &str) -> Result<Value, String> {
+fn parse_annotation_key(text: &str) -> Result<Value, String> {
     let fine = text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
     fine.then(|| Value::Text(text.to_owned()))
         .ok_or_else(|| format!("`{text}` is not an annotation key such as etcd.etcd.io/paused"))
 }
 
-fn title(text: &str) -> Result<Value, String> {
+fn parse_title(text: &str) -> Result<Value, String> {
     let fine = !text.trim().is_empty() && text.trim() == text;
     fine.then(|| Value::Text(text.to_owned()))
         .ok_or_else(|| "a title must not be empty, or start or end with whitespace".to_owned())

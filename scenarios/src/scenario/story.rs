@@ -3,22 +3,23 @@
 //!
 //! The rules for a user action are in its definition. Invariants: a rejected sequence could never pass in any world.
 
-use super::{Action, Cluster, EtcdVersion, Expectation, Instruction, Own, Volumes};
+use super::{Action, Cluster, EtcdVersion, Expectation, Instruction, UserObject, VolumeRetention};
 
-const NO_SECOND: &str =
+const NO_SECOND_CLUSTER_ERROR: &str =
     "there is no second cluster at this point: add `create a second cluster of size 1` first";
 
-const NO_TENANT: &str = "there is no EtcdUser at this point: add `create an EtcdUser` first";
+const NO_ETCD_USER_ERROR: &str =
+    "there is no EtcdUser at this point: add `create an EtcdUser` first";
 
-const NO_DRILLS: &str =
+const NO_DRILLS_ERROR: &str =
     "no drills are scheduled at this point: add `schedule backups and drills every 2m` first";
 
-const GUEST: &str =
+const EXTERNAL_MEMBERS_ERROR: &str =
     "the cluster still has external members at this point: add `let the others go` first";
 
 /// A scenario's progress towards a target for point-in-time recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Moment {
+pub enum RestoreTargetStage {
     /// Continuous backup is enabled.
     Followed,
     /// The cluster's keys were recorded as the restore target.
@@ -29,7 +30,7 @@ pub enum Moment {
 
 /// The expected state of the cluster at one point in a scenario.
 #[derive(Clone, Debug)]
-pub struct Story {
+pub struct ScenarioState {
     cluster: Cluster,
     traffic: bool,
     /// Desired member count, or `None` while the cluster does not exist.
@@ -57,9 +58,9 @@ pub struct Story {
     /// An in-place restore was requested.
     pub goes_back: bool,
     /// Progress towards a restore target, once continuous backup is enabled.
-    pub moment: Option<Moment>,
+    pub moment: Option<RestoreTargetStage>,
     /// Kubernetes objects that the user owns.
-    pub own: Vec<Own>,
+    pub own: Vec<UserObject>,
     /// Whether the EtcdUser exists; `None` if it was never created.
     pub tenant: Option<bool>,
     /// The number of pods is limited to the number of members.
@@ -72,10 +73,10 @@ pub struct Story {
     pub unscripted: bool,
 }
 
-impl Story {
+impl ScenarioState {
     /// Creates the state before the first step.
     #[must_use]
-    pub fn new(cluster: &Cluster, traffic: bool, own: &[Own]) -> Self {
+    pub fn new(cluster: &Cluster, traffic: bool, own: &[UserObject]) -> Self {
         Self {
             cluster: cluster.clone(),
             traffic,
@@ -107,30 +108,30 @@ impl Story {
     /// # Errors
     ///
     /// Fails if the instruction is invalid at this point. The message says why and how to fix it.
-    pub fn tell(&mut self, instruction: &Instruction) -> Result<(), String> {
+    pub fn apply_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
         match instruction {
             Instruction::Do(Action::User(deed)) => (deed.row.tell)(self, deed),
             Instruction::Do(Action::Strike(strike)) if strike.fault.target().is_some() => {
-                self.exists().map(drop)
+                self.require_cluster().map(drop)
             }
             Instruction::Do(Action::Strike(strike)) if strike.fault.factor().is_some() => {
-                self.has_clients()
+                self.require_traffic()
             }
             Instruction::Do(Action::Strike(_) | Action::Wait(_) | Action::Heal) => Ok(()),
-            Instruction::Expect(expectation) => self.expect(expectation),
+            Instruction::Expect(expectation) => self.apply_expectation(expectation),
         }
     }
 
     /// Records that the user creates the cluster declared in the heading.
-    pub(super) fn create(&mut self) -> Result<(), String> {
-        self.is_absent()?;
+    pub(super) fn create_cluster(&mut self) -> Result<(), String> {
+        self.require_no_cluster()?;
         (self.created, self.has_drills) = (true, false);
-        self.be_as_first();
+        self.reset_spec();
         Ok(())
     }
 
     /// Resets the version, volume size and member count to their initial values.
-    pub(super) fn be_as_first(&mut self) {
+    pub(super) fn reset_spec(&mut self) {
         (self.version, self.volume) = (self.cluster.version, 1);
         self.resize(self.cluster.size);
     }
@@ -142,12 +143,12 @@ impl Story {
 
     /// Whether Kubernetes rejects new pods or new PVCs.
     #[must_use]
-    pub fn refuses(&self) -> bool {
-        self.fits || self.own.iter().any(Own::rules)
+    pub fn is_admission_blocked(&self) -> bool {
+        self.fits || self.own.iter().any(UserObject::restricts_admission)
     }
 
     /// The name of the EtcdCluster.
-    pub(super) fn name(&self) -> &str {
+    pub(super) fn cluster_name(&self) -> &str {
         &self.cluster.name
     }
 
@@ -156,7 +157,7 @@ impl Story {
     }
 
     /// Returns the desired size, or an error if the cluster does not exist.
-    pub(super) fn exists(&self) -> Result<u32, String> {
+    pub(super) fn require_cluster(&self) -> Result<u32, String> {
         self.size.ok_or_else(|| {
             let what = if self.created { "was deleted before" } else { "is not created yet at" };
             let cure = if self.created { "" } else { ": add `create the cluster` first" };
@@ -164,43 +165,43 @@ impl Story {
         })
     }
 
-    pub(super) fn is_absent(&self) -> Result<(), String> {
+    pub(super) fn require_no_cluster(&self) -> Result<(), String> {
         let why = || "the cluster already exists at this point".to_owned();
         self.size.is_none().then_some(()).ok_or_else(why)
     }
 
-    pub(super) fn exists_beside(&self) -> Result<u32, String> {
-        self.beside.ok_or_else(|| NO_SECOND.to_owned())
+    pub(super) fn require_second_cluster(&self) -> Result<u32, String> {
+        self.beside.ok_or_else(|| NO_SECOND_CLUSTER_ERROR.to_owned())
     }
 
-    pub(super) fn is_unscripted(&self) -> Result<(), String> {
+    pub(super) fn require_unscripted(&self) -> Result<(), String> {
         let why =
             || "this needs the oracles: add the line `unscripted` before the first step".to_owned();
         self.unscripted.then_some(()).ok_or_else(why)
     }
 
-    pub(super) fn has_a_backup(&self) -> Result<(), String> {
+    pub(super) fn require_backup(&self) -> Result<(), String> {
         let why = || "there is no backup: add `back up the cluster` first".to_owned();
         self.backed_up.then_some(()).ok_or_else(why)
     }
 
-    pub(super) fn has_a_moment(&self) -> Result<(), String> {
+    pub(super) fn require_restore_target(&self) -> Result<(), String> {
         let first =
             "add `note what the cluster has` and `expect what was noted is stored within 5m` first";
-        let is_stored = self.moment == Some(Moment::Stored);
+        let is_stored = self.moment == Some(RestoreTargetStage::Stored);
         is_stored
             .then_some(())
             .ok_or_else(|| format!("no restore target is known to be in the backup store: {first}"))
     }
 
-    pub(super) fn has_a_tenant(&self) -> Result<(), String> {
-        (self.tenant == Some(true)).then_some(()).ok_or_else(|| NO_TENANT.to_owned())
+    pub(super) fn require_etcd_user(&self) -> Result<(), String> {
+        (self.tenant == Some(true)).then_some(()).ok_or_else(|| NO_ETCD_USER_ERROR.to_owned())
     }
 
-    fn expect(&mut self, expectation: &Expectation) -> Result<(), String> {
+    fn apply_expectation(&mut self, expectation: &Expectation) -> Result<(), String> {
         match expectation {
             Expectation::Beside { count, .. } => {
-                let size = self.exists_beside()?;
+                let size = self.require_second_cluster()?;
                 if *count != size {
                     return Err(format!(
                         "the second cluster's desired size is {size} at this point"
@@ -208,15 +209,15 @@ impl Story {
                 }
             }
             Expectation::Members { count, .. } | Expectation::Stays { count, .. } => {
-                let size = self.may_have(*count)?;
+                let size = self.check_expected_size(*count)?;
                 if matches!(expectation, Expectation::Members { .. }) {
                     (self.least, self.claims_go) = (size, false);
                 }
             }
             Expectation::Tenant { admitted, .. } => {
-                self.exists().map(drop)?;
+                self.require_cluster().map(drop)?;
                 match (self.tenant, admitted) {
-                    (None, _) | (Some(false), true) => return Err(NO_TENANT.to_owned()),
+                    (None, _) | (Some(false), true) => return Err(NO_ETCD_USER_ERROR.to_owned()),
                     (Some(true), false) => {
                         return Err(
                             "the EtcdUser still exists: add `delete the EtcdUser` first".to_owned()
@@ -225,11 +226,13 @@ impl Story {
                     (Some(true), true) | (Some(false), false) => {}
                 }
             }
-            Expectation::Oracle { .. } => self.is_unscripted().and(self.exists().map(drop))?,
-            Expectation::NothingLeft { .. } => self.deleted(Volumes::Deleted)?,
-            Expectation::OnlyVolumesLeft { .. } => self.deleted(Volumes::Kept)?,
+            Expectation::Oracle { .. } => {
+                self.require_unscripted().and(self.require_cluster().map(drop))?
+            }
+            Expectation::NothingLeft { .. } => self.require_deleted(VolumeRetention::Deleted)?,
+            Expectation::OnlyVolumesLeft { .. } => self.require_deleted(VolumeRetention::Kept)?,
             Expectation::Condition { .. } | Expectation::StatusNames { .. } => {
-                self.exists().map(drop)?;
+                self.require_cluster().map(drop)?;
             }
             Expectation::BackedUp { .. }
             | Expectation::BackupNames { .. }
@@ -237,10 +240,10 @@ impl Story {
             | Expectation::Restored { .. }
             | Expectation::Drilled { .. }
             | Expectation::MomentStored { .. }
-            | Expectation::MomentReadable => self.expect_data(expectation)?,
-            Expectation::NoStall { .. } | Expectation::WritesReadable => self.readable()?,
+            | Expectation::MomentReadable => self.apply_backup_expectation(expectation)?,
+            Expectation::NoStall { .. } | Expectation::WritesReadable => self.require_readable()?,
             Expectation::SameData => {
-                if self.exists()? == 0 {
+                if self.require_cluster()? == 0 {
                     return Err(
                         "there are no members to compare while the cluster is at size 0".to_owned()
                     );
@@ -256,7 +259,7 @@ impl Story {
     }
 
     /// Checks that the backup, drill or restore that `expectation` refers to was requested earlier.
-    fn expect_data(&mut self, expectation: &Expectation) -> Result<(), String> {
+    fn apply_backup_expectation(&mut self, expectation: &Expectation) -> Result<(), String> {
         match expectation {
             Expectation::BackedUp { .. }
             | Expectation::BackupNames { .. }
@@ -268,29 +271,29 @@ impl Story {
                         .to_owned(),
                 );
             }
-            Expectation::BackupReadable => self.exists().map(drop)?,
+            Expectation::BackupReadable => self.require_cluster().map(drop)?,
             Expectation::Drilled { .. } => {
-                if self.exists()? == 0 {
+                if self.require_cluster()? == 0 {
                     return Err("nothing is backed up while the cluster is at size 0".to_owned());
                 }
                 if !self.has_drills {
-                    return Err(NO_DRILLS.to_owned());
+                    return Err(NO_DRILLS_ERROR.to_owned());
                 }
             }
             Expectation::MomentStored { .. } => {
-                self.exists()?;
-                if self.moment < Some(Moment::Noted) {
+                self.require_cluster()?;
+                if self.moment < Some(RestoreTargetStage::Noted) {
                     return Err(
                         "no restore target was recorded before this point: add `note what the \
                          cluster has` first"
                             .to_owned(),
                     );
                 }
-                self.moment = Some(Moment::Stored);
+                self.moment = Some(RestoreTargetStage::Stored);
             }
             Expectation::MomentReadable => {
-                self.exists()?;
-                self.has_a_moment()?;
+                self.require_cluster()?;
+                self.require_restore_target()?;
             }
             Expectation::Restored { .. } if !self.goes_back => {
                 return Err(
@@ -306,18 +309,18 @@ impl Story {
 
     /// Checks that `count` is the desired size and the cluster is neither paused nor joined to external members.
     /// Returns the size.
-    fn may_have(&self, count: u32) -> Result<u32, String> {
-        let size = self.exists()?;
+    fn check_expected_size(&self, count: u32) -> Result<u32, String> {
+        let size = self.require_cluster()?;
         if count != size {
             return Err(format!("the cluster's desired size is {size} at this point"));
         }
         if self.paused {
             return Err("the cluster is paused: add `end the pause` first".to_owned());
         }
-        (!self.guest || size == 0).then_some(size).ok_or_else(|| GUEST.to_owned())
+        (!self.guest || size == 0).then_some(size).ok_or_else(|| EXTERNAL_MEMBERS_ERROR.to_owned())
     }
 
-    fn deleted(&self, volumes: Volumes) -> Result<(), String> {
+    fn require_deleted(&self, volumes: VolumeRetention) -> Result<(), String> {
         if self.size.is_some() || !self.created {
             return Err(
                 "the cluster was not deleted before this point: add `delete the cluster` first"
@@ -325,10 +328,12 @@ impl Story {
             );
         }
         match (volumes, self.cluster.volumes) {
-            (Volumes::Deleted, Volumes::Kept) => Err("this cluster's volumes are kept: expect \
+            (VolumeRetention::Deleted, VolumeRetention::Kept) => {
+                Err("this cluster's volumes are kept: expect \
                 `only volumes are left`, or end the heading with `, volumes deleted with it`"
-                .to_owned()),
-            (Volumes::Kept, Volumes::Deleted) => {
+                    .to_owned())
+            }
+            (VolumeRetention::Kept, VolumeRetention::Deleted) => {
                 Err("this cluster's volumes are deleted with it: expect `nothing is left`"
                     .to_owned())
             }
@@ -336,7 +341,7 @@ impl Story {
         }
     }
 
-    fn has_clients(&self) -> Result<(), String> {
+    fn require_traffic(&self) -> Result<(), String> {
         if !self.traffic {
             return Err(
                 "this needs client traffic: add a `traffic:` line before the first step".to_owned()
@@ -345,9 +350,9 @@ impl Story {
         Ok(())
     }
 
-    fn readable(&self) -> Result<(), String> {
-        self.has_clients()?;
-        match self.exists()? {
+    fn require_readable(&self) -> Result<(), String> {
+        self.require_traffic()?;
+        match self.require_cluster()? {
             0 if self.elsewhere > Some(0) => Ok(()),
             0 => Err("nothing can be read while the cluster is at size 0".to_owned()),
             _ => Ok(()),

@@ -3,59 +3,60 @@
 use std::fmt;
 
 use simulator::kubernetes::{
-    api::Installed,
-    control_plane::{Places, Reach},
+    api::AdmissionAddOns,
+    control_plane::{ClusterTopology, VolumeTopology},
 };
 
-use super::{Environment, Own};
+use super::{Environment, UserObject};
 
 /// The Kubernetes setup that a scenario runs in. The default is a plain cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Surroundings {
-    pub places: Places,
+pub struct KubernetesSetup {
+    pub places: ClusterTopology,
     /// Installed admission add-ons that modify or reject pods.
-    pub installed: Installed,
+    pub installed: AdmissionAddOns,
     /// User-owned objects that exist before the cluster is created.
-    pub own: Vec<Own>,
+    pub own: Vec<UserObject>,
     /// The speed, size and configuration of the infrastructure.
     pub environment: Environment,
 }
 
 /// Returns the sentence for a volume topology, or `None` if every node can mount every volume.
 #[must_use]
-pub fn volumes(reach: Reach) -> Option<&'static str> {
+pub fn volume_topology_sentence(reach: VolumeTopology) -> Option<&'static str> {
     match reach {
-        Reach::Everywhere => None,
-        Reach::Node => Some("volumes on the nodes' own disks"),
-        Reach::Zone => Some("volumes in zones"),
+        VolumeTopology::Everywhere => None,
+        VolumeTopology::Node => Some("volumes on the nodes' own disks"),
+        VolumeTopology::Zone => Some("volumes in zones"),
     }
 }
 
 /// The sentence that adds a tainted control plane node.
-pub const CONTROL_PLANE: &str = "a control plane node that takes no pods";
+pub const CONTROL_PLANE_SENTENCE: &str = "a control plane node that takes no pods";
 
 /// The sentence that adds a service mesh.
-pub const MESH: &str = "a mesh adds a container to each new pod";
+pub const MESH_SENTENCE: &str = "a mesh adds a container to each new pod";
 
 /// The sentence that adds an admission policy against bare pods.
-pub const OWNED_PODS_ONLY: &str = "a policy refuses pods without an owner";
+pub const OWNED_PODS_ONLY_SENTENCE: &str = "a policy refuses pods without an owner";
 
 /// Returns the sentences for the installed add-ons.
 #[must_use]
-pub fn installed(installed: Installed) -> Vec<&'static str> {
-    let all = [(installed.mesh, MESH), (installed.owned_pods_only, OWNED_PODS_ONLY)];
+pub fn add_on_sentences(installed: AdmissionAddOns) -> Vec<&'static str> {
+    let all =
+        [(installed.mesh, MESH_SENTENCE), (installed.owned_pods_only, OWNED_PODS_ONLY_SENTENCE)];
     all.into_iter().filter(|(is, _)| *is).map(|(_, it)| it).collect()
 }
 
-impl fmt::Display for Surroundings {
+impl fmt::Display for KubernetesSetup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(words) = volumes(self.places.volumes) {
+        if let Some(words) = volume_topology_sentence(self.places.volumes) {
             writeln!(f, "{words}")?;
         }
         if self.places.control_plane {
-            writeln!(f, "{CONTROL_PLANE}")?;
+            writeln!(f, "{CONTROL_PLANE_SENTENCE}")?;
         }
-        for words in installed(self.installed) {
+        for words in add_on_sentences(self.installed) {
             writeln!(f, "{words}")?;
         }
         for setting in self.environment.settings() {

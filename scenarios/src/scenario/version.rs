@@ -1,6 +1,6 @@
 //! Parses etcd versions, written as `3.5.21` or as the release tag `v3.5.21`.
 
-use operator::version::{EtcdVersion as Supported, SUPPORTED};
+use operator::version::{EtcdVersion as Supported, SUPPORTED_VERSIONS};
 
 use super::EtcdVersion;
 
@@ -9,14 +9,16 @@ use super::EtcdVersion;
 /// # Errors
 ///
 /// Fails if the version is malformed or unsupported. The message says what is accepted.
-pub fn version(text: &str) -> Result<EtcdVersion, String> {
+pub fn parse_version(text: &str) -> Result<EtcdVersion, String> {
     let plain = text.trim().trim_start_matches(['v', 'V']);
     let read = plain.parse::<EtcdVersion>().ok();
     let Some(version) = read.filter(|version| version.to_string() == plain) else {
         return Err(format!("`{text}` is not an etcd version such as 3.5.21"));
     };
     if !plain.parse().is_ok_and(Supported::is_supported) {
-        return Err(format!("etcd {plain} is not supported: use a release of {SUPPORTED}"));
+        return Err(format!(
+            "etcd {plain} is not supported: use a release of {SUPPORTED_VERSIONS}"
+        ));
     }
     Ok(version)
 }
@@ -27,24 +29,24 @@ mod tests {
 
     #[test]
     fn a_version_prints_as_it_was_written() {
-        assert_eq!(version("3.6.16").map(|v| v.to_string()), Ok("3.6.16".to_owned()));
+        assert_eq!(parse_version("3.6.16").map(|v| v.to_string()), Ok("3.6.16".to_owned()));
     }
 
     #[test]
-    fn the_name_of_a_release_is_its_version() {
+    fn accepts_release_tags() {
         for text in ["v3.5.21", "V3.5.21", " 3.5.21 "] {
-            let read = version(text).map(|v| v.to_string());
+            let read = parse_version(text).map(|v| v.to_string());
             assert_eq!(read, Ok("3.5.21".to_owned()));
         }
     }
 
     #[test]
-    fn what_is_not_a_version_is_refused() {
+    fn rejects_malformed_and_unsupported_versions() {
         for text in [
             "3.4.30", "3.9.1", "4.0.0", "", "3.5", "v", "3.5.x", "3.5.21.1", "3.05.1", "3.5.+1",
             "3..1",
         ] {
-            assert!(version(text).is_err(), "{text}");
+            assert!(parse_version(text).is_err(), "{text}");
         }
     }
 }

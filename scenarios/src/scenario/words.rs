@@ -1,6 +1,6 @@
 //! Splits a scenario line into words. Each word keeps its column so that errors can point at it.
 
-use crate::text::{is_blank, plain_quote};
+use crate::text::{is_blank, to_ascii_quote};
 
 /// One word of a line.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub struct Word {
 
 /// A quote or a brace that is never closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Unclosed {
+pub struct UnclosedDelimiter {
     /// Column of the opening quote or brace.
     pub column: usize,
     /// Number of characters from `column` to the end of the line.
@@ -32,7 +32,7 @@ pub struct Unclosed {
 /// # Errors
 ///
 /// Fails if a quote or a brace is not closed.
-pub fn words(line: &str) -> Result<Vec<Word>, Unclosed> {
+pub fn split_words(line: &str) -> Result<Vec<Word>, UnclosedDelimiter> {
     let chars: Vec<char> = line.chars().collect();
     let mut words = Vec::new();
     let mut at = 0;
@@ -46,16 +46,16 @@ pub fn words(line: &str) -> Result<Vec<Word>, Unclosed> {
             c if is_quote(c) => closing_quote(&chars, at)? + 1,
             '{' => closing_brace(&chars, at)? + 1,
             ':' | ',' => at + 1,
-            _ => plain_end(&chars, at),
+            _ => unquoted_word_end(&chars, at),
         };
-        words.push(word(&chars, at, end));
+        words.push(extract_word(&chars, at, end));
         at = end;
     }
     Ok(words)
 }
 
-fn closing_quote(chars: &[char], open: usize) -> Result<usize, Unclosed> {
-    let unclosed = Unclosed { column: open + 1, length: chars.len() - open };
+fn closing_quote(chars: &[char], open: usize) -> Result<usize, UnclosedDelimiter> {
+    let unclosed = UnclosedDelimiter { column: open + 1, length: chars.len() - open };
     let after = open + 1;
     // Curly quotes may appear inside straight quotes.
     let same = chars[after..].iter().position(|c| *c == chars[open]);
@@ -66,9 +66,9 @@ fn closing_quote(chars: &[char], open: usize) -> Result<usize, Unclosed> {
 }
 
 /// Returns the index of the brace that closes a flow-style YAML mapping, ignoring braces in quoted strings.
-fn closing_brace(chars: &[char], open: usize) -> Result<usize, Unclosed> {
+fn closing_brace(chars: &[char], open: usize) -> Result<usize, UnclosedDelimiter> {
     let (mut depth, mut quote, mut previous) = (0, None, '{');
-    let mut rest = chars.iter().map(|c| plain_quote(*c).unwrap_or(*c)).enumerate().skip(open);
+    let mut rest = chars.iter().map(|c| to_ascii_quote(*c).unwrap_or(*c)).enumerate().skip(open);
     while let Some((at, c)) = rest.next() {
         match (quote, c) {
             (Some('"'), '\\') => drop(rest.next()),
@@ -82,10 +82,10 @@ fn closing_brace(chars: &[char], open: usize) -> Result<usize, Unclosed> {
         }
         previous = if is_blank(c) { previous } else { c };
     }
-    Err(Unclosed { column: open + 1, length: chars.len() - open })
+    Err(UnclosedDelimiter { column: open + 1, length: chars.len() - open })
 }
 
-fn plain_end(chars: &[char], start: usize) -> usize {
+fn unquoted_word_end(chars: &[char], start: usize) -> usize {
     let ends = |c: &char| is_blank(*c) || is_quote(*c) || matches!(c, ':' | ',' | '#');
     let end = chars[start..].iter().position(ends).map_or(chars.len(), |found| start + found);
     let digits = chars[start..end].iter().take_while(|c| c.is_ascii_digit());
@@ -96,13 +96,13 @@ fn plain_end(chars: &[char], start: usize) -> usize {
 }
 
 fn is_quote(c: char) -> bool {
-    plain_quote(c) == Some('"')
+    to_ascii_quote(c) == Some('"')
 }
 
-fn word(chars: &[char], start: usize, end: usize) -> Word {
+fn extract_word(chars: &[char], start: usize, end: usize) -> Word {
     let quoted = is_quote(chars[start]);
     let inside = if quoted { start + 1..end - 1 } else { start..end };
-    let plain = |c: &char| match plain_quote(*c) {
+    let plain = |c: &char| match to_ascii_quote(*c) {
         _ if quoted => *c,
         None if is_blank(*c) => ' ',
         quote => quote.unwrap_or(*c),
@@ -120,23 +120,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_know_where_they_stand() {
-        let found = words("  step \"grow to 3\" # why").expect("closed");
+    fn words_record_their_columns() {
+        let found = split_words("  step \"grow to 3\" # why").expect("closed");
         let places: Vec<_> = found.iter().map(|w| (w.text.as_str(), w.column, w.length)).collect();
         assert_eq!(places, [("step", 3, 4), ("grow to 3", 8, 11)]);
     }
 
     #[test]
     fn colon_and_comma_are_words_of_their_own() {
-        let found = words("cluster demo: size 1, version 3").expect("closed");
+        let found = split_words("cluster demo: size 1, version 3").expect("closed");
         let texts: Vec<_> = found.iter().map(|w| w.text.as_str()).collect();
         assert_eq!(texts, ["cluster", "demo", ":", "size", "1", ",", "version", "3"]);
     }
 
     #[test]
-    fn a_word_processor_changes_nothing() {
+    fn normalizes_typographic_quotes_and_spaces() {
         let texts = |line: &str| {
-            let words = words(line).expect("closed").into_iter();
+            let words = split_words(line).expect("closed").into_iter();
             words.map(|w| (w.text, w.quoted)).collect::<Vec<_>>()
         };
         let clean = texts("step \"grow\" to 512 MiB");
@@ -150,16 +150,19 @@ mod tests {
     #[test]
     fn a_yaml_mapping_is_one_word() {
         let mapping = r#"{a: {b: "}\" #"}, c: it's, d: 'x''}'}"#;
-        let found = words(&format!("apply {mapping} now # why")).expect("closed");
+        let found = split_words(&format!("apply {mapping} now # why")).expect("closed");
         assert_eq!(
             found.iter().map(|w| w.text.as_str()).collect::<Vec<_>>(),
             ["apply", mapping, "now"]
         );
-        assert_eq!(words("apply {a: {b: 1}"), Err(Unclosed { column: 7, length: 10 }));
+        assert_eq!(
+            split_words("apply {a: {b: 1}"),
+            Err(UnclosedDelimiter { column: 7, length: 10 })
+        );
     }
 
     #[test]
-    fn an_open_quote_is_pointed_at() {
-        assert_eq!(words("step \"grow"), Err(Unclosed { column: 6, length: 5 }));
+    fn reports_position_of_unclosed_quote() {
+        assert_eq!(split_words("step \"grow"), Err(UnclosedDelimiter { column: 6, length: 5 }));
     }
 }

@@ -9,31 +9,31 @@ use std::{fmt::Write, time::Duration};
 
 use serde_json::{Value, json};
 
-use self::findings::Failure;
-use super::{junit, markup::escape, paint::Paint, short};
+use self::findings::FailureEntry;
+use super::{format_short_duration, junit, markup::escape, paint::Colorizer};
 use crate::{
     cli::Fuzz,
     fuzz::{
-        found::Found,
+        found::FuzzFailure,
         group::{KnownCause, by_cause},
-        shard::Merged,
-        tally::Tally,
+        shard::MergeSummary,
+        tally::CampaignStats,
     },
     report::Verdict,
     stop_signal::StopSignal,
 };
 
 /// The message for a campaign that ran out of time before any run finished.
-pub(crate) const NOTHING_TESTED: &str =
+pub(crate) const NOTHING_TESTED_MESSAGE: &str =
     "no run finished in the given time, so nothing was tested; give a longer --for";
 
 /// The results of a finished fuzz campaign.
-pub struct Campaign<'a> {
-    pub tally: &'a Tally,
-    pub found: &'a [Found],
+pub struct CampaignResult<'a> {
+    pub tally: &'a CampaignStats,
+    pub found: &'a [FuzzFailure],
     pub known: &'a [KnownCause],
     /// Set for the report of `scenarios merge`.
-    pub merged: Option<&'a Merged>,
+    pub merged: Option<&'a MergeSummary>,
     /// Elapsed wall-clock time.
     pub wall: Duration,
     /// The command-line options of the campaign.
@@ -43,20 +43,20 @@ pub struct Campaign<'a> {
     pub stopped: Option<StopSignal>,
 }
 
-impl Campaign<'_> {
-    fn rate(&self) -> f64 {
-        self.tally.rate(self.wall, self.options.jobs)
+impl CampaignResult<'_> {
+    fn runs_per_core_minute(&self) -> f64 {
+        self.tally.runs_per_cpu_minute(self.wall, self.options.jobs)
     }
 
-    fn missing(&self) -> Vec<&str> {
-        self.tally.missing(self.options.until_reached.unwrap_or(1))
+    fn missing_situations(&self) -> Vec<&str> {
+        self.tally.missing_targets(self.options.until_reached.unwrap_or(1))
     }
 }
 
 /// Returns the campaign's name, made of its seed range and shard.
 #[must_use]
-pub fn name(options: &Fuzz) -> String {
-    let last = options.wanted().map(|wanted| options.seed.saturating_add(wanted - 1));
+pub fn campaign_name(options: &Fuzz) -> String {
+    let last = options.seed_count().map(|wanted| options.seed.saturating_add(wanted - 1));
     format!(
         "fuzz seeds {} {}, shard {}/{}",
         options.seed,
@@ -68,86 +68,86 @@ pub fn name(options: &Fuzz) -> String {
 
 /// Renders the text report: findings first, verdict last.
 #[must_use]
-pub fn text(campaign: &Campaign<'_>) -> String {
-    let Campaign { tally, options, .. } = campaign;
+pub fn render_text(campaign: &CampaignResult<'_>) -> String {
+    let CampaignResult { tally, options, .. } = campaign;
     let mut text = String::new();
-    let missing = campaign.missing();
+    let missing = campaign.missing_situations();
     if options.situations {
         let planner = tally.coverage.sections().map(|section| (section.title, section.reached));
         for (title, reached) in planner.into_iter().chain([("situations", &tally.situations)]) {
-            line(&mut text, format_args!("{title} reached:"));
+            push_line(&mut text, format_args!("{title} reached:"));
             for (name, count) in reached {
-                line(&mut text, format_args!("  {count:>7}  {name}"));
+                push_line(&mut text, format_args!("  {count:>7}  {name}"));
             }
         }
     }
     // With `--until-reached`, a situation that was not reached fails the campaign.
     if options.situations || options.until_reached.is_some() {
         for situation in &missing {
-            line(&mut text, format_args!("  not reached: {situation}"));
+            push_line(&mut text, format_args!("  not reached: {situation}"));
         }
     }
-    text.extend(campaign.failures().iter().map(failure_text));
-    let known = campaign.known.iter().map(findings::known_cause);
-    for note in known.chain(findings::coverage(tally)).chain(campaign.problems()) {
-        line(&mut text, format_args!("{note}"));
+    text.extend(campaign.failures().iter().map(format_failure));
+    let known = campaign.known.iter().map(findings::format_known_cause);
+    for note in known.chain(findings::coverage_lines(tally)).chain(campaign.problems()) {
+        push_line(&mut text, format_args!("{note}"));
     }
-    let (reached, all) = (tally.to_reach() - missing.len(), tally.to_reach());
+    let (reached, all) = (tally.target_count() - missing.len(), tally.target_count());
     let listed = if options.situations { "" } else { " (--situations lists them)" };
-    line(&mut text, format_args!("{reached} of {all} situations reached{listed}"));
-    line(
+    push_line(&mut text, format_args!("{reached} of {all} situations reached{listed}"));
+    push_line(
         &mut text,
         format_args!(
             "{:.1} simulated days, {} wall time, {} CPU time, {:.0} runs per core-minute",
-            tally.days(),
-            short(campaign.wall),
-            short(Duration::from_millis(tally.cpu_ms)),
-            campaign.rate(),
+            tally.simulated_days(),
+            format_short_duration(campaign.wall),
+            format_short_duration(Duration::from_millis(tally.cpu_ms)),
+            campaign.runs_per_core_minute(),
         ),
     );
-    let paint = Paint::of_stdout();
+    let paint = Colorizer::for_stdout();
     let verdict = match campaign.verdict {
         Verdict::Pass if campaign.stopped.is_some() => "STOPPED".to_owned(),
         Verdict::Pass => paint.green("PASS"),
         _ => paint.red("FAILED"),
     };
-    line(&mut text, format_args!("{verdict}  {}", campaign.headline()));
+    push_line(&mut text, format_args!("{verdict}  {}", campaign.headline()));
     text
 }
 
 /// Formats a failed run with the command that reproduces it.
 #[must_use]
-pub fn failure(found: &Found) -> String {
-    failure_text(&Failure::of_run(found))
+pub fn format_failed_run(found: &FuzzFailure) -> String {
+    format_failure(&FailureEntry::from_run(found))
 }
 
-fn failure_text(failure: &Failure) -> String {
+fn format_failure(failure: &FailureEntry) -> String {
     format!("{}: {}\n", failure.name, failure.lines().join("\n  "))
 }
 
-fn line(text: &mut String, arguments: std::fmt::Arguments<'_>) {
+fn push_line(text: &mut String, arguments: std::fmt::Arguments<'_>) {
     // Writing to a String cannot fail.
     let _ = writeln!(text, "{arguments}");
 }
 
 #[must_use]
-pub fn document(campaign: &Campaign<'_>) -> Value {
-    let Campaign { tally, found, known, merged, wall, options, verdict, stopped } = campaign;
+pub fn render_json(campaign: &CampaignResult<'_>) -> Value {
+    let CampaignResult { tally, found, known, merged, wall, options, verdict, stopped } = campaign;
     let [rules, actions, waiting_reasons] = tally.coverage.sections();
     json!({
         "verdict": verdict,
         "exit_code": verdict.exit_code(),
         "first_seed": options.seed,
-        "seeds": options.wanted(),
+        "seeds": options.seed_count(),
         "stopped_by": stopped.map(|it| it.to_string()),
         "shard": format!("{}/{}", options.shard.index + 1, options.shard.of),
         "runs": tally.runs,
-        "world_days": tally.days(),
+        "world_days": tally.simulated_days(),
         "wall_s": wall.as_secs_f64(),
-        "runs_per_core_minute": campaign.rate().round(),
+        "runs_per_core_minute": campaign.runs_per_core_minute().round(),
         "situations": tally.situations,
-        "to_reach": tally.to_reach(),
-        "not_reached": campaign.missing(),
+        "to_reach": tally.target_count(),
+        "not_reached": campaign.missing_situations(),
         "failed": found,
         "causes": by_cause(found),
         "known": known,
@@ -157,7 +157,7 @@ pub fn document(campaign: &Campaign<'_>) -> Value {
             "landed": tally.landings.landed,
             "missed": tally.landings.missed,
             "not_due": tally.landings.not_due,
-            "landed_share": tally.landings.share(),
+            "landed_share": tally.landings.injected_fraction(),
         },
         "problems": campaign.problems(),
         "merged": merged.map(|it| {
@@ -169,29 +169,35 @@ pub fn document(campaign: &Campaign<'_>) -> Value {
 /// Renders a JUnit report with one test case for the campaign and one per failure cause. Known causes are skipped
 /// cases.
 #[must_use]
-pub fn junit(campaign: &Campaign<'_>) -> String {
-    let Campaign { known, wall, options, .. } = campaign;
+pub fn render_junit(campaign: &CampaignResult<'_>) -> String {
+    let CampaignResult { known, wall, options, .. } = campaign;
     let mut cases = String::new();
     let mut problems = campaign.problems();
     // A campaign that is still running may yet reach the missing coverage.
     problems.retain(|_| campaign.verdict != Verdict::Pass);
     if !problems.is_empty() {
-        problems.extend(findings::coverage(campaign.tally));
+        problems.extend(findings::coverage_lines(campaign.tally));
     }
-    let missing = campaign.missing();
+    let missing = campaign.missing_situations();
     if options.until_reached.is_some() && !missing.is_empty() {
         problems.push(format!("not reached:\n{}", missing.join("\n")));
     }
     let problems = (!problems.is_empty()).then(|| problems.join("\n"));
     let took = wall.as_secs_f64();
-    junit::case(&mut cases, "fuzz", "the campaign", took, problems.as_deref());
+    junit::write_test_case(&mut cases, "fuzz", "the campaign", took, problems.as_deref());
     let failures = campaign.failures();
     for failure in &failures {
-        junit::case(&mut cases, "fuzz", &failure.name, 0.0, Some(&failure.lines().join("\n")));
+        junit::write_test_case(
+            &mut cases,
+            "fuzz",
+            &failure.name,
+            0.0,
+            Some(&failure.lines().join("\n")),
+        );
     }
     for known in *known {
-        let (name, message) = (escape(&known.file), escape(&findings::known_cause(known)));
-        line(
+        let (name, message) = (escape(&known.file), escape(&findings::format_known_cause(known)));
+        push_line(
             &mut cases,
             format_args!(
                 "    <testcase classname=\"fuzz\" name=\"{name}\" time=\"0.000\">\n      \
@@ -202,7 +208,7 @@ pub fn junit(campaign: &Campaign<'_>) -> String {
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n  <testsuite name=\"{}\" \
          tests=\"{}\" failures=\"{}\" time=\"{took:.3}\">\n{cases}  </testsuite>\n</testsuites>\n",
-        escape(&name(options)),
+        escape(&campaign_name(options)),
         failures.len() + known.len() + 1,
         failures.len() + usize::from(problems.is_some()),
     )

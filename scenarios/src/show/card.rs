@@ -3,22 +3,22 @@
 use std::collections::BTreeSet;
 
 use super::markup::escape;
-use crate::card::score::{Aspect, Card, Played};
+use crate::card::score::{CheckCategory, ScoreCard, ScoredRun};
 
 /// Summarizes the outcome of a run in a few words.
 #[must_use]
-pub fn in_short(run: &Played) -> String {
-    let end = match (&run.not_judged, run.wrong.contains_key(&Aspect::GetsThere)) {
+pub fn summarize_run(run: &ScoredRun) -> String {
+    let end = match (&run.not_judged, run.wrong.contains_key(&CheckCategory::GetsThere)) {
         (Some(_), _) => "not judged".to_owned(),
         (None, true) => "does not converge".to_owned(),
         (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
         (None, false) => format!("{} s, but a fault was never injected", run.took_ms / 1000),
     };
-    let others = run.wrong.keys().filter(|it| **it != Aspect::GetsThere);
+    let others = run.wrong.keys().filter(|it| **it != CheckCategory::GetsThere);
     others.fold(end, |text, aspect| format!("{text}, fails on {}", aspect.name()))
 }
 
-fn findings(run: &Played) -> Vec<(&str, &String)> {
+fn findings(run: &ScoredRun) -> Vec<(&str, &String)> {
     let wrong = run.wrong.iter().map(|(aspect, what)| (aspect.name(), what));
     let never_came = run.never_came.iter().map(|fault| ("not injected", fault));
     wrong.chain(run.not_judged.iter().map(|why| ("not judged", why))).chain(never_came).collect()
@@ -26,7 +26,7 @@ fn findings(run: &Played) -> Vec<(&str, &String)> {
 
 /// Renders the cards as text. Failures come first, so that the cards stay on the screen.
 #[must_use]
-pub fn text(cards: &[Card], setting: &str) -> String {
+pub fn render_text(cards: &[ScoreCard], setting: &str) -> String {
     let line = |heading: &str, text: &str| format!("  {heading:<12} {text}\n");
     let mut text = String::new();
     for card in cards {
@@ -41,29 +41,29 @@ pub fn text(cards: &[Card], setting: &str) -> String {
     }
     for card in cards {
         text += &format!("\n{}\n", card.operator);
-        text.extend(card.lines().iter().map(|(heading, what)| line(heading, what)));
+        text.extend(card.summary_rows().iter().map(|(heading, what)| line(heading, what)));
     }
     format!("{text}\n{setting}\n")
 }
 
 #[must_use]
-pub fn page(cards: &[Card], setting: &str) -> String {
-    let row = |heading: &str, cell: &dyn Fn(&Card) -> String| {
+pub fn render_html(cards: &[ScoreCard], setting: &str) -> String {
+    let row = |heading: &str, cell: &dyn Fn(&ScoreCard) -> String| {
         let cells =
             cards.iter().map(|it| format!("<td><b>{}</b>{}</td>", escape(&it.operator), cell(it)));
         format!("<tr><th>{}</th>{}</tr>\n", escape(heading), cells.collect::<String>())
     };
     let head = row("", &|card| escape(&card.operator));
-    let headings = Card::default().lines().into_iter().enumerate();
+    let headings = ScoreCard::default().summary_rows().into_iter().enumerate();
     let sums: String = headings
-        .map(|(at, (heading, _))| row(heading, &|card| escape(&card.lines()[at].1)))
+        .map(|(at, (heading, _))| row(heading, &|card| escape(&card.summary_rows()[at].1)))
         .collect();
     let stories = cards
         .iter()
         .flat_map(|it| it.runs.iter().map(|run| &run.story).chain(it.not_offered.keys()));
     let stories: String = BTreeSet::from_iter(stories)
         .iter()
-        .map(|story| row(story, &|card| cell(card, story)))
+        .map(|story| row(story, &|card| render_cell(card, story)))
         .collect();
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta \
@@ -74,14 +74,14 @@ pub fn page(cards: &[Card], setting: &str) -> String {
     )
 }
 
-fn cell(card: &Card, story: &str) -> String {
+fn render_cell(card: &ScoreCard, story: &str) -> String {
     if let Some(sentence) = card.not_offered.get(story) {
         return format!("<span class=\"neither\">not offered: {}</span>", escape(sentence));
     }
-    card.runs.iter().filter(|run| run.story == story).map(details).collect()
+    card.runs.iter().filter(|run| run.story == story).map(render_run_details).collect()
 }
 
-fn details(run: &Played) -> String {
+fn render_run_details(run: &ScoredRun) -> String {
     let class = match (&run.not_judged, run.wrong.is_empty()) {
         (Some(_), true) => "neither",
         (None, true) => "pass",
@@ -93,7 +93,7 @@ fn details(run: &Played) -> String {
     let link = run.page.iter().map(|it| format!("<p><a href=\"{}\">the run</a></p>", escape(it)));
     format!(
         "<details><summary class=\"{class}\">{}</summary>{}<code>{}</code></details>",
-        in_short(run),
+        summarize_run(run),
         found.chain(link).collect::<String>(),
         escape(&run.reproduce)
     )

@@ -3,16 +3,16 @@
 
 use std::{fmt::Write, time::Duration};
 
-use super::{seconds, short};
+use super::{format_seconds, format_short_duration};
 use crate::{
-    library::text_of,
+    library::built_in_source,
     report::{Report, Verdict},
     scenario::Scenario,
 };
 
 /// Renders the page for these runs. `as_of` identifies the code version, such as a commit and a date.
 #[must_use]
-pub fn page(runs: &[(&Report, &Scenario)], as_of: &str) -> String {
+pub fn render_markdown(runs: &[(&Report, &Scenario)], as_of: &str) -> String {
     let passed = runs.iter().filter(|(run, _)| run.verdict == Verdict::Pass);
     let world: Duration = runs.iter().map(|(run, _)| run.took).sum();
     let wall: Duration = runs.iter().map(|(run, _)| run.wall).sum();
@@ -23,8 +23,8 @@ pub fn page(runs: &[(&Report, &Scenario)], as_of: &str) -> String {
          | wall time | last reproduced | command |\n|---|---|---|---|---|---|---|---|\n",
         passed.count(),
         runs.len(),
-        seconds(world),
-        short(wall),
+        format_seconds(world),
+        format_short_duration(wall),
     );
     for (run, scenario) in runs {
         let subject = &run.subject;
@@ -34,7 +34,7 @@ pub fn page(runs: &[(&Report, &Scenario)], as_of: &str) -> String {
             other => format!("**{other}**"),
         };
         // Only built-in scenarios have a file in the repository to link to.
-        let name = match text_of(&subject.scenario) {
+        let name = match built_in_source(&subject.scenario) {
             Some(_) => format!("[{0}](files/{0}.scenario)", subject.scenario),
             None => subject.scenario.clone(),
         };
@@ -45,8 +45,8 @@ pub fn page(runs: &[(&Report, &Scenario)], as_of: &str) -> String {
             story.replace('|', "\\|"),
             subject.world,
             subject.etcd_version,
-            seconds(run.took),
-            short(run.wall),
+            format_seconds(run.took),
+            format_short_duration(run.wall),
             subject.reproduce,
         );
     }

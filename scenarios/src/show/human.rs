@@ -1,15 +1,18 @@
 //! Console output: live events, then the step table, the verdict and the command that reproduces the run.
 
-use super::{Show, paint::Paint, progress::Progress, seconds, short, table::table, took};
+use super::{
+    RunReporter, format_elapsed, format_seconds, format_short_duration, paint::Colorizer,
+    progress::Progress, table::format_step_table,
+};
 use crate::{
-    report::{Report, StepReport, Subject, Verdict},
-    run::Event,
+    report::{Report, RunParameters, StepReport, Verdict},
+    run::RunEvent,
     scenario::Scenario,
 };
 
 /// Prints runs as text on stdout.
-pub struct Human {
-    paint: Paint,
+pub struct ConsoleReporter {
+    paint: Colorizer,
     progress: Progress,
     /// Print one line per passing run, for use with many seeds.
     brief: bool,
@@ -17,11 +20,16 @@ pub struct Human {
     quiet: bool,
 }
 
-impl Human {
+impl ConsoleReporter {
     /// Creates a reporter. With `brief`, it prints one line per passing run.
     #[must_use]
     pub fn new(brief: bool) -> Self {
-        Self { paint: Paint::of_stdout(), progress: Progress::on_stderr(), brief, quiet: false }
+        Self {
+            paint: Colorizer::for_stdout(),
+            progress: Progress::on_stderr(),
+            brief,
+            quiet: false,
+        }
     }
 
     /// Creates a reporter that prints only failures, runs that left something untested, and the verdict.
@@ -30,84 +38,91 @@ impl Human {
         Self { quiet: true, ..Self::new(true) }
     }
 
-    fn say(&mut self, line: &str) {
+    fn print_line(&mut self, line: &str) {
         self.progress.clear();
         println!("{line}");
     }
 }
 
-impl Show for Human {
-    fn begin(&mut self, subject: &Subject, scenario: &Scenario) {
+impl RunReporter for ConsoleReporter {
+    fn begin(&mut self, subject: &RunParameters, scenario: &Scenario) {
         if self.brief {
             return;
         }
-        let Subject { scenario: name, world, seed, etcd_version, .. } = subject;
+        let RunParameters { scenario: name, world, seed, etcd_version, .. } = subject;
         let story = scenario.story.first().map_or("", |line| line.as_str());
-        self.say(&format!("{}  {story}", self.paint.bold(name)));
+        self.print_line(&format!("{}  {story}", self.paint.bold(name)));
         let traffic = scenario.traffic.map_or("no traffic".to_owned(), |it| it.to_string());
         let setting = format!("world {world}, seed {seed}, etcd {etcd_version}, {traffic}");
-        self.say(&self.paint.dim(&setting));
+        self.print_line(&self.paint.dim(&setting));
     }
 
-    fn event(&mut self, event: &Event) {
+    fn event(&mut self, event: &RunEvent) {
         match event {
-            Event::Waiting { at, missing } => {
-                self.progress.show(&format!("{}  {missing}", seconds(*at)));
+            RunEvent::Waiting { at, missing } => {
+                self.progress.show(&format!("{}  {missing}", format_seconds(*at)));
             }
             _ if self.brief => {}
-            Event::Looked(_) | Event::Marked(_) | Event::Episode(_) | Event::Turned(_) => {}
-            Event::Began { title, .. } => {
+            RunEvent::Looked(_)
+            | RunEvent::Marked(_)
+            | RunEvent::Episode(_)
+            | RunEvent::Turned(_) => {}
+            RunEvent::Began { title, .. } => {
                 let heading = self.paint.bold(title);
-                self.say(&format!("\n{heading}"));
+                self.print_line(&format!("\n{heading}"));
             }
-            Event::Happened(moment) => {
-                let at = self.paint.dim(&format!("{:>10}", seconds(moment.at)));
-                self.say(&format!("{at}  {}", moment.what));
+            RunEvent::Happened(moment) => {
+                let at = self.paint.dim(&format!("{:>10}", format_seconds(moment.at)));
+                self.print_line(&format!("{at}  {}", moment.what));
             }
-            Event::Ended(step) => {
-                for line in failure(step) {
-                    self.say(&self.paint.red(&line));
+            RunEvent::Ended(step) => {
+                for line in failure_lines(step) {
+                    self.print_line(&self.paint.red(&line));
                 }
             }
         }
     }
 
     fn end(&mut self, report: &Report) {
-        if self.quiet && (report.not_tested().is_empty() || report.verdict != Verdict::Pass) {
+        if self.quiet && (report.untested_reasons().is_empty() || report.verdict != Verdict::Pass) {
             return;
         }
         if self.brief && report.verdict == Verdict::Pass {
-            self.say(&format!("seed {:<6}  {}", report.subject.seed, self.verdict(report)));
-            self.untested(report);
+            self.print_line(&format!(
+                "seed {:<6}  {}",
+                report.subject.seed,
+                self.verdict_line(report)
+            ));
+            self.print_untested(report);
             return;
         }
         if self.brief {
-            let Subject { scenario, seed, .. } = &report.subject;
-            self.say(&format!("\n{scenario}, seed {seed}"));
+            let RunParameters { scenario, seed, .. } = &report.subject;
+            self.print_line(&format!("\n{scenario}, seed {seed}"));
             for step in &report.steps {
-                self.say(&format!("  {}", step.title));
+                self.print_line(&format!("  {}", step.title));
                 for moment in &step.timeline {
-                    self.say(&format!("{:>10}  {}", seconds(moment.at), moment.what));
+                    self.print_line(&format!("{:>10}  {}", format_seconds(moment.at), moment.what));
                 }
             }
         }
-        self.say("");
-        for line in table(&report.subject.world, &report.steps) {
-            self.say(&line);
+        self.print_line("");
+        for line in format_step_table(&report.subject.world, &report.steps) {
+            self.print_line(&line);
         }
-        self.say("");
-        if let Some(clients) = clients(report) {
-            self.say(&clients);
+        self.print_line("");
+        if let Some(clients) = traffic_summary(report) {
+            self.print_line(&clients);
         }
-        self.untested(report);
+        self.print_untested(report);
         if let Some(reason) = &report.reason {
-            self.say(&self.paint.red(&format!("why: {reason}")));
+            self.print_line(&self.paint.red(&format!("why: {reason}")));
         }
         for line in report.explanation() {
-            self.say(&line);
+            self.print_line(&line);
         }
-        self.say(&self.verdict(report));
-        self.say(&format!("reproduce: {}", report.subject.reproduce));
+        self.print_line(&self.verdict_line(report));
+        self.print_line(&format!("reproduce: {}", report.subject.reproduce));
     }
 
     /// Repeats the failures at the end, so that later passing runs do not hide them.
@@ -115,17 +130,17 @@ impl Show for Human {
         if !self.brief {
             return;
         }
-        let failed = reports.iter().filter(|report| report.counted() != Verdict::Pass);
+        let failed = reports.iter().filter(|report| report.effective_verdict() != Verdict::Pass);
         let count = failed.clone().count();
-        self.say("");
+        self.print_line("");
         for report in failed {
-            let Subject { scenario, seed, reproduce, .. } = &report.subject;
+            let RunParameters { scenario, seed, reproduce, .. } = &report.subject;
             let why = report.reason.as_deref().unwrap_or_default();
-            self.say(&format!("{scenario}, seed {seed}: {}: {why}", report.verdict));
+            self.print_line(&format!("{scenario}, seed {seed}: {}: {why}", report.verdict));
             if self.quiet {
-                report.explanation().iter().for_each(|line| self.say(&format!("  {line}")));
+                report.explanation().iter().for_each(|line| self.print_line(&format!("  {line}")));
             }
-            self.say(&format!("  reproduce: {reproduce}"));
+            self.print_line(&format!("  reproduce: {reproduce}"));
         }
         let verdict = match count {
             0 => self.paint.green("PASS"),
@@ -135,18 +150,18 @@ impl Show for Human {
             0 => String::new(),
             known => format!(", {known} known to fail"),
         };
-        self.say(&format!("{verdict}  {count} of {} runs failed{known}", reports.len()));
+        self.print_line(&format!("{verdict}  {count} of {} runs failed{known}", reports.len()));
     }
 }
 
-impl Human {
-    fn untested(&mut self, report: &Report) {
-        for line in report.not_tested() {
-            self.say(&self.paint.red(&line));
+impl ConsoleReporter {
+    fn print_untested(&mut self, report: &Report) {
+        for line in report.untested_reasons() {
+            self.print_line(&self.paint.red(&line));
         }
     }
 
-    fn verdict(&self, report: &Report) -> String {
+    fn verdict_line(&self, report: &Report) -> String {
         let verdict = report.verdict.to_string().to_uppercase();
         let painted = match report.verdict {
             Verdict::Pass => self.paint.green(&verdict),
@@ -157,19 +172,19 @@ impl Human {
         format!(
             "{painted}  {} in {}, {} wall time{}{}",
             report.subject.scenario,
-            took(report.took),
-            short(report.wall),
+            format_elapsed(report.took),
+            format_short_duration(report.wall),
             trace.unwrap_or_default(),
             known.unwrap_or_default(),
         )
     }
 }
 
-fn failure(step: &StepReport) -> Vec<String> {
+fn failure_lines(step: &StepReport) -> Vec<String> {
     step.failed.iter().map(|reason| format!("    FAILED  {reason}")).collect()
 }
 
-fn clients(report: &Report) -> Option<String> {
+fn traffic_summary(report: &Report) -> Option<String> {
     let traffic = report.traffic?;
     Some(format!(
         "clients: {} writes acknowledged, {} unknown; {} reads, {} without an answer; \
@@ -181,6 +196,6 @@ fn clients(report: &Report) -> Option<String> {
         traffic.failed_reads,
         traffic.shared,
         traffic.shared_unknown,
-        short(std::time::Duration::from_millis(traffic.longest_stall_ms)),
+        format_short_duration(std::time::Duration::from_millis(traffic.longest_stall_ms)),
     ))
 }

@@ -4,34 +4,34 @@
 use std::fmt::Write;
 
 use super::{
-    campaign::{Campaign, findings},
+    campaign::{CampaignResult, findings},
+    format_elapsed,
     markup::escape,
-    took,
 };
 use crate::report::{Report, Verdict};
 
 /// Renders the index. Each run comes with the URL of its own page, if it has one.
 #[must_use]
-pub fn page(runs: &[(&Report, Option<&str>)]) -> String {
+pub fn render_html(runs: &[(&Report, Option<&str>)]) -> String {
     let has_failed = |(report, _): &&(&Report, Option<&str>)| report.verdict != Verdict::Pass;
     let failed = runs.iter().filter(has_failed).count();
-    let mut html = head(&format!("{failed} of {} runs failed", runs.len()), failed == 0);
+    let mut html = render_header(&format!("{failed} of {} runs failed", runs.len()), failed == 0);
     let passed = runs.iter().filter(|run| !has_failed(run));
     for (report, page) in runs.iter().filter(has_failed).chain(passed) {
-        row(&mut html, report, *page);
+        write_row(&mut html, report, *page);
     }
     html.push_str("</table>\n</body>\n</html>\n");
     html
 }
 
 /// Renders the index of a merged campaign. `link` returns the URL of a seed's page, if it has one.
-pub(crate) fn campaign_page(
-    campaign: &Campaign<'_>,
+pub(crate) fn render_campaign_html(
+    campaign: &CampaignResult<'_>,
     link: impl Fn(u64) -> Option<String>,
 ) -> String {
-    let mut html = head(&campaign.headline(), campaign.verdict == Verdict::Pass);
+    let mut html = render_header(&campaign.headline(), campaign.verdict == Verdict::Pass);
     for failure in campaign.failures() {
-        let name = linked(&failure.name, failure.seed.and_then(&link).as_deref());
+        let name = render_link(&failure.name, failure.seed.and_then(&link).as_deref());
         let lines = std::iter::once(&failure.reason).chain(&failure.details);
         let lines: Vec<String> = lines.map(|line| escape(line)).collect();
         // Writing to a String cannot fail.
@@ -44,15 +44,18 @@ pub(crate) fn campaign_page(
         );
     }
     html.push_str("</table>\n<ul>\n");
-    let known = campaign.known.iter().map(findings::known_cause);
-    let notes =
-        campaign.problems().into_iter().chain(known).chain(findings::coverage(campaign.tally));
+    let known = campaign.known.iter().map(findings::format_known_cause);
+    let notes = campaign
+        .problems()
+        .into_iter()
+        .chain(known)
+        .chain(findings::coverage_lines(campaign.tally));
     html.extend(notes.map(|note| format!("<li>{}</li>\n", escape(&note))));
     html + "</ul>\n</body>\n</html>\n"
 }
 
 /// Renders the start of the page, up to the first table row.
-fn head(title: &str, passed: bool) -> String {
+fn render_header(title: &str, passed: bool) -> String {
     let (class, verdict) = if passed { ("pass", "PASS") } else { ("fail", "FAILED") };
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
@@ -62,16 +65,16 @@ fn head(title: &str, passed: bool) -> String {
     )
 }
 
-fn linked(name: &str, page: Option<&str>) -> String {
+fn render_link(name: &str, page: Option<&str>) -> String {
     match page {
         Some(page) => format!("<a href=\"{}\">{}</a>", escape(page), escape(name)),
         None => escape(name),
     }
 }
 
-fn row(html: &mut String, report: &Report, page: Option<&str>) {
+fn write_row(html: &mut String, report: &Report, page: Option<&str>) {
     let subject = &report.subject;
-    let name = linked(&format!("{}, seed {}", subject.scenario, subject.seed), page);
+    let name = render_link(&format!("{}, seed {}", subject.scenario, subject.seed), page);
     let why = report.reason.as_ref().map_or(String::new(), |reason| {
         format!("<br>{}<br><code>{}</code>", escape(reason), escape(&subject.reproduce))
     });
@@ -81,7 +84,7 @@ fn row(html: &mut String, report: &Report, page: Option<&str>) {
         "<tr class=\"{}\"><td>{}</td><td>{name}{why}</td><td>{}</td></tr>",
         if report.verdict == Verdict::Pass { "" } else { "failed" },
         report.verdict,
-        took(report.took),
+        format_elapsed(report.took),
     );
 }
 

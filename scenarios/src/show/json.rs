@@ -2,30 +2,30 @@
 
 use serde::Serialize;
 
-use super::{Show, progress::Progress, seconds};
+use super::{RunReporter, format_seconds, progress::Progress};
 use crate::{
-    report::{Report, Subject, Verdict},
-    run::Event,
+    report::{Report, RunParameters, Verdict},
+    run::RunEvent,
     scenario::Scenario,
 };
 
 /// Shows only progress, on stderr. The caller prints [`render_json`] at the end.
-pub struct Quiet {
+pub struct ProgressReporter {
     progress: Progress,
 }
 
-impl Default for Quiet {
+impl Default for ProgressReporter {
     fn default() -> Self {
         Self { progress: Progress::on_stderr() }
     }
 }
 
-impl Show for Quiet {
-    fn begin(&mut self, _: &Subject, _: &Scenario) {}
+impl RunReporter for ProgressReporter {
+    fn begin(&mut self, _: &RunParameters, _: &Scenario) {}
 
-    fn event(&mut self, event: &Event) {
-        if let Event::Waiting { at, missing } = event {
-            self.progress.show(&format!("{}  {missing}", seconds(*at)));
+    fn event(&mut self, event: &RunEvent) {
+        if let RunEvent::Waiting { at, missing } = event {
+            self.progress.show(&format!("{}  {missing}", format_seconds(*at)));
         }
     }
 
@@ -47,7 +47,8 @@ struct Document<'a> {
 /// # Errors
 ///
 /// Fails if a report cannot be serialized.
-pub fn document(runs: &[Report]) -> Result<String, serde_json::Error> {
-    let verdict = runs.iter().fold(Verdict::Pass, |worst, run| worst.worse(run.counted()));
+pub fn render_json(runs: &[Report]) -> Result<String, serde_json::Error> {
+    let verdict =
+        runs.iter().fold(Verdict::Pass, |worst, run| worst.worse(run.effective_verdict()));
     serde_json::to_string_pretty(&Document { verdict, exit_code: verdict.exit_code(), runs })
 }

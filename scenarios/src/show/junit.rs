@@ -9,16 +9,16 @@ use crate::report::{Report, Verdict};
 
 /// Renders the runs as JUnit XML.
 #[must_use]
-pub fn report(runs: &[Report]) -> String {
+pub fn render_xml(runs: &[Report]) -> String {
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n");
     for run in runs {
-        suite(&mut xml, run);
+        write_test_suite(&mut xml, run);
     }
     xml.push_str("</testsuites>\n");
     xml
 }
 
-fn suite(xml: &mut String, run: &Report) {
+fn write_test_suite(xml: &mut String, run: &Report) {
     let subject = &run.subject;
     let name = format!(
         "{} ({}, seed {}, etcd {})",
@@ -42,7 +42,7 @@ fn suite(xml: &mut String, run: &Report) {
         // A violation may be detected during a step that succeeded. The `verdict` case then reports it.
         let failed = step.failed.as_ref().and_then(|_| verdict.take());
         let took = step.wall.as_secs_f64();
-        case(&mut cases, &subject.scenario, &step.title, took, failed.as_deref());
+        write_test_case(&mut cases, &subject.scenario, &step.title, took, failed.as_deref());
     }
     match skipped {
         Some(skipped) => {
@@ -52,9 +52,9 @@ fn suite(xml: &mut String, run: &Report) {
             // Writing to a String cannot fail.
             let _ = writeln!(cases, "{head}\n{skipped}    </testcase>");
         }
-        None => case(&mut cases, &subject.scenario, "verdict", 0.0, verdict.as_deref()),
+        None => write_test_case(&mut cases, &subject.scenario, "verdict", 0.0, verdict.as_deref()),
     }
-    let not_tested = run.not_tested();
+    let not_tested = run.untested_reasons();
     if !not_tested.is_empty() {
         let lines = escape(&not_tested.join("\n"));
         // Writing to a String cannot fail.
@@ -70,7 +70,13 @@ fn suite(xml: &mut String, run: &Report) {
     );
 }
 
-pub(super) fn case(xml: &mut String, class: &str, name: &str, time: f64, failed: Option<&str>) {
+pub(super) fn write_test_case(
+    xml: &mut String,
+    class: &str,
+    name: &str,
+    time: f64,
+    failed: Option<&str>,
+) {
     let (class, name) = (escape(class), escape(name));
     let head = format!("    <testcase classname=\"{class}\" name=\"{name}\" time=\"{time:.3}\"");
     let _ = match failed {
@@ -98,7 +104,7 @@ mod tests {
             said: vec!["status: Ready=False: InvalidSpec: why".to_owned()],
             ..Report::sample()
         };
-        let xml = report(&[run]);
+        let xml = render_xml(&[run]);
         assert!(xml.contains("tests=\"1\" failures=\"1\""), "{xml}");
         assert!(xml.contains("safety: a &lt; b &amp; &quot;c&quot;"), "{xml}");
         assert!(xml.contains("\nstatus: Ready=False: InvalidSpec: why\n"), "{xml}");
@@ -107,7 +113,7 @@ mod tests {
 
     #[test]
     fn an_undecided_run_is_a_failure() {
-        let xml = report(&[Report { verdict: Verdict::Undecided, ..Report::sample() }]);
+        let xml = render_xml(&[Report { verdict: Verdict::Undecided, ..Report::sample() }]);
         assert!(xml.contains("failures=\"1\"") && xml.contains("message=\"undecided: "), "{xml}");
     }
 }

@@ -5,28 +5,28 @@ use std::{io::IsTerminal, sync::OnceLock};
 use clap::ColorChoice;
 
 /// The colour choice from the command line, which overrides the environment.
-static CHOICE: OnceLock<ColorChoice> = OnceLock::new();
+static COLOR_CHOICE: OnceLock<ColorChoice> = OnceLock::new();
 
 #[derive(Clone, Copy, Debug)]
-pub struct Paint {
+pub struct Colorizer {
     on: bool,
 }
 
-impl Paint {
+impl Colorizer {
     /// Sets the colour choice for the whole process. Only the first call has an effect.
-    pub fn choose(choice: ColorChoice) {
-        CHOICE.get_or_init(|| choice);
+    pub fn set_color_choice(choice: ColorChoice) {
+        COLOR_CHOICE.get_or_init(|| choice);
     }
 
     /// Enables colours if stdout is a capable terminal, or `FORCE_COLOR` or `CLICOLOR_FORCE` is set, unless `NO_COLOR`
     /// is set. The command line overrides all of these.
     #[must_use]
-    pub fn of_stdout() -> Self {
+    pub fn for_stdout() -> Self {
         let variable = |name| std::env::var(name).unwrap_or_default();
         let is_set = |name| !["", "0"].contains(&variable(name).as_str());
         let shows = std::io::stdout().is_terminal() && variable("TERM") != "dumb";
         let asked = is_set("FORCE_COLOR") || is_set("CLICOLOR_FORCE");
-        let on = match CHOICE.get() {
+        let on = match COLOR_CHOICE.get() {
             Some(ColorChoice::Always) => true,
             Some(ColorChoice::Never) => false,
             _ => (shows || asked) && variable("NO_COLOR").is_empty(),
@@ -41,26 +41,26 @@ impl Paint {
 
     #[must_use]
     pub fn bold(self, text: &str) -> String {
-        self.with("1", text)
+        self.apply_style("1", text)
     }
 
     /// Dims text of low importance.
     #[must_use]
     pub fn dim(self, text: &str) -> String {
-        self.with("2", text)
+        self.apply_style("2", text)
     }
 
     #[must_use]
     pub fn green(self, text: &str) -> String {
-        self.with("1;32", text)
+        self.apply_style("1;32", text)
     }
 
     #[must_use]
     pub fn red(self, text: &str) -> String {
-        self.with("1;31", text)
+        self.apply_style("1;31", text)
     }
 
-    fn with(self, code: &str, text: &str) -> String {
+    fn apply_style(self, code: &str, text: &str) -> String {
         if self.on { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
     }
 }

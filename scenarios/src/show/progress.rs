@@ -2,7 +2,7 @@
 
 use std::io::{IsTerminal, Write};
 
-const TURNS: [char; 10] = ['⠋', '⠙', '⠹', '⠸', '⠼', '⠴', '⠦', '⠧', '⠇', '⠏'];
+const SPINNER_FRAMES: [char; 10] = ['⠋', '⠙', '⠹', '⠸', '⠼', '⠴', '⠦', '⠧', '⠇', '⠏'];
 
 #[derive(Debug)]
 pub struct Progress {
@@ -12,7 +12,7 @@ pub struct Progress {
 }
 
 /// The maximum length of the progress text, so that it does not wrap on an 80-column terminal.
-const WIDTH: usize = 78;
+const MAX_TEXT_CHARS: usize = 78;
 
 impl Progress {
     /// Creates a spinner that is shown only if stderr is a terminal.
@@ -23,7 +23,7 @@ impl Progress {
 
     /// Whether stderr is a terminal, so that the spinner is visible.
     #[must_use]
-    pub fn is_seen(&self) -> bool {
+    pub fn is_visible(&self) -> bool {
         self.terminal
     }
 
@@ -32,11 +32,12 @@ impl Progress {
         if !self.terminal {
             return;
         }
-        self.turn = (self.turn + 1) % TURNS.len();
-        let text: String = text.chars().take(WIDTH).collect();
+        self.turn = (self.turn + 1) % SPINNER_FRAMES.len();
+        let text: String = text.chars().take(MAX_TEXT_CHARS).collect();
         let mut stderr = std::io::stderr();
         // A closed terminal must not stop the run.
-        let _ = write!(stderr, "\r\x1b[K{} {text}", TURNS[self.turn]).and_then(|()| stderr.flush());
+        let _ = write!(stderr, "\r\x1b[K{} {text}", SPINNER_FRAMES[self.turn])
+            .and_then(|()| stderr.flush());
         self.shown = true;
     }
 

@@ -4,55 +4,61 @@
 use std::fmt::Write;
 
 use super::campaign::{
-    Campaign,
-    findings::{self, Failure},
+    CampaignResult,
+    findings::{self, FailureEntry},
 };
 use crate::{
-    fuzz::{found::Found, shard::Suite},
+    fuzz::{found::FuzzFailure, shard::SuiteResult},
     report::{Report, Verdict},
 };
 
 #[must_use]
-pub fn page(reports: &[Report], found: &[Found], stories: u64) -> String {
-    let suite = Suite::of(reports);
+pub fn render_markdown(reports: &[Report], found: &[FuzzFailure], stories: u64) -> String {
+    let suite = SuiteResult::from_reports(reports);
     let (count, of, new) = (suite.failed.len(), suite.runs, found.len());
     let mut page = format!(
         "### {count} of {of} scenarios and {new} of {stories} generated scenarios failed\n\n"
     );
-    page.extend(findings::failures(&suite.failed, found).iter().map(entry));
-    page + &known_scenarios(&suite)
+    page.extend(findings::failure_entries(&suite.failed, found).iter().map(render_failure));
+    page + &known_failures_note(&suite)
 }
 
 /// Renders the Markdown summary of a merged campaign.
-pub(crate) fn campaign_page(campaign: &Campaign<'_>) -> String {
+pub(crate) fn render_campaign_markdown(campaign: &CampaignResult<'_>) -> String {
     let verdict = if campaign.verdict == Verdict::Pass { "PASS" } else { "FAILED" };
     let mut page = format!("### {verdict}: {}\n\n", campaign.headline());
-    page.extend(campaign.failures().iter().map(entry));
-    page.extend(campaign.merged.map(|merged| known_scenarios(&merged.suite)));
-    page + &notes(campaign)
+    page.extend(campaign.failures().iter().map(render_failure));
+    page.extend(campaign.merged.map(|merged| known_failures_note(&merged.suite)));
+    page + &render_notes(campaign)
 }
 
 /// Renders a campaign's problems, known causes and coverage, which follow its failures.
-pub(crate) fn notes(campaign: &Campaign<'_>) -> String {
-    let problems = campaign.problems().into_iter().map(|it| format!("**{}**\n\n", plain(&it)));
-    let known = campaign.known.iter().map(findings::known_cause);
-    let items = known.chain(findings::coverage(campaign.tally));
-    problems.chain(items.map(|item| format!("- {}\n", plain(&item)))).collect()
+pub(crate) fn render_notes(campaign: &CampaignResult<'_>) -> String {
+    let problems =
+        campaign.problems().into_iter().map(|it| format!("**{}**\n\n", escape_markdown(&it)));
+    let known = campaign.known.iter().map(findings::format_known_cause);
+    let items = known.chain(findings::coverage_lines(campaign.tally));
+    problems.chain(items.map(|item| format!("- {}\n", escape_markdown(&item)))).collect()
 }
 
-fn known_scenarios(suite: &Suite) -> String {
+fn known_failures_note(suite: &SuiteResult) -> String {
     match suite.known {
         0 => String::new(),
         known => format!("{known} more are known failures.\n\n"),
     }
 }
 
-fn entry(failure: &Failure) -> String {
-    let Failure { name, verdict, reason, details, reproduce, .. } = failure;
-    let mut entry = format!("**{}**: {}: {}\n\n", plain(name), plain(verdict), plain(reason));
+fn render_failure(failure: &FailureEntry) -> String {
+    let FailureEntry { name, verdict, reason, details, reproduce, .. } = failure;
+    let mut entry = format!(
+        "**{}**: {}: {}\n\n",
+        escape_markdown(name),
+        escape_markdown(verdict),
+        escape_markdown(reason)
+    );
     for detail in details {
         // Writing to a String cannot fail.
-        let _ = writeln!(entry, "> {}\n", plain(detail));
+        let _ = writeln!(entry, "> {}\n", escape_markdown(detail));
     }
     entry + &code_block(reproduce)
 }
@@ -65,7 +71,7 @@ fn code_block(text: &str) -> String {
 }
 
 /// Puts `text` on one line and escapes it so that none of it is read as Markdown or HTML.
-fn plain(text: &str) -> String {
+fn escape_markdown(text: &str) -> String {
     let mut escaped = String::new();
     for c in text.replace(char::is_control, " ").trim().chars() {
         match c {
@@ -87,7 +93,7 @@ mod tests {
     #[test]
     fn no_field_of_a_failure_is_read_as_markup() {
         let text = "- <i>&[a](b)*\u{1b}\r\n```";
-        let failure = Failure {
+        let failure = FailureEntry {
             name: text.to_owned(),
             verdict: text.to_owned(),
             reason: text.to_owned(),
@@ -97,16 +103,16 @@ mod tests {
         };
         let it = r"\- &lt;i>&amp;\[a\](b)\*   \`\`\`";
         let expected = format!("**{it}**: {it}: {it}\n\n> {it}\n\n````\na ``` b\n````\n\n");
-        assert_eq!(entry(&failure), expected);
+        assert_eq!(render_failure(&failure), expected);
     }
 
     #[test]
     fn a_cause_has_one_entry_with_its_reason_its_seeds_and_its_command() {
-        let mut found = [7, 8].map(|seed| Found::sample(seed, "a <b>\nc"));
+        let mut found = [7, 8].map(|seed| FuzzFailure::sample(seed, "a <b>\nc"));
         found[0].attempt.explanation = vec!["rule: d".to_owned()];
         let expected = "### 0 of 0 scenarios and 2 of 9 generated scenarios failed\n\n**seed 7**: safety: \
              a &lt;b> c\n\n> rule: d\n\n> cause: a &lt;b> c\n\n> 2 seeds: 7, 8\n\n```\nscenarios \
              run x\n```\n\n";
-        assert_eq!(page(&[], &found, 9), expected);
+        assert_eq!(render_markdown(&[], &found, 9), expected);
     }
 }

@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use super::short;
-use crate::{report::StepReport, world::Calls};
+use super::format_short_duration;
+use crate::{report::StepReport, world::CallCounts};
 
 /// Kubernetes verbs and etcd methods that do not modify anything.
-const READS: [&str; 13] = [
+const READ_ONLY_CALLS: [&str; 13] = [
     "get",
     "list",
     "watch",
@@ -22,50 +22,55 @@ const READS: [&str; 13] = [
     "health",
 ];
 
-fn changes(calls: &BTreeMap<String, u64>) -> u64 {
+fn count_writes(calls: &BTreeMap<String, u64>) -> u64 {
     let reads = |kind: &str| {
         let kind = kind.to_ascii_lowercase();
         let verb = kind.split(' ').next().unwrap_or_default();
-        READS.contains(&verb)
+        READ_ONLY_CALLS.contains(&verb)
     };
     calls.iter().filter(|(kind, _)| !reads(kind)).map(|(_, count)| count).sum()
 }
 
-fn counted(calls: Option<&BTreeMap<String, u64>>) -> String {
+fn format_call_counts(calls: Option<&BTreeMap<String, u64>>) -> String {
     calls.map_or("not counted".to_owned(), |calls| {
-        format!("{} ({})", calls.values().sum::<u64>(), changes(calls))
+        format!("{} ({})", calls.values().sum::<u64>(), count_writes(calls))
     })
 }
 
 /// Returns the lines of the aligned table: a heading, one row per step, and the totals.
 #[must_use]
-pub fn table(world: &str, steps: &[StepReport]) -> Vec<String> {
+pub fn format_step_table(world: &str, steps: &[StepReport]) -> Vec<String> {
     let time = if world == "sim" { "simulated" } else { "time" };
     let heading = ["step", time, "wall", "API calls (writes)", "etcd calls (changes)"];
     let mut rows = vec![heading.map(str::to_owned)];
     rows.extend(
-        steps.iter().map(|step| row(&step.title, step.took, step.wall, step.calls.as_ref())),
+        steps.iter().map(|step| row_cells(&step.title, step.took, step.wall, step.calls.as_ref())),
     );
     let sum = |time: fn(&StepReport) -> Duration| steps.iter().map(time).sum();
     let counted = steps.iter().filter_map(|step| step.calls.as_ref());
-    let calls = counted.fold(None, |sum, calls| Some(add(sum.unwrap_or_default(), calls)));
-    rows.push(row("all", sum(|step| step.took), sum(|step| step.wall), calls.as_ref()));
+    let calls = counted.fold(None, |sum, calls| Some(add_calls(sum.unwrap_or_default(), calls)));
+    rows.push(row_cells("all", sum(|step| step.took), sum(|step| step.wall), calls.as_ref()));
     let mut widths = [0; 5];
     for row in &rows {
         for (width, cell) in widths.iter_mut().zip(row) {
             *width = (*width).max(cell.chars().count());
         }
     }
-    rows.iter().map(|row| line(row, &widths)).collect()
+    rows.iter().map(|row| format_row(row, &widths)).collect()
 }
 
-fn row(title: &str, took: Duration, wall: Duration, calls: Option<&Calls>) -> [String; 5] {
-    let kubernetes = counted(calls.map(|calls| &calls.kubernetes));
-    let etcd = counted(calls.map(|calls| &calls.etcd));
-    [title.to_owned(), super::took(took), short(wall), kubernetes, etcd]
+fn row_cells(
+    title: &str,
+    took: Duration,
+    wall: Duration,
+    calls: Option<&CallCounts>,
+) -> [String; 5] {
+    let kubernetes = format_call_counts(calls.map(|calls| &calls.kubernetes));
+    let etcd = format_call_counts(calls.map(|calls| &calls.etcd));
+    [title.to_owned(), super::format_elapsed(took), format_short_duration(wall), kubernetes, etcd]
 }
 
-fn add(mut sum: Calls, more: &Calls) -> Calls {
+fn add_calls(mut sum: CallCounts, more: &CallCounts) -> CallCounts {
     for (all, part) in [(&mut sum.kubernetes, &more.kubernetes), (&mut sum.etcd, &more.etcd)] {
         for (kind, count) in part {
             *all.entry(kind.clone()).or_default() += count;
@@ -74,7 +79,7 @@ fn add(mut sum: Calls, more: &Calls) -> Calls {
     sum
 }
 
-fn line(row: &[String; 5], widths: &[usize; 5]) -> String {
+fn format_row(row: &[String; 5], widths: &[usize; 5]) -> String {
     let mut line = format!("  {:<width$}", row[0], width = widths[0]);
     for (cell, width) in row.iter().zip(widths).skip(1) {
         line.push_str(&format!("   {cell:>width$}"));
@@ -86,8 +91,8 @@ fn line(row: &[String; 5], widths: &[usize; 5]) -> String {
 mod tests {
     use super::*;
 
-    fn step(title: &str, millis: u64, gets: u64, adds: u64) -> StepReport {
-        let calls = Calls {
+    fn sample_step(title: &str, millis: u64, gets: u64, adds: u64) -> StepReport {
+        let calls = CallCounts {
             kubernetes: BTreeMap::from([("GET".to_owned(), gets), ("PATCH".to_owned(), 2)]),
             etcd: BTreeMap::from([("Status".to_owned(), 3), ("MemberAdd".to_owned(), adds)]),
         };
@@ -103,8 +108,11 @@ mod tests {
     }
 
     #[test]
-    fn columns_line_up_and_changes_are_counted_apart() {
-        let shown = table("sim", &[step("create", 2400, 10, 0), step("grow to 3", 9870, 7, 2)]);
+    fn aligns_columns_and_counts_writes_separately() {
+        let shown = format_step_table(
+            "sim",
+            &[sample_step("create", 2400, 10, 0), sample_step("grow to 3", 9870, 7, 2)],
+        );
         let expected = [
             "  step        simulated    wall   API calls (writes)   etcd calls (changes)",
             "  create         2.40 s   12 ms               12 (2)                  3 (0)",
@@ -115,10 +123,10 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_counted_is_not_shown_as_none() {
-        let mut step = step("create", 2400, 10, 0);
+    fn uncounted_calls_are_not_shown_as_zero() {
+        let mut step = sample_step("create", 2400, 10, 0);
         step.calls = None;
-        let shown = table("kube", &[step]);
+        let shown = format_step_table("kube", &[step]);
         assert!(shown[1].ends_with("not counted            not counted"), "{shown:?}");
         assert!(shown[2].contains("not counted"), "{shown:?}");
     }

@@ -6,26 +6,30 @@ use chaos::Observation;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
-use super::{Cluster, Seen, User};
+use super::{Cluster, ObservationWithEndpoint, User};
 use crate::{
-    adapter::{Adapter, Change},
-    kubectl::WayIn,
-    world::{Done, WorldFailed},
+    adapter::{Adapter, ClusterChange},
+    kubectl::ClientEndpoint,
+    world::{WorldOperationError, WorldResult},
 };
 
 /// The JSON pointer into the EtcdCluster spec for each kind of change.
-const FIELDS: [(Change, &str); 5] = [
-    (Change::Size, "/size"),
-    (Change::Version, "/version"),
-    (Change::Memory, "/resources/limits/memory"),
-    (Change::Volume, "/storage/size"),
-    (Change::Image, "/image"),
+const SPEC_FIELDS: [(ClusterChange, &str); 5] = [
+    (ClusterChange::Size, "/size"),
+    (ClusterChange::Version, "/version"),
+    (ClusterChange::Memory, "/resources/limits/memory"),
+    (ClusterChange::Volume, "/storage/size"),
+    (ClusterChange::Image, "/image"),
 ];
 
 impl User {
     /// Dry-runs the adapter's manifests with strict validation. Otherwise the API server would drop a misspelt field
     /// silently, and the change would pass without effect.
-    pub(super) async fn has_the_adapters_fields(&self, cluster: &Cluster, created: &Value) -> Done {
+    pub(super) async fn check_adapter_fields(
+        &self,
+        cluster: &Cluster,
+        created: &Value,
+    ) -> WorldResult {
         let Some(adapter) = self.world.adapter() else { return Ok(()) };
         let examples = [
             ("name", json!(cluster.name)),
@@ -33,21 +37,21 @@ impl User {
             ("version", json!(cluster.version.to_string())),
             ("memory", json!("1Gi")),
             ("volume", json!("1Gi")),
-            ("image", json!(self.image())),
+            ("image", json!(self.etcd_image())),
         ];
         let changes = adapter
             .change
             .iter()
-            .map(|(key, it)| (format!("change.{}", key.name()), it.filled(&examples)));
+            .map(|(key, it)| (format!("change.{}", key.name()), it.render(&examples)));
         let only_tried = PatchParams::default().dry_run().validation_strict();
         for (key, patch) in [("create".to_owned(), created.clone())].into_iter().chain(changes) {
             if let Err(kube::Error::Api(refusal)) =
-                self.clusters().patch(&cluster.name, &only_tried, &Patch::Merge(patch)).await
+                self.clusters_api().patch(&cluster.name, &only_tried, &Patch::Merge(patch)).await
                 && let Some(at) = refusal.message.find("unknown field")
             {
                 let (doing, why) =
                     (format!("use `{key}` of the adapter"), refusal.message[at..].to_owned());
-                return Err(WorldFailed::Kubernetes { doing, why });
+                return Err(WorldOperationError::Kubernetes { doing, why });
             }
         }
         Ok(())
@@ -55,9 +59,9 @@ impl User {
 }
 
 /// Translates an EtcdCluster manifest into the adapter's equivalent.
-pub(super) fn manifest(adapter: &Adapter, ours: &Value, image: &str) -> Value {
+pub(super) fn translate_manifest(adapter: &Adapter, ours: &Value, image: &str) -> Value {
     let (name, spec) = (&ours["metadata"]["name"], &ours["spec"]);
-    let mut manifest = adapter.create.filled(&[
+    let mut manifest = adapter.create.render(&[
         ("name", name.clone()),
         ("size", spec["size"].clone()),
         ("version", spec["version"].clone()),
@@ -73,24 +77,24 @@ pub(super) fn manifest(adapter: &Adapter, ours: &Value, image: &str) -> Value {
 }
 
 /// Translates an EtcdCluster spec patch, or returns `None` if the adapter has no equivalent.
-pub(super) fn patch(adapter: &Adapter, name: &str, spec: &Value) -> Option<Value> {
+pub(super) fn translate_patch(adapter: &Adapter, name: &str, spec: &Value) -> Option<Value> {
     let (change, value) =
-        FIELDS.iter().find_map(|(change, at)| Some((change, spec.pointer(at)?)))?;
+        SPEC_FIELDS.iter().find_map(|(change, at)| Some((change, spec.pointer(at)?)))?;
     Some(
         adapter
             .change
             .get(change)?
-            .filled(&[("name", name.into()), (change.name(), value.clone())]),
+            .render(&[("name", name.into()), (change.name(), value.clone())]),
     )
 }
 
 /// Adjusts an observation for a third-party operator. If the endpoint has no host, uses the best of the pod
 /// `addresses`.
-pub(super) fn seen(
+pub(super) fn adapt_observation(
     mut look: Observation,
-    way: Option<WayIn>,
+    way: Option<ClientEndpoint>,
     addresses: &[Option<String>],
-) -> Seen {
+) -> ObservationWithEndpoint {
     look.forbidden_acts.clear();
     if let Some(resource) = &look.resource {
         // If the spec sets no value, accept the operator's default.
@@ -100,7 +104,7 @@ pub(super) fn seen(
         }
     }
     let way = way.and_then(|way| match way.host.as_str() {
-        "" => Some(WayIn { host: best_address(&look, addresses)?, ..way }),
+        "" => Some(ClientEndpoint { host: best_address(&look, addresses)?, ..way }),
         _ => Some(way),
     });
     (look, way)

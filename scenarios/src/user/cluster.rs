@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use simulator::etcd::Version as EtcdVersion;
 
 /// etcd's default quota.
-const ETCD_QUOTA: i64 = 2 << 30;
+const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
 
 /// The initial settings of a scenario's EtcdCluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub struct Cluster {
     /// The etcd version. The command line can override it.
     pub version: EtcdVersion,
     /// Whether the volumes are kept when the cluster is deleted.
-    pub volumes: Volumes,
+    pub volumes: VolumeRetention,
     /// Whether clients use TLS from the start.
     pub tls: bool,
     /// Whether the database quota follows the volume size. Otherwise the spec sets etcd's default of 2 GiB.
@@ -24,7 +24,7 @@ pub struct Cluster {
 
 /// Whether a cluster's volumes are kept or deleted when the cluster is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Volumes {
+pub enum VolumeRetention {
     Kept,
     /// The volumes are deleted with the cluster.
     Deleted,
@@ -34,8 +34,8 @@ impl Cluster {
     /// Returns the EtcdCluster `spec` as JSON.
     pub(crate) fn spec(&self) -> Value {
         let retention = match self.volumes {
-            Volumes::Kept => "Retain",
-            Volumes::Deleted => "Delete",
+            VolumeRetention::Kept => "Retain",
+            VolumeRetention::Deleted => "Delete",
         };
         let mut spec = json!({
             "size": self.size,
@@ -46,7 +46,7 @@ impl Cluster {
             spec["tls"] = json!({});
         }
         if !self.quota_follows {
-            spec["options"] = json!({"quotaBackendBytes": ETCD_QUOTA});
+            spec["options"] = json!({"quotaBackendBytes": DEFAULT_QUOTA_BYTES});
         }
         spec
     }
@@ -54,12 +54,12 @@ impl Cluster {
     /// Returns a second cluster with `size` members. Its name starts with this cluster's, as is common within a
     /// namespace.
     #[must_use]
-    pub fn beside(&self, size: u32) -> Self {
+    pub fn second_cluster(&self, size: u32) -> Self {
         Self {
-            name: beside(&self.name),
+            name: second_cluster_name(&self.name),
             size,
             version: self.version,
-            volumes: Volumes::Deleted,
+            volumes: VolumeRetention::Deleted,
             tls: false,
             quota_follows: self.quota_follows,
         }
@@ -67,6 +67,6 @@ impl Cluster {
 }
 
 /// Returns the name of the second cluster, given the name of the first.
-pub(crate) fn beside(name: &str) -> String {
+pub(crate) fn second_cluster_name(name: &str) -> String {
     format!("{name}-beside")
 }

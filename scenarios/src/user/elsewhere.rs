@@ -14,134 +14,140 @@ use simulator::etcd::Version as EtcdVersion;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Cluster, Told, User,
-    edits::{SERVICES, STATEFUL_SETS, api},
-    failed,
+    Cluster, ClusterAndPods, User,
+    edits::{SERVICES, STATEFUL_SETS, namespaced_api},
+    kubernetes_error,
     members::CLIENT_PORT,
 };
 use crate::{
-    kubectl::{Addressed, WayIn, pods, unless_gone},
-    world::{Done, WorldFailed},
+    kubectl::{ClientEndpoint, PodWithAddress, ignore_not_found_or_conflict, pods},
+    world::{WorldOperationError, WorldResult},
 };
 
 /// The name of the external members' StatefulSet and Service.
-pub(super) const NAME: &str = "elsewhere";
+pub(super) const EXTERNAL_ETCD_NAME: &str = "elsewhere";
 
 /// The first etcd release with the `--max-learners` flag.
-const SINCE_3_6: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 0 };
+const MAX_LEARNERS_SINCE_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 0 };
 
 /// The time that the operator gets to notice members that were added by hand.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl User {
     /// Bootstraps an external etcd cluster and waits until it serves requests.
-    pub(crate) async fn run_elsewhere(&self, cluster: &Cluster, size: u32) -> Done {
-        let members =
-            (0..size).map(|ordinal| format!("{NAME}-{ordinal}={}", self.peer_url(ordinal)));
+    pub(crate) async fn start_external_cluster(&self, cluster: &Cluster, size: u32) -> WorldResult {
+        let members = (0..size).map(|ordinal| {
+            format!("{EXTERNAL_ETCD_NAME}-{ordinal}={}", self.external_peer_url(ordinal))
+        });
         let initial = members.collect::<Vec<_>>().join(",");
-        self.write_elsewhere(cluster, size, &initial, "new").await?;
+        self.apply_external_members(cluster, size, &initial, "new").await?;
         self.with_etcd(async |client| client.get("scenarios/elsewhere", None).await.map(drop)).await
     }
 
     /// Creates an EtcdCluster that joins the external cluster.
-    pub(crate) async fn join_elsewhere(&self, cluster: &Cluster) -> Done {
-        let endpoint = format!("http://{}:{CLIENT_PORT}", self.host());
-        self.create(cluster, Some(json!({"join": {"endpoints": [endpoint]}}))).await
+    pub(crate) async fn join_external_cluster(&self, cluster: &Cluster) -> WorldResult {
+        let endpoint = format!("http://{}:{CLIENT_PORT}", self.external_host());
+        self.create_cluster(cluster, Some(json!({"join": {"endpoints": [endpoint]}}))).await
     }
 
     /// Orphans the external members' pods so that they are not recreated, then approves their removal.
-    pub(crate) async fn leave_elsewhere(&self, cluster: &str) -> Done {
+    pub(crate) async fn remove_external_members(&self, cluster: &str) -> WorldResult {
         self.orphan_external_members().await?;
         self.approve(cluster).await
     }
 
     /// Performs the steps that the status advises before setting `annotation`: external members must not restart after
     /// their removal, and must not run at all after a quorum recovery or a restore.
-    pub(crate) async fn prepare_external_members(&self, annotation: &str) -> Done {
+    pub(crate) async fn prepare_external_members(&self, annotation: &str) -> WorldResult {
         match annotation {
-            _ if !self.endpoint.is_also_elsewhere() => Ok(()),
+            _ if !self.endpoint.has_external_endpoint() => Ok(()),
             REMOVE_MEMBERS_ANNOTATION => self.orphan_external_members().await,
             RECOVERY_ANNOTATION | RESTORE_ANNOTATION => self.delete_external_members().await,
             _ => Ok(()),
         }
     }
 
-    pub(crate) async fn delete_external_members(&self) -> Done {
+    pub(crate) async fn delete_external_members(&self) -> WorldResult {
         self.orphan_external_members().await?;
-        for (pod, _) in self.read_elsewhere().await? {
+        for (pod, _) in self.read_external_pods().await? {
             self.delete_object("pod", &pod.name).await?;
         }
         Ok(())
     }
 
-    async fn orphan_external_members(&self) -> Done {
-        let sets = api(self.world.kube(), &self.namespace, STATEFUL_SETS);
-        let deleted = sets.delete(NAME, &DeleteParams::orphan()).await;
-        unless_gone(deleted.map(drop))
-            .map_err(|error| failed("delete the external members' StatefulSet", error))
+    async fn orphan_external_members(&self) -> WorldResult {
+        let sets = namespaced_api(self.world.kube(), &self.namespace, STATEFUL_SETS);
+        let deleted = sets.delete(EXTERNAL_ETCD_NAME, &DeleteParams::orphan()).await;
+        ignore_not_found_or_conflict(deleted.map(drop))
+            .map_err(|error| kubernetes_error("delete the external members' StatefulSet", error))
     }
 
     /// Adds external members to the cluster one at a time, each as a learner that is then promoted.
-    pub(crate) async fn add_elsewhere(&self, cluster: &Cluster, size: u32) -> Done {
+    pub(crate) async fn add_external_members(&self, cluster: &Cluster, size: u32) -> WorldResult {
         for ordinal in 0..size {
-            let url = self.peer_url(ordinal);
-            let initial = self.with_etcd(async |client| add(client, &url).await).await?;
-            self.write_elsewhere(cluster, ordinal + 1, &initial, "existing").await?;
-            self.with_etcd(async |client| promote(client, &url).await).await?;
+            let url = self.external_peer_url(ordinal);
+            let initial = self.with_etcd(async |client| add_learner(client, &url).await).await?;
+            self.apply_external_members(cluster, ordinal + 1, &initial, "existing").await?;
+            self.with_etcd(async |client| promote_learner(client, &url).await).await?;
         }
         self.await_external_voters(&cluster.name, size).await
     }
 
     /// Waits until `status.members` lists the new voters, as the manual asks. Before that, an operator that cannot reach etcd
     /// has no way to know that stopping its pods would cost other members their majority.
-    async fn await_external_voters(&self, cluster: &str, count: u32) -> Done {
+    async fn await_external_voters(&self, cluster: &str, count: u32) -> WorldResult {
         let began = Instant::now();
         while began.elapsed() < STATUS_TIMEOUT {
             let object = self.cluster_object(cluster).await?.unwrap_or_default();
             let members = object["status"]["members"].as_array().into_iter().flatten();
             let voters = members.filter(|it| it["learner"] != true);
             let names: Vec<&str> = voters.filter_map(|it| it["name"].as_str()).collect();
-            if (0..count).all(|ordinal| names.contains(&format!("{NAME}-{ordinal}").as_str())) {
+            if (0..count)
+                .all(|ordinal| names.contains(&format!("{EXTERNAL_ETCD_NAME}-{ordinal}").as_str()))
+            {
                 return Ok(());
             }
             sleep(Duration::from_secs(1)).await;
         }
-        Err(WorldFailed::Kubernetes {
+        Err(WorldOperationError::Kubernetes {
             doing: "find the external members in status.members".to_owned(),
             why: format!("they are not listed as voters after {STATUS_TIMEOUT:?}"),
         })
     }
 
     /// Returns the external members' pods, if any.
-    pub(super) async fn read_elsewhere(&self) -> Result<Vec<Addressed>, WorldFailed> {
-        if !self.endpoint.is_also_elsewhere() {
+    pub(super) async fn read_external_pods(
+        &self,
+    ) -> Result<Vec<PodWithAddress>, WorldOperationError> {
+        if !self.endpoint.has_external_endpoint() {
             return Ok(Vec::new());
         }
-        if let Some(stored) = self.stored(NAME) {
-            let (_, pods): Told = self.remembered_elsewhere.lock().read(stored, NAME, None)?;
+        if let Some(stored) = self.simulated_objects(EXTERNAL_ETCD_NAME) {
+            let (_, pods): ClusterAndPods =
+                self.remembered_elsewhere.lock().read(stored, EXTERNAL_ETCD_NAME, None)?;
             return Ok(pods);
         }
-        pods::read(self.world.kube(), &self.namespace, NAME, None).await
+        pods::list_members(self.world.kube(), &self.namespace, EXTERNAL_ETCD_NAME, None).await
     }
 
-    fn host(&self) -> String {
-        format!("{NAME}.{}.svc.cluster.local", self.namespace)
+    fn external_host(&self) -> String {
+        format!("{EXTERNAL_ETCD_NAME}.{}.svc.cluster.local", self.namespace)
     }
 
-    fn peer_url(&self, ordinal: u32) -> String {
-        format!("http://{NAME}-{ordinal}.{}:2380", self.host())
+    fn external_peer_url(&self, ordinal: u32) -> String {
+        format!("http://{EXTERNAL_ETCD_NAME}-{ordinal}.{}:2380", self.external_host())
     }
 
     /// Applies the external members' StatefulSet and Service. Existing pods keep their configuration.
-    async fn write_elsewhere(
+    async fn apply_external_members(
         &self,
         cluster: &Cluster,
         replicas: u32,
         initial: &str,
         state: &str,
-    ) -> Done {
-        let image = format!("{}:v{}", self.image(), cluster.version);
-        let host = format!("$(POD).{}", self.host());
+    ) -> WorldResult {
+        let image = format!("{}:v{}", self.etcd_image(), cluster.version);
+        let host = format!("$(POD).{}", self.external_host());
         let mut command = vec![
             "/usr/local/bin/etcd".to_owned(),
             "--name=$(POD)".to_owned(),
@@ -153,12 +159,12 @@ impl User {
             format!("--initial-cluster={initial}"),
             format!("--initial-cluster-state={state}"),
         ];
-        if state == "existing" && cluster.version >= SINCE_3_6 {
+        if state == "existing" && cluster.version >= MAX_LEARNERS_SINCE_VERSION {
             // Match the members being joined. Otherwise this member would skip any member that was once added as a
             // second learner.
             command.push("--max-learners=2".to_owned());
         }
-        let labels = json!({"app": NAME});
+        let labels = json!({"app": EXTERNAL_ETCD_NAME});
         // The claim and the memory limit satisfy the LimitRange and the ResourceQuota that a scenario may have created.
         let claim = json!({"metadata": {"name": "data"}, "spec": {
             "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "5Gi"}}}});
@@ -170,39 +176,47 @@ impl User {
             "volumeMounts": [{"name": "data", "mountPath": "/var/lib/etcd"}],
         });
         let set = json!({
-            "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": NAME},
+            "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": EXTERNAL_ETCD_NAME},
             "spec": {
-                "serviceName": NAME, "replicas": replicas, "podManagementPolicy": "Parallel",
+                "serviceName": EXTERNAL_ETCD_NAME, "replicas": replicas, "podManagementPolicy": "Parallel",
                 "updateStrategy": {"type": "OnDelete"}, "selector": {"matchLabels": labels},
                 "template": {"metadata": {"labels": labels}, "spec": {"containers": [container]}},
                 "volumeClaimTemplates": [claim],
             },
         });
         let service = json!({
-            "apiVersion": "v1", "kind": "Service", "metadata": {"name": NAME},
+            "apiVersion": "v1", "kind": "Service", "metadata": {"name": EXTERNAL_ETCD_NAME},
             "spec": {
                 "clusterIP": "None", "publishNotReadyAddresses": true, "selector": labels,
                 "ports": [{"name": "client", "port": 2379}, {"name": "peer", "port": 2380}],
             },
         });
         for (kind, object) in [(SERVICES, service), (STATEFUL_SETS, set)] {
-            self.apply_own(kind, &object).await?;
+            self.apply_external_object(kind, &object).await?;
         }
-        let way = WayIn { host: self.host(), port: CLIENT_PORT, secret: None };
-        self.endpoint.also_at(way);
+        let way = ClientEndpoint { host: self.external_host(), port: CLIENT_PORT, secret: None };
+        self.endpoint.set_external_endpoint(way);
         Ok(())
     }
 
-    async fn apply_own(&self, kind: super::edits::Kind, object: &Value) -> Done {
-        let (objects, params) =
-            (api(self.world.kube(), &self.namespace, kind), PatchParams::apply("user").force());
-        let applied = objects.patch(NAME, &params, &Patch::Apply(object)).await;
-        applied.map(drop).map_err(|error| failed("apply the external members' manifest", error))
+    async fn apply_external_object(
+        &self,
+        kind: super::edits::ResourceType,
+        object: &Value,
+    ) -> WorldResult {
+        let (objects, params) = (
+            namespaced_api(self.world.kube(), &self.namespace, kind),
+            PatchParams::apply("user").force(),
+        );
+        let applied = objects.patch(EXTERNAL_ETCD_NAME, &params, &Patch::Apply(object)).await;
+        applied
+            .map(drop)
+            .map_err(|error| kubernetes_error("apply the external members' manifest", error))
     }
 }
 
 /// Adds a learner with the peer URL `url` unless it exists, and returns its `--initial-cluster` value.
-async fn add(client: &mut Etcd, url: &str) -> Result<String, Error> {
+async fn add_learner(client: &mut Etcd, url: &str) -> Result<String, Error> {
     let mut members = client.member_list().await?.members().to_vec();
     if !members.iter().any(|it| it.peer_urls().iter().any(|it| it == url)) {
         let learner = MemberAddOptions::new().with_is_learner();
@@ -218,7 +232,7 @@ async fn add(client: &mut Etcd, url: &str) -> Result<String, Error> {
     Ok(listed.collect::<Vec<_>>().join(","))
 }
 
-async fn promote(client: &mut Etcd, url: &str) -> Result<(), Error> {
+async fn promote_learner(client: &mut Etcd, url: &str) -> Result<(), Error> {
     let list = client.member_list().await?;
     let mut members = list.members().iter();
     let member = members.find(|it| it.peer_urls().iter().any(|it| it == url));

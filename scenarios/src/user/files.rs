@@ -8,9 +8,9 @@ use simulator::etcd::Disk;
 
 /// Returns a violation for each manifest whose snapshot is missing or has the wrong size.
 #[must_use]
-pub fn half_backups(volume: &Disk) -> Vec<ForbiddenAct> {
+pub fn incomplete_backups(volume: &Disk) -> Vec<ForbiddenAct> {
     // In-memory file operations complete immediately.
-    look(&*volume.files()).now_or_never().unwrap_or_default()
+    scan_manifests(&*volume.files()).now_or_never().unwrap_or_default()
 }
 
 /// Whether `path` exists on the volume.
@@ -23,13 +23,13 @@ pub fn has_file(volume: &Disk, path: &str) -> bool {
     found.now_or_never().unwrap_or_default()
 }
 
-async fn look(files: &dyn ObjectStore) -> Vec<ForbiddenAct> {
+async fn scan_manifests(files: &dyn ObjectStore) -> Vec<ForbiddenAct> {
     let listed = files.list(None).try_collect::<Vec<_>>().await;
     let mut half = Vec::new();
     for file in listed.unwrap_or_default() {
         let manifest = file.location;
         if manifest.as_ref().ends_with(".json")
-            && let Some(why) = lacks(files, &manifest).await
+            && let Some(why) = check_manifest(files, &manifest).await
         {
             half.push(ForbiddenAct::HalfABackup(format!("{manifest} {why}")));
         }
@@ -37,7 +37,7 @@ async fn look(files: &dyn ObjectStore) -> Vec<ForbiddenAct> {
     half
 }
 
-async fn lacks(files: &dyn ObjectStore, manifest: &Path) -> Option<String> {
+async fn check_manifest(files: &dyn ObjectStore, manifest: &Path) -> Option<String> {
     let text = files.get(manifest).await.ok()?.bytes().await.ok()?;
     let named: Value = serde_json::from_slice(&text).ok()?;
     let (path, size) = (named["path"].as_str()?, named["size"].as_u64()?);
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_manifest_without_its_snapshot_is_half_a_backup() {
+    fn manifest_without_its_snapshot_is_incomplete() {
         let disk = Disk::new();
         let put = |path: &str, content: &'static [u8]| {
             let files = disk.files();
@@ -65,14 +65,14 @@ mod tests {
             assert_eq!(put.now_or_never(), Some(true));
         };
         put("a/1.json", br#"{"path": "a/1.db", "size": 3}"#);
-        assert_eq!(half_backups(&disk).len(), 1);
+        assert_eq!(incomplete_backups(&disk).len(), 1);
         put("a/1.db", b"ab");
-        assert_eq!(half_backups(&disk).len(), 1);
+        assert_eq!(incomplete_backups(&disk).len(), 1);
         put("a/1.db", b"abc");
-        assert_eq!(half_backups(&disk), []);
+        assert_eq!(incomplete_backups(&disk), []);
         put("a/2.json", br#"{"path": "a/2.db.zst", "size": 3, "compressed": true}"#);
-        assert_eq!(half_backups(&disk).len(), 1);
+        assert_eq!(incomplete_backups(&disk).len(), 1);
         put("a/2.db.zst", b"z");
-        assert_eq!(half_backups(&disk), []);
+        assert_eq!(incomplete_backups(&disk), []);
     }
 }

@@ -3,44 +3,49 @@
 
 use std::time::Duration;
 
-use chaos::traffic::{Door as _, keys_begin_with};
+use chaos::traffic::{Connector as _, key_prefix};
 use etcd_client::{Client, DeleteOptions, Error};
 
 use super::User;
-use crate::world::WorldFailed;
+use crate::world::WorldOperationError;
 
 /// The timeout for a deletion or compaction.
-const DEADLINE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Part of etcd's error text when the revision is already compacted.
-const COMPACTED: &str = "compacted";
+const COMPACTED_ERROR: &str = "compacted";
 
 impl User {
-    pub(crate) async fn forget(&self, history: u32) -> Result<(), WorldFailed> {
+    pub(crate) async fn delete_history_keys(
+        &self,
+        history: u32,
+    ) -> Result<(), WorldOperationError> {
         let all = DeleteOptions::new().with_prefix();
-        let keys = keys_begin_with(history);
+        let keys = key_prefix(history);
         let delete = async |mut client: Client| client.delete(keys, Some(all)).await.map(drop);
-        self.within_deadline(delete).await
+        self.request_with_timeout(delete).await
     }
 
-    pub(crate) async fn compact(&self) -> Result<(), WorldFailed> {
-        self.within_deadline(async |mut client: Client| {
+    pub(crate) async fn compact(&self) -> Result<(), WorldOperationError> {
+        self.request_with_timeout(async |mut client: Client| {
             let now = client.get("scenarios/compact", None).await?;
             let revision = now.header().map_or(0, |header| header.revision());
             match client.compact(revision, None).await {
-                Err(Error::GRpcStatus(status)) if status.message().contains(COMPACTED) => Ok(()),
+                Err(Error::GRpcStatus(status)) if status.message().contains(COMPACTED_ERROR) => {
+                    Ok(())
+                }
                 other => other.map(drop),
             }
         })
         .await
     }
 
-    async fn within_deadline(
+    async fn request_with_timeout(
         &self,
         ask: impl AsyncFnOnce(Client) -> Result<(), Error>,
-    ) -> Result<(), WorldFailed> {
-        let refused = |why: String| WorldFailed::Etcd(why);
+    ) -> Result<(), WorldOperationError> {
+        let refused = |why: String| WorldOperationError::Etcd(why);
         let client = self.endpoint.open(0).await.map_err(refused)?;
-        let asked = tokio::time::timeout(DEADLINE, ask(client)).await;
+        let asked = tokio::time::timeout(REQUEST_TIMEOUT, ask(client)).await;
         let asked = asked.map_err(|_| refused("the request timed out".to_owned()))?;
         asked.map_err(|error| refused(error.to_string()))
     }

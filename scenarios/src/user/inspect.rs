@@ -1,32 +1,41 @@
 //! Reads a cluster's Kubernetes objects and the contents of the backup store for the oracles.
 
 use bytes::Bytes;
-use chaos::{fault::Victim, observation::Pod};
+use chaos::{fault::FaultVictim, observation::ObservedPod};
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
 use super::{
-    BUDGETS, CONFIG_MAPS, SERVICES, STATEFUL_SETS, User,
-    edits::{Kind, PODS, api},
-    failed,
+    CONFIG_MAPS, DISRUPTION_BUDGETS, SERVICES, STATEFUL_SETS, User,
+    edits::{PODS, ResourceType, namespaced_api},
+    kubernetes_error,
 };
 use crate::{
-    oracles::objects::Settings,
-    world::{WorldFailed, read_files},
+    oracles::objects::FlattenedObjects,
+    world::{WorldOperationError, read_files},
 };
 
-const NETWORK_POLICIES: Kind = ("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies");
+const NETWORK_POLICIES: ResourceType =
+    ("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies");
 
 impl User {
     /// Returns the settings of the objects that an EtcdCluster owns, and of its members' pods.
-    pub(crate) async fn settings_of(&self, cluster: &Value) -> Result<Settings, WorldFailed> {
+    pub(crate) async fn read_object_settings(
+        &self,
+        cluster: &Value,
+    ) -> Result<FlattenedObjects, WorldOperationError> {
         let metadata = |field: &str| cluster["metadata"][field].as_str().unwrap_or_default();
         let (name, uid) = (metadata("name"), metadata("uid"));
         let mut objects = Vec::new();
-        for kind in [STATEFUL_SETS, SERVICES, CONFIG_MAPS, BUDGETS, NETWORK_POLICIES, PODS] {
-            let found =
-                api(self.world.kube(), &self.namespace, kind).list(&ListParams::default()).await;
-            for object in found.map_err(|error| failed(&format!("list {}", kind.3), error))? {
+        for kind in
+            [STATEFUL_SETS, SERVICES, CONFIG_MAPS, DISRUPTION_BUDGETS, NETWORK_POLICIES, PODS]
+        {
+            let found = namespaced_api(self.world.kube(), &self.namespace, kind)
+                .list(&ListParams::default())
+                .await;
+            for object in
+                found.map_err(|error| kubernetes_error(&format!("list {}", kind.3), error))?
+            {
                 let mut owners = object.metadata.owner_references.iter().flatten();
                 let is_owned = match kind {
                     PODS => owners.any(|it| it.kind == "StatefulSet" && it.name == name),
@@ -39,18 +48,18 @@ impl User {
                 }
             }
         }
-        Ok(Settings::of(&objects, name, uid))
+        Ok(FlattenedObjects::from_objects(&objects, name, uid))
     }
 
     /// Whether the pod is on a node, and its volume has a data directory with committed entries. Where volumes cannot be
     /// inspected, only a member that answers counts.
-    pub(crate) fn has_data(&self, pod: &Pod) -> bool {
+    pub(crate) fn has_data(&self, pod: &ObservedPod) -> bool {
         !self.members_with_data(pod).is_empty()
     }
 
     /// Returns the IDs of the members whose data the pod has. A learner that has received no entry has no data.
-    pub(crate) fn members_with_data(&self, pod: &Pod) -> Vec<u64> {
-        let victim = Victim { pod: pod.name.clone(), ..Victim::default() };
+    pub(crate) fn members_with_data(&self, pod: &ObservedPod) -> Vec<u64> {
+        let victim = FaultVictim { pod: pod.name.clone(), ..FaultVictim::default() };
         let pods = self.world.pods().filter(|_| !pod.node.is_empty());
         let disks = pods.into_iter().flat_map(|pods| pods.disks(&victim));
         let on_disk = disks.flat_map(|it| it.contents()).filter(|it| it.committed.index > 0);
@@ -60,7 +69,7 @@ impl User {
     /// Returns every object in the simulated bucket and on the backup volume, by path. Empty in other worlds.
     pub(crate) fn store_objects(&self) -> Vec<(String, Bytes)> {
         let mut objects = self.world.pods().map(|pods| pods.bucket_objects()).unwrap_or_default();
-        if let Some(volume) = self.volume_of_backups() {
+        if let Some(volume) = self.backup_disk() {
             let files = read_files(&volume.files()).into_iter();
             objects.extend(files.map(|(file, content)| (file.location.to_string(), content)));
         }

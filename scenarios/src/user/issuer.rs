@@ -5,79 +5,82 @@ use kube::{
     Api,
     api::{DynamicObject, ListParams, Patch, PatchParams},
 };
-use operator::tls::{Pair, Signers};
+use operator::tls::{CertKeyPair, ClusterCas};
 use serde_json::{Value, json};
 
-use super::{Cluster, User, backups::create, edits, failed};
-use crate::world::Done;
+use super::{Cluster, User, backups::create_if_absent, edits, kubernetes_error};
+use crate::world::WorldResult;
 
 /// The name of the Issuer and of its CA Secret.
-pub(super) const ISSUER: &str = "company";
+pub(super) const ISSUER_NAME: &str = "company";
 
-const ISSUERS: edits::Kind = ("cert-manager.io", "v1", "Issuer", "issuers");
-const CERTIFICATES: edits::Kind = ("cert-manager.io", "v1", "Certificate", "certificates");
+const ISSUERS: edits::ResourceType = ("cert-manager.io", "v1", "Issuer", "issuers");
+const CERTIFICATES: edits::ResourceType = ("cert-manager.io", "v1", "Certificate", "certificates");
 
 impl User {
     /// Creates a CA issuer and configures the cluster to use it.
-    pub(crate) async fn make_issuer(&self, cluster: &Cluster) -> Done {
+    pub(crate) async fn create_and_use_issuer(&self, cluster: &Cluster) -> WorldResult {
         self.install_issuer().await?;
-        self.name_issuer(cluster, ISSUER).await
+        self.set_issuer_ref(cluster, ISSUER_NAME).await
     }
 
     /// Installs cert-manager, with a CA issuer.
-    pub(crate) async fn install_issuer(&self) -> Done {
+    pub(crate) async fn install_issuer(&self) -> WorldResult {
         // Only simulated Kubernetes needs this. A real cluster must already have cert-manager.
         let installed = self.world.kubernetes().map(|it| it.install_cert_manager());
-        installed.transpose().map_err(|error| failed("install cert-manager", error))?;
-        self.write_authority().await?;
+        installed.transpose().map_err(|error| kubernetes_error("install cert-manager", error))?;
+        self.write_issuer_ca().await?;
         let issuer = json!({
-            "apiVersion": "cert-manager.io/v1", "kind": "Issuer", "metadata": {"name": ISSUER},
-            "spec": {"ca": {"secretName": ISSUER}},
+            "apiVersion": "cert-manager.io/v1", "kind": "Issuer", "metadata": {"name": ISSUER_NAME},
+            "spec": {"ca": {"secretName": ISSUER_NAME}},
         });
-        create(&self.api(ISSUERS), issuer, "create the cert-manager Issuer").await
+        create_if_absent(&self.api_for(ISSUERS), issuer, "create the cert-manager Issuer").await
     }
 
     /// Gives the issuer a new CA certificate and key, and renews all certificates immediately.
-    pub(crate) async fn replace_authority(&self) -> Done {
-        self.write_authority().await?;
-        self.renew().await
+    pub(crate) async fn replace_issuer_ca(&self) -> WorldResult {
+        self.write_issuer_ca().await?;
+        self.renew_certificates().await
     }
 
-    fn api(&self, kind: edits::Kind) -> Api<DynamicObject> {
-        edits::api(self.world.kube(), &self.namespace, kind)
+    fn api_for(&self, kind: edits::ResourceType) -> Api<DynamicObject> {
+        edits::namespaced_api(self.world.kube(), &self.namespace, kind)
     }
 
-    pub(crate) async fn name_issuer(&self, cluster: &Cluster, name: &str) -> Done {
+    pub(crate) async fn set_issuer_ref(&self, cluster: &Cluster, name: &str) -> WorldResult {
         let tls = json!({"mode": "Required", "issuerRef": {"name": name, "kind": "Issuer"}});
-        let clusters = self.clusters();
+        let clusters = self.clusters_api();
         let patch = Patch::Merge(json!({"spec": {"tls": tls}}));
         let params = PatchParams::default();
         let patched = clusters.patch(&cluster.name, &params, &patch).await;
-        patched.map(drop).map_err(|error| failed("set the issuer in the EtcdCluster", error))
+        patched
+            .map(drop)
+            .map_err(|error| kubernetes_error("set the issuer in the EtcdCluster", error))
     }
 
     /// Writes the issuer's Secret with a newly generated CA.
-    async fn write_authority(&self) -> Done {
+    async fn write_issuer_ca(&self) -> WorldResult {
         let doing = "create the issuer's CA";
-        let signers = Signers::new(ISSUER, self.now()).map_err(|error| failed(doing, error))?;
-        let Pair { certificate, key } = signers.clients.current;
+        let signers = ClusterCas::new(ISSUER_NAME, self.now())
+            .map_err(|error| kubernetes_error(doing, error))?;
+        let CertKeyPair { certificate, key } = signers.clients.current;
         let secret = json!({
-            "apiVersion": "v1", "kind": "Secret", "metadata": {"name": ISSUER},
+            "apiVersion": "v1", "kind": "Secret", "metadata": {"name": ISSUER_NAME},
             "type": "kubernetes.io/tls", "stringData": {"tls.crt": certificate, "tls.key": key},
         });
         let params = PatchParams::apply("user").force();
-        let secrets = self.api(edits::SECRETS);
+        let secrets = self.api_for(edits::SECRETS);
         let secret = Patch::Apply(secret);
-        let written = secrets.patch(ISSUER, &params, &secret).await;
-        written.map(drop).map_err(|error| failed(doing, error))
+        let written = secrets.patch(ISSUER_NAME, &params, &secret).await;
+        written.map(drop).map_err(|error| kubernetes_error(doing, error))
     }
 
     /// Triggers renewal like `cmctl renew --all`. cert-manager does not reissue on its own when the CA changes.
-    async fn renew(&self) -> Done {
+    async fn renew_certificates(&self) -> WorldResult {
         let doing = "trigger certificate renewal";
-        let certificates = self.api(CERTIFICATES);
+        let certificates = self.api_for(CERTIFICATES);
         let all = certificates.list(&ListParams::default()).await;
-        for certificate in all.map_err(|error| failed(doing, error))? {
+        for certificate in all.map_err(|error| kubernetes_error(doing, error))? {
             let name = certificate.metadata.name.clone().unwrap_or_default();
             let conditions = certificate.data["status"]["conditions"].as_array();
             let mut conditions: Vec<Value> = conditions.cloned().unwrap_or_default();
@@ -90,7 +93,7 @@ impl User {
             let patch = Patch::Merge(json!({"status": {"conditions": conditions}}));
             let params = PatchParams::default();
             let patched = certificates.patch_status(&name, &params, &patch).await;
-            patched.map_err(|error| failed(doing, error))?;
+            patched.map_err(|error| kubernetes_error(doing, error))?;
         }
         Ok(())
     }

@@ -7,15 +7,15 @@ use kube::{
     api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
 };
 
-use super::failed;
+use super::kubernetes_error;
 use crate::{
-    adapter::resource_of,
-    world::{World, WorldFailed},
+    adapter::cluster_api_resource,
+    world::{World, WorldOperationError},
 };
 
 /// The kinds to list, as `(group, version, kind, plural, is_namespaced)`. Events are left out because they remain for
 /// an hour by design, and Endpoints because they follow their Service.
-const KINDS: [(&str, &str, &str, &str, bool); 12] = [
+const LISTED_KINDS: [(&str, &str, &str, &str, bool); 12] = [
     ("apps", "v1", "StatefulSet", "statefulsets", true),
     ("apps", "v1", "ControllerRevision", "controllerrevisions", true),
     ("", "v1", "Pod", "pods", true),
@@ -31,14 +31,15 @@ const KINDS: [(&str, &str, &str, &str, bool); 12] = [
 ];
 
 /// Objects that Kubernetes adds to every namespace shortly after creating it.
-const OF_EVERY_NAMESPACE: [&str; 2] = ["ConfigMap/kube-root-ca.crt", "ServiceAccount/default"];
+const NAMESPACE_DEFAULT_OBJECTS: [&str; 2] =
+    ["ConfigMap/kube-root-ca.crt", "ServiceAccount/default"];
 
 /// Marks Secrets written by cert-manager, which keeps them when their Certificate is deleted (see "Cleaning up Secrets
 /// when Certificates are deleted" in its documentation).
-const OF_CERT_MANAGER: &str = "cert-manager.io/certificate-name";
+const CERT_MANAGER_ANNOTATION: &str = "cert-manager.io/certificate-name";
 
 /// An object found in the namespace.
-pub(super) struct Object {
+pub(super) struct ListedObject {
     /// `KIND/NAME/UID`.
     pub(super) identity: String,
     pub(super) name: String,
@@ -48,21 +49,21 @@ pub(super) struct Object {
     claim: Option<String>,
 }
 
-impl Object {
+impl ListedObject {
     /// Whether the object's name, or its PVC's, contains `cluster`.
-    pub(super) fn is_of(&self, cluster: &str) -> bool {
+    pub(super) fn belongs_to(&self, cluster: &str) -> bool {
         self.claim.as_ref().unwrap_or(&self.name).contains(cluster)
     }
 }
 
-pub(super) async fn everything(
+pub(super) async fn list_objects(
     world: &dyn World,
     namespace: &str,
-) -> Result<Vec<Object>, WorldFailed> {
+) -> Result<Vec<ListedObject>, WorldOperationError> {
     let mut objects = Vec::new();
-    let (kube, own) = (world.kube(), resource_of(world.adapter()));
+    let (kube, own) = (world.kube(), cluster_api_resource(world.adapter()));
     let clusters = (&*own.group, &*own.version, &*own.kind, &*own.plural, true);
-    for (group, version, kind, plural, namespaced) in [clusters].into_iter().chain(KINDS) {
+    for (group, version, kind, plural, namespaced) in [clusters].into_iter().chain(LISTED_KINDS) {
         let gvk = GroupVersionKind::gvk(group, version, kind);
         let resource = ApiResource::from_gvk_with_plural(&gvk, plural);
         let api: Api<DynamicObject> = if namespaced {
@@ -76,19 +77,19 @@ pub(super) async fn everything(
             Err(Error::Api(status)) if status.code == 404 => continue,
             // The user may lack permission to list cluster-scoped objects.
             Err(Error::Api(status)) if status.code == 403 && !namespaced => continue,
-            Err(error) => return Err(failed(&format!("list {plural}"), error)),
+            Err(error) => return Err(kubernetes_error(&format!("list {plural}"), error)),
         };
         let ours = found.items.into_iter().filter(|object| {
             // PersistentVolumes are cluster-scoped; include those claimed from this namespace.
             let in_namespace =
                 namespaced || object.data["spec"]["claimRef"]["namespace"] == namespace;
-            in_namespace && !object.annotations().contains_key(OF_CERT_MANAGER)
+            in_namespace && !object.annotations().contains_key(CERT_MANAGER_ANNOTATION)
         });
         objects.extend(ours.map(|object| {
             let name = object.metadata.name.unwrap_or_default();
             let uid = object.metadata.uid.unwrap_or_default();
             let claim = object.data["spec"]["claimRef"]["name"].as_str();
-            Object {
+            ListedObject {
                 identity: format!("{kind}/{name}/{uid}"),
                 name: format!("{kind}/{name}"),
                 volume: kind.starts_with("PersistentVolume"),
@@ -96,6 +97,7 @@ pub(super) async fn everything(
             }
         }));
     }
-    objects.retain(|object: &Object| !OF_EVERY_NAMESPACE.contains(&object.name.as_str()));
+    objects
+        .retain(|object: &ListedObject| !NAMESPACE_DEFAULT_OBJECTS.contains(&object.name.as_str()));
     Ok(objects)
 }

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use chaos::traffic::{Connection, Door};
+use chaos::traffic::{Connection, Connector};
 use etcd_client::{Client, Compare, CompareOp, Txn, TxnOp, TxnOpResponse, TxnResponse};
 use parking_lot::Mutex;
 use simulator::clock::Clock;
@@ -14,7 +14,7 @@ use simulator::clock::Clock;
 use super::User;
 use crate::oracles::ledger::{Ledger, WriteId};
 
-const KEY: &str = "scenarios/ledger";
+const LEDGER_KEY: &str = "scenarios/ledger";
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl User {
@@ -22,30 +22,32 @@ impl User {
     pub(crate) fn start_ledger(&self) -> Arc<Mutex<Ledger>> {
         let ledger = Arc::default();
         let (door, clock) = (self.endpoint.clone(), self.world.clock());
-        self.world.spawn(Box::pin(write(Arc::downgrade(&ledger), door, clock)));
+        self.world.spawn(Box::pin(run_ledger_writer(Arc::downgrade(&ledger), door, clock)));
         ledger
     }
 
     /// Whether a new client, using the current client Secret, can read from etcd.
     pub(crate) async fn serves_new_client(&self) -> bool {
         self.endpoint.reload_secret();
-        let read = async |client: &mut Client| client.get(KEY, None).await;
-        Connection::new(0).ask(&*self.endpoint, read).await.is_ok()
+        let read = async |client: &mut Client| client.get(LEDGER_KEY, None).await;
+        Connection::new(0).send_request(&*self.endpoint, read).await.is_ok()
     }
 }
 
-async fn write(ledger: Weak<Mutex<Ledger>>, door: Arc<dyn Door>, clock: Clock) {
+async fn run_ledger_writer(ledger: Weak<Mutex<Ledger>>, door: Arc<dyn Connector>, clock: Clock) {
     let mut connection = Connection::new(0);
     while let Some(ledger) = ledger.upgrade() {
-        if connection.ensure(&*door).await.is_ok() {
-            let (expected, id) = ledger.lock().send(clock.elapsed());
+        if connection.ensure_connected(&*door).await.is_ok() {
+            let (expected, id) = ledger.lock().record_send(clock.elapsed());
             let swap = async |client: &mut Client| client.txn(compare_and_swap(expected, id)).await;
-            match connection.ask(&*door, swap).await {
+            match connection.send_request(&*door, swap).await {
                 Ok(answer) if answer.succeeded() => {
                     let revision = answer.header().map_or(0, |header| header.revision());
                     ledger.lock().acknowledge(id, revision);
                 }
-                Ok(answer) => ledger.lock().mismatch(value_in(&answer), clock.elapsed()),
+                Ok(answer) => {
+                    ledger.lock().record_mismatch(current_write_id(&answer), clock.elapsed())
+                }
                 // The outcome is unknown. The next comparison shows whether the write was applied.
                 Err(_) => {}
             }
@@ -56,14 +58,14 @@ async fn write(ledger: Weak<Mutex<Ledger>>, door: Arc<dyn Door>, clock: Clock) {
 
 fn compare_and_swap(expected: Option<WriteId>, id: WriteId) -> Txn {
     let compare = match expected {
-        Some(expected) => Compare::value(KEY, CompareOp::Equal, expected.to_string()),
-        None => Compare::version(KEY, CompareOp::Equal, 0),
+        Some(expected) => Compare::value(LEDGER_KEY, CompareOp::Equal, expected.to_string()),
+        None => Compare::version(LEDGER_KEY, CompareOp::Equal, 0),
     };
-    let put = TxnOp::put(KEY, id.to_string(), None);
-    Txn::new().when([compare]).and_then([put]).or_else([TxnOp::get(KEY, None)])
+    let put = TxnOp::put(LEDGER_KEY, id.to_string(), None);
+    Txn::new().when([compare]).and_then([put]).or_else([TxnOp::get(LEDGER_KEY, None)])
 }
 
-fn value_in(answer: &TxnResponse) -> Option<WriteId> {
+fn current_write_id(answer: &TxnResponse) -> Option<WriteId> {
     let TxnOpResponse::Get(found) = answer.op_responses().pop()? else { return None };
     found.kvs().first()?.value_str().ok()?.parse().ok()
 }

@@ -13,23 +13,23 @@ use serde_json::{Value, json};
 
 use super::{
     Cluster, User,
-    edits::{PODS, api},
-    failed,
+    edits::{PODS, namespaced_api},
+    kubernetes_error,
 };
 use crate::{
-    inputs::{Yaml, placeholder::Values},
-    world::{Done, WorldFailed},
+    inputs::{Yaml, placeholder::PlaceholderValues},
+    world::{WorldOperationError, WorldResult},
 };
 
 /// Placeholder values from earlier observations. They outlive the cluster and its members.
 #[derive(Debug, Default)]
-pub(super) struct Recalled {
+pub(super) struct PlaceholderHistory {
     uid: Option<String>,
     previous_uid: Option<String>,
     revision: i64,
 }
 
-impl Recalled {
+impl PlaceholderHistory {
     pub(super) fn observe(&mut self, look: &Observation) {
         self.observe_uid(look.resource.as_ref().map(|it| it.uid.as_str()));
         self.revision = look.members().map(|it| it.revision).max().unwrap_or(self.revision);
@@ -45,57 +45,64 @@ impl Recalled {
 
 impl User {
     /// Creates the heading's cluster, with `patch` merged into its spec.
-    pub(crate) async fn create_with(&self, cluster: &Cluster, patch: &Yaml) -> Done {
-        let mut manifest = json!(self.manifest(cluster)?);
+    pub(crate) async fn create_patched_cluster(
+        &self,
+        cluster: &Cluster,
+        patch: &Yaml,
+    ) -> WorldResult {
+        let mut manifest = json!(self.cluster_manifest(cluster)?);
         json_patch::merge(&mut manifest["spec"], patch.value());
-        self.send(&cluster.name, &Yaml::from(manifest)).await
+        self.server_side_apply(&cluster.name, &Yaml::from(manifest)).await
     }
 
-    pub(crate) async fn patch_spec(&self, cluster: &str, patch: &Yaml) -> Done {
+    pub(crate) async fn patch_spec(&self, cluster: &str, patch: &Yaml) -> WorldResult {
         let patch = self.expand_yaml(cluster, patch).await?;
         self.patch_cluster(cluster, json!({"spec": patch.value()})).await
     }
 
     /// Applies an arbitrary manifest. Needs simulated Kubernetes: on a real cluster it could overwrite or leave behind
     /// objects that the run does not own.
-    pub(crate) async fn apply(&self, cluster: &str, manifest: &Yaml) -> Done {
+    pub(crate) async fn apply_manifest(&self, cluster: &str, manifest: &Yaml) -> WorldResult {
         self.require_simulated_kubernetes("apply a manifest")?;
-        self.send(cluster, manifest).await
+        self.server_side_apply(cluster, manifest).await
     }
 
-    pub(crate) fn require_simulated_kubernetes(&self, what: &str) -> Done {
-        let refusal = || WorldFailed::CannotDo { world: self.world.name(), what: what.to_owned() };
+    pub(crate) fn require_simulated_kubernetes(&self, what: &str) -> WorldResult {
+        let refusal =
+            || WorldOperationError::CannotDo { world: self.world.name(), what: what.to_owned() };
         self.world.kubernetes().map(drop).ok_or_else(refusal)
     }
 
     /// Performs a forced server-side apply, sending the YAML text without converting it to JSON.
-    async fn send(&self, cluster: &str, manifest: &Yaml) -> Done {
+    async fn server_side_apply(&self, cluster: &str, manifest: &Yaml) -> WorldResult {
         let manifest = self.expand_yaml(cluster, manifest).await?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let object = manifest.value();
         let (name, kind) = (text(&object["metadata"]["name"]), text(&object["kind"]));
         let doing = format!("apply {kind} {name}");
         let types = TypeMeta { api_version: text(&object["apiVersion"]), kind };
-        let url = self.url_of(&types, object["metadata"]["namespace"].as_str(), &doing).await?;
+        let url =
+            self.resource_url(&types, object["metadata"]["namespace"].as_str(), &doing).await?;
         let params = PatchParams::apply("kubectl").force();
         let request = Request::new(url).patch(&name, &params, &Patch::Apply(object));
-        let request = request.map_err(|error| failed(&doing, error))?;
+        let request = request.map_err(|error| kubernetes_error(&doing, error))?;
         let request = request.map(|_| manifest.to_string().into_bytes());
         let applied = self.world.kube().request_text(request).await;
-        applied.map(drop).map_err(|error| failed(&doing, error))
+        applied.map(drop).map_err(|error| kubernetes_error(&doing, error))
     }
 
     /// Looks up the URL path of a kind through API discovery.
-    async fn url_of(
+    async fn resource_url(
         &self,
         types: &TypeMeta,
         namespace: Option<&str>,
         doing: &str,
-    ) -> Result<String, WorldFailed> {
+    ) -> Result<String, WorldOperationError> {
         let kube = self.world.kube();
-        let kind = GroupVersionKind::try_from(types).map_err(|error| failed(doing, error))?;
+        let kind =
+            GroupVersionKind::try_from(types).map_err(|error| kubernetes_error(doing, error))?;
         let found = discovery::pinned_kind(&kube, &kind).await;
-        let (resource, capabilities) = found.map_err(|error| failed(doing, error))?;
+        let (resource, capabilities) = found.map_err(|error| kubernetes_error(doing, error))?;
         let api: Api<DynamicObject> = match capabilities.scope {
             Scope::Cluster => Api::all_with(kube, &resource),
             Scope::Namespaced => {
@@ -111,31 +118,35 @@ impl User {
         ordinal: u32,
         key: &str,
         value: &str,
-    ) -> Done {
-        let (name, value) = (format!("{cluster}-{ordinal}"), self.expand(cluster, value).await?);
+    ) -> WorldResult {
+        let (name, value) =
+            (format!("{cluster}-{ordinal}"), self.expand_placeholders(cluster, value).await?);
         let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
-        let pods = api(self.world.kube(), &self.namespace, PODS);
+        let pods = namespaced_api(self.world.kube(), &self.namespace, PODS);
         let patched = pods.patch(&name, &PatchParams::default(), &patch).await;
-        patched.map(drop).map_err(|error| failed(&format!("annotate pod {name}"), error))
+        patched.map(drop).map_err(|error| kubernetes_error(&format!("annotate pod {name}"), error))
     }
 
     /// Returns the EtcdCluster as JSON, if it exists.
     pub(crate) async fn cluster_object(
         &self,
         name: &str,
-    ) -> Result<Option<Arc<Value>>, WorldFailed> {
-        if let Some(stored) = self.stored(name) {
+    ) -> Result<Option<Arc<Value>>, WorldOperationError> {
+        if let Some(stored) = self.simulated_objects(name) {
             return Ok(stored.cluster);
         }
-        let found = self.clusters().get_opt(name).await;
-        let found = found.map_err(|error| failed("read the EtcdCluster", error))?;
+        let found = self.clusters_api().get_opt(name).await;
+        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
         Ok(found.map(|it| Arc::new(json!(it))))
     }
 
     /// Returns the completed EtcdBackups of a cluster, with the highest revision last.
-    pub(crate) async fn completed_backups(&self, cluster: &str) -> Result<Vec<Value>, WorldFailed> {
-        let found = self.etcd_objects("EtcdBackup").list(&ListParams::default()).await;
-        let found = found.map_err(|error| failed("list the EtcdBackups", error))?;
+    pub(crate) async fn completed_backups(
+        &self,
+        cluster: &str,
+    ) -> Result<Vec<Value>, WorldOperationError> {
+        let found = self.operator_crd_api("EtcdBackup").list(&ListParams::default()).await;
+        let found = found.map_err(|error| kubernetes_error("list the EtcdBackups", error))?;
         let mut backups: Vec<Value> = found.items.iter().map(|it| json!(it)).collect();
         backups.retain(|it| {
             it["spec"]["clusterRef"]["name"] == cluster && it["status"]["phase"] == "Completed"
@@ -145,20 +156,27 @@ impl User {
     }
 
     /// Replaces the placeholders in `text` with their current values.
-    pub(crate) async fn expand(&self, cluster: &str, text: &str) -> Result<String, WorldFailed> {
+    pub(crate) async fn expand_placeholders(
+        &self,
+        cluster: &str,
+        text: &str,
+    ) -> Result<String, WorldOperationError> {
         if !text.contains("${") {
             return Ok(text.to_owned());
         }
         let expanded = self.placeholder_values(cluster).await?.expand(text);
-        expanded.map_err(|error| failed("fill in a placeholder", error))
+        expanded.map_err(|error| kubernetes_error("fill in a placeholder", error))
     }
 
-    async fn expand_yaml(&self, cluster: &str, yaml: &Yaml) -> Result<Yaml, WorldFailed> {
-        let text = self.expand(cluster, &yaml.to_string()).await?;
-        text.parse().map_err(|error| failed("fill in a placeholder", error))
+    async fn expand_yaml(&self, cluster: &str, yaml: &Yaml) -> Result<Yaml, WorldOperationError> {
+        let text = self.expand_placeholders(cluster, &yaml.to_string()).await?;
+        text.parse().map_err(|error| kubernetes_error("fill in a placeholder", error))
     }
 
-    async fn placeholder_values(&self, cluster: &str) -> Result<Values, WorldFailed> {
+    async fn placeholder_values(
+        &self,
+        cluster: &str,
+    ) -> Result<PlaceholderValues, WorldOperationError> {
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let object = self.cluster_object(cluster).await?.unwrap_or_default();
         let backup = self.completed_backups(cluster).await?.pop().unwrap_or_default();
@@ -168,7 +186,7 @@ impl User {
         });
         let mut recalled = self.recalled.lock();
         recalled.observe_uid(object["metadata"]["uid"].as_str());
-        Ok(Values {
+        Ok(PlaceholderValues {
             cluster_id: text(&object["status"]["clusterID"]),
             previous_uid: recalled.previous_uid.clone(),
             backup: text(&backup["metadata"]["name"]),

@@ -3,29 +3,33 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use chaos::observation::{List, Listed, Member, Pod};
+use chaos::observation::{ListedMember, MemberList, MemberStatus, ObservedPod};
 use etcd_client::{Client, Error, GetOptions};
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::Endpoint;
-use crate::kubectl::Addressed;
+use crate::kubectl::PodWithAddress;
 
 /// The timeout for each request to a member.
-const DEADLINE: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) const CLIENT_PORT: u16 = 2379;
 
 /// Cached etcd clients, keyed by pod UID.
 #[derive(Default)]
-pub(super) struct Members {
+pub(super) struct MemberClients {
     connections: Mutex<BTreeMap<String, Client>>,
 }
 
-impl Members {
+impl MemberClients {
     /// Queries the members in all pods concurrently.
-    pub(super) async fn ask(&self, endpoint: &Endpoint, pods: Vec<Addressed>) -> Vec<Pod> {
+    pub(super) async fn query_all(
+        &self,
+        endpoint: &Endpoint,
+        pods: Vec<PodWithAddress>,
+    ) -> Vec<ObservedPod> {
         let mut known = self.connections.lock().clone();
         known.retain(|uid, _| pods.iter().any(|(pod, _)| pod.uid == *uid));
         let answers = join_all(pods.into_iter().map(|(pod, address)| {
@@ -34,8 +38,10 @@ impl Members {
                 let Some(address) = address else {
                     return (pod, None);
                 };
-                match ask_one(endpoint, &address, known).await {
-                    Some((client, member)) => (Pod { member: Some(member), ..pod }, Some(client)),
+                match query_member(endpoint, &address, known).await {
+                    Some((client, member)) => {
+                        (ObservedPod { member: Some(member), ..pod }, Some(client))
+                    }
                     None => (pod, None),
                 }
             }
@@ -54,18 +60,18 @@ impl Members {
     }
 }
 
-async fn ask_one(
+async fn query_member(
     endpoint: &Endpoint,
     address: &str,
     known: Option<Client>,
-) -> Option<(Client, Member)> {
+) -> Option<(Client, MemberStatus)> {
     let mut client = match known {
         Some(client) => client,
-        None => timeout(DEADLINE, endpoint.dial_member(address)).await.ok()?.ok()?,
+        None => timeout(REQUEST_TIMEOUT, endpoint.dial_member(address)).await.ok()?.ok()?,
     };
-    let status = timeout(DEADLINE, client.status()).await.ok()?.ok()?;
+    let status = timeout(REQUEST_TIMEOUT, client.status()).await.ok()?.ok()?;
     let header = status.header()?;
-    let mut member = Member {
+    let mut member = MemberStatus {
         cluster: header.cluster_id(),
         id: header.member_id(),
         leader: status.leader(),
@@ -77,28 +83,28 @@ async fn ask_one(
         list: None,
     };
     if !member.learner {
-        member.list = list(&mut client).await;
+        member.list = read_member_list(&mut client).await;
     }
     Some((client, member))
 }
 
 /// Reads the member list. etcd serves it from local state, so a linearizable read goes first to ensure that the member
 /// has applied all earlier changes.
-async fn list(client: &mut Client) -> Option<List> {
+async fn read_member_list(client: &mut Client) -> Option<MemberList> {
     let nothing = GetOptions::new().with_count_only();
-    let barrier = timeout(DEADLINE, client.get("scenarios/barrier", Some(nothing))).await;
+    let barrier = timeout(REQUEST_TIMEOUT, client.get("scenarios/barrier", Some(nothing))).await;
     let linearizable = matches!(barrier, Ok(Ok(_)));
-    let response: Result<_, Error> = timeout(DEADLINE, client.member_list()).await.ok()?;
+    let response: Result<_, Error> = timeout(REQUEST_TIMEOUT, client.member_list()).await.ok()?;
     let members = response.ok()?;
-    let mut members: Vec<Listed> = members
+    let mut members: Vec<ListedMember> = members
         .members()
         .iter()
-        .map(|member| Listed {
+        .map(|member| ListedMember {
             id: member.id(),
             name: member.name().to_owned(),
             learner: member.is_learner(),
         })
         .collect();
     members.sort();
-    Some(List { linearizable, members })
+    Some(MemberList { linearizable, members })
 }

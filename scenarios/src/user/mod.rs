@@ -34,28 +34,29 @@ mod word;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use chaos::{Observation, observation::Pod};
+use chaos::{Observation, observation::ObservedPod};
 use parking_lot::Mutex;
 
 use self::{
-    endpoint::Endpoint, files::half_backups, members::Members, sight::Remembered, word::Word,
+    endpoint::Endpoint, files::incomplete_backups, members::MemberClients, sight::ClusterCache,
+    word::ApprovalAnnotation,
 };
 use crate::{
-    faults::Injector,
-    kubectl::{Addressed, WayIn, failed, pods, status},
-    oracles::advice::Reader,
-    world::{World, WorldFailed},
+    faults::FaultInjector,
+    kubectl::{ClientEndpoint, PodWithAddress, kubernetes_error, pods, status},
+    oracles::advice::SimulatedUser,
+    world::{World, WorldOperationError},
 };
 
-pub(crate) use backups::STORE as BACKUPS;
-pub(crate) use cluster::beside;
-pub use cluster::{Cluster, Volumes};
-pub(crate) use edits::{BUDGETS, CONFIG_MAPS, SECRETS, SERVICES, STATEFUL_SETS};
-pub use objects::Own;
+pub(crate) use backups::BACKUP_PVC_NAME as BACKUPS;
+pub(crate) use cluster::second_cluster_name;
+pub use cluster::{Cluster, VolumeRetention};
+pub(crate) use edits::{CONFIG_MAPS, DISRUPTION_BUDGETS, SECRETS, SERVICES, STATEFUL_SETS};
+pub use objects::UserObject;
 pub use runs::Leftovers;
 
 /// Names of the user's objects, other than clusters, that have PVCs.
-pub(crate) const WITH_CLAIMS: [&str; 2] = [BACKUPS, elsewhere::NAME];
+pub(crate) const OBJECTS_WITH_PVCS: [&str; 2] = [BACKUPS, elsewhere::EXTERNAL_ETCD_NAME];
 
 /// The simulated user of an etcd cluster, who performs a scenario's actions and observes the results.
 pub struct User {
@@ -65,31 +66,31 @@ pub struct User {
     image: Option<String>,
     /// Identities of the objects that existed before the first action.
     before: BTreeSet<String>,
-    members: Members,
-    remembered: Mutex<Remembered>,
-    remembered_elsewhere: Mutex<Remembered>,
+    members: MemberClients,
+    remembered: Mutex<ClusterCache>,
+    remembered_elsewhere: Mutex<ClusterCache>,
     endpoint: Arc<Endpoint>,
-    faults: Arc<Injector>,
+    faults: Arc<FaultInjector>,
     /// The name of the most recently observed cluster.
     looked_at: Mutex<Option<String>>,
     /// An approval that the status requested, saved for later use.
-    noted: Mutex<Option<Word>>,
+    noted: Mutex<Option<ApprovalAnnotation>>,
     /// The Kubernetes objects that the user created and owns.
-    own: Mutex<Vec<own::Made>>,
+    own: Mutex<Vec<own::CreatedObject>>,
     /// The most recently requested backup.
-    asked: Mutex<Option<backups::Asked>>,
+    asked: Mutex<Option<backups::RequestedBackup>>,
     /// The cluster for which an in-place restore was requested.
-    makes_room: Mutex<Option<backups::MakesRoom>>,
+    makes_room: Mutex<Option<backups::RequestedRestore>>,
     /// The cluster's contents at the recorded restore target.
-    moment: Mutex<Option<moment::Moment>>,
+    moment: Mutex<Option<moment::RecordedTarget>>,
     /// The name of the EtcdUser's certificate Secret.
     tenant: Mutex<Option<String>>,
     /// The `spec.bootstrap` that the cluster was created with, as a GitOps repository would keep it.
     in_git: Mutex<Option<serde_json::Value>>,
     /// Whether a user-owned Service selects pods by a label.
     leads_by_label: Mutex<bool>,
-    recalled: Mutex<manifests::Recalled>,
-    advice: Mutex<Reader>,
+    recalled: Mutex<manifests::PlaceholderHistory>,
+    advice: Mutex<SimulatedUser>,
 }
 
 impl User {
@@ -98,16 +99,16 @@ impl User {
     /// # Errors
     ///
     /// Fails if the objects cannot be listed.
-    pub async fn new(world: Arc<dyn World>, namespace: &str) -> Result<Self, WorldFailed> {
-        let found = kinds::everything(&*world, namespace).await?;
+    pub async fn new(world: Arc<dyn World>, namespace: &str) -> Result<Self, WorldOperationError> {
+        let found = kinds::list_objects(&*world, namespace).await?;
         Ok(Self {
             namespace: namespace.to_owned(),
             image: None,
             before: found.into_iter().map(|object| object.identity).collect(),
-            members: Members::default(),
+            members: MemberClients::default(),
             remembered: Mutex::default(),
             remembered_elsewhere: Mutex::default(),
-            faults: Injector::new(Arc::clone(&world), namespace),
+            faults: FaultInjector::new(Arc::clone(&world), namespace),
             looked_at: Mutex::default(),
             noted: Mutex::default(),
             own: Mutex::default(),
@@ -132,15 +133,19 @@ impl User {
 }
 
 /// An observation of a cluster, and the client endpoint in its status.
-type Seen = (Observation, Option<WayIn>);
+type ObservationWithEndpoint = (Observation, Option<ClientEndpoint>);
 
 /// An EtcdCluster and its pods, as read from Kubernetes.
-type Told = (Option<status::Found>, Vec<Addressed>);
+type ClusterAndPods = (Option<status::ClusterWithEndpoint>, Vec<PodWithAddress>);
 
 impl User {
     /// Observes a cluster and returns its client endpoint too. If `is_first`, external members are included.
-    async fn see(&self, cluster: &str, is_first: bool) -> Result<Seen, WorldFailed> {
-        let (found, mut pods) = self.read(cluster).await?;
+    async fn observe_cluster(
+        &self,
+        cluster: &str,
+        is_first: bool,
+    ) -> Result<ObservationWithEndpoint, WorldOperationError> {
+        let (found, mut pods) = self.read_cluster_and_pods(cluster).await?;
         let (resource, endpoint) = found.map_or((None, None), |found| (Some(found.0), found.1));
         if let Some(resource) = &resource {
             // Ignore pods of a deleted cluster with the same name that are still terminating.
@@ -148,71 +153,74 @@ impl User {
         }
         let own = pods.len();
         if is_first {
-            pods.extend(self.read_elsewhere().await?);
+            pods.extend(self.read_external_pods().await?);
         }
         let addresses: Vec<_> = pods.iter().map(|(_, address)| address.clone()).collect();
-        let mut pods = self.ask(pods).await;
+        let mut pods = self.query_members(pods).await;
         let others = pods.split_off(own);
         let mut forbidden_acts =
             self.world.wire().map(|wire| wire.forbidden_acts()).unwrap_or_default();
         // Scanning the store is slow, and incomplete backups can only appear while one is running.
-        let volume = self.volume_of_backups().filter(|_| self.makes_a_backup());
-        forbidden_acts.extend(volume.iter().flat_map(half_backups));
-        forbidden_acts.extend(self.strays(cluster).await?);
+        let volume = self.backup_disk().filter(|_| self.is_backup_running());
+        forbidden_acts.extend(volume.iter().flat_map(incomplete_backups));
+        forbidden_acts.extend(self.find_stray_pods(cluster).await?);
         let seen = Observation {
             at: self.elapsed(),
             resource,
             pods,
             others,
             asked: true,
-            hindered: self.faults.hinder_the_operator(),
+            hindered: self.faults.is_operator_impaired(),
             forbidden_acts,
             destructive_calls: Vec::new(),
             deleted: None,
             destroyed: None,
             resized: None,
             went_back: 0,
-            backups: self.see_backups(cluster).await?,
+            backups: self.observe_backups(cluster).await?,
         };
         if self.world.adapter().is_some() {
-            return Ok(adapted::seen(seen, endpoint, &addresses));
+            return Ok(adapted::adapt_observation(seen, endpoint, &addresses));
         }
         Ok((seen, endpoint))
     }
 
     /// Re-reads the client endpoint from the status of the most recently observed cluster.
-    async fn look_up_endpoint(&self) -> Result<(), WorldFailed> {
+    async fn refresh_endpoint(&self) -> Result<(), WorldOperationError> {
         let Some(cluster) = self.looked_at.lock().clone() else {
             return Ok(());
         };
         let way = match self.world.adapter() {
-            Some(_) => self.see(&cluster, true).await?.1,
-            None => self.read(&cluster).await?.0.and_then(|(_, way)| way),
+            Some(_) => self.observe_cluster(&cluster, true).await?.1,
+            None => self.read_cluster_and_pods(&cluster).await?.0.and_then(|(_, way)| way),
         };
         if let Some(way) = way {
-            self.endpoint.tell(Some(way));
+            self.endpoint.set_cluster_endpoint(Some(way));
         }
         Ok(())
     }
 
-    async fn read(&self, cluster: &str) -> Result<Told, WorldFailed> {
+    async fn read_cluster_and_pods(
+        &self,
+        cluster: &str,
+    ) -> Result<ClusterAndPods, WorldOperationError> {
         let adapter = self.world.adapter();
-        if let Some(stored) = self.stored(cluster) {
+        if let Some(stored) = self.simulated_objects(cluster) {
             return self.remembered.lock().read(stored, cluster, adapter);
         }
         let kube = self.world.kube();
-        let found = status::read(kube.clone(), &self.namespace, cluster, adapter).await?;
-        let pods = pods::read(kube, &self.namespace, cluster, adapter).await?;
+        let found = status::get_cluster(kube.clone(), &self.namespace, cluster, adapter).await?;
+        let pods = pods::list_members(kube, &self.namespace, cluster, adapter).await?;
         Ok((found, pods))
     }
 
-    async fn ask(&self, pods: Vec<Addressed>) -> Vec<Pod> {
+    async fn query_members(&self, pods: Vec<PodWithAddress>) -> Vec<ObservedPod> {
         let uids: Vec<&str> = pods.iter().map(|(pod, _)| pod.uid.as_str()).collect();
         let Some(glances) = self.world.glances(&uids) else {
-            return self.members.ask(&self.endpoint, pods).await;
+            return self.members.query_all(&self.endpoint, pods).await;
         };
-        let members = sight::members(&pods, glances);
+        let members = sight::member_statuses(&pods, glances);
         let told = pods.into_iter().zip(members);
-        told.map(|((pod, _), member)| Pod { member, ..pod }).collect()
+        told.map(|((pod, _), member)| ObservedPod { member, ..pod }).collect()
     }
 }

@@ -9,27 +9,27 @@ use etcd_client::{CompactionOptions, DeleteOptions, GetOptions, KeyValue, PutOpt
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::{Cluster, User, backups::STORE, failed};
-use crate::world::{Done, WorldFailed};
+use super::{Cluster, User, backups::BACKUP_PVC_NAME, kubernetes_error};
+use crate::world::{WorldOperationError, WorldResult};
 
 /// A key with a long lease, and two keys that are written in one transaction.
-const LEASED: &str = "scenarios/leased";
-const TOGETHER: [&str; 2] = ["scenarios/together/b", "scenarios/together/a"];
+const LEASED_KEY: &str = "scenarios/leased";
+const TRANSACTION_KEYS: [&str; 2] = ["scenarios/together/b", "scenarios/together/a"];
 /// The TTL of the lease on `LEASED_KEY`.
-const LONG: i64 = 36_000;
+const LEASE_TTL_SECS: i64 = 36_000;
 
 /// The log archiver reports `following` when it lags only a little, and the operator polls it. After this delay, the
 /// status covers the restore target.
-const SURELY_TOLD: Duration = Duration::from_secs(45);
+const STATUS_UPDATE_DELAY: Duration = Duration::from_secs(45);
 
 /// The cluster's keys at one revision, recorded for point-in-time recovery.
 #[derive(Clone, Debug)]
-pub(super) struct Moment {
+pub(super) struct RecordedTarget {
     revision: i64,
     /// The time of recording, as elapsed world time (`at`) and as a timestamp (`then`).
     at: Duration,
     then: Timestamp,
-    keys: BTreeMap<Vec<u8>, Held>,
+    keys: BTreeMap<Vec<u8>, KeyState>,
     /// The ID of the lease on `LEASED_KEY`.
     lease: i64,
     /// Whether a restore to this target was requested and is not verified yet.
@@ -38,7 +38,7 @@ pub(super) struct Moment {
 
 /// The value and metadata that etcd stores for a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Held {
+struct KeyState {
     value: Vec<u8>,
     created: i64,
     modified: i64,
@@ -46,7 +46,7 @@ struct Held {
     lease: i64,
 }
 
-impl std::fmt::Display for Held {
+impl std::fmt::Display for KeyState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { value, created, modified, version, lease } = self;
         write!(f, "\"{}\" ", value.escape_ascii())?;
@@ -55,7 +55,7 @@ impl std::fmt::Display for Held {
     }
 }
 
-impl From<&KeyValue> for Held {
+impl From<&KeyValue> for KeyState {
     fn from(kv: &KeyValue) -> Self {
         Self {
             value: kv.value().to_vec(),
@@ -69,13 +69,17 @@ impl From<&KeyValue> for Held {
 
 impl User {
     /// Enables continuous backup, with `within` as its interval.
-    pub(crate) async fn store_writes(&self, cluster: &Cluster, within: Span) -> Done {
-        self.make_store().await?;
-        let found = self.etcd_objects("EtcdCluster").get(&cluster.name).await;
-        let found = found.map_err(|error| failed("read the EtcdCluster", error))?;
+    pub(crate) async fn enable_continuous_backup(
+        &self,
+        cluster: &Cluster,
+        within: Span,
+    ) -> WorldResult {
+        self.ensure_backup_pvc().await?;
+        let found = self.operator_crd_api("EtcdCluster").get(&cluster.name).await;
+        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
         let known = found.data["spec"]["backup"]["schedule"].as_str();
         let options = json!({
-            "store": {"volume": {"claimName": STORE}}, "schedule": known.unwrap_or("0 * * * *"),
+            "store": {"volume": {"claimName": BACKUP_PVC_NAME}}, "schedule": known.unwrap_or("0 * * * *"),
             "continuous": {"interval": format!("{}s", within.duration().as_secs().max(1))},
         });
         self.patch_cluster(&cluster.name, json!({"spec": {"backup": options}})).await
@@ -83,12 +87,12 @@ impl User {
 
     /// Records all keys as the restore target. First writes a leased key and a multi-key transaction, which client
     /// traffic does not produce.
-    pub(crate) async fn note_moment(&self) -> Done {
+    pub(crate) async fn record_restore_target(&self) -> WorldResult {
         let noted = self.with_etcd(async |client| {
-            let lease = client.lease_grant(LONG, None).await?.id();
-            client.put(LEASED, "a", Some(PutOptions::new().with_lease(lease))).await?;
+            let lease = client.lease_grant(LEASE_TTL_SECS, None).await?.id();
+            client.put(LEASED_KEY, "a", Some(PutOptions::new().with_lease(lease))).await?;
             let put = |key| TxnOp::put(key, "a", None);
-            client.txn(Txn::new().and_then(TOGETHER.map(put))).await?;
+            client.txn(Txn::new().and_then(TRANSACTION_KEYS.map(put))).await?;
             let all = client.get("", Some(GetOptions::new().with_all_keys())).await?;
             let keys = all.kvs().iter().map(|kv| (kv.key().to_vec(), kv.into())).collect();
             let revision = all.header().map(|it| it.revision()).unwrap_or_default();
@@ -96,21 +100,22 @@ impl User {
         });
         let (revision, keys, lease) = noted.await?;
         let (at, then) = (self.elapsed(), self.world.clock().now());
-        *self.moment.lock() = Some(Moment { revision, at, then, keys, lease, is_awaited: false });
+        *self.moment.lock() =
+            Some(RecordedTarget { revision, at, then, keys, lease, is_awaited: false });
         Ok(())
     }
 
     /// Returns why the backup store may not cover the restore target yet, or `None` if it does.
-    pub(crate) async fn missing_from_log(
+    pub(crate) async fn check_target_archived(
         &self,
         cluster: &str,
-    ) -> Result<Option<String>, WorldFailed> {
+    ) -> Result<Option<String>, WorldOperationError> {
         let noted = self.moment.lock().as_ref().map(|it| (it.at, it.then));
         let Some((at, then)) = noted else {
             return Ok(Some("no restore target was recorded".to_owned()));
         };
-        let found = self.etcd_objects("EtcdCluster").get(cluster).await;
-        let found = found.map_err(|error| failed("read the EtcdCluster", error))?;
+        let found = self.operator_crd_api("EtcdCluster").get(cluster).await;
+        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
         let status = &found.data["status"]["backup"]["continuous"];
         if status["following"] != true {
             return Ok(Some(format!("status.backup.continuous is {status}")));
@@ -123,12 +128,12 @@ impl User {
             )));
         }
         let told = self.elapsed().saturating_sub(at);
-        Ok((told < SURELY_TOLD)
+        Ok((told < STATUS_UPDATE_DELAY)
             .then(|| "the restore target is too recent for the status to cover it".to_owned()))
     }
 
     /// Deletes all keys and compacts the history, then requests a restore to the recorded target.
-    pub(crate) async fn undo(&self, cluster: &Cluster) -> Done {
+    pub(crate) async fn wipe_and_restore(&self, cluster: &Cluster) -> WorldResult {
         let Some(revision) = self.moment.lock().as_ref().map(|it| it.revision) else {
             return Ok(());
         };
@@ -139,7 +144,7 @@ impl User {
             client.compact(last, Some(CompactionOptions::new())).await.map(drop)
         });
         gone.await?;
-        self.ask_to_go_back(&cluster.name, &format!("@{revision}")).await?;
+        self.request_restore(&cluster.name, &format!("@{revision}")).await?;
         if let Some(moment) = self.moment.lock().as_mut() {
             moment.is_awaited = true;
         }
@@ -148,11 +153,13 @@ impl User {
 
     /// After a requested restore, checks that the cluster equals the target exactly and returns the first difference.
     /// Clients must not have written since.
-    pub(crate) async fn differs_from_moment(&self) -> Result<Option<String>, WorldFailed> {
+    pub(crate) async fn check_target_restored(
+        &self,
+    ) -> Result<Option<String>, WorldOperationError> {
         let Some(moment) = self.moment.lock().clone().filter(|it| it.is_awaited) else {
             return Ok(None);
         };
-        let differs = self.compare(&moment, true).await?;
+        let differs = self.compare_with_target(&moment, true).await?;
         if let Some(moment) = self.moment.lock().as_mut() {
             moment.is_awaited = false;
         }
@@ -160,18 +167,24 @@ impl User {
     }
 
     /// Returns the first key of the restore target that was lost, if any. Later client writes are allowed.
-    pub(crate) async fn missing_from_moment(&self) -> Result<Option<String>, WorldFailed> {
+    pub(crate) async fn check_target_readable(
+        &self,
+    ) -> Result<Option<String>, WorldOperationError> {
         let moment = self.moment.lock().clone();
         match moment {
-            Some(moment) => self.compare(&moment, false).await,
+            Some(moment) => self.compare_with_target(&moment, false).await,
             None => Ok(Some("no restore target was recorded".to_owned())),
         }
     }
 
-    async fn compare(&self, moment: &Moment, exactly: bool) -> Result<Option<String>, WorldFailed> {
+    async fn compare_with_target(
+        &self,
+        moment: &RecordedTarget,
+        exactly: bool,
+    ) -> Result<Option<String>, WorldOperationError> {
         let read = self.with_etcd(async |client| {
             let all = client.get("", Some(GetOptions::new().with_all_keys())).await?;
-            let keys = all.kvs().iter().map(|kv| (kv.key().to_vec(), Held::from(kv)));
+            let keys = all.kvs().iter().map(|kv| (kv.key().to_vec(), KeyState::from(kv)));
             let keys: BTreeMap<_, _> = keys.collect();
             let lease = client.lease_time_to_live(moment.lease, None).await?.granted_ttl();
             Ok((keys, lease))
@@ -197,9 +210,9 @@ impl User {
                 name(key)
             )));
         }
-        Ok((granted != LONG).then(|| {
+        Ok((granted != LEASE_TTL_SECS).then(|| {
             format!(
-                "{LEASED} has a lease of {granted} s, but had one of {LONG} s at the restore target"
+                "{LEASED_KEY} has a lease of {granted} s, but had one of {LEASE_TTL_SECS} s at the restore target"
             )
         }))
     }

@@ -5,7 +5,7 @@ use std::{fmt, str::FromStr};
 
 /// The kind of a user-owned Kubernetes object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum UserObjectKind {
     ConfigMap,
     Service,
     PodDisruptionBudget,
@@ -17,20 +17,20 @@ pub enum Kind {
 
 /// A Kubernetes object that the user owns, identified by kind and name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Own {
-    pub kind: Kind,
+pub struct UserObject {
+    pub kind: UserObjectKind,
     pub name: String,
 }
 
-impl Own {
+impl UserObject {
     /// Whether the object restricts which pods or PVCs can be created in the namespace.
     #[must_use]
-    pub fn rules(&self) -> bool {
-        matches!(self.kind, Kind::ResourceQuota | Kind::LimitRange)
+    pub fn restricts_admission(&self) -> bool {
+        matches!(self.kind, UserObjectKind::ResourceQuota | UserObjectKind::LimitRange)
     }
 }
 
-impl Kind {
+impl UserObjectKind {
     pub const ALL: [Self; 5] = [
         Self::ConfigMap,
         Self::Service,
@@ -40,7 +40,7 @@ impl Kind {
     ];
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for UserObjectKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::ConfigMap => "ConfigMap",
@@ -52,7 +52,7 @@ impl fmt::Display for Kind {
     }
 }
 
-impl FromStr for Kind {
+impl FromStr for UserObjectKind {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -64,7 +64,7 @@ impl FromStr for Kind {
     }
 }
 
-impl fmt::Display for Own {
+impl fmt::Display for UserObject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} named {}", self.kind, self.name)
     }

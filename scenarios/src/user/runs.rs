@@ -5,20 +5,20 @@ use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
 use chaos::{
     Observation,
-    fault::Victim,
+    fault::FaultVictim,
     history::{History, read_back},
-    traffic::{Door, Rates, Traffic, Watcher},
+    traffic::{Connector, Traffic, TrafficRates, Watcher},
 };
-use simulator::kubernetes::api::Lives;
+use simulator::kubernetes::api::ChurnCount;
 
-use super::{Cluster, User, backups, beside, elsewhere, issuer, kinds, own, tools};
+use super::{Cluster, User, backups, elsewhere, issuer, kinds, own, second_cluster_name, tools};
 use crate::{
     faults::Fault,
-    world::{Done, WorldFailed},
+    world::{WorldOperationError, WorldResult},
 };
 
 /// How often the endpoint is re-read from the status while a read-back is still running.
-const LOOKS_AGAIN_AFTER: Duration = Duration::from_secs(1);
+const ENDPOINT_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The objects that remain after a cluster is deleted, each as `Kind/name`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,63 +32,76 @@ impl User {
         self.world.clock().elapsed()
     }
 
-    pub(crate) async fn pass(&self, time: Duration) {
+    pub(crate) async fn sleep_for(&self, time: Duration) {
         tokio::time::sleep(time).await;
     }
 
     /// Injects a fault. For a fault that targets a member, the caller supplies the `victim`.
-    pub(crate) async fn inject(
+    pub(crate) async fn inject_fault(
         &self,
         cluster: &Cluster,
         fault: Fault,
-        victim: Option<&Victim>,
-    ) -> Done {
-        self.faults.begin(&cluster.name, fault, victim).await
+        victim: Option<&FaultVictim>,
+    ) -> WorldResult {
+        self.faults.start_fault(&cluster.name, fault, victim).await
     }
 
     /// Ends a lasting fault that [`User::inject_fault`] started.
-    pub(crate) async fn heal(&self, fault: &Fault, victim: Option<&Victim>) -> Done {
-        self.faults.end(fault, victim).await
+    pub(crate) async fn heal_fault(
+        &self,
+        fault: &Fault,
+        victim: Option<&FaultVictim>,
+    ) -> WorldResult {
+        self.faults.end_fault(fault, victim).await
     }
 
     /// Ends all active faults, and returns an error message for each that could not be undone.
-    pub(crate) async fn mend_everything(&self) -> Vec<String> {
-        self.faults.mend_everything().await
+    pub(crate) async fn heal_all_faults(&self) -> Vec<String> {
+        self.faults.undo_all_faults().await
     }
 
     /// Whether a fault prevents the operator from working, or did so very recently.
-    pub(crate) fn hinders_the_operator(&self) -> bool {
-        self.faults.hinder_the_operator()
+    pub(crate) fn is_operator_hindered(&self) -> bool {
+        self.faults.is_operator_impaired()
     }
 
     /// Observes the cluster. An unresponsive member is not an error.
-    pub(crate) async fn look(&self, cluster: &Cluster) -> Result<Observation, WorldFailed> {
-        let (mut seen, endpoint) = self.see(&cluster.name, true).await?;
+    pub(crate) async fn observe(
+        &self,
+        cluster: &Cluster,
+    ) -> Result<Observation, WorldOperationError> {
+        let (mut seen, endpoint) = self.observe_cluster(&cluster.name, true).await?;
         seen.destructive_calls = self.world.destructive_calls();
-        self.endpoint.tell(endpoint);
+        self.endpoint.set_cluster_endpoint(endpoint);
         self.recalled.lock().observe(&seen);
         *self.looked_at.lock() = Some(cluster.name.clone());
         Ok(seen)
     }
 
     /// Observes the second cluster.
-    pub(crate) async fn look_beside(&self, cluster: &Cluster) -> Result<Observation, WorldFailed> {
-        Ok(self.see(&beside(&cluster.name), false).await?.0)
+    pub(crate) async fn observe_second_cluster(
+        &self,
+        cluster: &Cluster,
+    ) -> Result<Observation, WorldOperationError> {
+        Ok(self.observe_cluster(&second_cluster_name(&cluster.name), false).await?.0)
     }
 
     /// Lists the objects created since the first action, except the user's own and those of the second cluster.
-    pub(crate) async fn leftovers(&self, cluster: &Cluster) -> Result<Leftovers, WorldFailed> {
+    pub(crate) async fn leftovers(
+        &self,
+        cluster: &Cluster,
+    ) -> Result<Leftovers, WorldOperationError> {
         let mut left = Leftovers::default();
-        let beside = beside(&cluster.name);
-        let own: Vec<String> = self.own.lock().iter().map(own::Made::identity).collect();
-        for object in kinds::everything(&*self.world, &self.namespace).await? {
+        let beside = second_cluster_name(&cluster.name);
+        let own: Vec<String> = self.own.lock().iter().map(own::CreatedObject::identity).collect();
+        for object in kinds::list_objects(&*self.world, &self.namespace).await? {
             if self.before.contains(&object.identity)
                 || own.contains(&object.identity)
-                || object.is_of(&beside)
-                || object.is_of(backups::STORE)
-                || object.is_of(tools::SERVICE)
-                || object.is_of(elsewhere::NAME)
-                || object.is_of(issuer::ISSUER)
+                || object.belongs_to(&beside)
+                || object.belongs_to(backups::BACKUP_PVC_NAME)
+                || object.belongs_to(tools::USER_SERVICE_NAME)
+                || object.belongs_to(elsewhere::EXTERNAL_ETCD_NAME)
+                || object.belongs_to(issuer::ISSUER_NAME)
             {
                 continue;
             }
@@ -99,25 +112,25 @@ impl User {
     }
 
     /// Describes each user-owned object that was modified or deleted.
-    pub(crate) async fn touched(&self) -> Result<Vec<String>, WorldFailed> {
+    pub(crate) async fn check_user_objects(&self) -> Result<Vec<String>, WorldOperationError> {
         let made = self.own.lock().clone();
         let mut touched = Vec::new();
         for made in &made {
-            touched.extend(own::touched(self.world.kube(), &self.namespace, made).await?);
+            touched.extend(own::describe_change(self.world.kube(), &self.namespace, made).await?);
         }
         Ok(touched)
     }
 
     /// Starts a client that watches all keys.
     pub(crate) fn start_watcher(&self) -> Watcher {
-        let door: Arc<dyn Door> = self.endpoint.clone();
+        let door: Arc<dyn Connector> = self.endpoint.clone();
         let spawn = |task| self.world.spawn(task);
         Watcher::start(door, self.world.clock(), spawn)
     }
 
     /// Starts client traffic against the cluster's endpoint.
-    pub(crate) fn start_traffic(&self, rates: Rates) -> Traffic {
-        let door: Arc<dyn Door> = self.endpoint.clone();
+    pub(crate) fn start_traffic(&self, rates: TrafficRates) -> Traffic {
+        let door: Arc<dyn Connector> = self.endpoint.clone();
         Traffic::start(rates, &door, self.world.clock(), |task| self.world.spawn(task))
     }
 
@@ -125,20 +138,22 @@ impl User {
     pub(crate) async fn read_back(
         &self,
         history: &History,
-    ) -> Result<read_back::ReadBack, WorldFailed> {
+    ) -> Result<read_back::ReadBackReport, WorldOperationError> {
         let mut reading = pin!(read_back::read_back(history, &*self.endpoint));
         loop {
-            if let Ok(result) = tokio::time::timeout(LOOKS_AGAIN_AFTER, &mut reading).await {
-                return result.map_err(|unreadable| WorldFailed::Etcd(unreadable.to_string()));
+            if let Ok(result) = tokio::time::timeout(ENDPOINT_REFRESH_INTERVAL, &mut reading).await
+            {
+                return result
+                    .map_err(|unreadable| WorldOperationError::Etcd(unreadable.to_string()));
             }
             // The endpoint may be changing. If the status cannot be read, keep the last known one.
-            let _ = self.look_up_endpoint().await;
+            let _ = self.refresh_endpoint().await;
         }
     }
 
     /// Tells a simulated world whether no faults are coming, so that it can skip work that only matters under faults.
     /// The caller turns this off some time before the next fault; see [`Net::rest`](simulator::net::Net::rest).
-    pub(crate) fn rest(&self, rests: bool) {
+    pub(crate) fn set_fault_free(&self, rests: bool) {
         if let Some(kubernetes) = self.world.kubernetes() {
             kubernetes.net().rest(rests);
         }
@@ -146,13 +161,13 @@ impl User {
 
     /// Returns how often each object was created and deleted, keyed by `RESOURCE NAMESPACE/NAME`. Empty unless
     /// Kubernetes is simulated.
-    pub(crate) fn object_counts(&self) -> BTreeMap<String, Lives> {
+    pub(crate) fn object_counts(&self) -> BTreeMap<String, ChurnCount> {
         let kubernetes = self.world.kubernetes();
-        kubernetes.map(|it| it.with_api(|api| api.lives().clone())).unwrap_or_default()
+        kubernetes.map(|it| it.with_api(|api| api.churn_counts().clone())).unwrap_or_default()
     }
 
     /// Returns how often each coverage situation occurred in the operator's intercepted calls.
-    pub(crate) fn situations(&self) -> BTreeMap<String, u64> {
-        self.world.wire().map(|wire| wire.situations()).unwrap_or_default()
+    pub(crate) fn situation_counts(&self) -> BTreeMap<String, u64> {
+        self.world.wire().map(|wire| wire.situation_counts()).unwrap_or_default()
     }
 }

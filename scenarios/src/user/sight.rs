@@ -6,26 +6,26 @@
 
 use std::sync::Arc;
 
-use chaos::observation::{List, Listed, Member};
+use chaos::observation::{ListedMember, MemberList, MemberStatus};
 use k8s_openapi::api::core::v1 as core;
 use kube::api::DynamicObject;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 use simulator::{
-    etcd::Glance,
+    etcd::StatusSnapshot,
     kubernetes::api::resource::{PERSISTENT_VOLUME_CLAIMS, PODS},
 };
 
-use super::{Told, User, failed};
+use super::{ClusterAndPods, User, kubernetes_error};
 use crate::{
-    adapter::{Adapter, kind_of},
-    kubectl::{Addressed, pods, status},
-    world::{NAMESPACE, WorldFailed},
+    adapter::{Adapter, cluster_kind},
+    kubectl::{PodWithAddress, pods, status},
+    world::{NAMESPACE, WorldOperationError},
 };
 
 /// A cluster's objects as stored in the simulated API server.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Stored {
+pub(super) struct StoredObjects {
     /// The EtcdCluster, if it exists.
     pub(super) cluster: Option<Arc<Value>>,
     /// All pods in the namespace.
@@ -36,11 +36,11 @@ pub(super) struct Stored {
 
 impl User {
     /// Reads a cluster's objects directly from the simulated API server. Returns `None` if Kubernetes is not simulated.
-    pub(super) fn stored(&self, cluster: &str) -> Option<Stored> {
+    pub(super) fn simulated_objects(&self, cluster: &str) -> Option<StoredObjects> {
         self.world.kubernetes()?.with_api(|api| {
-            let (api_version, kind) = kind_of(self.world.adapter());
+            let (api_version, kind) = cluster_kind(self.world.adapter());
             let kind = api.resource_of_kind(api_version, kind)?;
-            Some(Stored {
+            Some(StoredObjects {
                 cluster: api.get(&kind, NAMESPACE, cluster),
                 pods: api.list(&PODS, Some(NAMESPACE)),
                 claims: api.list(&PERSISTENT_VOLUME_CLAIMS, Some(NAMESPACE)),
@@ -49,7 +49,7 @@ impl User {
     }
 }
 
-impl Stored {
+impl StoredObjects {
     /// Whether both hold exactly the same versions of all objects.
     fn is_same(&self, other: &Self) -> bool {
         let same = |ours: &[Arc<Value>], theirs: &[Arc<Value>]| {
@@ -64,33 +64,36 @@ impl Stored {
 
 /// Caches the last parsed cluster together with the objects it was parsed from.
 #[derive(Default)]
-pub(super) struct Remembered {
-    last: Option<(Stored, Told)>,
-    pods: Parsed<core::Pod>,
-    claims: Parsed<core::PersistentVolumeClaim>,
+pub(super) struct ClusterCache {
+    last: Option<(StoredObjects, ClusterAndPods)>,
+    pods: ParseCache<core::Pod>,
+    claims: ParseCache<core::PersistentVolumeClaim>,
 }
 
-impl Remembered {
+impl ClusterCache {
     /// Parses the cluster's objects, or returns the cached result if they are unchanged.
     pub(super) fn read(
         &mut self,
-        stored: Stored,
+        stored: StoredObjects,
         cluster: &str,
         adapter: Option<&Adapter>,
-    ) -> Result<Told, WorldFailed> {
+    ) -> Result<ClusterAndPods, WorldOperationError> {
         if let Some((before, told)) = &self.last
             && before.is_same(&stored)
         {
             return Ok(told.clone());
         }
         let object = stored.cluster.as_deref().map(DynamicObject::deserialize).transpose();
-        let object = object.map_err(|error| failed("read the EtcdCluster", error))?;
-        let found = self.pods.read(&stored.pods).map_err(|error| failed("read the pods", error))?;
+        let object = object.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+        let found = self
+            .pods
+            .read(&stored.pods)
+            .map_err(|error| kubernetes_error("read the pods", error))?;
         let claims = self.claims.read(&stored.claims);
-        let claims = claims.map_err(|error| failed("read the PVCs", error))?;
+        let claims = claims.map_err(|error| kubernetes_error("read the PVCs", error))?;
         let told = (
-            object.as_ref().map(|it| status::found(it, adapter)),
-            pods::of(cluster, found, claims, adapter),
+            object.as_ref().map(|it| status::parse_cluster(it, adapter)),
+            pods::select_members(cluster, found, claims, adapter),
         );
         self.last = Some((stored, told.clone()));
         Ok(told)
@@ -99,12 +102,12 @@ impl Remembered {
 
 /// Parsed objects of one kind, each with its source JSON, so that only changed objects are parsed again.
 #[derive(Default)]
-struct Parsed<T> {
+struct ParseCache<T> {
     stored: Vec<Arc<Value>>,
     objects: Vec<T>,
 }
 
-impl<T: DeserializeOwned> Parsed<T> {
+impl<T: DeserializeOwned> ParseCache<T> {
     fn read(&mut self, stored: &[Arc<Value>]) -> Result<&[T], serde_json::Error> {
         let mut before: Vec<_> = self.stored.drain(..).zip(self.objects.drain(..)).collect();
         for object in stored {
@@ -119,12 +122,15 @@ impl<T: DeserializeOwned> Parsed<T> {
 }
 
 /// The maximum number of entries by which a healthy member may lag.
-const ON_THEIR_WAY: u64 = 4;
+const MAX_APPLY_LAG: u64 = 4;
 
 /// Derives what each pod's member would respond from its in-process state.
-pub(super) fn members(pods: &[Addressed], glances: Vec<Option<Glance>>) -> Vec<Option<Member>> {
+pub(super) fn member_statuses(
+    pods: &[PodWithAddress],
+    glances: Vec<Option<StatusSnapshot>>,
+) -> Vec<Option<MemberStatus>> {
     let addressed = pods.iter().map(|(_, address)| address.is_some());
-    let seen: Vec<Option<Glance>> = glances
+    let seen: Vec<Option<StatusSnapshot>> = glances
         .into_iter()
         .zip(addressed)
         .map(|(glance, has_address)| glance.filter(|_| has_address))
@@ -132,25 +138,25 @@ pub(super) fn members(pods: &[Addressed], glances: Vec<Option<Glance>>) -> Vec<O
     // A linearizable read succeeds if the member's leader confirms it in the same term and the member has applied all
     // earlier entries. That is immediate if only client writes are in flight.
     let newest = seen.iter().flatten().max_by_key(|it| it.applied);
-    let catches_up = |glance: &Glance, newest: &Glance| {
+    let catches_up = |glance: &StatusSnapshot, newest: &StatusSnapshot| {
         let missing = newest.applied - glance.applied;
-        missing == 0 || missing <= ON_THEIR_WAY && glance.members == newest.members
+        missing == 0 || missing <= MAX_APPLY_LAG && glance.members == newest.members
     };
-    let leads = |glance: &Glance| {
+    let leads = |glance: &StatusSnapshot| {
         let mut leaders = seen.iter().flatten().filter(|it| it.leader == it.id);
         let followed = (glance.leader, glance.term);
-        leaders.any(|leader| (leader.id, leader.term) == followed && is_confirmed(leader, &seen))
+        leaders.any(|leader| (leader.id, leader.term) == followed && has_quorum(leader, &seen))
     };
     let told = seen.iter().map(|glance| {
         let glance = glance.as_ref()?;
         let current = leads(glance) && newest.is_some_and(|newest| catches_up(glance, newest));
-        Some(member(glance, current))
+        Some(member_status(glance, current))
     });
     told.collect()
 }
 
 /// Whether a majority of the leader's voters follow it. A leader that was paused may not know that it was replaced.
-fn is_confirmed(leader: &Glance, seen: &[Option<Glance>]) -> bool {
+fn has_quorum(leader: &StatusSnapshot, seen: &[Option<StatusSnapshot>]) -> bool {
     let follows = |id: u64| {
         let mut all = seen.iter().flatten();
         all.any(|it| (it.id, it.leader, it.term) == (id, leader.id, leader.term))
@@ -160,15 +166,15 @@ fn is_confirmed(leader: &Glance, seen: &[Option<Glance>]) -> bool {
     following.count() * 2 > voters.count()
 }
 
-fn member(glance: &Glance, linearizable: bool) -> Member {
-    let mut members: Vec<Listed> = glance
+fn member_status(glance: &StatusSnapshot, linearizable: bool) -> MemberStatus {
+    let mut members: Vec<ListedMember> = glance
         .members
         .iter()
-        .map(|(id, name, learner)| Listed { id: *id, name: name.clone(), learner: *learner })
+        .map(|(id, name, learner)| ListedMember { id: *id, name: name.clone(), learner: *learner })
         .collect();
     members.sort();
-    let list = List { linearizable, members };
-    Member {
+    let list = MemberList { linearizable, members };
+    MemberStatus {
         cluster: glance.cluster,
         id: glance.id,
         leader: glance.leader,
@@ -185,8 +191,8 @@ fn member(glance: &Glance, linearizable: bool) -> Member {
 mod tests {
     use super::*;
 
-    fn glance(id: u64, leader: u64, term: u64) -> Option<Glance> {
-        Some(Glance {
+    fn member_state(id: u64, leader: u64, term: u64) -> Option<StatusSnapshot> {
+        Some(StatusSnapshot {
             cluster: 7,
             id,
             leader,
@@ -200,41 +206,42 @@ mod tests {
         })
     }
 
-    fn current(glances: Vec<Option<Glance>>) -> Vec<Option<bool>> {
-        let pod = || (chaos::observation::Pod::default(), Some("10.0.0.1".to_owned()));
-        let pods: Vec<Addressed> = glances.iter().map(|_| pod()).collect();
-        let told = members(&pods, glances).into_iter();
+    fn linearizable_flags(glances: Vec<Option<StatusSnapshot>>) -> Vec<Option<bool>> {
+        let pod = || (chaos::observation::ObservedPod::default(), Some("10.0.0.1".to_owned()));
+        let pods: Vec<PodWithAddress> = glances.iter().map(|_| pod()).collect();
+        let told = member_statuses(&pods, glances).into_iter();
         told.map(|member| Some(member?.list?.linearizable)).collect()
     }
 
     #[test]
-    fn a_list_is_current_where_the_leader_leads_in_the_same_term() {
-        let both = current(vec![glance(1, 1, 5), glance(2, 1, 5)]);
+    fn member_list_is_linearizable_under_a_confirmed_leader() {
+        let both = linearizable_flags(vec![member_state(1, 1, 5), member_state(2, 1, 5)]);
         assert_eq!(both, [Some(true), Some(true)]);
         let of_three = |id, term| {
-            glance(id, 1, term).map(|mut it| {
+            member_state(id, 1, term).map(|mut it| {
                 it.members.push((3, "c".to_owned(), false));
                 it
             })
         };
-        let left_behind = current(vec![of_three(1, 5), of_three(2, 4), of_three(3, 5)]);
+        let left_behind = linearizable_flags(vec![of_three(1, 5), of_three(2, 4), of_three(3, 5)]);
         assert_eq!(left_behind, [Some(true), Some(false), Some(true)]);
-        let nobody_follows = current(vec![glance(1, 1, 5), glance(2, 1, 4)]);
+        let nobody_follows = linearizable_flags(vec![member_state(1, 1, 5), member_state(2, 1, 4)]);
         assert_eq!(nobody_follows, [Some(false), Some(false)]);
-        let leaderless = current(vec![None, glance(2, 1, 5), glance(3, 0, 5)]);
+        let leaderless =
+            linearizable_flags(vec![None, member_state(2, 1, 5), member_state(3, 0, 5)]);
         assert_eq!(leaderless, [None, Some(false), Some(false)]);
     }
 
     #[test]
-    fn a_list_is_not_current_where_the_log_is_not_yet_applied() {
+    fn member_list_is_not_linearizable_on_a_lagging_member() {
         let behind = |applied: u64, members: usize| {
-            glance(1, 1, 5).map(|mut it| {
+            member_state(1, 1, 5).map(|mut it| {
                 it.applied = applied;
                 it.members.truncate(members);
                 it
             })
         };
-        let told = |leader| current(vec![leader, glance(2, 1, 5)]);
+        let told = |leader| linearizable_flags(vec![leader, member_state(2, 1, 5)]);
         assert_eq!(told(behind(1, 2)), [Some(false), Some(true)], "far behind");
         assert_eq!(told(behind(9, 1)), [Some(false), Some(true)], "membership change not applied");
         assert_eq!(told(behind(9, 2)), [Some(true), Some(true)], "only a put not applied");
@@ -242,21 +249,21 @@ mod tests {
 
     #[test]
     fn a_member_in_a_pod_without_an_address_is_not_seen() {
-        let pods = [(chaos::observation::Pod::default(), None)];
-        assert_eq!(members(&pods, vec![glance(1, 1, 5)]), [None]);
+        let pods = [(chaos::observation::ObservedPod::default(), None)];
+        assert_eq!(member_statuses(&pods, vec![member_state(1, 1, 5)]), [None]);
     }
 
     #[test]
-    fn what_has_changed_is_read_anew() {
-        let stored = |ready: u32| Stored {
+    fn changed_objects_are_parsed_again() {
+        let stored = |ready: u32| StoredObjects {
             cluster: Some(Arc::new(serde_json::json!({
                 "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
                 "metadata": {"name": "demo", "uid": "u"}, "status": {"readyReplicas": ready},
             }))),
-            ..Stored::default()
+            ..StoredObjects::default()
         };
-        let ready = |told: Told| told.0.map(|(resource, _)| resource.ready);
-        let (mut remembered, first) = (Remembered::default(), stored(1));
+        let ready = |told: ClusterAndPods| told.0.map(|(resource, _)| resource.ready);
+        let (mut remembered, first) = (ClusterCache::default(), stored(1));
         let read = remembered.read(first.clone(), "demo", None).expect("readable");
         assert_eq!(ready(read), Some(1));
         let again = remembered.read(first, "demo", None).expect("readable");

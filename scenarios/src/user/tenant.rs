@@ -12,30 +12,30 @@ use tonic::Code;
 
 use super::{
     Cluster, User,
-    backups::{api, create},
-    failed,
+    backups::{create_if_absent, dynamic_api},
+    kubernetes_error,
 };
-use crate::world::WorldFailed;
+use crate::world::WorldOperationError;
 
 /// The name of the EtcdUser, which is also its key prefix.
-const NAME: &str = "tenant";
+const ETCD_USER_NAME: &str = "tenant";
 
 /// A key inside the EtcdUser's prefix, and one outside it.
-const OWN: &str = "tenant/own";
-const OTHERS: &str = "scenarios/not-the-tenants";
+const PERMITTED_KEY: &str = "tenant/own";
+const FORBIDDEN_KEY: &str = "scenarios/not-the-tenants";
 
 /// The timeout for a test write.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(3);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The outcome of a test write to etcd.
 #[derive(Debug, PartialEq, Eq)]
-enum Said {
+enum WriteOutcome {
     Done,
     Denied,
     Else(String),
 }
 
-impl std::fmt::Display for Said {
+impl std::fmt::Display for WriteOutcome {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Done => f.write_str("succeeded"),
@@ -46,34 +46,38 @@ impl std::fmt::Display for Said {
 }
 
 impl User {
-    fn tenants(&self) -> Api<DynamicObject> {
-        api(self.world.kube(), &self.namespace, "etcd.etcd.io", "EtcdUser")
+    fn etcd_users_api(&self) -> Api<DynamicObject> {
+        dynamic_api(self.world.kube(), &self.namespace, "etcd.etcd.io", "EtcdUser")
     }
 
-    pub(crate) async fn create_tenant(&self, cluster: &Cluster) -> Result<(), WorldFailed> {
+    pub(crate) async fn create_etcd_user(
+        &self,
+        cluster: &Cluster,
+    ) -> Result<(), WorldOperationError> {
         let user = json!({
-            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdUser", "metadata": {"name": NAME},
+            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdUser", "metadata": {"name": ETCD_USER_NAME},
             "spec": {
                 "clusterRef": {"name": cluster.name},
-                "permissions": [{"prefix": format!("{NAME}/")}],
+                "permissions": [{"prefix": format!("{ETCD_USER_NAME}/")}],
             },
         });
-        create(&self.tenants(), user, "create the EtcdUser").await
+        create_if_absent(&self.etcd_users_api(), user, "create the EtcdUser").await
     }
 
-    pub(crate) async fn delete_tenant(&self) -> Result<(), WorldFailed> {
-        let deleted = self.tenants().delete(NAME, &kube::api::DeleteParams::default()).await;
-        deleted.map(drop).map_err(|error| failed("delete the EtcdUser", error))
+    pub(crate) async fn delete_etcd_user(&self) -> Result<(), WorldOperationError> {
+        let deleted =
+            self.etcd_users_api().delete(ETCD_USER_NAME, &kube::api::DeleteParams::default()).await;
+        deleted.map(drop).map_err(|error| kubernetes_error("delete the EtcdUser", error))
     }
 
     /// Checks that the EtcdUser can write its own keys only if `admitted`, and never other keys. Returns the mismatch,
     /// if any.
-    pub(crate) async fn missing_for_tenant(
+    pub(crate) async fn check_etcd_user_access(
         &self,
         admitted: bool,
-    ) -> Result<Option<String>, WorldFailed> {
-        let user = self.tenants().get_opt(NAME).await;
-        let user = user.map_err(|error| failed("read the EtcdUser", error))?;
+    ) -> Result<Option<String>, WorldOperationError> {
+        let user = self.etcd_users_api().get_opt(ETCD_USER_NAME).await;
+        let user = user.map_err(|error| kubernetes_error("read the EtcdUser", error))?;
         let secret = user.as_ref().and_then(|user| {
             let status = &user.data["status"];
             Some(status["secretName"].as_str()?.to_owned())
@@ -88,24 +92,31 @@ impl User {
                 "the EtcdUser has no certificate yet; its conditions: {told}"
             )));
         };
-        let said = match self.endpoint.open_with(&secret).await {
-            Ok(mut client) => (write(&mut client, OWN).await, write(&mut client, OTHERS).await),
+        let said = match self.endpoint.connect_with_secret(&secret).await {
+            Ok(mut client) => (
+                try_write(&mut client, PERMITTED_KEY).await,
+                try_write(&mut client, FORBIDDEN_KEY).await,
+            ),
             Err(why) => return Ok(Some(why)),
         };
-        let wanted = if admitted { Said::Done } else { Said::Denied };
-        let is_right = said == (wanted, Said::Denied);
-        Ok((!is_right)
-            .then(|| format!("the write of {OWN} {} and the write of {OTHERS} {}", said.0, said.1)))
+        let wanted = if admitted { WriteOutcome::Done } else { WriteOutcome::Denied };
+        let is_right = said == (wanted, WriteOutcome::Denied);
+        Ok((!is_right).then(|| {
+            format!(
+                "the write of {PERMITTED_KEY} {} and the write of {FORBIDDEN_KEY} {}",
+                said.0, said.1
+            )
+        }))
     }
 }
 
-async fn write(client: &mut Client, key: &str) -> Said {
-    match timeout(ANSWERS_WITHIN, client.put(key, "1", None)).await {
-        Ok(Ok(_)) => Said::Done,
+async fn try_write(client: &mut Client, key: &str) -> WriteOutcome {
+    match timeout(WRITE_TIMEOUT, client.put(key, "1", None)).await {
+        Ok(Ok(_)) => WriteOutcome::Done,
         Ok(Err(Error::GRpcStatus(status))) if status.code() == Code::PermissionDenied => {
-            Said::Denied
+            WriteOutcome::Denied
         }
-        Ok(Err(error)) => Said::Else(error.to_string()),
-        Err(_) => Said::Else("timed out".to_owned()),
+        Ok(Err(error)) => WriteOutcome::Else(error.to_string()),
+        Err(_) => WriteOutcome::Else("timed out".to_owned()),
     }
 }

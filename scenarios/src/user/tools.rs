@@ -13,107 +13,112 @@ use serde_json::{Value, json};
 
 use super::{
     User,
-    backups::create,
-    edits::{PODS, QUOTAS, SERVICES, api},
-    failed,
-    resource::force,
+    backups::create_if_absent,
+    edits::{PODS, RESOURCE_QUOTAS, SERVICES, namespaced_api},
+    kubernetes_error,
+    resource::force_apply,
 };
-use crate::world::{Done, WorldFailed};
+use crate::world::{WorldOperationError, WorldResult};
 
 /// The name of a user-owned Service, and the pod label that it selects.
-pub(super) const SERVICE: &str = "way-in-of-ours";
-const LABEL: &str = "scenarios/way-in";
+pub(super) const USER_SERVICE_NAME: &str = "way-in-of-ours";
+const SELECTOR_LABEL: &str = "scenarios/way-in";
 
 /// The name of the ResourceQuota that limits the pod count to the cluster size.
-const QUOTA: &str = "just-fits";
+const POD_QUOTA_NAME: &str = "just-fits";
 
 impl User {
-    pub(crate) async fn allow_pods(&self) -> Done {
-        let quotas = api(self.world.kube(), &self.namespace, QUOTAS);
-        let deleted = quotas.delete(QUOTA, &DeleteParams::default()).await;
-        deleted.map(drop).map_err(|error| failed("delete the ResourceQuota", error))
+    pub(crate) async fn delete_pod_quota(&self) -> WorldResult {
+        let quotas = namespaced_api(self.world.kube(), &self.namespace, RESOURCE_QUOTAS);
+        let deleted = quotas.delete(POD_QUOTA_NAME, &DeleteParams::default()).await;
+        deleted.map(drop).map_err(|error| kubernetes_error("delete the ResourceQuota", error))
     }
 
-    pub(crate) async fn copy_backups(&self) -> Done {
-        let backups = self.etcd_objects("EtcdBackup");
+    pub(crate) async fn recreate_backup_objects(&self) -> WorldResult {
+        let backups = self.operator_crd_api("EtcdBackup");
         let found = backups.list(&ListParams::default()).await;
-        let found = found.map_err(|error| failed("list the EtcdBackups", error))?;
+        let found = found.map_err(|error| kubernetes_error("list the EtcdBackups", error))?;
         for backup in found {
             let (name, doing) = (backup.name_any(), "copy an EtcdBackup");
             let params = DeleteParams::default();
             let deleted = delete_and_finalize(backups.clone(), &name, &params).await;
-            deleted.map_err(|error| failed(doing, error))?;
-            let copied = copied(&backup).map_err(|error| failed(doing, error))?;
+            deleted.map_err(|error| kubernetes_error(doing, error))?;
+            let copied = exported_copy(&backup).map_err(|error| kubernetes_error(doing, error))?;
             let created = backups.create(&PostParams::default(), &copied).await;
-            created.map_err(|error| failed(doing, error))?;
+            created.map_err(|error| kubernetes_error(doing, error))?;
         }
         Ok(())
     }
 
     /// Force-applies the cluster with a common mistake: the version written as an image tag, with a leading `v`.
-    pub(crate) async fn apply_mistake(&self, cluster: &str) -> Done {
-        let clusters = self.clusters();
+    pub(crate) async fn force_apply_prefixed_version(&self, cluster: &str) -> WorldResult {
+        let clusters = self.clusters_api();
         let found = clusters.get(cluster).await;
-        let found = found.map_err(|error| failed("read the EtcdCluster", error))?;
-        let mut mistaken = copied(&found).map_err(|error| failed("copy the EtcdCluster", error))?;
+        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+        let mut mistaken = exported_copy(&found)
+            .map_err(|error| kubernetes_error("copy the EtcdCluster", error))?;
         let version = mistaken.data["spec"]["version"].as_str().unwrap_or_default();
         let version = format!("v{}", version.trim_start_matches('v'));
         mistaken.data["spec"]["version"] = json!(version);
-        force(&clusters, &mistaken).await
+        force_apply(&clusters, &mistaken).await
     }
 
-    pub(crate) async fn fit_pods(&self, cluster: &str) -> Done {
-        let found = self.clusters().get(cluster).await;
-        let found = found.map_err(|error| failed("read the EtcdCluster", error))?;
+    pub(crate) async fn create_pod_quota(&self, cluster: &str) -> WorldResult {
+        let found = self.clusters_api().get(cluster).await;
+        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
         let pods = found.data["spec"]["size"].to_string();
         let quota = json!({
-            "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": QUOTA},
+            "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": POD_QUOTA_NAME},
             "spec": {"hard": {"pods": pods}},
         });
-        let quotas = api(self.world.kube(), &self.namespace, QUOTAS);
-        create(&quotas, quota, "create the ResourceQuota").await
+        let quotas = namespaced_api(self.world.kube(), &self.namespace, RESOURCE_QUOTAS);
+        create_if_absent(&quotas, quota, "create the ResourceQuota").await
     }
 
-    pub(crate) async fn lead_by_label(&self, cluster: &str) -> Done {
-        let labels = json!({LABEL: "yes"});
+    pub(crate) async fn create_label_service(&self, cluster: &str) -> WorldResult {
+        let labels = json!({SELECTOR_LABEL: "yes"});
         let service = json!({
-            "apiVersion": "v1", "kind": "Service", "metadata": {"name": SERVICE},
+            "apiVersion": "v1", "kind": "Service", "metadata": {"name": USER_SERVICE_NAME},
             "spec": {"selector": labels, "ports": [{"port": 2379}]},
         });
-        let services = api(self.world.kube(), &self.namespace, SERVICES);
-        create(&services, service, "create a Service").await?;
+        let services = namespaced_api(self.world.kube(), &self.namespace, SERVICES);
+        create_if_absent(&services, service, "create a Service").await?;
         let patch = json!({"spec": {"podTemplate": {"metadata": {"labels": labels}}}});
-        let clusters = self.clusters();
+        let clusters = self.clusters_api();
         let params = PatchParams::default();
         let patched = clusters.patch(cluster, &params, &Patch::Merge(patch)).await;
-        patched.map_err(|error| failed("label the pods", error))?;
+        patched.map_err(|error| kubernetes_error("label the pods", error))?;
         *self.leads_by_label.lock() = true;
         Ok(())
     }
 
     /// Returns a violation for each ready pod that the user's Service selects but that is not a cluster member.
-    pub(super) async fn strays(&self, cluster: &str) -> Result<Vec<ForbiddenAct>, WorldFailed> {
+    pub(super) async fn find_stray_pods(
+        &self,
+        cluster: &str,
+    ) -> Result<Vec<ForbiddenAct>, WorldOperationError> {
         if !*self.leads_by_label.lock() {
             return Ok(Vec::new());
         }
-        let pods = match self.stored(cluster) {
+        let pods = match self.simulated_objects(cluster) {
             Some(stored) => stored.pods,
             None => {
-                let pods: Api<DynamicObject> = api(self.world.kube(), &self.namespace, PODS);
+                let pods: Api<DynamicObject> =
+                    namespaced_api(self.world.kube(), &self.namespace, PODS);
                 let found = pods.list(&ListParams::default()).await;
-                let found = found.map_err(|error| failed("list the pods", error))?;
+                let found = found.map_err(|error| kubernetes_error("list the pods", error))?;
                 let pods = found.items.into_iter().map(serde_json::to_value);
                 pods.filter_map(|pod| pod.ok().map(Arc::new)).collect()
             }
         };
-        let strays = pods.iter().filter(|pod| is_stray(pod, cluster));
+        let strays = pods.iter().filter(|pod| is_selected_non_member(pod, cluster));
         let names = strays.filter_map(|pod| pod["metadata"]["name"].as_str());
         Ok(names.map(|name| ForbiddenAct::Stray(name.to_owned())).collect())
     }
 }
 
 /// Copies an object without its status and server-assigned metadata, as if exported from another API server.
-fn copied(object: &DynamicObject) -> Result<DynamicObject, serde_json::Error> {
+fn exported_copy(object: &DynamicObject) -> Result<DynamicObject, serde_json::Error> {
     let object = serde_json::to_value(object)?;
     let metadata = &object["metadata"];
     serde_json::from_value(json!({
@@ -126,14 +131,14 @@ fn copied(object: &DynamicObject) -> Result<DynamicObject, serde_json::Error> {
     }))
 }
 
-fn is_stray(pod: &Value, cluster: &str) -> bool {
+fn is_selected_non_member(pod: &Value, cluster: &str) -> bool {
     let name = pod["metadata"]["name"].as_str().unwrap_or_default();
     let ordinal = name.strip_prefix(cluster).and_then(|it| it.strip_prefix('-'));
     let is_member = ordinal.is_some_and(|it| it.parse::<u32>().is_ok());
     let conditions = pod["status"]["conditions"].as_array();
     let is_ready =
         conditions.into_iter().flatten().any(|it| it["type"] == "Ready" && it["status"] == "True");
-    pod["metadata"]["labels"][LABEL] == "yes" && is_ready && !is_member
+    pod["metadata"]["labels"][SELECTOR_LABEL] == "yes" && is_ready && !is_member
 }
 
 #[cfg(test)]
@@ -144,24 +149,24 @@ mod tests {
     fn a_ready_pod_with_the_label_is_a_member_or_a_stray() {
         let pod = |name: &str, label: &str| {
             json!({
-                "metadata": {"name": name, "labels": {LABEL: label}},
+                "metadata": {"name": name, "labels": {SELECTOR_LABEL: label}},
                 "status": {"conditions": [{"type": "Ready", "status": "True"}]},
             })
         };
-        assert!(!is_stray(&pod("demo-0", "yes"), "demo"));
-        assert!(is_stray(&pod("demo-drill-0", "yes"), "demo"));
-        assert!(!is_stray(&pod("demo-drill-0", "no"), "demo"));
+        assert!(!is_selected_non_member(&pod("demo-0", "yes"), "demo"));
+        assert!(is_selected_non_member(&pod("demo-drill-0", "yes"), "demo"));
+        assert!(!is_selected_non_member(&pod("demo-drill-0", "no"), "demo"));
     }
 
     #[test]
-    fn a_copy_has_neither_a_status_nor_what_a_server_keeps() {
+    fn copy_omits_status_and_server_metadata() {
         let object = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup",
             "metadata": {"name": "b", "uid": "u", "resourceVersion": "7", "annotations": {"a": "b"}},
             "spec": {"clusterRef": {"name": "demo"}}, "status": {"phase": "Completed"},
         });
         let object = serde_json::from_value(object).expect("an object");
-        let copy = copied(&object).expect("a copy");
+        let copy = exported_copy(&object).expect("a copy");
         assert_eq!((copy.uid(), copy.resource_version()), (None, None));
         assert_eq!(copy.annotations().get("a").map(String::as_str), Some("b"));
         assert!(copy.data.get("status").is_none() && copy.data.get("spec").is_some());

@@ -3,15 +3,17 @@
 use k8s_openapi::api::core::v1::Event;
 use kube::{Api, api::ListParams};
 
-use super::{User, failed};
-use crate::world::WorldFailed;
+use super::{User, kubernetes_error};
+use crate::world::WorldOperationError;
 
 impl User {
     /// Returns the namespace's distinct Warning events, oldest first, as `("KIND/NAME REASON", message)`.
-    pub(crate) async fn warnings(&self) -> Result<Vec<(String, String)>, WorldFailed> {
+    pub(crate) async fn warning_events(
+        &self,
+    ) -> Result<Vec<(String, String)>, WorldOperationError> {
         let events: Api<Event> = Api::namespaced(self.world.kube(), &self.namespace);
         let listed = events.list(&ListParams::default()).await;
-        let mut events = listed.map_err(|error| failed("list the events", error))?.items;
+        let mut events = listed.map_err(|error| kubernetes_error("list the events", error))?.items;
         events.retain(|event| event.type_.as_deref() == Some("Warning"));
         events.sort_by_key(last_seen);
         let mut told: Vec<(String, String)> = Vec::new();

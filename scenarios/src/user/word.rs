@@ -10,71 +10,83 @@ use kube::{
 use operator::identity::RESTART_ANNOTATION;
 use serde_json::{Value, json};
 
-use super::{User, failed};
+use super::{User, kubernetes_error};
 use crate::{
     kubectl::pods,
-    world::{Done, WorldFailed},
+    world::{WorldOperationError, WorldResult},
 };
 
 /// An approval annotation as `(key, value)`.
-pub(super) type Word = (String, String);
+pub(super) type ApprovalAnnotation = (String, String);
 
 impl User {
     /// Sets the approval annotation that the status requests.
-    pub(crate) async fn approve(&self, cluster: &str) -> Done {
-        self.give(cluster, &self.asked_for(cluster).await?).await
+    pub(crate) async fn approve(&self, cluster: &str) -> WorldResult {
+        self.apply_approval(cluster, &self.requested_approval(cluster).await?).await
     }
 
     /// Saves the approval that the status requests, for later use.
-    pub(crate) async fn note_approval(&self, cluster: &str) -> Done {
-        *self.noted.lock() = Some(self.asked_for(cluster).await?);
+    pub(crate) async fn save_approval(&self, cluster: &str) -> WorldResult {
+        *self.noted.lock() = Some(self.requested_approval(cluster).await?);
         Ok(())
     }
 
     /// Sets the saved approval, even if the cluster has changed since.
-    pub(crate) async fn approve_as_noted(&self, cluster: &str) -> Done {
+    pub(crate) async fn apply_saved_approval(&self, cluster: &str) -> WorldResult {
         // The parser rejects a scenario that has not saved an approval first.
         let Some(word) = self.noted.lock().clone() else { return Ok(()) };
-        self.give(cluster, &word).await
+        self.apply_approval(cluster, &word).await
     }
 
-    async fn asked_for(&self, cluster: &str) -> Result<Word, WorldFailed> {
-        let found = self.clusters().get(cluster).await;
-        let found = found.map_err(|error| failed("read the EtcdCluster", error))?;
-        read(&found.data["status"]).ok_or_else(|| WorldFailed::Kubernetes {
+    async fn requested_approval(
+        &self,
+        cluster: &str,
+    ) -> Result<ApprovalAnnotation, WorldOperationError> {
+        let found = self.clusters_api().get(cluster).await;
+        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+        parse_approval(&found.data["status"]).ok_or_else(|| WorldOperationError::Kubernetes {
             doing: "find the approval that the status requests".to_owned(),
             why: "no condition message contains a `kubectl annotate` command".to_owned(),
         })
     }
 
     /// Sets an annotation on the EtcdCluster, or removes it if `value` is `None`.
-    pub(crate) async fn annotate(&self, cluster: &str, key: &str, value: Option<String>) -> Done {
+    pub(crate) async fn annotate(
+        &self,
+        cluster: &str,
+        key: &str,
+        value: Option<String>,
+    ) -> WorldResult {
         let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
-        let patched = self.clusters().patch(cluster, &PatchParams::default(), &patch).await;
-        patched.map(drop).map_err(|error| failed("annotate the EtcdCluster", error))
+        let patched = self.clusters_api().patch(cluster, &PatchParams::default(), &patch).await;
+        patched.map(drop).map_err(|error| kubernetes_error("annotate the EtcdCluster", error))
     }
 
     /// Sets the restart annotation on all member pods, like `kubectl annotate pod -l`.
-    pub(crate) async fn have_restarted(&self, cluster: &str) -> Done {
+    pub(crate) async fn request_member_restarts(&self, cluster: &str) -> WorldResult {
         let (kube, doing) = (self.world.kube(), "annotate the members' pods");
-        let found = pods::read(kube.clone(), &self.namespace, cluster, None).await?;
+        let found = pods::list_members(kube.clone(), &self.namespace, cluster, None).await?;
         let api: Api<Pod> = Api::namespaced(kube, &self.namespace);
         let patch = Patch::Merge(json!({"metadata": {"annotations": {RESTART_ANNOTATION: ""}}}));
         for (pod, _) in found {
             let patched = api.patch(&pod.name, &PatchParams::default(), &patch).await;
-            patched.map_err(|error| failed(doing, error))?;
+            patched.map_err(|error| kubernetes_error(doing, error))?;
         }
         Ok(())
     }
 
-    async fn give(&self, cluster: &str, (key, value): &Word) -> Done {
+    async fn apply_approval(
+        &self,
+        cluster: &str,
+        (key, value): &ApprovalAnnotation,
+    ) -> WorldResult {
         self.annotate(cluster, key, Some(value.clone())).await
     }
 }
 
 /// Extracts `KEY=VALUE` from a `kubectl annotate` command in backticks in a condition message. A quorum recovery takes
 /// precedence over other commands, such as a restore that is listed first.
-fn read(status: &Value) -> Option<Word> {
+fn parse_approval(status: &Value) -> Option<ApprovalAnnotation> {
     let conditions = status["conditions"].as_array()?.iter();
     conditions
         .filter_map(|condition| condition["message"].as_str())
@@ -90,12 +102,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_word_is_the_one_in_the_advice() {
+    fn parses_approval_from_condition_message() {
         let advice = "2 of 3 are lost; `x`; `kubectl annotate a=b`; or: `kubectl annotate etcdcluster demo -n a --overwrite \
                       etcd.etcd.io/recover-quorum=1f/1`";
         let status = json!({"conditions": [{"message": "fine"}, {"message": advice}]});
         let expected = ("etcd.etcd.io/recover-quorum".to_owned(), "1f/1".to_owned());
-        assert_eq!(read(&status), Some(expected));
-        assert_eq!(read(&json!({})), None);
+        assert_eq!(parse_approval(&status), Some(expected));
+        assert_eq!(parse_approval(&json!({})), None);
     }
 }

@@ -10,12 +10,12 @@ use serde_json::Value;
 use simulator::kubernetes::api::{ApiServer, resource::STATEFUL_SETS};
 
 use super::{
-    aim::Aim,
-    holdings::{clusters, name},
+    aim::CallTarget,
+    holdings::{list_clusters, object_name},
 };
 
 /// The resources that users create by hand and that an operator could mistake for its own.
-pub(super) const KINDS: [&str; 7] = [
+pub(super) const CHECKED_RESOURCES: [&str; 7] = [
     "configmaps",
     "services",
     "poddisruptionbudgets",
@@ -26,18 +26,18 @@ pub(super) const KINDS: [&str; 7] = [
 ];
 
 /// Returns the call's target object if it exists and belongs to no cluster.
-pub(super) fn stranger(api: &ApiServer, aim: Aim<'_>) -> Option<Arc<Value>> {
-    let object = KINDS.contains(&aim.plural).then(|| aim.object(api))??;
-    let clusters = clusters(api, aim.namespace);
+pub(super) fn unowned_object(api: &ApiServer, aim: CallTarget<'_>) -> Option<Arc<Value>> {
+    let object = CHECKED_RESOURCES.contains(&aim.plural).then(|| aim.get_object(api))??;
+    let clusters = list_clusters(api, aim.namespace);
     let is_ours = is_owned(&object)
-        || clusters.iter().any(|cluster| is_labelled(&object, cluster))
-        || aim.plural == "persistentvolumeclaims" && is_made_for_a_set(api, aim);
+        || clusters.iter().any(|cluster| has_cluster_uid_label(&object, cluster))
+        || aim.plural == "persistentvolumeclaims" && is_stateful_set_claim(api, aim);
     (!is_ours).then_some(object)
 }
 
 /// Whether the user is the object's only field manager. Used for third-party operators, whose ownership markers are
 /// unknown.
-pub(super) fn is_made_by_the_user(object: &Value) -> bool {
+pub(super) fn is_managed_by_user(object: &Value) -> bool {
     let managers = object["metadata"]["managedFields"].as_array();
     managers.is_some_and(|all| {
         all.iter().all(|it| it["manager"] == "user" || it["subresource"] == "status")
@@ -51,20 +51,20 @@ fn is_owned(object: &Value) -> bool {
     owners.any(|owner| ours.iter().any(|kind| owner["kind"] == *kind))
 }
 
-fn is_labelled(object: &Value, cluster: &Value) -> bool {
+fn has_cluster_uid_label(object: &Value, cluster: &Value) -> bool {
     let labels = object["metadata"]["labels"].as_object();
     let mut values = labels.into_iter().flat_map(|labels| labels.values());
     let given = &cluster["metadata"]["annotations"][USE_VOLUMES_ANNOTATION];
     values.any(|value| *value == cluster["metadata"]["uid"] || value == given)
 }
 
-fn is_made_for_a_set(api: &ApiServer, claim: Aim<'_>) -> bool {
+fn is_stateful_set_claim(api: &ApiServer, claim: CallTarget<'_>) -> bool {
     let sets = api.list(&STATEFUL_SETS, Some(claim.namespace));
     sets.iter().filter(|set| is_owned(set)).any(|set| {
         let templates = set["spec"]["volumeClaimTemplates"].as_array();
         let mut templates = templates.into_iter().flatten();
         templates.any(|template| {
-            let front = format!("{}-{}-", name(template), name(set));
+            let front = format!("{}-{}-", object_name(template), object_name(set));
             claim.name.starts_with(&front)
         })
     })
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_object_of_somebody_else_is_told_from_one_of_a_cluster() {
+    fn distinguishes_unowned_from_cluster_objects() {
         let mut api = ApiServer::new(1);
         let mut make = |resource, object| {
             let now = jiff::Timestamp::UNIX_EPOCH;
@@ -97,8 +97,8 @@ mod tests {
         make(&PERSISTENT_VOLUME_CLAIMS, json!({"metadata": named("data-demo-0"), "spec": claim}));
         let is_stranger = |plural, name| {
             let namespace = "default";
-            let aim = Aim { namespace, plural, name };
-            stranger(&api, aim).is_some()
+            let aim = CallTarget { namespace, plural, name };
+            unowned_object(&api, aim).is_some()
         };
         assert!(is_stranger("configmaps", "theirs"));
         assert!(!is_stranger("configmaps", "ours"));

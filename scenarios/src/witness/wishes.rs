@@ -3,9 +3,9 @@
 //! It uses the API server's current state, and makes no allowance for the time that the operator needs to notice a
 //! restriction.
 
-use chaos::destructive_call::{Act, Wish};
+use chaos::destructive_call::{CallEffect, ChangeRestriction};
 use operator::{
-    api::{FENCED, PAUSED},
+    api::{FENCED_ANNOTATION, PAUSED_ANNOTATION},
     identity::{MAINTENANCE_ANNOTATION, RESTART_ANNOTATION},
 };
 use serde_json::Value;
@@ -14,18 +14,18 @@ use simulator::{
         ApiServer,
         resource::{PERSISTENT_VOLUME_CLAIMS, PODS, SECRETS},
     },
-    world::{Outgoing, Side},
+    world::{CallDestination, OutgoingCall},
 };
 
 use super::{
-    aim::Aim,
-    holdings::{clusters, is_going, name},
-    strangers::KINDS,
+    aim::CallTarget,
+    holdings::{is_terminating, list_clusters, object_name},
+    strangers::CHECKED_RESOURCES,
 };
 use crate::world::NAMESPACE;
 
 /// The etcd methods that modify a cluster.
-const CHANGES: [&str; 7] = [
+const MUTATING_ETCD_CALLS: [&str; 7] = [
     "MemberAdd",
     "MemberPromote",
     "MemberRemove",
@@ -36,22 +36,23 @@ const CHANGES: [&str; 7] = [
 ];
 
 /// Returns the pause or maintenance restriction that the call violates, if any.
-pub(super) fn against(api: &ApiServer, call: &Outgoing) -> Option<Act> {
-    let clusters = clusters(api, NAMESPACE);
-    let aim = Aim::of(call).filter(|_| call.to == Side::Kubernetes);
+pub(super) fn violated_restriction(api: &ApiServer, call: &OutgoingCall) -> Option<CallEffect> {
+    let clusters = list_clusters(api, NAMESPACE);
+    let aim = CallTarget::from_call(call).filter(|_| call.to == CallDestination::Kubernetes);
     let cluster = match (call.to, aim) {
-        (Side::Etcd, _) if CHANGES.contains(&call.name.as_str()) => {
+        (CallDestination::Etcd, _) if MUTATING_ETCD_CALLS.contains(&call.name.as_str()) => {
             // An etcd call does not identify its cluster, so check it only if there is just one.
             clusters.first().filter(|_| clusters.len() == 1)?
         }
-        (Side::Kubernetes, Some(aim)) if KINDS.contains(&aim.plural) => {
-            clusters.iter().find(|cluster| is_of(aim, name(cluster)))?
+        (CallDestination::Kubernetes, Some(aim)) if CHECKED_RESOURCES.contains(&aim.plural) => {
+            clusters.iter().find(|cluster| belongs_to_cluster(aim, object_name(cluster)))?
         }
         _ => return None,
     };
     let annotations = &cluster["metadata"]["annotations"];
-    if annotations.get(PAUSED).is_some() {
-        return (!retains_claim(api, cluster, call)).then_some(Act::Disturbs(Wish::Paused));
+    if annotations.get(PAUSED_ANNOTATION).is_some() {
+        return (!retains_claim(api, cluster, call))
+            .then_some(CallEffect::Disturbs(ChangeRestriction::Paused));
     }
     // Without windows, only an approval allows maintenance.
     let maintenance = &cluster["spec"]["maintenance"];
@@ -59,20 +60,20 @@ pub(super) fn against(api: &ApiServer, call: &Outgoing) -> Option<Act> {
         && maintenance["windows"].as_array().is_none_or(Vec::is_empty)
         && annotations.get(MAINTENANCE_ANNOTATION).is_none();
     let is_restart = ["DELETE pods", "POST pods/eviction"].contains(&call.name.as_str());
-    let is_against = waits && is_restart && is_well(api, cluster, aim?.name);
-    is_against.then_some(Act::Disturbs(Wish::NotNow))
+    let is_against = waits && is_restart && is_routine_restart(api, cluster, aim?.name);
+    is_against.then_some(CallEffect::Disturbs(ChangeRestriction::NotNow))
 }
 
 /// Whether the call may be the one that applies `retentionPolicy: Retain` to a PVC, which does not wait for a pause to end.
-fn retains_claim(api: &ApiServer, cluster: &Value, call: &Outgoing) -> bool {
-    let aim = Aim::of(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
+fn retains_claim(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
+    let aim = CallTarget::from_call(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
     let claim = aim.and_then(|aim| api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, aim.name));
     cluster["spec"]["storage"]["retentionPolicy"] == "Retain"
         && claim.is_some_and(|claim| claim["metadata"]["ownerReferences"][0].is_object())
 }
 
 /// Whether the target is, by name, a member's object or one of the cluster's shared objects.
-fn is_of(aim: Aim<'_>, cluster: &str) -> bool {
+fn belongs_to_cluster(aim: CallTarget<'_>, cluster: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
     let rest = aim.name.strip_prefix(cluster).unwrap_or(" ");
     let member = aim.name.rsplit_once('-').filter(|(_, ordinal)| is_number(ordinal));
@@ -83,23 +84,23 @@ fn is_of(aim: Aim<'_>, cluster: &str) -> bool {
 
 /// Whether all members are ready and nothing requires a restart of `pod`, so that restarting it is maintenance and not
 /// a repair.
-fn is_well(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
+fn is_routine_restart(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
     let pods = api.list(&PODS, Some(NAMESPACE));
     let own = |it: &Value| {
-        let member = name(it).rsplit_once('-');
-        member.is_some_and(|(set, _)| set == name(cluster)) && !is_going(it)
+        let member = object_name(it).rsplit_once('-');
+        member.is_some_and(|(set, _)| set == object_name(cluster)) && !is_terminating(it)
     };
     let members: Vec<_> = pods.iter().filter(|it| own(it)).collect();
     let is_ready = |it: &Value| {
         let conditions = it["status"]["conditions"].as_array().into_iter().flatten();
         conditions.into_iter().any(|it| it["type"] == "Ready" && it["status"] == "True")
     };
-    let fenced = cluster["metadata"]["annotations"][FENCED].as_str().unwrap_or_default();
+    let fenced = cluster["metadata"]["annotations"][FENCED_ANNOTATION].as_str().unwrap_or_default();
     let is_fenced = fenced.split([',', '/']).any(|it| it.trim() == pod);
     let is_asked =
         |it: &Value| is_fenced || it["metadata"]["annotations"].get(RESTART_ANNOTATION).is_some();
     members.len() as u64 == cluster["spec"]["size"].as_u64().unwrap_or_default()
-        && members.iter().all(|it| is_ready(it) && !(name(it) == pod && is_asked(it)))
+        && members.iter().all(|it| is_ready(it) && !(object_name(it) == pod && is_asked(it)))
         && !needs_restarts(cluster)
         && !members.iter().any(|it| has_lost_its_certificates(api, it))
 }
@@ -127,8 +128,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn objects_are_told_by_their_names() {
-        let is = |name| is_of(Aim { namespace: "default", plural: "pods", name }, "demo");
+    fn matches_cluster_objects_by_name() {
+        let is = |name| {
+            belongs_to_cluster(CallTarget { namespace: "default", plural: "pods", name }, "demo")
+        };
         for own in ["demo", "demo-client", "demo-config", "demo-2", "data-5f3e1c00-demo-2"] {
             assert!(is(own), "{own}");
         }

@@ -3,39 +3,39 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use simulator::world::{Counter, ETCD_READS};
+use simulator::world::{CallCounter, ETCD_READ_METHODS};
 
 /// Call counts by kind, for example `PATCH` or `MemberAdd`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Calls {
+pub struct CallCounts {
     /// Requests to the API server, by verb.
     pub kubernetes: BTreeMap<String, u64>,
     /// Calls to etcd members, by method.
     pub etcd: BTreeMap<String, u64>,
 }
 
-impl From<&Counter> for Calls {
-    fn from(counter: &Counter) -> Self {
+impl From<&CallCounter> for CallCounts {
+    fn from(counter: &CallCounter) -> Self {
         let counted = counter.calls();
         Self { kubernetes: counted.kubernetes, etcd: counted.etcd }
     }
 }
 
-impl Calls {
+impl CallCounts {
     /// Returns the total number of write calls.
     #[must_use]
     pub fn writes(&self) -> u64 {
-        self.changes().values().sum()
+        self.writes_by_kind().values().sum()
     }
 
     /// Returns the counts of the write calls, by kind.
     #[must_use]
-    pub fn changes(&self) -> BTreeMap<String, u64> {
+    pub fn writes_by_kind(&self) -> BTreeMap<String, u64> {
         let kubernetes = self
             .kubernetes
             .iter()
             .filter(|(call, _)| !call.starts_with("GET ") && !call.starts_with("WATCH "));
-        let etcd = self.etcd.iter().filter(|(call, _)| !ETCD_READS.contains(&call.as_str()));
+        let etcd = self.etcd.iter().filter(|(call, _)| !ETCD_READ_METHODS.contains(&call.as_str()));
         let changes = kubernetes.chain(etcd);
         changes.map(|(call, count)| (call.clone(), *count)).collect()
     }
@@ -64,13 +64,13 @@ fn difference(
 mod tests {
     use super::*;
 
-    fn calls(kubernetes: &[(&str, u64)]) -> Calls {
+    fn calls(kubernetes: &[(&str, u64)]) -> CallCounts {
         let kubernetes = kubernetes.iter().map(|(kind, count)| ((*kind).to_owned(), *count));
-        Calls { kubernetes: kubernetes.collect(), etcd: BTreeMap::new() }
+        CallCounts { kubernetes: kubernetes.collect(), etcd: BTreeMap::new() }
     }
 
     #[test]
-    fn what_changes_something_is_a_write() {
+    fn counts_only_mutating_calls_as_writes() {
         let mut calls = calls(&[("GET pods", 5), ("WATCH pods", 1), ("PATCH services", 2)]);
         calls.etcd.insert("MemberAdd".to_owned(), 3);
         calls.etcd.insert("MemberList".to_owned(), 9);

@@ -19,19 +19,19 @@ use chaos::{Violation, destructive_call::DestructiveCall};
 use etcd_client::Client;
 use operator::tls::TlsClient;
 use simulator::{
-    clock::Clock, determinism::Seed, etcd::Glance, kubernetes::kubelet::Power, net::BoxFuture,
-    world::World as Kubernetes,
+    clock::Clock, determinism::Seed, etcd::StatusSnapshot, kubernetes::kubelet::Power,
+    net::BoxFuture, world::World as Kubernetes,
 };
 
 use crate::adapter::Adapter;
 
 pub(crate) use self::store_objects::{StoreObject, read_files};
 pub use self::{
-    calls::Calls,
+    calls::CallCounts,
     pods::SimPods,
-    strike::Strike,
-    under_test::{COMES_BACK, Program, UnderTest},
-    wire::{OperatorWire, READ_THE_PAST, died, refuse},
+    strike::ActiveFault,
+    under_test::{ExternalOperator, OPERATOR_RESTART_DELAY, OperatorUnderTest},
+    wire::{OperatorInterceptor, STALE_READ_SITUATION, kill_situation_name, reject_call},
 };
 
 /// The namespace that scenarios use when they have the world to themselves.
@@ -39,7 +39,7 @@ pub(crate) const NAMESPACE: &str = "default";
 
 /// A network fault on a member's traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Packets {
+pub enum NetworkFault {
     /// Packets to the member, from it, or both are dropped.
     Lost { to: bool, from: bool },
     /// Packets are delayed. Lost ones are retransmitted and arrive late.
@@ -87,7 +87,7 @@ pub trait World: Send + Sync {
     }
 
     /// Returns the operator's process, if it runs as a separate program.
-    fn program(&self) -> Option<&dyn Program> {
+    fn program(&self) -> Option<&dyn ExternalOperator> {
         None
     }
 
@@ -103,12 +103,12 @@ pub trait World: Send + Sync {
 
     /// Returns the in-process state of the member in each of these pods (by UID), where the user can reach it. `None`
     /// if members must be queried over the network.
-    fn glances(&self, _pods: &[&str]) -> Option<Vec<Option<Glance>>> {
+    fn glances(&self, _pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
         None
     }
 
     /// Returns the operator's calls to Kubernetes and etcd so far, or `None` if they are not counted.
-    fn calls(&self) -> Option<Calls>;
+    fn calls(&self) -> Option<CallCounts>;
 
     /// Returns why the operator exited, unless a fault stopped it deliberately.
     fn crashed(&self) -> Option<String>;
@@ -129,67 +129,67 @@ pub trait World: Send + Sync {
     }
 
     /// Returns the interceptor for the operator's calls.
-    fn wire(&self) -> Result<&Arc<OperatorWire>, WorldFailed> {
-        Err(lacks(""))
+    fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
+        Err(unsupported_error(""))
     }
 
     /// Kills the operator. It restarts automatically, like a Deployment's pod.
-    async fn kill_operator(&self) -> Done {
-        Err(lacks(""))
+    async fn kill_operator(&self) -> WorldResult {
+        Err(unsupported_error(""))
     }
 
     /// Kills the operator and prevents it from restarting.
-    async fn stop_operator(&self, _: &Strike) -> Done {
-        Err(lacks(""))
+    async fn stop_operator(&self, _: &ActiveFault) -> WorldResult {
+        Err(unsupported_error(""))
     }
 
     /// Freezes the operator's process.
-    async fn pause_operator(&self, _: &Strike) -> Done {
-        Err(lacks(""))
+    async fn pause_operator(&self, _: &ActiveFault) -> WorldResult {
+        Err(unsupported_error(""))
     }
 
     /// Stops the API server's process, so that connections are refused.
-    async fn stop_api_server(&self, _: &Strike) -> Done {
-        Err(lacks(""))
+    async fn stop_api_server(&self, _: &ActiveFault) -> WorldResult {
+        Err(unsupported_error(""))
     }
 
     /// Freezes the API server, which also stalls the controllers and kubelets.
-    async fn freeze_api_server(&self, _: &Strike) -> Done {
-        Err(lacks(""))
+    async fn freeze_api_server(&self, _: &ActiveFault) -> WorldResult {
+        Err(unsupported_error(""))
     }
 
     /// Sends SIGKILL to the member's process.
-    async fn kill(&self, _: &Strike) -> Done {
-        Err(lacks(""))
+    async fn kill(&self, _: &ActiveFault) -> WorldResult {
+        Err(unsupported_error(""))
     }
 
     /// Freezes the member's process: the kernel accepts connections, but etcd does not respond.
-    async fn freeze(&self, _: &Strike) -> Done {
-        Err(lacks(""))
+    async fn freeze(&self, _: &ActiveFault) -> WorldResult {
+        Err(unsupported_error(""))
     }
 
     /// Drops or delays traffic between the member and the victim's peer, or all hosts if it has no peer.
-    async fn disturb(&self, _: &Strike, _: Packets) -> Done {
-        Err(lacks(""))
+    async fn disturb(&self, _: &ActiveFault, _: NetworkFault) -> WorldResult {
+        Err(unsupported_error(""))
     }
 
     /// Sets the power state of the member's node. If faults overlap, the most severe state applies.
-    async fn power(&self, _: &Strike, _: Power) -> Done {
-        Err(lacks(""))
+    async fn power(&self, _: &ActiveFault, _: Power) -> WorldResult {
+        Err(unsupported_error(""))
     }
 
     /// Permanently removes the member's node and its disks.
-    async fn remove_node(&self, _: &Strike) -> Done {
-        Err(lacks(""))
+    async fn remove_node(&self, _: &ActiveFault) -> WorldResult {
+        Err(unsupported_error(""))
     }
 }
 
 /// The result of a world operation that returns no value.
-pub type Done = Result<(), WorldFailed>;
+pub type WorldResult = Result<(), WorldOperationError>;
 
 /// An error from an operation on a [`World`].
 #[derive(Debug, thiserror::Error)]
-pub enum WorldFailed {
+pub enum WorldOperationError {
     /// A Kubernetes request failed or was rejected.
     #[error("failed to {doing}: {why}")]
     Kubernetes { doing: String, why: String },
@@ -211,11 +211,11 @@ pub enum WorldFailed {
 
 /// Returns the error for an unsupported capability, with an optional `hint`. The caller fills in the world's name and
 /// the operation.
-pub(crate) fn lacks(hint: &str) -> WorldFailed {
-    WorldFailed::CannotDo { world: "", what: hint.to_owned() }
+pub(crate) fn unsupported_error(hint: &str) -> WorldOperationError {
+    WorldOperationError::CannotDo { world: "", what: hint.to_owned() }
 }
 
 /// An error that prevents a run from starting. The message is ready to print.
 #[derive(Debug, thiserror::Error)]
 #[error("error: {0}")]
-pub struct CannotBegin(pub String);
+pub struct WorldSetupError(pub String);

@@ -4,7 +4,7 @@
 use std::{io, sync::Arc};
 
 use bytes::Bytes;
-use chaos::fault::Victim;
+use chaos::fault::FaultVictim;
 use serde_json::Value;
 use simulator::{
     etcd::Disk,
@@ -15,7 +15,7 @@ use simulator::{
     world::{SimWorld, World as Kubernetes},
 };
 
-use super::{NAMESPACE, store::Trouble, volume_snapshots::VolumeSnapshots};
+use super::{NAMESPACE, store::StoreFaults, volume_snapshots::VolumeSnapshots};
 
 /// Backup pods reach the simulated S3 at `http://s3.test:9000`, with any credentials.
 const S3_HOST: &str = "s3.test";
@@ -27,7 +27,7 @@ pub struct SimPods {
     pub runtime: SimRuntime,
     pub net: SimNet,
     /// The active faults of the backup store.
-    pub store: Trouble,
+    pub store: StoreFaults,
     pub(super) world: Kubernetes,
     pub(super) s3: S3,
     pub(super) snapshots: VolumeSnapshots,
@@ -36,10 +36,10 @@ pub struct SimPods {
 impl SimPods {
     /// Creates a handle to the pods of `sim` on the network `net`.
     #[must_use]
-    pub fn of(sim: &SimWorld, net: SimNet) -> Self {
-        let store = Trouble::default();
-        sim.put_between_folders(store.between());
-        let s3 = S3::new(BUCKET, *sim.world.clock()).under(Arc::new(store.clone()));
+    pub fn new(sim: &SimWorld, net: SimNet) -> Self {
+        let store = StoreFaults::default();
+        sim.set_volume_wrapper(store.mount_wrapper());
+        let s3 = S3::new(BUCKET, *sim.world.clock()).with_fault_source(Arc::new(store.clone()));
         let (runtime, world) = (sim.pods.clone(), sim.world.clone());
         Self { runtime, net, store, world, s3, snapshots: VolumeSnapshots::default() }
     }
@@ -50,7 +50,7 @@ impl SimPods {
         let host = net.add_host("s3")?;
         let listener = net.bind(host, S3_PORT).await?;
         net.spawn(host, Box::pin(self.s3.clone().serve(listener)));
-        self.world.names().set(S3_HOST, net.ip(host));
+        self.world.names().add_static_entry(S3_HOST, net.ip(host));
         Ok(())
     }
 
@@ -62,14 +62,14 @@ impl SimPods {
 
     /// Returns the disks behind the pod's PVCs.
     #[must_use]
-    pub fn disks(&self, of: &Victim) -> Vec<Disk> {
-        let volumes = volumes_of(&self.world, &of.pod);
+    pub fn disks(&self, of: &FaultVictim) -> Vec<Disk> {
+        let volumes = pod_volume_names(&self.world, &of.pod);
         volumes.iter().filter_map(|volume| self.runtime.disk(volume)).collect()
     }
 }
 
 /// Returns the names of the PersistentVolumes behind a pod's PVCs.
-pub(super) fn volumes_of(world: &Kubernetes, pod: &str) -> Vec<String> {
+pub(super) fn pod_volume_names(world: &Kubernetes, pod: &str) -> Vec<String> {
     world.with_api(|api| {
         let pod = api.get(&PODS, NAMESPACE, pod);
         let volumes = pod.and_then(|pod| pod.pointer("/spec/volumes").cloned());

@@ -19,11 +19,11 @@ pub(crate) struct StoreObject {
     pub(crate) key: String,
     content: Bytes,
     modified: Timestamp,
-    store: Store,
+    store: StoreLocation,
 }
 
 #[derive(Clone)]
-enum Store {
+enum StoreLocation {
     /// A volume's in-memory files. Operations on them complete immediately.
     Volume(Arc<InMemory>, Path),
     Bucket(S3),
@@ -33,8 +33,8 @@ impl StoreObject {
     /// Removes the object from its store, bypassing any active store fault.
     pub(crate) fn remove(&self) {
         match &self.store {
-            Store::Volume(files, path) => drop(files.delete(path).now_or_never()),
-            Store::Bucket(s3) => drop(s3.bucket().remove(&self.key)),
+            StoreLocation::Volume(files, path) => drop(files.delete(path).now_or_never()),
+            StoreLocation::Bucket(s3) => drop(s3.bucket().remove(&self.key)),
         }
     }
 
@@ -42,10 +42,12 @@ impl StoreObject {
     pub(crate) fn put_back(&self) {
         let content = self.content.clone();
         match &self.store {
-            Store::Volume(files, path) => {
+            StoreLocation::Volume(files, path) => {
                 drop(files.put_opts(path, content.into(), PutMode::Create.into()).now_or_never());
             }
-            Store::Bucket(s3) => s3.bucket().insert_if_absent(&self.key, content, self.modified),
+            StoreLocation::Bucket(s3) => {
+                s3.bucket().insert_if_absent(&self.key, content, self.modified)
+            }
         }
     }
 }
@@ -55,7 +57,12 @@ impl SimPods {
     pub(crate) fn store_objects(&self) -> Vec<StoreObject> {
         let in_bucket = self.bucket_objects().into_iter().filter_map(|(key, content)| {
             let modified = self.s3.bucket().modified(&key)?;
-            Some(StoreObject { key, content, modified, store: Store::Bucket(self.s3.clone()) })
+            Some(StoreObject {
+                key,
+                content,
+                modified,
+                store: StoreLocation::Bucket(self.s3.clone()),
+            })
         });
         let volumes = self.world.with_api(|api| api.list(&PERSISTENT_VOLUMES, None));
         let disks =
@@ -74,7 +81,7 @@ fn objects_on_volume(files: &Arc<InMemory>) -> Vec<StoreObject> {
             key: file.location.to_string(),
             content,
             modified: modified.unwrap_or_default(),
-            store: Store::Volume(Arc::clone(files), file.location),
+            store: StoreLocation::Volume(Arc::clone(files), file.location),
         }
     });
     objects.collect()
@@ -94,7 +101,7 @@ mod tests {
     use std::sync::atomic::Ordering::Relaxed;
 
     use simulator::{
-        net::in_real_time,
+        net::run_in_real_time,
         world::{SimWorld, WorldOptions},
     };
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -115,10 +122,10 @@ mod tests {
 
     #[test]
     fn an_object_in_the_bucket_can_be_removed_and_put_back() {
-        let run = in_real_time(1, async |simulation| {
+        let run = run_in_real_time(1, async |simulation| {
             let options = WorldOptions::new(simulation.seed);
             let sim = SimWorld::start(&simulation, options, Vec::new()).await.unwrap();
-            let pods = SimPods::of(&sim, simulation.net.clone());
+            let pods = SimPods::new(&sim, simulation.net.clone());
             pods.start_s3().await.unwrap();
             assert_eq!(request(&pods, "PUT", "{}").await, "200");
             assert_eq!(pods.bucket_objects(), [("a.json".to_owned(), Bytes::from("{}"))]);

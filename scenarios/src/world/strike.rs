@@ -4,40 +4,42 @@
 
 use std::{future::Future, sync::Arc, time::Duration};
 
-use chaos::fault::{Call, Victim};
+use chaos::fault::{FaultVictim, OperatorCall};
 use parking_lot::Mutex;
 use simulator::{determinism::Seed, net::BoxFuture, world::World as Kubernetes};
 
-use super::{Done, OperatorWire, SimPods, World, WorldFailed, lacks};
+use super::{
+    OperatorInterceptor, SimPods, World, WorldOperationError, WorldResult, unsupported_error,
+};
 
 /// A fault that is being injected, with its target and the steps that undo it.
-pub struct Strike {
+pub struct ActiveFault {
     pub world: Arc<dyn World>,
     pub namespace: String,
     /// The name of the targeted cluster.
     pub cluster: String,
     /// The targeted member. Empty if the fault targets no member.
-    pub victim: Victim,
+    pub victim: FaultVictim,
     pub lasts: Duration,
     /// The delay that the fault adds, if its sentence gives one.
     pub delay: Duration,
     /// The operator call that triggers the fault, as `(nth, kind)`.
-    pub call: (u32, Call),
+    pub call: (u32, OperatorCall),
     /// The seed for the fault's random choices.
     pub seed: Seed,
-    ends: Mutex<Vec<End>>,
+    ends: Mutex<Vec<UndoStep>>,
 }
 
 /// A step that undoes a fault. It may be retried.
-type End = Arc<dyn Fn() -> BoxFuture<Done> + Send + Sync>;
+type UndoStep = Arc<dyn Fn() -> BoxFuture<WorldResult> + Send + Sync>;
 
-impl Strike {
+impl ActiveFault {
     pub(crate) fn new(
         world: &Arc<dyn World>,
         (namespace, cluster): (&str, &str),
-        victim: Option<&Victim>,
+        victim: Option<&FaultVictim>,
         lasts: Duration,
-        call: (u32, Call),
+        call: (u32, OperatorCall),
     ) -> Self {
         Self {
             world: Arc::clone(world),
@@ -54,27 +56,27 @@ impl Strike {
 
     /// Registers a synchronous, infallible undo step.
     pub fn ends_by(&self, end: impl Fn() + Send + Sync + 'static) {
-        self.ends_with(move || {
+        self.add_async_undo(move || {
             end();
             std::future::ready(Ok(()))
         });
     }
 
     /// Registers an undo step that is asynchronous or may fail.
-    pub fn ends_with<F>(&self, end: impl Fn() -> F + Send + Sync + 'static)
+    pub fn add_async_undo<F>(&self, end: impl Fn() -> F + Send + Sync + 'static)
     where
-        F: Future<Output = Done> + Send + 'static,
+        F: Future<Output = WorldResult> + Send + 'static,
     {
         self.ends.lock().push(Arc::new(move || Box::pin(end())));
     }
 
     /// Whether any undo step is registered.
-    pub(crate) fn has_an_end(&self) -> bool {
+    pub(crate) fn has_undo_steps(&self) -> bool {
         !self.ends.lock().is_empty()
     }
 
     /// Ends the fault by running its undo steps in order.
-    pub(crate) async fn end(&self) -> Done {
+    pub(crate) async fn undo(&self) -> WorldResult {
         let ends = self.ends.lock().clone();
         for end in ends {
             end().await?;
@@ -83,17 +85,17 @@ impl Strike {
     }
 
     /// Returns the simulated Kubernetes, or an error if the world has none.
-    pub fn kubernetes(&self) -> Result<&Kubernetes, WorldFailed> {
-        self.world.kubernetes().ok_or_else(|| lacks(""))
+    pub fn kubernetes(&self) -> Result<&Kubernetes, WorldOperationError> {
+        self.world.kubernetes().ok_or_else(|| unsupported_error(""))
     }
 
     /// Returns the simulated pods, or an error if the world has none.
-    pub fn pods(&self) -> Result<&SimPods, WorldFailed> {
-        self.world.pods().ok_or_else(|| lacks(""))
+    pub fn pods(&self) -> Result<&SimPods, WorldOperationError> {
+        self.world.pods().ok_or_else(|| unsupported_error(""))
     }
 
     /// Returns the interceptor for the operator's calls.
-    pub fn wire(&self) -> Result<&Arc<OperatorWire>, WorldFailed> {
+    pub fn interceptor(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
         self.world.wire()
     }
 }

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use simulator::{net::HostId, world::Counter};
+use simulator::{net::HostId, world::CallCounter};
 
-use super::{Done, Strike};
+use super::{ActiveFault, WorldResult};
 
 /// The time until a killed operator restarts, as with a Deployment on a healthy node.
-pub const COMES_BACK: Duration = Duration::from_secs(1);
+pub const OPERATOR_RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// A handle to inspect and disrupt the operator under test. A killed operator restarts automatically.
-pub trait UnderTest: Send + Sync {
+pub trait OperatorUnderTest: Send + Sync {
     fn host(&self) -> HostId;
 
     /// Returns the hosts of all operator replicas.
@@ -19,7 +19,7 @@ pub trait UnderTest: Send + Sync {
     }
 
     /// Returns the counter of the operator's calls, across restarts.
-    fn counter(&self) -> &Counter;
+    fn counter(&self) -> &CallCounter;
 
     /// Returns why the operator exited, unless a fault stopped it deliberately.
     fn crashed(&self) -> Option<String>;
@@ -34,13 +34,13 @@ pub trait UnderTest: Send + Sync {
 
     fn pause(&self, paused: bool);
 
-    fn program(&self) -> Option<&dyn Program> {
+    fn program(&self) -> Option<&dyn ExternalOperator> {
         None
     }
 }
 
 /// An operator that runs as a separate process.
-pub trait Program {
+pub trait ExternalOperator {
     /// Returns the operator's most recent output lines, across restarts.
     fn last_lines(&self) -> Vec<String>;
 
@@ -49,5 +49,5 @@ pub trait Program {
     /// # Errors
     ///
     /// Fails if no other build is configured.
-    fn run_beside(&self, it: &Strike, another_build: bool) -> Done;
+    fn run_beside(&self, it: &ActiveFault, another_build: bool) -> WorldResult;
 }

@@ -2,43 +2,42 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use chaos::fault::Victim;
+use chaos::fault::FaultVictim;
 use parking_lot::Mutex;
 use simulator::{
     etcd::Disk, kubernetes::api::resource::PODS, runtime::SimRuntime, world::World as Kubernetes,
 };
 
-use super::{NAMESPACE, SimPods, pods::volumes_of};
+use super::{NAMESPACE, SimPods, pods::pod_volume_names};
 
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// When a volume has more snapshots than this, every second one is dropped.
-const MOST_SNAPSHOTS: usize = 8;
+const MAX_SNAPSHOTS: usize = 8;
 
 /// The minimum number of voters for a snapshot to be taken. A member rolled back to when it was the only voter would
 /// elect itself and serve stale data before any operator could act. With two voters, its synced log may still show only
 /// one.
-const FEWEST_VOTERS: usize = 3;
+const MIN_VOTERS: usize = 3;
 
 /// Snapshots by the name of their PersistentVolume, oldest first. A clone shares them.
 #[derive(Clone, Default)]
 pub(super) struct VolumeSnapshots(Arc<Mutex<BTreeMap<String, Vec<Disk>>>>);
 
 impl VolumeSnapshots {
-    fn take(&self, world: &Kubernetes, runtime: &SimRuntime) {
+    fn snapshot_all_volumes(&self, world: &Kubernetes, runtime: &SimRuntime) {
         for pod in world.with_api(|api| api.list(&PODS, Some(NAMESPACE))) {
             let text = |field: &str| pod["metadata"][field].as_str().unwrap_or_default();
-            let Some((_, member)) = runtime.glance(text("uid")) else { continue };
-            if member.members.iter().filter(|(.., is_learner)| !is_learner).count() < FEWEST_VOTERS
-            {
+            let Some((_, member)) = runtime.member_status(text("uid")) else { continue };
+            if member.members.iter().filter(|(.., is_learner)| !is_learner).count() < MIN_VOTERS {
                 continue;
             }
-            for volume in volumes_of(world, text("name")) {
+            for volume in pod_volume_names(world, text("name")) {
                 let Some(disk) = runtime.disk(&volume) else { continue };
                 let mut all = self.0.lock();
                 let snapshots = all.entry(volume).or_default();
                 snapshots.push(disk.duplicate());
-                if snapshots.len() > MOST_SNAPSHOTS {
+                if snapshots.len() > MAX_SNAPSHOTS {
                     *snapshots = snapshots.drain(..).step_by(2).collect();
                 }
             }
@@ -54,15 +53,15 @@ impl SimPods {
         async move {
             loop {
                 tokio::time::sleep(SNAPSHOT_INTERVAL).await;
-                snapshots.take(&world, &runtime);
+                snapshots.snapshot_all_volumes(&world, &runtime);
             }
         }
     }
 
     /// Returns a `(live disk, snapshot)` pair for each snapshot of the member's volumes.
-    pub(crate) fn volume_snapshots(&self, member: &Victim) -> Vec<(Disk, Disk)> {
+    pub(crate) fn volume_snapshots(&self, member: &FaultVictim) -> Vec<(Disk, Disk)> {
         let mut pairs = Vec::new();
-        for volume in volumes_of(&self.world, &member.pod) {
+        for volume in pod_volume_names(&self.world, &member.pod) {
             let Some(disk) = self.runtime.disk(&volume) else { continue };
             let snapshots = self.snapshots.0.lock().get(&volume).cloned().unwrap_or_default();
             pairs.extend(snapshots.into_iter().map(|snapshot| (disk.clone(), snapshot)));

@@ -3,17 +3,17 @@
 use jiff::SignedDuration;
 use simulator::{
     determinism::Seed,
-    kubernetes::{control_plane::Workers, controllers::timings::Timings},
+    kubernetes::{control_plane::WorkerOptions, controllers::timings::Timings},
     net::Latency,
     world::WorldOptions,
 };
 
-use crate::scenario::{Environment, Span, Surroundings};
+use crate::scenario::{Environment, KubernetesSetup, Span};
 #[cfg(target_os = "linux")]
-use crate::{scenario::Setting, world::CannotBegin};
+use crate::{scenario::Setting, world::WorldSetupError};
 
 /// Returns the simulator options for this Kubernetes setup.
-pub(super) fn world_options(surroundings: &Surroundings, seed: Seed) -> WorldOptions {
+pub(super) fn world_options(surroundings: &KubernetesSetup, seed: Seed) -> WorldOptions {
     let environment = &surroundings.environment;
     let signed = |span: Option<Span>| {
         span.and_then(|span| SignedDuration::try_from(span.duration()).ok()).unwrap_or_default()
@@ -25,7 +25,7 @@ pub(super) fn world_options(surroundings: &Surroundings, seed: Seed) -> WorldOpt
         ..Timings::default().slowed_by(slowdown)
     };
     let workers =
-        Workers { tainted: environment.tainted, clock_skew: signed(environment.clock_skew) };
+        WorkerOptions { tainted: environment.tainted, clock_skew: signed(environment.clock_skew) };
     let nodes = environment.nodes as usize;
     WorldOptions { seed, nodes, timings, places: surroundings.places, workers }
 }
@@ -38,18 +38,20 @@ pub(super) fn latency(environment: &Environment) -> Latency {
 
 /// Returns an error that names the first setting that a real-time world does not support.
 #[cfg(target_os = "linux")]
-pub(super) fn check_real_time(
+pub(super) fn check_real_time_support(
     world: &str,
     environment: &Environment,
     runs_our_operator: bool,
-) -> Result<(), CannotBegin> {
+) -> Result<(), WorldSetupError> {
     let is_lacking = |setting: &Setting| match setting {
         Setting::Latency(_) | Setting::SnapshotTransfer(_) => true,
         Setting::TwoOperators => !runs_our_operator,
         _ => false,
     };
     match environment.settings().find(is_lacking) {
-        Some(setting) => Err(CannotBegin(format!("the world `{world}` cannot do this: {setting}"))),
+        Some(setting) => {
+            Err(WorldSetupError(format!("the world `{world}` cannot do this: {setting}")))
+        }
         None => Ok(()),
     }
 }
@@ -60,7 +62,7 @@ mod tests {
     use crate::scenario::parse;
 
     #[test]
-    fn the_heading_reaches_the_simulator() {
+    fn heading_settings_become_simulator_options() {
         let text = "cluster demo: size 1, version 3.6.16\nthere are 6 worker nodes\n\
             worker nodes have the taint dedicated=etcd:NoSchedule\nnode clocks are off by up to 5s\n\
             Kubernetes is 10 times slower\nDNS answers are cached for 30s\npackets take up to 10ms\n\
@@ -68,22 +70,22 @@ mod tests {
         let surroundings = parse(text).expect("a scenario").surroundings;
         let WorldOptions { nodes, timings, workers, .. } = world_options(&surroundings, Seed(1));
         let seconds = SignedDuration::from_secs;
-        assert_eq!((nodes, workers), (6, Workers { tainted: true, clock_skew: seconds(5) }));
+        assert_eq!((nodes, workers), (6, WorkerOptions { tainted: true, clock_skew: seconds(5) }));
         assert_eq!((timings.mount.least, timings.dns_cache), (seconds(3), seconds(30)));
         assert_eq!(latency(&surroundings.environment).max.as_millis(), 10);
     }
 
     #[test]
     fn an_empty_heading_keeps_the_defaults_of_the_simulator() {
-        let options = world_options(&Surroundings::default(), Seed(1));
+        let options = world_options(&KubernetesSetup::default(), Seed(1));
         assert_eq!(format!("{options:?}"), format!("{:?}", WorldOptions::new(Seed(1))));
     }
 
     #[test]
-    fn a_world_in_real_time_names_the_setting_that_it_lacks() {
+    fn real_time_world_names_the_unsupported_setting() {
         let environment = Environment { nodes: 5, two_operators: true, ..Environment::default() };
-        assert!(check_real_time("process", &environment, true).is_ok());
-        let refusal = check_real_time("serve", &environment, false).expect_err("a refusal");
+        assert!(check_real_time_support("process", &environment, true).is_ok());
+        let refusal = check_real_time_support("serve", &environment, false).expect_err("a refusal");
         assert_eq!(refusal.0, "the world `serve` cannot do this: two operators share a Lease");
     }
 }

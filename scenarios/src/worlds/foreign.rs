@@ -5,51 +5,52 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use serde_json::Value;
-use simulator::world::{Wire, World};
+use simulator::world::{Interceptor, World};
 use tokio::time::{Instant, sleep};
 
-use super::simulated::Started;
+use super::simulated::OperatorStartResult;
 use crate::{
-    adapter::{Adapter, Image, resource_of},
-    process::{Busybox, Commands, OperatorProgram},
+    adapter::{Adapter, ImageBehavior, cluster_api_resource},
+    process::{Busybox, OperatorCommands, OperatorProgram},
     reproduce,
-    world::{CannotBegin, Program, UnderTest},
+    world::{ExternalOperator, OperatorUnderTest, WorldSetupError},
 };
 
-const STARTS_WITHIN: Duration = Duration::from_secs(60);
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The number of lines shown from each end of the operator's log when it fails to start.
-const WORDS: usize = 5;
+const LOG_EXCERPT_LINES: usize = 5;
 
 #[derive(Debug)]
-pub struct Foreign {
+pub struct ThirdPartyOperator {
     pub(super) adapter: Arc<Adapter>,
     /// The busybox binary, if the operator's pods run scripts.
     pub(super) busybox: Option<Busybox>,
-    commands: Commands,
+    commands: OperatorCommands,
     definitions: Vec<Value>,
 }
 
-impl Foreign {
-    pub(super) fn find(
+impl ThirdPartyOperator {
+    pub(super) fn from_commands(
         adapter: &Arc<Adapter>,
         operator: &str,
         beside: Option<&str>,
-    ) -> Result<Self, CannotBegin> {
+    ) -> Result<Self, WorldSetupError> {
         let words = reproduce::split(operator).unwrap_or_default();
         let program = words.iter().map(Path::new).find(|word| word.exists());
-        let definitions = adapter.definitions(program.unwrap_or(Path::new("")));
-        let definitions = definitions.map_err(|why| CannotBegin(format!("failed to {why}")))?;
-        defines_the_kind(adapter, &definitions)?;
-        let busybox = adapter.images.values().any(|it| *it == Image::Busybox).then(Busybox::find);
+        let definitions = adapter.load_crds(program.unwrap_or(Path::new("")));
+        let definitions = definitions.map_err(|why| WorldSetupError(format!("failed to {why}")))?;
+        check_crd_defined(adapter, &definitions)?;
+        let busybox =
+            adapter.images.values().any(|it| *it == ImageBehavior::Busybox).then(Busybox::find);
         let busybox = busybox.transpose().map_err(|why| {
-            CannotBegin(format!(
+            WorldSetupError(format!(
                 "failed to run busybox, which the adapter requires: {why}; install it (Debian: \
                  busybox-static)"
             ))
         })?;
-        let commands = Commands {
+        let commands = OperatorCommands {
             operator: operator.to_owned(),
             another_build: beside.map(str::to_owned),
             environment: adapter.environment.clone(),
@@ -57,30 +58,38 @@ impl Foreign {
         Ok(Self { adapter: Arc::clone(adapter), busybox, commands, definitions })
     }
 
-    pub(super) async fn start(&self, world: &World, wire: Arc<dyn Wire>) -> Started {
+    pub(super) async fn start(
+        &self,
+        world: &World,
+        wire: Arc<dyn Interceptor>,
+    ) -> OperatorStartResult {
         for definition in &self.definitions {
             let name = &definition["metadata"]["name"];
             let installed =
-                world.with_api(|api| api.install(world.clock().now(), definition.clone()));
-            installed.map_err(|why| CannotBegin(format!("failed to install {name}: {why}")))?;
+                world.with_api(|api| api.install_crd(world.clock().now(), definition.clone()));
+            installed.map_err(|why| WorldSetupError(format!("failed to install {name}: {why}")))?;
         }
         let operator = OperatorProgram::start(world, self.commands.clone(), Some(wire));
-        let operator =
-            operator.map_err(|why| CannotBegin(format!("failed to start the operator: {why}")))?;
-        if let Err(why) = self.is_at_work(world, &operator).await {
+        let operator = operator
+            .map_err(|why| WorldSetupError(format!("failed to start the operator: {why}")))?;
+        if let Err(why) = self.wait_until_running(world, &operator).await {
             let lines = operator.last_lines();
             // Include the first lines too: a flag error is printed above the usage text.
-            let (first, rest) = lines.split_at(lines.len().min(WORDS));
-            let last = first.iter().chain(&rest[rest.len().saturating_sub(WORDS)..]);
+            let (first, rest) = lines.split_at(lines.len().min(LOG_EXCERPT_LINES));
+            let last = first.iter().chain(&rest[rest.len().saturating_sub(LOG_EXCERPT_LINES)..]);
             let failed = format!("failed to run `{}`: {why}", self.commands.operator);
-            return Err(CannotBegin(last.fold(failed, |text, line| text + "\n  " + line)));
+            return Err(WorldSetupError(last.fold(failed, |text, line| text + "\n  " + line)));
         }
         Ok(Arc::new(operator))
     }
 
     /// Waits until the operator has requested its custom resources from the API server.
-    async fn is_at_work(&self, world: &World, operator: &OperatorProgram) -> Result<(), String> {
-        let (kind, began) = (resource_of(Some(&self.adapter)), Instant::now());
+    async fn wait_until_running(
+        &self,
+        world: &World,
+        operator: &OperatorProgram,
+    ) -> Result<(), String> {
+        let (kind, began) = (cluster_api_resource(Some(&self.adapter)), Instant::now());
         loop {
             let served = world.with_api(|api| api.resource_of_kind(&kind.api_version, &kind.kind));
             let calls = operator.counter().calls().kubernetes;
@@ -106,15 +115,15 @@ impl Foreign {
             if let Some(end) = operator.crashed() {
                 return Err(end);
             }
-            if began.elapsed() > STARTS_WITHIN {
-                return Err(format!("after {} s {missing}", STARTS_WITHIN.as_secs()));
+            if began.elapsed() > STARTUP_TIMEOUT {
+                return Err(format!("after {} s {missing}", STARTUP_TIMEOUT.as_secs()));
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-fn defines_the_kind(adapter: &Adapter, definitions: &[Value]) -> Result<(), CannotBegin> {
+fn check_crd_defined(adapter: &Adapter, definitions: &[Value]) -> Result<(), WorldSetupError> {
     let kinds = definitions.iter().map(|it| &it["spec"]).flat_map(|spec| {
         let versions = spec["versions"].as_array().into_iter().flatten();
         versions.map(|it| {
@@ -127,7 +136,7 @@ fn defines_the_kind(adapter: &Adapter, definitions: &[Value]) -> Result<(), Cann
     if kinds.is_empty() || kinds.contains(&wanted) {
         return Ok(());
     }
-    Err(CannotBegin(format!(
+    Err(WorldSetupError(format!(
         "the adapter's `cluster` is {wanted}, but its `install` defines only {}",
         kinds.join(", ")
     )))

@@ -20,47 +20,49 @@ mod simulated_pods;
 use std::{path::Path, process::ExitCode, sync::Arc};
 
 #[cfg(target_os = "linux")]
-use self::foreign::Foreign;
+use self::foreign::ThirdPartyOperator;
 #[cfg(target_os = "linux")]
-use crate::process::{Enclosure, EtcdBinary, Side, enter as enter_namespaces};
+use crate::process::{
+    EtcdBinary, NamespaceSandbox, ProcessRole, enter_sandbox as enter_namespaces,
+};
 use crate::{
     adapter::Adapter,
-    kubernetes::{KubeOptions, commands::Commands, connection::Connection},
-    run::{Ran, Tell, WorldKind},
-    scenario::{EtcdVersion, version},
-    world::CannotBegin,
+    kubernetes::{KubeOptions, commands::HostCommandTable, connection::Connection},
+    run::{EventSink, RunResult, WorldKind},
+    scenario::{EtcdVersion, parse_version},
+    world::WorldSetupError,
 };
-pub use crate::{report::Effort, run::Request};
+pub use crate::{report::SimulationCost, run::RunRequest};
 
 /// A selected world with the host resources that it needs, ready to run scenarios.
 #[derive(Debug)]
-pub enum Ground {
+pub enum PreparedWorld {
     /// Fully simulated, in virtual time. Needs no host resources.
     Sim,
     /// Real etcd processes in private Linux namespaces.
     #[cfg(target_os = "linux")]
     Process {
-        enclosure: Enclosure,
+        enclosure: NamespaceSandbox,
         /// The etcd binary that pods run.
         program: EtcdBinary,
         /// The third-party operator, or `None` for this build's own.
-        foreign: Option<Box<Foreign>>,
+        foreign: Option<Box<ThirdPartyOperator>>,
     },
     /// An operator program in private Linux namespaces, against simulated Kubernetes and etcd.
     #[cfg(target_os = "linux")]
-    Serve { enclosure: Enclosure, foreign: Box<Foreign> },
+    Serve { enclosure: NamespaceSandbox, foreign: Box<ThirdPartyOperator> },
     Kube {
         options: KubeOptions,
         /// The host commands that are available for injecting faults.
-        commands: Commands,
+        commands: HostCommandTable,
     },
 }
 
 /// The outcome of preparing a world: either this process runs the scenarios, or a child process already has.
 #[derive(Debug)]
-pub enum Entered {
+pub enum PrepareOutcome {
     /// This process runs the scenarios in the prepared world.
-    Here(Ground),
+    Here(PreparedWorld),
     /// A child process ran the same command in new namespaces and exited with this code.
     Elsewhere(ExitCode),
 }
@@ -70,39 +72,39 @@ pub enum Entered {
 /// # Errors
 ///
 /// Fails if this machine lacks a requirement. The message says what to do.
-pub fn enter(
+pub fn prepare_world(
     kind: WorldKind,
     etcd: Option<&Path>,
     kube: &KubeOptions,
-) -> Result<Entered, CannotBegin> {
+) -> Result<PrepareOutcome, WorldSetupError> {
     match kind {
-        WorldKind::Sim => Ok(Entered::Here(Ground::Sim)),
-        WorldKind::Process => enter_process(etcd),
-        WorldKind::Serve => Err(CannotBegin(
+        WorldKind::Sim => Ok(PrepareOutcome::Here(PreparedWorld::Sim)),
+        WorldKind::Process => prepare_process(etcd),
+        WorldKind::Serve => Err(WorldSetupError(
             "the world `serve` requires `scenarios run --operator COMMAND --adapter FILE`"
                 .to_owned(),
         )),
-        WorldKind::Kube => enter_kube(kube),
+        WorldKind::Kube => prepare_kube(kube),
     }
 }
 
-fn enter_kube(options: &KubeOptions) -> Result<Entered, CannotBegin> {
+fn prepare_kube(options: &KubeOptions) -> Result<PrepareOutcome, WorldSetupError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime
-        .map_err(|error| CannotBegin(format!("failed to start the async runtime: {error}")))?;
+        .map_err(|error| WorldSetupError(format!("failed to start the async runtime: {error}")))?;
     // Fail early if no cluster is configured or reachable.
     drop(runtime.block_on(Connection::open(options))?);
-    let commands = options.commands.as_deref().map(Commands::read).transpose();
-    Ok(Entered::Here(Ground::Kube {
+    let commands = options.commands.as_deref().map(HostCommandTable::from_file).transpose();
+    Ok(PrepareOutcome::Here(PreparedWorld::Kube {
         options: options.clone(),
-        commands: commands.map_err(CannotBegin)?.unwrap_or_default(),
+        commands: commands.map_err(WorldSetupError)?.unwrap_or_default(),
     }))
 }
 
 #[cfg(target_os = "linux")]
-fn enter_process(etcd: Option<&Path>) -> Result<Entered, CannotBegin> {
-    let program = EtcdBinary::find(etcd).map_err(|error| CannotBegin(error.to_string()))?;
-    enclosed(|enclosure| Ground::Process { enclosure, program, foreign: None })
+fn prepare_process(etcd: Option<&Path>) -> Result<PrepareOutcome, WorldSetupError> {
+    let program = EtcdBinary::find(etcd).map_err(|error| WorldSetupError(error.to_string()))?;
+    prepare_in_namespaces(|enclosure| PreparedWorld::Process { enclosure, program, foreign: None })
 }
 
 /// Like [`prepare_world`], for `serve` or `process` with a third-party operator. `beside` is the command of a second
@@ -112,36 +114,42 @@ fn enter_process(etcd: Option<&Path>) -> Result<Entered, CannotBegin> {
 ///
 /// Fails if this machine lacks a requirement.
 #[cfg(target_os = "linux")]
-pub fn enter_with(
+pub fn prepare_with_operator(
     kind: WorldKind,
     etcd: Option<&Path>,
     adapter: &Arc<Adapter>,
     (operator, beside): (&str, Option<&str>),
-) -> Result<Entered, CannotBegin> {
-    let foreign = Box::new(Foreign::find(adapter, operator, beside)?);
+) -> Result<PrepareOutcome, WorldSetupError> {
+    let foreign = Box::new(ThirdPartyOperator::from_commands(adapter, operator, beside)?);
     if kind != WorldKind::Process {
-        return enclosed(|enclosure| Ground::Serve { enclosure, foreign });
+        return prepare_in_namespaces(|enclosure| PreparedWorld::Serve { enclosure, foreign });
     }
-    let program = EtcdBinary::find(etcd).map_err(|error| CannotBegin(error.to_string()))?;
-    enclosed(|enclosure| Ground::Process { enclosure, program, foreign: Some(foreign) })
+    let program = EtcdBinary::find(etcd).map_err(|error| WorldSetupError(error.to_string()))?;
+    prepare_in_namespaces(|enclosure| PreparedWorld::Process {
+        enclosure,
+        program,
+        foreign: Some(foreign),
+    })
 }
 
 #[cfg(target_os = "linux")]
-fn enclosed(ground: impl FnOnce(Enclosure) -> Ground) -> Result<Entered, CannotBegin> {
-    match enter_namespaces().map_err(|error| CannotBegin(error.to_string()))? {
-        Side::Inside(enclosure) => Ok(Entered::Here(ground(enclosure))),
-        Side::Outside(code) => Ok(Entered::Elsewhere(code)),
+fn prepare_in_namespaces(
+    ground: impl FnOnce(NamespaceSandbox) -> PreparedWorld,
+) -> Result<PrepareOutcome, WorldSetupError> {
+    match enter_namespaces().map_err(|error| WorldSetupError(error.to_string()))? {
+        ProcessRole::Inside(enclosure) => Ok(PrepareOutcome::Here(ground(enclosure))),
+        ProcessRole::Outside(code) => Ok(PrepareOutcome::Elsewhere(code)),
     }
 }
 
 #[cfg(not(target_os = "linux"))]
-pub fn enter_with(
+pub fn prepare_with_operator(
     _: WorldKind,
     _: Option<&Path>,
     _: &Arc<Adapter>,
     _: (&str, Option<&str>),
-) -> Result<Entered, CannotBegin> {
-    Err(CannotBegin(
+) -> Result<PrepareOutcome, WorldSetupError> {
+    Err(WorldSetupError(
         "running an operator program requires Linux namespaces; use `--world kube` to test a \
          deployed operator"
             .to_owned(),
@@ -149,25 +157,25 @@ pub fn enter_with(
 }
 
 #[cfg(not(target_os = "linux"))]
-fn enter_process(_: Option<&Path>) -> Result<Entered, CannotBegin> {
-    Err(CannotBegin("the world `process` requires Linux namespaces".to_owned()))
+fn prepare_process(_: Option<&Path>) -> Result<PrepareOutcome, WorldSetupError> {
+    Err(WorldSetupError("the world `process` requires Linux namespaces".to_owned()))
 }
 
-impl Ground {
+impl PreparedWorld {
     /// Returns the only etcd version that this world can run, or `None` if it can run any.
     ///
     /// # Errors
     ///
     /// Fails if the etcd binary's version is malformed or unsupported.
-    pub fn etcd_version(&self) -> Result<Option<EtcdVersion>, CannotBegin> {
+    pub fn etcd_version(&self) -> Result<Option<EtcdVersion>, WorldSetupError> {
         match self {
             Self::Sim | Self::Kube { .. } => Ok(None),
             #[cfg(target_os = "linux")]
             Self::Serve { .. } => Ok(None),
             #[cfg(target_os = "linux")]
             Self::Process { program, .. } => {
-                let version = version(&program.version);
-                version.map(Some).map_err(|why| CannotBegin(format!("{program}: {why}")))
+                let version = parse_version(&program.version);
+                version.map(Some).map_err(|why| WorldSetupError(format!("{program}: {why}")))
             }
         }
     }
@@ -177,7 +185,11 @@ impl Ground {
     /// # Errors
     ///
     /// Fails if the world cannot be set up.
-    pub fn run(&self, request: &Request, tell: Tell<'_>) -> Result<Ran, CannotBegin> {
+    pub fn run(
+        &self,
+        request: &RunRequest,
+        tell: EventSink<'_>,
+    ) -> Result<RunResult, WorldSetupError> {
         match self {
             Self::Sim => sim::run(request, tell),
             #[cfg(target_os = "linux")]

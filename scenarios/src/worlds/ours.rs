@@ -8,18 +8,18 @@ use std::sync::{
 
 use simulator::{
     net::{Death, HostId, Net},
-    world::{Counter, Ended, Operator, Wire, World, operator_options},
+    world::{CallCounter, Interceptor, Operator, OperatorExit, World, operator_options},
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{replicas, simulated::Started};
+use super::{replicas, simulated::OperatorStartResult};
 use crate::{
-    planted::{How, habit},
-    run::Request,
-    world::{COMES_BACK, CannotBegin, NAMESPACE, UnderTest},
+    planted::{BugMechanism, habit},
+    run::RunRequest,
+    world::{NAMESPACE, OPERATOR_RESTART_DELAY, OperatorUnderTest, WorldSetupError},
 };
 
-struct Ours {
+struct InProcessOperator {
     operator: Operator,
     net: Arc<dyn Net>,
     stays_away: Arc<AtomicBool>,
@@ -27,53 +27,69 @@ struct Ours {
     _tasks: JoinSet<()>,
 }
 
-pub(super) fn start(world: &World, request: &Request, wire: Arc<dyn Wire>) -> Started {
-    world.install_crd().map_err(|why| CannotBegin(format!("failed to install the CRD: {why}")))?;
+pub(super) fn start(
+    world: &World,
+    request: &RunRequest,
+    wire: Arc<dyn Interceptor>,
+) -> OperatorStartResult {
+    world
+        .install_crd()
+        .map_err(|why| WorldSetupError(format!("failed to install the CRD: {why}")))?;
     if request.scenario.surroundings.environment.two_operators {
         return replicas::start(world, request, wire);
     }
     let operator = world.start_operator_on(operator_options(), Some(wire));
     let operator =
-        operator.map_err(|why| CannotBegin(format!("failed to start the operator: {why}")))?;
-    let (mut tasks, stays_away) = (planted_tasks(world, request, &operator), Arc::default());
-    tasks.spawn(bring_back(operator.clone(), Arc::clone(&stays_away)));
-    Ok(Arc::new(Ours { operator, net: Arc::clone(world.net()), stays_away, _tasks: tasks }))
+        operator.map_err(|why| WorldSetupError(format!("failed to start the operator: {why}")))?;
+    let (mut tasks, stays_away) =
+        (spawn_planted_bug_tasks(world, request, &operator), Arc::default());
+    tasks.spawn(restart_after_each_kill(operator.clone(), Arc::clone(&stays_away)));
+    Ok(Arc::new(InProcessOperator {
+        operator,
+        net: Arc::clone(world.net()),
+        stays_away,
+        _tasks: tasks,
+    }))
 }
 
 /// Spawns the planted bug's background task, if the request selects a bug that runs alongside the operator.
-pub(super) fn planted_tasks(world: &World, request: &Request, operator: &Operator) -> JoinSet<()> {
+pub(super) fn spawn_planted_bug_tasks(
+    world: &World,
+    request: &RunRequest,
+    operator: &Operator,
+) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
-    if let Some(How::Besides(slips)) = request.planted.map(|plant| plant.how) {
-        tasks.spawn(habit::live(slips, world.clone(), operator.clone(), NAMESPACE));
+    if let Some(BugMechanism::Besides(slips)) = request.planted.map(|plant| plant.how) {
+        tasks.spawn(habit::run_extra_actions(slips, world.clone(), operator.clone(), NAMESPACE));
     }
     tasks
 }
 
-async fn bring_back(operator: Operator, stays_away: Arc<AtomicBool>) {
+async fn restart_after_each_kill(operator: Operator, stays_away: Arc<AtomicBool>) {
     loop {
-        operator.killed().await;
-        sleep(COMES_BACK).await;
-        restart(&operator, &stays_away);
+        operator.wait_until_killed().await;
+        sleep(OPERATOR_RESTART_DELAY).await;
+        restart_if_killed(&operator, &stays_away);
     }
 }
 
-fn restart(operator: &Operator, stays_away: &AtomicBool) {
-    if operator.ended() == Some(Ended::Killed) && !stays_away.load(Ordering::Relaxed) {
+fn restart_if_killed(operator: &Operator, stays_away: &AtomicBool) {
+    if operator.ended() == Some(OperatorExit::Killed) && !stays_away.load(Ordering::Relaxed) {
         operator.restart(operator_options());
     }
 }
 
-impl UnderTest for Ours {
+impl OperatorUnderTest for InProcessOperator {
     fn host(&self) -> HostId {
         self.operator.host()
     }
 
-    fn counter(&self) -> &Counter {
+    fn counter(&self) -> &CallCounter {
         self.operator.counter()
     }
 
     fn crashed(&self) -> Option<String> {
-        let has_stopped = self.operator.ended() == Some(Ended::Stopped);
+        let has_stopped = self.operator.ended() == Some(OperatorExit::Stopped);
         has_stopped.then(|| "the operator exited unexpectedly".to_owned())
     }
 
@@ -87,7 +103,7 @@ impl UnderTest for Ours {
 
     fn keep_away(&self, away: bool) {
         self.stays_away.store(away, Ordering::Relaxed);
-        restart(&self.operator, &self.stays_away);
+        restart_if_killed(&self.operator, &self.stays_away);
     }
 
     fn pause(&self, paused: bool) {

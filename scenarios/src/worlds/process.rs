@@ -15,16 +15,18 @@ use simulator::{
 };
 
 use super::{
-    environment::{check_real_time, world_options},
-    foreign::Foreign,
+    environment::{check_real_time_support, world_options},
+    foreign::ThirdPartyOperator,
     ours, simulated,
-    simulated_pods::Pods,
+    simulated_pods::PodBackend,
 };
 use crate::{
-    process::{Enclosure, EtcdBinary, Faults, ProcessRuntime, own_addresses},
-    run::{Ran, Request, Tell},
-    scenario::surroundings::MESH,
-    world::CannotBegin,
+    process::{
+        EtcdBinary, NamespaceSandbox, ProcessFaultInjector, ProcessRuntime, harness_addresses,
+    },
+    run::{EventSink, RunRequest, RunResult},
+    scenario::surroundings::MESH_SENTENCE,
+    world::WorldSetupError,
 };
 
 /// Runs a scenario in real time on real etcd processes.
@@ -33,26 +35,26 @@ use crate::{
 ///
 /// Fails if the world cannot start.
 pub fn run(
-    enclosure: &Enclosure,
+    enclosure: &NamespaceSandbox,
     program: &EtcdBinary,
-    foreign: Option<&Foreign>,
-    request: &Request,
-    tell: Tell<'_>,
-) -> Result<Ran, CannotBegin> {
+    foreign: Option<&ThirdPartyOperator>,
+    request: &RunRequest,
+    tell: EventSink<'_>,
+) -> Result<RunResult, WorldSetupError> {
     let surroundings = &request.scenario.surroundings;
-    check_real_time("process", &surroundings.environment, foreign.is_none())?;
+    check_real_time_support("process", &surroundings.environment, foreign.is_none())?;
     if surroundings.installed.mesh {
-        let what = format!("the world `process` cannot do this: {MESH}");
-        return Err(CannotBegin(what));
+        let what = format!("the world `process` cannot do this: {MESH_SENTENCE}");
+        return Err(WorldSetupError(what));
     }
-    let cannot = |error: io::Error| CannotBegin(format!("failed to start the world: {error}"));
+    let cannot = |error: io::Error| WorldSetupError(format!("failed to start the world: {error}"));
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(cannot)?;
     runtime.block_on(async {
         let options = world_options(surroundings, Seed(request.seed));
         let started = ProcessWorld::start(enclosure, program, options).await;
         let started = started.map_err(cannot)?;
-        let pods = Pods::Processes(started.faults);
+        let pods = PodBackend::Processes(started.faults);
         let start = async |wire| match foreign {
             Some(foreign) => foreign.start(&started.world, wire).await,
             None => ours::start(&started.world, request, wire),
@@ -62,20 +64,20 @@ pub fn run(
 }
 
 /// The maximum number of trace lines kept in memory.
-const TRACE_LINES: usize = 1_000_000;
+const MAX_TRACE_LINES: usize = 1_000_000;
 
 /// A running simulated Kubernetes whose pods are real etcd processes.
 struct ProcessWorld {
     world: World,
     /// Handle for injecting faults into the etcd processes.
-    faults: Faults,
+    faults: ProcessFaultInjector,
 }
 
 impl ProcessWorld {
     /// Starts a world in `enclosure`, which can hold only one at a time. `program` is the binary that etcd containers
     /// run.
     async fn start(
-        enclosure: &Enclosure,
+        enclosure: &NamespaceSandbox,
         program: &EtcdBinary,
         options: WorldOptions,
     ) -> io::Result<Self> {
@@ -84,9 +86,9 @@ impl ProcessWorld {
             reason = "a real-time world starts at the wall-clock time"
         )]
         let clock = Clock::starting_at(Timestamp::now());
-        let trace = Trace::new(clock, TRACE_LINES);
+        let trace = Trace::new(clock, MAX_TRACE_LINES);
         let platform = Platform {
-            net: Arc::new(LoopbackNet::on(own_addresses(), trace.clone())),
+            net: Arc::new(LoopbackNet::with_addresses(harness_addresses(), trace.clone())),
             clock,
             trace: trace.clone(),
         };

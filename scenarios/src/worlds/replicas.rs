@@ -5,26 +5,26 @@
 
 use std::sync::Arc;
 
-use operator::{Leadership, Options};
+use operator::{LeaderElectionConfig, Options};
 use parking_lot::Mutex;
 use simulator::{
     kubernetes::api::resource::LEASES,
     net::{Death, HostId},
-    world::{Counter, Ended, Operator, Wire, World, operator_options},
+    world::{CallCounter, Interceptor, Operator, OperatorExit, World, operator_options},
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{ours::planted_tasks, simulated::Started};
+use super::{ours::spawn_planted_bug_tasks, simulated::OperatorStartResult};
 use crate::{
-    run::Request,
-    world::{COMES_BACK, CannotBegin, UnderTest},
+    run::RunRequest,
+    world::{OPERATOR_RESTART_DELAY, OperatorUnderTest, WorldSetupError},
 };
 
 /// The Lease is outside the scenario's namespace, where it would count as left behind.
 const LEASE_NAMESPACE: &str = "kube-system";
 const LEASE_NAME: &str = "etcd-operator";
 
-struct Replicas {
+struct ReplicatedOperator {
     deployment: Arc<Deployment>,
     _tasks: JoinSet<()>,
 }
@@ -32,45 +32,49 @@ struct Replicas {
 struct Deployment {
     world: World,
     operators: [Operator; 2],
-    state: Mutex<State>,
+    state: Mutex<DeploymentState>,
 }
 
 #[derive(Default)]
-struct State {
+struct DeploymentState {
     /// The number of restarts of each replica.
     restarts: [u32; 2],
     is_scaled_to_zero: bool,
 }
 
-pub(super) fn start(world: &World, request: &Request, wire: Arc<dyn Wire>) -> Started {
-    let failed = |why| CannotBegin(format!("failed to start the operator: {why}"));
-    let first = world.start_operator_on(options(0, 0), Some(wire)).map_err(failed)?;
-    let second = first.start_replica(options(1, 0)).map_err(failed)?;
-    let mut tasks = planted_tasks(world, request, &first);
+pub(super) fn start(
+    world: &World,
+    request: &RunRequest,
+    wire: Arc<dyn Interceptor>,
+) -> OperatorStartResult {
+    let failed = |why| WorldSetupError(format!("failed to start the operator: {why}"));
+    let first = world.start_operator_on(replica_options(0, 0), Some(wire)).map_err(failed)?;
+    let second = first.start_replica(replica_options(1, 0)).map_err(failed)?;
+    let mut tasks = spawn_planted_bug_tasks(world, request, &first);
     let (world, operators) = (world.clone(), [first, second]);
     let deployment = Arc::new(Deployment { world, operators, state: Mutex::default() });
     for replica in 0..deployment.operators.len() {
         let deployment = Arc::clone(&deployment);
         tasks.spawn(async move {
             loop {
-                deployment.operators[replica].killed().await;
-                sleep(COMES_BACK).await;
+                deployment.operators[replica].wait_until_killed().await;
+                sleep(OPERATOR_RESTART_DELAY).await;
                 deployment.restart_if_killed(replica);
             }
         });
     }
-    Ok(Arc::new(Replicas { deployment, _tasks: tasks }))
+    Ok(Arc::new(ReplicatedOperator { deployment, _tasks: tasks }))
 }
 
-fn identity(replica: usize, restarts: u32) -> String {
+fn lease_identity(replica: usize, restarts: u32) -> String {
     format!("operator-{replica}-{restarts}")
 }
 
-fn options(replica: usize, restarts: u32) -> Options {
-    let leadership = Leadership {
+fn replica_options(replica: usize, restarts: u32) -> Options {
+    let leadership = LeaderElectionConfig {
         namespace: LEASE_NAMESPACE.to_owned(),
         name: LEASE_NAME.to_owned(),
-        identity: identity(replica, restarts),
+        identity: lease_identity(replica, restarts),
     };
     Options { leadership: Some(leadership), ..operator_options() }
 }
@@ -78,9 +82,9 @@ fn options(replica: usize, restarts: u32) -> Options {
 impl Deployment {
     fn restart_if_killed(&self, replica: usize) {
         let (operator, mut state) = (&self.operators[replica], self.state.lock());
-        if operator.ended() == Some(Ended::Killed) && !state.is_scaled_to_zero {
+        if operator.ended() == Some(OperatorExit::Killed) && !state.is_scaled_to_zero {
             state.restarts[replica] += 1;
-            operator.restart(options(replica, state.restarts[replica]));
+            operator.restart(replica_options(replica, state.restarts[replica]));
         }
     }
 
@@ -89,31 +93,32 @@ impl Deployment {
         let lease = self.world.with_api(|api| api.get(&LEASES, LEASE_NAMESPACE, LEASE_NAME))?;
         let holder = lease["spec"]["holderIdentity"].as_str()?;
         let restarts = self.state.lock().restarts;
-        let replica = (0..restarts.len()).find(|it| identity(*it, restarts[*it]) == holder)?;
+        let replica =
+            (0..restarts.len()).find(|it| lease_identity(*it, restarts[*it]) == holder)?;
         Some(&self.operators[replica]).filter(|operator| operator.ended().is_none())
     }
 
     /// Returns the replica that faults target: the leader, or the first replica if there is no leader.
-    fn victim(&self) -> &Operator {
+    fn fault_target(&self) -> &Operator {
         self.leader().unwrap_or(&self.operators[0])
     }
 }
 
-impl UnderTest for Replicas {
+impl OperatorUnderTest for ReplicatedOperator {
     fn host(&self) -> HostId {
-        self.deployment.victim().host()
+        self.deployment.fault_target().host()
     }
 
     fn hosts(&self) -> Vec<HostId> {
         self.deployment.operators.iter().map(Operator::host).collect()
     }
 
-    fn counter(&self) -> &Counter {
+    fn counter(&self) -> &CallCounter {
         self.deployment.operators[0].counter()
     }
 
     fn crashed(&self) -> Option<String> {
-        let has_stopped = |operator: &Operator| operator.ended() == Some(Ended::Stopped);
+        let has_stopped = |operator: &Operator| operator.ended() == Some(OperatorExit::Stopped);
         let has_stopped = self.deployment.operators.iter().any(has_stopped);
         has_stopped.then(|| "an operator replica exited unexpectedly".to_owned())
     }
@@ -123,7 +128,7 @@ impl UnderTest for Replicas {
     }
 
     fn kill(&self) {
-        self.deployment.victim().kill(Death::Process);
+        self.deployment.fault_target().kill(Death::Process);
     }
 
     fn keep_away(&self, away: bool) {

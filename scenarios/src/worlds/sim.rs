@@ -10,13 +10,13 @@ use simulator::{
 use super::{
     environment::{latency, world_options},
     ours, simulated,
-    simulated_pods::Pods,
+    simulated_pods::PodBackend,
 };
 use crate::{
-    planted::How,
-    report::Effort,
-    run::{Ran, Request, Tell},
-    world::{CannotBegin, SimPods},
+    planted::BugMechanism,
+    report::SimulationCost,
+    run::{EventSink, RunRequest, RunResult},
+    world::{SimPods, WorldSetupError},
 };
 
 /// Runs a scenario in virtual time.
@@ -24,7 +24,7 @@ use crate::{
 /// # Errors
 ///
 /// Fails if the run would not be deterministic or the world cannot start.
-pub fn run(request: &Request, tell: Tell<'_>) -> Result<Ran, CannotBegin> {
+pub fn run(request: &RunRequest, tell: EventSink<'_>) -> Result<RunResult, WorldSetupError> {
     let surroundings = &request.scenario.surroundings;
     let mut options = SimulationOptions::new(request.seed);
     options.net.latency = latency(&surroundings.environment);
@@ -32,29 +32,30 @@ pub fn run(request: &Request, tell: Tell<'_>) -> Result<Ran, CannotBegin> {
         let options = world_options(surroundings, simulation.seed.derive("world"));
         let world = SimWorld::start(&simulation, options, Vec::new())
             .await
-            .map_err(|error| CannotBegin(format!("failed to start the world: {error}")))?;
-        if let Some(How::Agents(wire)) = request.planted.map(|plant| plant.how) {
-            world.put_agents_on(wire());
+            .map_err(|error| WorldSetupError(format!("failed to start the world: {error}")))?;
+        if let Some(BugMechanism::Agents(wire)) = request.planted.map(|plant| plant.how) {
+            world.set_agent_interceptor(wire());
         }
-        let pods = SimPods::of(&world, simulation.net.clone());
+        let pods = SimPods::new(&world, simulation.net.clone());
         let started = pods.start_s3().await;
-        started.map_err(|error| CannotBegin(format!("failed to start the S3 server: {error}")))?;
+        started
+            .map_err(|error| WorldSetupError(format!("failed to start the S3 server: {error}")))?;
         if let Some(time) = surroundings.environment.snapshot_transfer {
             pods.store.set_snapshot_time(time.duration());
         }
-        let pods = Pods::Simulated(pods);
+        let pods = PodBackend::Simulated(pods);
         let start = async |wire| ours::start(&world.world, request, wire);
         let ran = simulated::run(&world.world, pods, start, request, tell).await?;
-        Ok(Ran {
+        Ok(RunResult {
             trace_hash: Some(simulation.trace.hash()),
-            effort: Some(Effort {
-                polls: simulation.net.polls(),
+            effort: Some(SimulationCost {
+                polls: simulation.net.poll_count(),
                 packets: simulation.net.packets(),
             }),
             ..ran
         })
     };
     simulate_with(options, body)
-        .map_err(|error| CannotBegin(format!("failed to {error}")))
+        .map_err(|error| WorldSetupError(format!("failed to {error}")))
         .flatten()
 }

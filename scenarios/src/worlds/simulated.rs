@@ -7,41 +7,41 @@
 use std::{io::ErrorKind, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use chaos::{Violation, destructive_call::DestructiveCall, fault::Damage};
+use chaos::{Violation, destructive_call::DestructiveCall, fault::DamageKind};
 use etcd_client::Client;
 use operator::tls::TlsClient;
 use parking_lot::Mutex;
 use simulator::{
     clock::Clock,
     determinism::Seed,
-    etcd::Glance,
+    etcd::StatusSnapshot,
     kubernetes::kubelet::Power,
     net::{BoxFuture, Death, HostId},
-    world::{Counter, Wire, World as Kubernetes},
+    world::{CallCounter, Interceptor, World as Kubernetes},
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use super::simulated_pods::Pods;
+use super::simulated_pods::PodBackend;
 use crate::{
     adapter::Adapter,
     overheard,
-    planted::Planted,
-    run::{Ran, Request, Tell},
+    planted::PlantedBugInterceptor,
+    run::{EventSink, RunRequest, RunResult},
     runner,
     scenario::{Action, Instruction, Scenario},
     user::User,
-    witness::Witness,
+    witness::CallRecorder,
     world::{
-        Calls, CannotBegin, Done, NAMESPACE, OperatorWire, Packets, Program, SimPods, Strike,
-        UnderTest, World, WorldFailed,
+        ActiveFault, CallCounts, ExternalOperator, NAMESPACE, NetworkFault, OperatorInterceptor,
+        OperatorUnderTest, SimPods, World, WorldOperationError, WorldResult, WorldSetupError,
     },
 };
 
 /// The delay between attempts to bind the API server's port after its process was killed.
-const PORT_IS_FREED: Duration = Duration::from_millis(1);
+const BIND_RETRY_DELAY: Duration = Duration::from_millis(1);
 
 /// The result of installing an operator's CRDs and starting it behind a call interceptor.
-pub(super) type Started = Result<Arc<dyn UnderTest>, CannotBegin>;
+pub(super) type OperatorStartResult = Result<Arc<dyn OperatorUnderTest>, WorldSetupError>;
 
 /// Starts the operator and the simulated user, then runs the scenario. The caller sets `trace_hash`, which is only
 /// meaningful in a deterministic world.
@@ -51,32 +51,32 @@ pub(super) type Started = Result<Arc<dyn UnderTest>, CannotBegin>;
 /// Fails if the operator or the user cannot start.
 pub async fn run(
     world: &Kubernetes,
-    pods: Pods,
-    start: impl AsyncFnOnce(Arc<dyn Wire>) -> Started,
-    request: &Request,
-    tell: Tell<'_>,
-) -> Result<Ran, CannotBegin> {
+    pods: PodBackend,
+    start: impl AsyncFnOnce(Arc<dyn Interceptor>) -> OperatorStartResult,
+    request: &RunRequest,
+    tell: EventSink<'_>,
+) -> Result<RunResult, WorldSetupError> {
     // Dropping the `JoinSet` aborts its tasks at the end of the run.
     let mut tasks = JoinSet::new();
-    if let Some(pods) = pods.simulated().filter(|_| rolls_back_a_volume(&request.scenario)) {
+    if let Some(pods) = pods.simulated().filter(|_| has_volume_rollback(&request.scenario)) {
         tasks.spawn(pods.take_volume_snapshots());
     }
-    let simulated = Simulated::move_in(world.clone(), pods, start, request).await?;
+    let simulated = SimulatedWorld::start(world.clone(), pods, start, request).await?;
     let user = User::new(Arc::new(simulated), NAMESPACE).await;
-    let user = user.map_err(|failed| CannotBegin(failed.to_string()))?;
-    let outcome = runner::run_as(&user, request, tell).await;
-    let trace = if request.keep_trace { trace(world) } else { Vec::new() };
-    Ok(Ran { outcome, trace_hash: None, trace, effort: None })
+    let user = user.map_err(|failed| WorldSetupError(failed.to_string()))?;
+    let outcome = runner::run_request(&user, request, tell).await;
+    let trace = if request.keep_trace { format_trace(world) } else { Vec::new() };
+    Ok(RunResult { outcome, trace_hash: None, trace, effort: None })
 }
 
-fn rolls_back_a_volume(scenario: &Scenario) -> bool {
+fn has_volume_rollback(scenario: &Scenario) -> bool {
     scenario.steps.iter().flat_map(|step| &step.instructions).any(|instruction| {
         matches!(instruction, Instruction::Do(Action::Strike(strike))
-            if strike.fault.row().damage == Some(Damage::Rollback))
+            if strike.fault.definition().damage == Some(DamageKind::Rollback))
     })
 }
 
-fn trace(world: &Kubernetes) -> Vec<String> {
+fn format_trace(world: &Kubernetes) -> Vec<String> {
     let lines = world.trace().since(0);
     let texts = lines.iter().map(|line| {
         format!("{} {:>12.6} {} {}", line.ordinal, line.at.as_secs_f64(), line.who, line.what)
@@ -85,56 +85,58 @@ fn trace(world: &Kubernetes) -> Vec<String> {
 }
 
 /// A simulated Kubernetes with a running operator and a host for the simulated user.
-struct Simulated {
+struct SimulatedWorld {
     kubernetes: Kubernetes,
     seed: Seed,
     host: HostId,
     kube: kube::Client,
     /// Counts the user's calls, to keep them out of the operator's count. Never read.
-    counter: Counter,
-    operator: Arc<dyn UnderTest>,
+    counter: CallCounter,
+    operator: Arc<dyn OperatorUnderTest>,
     adapter: Option<Arc<Adapter>>,
-    wire: Arc<OperatorWire>,
-    pods: Pods,
-    witness: Arc<Witness>,
-    state: Arc<Mutex<State>>,
+    wire: Arc<OperatorInterceptor>,
+    pods: PodBackend,
+    witness: Arc<CallRecorder>,
+    state: Arc<Mutex<ActiveFaultState>>,
 }
 
 #[derive(Default)]
-struct State {
+struct ActiveFaultState {
     /// Whether the API server is paused.
     api_frozen: bool,
     /// The active node faults, as pairs of node name and power state.
     nodes: Vec<(String, Power)>,
 }
 
-impl Simulated {
+impl SimulatedWorld {
     /// Starts the operator and creates a host and a Kubernetes client for the user.
-    async fn move_in(
+    async fn start(
         kubernetes: Kubernetes,
-        pods: Pods,
-        start: impl AsyncFnOnce(Arc<dyn Wire>) -> Started,
-        request: &Request,
-    ) -> Result<Self, CannotBegin> {
+        pods: PodBackend,
+        start: impl AsyncFnOnce(Arc<dyn Interceptor>) -> OperatorStartResult,
+        request: &RunRequest,
+    ) -> Result<Self, WorldSetupError> {
         let cannot = |doing: &str, why: &dyn std::fmt::Display| {
-            CannotBegin(format!("failed to {doing}: {why}"))
+            WorldSetupError(format!("failed to {doing}: {why}"))
         };
-        kubernetes.with_api(|api| api.set_installed(request.scenario.surroundings.installed));
-        let wire = Arc::new(OperatorWire::default());
-        let under: Arc<dyn Wire> = match request.planted {
-            Some(plant) => Arc::new(Planted::on(wire.clone(), plant)),
+        kubernetes
+            .with_api(|api| api.set_admission_add_ons(request.scenario.surroundings.installed));
+        let wire = Arc::new(OperatorInterceptor::default());
+        let under: Arc<dyn Interceptor> = match request.planted {
+            Some(plant) => Arc::new(PlantedBugInterceptor::new(wire.clone(), plant)),
             None => wire.clone(),
         };
         let inside = pods.simulated().map(|pods| pods.runtime.clone());
         let witness = Arc::new(
-            Witness::on(under, kubernetes.clone(), inside).through(request.adapter.clone()),
+            CallRecorder::new(under, kubernetes.clone(), inside)
+                .with_adapter(request.adapter.clone()),
         );
         let operator = start(witness.clone()).await?;
         let host = kubernetes
             .net()
             .add_host("user")
             .map_err(|error| cannot("create the user's host", &error))?;
-        let counter = Counter::default();
+        let counter = CallCounter::default();
         let kube = kubernetes
             .private_kube_client(host, "user", &counter)
             .await
@@ -158,7 +160,7 @@ impl Simulated {
 }
 
 #[async_trait]
-impl World for Simulated {
+impl World for SimulatedWorld {
     fn name(&self) -> &'static str {
         match (self.pods.simulated(), self.program()) {
             (Some(_), None) => "sim",
@@ -188,7 +190,7 @@ impl World for Simulated {
         let (kubernetes, from) = (self.kubernetes.clone(), self.host);
         let (counter, host, tls) = (self.counter.clone(), host.to_owned(), tls.cloned());
         Box::pin(async move {
-            let dialled = kubernetes.dial_etcd_over(from, &host, port, &counter, tls.as_ref());
+            let dialled = kubernetes.dial_etcd_with_tls(from, &host, port, &counter, tls.as_ref());
             dialled.await.map_err(|error| error.to_string())
         })
     }
@@ -205,16 +207,16 @@ impl World for Simulated {
         self.pods.simulated()
     }
 
-    fn glances(&self, pods: &[&str]) -> Option<Vec<Option<Glance>>> {
+    fn glances(&self, pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
         let inside = self.pods.simulated()?;
         let see = |uid: &&str| {
-            let (host, glance) = inside.runtime.glance(uid)?;
-            inside.net.answers(self.host, host).then_some(glance)
+            let (host, glance) = inside.runtime.member_status(uid)?;
+            inside.net.is_reachable(self.host, host).then_some(glance)
         };
         Some(pods.iter().map(see).collect())
     }
 
-    fn calls(&self) -> Option<Calls> {
+    fn calls(&self) -> Option<CallCounts> {
         Some(self.operator.counter().into())
     }
 
@@ -226,7 +228,7 @@ impl World for Simulated {
         self.adapter.as_deref()
     }
 
-    fn program(&self) -> Option<&dyn Program> {
+    fn program(&self) -> Option<&dyn ExternalOperator> {
         self.operator.program()
     }
 
@@ -235,11 +237,11 @@ impl World for Simulated {
     }
 
     fn destructive_calls(&self) -> Vec<DestructiveCall> {
-        self.witness.take()
+        self.witness.take_recorded_calls()
     }
 
     fn noticed(&self) -> Vec<Violation> {
-        let bugs = overheard::heard().into_iter().map(|evidence| Violation {
+        let bugs = overheard::captured_errors().into_iter().map(|evidence| Violation {
             invariant: overheard::LOGS_NO_ERROR,
             at: self.kubernetes.clock().elapsed(),
             evidence,
@@ -247,37 +249,37 @@ impl World for Simulated {
         bugs.collect()
     }
 
-    fn wire(&self) -> Result<&Arc<OperatorWire>, WorldFailed> {
+    fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
         Ok(&self.wire)
     }
 
-    async fn kill_operator(&self) -> Done {
+    async fn kill_operator(&self) -> WorldResult {
         self.operator.kill();
         Ok(())
     }
 
-    async fn stop_operator(&self, it: &Strike) -> Done {
+    async fn stop_operator(&self, it: &ActiveFault) -> WorldResult {
         let operator = Arc::clone(&self.operator);
         operator.keep_away(true);
         it.ends_by(move || operator.keep_away(false));
         self.kill_operator().await
     }
 
-    async fn pause_operator(&self, it: &Strike) -> Done {
+    async fn pause_operator(&self, it: &ActiveFault) -> WorldResult {
         let operator = Arc::clone(&self.operator);
         operator.pause(true);
         it.ends_by(move || operator.pause(false));
         Ok(())
     }
 
-    async fn stop_api_server(&self, it: &Strike) -> Done {
+    async fn stop_api_server(&self, it: &ActiveFault) -> WorldResult {
         let (kubernetes, state) = (self.kubernetes.clone(), Arc::clone(&self.state));
         kubernetes.net().kill(kubernetes.api_host(), Death::Process);
-        it.ends_with(move || start_api_server(kubernetes.clone(), Arc::clone(&state)));
+        it.add_async_undo(move || start_api_server(kubernetes.clone(), Arc::clone(&state)));
         Ok(())
     }
 
-    async fn freeze_api_server(&self, it: &Strike) -> Done {
+    async fn freeze_api_server(&self, it: &ActiveFault) -> WorldResult {
         let (kubernetes, state) = (self.kubernetes.clone(), Arc::clone(&self.state));
         state.lock().api_frozen = true;
         kubernetes.net().pause(kubernetes.api_host());
@@ -290,51 +292,54 @@ impl World for Simulated {
         Ok(())
     }
 
-    async fn kill(&self, it: &Strike) -> Done {
+    async fn kill(&self, it: &ActiveFault) -> WorldResult {
         self.pods.kill(it)
     }
 
-    async fn freeze(&self, it: &Strike) -> Done {
+    async fn freeze(&self, it: &ActiveFault) -> WorldResult {
         self.pods.freeze(it)
     }
 
-    async fn disturb(&self, it: &Strike, packets: Packets) -> Done {
+    async fn disturb(&self, it: &ActiveFault, packets: NetworkFault) -> WorldResult {
         let mut hosts = self.operator.hosts();
         hosts.push(self.host);
-        self.pods.disturb(it, packets, &hosts)
+        self.pods.inject_network_fault(it, packets, &hosts)
     }
 
-    async fn power(&self, it: &Strike, power: Power) -> Done {
+    async fn power(&self, it: &ActiveFault, power: Power) -> WorldResult {
         let (kubernetes, state) = (self.kubernetes.clone(), Arc::clone(&self.state));
         let one = (it.victim.node.clone(), power);
         state.lock().nodes.push(one.clone());
-        kubernetes.set_power(&one.0, worst(&state, &one.0));
+        kubernetes.set_power(&one.0, worst_power_state(&state, &one.0));
         it.ends_by(move || {
             let mut nodes = state.lock();
             if let Some(over) = nodes.nodes.iter().position(|it| *it == one) {
                 nodes.nodes.swap_remove(over);
             }
             drop(nodes);
-            kubernetes.set_power(&one.0, worst(&state, &one.0));
+            kubernetes.set_power(&one.0, worst_power_state(&state, &one.0));
         });
         Ok(())
     }
 
-    async fn remove_node(&self, it: &Strike) -> Done {
+    async fn remove_node(&self, it: &ActiveFault) -> WorldResult {
         self.kubernetes.remove_node(&it.victim.node);
         Ok(())
     }
 }
 
 /// Returns the most severe power state among the active faults on `node`.
-fn worst(state: &Mutex<State>, node: &str) -> Power {
+fn worst_power_state(state: &Mutex<ActiveFaultState>, node: &str) -> Power {
     let state = state.lock();
     let lasts = |power: &Power| state.nodes.iter().any(|it| it.0 == node && it.1 == *power);
     let worst = [Power::Off, Power::KubeletDown, Power::OldFiles].into_iter().find(lasts);
     worst.unwrap_or(Power::On)
 }
 
-async fn start_api_server(kubernetes: Kubernetes, state: Arc<Mutex<State>>) -> Done {
+async fn start_api_server(
+    kubernetes: Kubernetes,
+    state: Arc<Mutex<ActiveFaultState>>,
+) -> WorldResult {
     let (net, host) = (kubernetes.net(), kubernetes.api_host());
     // A paused host cannot bind a port.
     net.resume(host);
@@ -344,10 +349,10 @@ async fn start_api_server(kubernetes: Kubernetes, state: Arc<Mutex<State>>) -> D
         if !matches!(&started, Err(error) if error.kind() == ErrorKind::AddrInUse) {
             break;
         }
-        sleep(PORT_IS_FREED).await;
+        sleep(BIND_RETRY_DELAY).await;
         started = kubernetes.start_api_server().await;
     }
-    started.map_err(|error| WorldFailed::Host {
+    started.map_err(|error| WorldOperationError::Host {
         doing: "the API server again".to_owned(),
         why: error.to_string(),
     })?;

@@ -8,22 +8,25 @@ use std::time::Duration;
 use simulator::net::{HostId, Net};
 
 #[cfg(target_os = "linux")]
-use crate::process::Faults;
-use crate::world::{Done, NAMESPACE, Packets, SimPods, Strike, WorldFailed, lacks};
+use crate::process::ProcessFaultInjector;
+use crate::world::{
+    ActiveFault, NAMESPACE, NetworkFault, SimPods, WorldOperationError, WorldResult,
+    unsupported_error,
+};
 
 /// The latency that a slow network adds: longer than etcd's heartbeat interval, shorter than its election timeout.
-const SLOWER: Duration = Duration::from_millis(300);
+const SLOW_NETWORK_DELAY: Duration = Duration::from_millis(300);
 
 /// The backend that runs a world's pods.
 #[cfg_attr(target_os = "linux", expect(clippy::large_enum_variant, reason = "a run has only one"))]
-pub enum Pods {
+pub enum PodBackend {
     Simulated(SimPods),
     /// Each pod runs a real etcd process.
     #[cfg(target_os = "linux")]
-    Processes(Faults),
+    Processes(ProcessFaultInjector),
 }
 
-impl Pods {
+impl PodBackend {
     pub(super) fn simulated(&self) -> Option<&SimPods> {
         match self {
             Self::Simulated(pods) => Some(pods),
@@ -32,16 +35,16 @@ impl Pods {
         }
     }
 
-    pub(super) fn kill(&self, it: &Strike) -> Done {
+    pub(super) fn kill(&self, it: &ActiveFault) -> WorldResult {
         match self {
-            Self::Simulated(pods) => pods.runtime.kill_in(NAMESPACE, &it.victim.pod),
+            Self::Simulated(pods) => pods.runtime.kill_pod_process(NAMESPACE, &it.victim.pod),
             #[cfg(target_os = "linux")]
-            Self::Processes(faults) => unless_gone(faults.kill(NAMESPACE, &it.victim.pod))?,
+            Self::Processes(faults) => ignore_not_found(faults.kill(NAMESPACE, &it.victim.pod))?,
         }
         Ok(())
     }
 
-    pub(super) fn freeze(&self, it: &Strike) -> Done {
+    pub(super) fn freeze(&self, it: &ActiveFault) -> WorldResult {
         let pod = it.victim.pod.clone();
         match self {
             Self::Simulated(pods) => {
@@ -56,39 +59,51 @@ impl Pods {
             Self::Processes(faults) => {
                 let at_the_end = faults.clone();
                 it.ends_by(move || drop(at_the_end.resume(NAMESPACE, &pod)));
-                unless_gone(faults.pause(NAMESPACE, &it.victim.pod))
+                ignore_not_found(faults.pause(NAMESPACE, &it.victim.pod))
             }
         }
     }
 
     /// Drops or delays packets between the target member and both the other pods and the hosts in `others`.
-    pub(super) fn disturb(&self, it: &Strike, packets: Packets, others: &[HostId]) -> Done {
+    pub(super) fn inject_network_fault(
+        &self,
+        it: &ActiveFault,
+        packets: NetworkFault,
+        others: &[HostId],
+    ) -> WorldResult {
         match (self, packets) {
-            (Self::Simulated(pods), packets) => disturb(pods, it, packets, others),
+            (Self::Simulated(pods), packets) => {
+                inject_simulated_network_fault(pods, it, packets, others)
+            }
             #[cfg(target_os = "linux")]
-            (Self::Processes(faults), Packets::Lost { to: true, from: true })
+            (Self::Processes(faults), NetworkFault::Lost { to: true, from: true })
                 if it.victim.peer.is_none() =>
             {
                 let (at_the_end, pod) = (faults.clone(), it.victim.pod.clone());
-                it.ends_with(move || {
-                    let plugged = unless_gone(at_the_end.plug(NAMESPACE, &pod, true));
+                it.add_async_undo(move || {
+                    let plugged = ignore_not_found(at_the_end.plug(NAMESPACE, &pod, true));
                     std::future::ready(plugged)
                 });
-                unless_gone(faults.plug(NAMESPACE, &it.victim.pod, false))
+                ignore_not_found(faults.plug(NAMESPACE, &it.victim.pod, false))
             }
             #[cfg(target_os = "linux")]
-            (Self::Processes(_), _) => Err(lacks("")),
+            (Self::Processes(_), _) => Err(unsupported_error("")),
         }
     }
 }
 
-fn disturb(pods: &SimPods, it: &Strike, packets: Packets, others: &[HostId]) -> Done {
+fn inject_simulated_network_fault(
+    pods: &SimPods,
+    it: &ActiveFault,
+    packets: NetworkFault,
+    others: &[HostId],
+) -> WorldResult {
     let Some(host) = pods.runtime.host_of(NAMESPACE, &it.victim.pod) else {
         return Ok(());
     };
     let (to_it, from_it) = match packets {
-        Packets::Lost { to, from } => (to, from),
-        Packets::Late => (true, true),
+        NetworkFault::Lost { to, from } => (to, from),
+        NetworkFault::Late => (true, true),
     };
     let peers = pods.runtime.hosts_in(NAMESPACE).into_iter().filter(|peer| *peer != host);
     let links = peers.chain(others.iter().copied());
@@ -100,15 +115,15 @@ fn disturb(pods: &SimPods, it: &Strike, packets: Packets, others: &[HostId]) -> 
     let net = pods.net.clone();
     for (from, to) in &links {
         match packets {
-            Packets::Lost { .. } => net.cut(*from, *to),
-            Packets::Late => net.slow(*from, *to, SLOWER),
+            NetworkFault::Lost { .. } => net.cut(*from, *to),
+            NetworkFault::Late => net.set_extra_latency(*from, *to, SLOW_NETWORK_DELAY),
         }
     }
     it.ends_by(move || {
         for (from, to) in &links {
             match packets {
-                Packets::Lost { .. } => net.heal(*from, *to),
-                Packets::Late => net.slow(*from, *to, Duration::ZERO),
+                NetworkFault::Lost { .. } => net.heal(*from, *to),
+                NetworkFault::Late => net.set_extra_latency(*from, *to, Duration::ZERO),
             }
         }
     });
@@ -116,10 +131,12 @@ fn disturb(pods: &SimPods, it: &Strike, packets: Packets, others: &[HostId]) -> 
 }
 
 #[cfg(target_os = "linux")]
-fn unless_gone<E: Into<std::io::Error>>(done: Result<(), E>) -> Result<(), WorldFailed> {
+fn ignore_not_found<E: Into<std::io::Error>>(
+    done: Result<(), E>,
+) -> Result<(), WorldOperationError> {
     match done.map_err(Into::into) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(lacks(&format!(": {error}")))
+            Err(unsupported_error(&format!(": {error}")))
         }
         _ => Ok(()),
     }

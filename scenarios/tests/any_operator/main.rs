@@ -10,15 +10,16 @@ use std::{fs, path::Path, process::Command};
 
 use tempfile::TempDir;
 
-const SCENARIOS: &str = env!("CARGO_BIN_EXE_scenarios");
-const CARELESS: [&str; 4] = ["--operator", "./operator", "--adapter", "adapter.yaml"];
-const RUNS: &str = "expect 1 member within 60s\nexpect every acknowledged write is readable";
+const SCENARIOS_BINARY: &str = env!("CARGO_BIN_EXE_scenarios");
+const CARELESS_OPERATOR_ARGS: [&str; 4] = ["--operator", "./operator", "--adapter", "adapter.yaml"];
+const HEALTHY_CLUSTER_STEPS: &str =
+    "expect 1 member within 60s\nexpect every acknowledged write is readable";
 
 /// A temporary directory with the deliberately unsafe test operator and a `story.scenario` file.
 struct Checkout(TempDir);
 
 impl Checkout {
-    fn with(story: &str) -> Self {
+    fn with_steps(story: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/any_operator/careless");
         for file in ["adapter.yaml", "crd.yaml"] {
@@ -39,9 +40,12 @@ impl Checkout {
 
     /// Runs `scenarios` and asserts its exit code and output. Returns `false` if the test was skipped because
     /// namespaces or busybox are unavailable.
-    fn expect(&self, words: &[&[&str]], code: i32, says: &[&str]) -> bool {
-        let ran =
-            Command::new(SCENARIOS).args(words.concat()).current_dir(&self.0).output().unwrap();
+    fn assert_command(&self, words: &[&[&str]], code: i32, says: &[&str]) -> bool {
+        let ran = Command::new(SCENARIOS_BINARY)
+            .args(words.concat())
+            .current_dir(&self.0)
+            .output()
+            .unwrap();
         let said = String::from_utf8([ran.stdout, ran.stderr].concat()).unwrap();
         if ["does not let this user make one", "failed to run busybox"]
             .iter()
@@ -55,8 +59,8 @@ impl Checkout {
         true
     }
 
-    fn run(&self, (operator, adapter): (&str, &str), code: i32, says: &[&str]) {
-        self.expect(
+    fn assert_run(&self, (operator, adapter): (&str, &str), code: i32, says: &[&str]) {
+        self.assert_command(
             &[&["run", "story.scenario", "--operator", operator, "--adapter", adapter]],
             code,
             says,
@@ -65,22 +69,22 @@ impl Checkout {
 }
 
 #[test]
-fn ours_as_a_program_dies_at_a_call_and_goes_on() {
-    let program = Path::new(SCENARIOS).with_file_name("operator");
+fn operator_process_recovers_after_being_killed_at_a_call() {
+    let program = Path::new(SCENARIOS_BINARY).with_file_name("operator");
     assert!(program.is_file(), "run the tests with --workspace, which builds the operator");
     let story =
         "kill the operator after its next MemberAdd\nscale to 2\nexpect 2 members within 2m";
-    let checkout = Checkout::with(&format!("{RUNS}\n{story}"));
+    let checkout = Checkout::with_steps(&format!("{HEALTHY_CLUSTER_STEPS}\n{story}"));
     let command = format!("echo >>lives; '{}' run", program.display());
     let words = ["run", "story.scenario", "--adapter", "ours", "--json", "--operator", &command];
-    if checkout.expect(&[&words], 0, &["\"MemberPromote\"", "--world serve"]) {
+    if checkout.assert_command(&[&words], 0, &["\"MemberPromote\"", "--world serve"]) {
         assert_eq!(fs::read(checkout.0.path().join("lives")).unwrap(), b"\n\n");
     }
 }
 
 #[test]
-fn a_card_tells_of_lost_data_and_of_a_status_that_is_untrue() {
-    let checkout = Checkout::with(&format!("{RUNS}\nscale to 3\nwait 10s"));
+fn score_card_reports_data_loss_and_incorrect_status() {
+    let checkout = Checkout::with_steps(&format!("{HEALTHY_CLUSTER_STEPS}\nscale to 3\nwait 10s"));
     let card = ["card", "story.scenario", "upgrade-minor", "--html", "card.html"];
     let says = [
         "lost or put at risk in 1 of 1 runs",
@@ -88,7 +92,7 @@ fn a_card_tells_of_lost_data_and_of_a_status_that_is_untrue() {
         "not offered: upgrade to",
         "deletes by name",
     ];
-    if checkout.expect(&[&card, &CARELESS], 1, &says) {
+    if checkout.assert_command(&[&card, &CARELESS_OPERATOR_ARGS], 1, &says) {
         let page = fs::read_to_string(checkout.0.path().join("card.html")).unwrap();
         assert!(page.contains("careless &lt;1&gt;") && page.contains("card-runs/0-story.html"));
         assert!(checkout.0.path().join("card-runs/0-story.html").is_file());
@@ -96,31 +100,40 @@ fn a_card_tells_of_lost_data_and_of_a_status_that_is_untrue() {
 }
 
 #[test]
-fn a_volume_that_goes_with_its_whole_collection_is_seen_to_go() {
-    let checkout = Checkout::with(&format!("{RUNS}\nscale to 3\nwait 10s"));
+fn pvc_deleted_by_delete_collection_is_detected() {
+    let checkout = Checkout::with_steps(&format!("{HEALTHY_CLUSTER_STEPS}\nscale to 3\nwait 10s"));
     let operator = "CLAIMS='?fieldSelector=metadata.name=disk' ./operator";
-    checkout.run((operator, "adapter.yaml"), 1, &["DELETE persistentvolumeclaims disk"]);
+    checkout.assert_run((operator, "adapter.yaml"), 1, &["DELETE persistentvolumeclaims disk"]);
 }
 
 #[test]
-fn an_end_that_no_fault_caused_is_a_crash_with_last_words() {
-    let story =
-        format!("{RUNS}\ndelete the pod of member 0\nscale to 5\nexpect 5 members within 60s");
+fn unexpected_exit_is_reported_as_a_crash_with_its_output() {
+    let story = format!(
+        "{HEALTHY_CLUSTER_STEPS}\ndelete the pod of member 0\nscale to 5\nexpect 5 members within 60s"
+    );
     let says = ["ended with code 7", "operator: five are too many"];
-    Checkout::with(&story).run(("./operator", "adapter.yaml"), 3, &says);
-    Checkout::with(RUNS).run(("./missing", "adapter.yaml"), 3, &["code 127", "./missing"]);
+    Checkout::with_steps(&story).assert_run(("./operator", "adapter.yaml"), 3, &says);
+    Checkout::with_steps(HEALTHY_CLUSTER_STEPS).assert_run(
+        ("./missing", "adapter.yaml"),
+        3,
+        &["code 127", "./missing"],
+    );
 }
 
 #[test]
-fn what_the_world_lacks_is_told() {
+fn unmodelled_kubernetes_feature_is_reported() {
     let operator = r#"./operator '"hostNetwork": true,'"#;
     let says = ["the world's fault: not modelled: hostNetwork"];
-    Checkout::with("expect 1 member within 10s").run((operator, "adapter.yaml"), 2, &says);
+    Checkout::with_steps("expect 1 member within 10s").assert_run(
+        (operator, "adapter.yaml"),
+        2,
+        &says,
+    );
 }
 
 #[test]
-fn etcd_reads_what_a_script_before_it_wrote() {
-    let checkout = Checkout::with(RUNS);
+fn etcd_reads_config_written_by_an_init_container() {
+    let checkout = Checkout::with_steps(HEALTHY_CLUSTER_STEPS);
     checkout.edit_adapter("pods:", "images: {busybox: busybox}\npods:");
     let script = "for it in listen advertise; do echo $it-client-urls: http://0.0.0.0:2379; done >/config/etcd";
     let init = serde_json::json!([{
@@ -129,38 +142,50 @@ fn etcd_reads_what_a_script_before_it_wrote() {
     }]);
     let operator =
         format!(r#"FLAGS='"--config-file=/config/etcd",' ./operator '"initContainers": {init},'"#);
-    checkout.run((&operator, "adapter.yaml"), 0, &["read back, 0 lost"]);
+    checkout.assert_run((&operator, "adapter.yaml"), 0, &["read back, 0 lost"]);
 }
 
 #[test]
-fn an_expression_that_never_says_anything_is_named() {
-    let checkout = Checkout::with("");
+fn adapter_expression_that_never_has_a_value_is_reported() {
+    let checkout = Checkout::with_steps("");
     checkout.edit_adapter("read: {", "read: {available: object.status.serves, ");
     let says = ["read.version     3.5.21", "read.available   NEVER", "serves"];
-    checkout.expect(&[&["adapter", "adapter.yaml", "--operator", "./operator"]], 2, &says);
+    checkout.assert_command(&[&["adapter", "adapter.yaml", "--operator", "./operator"]], 2, &says);
 }
 
 #[test]
-fn mistakes_are_told_before_anything_runs() {
-    let (checkout, run) = (Checkout::with(RUNS), ["run", "story.scenario"]);
-    checkout.expect(&[&run, &CARELESS[2..]], 64, &["wants the command"]);
-    checkout.expect(&[&run, &CARELESS[..2]], 64, &["goes with --adapter"]);
-    checkout.expect(&[&run, &CARELESS, &["--world", "sim"]], 64, &["virtual time"]);
-    checkout.expect(&[&["run", "backed-up-while-one-is-cut-off"], &CARELESS], 64, &["not offered"]);
-    checkout.run(("./operator", "etcd-io"), 64, &["run from the operator's checkout"]);
+fn usage_errors_are_reported_before_the_run() {
+    let (checkout, run) = (Checkout::with_steps(HEALTHY_CLUSTER_STEPS), ["run", "story.scenario"]);
+    checkout.assert_command(&[&run, &CARELESS_OPERATOR_ARGS[2..]], 64, &["wants the command"]);
+    checkout.assert_command(&[&run, &CARELESS_OPERATOR_ARGS[..2]], 64, &["goes with --adapter"]);
+    checkout.assert_command(
+        &[&run, &CARELESS_OPERATOR_ARGS, &["--world", "sim"]],
+        64,
+        &["virtual time"],
+    );
+    checkout.assert_command(
+        &[&["run", "backed-up-while-one-is-cut-off"], &CARELESS_OPERATOR_ARGS],
+        64,
+        &["not offered"],
+    );
+    checkout.assert_run(("./operator", "etcd-io"), 64, &["run from the operator's checkout"]);
     checkout.edit_adapter("pods:", "cannot: [upgarde]\npods:");
-    checkout.expect(&[&run, &CARELESS], 64, &["`upgarde`"]);
+    checkout.assert_command(&[&run, &CARELESS_OPERATOR_ARGS], 64, &["`upgarde`"]);
 }
 
 #[test]
-fn a_field_or_kind_that_the_operator_lacks_is_named() {
-    let checkout = Checkout::with(RUNS);
+fn unknown_field_or_kind_in_the_adapter_is_reported() {
+    let checkout = Checkout::with_steps(HEALTHY_CLUSTER_STEPS);
     checkout.edit_adapter("size: {spec: {copies", "size: {spec: {copeis");
-    checkout.run(
+    checkout.assert_run(
         ("./operator", "adapter.yaml"),
         3,
         &["`change.size` of the adapter", "spec.copeis"],
     );
     checkout.edit_adapter("org/v1", "org/v2");
-    checkout.run(("./operator", "adapter.yaml"), 64, &["`install` has Store of example.org/v1"]);
+    checkout.assert_run(
+        ("./operator", "adapter.yaml"),
+        64,
+        &["`install` has Store of example.org/v1"],
+    );
 }

@@ -12,13 +12,13 @@ use operator::api::{BackupPhase, EtcdBackup, EtcdBackupStatus};
 use serde_json::{Value, json};
 use simulator::{
     determinism::simulate,
-    s3::{Rule, S3, Trouble},
+    s3::{S3, S3Fault, UploadRule},
 };
 use tokio::time::sleep;
 
 use crate::one_cluster::{IMAGE_VERSION, Stage};
 
-fn spec(size: u32, more: Value) -> Value {
+fn cluster_spec(size: u32, more: Value) -> Value {
     let mut spec = json!({
         "size": size, "version": IMAGE_VERSION, "storage": {"retentionPolicy": "Delete"},
     });
@@ -28,12 +28,12 @@ fn spec(size: u32, more: Value) -> Value {
     spec
 }
 
-pub fn store() -> Value {
+pub fn volume_store() -> Value {
     json!({"volume": {"claimName": "backups"}})
 }
 
 /// Creates a PVC for backups and a cluster, waits until the cluster is ready, and writes the key `kept`.
-pub async fn begin(stage: &Stage, size: u32, more: Value) {
+pub async fn create_cluster_with_backup_volume(stage: &Stage, size: u32, more: Value) {
     let claim: PersistentVolumeClaim = serde_json::from_value(json!({
         "metadata": {"name": "backups"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
@@ -41,17 +41,17 @@ pub async fn begin(stage: &Stage, size: u32, more: Value) {
     .expect("a claim");
     let claims = stage.objects::<PersistentVolumeClaim>();
     claims.create(&PostParams::default(), &claim).await.expect("an answer");
-    stage.create_with(spec(size, more)).await;
+    stage.create_with(cluster_spec(size, more)).await;
     stage.until_settled(size as usize).await;
     stage.put(0, "kept", "yes").await;
 }
 
-pub fn backups(stage: &Stage) -> Api<EtcdBackup> {
+pub fn backup_api(stage: &Stage) -> Api<EtcdBackup> {
     stage.objects()
 }
 
-pub async fn ask_for_backup(stage: &Stage, name: &str) {
-    let spec = json!({"clusterRef": {"name": "demo"}, "store": store()});
+pub async fn request_backup(stage: &Stage, name: &str) {
+    let spec = json!({"clusterRef": {"name": "demo"}, "store": volume_store()});
     create_backup(stage, name, spec).await;
 }
 
@@ -61,22 +61,22 @@ pub async fn create_backup(stage: &Stage, name: &str, spec: Value) {
         "metadata": {"name": name}, "spec": spec,
     }))
     .expect("a backup");
-    backups(stage).create(&PostParams::default(), &backup).await.expect("an answer");
+    backup_api(stage).create(&PostParams::default(), &backup).await.expect("an answer");
 }
 
-pub async fn status_of(stage: &Stage, name: &str) -> EtcdBackupStatus {
-    let backup = backups(stage).get(name).await.expect("an answer");
+pub async fn backup_status(stage: &Stage, name: &str) -> EtcdBackupStatus {
+    let backup = backup_api(stage).get(name).await.expect("an answer");
     backup.status.unwrap_or_default()
 }
 
-pub async fn until_complete(stage: &Stage, name: &str) -> EtcdBackupStatus {
-    let phase = async || status_of(stage, name).await.phase == BackupPhase::Completed;
+pub async fn wait_for_backup(stage: &Stage, name: &str) -> EtcdBackupStatus {
+    let phase = async || backup_status(stage, name).await.phase == BackupPhase::Completed;
     stage.until("backed up", phase).await;
-    status_of(stage, name).await
+    backup_status(stage, name).await
 }
 
 /// Returns the files on the backup volume.
-pub async fn stored(stage: &Stage) -> Arc<InMemory> {
+pub async fn backup_volume_files(stage: &Stage) -> Arc<InMemory> {
     let claims = stage.objects::<PersistentVolumeClaim>();
     let claim = claims.get("backups").await.expect("an answer");
     let volume = claim.spec.and_then(|spec| spec.volume_name);
@@ -84,7 +84,7 @@ pub async fn stored(stage: &Stage) -> Arc<InMemory> {
     disk.expect("a disk").files()
 }
 
-pub async fn delete_everything(stage: &Stage) {
+pub async fn delete_cluster_and_wait(stage: &Stage) {
     stage.clusters().delete("demo", &DeleteParams::default()).await.expect("an answer");
     let nothing = async || {
         let claims = stage.all::<PersistentVolumeClaim>().await;
@@ -93,24 +93,25 @@ pub async fn delete_everything(stage: &Stage) {
     stage.until("gone", nothing).await;
 }
 
-pub async fn restore(stage: &Stage, size: u32, from: Value) {
+pub async fn create_from_backup(stage: &Stage, size: u32, from: Value) {
     let bootstrap = json!({"bootstrap": {"restore": from}});
-    stage.create_with(spec(size, bootstrap)).await;
+    stage.create_with(cluster_spec(size, bootstrap)).await;
 }
 
 #[test]
-fn pods_that_are_lost_are_followed_by_others() {
+fn deleted_backup_and_restore_pods_are_recreated() {
     simulate(32, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        begin(&stage, 1, json!({})).await;
-        ask_for_backup(&stage, "b").await;
+        create_cluster_with_backup_volume(&stage, 1, json!({})).await;
+        request_backup(&stage, "b").await;
         let pods = stage.objects::<Pod>();
         let first = async || pods.get_opt("b-1-backup").await.unwrap().is_some();
         stage.until("begun", first).await;
         pods.delete("b-1-backup", &DeleteParams::default()).await.unwrap();
-        assert_eq!(until_complete(&stage, "b").await.attempts, 2);
-        delete_everything(&stage).await;
-        restore(&stage, 1, json!({"store": store(), "cluster": "default/demo"})).await;
+        assert_eq!(wait_for_backup(&stage, "b").await.attempts, 2);
+        delete_cluster_and_wait(&stage).await;
+        create_from_backup(&stage, 1, json!({"store": volume_store(), "cluster": "default/demo"}))
+            .await;
         let fetches = async || pods.get_opt("demo-restore").await.unwrap().is_some();
         stage.until("restoring", fetches).await;
         pods.delete("demo-restore", &DeleteParams::default()).await.unwrap();
@@ -121,18 +122,18 @@ fn pods_that_are_lost_are_followed_by_others() {
 }
 
 #[test]
-fn backups_of_one_second_and_one_revision_are_two() {
+fn backups_with_the_same_time_and_revision_stay_distinct() {
     simulate(33, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        begin(&stage, 1, json!({})).await;
-        ask_for_backup(&stage, "one").await;
-        ask_for_backup(&stage, "other").await;
+        create_cluster_with_backup_volume(&stage, 1, json!({})).await;
+        request_backup(&stage, "one").await;
+        request_backup(&stage, "other").await;
         let (one, other) =
-            (until_complete(&stage, "one").await, until_complete(&stage, "other").await);
+            (wait_for_backup(&stage, "one").await, wait_for_backup(&stage, "other").await);
         assert_eq!(one.revision, other.revision);
-        delete_everything(&stage).await;
-        let from = json!({"store": store(), "cluster": "default/demo", "from": "one"});
-        restore(&stage, 1, from).await;
+        delete_cluster_and_wait(&stage).await;
+        let from = json!({"store": volume_store(), "cluster": "default/demo", "from": "one"});
+        create_from_backup(&stage, 1, from).await;
         stage.until_settled(1).await;
         assert_eq!(stage.get(0, "kept").await.as_deref(), Some("yes"));
     })
@@ -140,17 +141,17 @@ fn backups_of_one_second_and_one_revision_are_two() {
 }
 
 #[test]
-fn the_condition_turns_by_itself_when_no_backup_succeeds() {
+fn backed_up_condition_turns_false_when_no_backup_succeeds() {
     simulate(34, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let options = json!({"schedule": "*/10 * * * *", "keep": {"last": 2, "daily": 0, "weekly": 0},
-            "store": store()});
-        begin(&stage, 1, json!({"backup": options})).await;
+            "store": volume_store()});
+        create_cluster_with_backup_volume(&stage, 1, json!({"backup": options})).await;
         let backed_up = async || stage.condition("BackedUp").await;
         assert_eq!(backed_up().await.1, "NeverYet");
         sleep(Duration::from_secs(40 * 60)).await;
         assert_eq!(backed_up().await.1, "Fresh");
-        let files = stored(&stage).await;
+        let files = backup_volume_files(&stage).await;
         let kept: Vec<_> = futures::TryStreamExt::try_collect(files.list(None))
             .await
             .unwrap();
@@ -158,7 +159,7 @@ fn the_condition_turns_by_itself_when_no_backup_succeeds() {
         let listed = stage.all::<EtcdBackup>().await;
         assert_eq!(listed.len(), 2, "an EtcdBackup is deleted with its files");
         // From here on, no new pod can pull its image.
-        stage.sim.pods.set_registry_away(true);
+        stage.sim.pods.set_registry_down(true);
         sleep(Duration::from_secs(70 * 60)).await;
         assert_eq!(backed_up().await.0, "True");
         sleep(Duration::from_secs(11 * 60)).await;
@@ -170,19 +171,24 @@ fn the_condition_turns_by_itself_when_no_backup_succeeds() {
 }
 
 #[test]
-fn another_minor_release_waits_for_a_backup() {
+fn minor_upgrade_waits_for_a_backup() {
     simulate(35, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let ready = "3.5.26";
-        begin(&stage, 1, json!({"version": ready, "backup": {"store": store()}})).await;
-        stage.sim.pods.set_registry_away(true);
+        create_cluster_with_backup_volume(
+            &stage,
+            1,
+            json!({"version": ready, "backup": {"store": volume_store()}}),
+        )
+        .await;
+        stage.sim.pods.set_registry_down(true);
         stage.edit(json!({"version": "3.6.16"})).await;
         let waits =
             async || stage.condition("Progressing").await.2.contains("EtcdBackup demo-to-3-6");
         stage.until("waiting", waits).await;
         sleep(Duration::from_secs(30)).await;
         assert_eq!(stage.status().await["version"], ready);
-        stage.sim.pods.set_registry_away(false);
+        stage.sim.pods.set_registry_down(false);
         let upgraded = async || stage.status().await["version"] == "3.6.16";
         stage.until("upgraded", upgraded).await;
         let made = stage.all::<EtcdBackup>().await;
@@ -197,8 +203,8 @@ fn another_minor_release_waits_for_a_backup() {
 fn the_second_upgrade_to_a_release_waits_for_a_backup_of_its_own() {
     let run = simulate(36, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let options = json!({"version": "3.5.26", "backup": {"store": store()}});
-        begin(&stage, 1, options).await;
+        let options = json!({"version": "3.5.26", "backup": {"store": volume_store()}});
+        create_cluster_with_backup_volume(&stage, 1, options).await;
         for version in ["3.6.16", "3.5.26", "3.6.16"] {
             stage.edit(json!({"version": version})).await;
             let runs = async || stage.status().await["version"] == version;
@@ -217,17 +223,17 @@ fn the_second_upgrade_to_a_release_waits_for_a_backup_of_its_own() {
 fn a_backup_may_have_any_name() {
     let run = simulate(37, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        begin(&stage, 3, json!({})).await;
+        create_cluster_with_backup_volume(&stage, 3, json!({})).await;
         // The cluster has the same name, and its member pods are named `demo-<ordinal>`.
-        ask_for_backup(&stage, "demo").await;
-        until_complete(&stage, "demo").await;
-        ask_for_backup(&stage, "latest").await;
-        until_complete(&stage, "latest").await;
+        request_backup(&stage, "demo").await;
+        wait_for_backup(&stage, "demo").await;
+        request_backup(&stage, "latest").await;
+        wait_for_backup(&stage, "latest").await;
         stage.put(0, "kept", "spoilt").await;
-        ask_for_backup(&stage, "later").await;
-        until_complete(&stage, "later").await;
-        delete_everything(&stage).await;
-        restore(&stage, 1, json!({"backupRef": {"name": "latest"}})).await;
+        request_backup(&stage, "later").await;
+        wait_for_backup(&stage, "later").await;
+        delete_cluster_and_wait(&stage).await;
+        create_from_backup(&stage, 1, json!({"backupRef": {"name": "latest"}})).await;
         stage.until_settled(1).await;
         assert_eq!(stage.get(0, "kept").await.as_deref(), Some("yes"));
     });
@@ -235,14 +241,14 @@ fn a_backup_may_have_any_name() {
 }
 
 /// Starts a simulated S3 server and creates a cluster that stores its backups there.
-pub async fn with_bucket(stage: &Stage, size: u32, fields: Value) -> S3 {
+pub async fn create_cluster_with_bucket(stage: &Stage, size: u32, fields: Value) -> S3 {
     let net = stage.sim.world.net();
     let store = S3::new("backups", *stage.sim.world.clock());
     let host = net.add_host("store").expect("an answer");
     let listener = net.bind(host, 9000).await.expect("an answer");
     net.spawn(host, Box::pin(store.clone().serve(listener)));
     let ip = net.ip(host);
-    stage.sim.world.names().set("store.example", ip);
+    stage.sim.world.names().add_static_entry("store.example", ip);
     let secret: Secret = serde_json::from_value(json!({
         "metadata": {"name": "keys"},
         "stringData": {"AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b"},
@@ -257,34 +263,34 @@ pub async fn with_bucket(stage: &Stage, size: u32, fields: Value) -> S3 {
     for (field, value) in fields.as_object().expect("fields") {
         s3[field] = value.clone();
     }
-    begin(stage, size, json!({"backup": {"store": {"s3": s3}}})).await;
+    create_cluster_with_backup_volume(stage, size, json!({"backup": {"store": {"s3": s3}}})).await;
     store
 }
 
 #[test]
-fn nothing_half_counts_for_a_backup_whatever_is_wrong_with_the_store() {
-    for trouble in [Trouble::Unavailable, Trouble::ReadOnly, Trouble::AnswersLost, Trouble::Stalled]
+fn backup_does_not_complete_while_the_store_fails() {
+    for trouble in [S3Fault::Unavailable, S3Fault::ReadOnly, S3Fault::AnswersLost, S3Fault::Stalled]
     {
         simulate(36, async |simulation| {
             let stage = Stage::set(&simulation).await;
-            let store = with_bucket(&stage, 1, json!({})).await;
-            store.set_trouble(trouble);
+            let store = create_cluster_with_bucket(&stage, 1, json!({})).await;
+            store.set_fault(trouble);
             // Without `store`, the backup uses the cluster's store.
             create_backup(&stage, "b", json!({"clusterRef": {"name": "demo"}})).await;
             sleep(Duration::from_secs(8 * 60)).await;
-            let status = status_of(&stage, "b").await;
+            let status = backup_status(&stage, "b").await;
             assert_ne!(status.phase, BackupPhase::Completed, "{trouble:?}");
             let told = status.message.unwrap_or_default();
             assert!(told.contains("store"), "{trouble:?}: {told}");
-            store.set_trouble(Trouble::None);
-            let phase = async || status_of(&stage, "b").await.phase == BackupPhase::Completed;
+            store.set_fault(S3Fault::None);
+            let phase = async || backup_status(&stage, "b").await.phase == BackupPhase::Completed;
             while !phase().await {
                 sleep(Duration::from_secs(10)).await;
             }
             let manifests = store.bucket().keys().filter(|key| key.ends_with(".json")).count();
             assert!(manifests >= 1, "{trouble:?}");
-            delete_everything(&stage).await;
-            restore(&stage, 1, json!({"backupRef": {"name": "b"}})).await;
+            delete_cluster_and_wait(&stage).await;
+            create_from_backup(&stage, 1, json!({"backupRef": {"name": "b"}})).await;
             stage.until_settled(1).await;
             assert_eq!(stage.get(0, "kept").await.as_deref(), Some("yes"));
         })
@@ -293,21 +299,21 @@ fn nothing_half_counts_for_a_backup_whatever_is_wrong_with_the_store() {
 }
 
 #[test]
-fn a_store_that_is_away_for_minutes_costs_neither_a_backup_nor_a_restore() {
+fn backup_and_restore_survive_a_store_outage_of_minutes() {
     let run = simulate(38, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let store = with_bucket(&stage, 1, json!({})).await;
+        let store = create_cluster_with_bucket(&stage, 1, json!({})).await;
         let away = async |time: Duration| {
-            store.set_trouble(Trouble::Unavailable);
+            store.set_fault(S3Fault::Unavailable);
             sleep(time).await;
-            store.set_trouble(Trouble::None);
+            store.set_fault(S3Fault::None);
         };
         create_backup(&stage, "b", json!({"clusterRef": {"name": "demo"}})).await;
         away(Duration::from_secs(150)).await;
         sleep(Duration::from_secs(20)).await;
-        assert_eq!(until_complete(&stage, "b").await.attempts, 1);
-        delete_everything(&stage).await;
-        restore(&stage, 1, json!({"backupRef": {"name": "b"}})).await;
+        assert_eq!(wait_for_backup(&stage, "b").await.attempts, 1);
+        delete_cluster_and_wait(&stage).await;
+        create_from_backup(&stage, 1, json!({"backupRef": {"name": "b"}})).await;
         let pods = stage.objects::<Pod>();
         let pod = async || pods.get_opt("demo-restore").await.expect("an answer");
         stage.until("restoring", async || pod().await.is_some()).await;
@@ -326,11 +332,11 @@ fn a_bucket_that_asks_for_checksums_and_encryption_gets_them() {
     let run = simulate(39, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let fields = json!({"checksums": true, "serverSideEncryption": "AES256"});
-        let store = with_bucket(&stage, 1, fields).await;
-        let rules = [Rule::Retention, Rule::Encryption];
+        let store = create_cluster_with_bucket(&stage, 1, fields).await;
+        let rules = [UploadRule::Retention, UploadRule::Encryption];
         store.bucket().set_rules(&rules);
         create_backup(&stage, "b", json!({"clusterRef": {"name": "demo"}})).await;
-        until_complete(&stage, "b").await;
+        wait_for_backup(&stage, "b").await;
         // If the required field is not set, the status message names it.
         for (rule, field) in rules.into_iter().zip(["checksums: true", "serverSideEncryption"]) {
             store.bucket().set_rules(&[rule]);
@@ -341,7 +347,7 @@ fn a_bucket_that_asks_for_checksums_and_encryption_gets_them() {
             });
             let spec = json!({"clusterRef": {"name": "demo"}, "store": {"s3": s3}});
             create_backup(&stage, &name, spec).await;
-            let told = async || status_of(&stage, &name).await.message.unwrap_or_default();
+            let told = async || backup_status(&stage, &name).await.message.unwrap_or_default();
             stage.until(field, async || told().await.contains(field)).await;
         }
     });

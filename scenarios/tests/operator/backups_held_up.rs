@@ -16,14 +16,17 @@ use simulator::determinism::simulate;
 use tokio::time::sleep;
 
 use crate::{
-    backups::{ask_for_backup, backups, begin, status_of, store, until_complete},
+    backups::{
+        backup_api, backup_status, create_cluster_with_backup_volume, request_backup, volume_store,
+        wait_for_backup,
+    },
     one_cluster::Stage,
-    restores::long_until,
+    restores::wait_up_to_hours,
 };
 
-const NAMES: [&str; 3] = ["one", "other", "third"];
+const BACKUP_NAMES: [&str; 3] = ["one", "other", "third"];
 
-async fn pods_at_work(stage: &Stage) -> usize {
+async fn active_backup_pods(stage: &Stage) -> usize {
     let params = ListParams::default().labels("etcd.etcd.io/backup");
     let pods = stage.objects::<Pod>().list(&params).await;
     let phase = |pod: &Pod| pod.status.as_ref().and_then(|it| it.phase.clone());
@@ -36,31 +39,31 @@ async fn pods_at_work(stage: &Stage) -> usize {
 }
 
 #[test]
-fn a_quota_is_told_and_its_end_lets_no_herd_go() {
+fn exceeded_quota_is_reported_and_queued_backups_run_one_at_a_time() {
     let run = simulate(61, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        begin(&stage, 1, json!({})).await;
+        create_cluster_with_backup_volume(&stage, 1, json!({})).await;
         let quota = json!({"metadata": {"name": "full"}, "spec": {"hard": {"pods": "1"}}});
         let quota: ResourceQuota = serde_json::from_value(quota).expect("a quota");
         let quotas = stage.objects::<ResourceQuota>();
         let made = quotas.create(&PostParams::default(), &quota).await;
         made.expect("a quota");
         sleep(Duration::from_secs(5)).await;
-        for name in NAMES {
-            ask_for_backup(&stage, name).await;
+        for name in BACKUP_NAMES {
+            request_backup(&stage, name).await;
         }
         let told = async || {
-            let message = status_of(&stage, "one").await.message;
+            let message = backup_status(&stage, "one").await.message;
             message.is_some_and(|it| it.contains("exceeded quota"))
         };
         stage.until("told", told).await;
         let deleted = quotas.delete("full", &DeleteParams::default()).await;
         deleted.expect("it was there");
         let all = async || {
-            assert!(pods_at_work(&stage).await <= 1, "backups must run one at a time");
+            assert!(active_backup_pods(&stage).await <= 1, "backups must run one at a time");
             let mut complete = true;
-            for name in NAMES {
-                complete &= status_of(&stage, name).await.phase == BackupPhase::Completed;
+            for name in BACKUP_NAMES {
+                complete &= backup_status(&stage, name).await.phase == BackupPhase::Completed;
             }
             complete
         };
@@ -69,18 +72,18 @@ fn a_quota_is_told_and_its_end_lets_no_herd_go() {
         let made = quotas.create(&PostParams::default(), &quota).await;
         made.expect("a quota");
         sleep(Duration::from_secs(5)).await;
-        ask_for_backup(&stage, "last").await;
-        let given_up = async || status_of(&stage, "last").await.phase == BackupPhase::Failed;
-        long_until(&stage, "given up", given_up).await;
+        request_backup(&stage, "last").await;
+        let given_up = async || backup_status(&stage, "last").await.phase == BackupPhase::Failed;
+        wait_up_to_hours(&stage, "given up", given_up).await;
     });
     run.expect("a simulation");
 }
 
 #[test]
-fn an_older_crd_keeps_no_backup_from_being_made() {
+fn older_crd_does_not_block_backups() {
     let run = simulate(66, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        begin(&stage, 1, json!({})).await;
+        create_cluster_with_backup_volume(&stage, 1, json!({})).await;
         let crds: Api<CustomResourceDefinition> = Api::all(stage.user.clone());
         let name = "etcdbackups.etcd.etcd.io";
         let mut crd = crds.get(name).await.expect("the CRD");
@@ -93,18 +96,18 @@ fn an_older_crd_keeps_no_backup_from_being_made() {
         assert!(known.is_some(), "an earlier release has no such field");
         let replaced = crds.replace(name, &PostParams::default(), &crd).await;
         replaced.expect("an older CRD");
-        ask_for_backup(&stage, "b").await;
-        until_complete(&stage, "b").await;
+        request_backup(&stage, "b").await;
+        wait_for_backup(&stage, "b").await;
     });
     run.expect("a simulation");
 }
 
 #[test]
-fn a_full_cluster_leaves_no_pile_of_backups() {
+fn scheduled_backups_do_not_pile_up_while_nodes_are_cordoned() {
     let run = simulate(62, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let options = json!({"schedule": "*/10 * * * *", "store": store()});
-        begin(&stage, 1, json!({"backup": options})).await;
+        let options = json!({"schedule": "*/10 * * * *", "store": volume_store()});
+        create_cluster_with_backup_volume(&stage, 1, json!({"backup": options})).await;
         let nodes: Api<Node> = Api::all(stage.user.clone());
         let cordon = async |full: bool| {
             for node in nodes.list(&ListParams::default()).await.expect("nodes") {
@@ -116,7 +119,7 @@ fn a_full_cluster_leaves_no_pile_of_backups() {
         };
         cordon(true).await;
         sleep(Duration::from_secs(2 * 3600)).await;
-        assert!(pods_at_work(&stage).await <= 1);
+        assert!(active_backup_pods(&stage).await <= 1);
         let waiting = stage.all::<EtcdBackup>().await;
         let waiting =
             waiting.iter().filter(|it| !it.status.as_ref().is_some_and(|it| it.phase.is_final()));
@@ -124,28 +127,28 @@ fn a_full_cluster_leaves_no_pile_of_backups() {
         assert!(waiting <= 7, "{waiting} backups are pending, more than one hour of the schedule");
         cordon(false).await;
         let fresh = async || stage.condition("BackedUp").await.1 == "Fresh";
-        long_until(&stage, "backed up", fresh).await;
+        wait_up_to_hours(&stage, "backed up", fresh).await;
     });
     run.expect("a simulation");
 }
 
 #[test]
-fn an_upgrade_gets_another_backup_when_somebody_deletes_the_first() {
+fn deleted_pre_upgrade_backup_is_recreated() {
     let run = simulate(63, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let options = json!({"version": "3.5.26", "backup": {"store": store()}});
-        begin(&stage, 1, options).await;
-        stage.sim.pods.set_registry_away(true);
+        let options = json!({"version": "3.5.26", "backup": {"store": volume_store()}});
+        create_cluster_with_backup_volume(&stage, 1, options).await;
+        stage.sim.pods.set_registry_down(true);
         stage.edit(json!({"version": "3.6.16"})).await;
         let first = async || stage.all::<EtcdBackup>().await.first().cloned();
         let begun = async || first().await.is_some();
         stage.until("begun", begun).await;
         let name = first().await.expect("an EtcdBackup").name_any();
-        let deleted = backups(&stage).delete(&name, &DeleteParams::default()).await;
+        let deleted = backup_api(&stage).delete(&name, &DeleteParams::default()).await;
         deleted.expect("it was there");
         let other = async || first().await.is_some_and(|it| it.name_any() != name);
         stage.until("asked for again", other).await;
-        stage.sim.pods.set_registry_away(false);
+        stage.sim.pods.set_registry_down(false);
         let upgraded = async || stage.status().await["version"] == "3.6.16";
         stage.until("upgraded", upgraded).await;
     });
@@ -153,18 +156,18 @@ fn an_upgrade_gets_another_backup_when_somebody_deletes_the_first() {
 }
 
 #[test]
-fn a_tool_that_deletes_what_is_not_in_git_leaves_backups_alone_or_is_told_of() {
+fn backups_opt_out_of_gitops_pruning_and_deletion_is_reported() {
     let run = simulate(64, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let options = json!({"schedule": "*/10 * * * *", "store": store()});
-        begin(&stage, 1, json!({"backup": options})).await;
-        stage.sim.pods.set_registry_away(true);
+        let options = json!({"schedule": "*/10 * * * *", "store": volume_store()});
+        create_cluster_with_backup_volume(&stage, 1, json!({"backup": options})).await;
+        stage.sim.pods.set_registry_down(true);
         let begun = async || !stage.all::<EtcdBackup>().await.is_empty();
-        long_until(&stage, "asked for", begun).await;
+        wait_up_to_hours(&stage, "asked for", begun).await;
         let made = stage.all::<EtcdBackup>().await.remove(0);
         let options = made.annotations().get("argocd.argoproj.io/sync-options");
         assert!(options.is_some_and(|it| it.contains("Prune=false")));
-        let (api, name) = (backups(&stage), made.name_any());
+        let (api, name) = (backup_api(&stage), made.name_any());
         let deleted = api.delete(&name, &DeleteParams::default()).await;
         deleted.expect("it was there");
         let told = async || {
@@ -177,19 +180,19 @@ fn a_tool_that_deletes_what_is_not_in_git_leaves_backups_alone_or_is_told_of() {
 }
 
 #[test]
-fn clients_of_a_users_own_service_do_not_reach_a_drill() {
+fn drill_pods_do_not_match_a_user_defined_service() {
     let run = simulate(65, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let labels = json!({"metadata": {"labels": {"app": "shop"}}});
-        let options = json!({"podTemplate": labels, "backup": {"store": store()}});
-        begin(&stage, 1, options).await;
-        ask_for_backup(&stage, "b").await;
-        until_complete(&stage, "b").await;
+        let options = json!({"podTemplate": labels, "backup": {"store": volume_store()}});
+        create_cluster_with_backup_volume(&stage, 1, options).await;
+        request_backup(&stage, "b").await;
+        wait_for_backup(&stage, "b").await;
         stage.edit(json!({"backup": {"drill": "*/5 * * * *"}})).await;
         let pods = stage.objects::<Pod>();
         let drills = async || pods.get_opt("demo-drill-0").await.expect("an answer");
         let begun = async || drills().await.is_some();
-        long_until(&stage, "drilled", begun).await;
+        wait_up_to_hours(&stage, "drilled", begun).await;
         let drill = drills().await.expect("a pod");
         assert_eq!(drill.labels().get("app"), None);
         let member = pods.get("demo-0").await.expect("a member");

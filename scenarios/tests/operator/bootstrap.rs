@@ -22,7 +22,7 @@ async fn pod_names(stage: &Stage) -> Vec<String> {
     stage.all::<Pod>().await.iter().map(ResourceExt::name_any).collect()
 }
 
-async fn until_degraded_by(stage: &Stage, words: &str) {
+async fn wait_for_degraded_message(stage: &Stage, words: &str) {
     let is_told = async || {
         let (status, _, message) = stage.condition("Degraded").await;
         status == "True" && message.contains(words)
@@ -31,7 +31,7 @@ async fn until_degraded_by(stage: &Stage, words: &str) {
 }
 
 /// A spec with required anti-affinity. The simulated cluster has three nodes.
-fn one_per_node(size: u32) -> Value {
+fn one_member_per_node_spec(size: u32) -> Value {
     let term = json!({
         "topologyKey": "kubernetes.io/hostname",
         "labelSelector": {"matchLabels": {"app.kubernetes.io/instance": "demo"}},
@@ -42,7 +42,7 @@ fn one_per_node(size: u32) -> Value {
 }
 
 #[test]
-fn the_cluster_id_is_recorded_before_any_member_exists_and_no_file_says_new() {
+fn cluster_id_is_recorded_first_and_no_member_config_bootstraps() {
     for size in [1, 3] {
         simulate(1, async |simulation| {
             let stage = Stage::set(&simulation).await;
@@ -81,7 +81,7 @@ fn a_wrong_image_is_reported_and_can_be_corrected_together_with_the_size() {
     simulate(3, async |simulation| {
         let stage = Stage::set(&simulation).await;
         stage.create_with(json!({"size": 3, "version": "3.5.21", "image": MISSING_IMAGE})).await;
-        until_degraded_by(&stage, "demo-0-seed: ").await;
+        wait_for_degraded_message(&stage, "demo-0-seed: ").await;
         assert!(stage.status().await["clusterID"].is_null());
         stage.edit(json!({"size": 1, "image": null})).await;
         stage.until_settled(1).await;
@@ -95,7 +95,7 @@ fn a_pvc_that_is_deleted_during_seeding_is_seeded_again() {
     simulate(4, async |simulation| {
         let stage = Stage::set(&simulation).await;
         stage.create_with(json!({"size": 1, "version": "3.5.21", "image": MISSING_IMAGE})).await;
-        until_degraded_by(&stage, "demo-0-seed: ").await;
+        wait_for_degraded_message(&stage, "demo-0-seed: ").await;
         let claims = stage.objects::<PersistentVolumeClaim>();
         let name = stage.claim_of(0).await;
         let old = claims.get(&name).await.expect("a PVC").uid();
@@ -126,7 +126,7 @@ fn required_anti_affinity_holds_and_a_majority_starts_without_the_rest() {
     for seed in 6..10 {
         simulate(seed, async |simulation| {
             let stage = Stage::set(&simulation).await;
-            stage.create_with(one_per_node(5)).await;
+            stage.create_with(one_member_per_node_spec(5)).await;
             stage.until("three members", async || stage.status().await["readyReplicas"] == 3).await;
             stage.put(0, "key", "value").await;
             let is_told = async || stage.status().await.to_string().contains("Unschedulable");
@@ -140,8 +140,8 @@ fn required_anti_affinity_holds_and_a_majority_starts_without_the_rest() {
 fn lowering_the_size_unblocks_a_bootstrap_that_has_no_majority() {
     simulate(7, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        stage.create_with(one_per_node(7)).await;
-        until_degraded_by(&stage, "3 of 7 volumes are seeded").await;
+        stage.create_with(one_member_per_node_spec(7)).await;
+        wait_for_degraded_message(&stage, "3 of 7 volumes are seeded").await;
         stage.scale(3).await;
         stage.until_settled(3).await;
         stage.put(0, "key", "value").await;
@@ -163,7 +163,7 @@ fn a_foreign_pod_with_the_name_of_a_seed_is_reported() {
         let (pods, pod) = (stage.objects::<Pod>(), serde_json::from_value(pod).expect("a pod"));
         pods.create(&PostParams::default(), &pod).await.expect("it is created");
         stage.create(1).await;
-        until_degraded_by(&stage, "a Pod named demo-0-seed").await;
+        wait_for_degraded_message(&stage, "a Pod named demo-0-seed").await;
         pods.delete("demo-0-seed", &DeleteParams::default()).await.expect("it is deleted");
         stage.until_settled(1).await;
     })

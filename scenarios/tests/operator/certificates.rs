@@ -9,10 +9,10 @@ use kube::{
 };
 use operator::{
     explain::explain,
-    tls::{InUse, Signers, TlsClient, Wanted},
+    tls::{ActiveCertificates, ClusterCas, DesiredCertificates, TlsClient},
 };
 use serde_json::{Value, json};
-use simulator::{determinism::simulate, world::Counter};
+use simulator::{determinism::simulate, world::CallCounter};
 use tokio::time::{Instant, sleep};
 
 use crate::stage::Stage;
@@ -20,10 +20,10 @@ use crate::stage::Stage;
 impl Stage {
     /// Writes a certificate for `name` to the Secret `own`, in cert-manager's format. Returns a TLS client that has
     /// another certificate from the same CA.
-    async fn bring_certificate(&self, name: &str) -> TlsClient {
+    async fn store_user_certificate(&self, name: &str) -> TlsClient {
         let (now, names) = (self.sim.world.clock().now(), [name.to_owned()]);
-        let signers = Signers::new("corp", now).expect("authorities");
-        let made = InUse::first(&Wanted {
+        let signers = ClusterCas::new("corp", now).expect("authorities");
+        let made = ActiveCertificates::initial(&DesiredCertificates {
             signers: &signers,
             own: None,
             names: &names,
@@ -50,21 +50,21 @@ impl Stage {
         stranger.expect("a client")
     }
 
-    async fn lets_in(&self, client: &TlsClient) -> bool {
+    async fn accepts_client(&self, client: &TlsClient) -> bool {
         // The pod is restarting.
         let Some(host) = self.sim.pods.host_of("default", "demo-0") else {
             return false;
         };
-        let (address, counter) = ("demo-0.demo.default.svc.cluster.local", Counter::default());
+        let (address, counter) = ("demo-0.demo.default.svc.cluster.local", CallCounter::default());
         let world = &self.sim.world;
-        let dialled = world.dial_etcd_over(host, address, 2379, &counter, Some(client));
+        let dialled = world.dial_etcd_with_tls(host, address, 2379, &counter, Some(client));
         match dialled.await {
             Ok(mut client) => client.put("key", "1", None).await.is_ok(),
             Err(_) => false,
         }
     }
 
-    async fn until_certificates(&self, valid: &str, because: &str) {
+    async fn wait_for_certificates_condition(&self, valid: &str, because: &str) {
         let says = |status: &Value| {
             let mut conditions = status["conditions"].as_array().into_iter().flatten();
             let found = conditions.find(|it| it["type"] == "CertificatesValid");
@@ -78,7 +78,7 @@ impl Stage {
 }
 
 #[test]
-fn a_cluster_goes_on_while_the_certificate_that_it_is_to_have_is_none() {
+fn cluster_keeps_running_while_the_user_certificate_is_missing_or_invalid() {
     let over_tls = json!(["https://demo-client.default.svc.cluster.local:2379"]);
     let run = simulate(21, async |simulation| {
         let stage = Stage::set(&simulation).await;
@@ -87,14 +87,14 @@ fn a_cluster_goes_on_while_the_certificate_that_it_is_to_have_is_none() {
         stage.until_ready(1).await;
         let brought = json!({"tls": {"secretRef": {"name": "own"}}});
         stage.edit(brought).await;
-        stage.until_certificates("False", "Secret own is not there").await;
+        stage.wait_for_certificates_condition("False", "Secret own is not there").await;
         stage.scale(3).await;
         stage.until_ready(3).await;
 
-        stage.bring_certificate("etcd.example.org").await;
-        stage.until_certificates("False", "it is for etcd.example.org").await;
-        stage.bring_certificate("demo-client.default.svc").await;
-        stage.until_certificates("True", "").await;
+        stage.store_user_certificate("etcd.example.org").await;
+        stage.wait_for_certificates_condition("False", "it is for etcd.example.org").await;
+        stage.store_user_certificate("demo-client.default.svc").await;
+        stage.wait_for_certificates_condition("True", "").await;
         stage.until("demo", |status| status["endpoints"] == over_tls).await;
 
         stage.until_ready(3).await;
@@ -111,44 +111,43 @@ fn a_cluster_goes_on_while_the_certificate_that_it_is_to_have_is_none() {
         }
 
         // Members keep their current certificate if its replacement is invalid.
-        stage.bring_certificate("etcd.example.org").await;
+        stage.store_user_certificate("etcd.example.org").await;
         stage.scale(5).await;
         stage.until_ready(5).await;
         let goes_on = "members go on with the certificate that they have";
-        stage.until_certificates("False", goes_on).await;
+        stage.wait_for_certificates_condition("False", goes_on).await;
     });
     run.expect("a simulation");
 }
 
 #[test]
-fn whoever_gets_a_certificate_of_the_members_authority_comes_as_a_client_only_where_that_is_wanted()
-{
+fn client_certificates_from_the_server_ca_are_accepted_only_if_trusted() {
     let run = simulate(22, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let _operator = stage.operator("only");
-        let stranger = stage.bring_certificate("demo-client.default.svc").await;
+        let stranger = stage.store_user_certificate("demo-client.default.svc").await;
         stage.create("demo", 1).await;
         stage.edit(json!({"tls": {"secretRef": {"name": "own"}}})).await;
         let over_tls = json!(["https://demo-client.default.svc.cluster.local:2379"]);
         stage.until("demo", |status| status["endpoints"] == over_tls).await;
         let told = "are refused, also where an earlier cluster of this name has let them in";
-        stage.until_certificates("True", told).await;
+        stage.wait_for_certificates_condition("True", told).await;
         stage.until_ready(1).await;
-        assert!(!stage.lets_in(&stranger).await);
+        assert!(!stage.accepts_client(&stranger).await);
 
         let trusted = |wanted: Value| json!({"tls": {"trustIssuerForClients": wanted}});
         stage.edit(trusted(json!(true))).await;
         let began = Instant::now();
-        while !stage.lets_in(&stranger).await {
+        while !stage.accepts_client(&stranger).await {
             assert!(began.elapsed().as_secs() < 120, "the client was never accepted");
             sleep(std::time::Duration::from_secs(1)).await;
         }
         // Unset, as in a cluster created by a release that did not have this field.
         stage.edit(trusted(Value::Null)).await;
         let told = "whoever has a certificate by CN=corp-ca-";
-        stage.until_certificates("True", told).await;
+        stage.wait_for_certificates_condition("True", told).await;
         stage.until_ready(1).await;
-        assert!(stage.lets_in(&stranger).await);
+        assert!(stage.accepts_client(&stranger).await);
     });
     run.expect("a simulation");
 }

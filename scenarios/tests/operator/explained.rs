@@ -8,19 +8,19 @@ use simulator::{determinism::simulate, world::Operator};
 
 use crate::stage::Stage;
 
-async fn explained(operator: &Operator) -> Explanation {
+async fn explain_cluster(operator: &Operator) -> Explanation {
     let explained = explain(&operator.backend(), "cluster.local", "default", "demo").await;
     explained.expect("an explanation")
 }
 
 /// Whether any condition in `status` has this reason.
-fn tells(status: &Value, reason: &str) -> bool {
+fn has_condition_reason(status: &Value, reason: &str) -> bool {
     let mut conditions = status["conditions"].as_array().into_iter().flatten();
     conditions.any(|it| it["reason"] == reason)
 }
 
 #[test]
-fn where_a_service_of_somebody_else_is_in_the_way_both_wait_for_that() {
+fn explain_and_operator_both_wait_on_an_unowned_service() {
     simulate(31, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let services: Api<Service> = Api::default_namespaced(stage.user.clone());
@@ -29,9 +29,9 @@ fn where_a_service_of_somebody_else_is_in_the_way_both_wait_for_that() {
         services.create(&PostParams::default(), &theirs).await.expect("a name that is free");
         let operator = stage.operator("only");
         stage.create("demo", 3).await;
-        stage.until("demo", |status| tells(status, "ObjectNotOwned")).await;
+        stage.until("demo", |status| has_condition_reason(status, "ObjectNotOwned")).await;
 
-        let explained = explained(&operator).await;
+        let explained = explain_cluster(&operator).await;
         assert_eq!(explained.next, [] as [&str; 0]);
         let waiting = explained.waiting.expect("something in the way");
         assert_eq!(waiting.reason, "ObjectNotOwned");

@@ -13,39 +13,39 @@ use kube::{Api, ResourceExt, api::DeleteParams, api::ListParams};
 use serde_json::Value;
 use simulator::{
     determinism::simulate,
-    world::{Outgoing, Ruling, Side, Wire},
+    world::{CallDestination, InterceptDecision, Interceptor, OutgoingCall},
 };
 use tokio::time::{Instant, sleep};
 
 use super::stage::{Stage, options};
 
-const HOURS: Duration = Duration::from_secs(7200);
+const HANG_DELAY: Duration = Duration::from_secs(7200);
 
 /// Once enabled, hangs all etcd calls, and optionally all Kubernetes calls except watches, status writes and Lease
 /// calls.
-struct Loses {
+struct HangingInterceptor {
     from_now_on: AtomicBool,
     kubernetes_too: bool,
 }
 
-impl Wire for Loses {
-    fn rule(&self, call: &Outgoing) -> Ruling {
+impl Interceptor for HangingInterceptor {
+    fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         let is_told =
             call.watches || call.path.contains("/status?") || call.path.contains("/leases/");
         let is_lost = match call.to {
-            Side::Kubernetes => self.kubernetes_too && !is_told,
-            Side::Etcd => true,
+            CallDestination::Kubernetes => self.kubernetes_too && !is_told,
+            CallDestination::Etcd => true,
         };
         if is_lost && self.from_now_on.load(SeqCst) {
-            return Ruling::Late(HOURS);
+            return InterceptDecision::Late(HANG_DELAY);
         }
-        Ruling::Pass
+        InterceptDecision::Pass
     }
 }
 
 impl Stage {
     /// Deletes the pods and PVCs of two of the three members, like `kubectl delete pvc,pod`.
-    async fn lose_two(&self) {
+    async fn delete_two_members(&self) {
         let params = DeleteParams::default();
         let claims: Api<PersistentVolumeClaim> = Api::default_namespaced(self.user.clone());
         let pods: Api<Pod> = Api::default_namespaced(self.user.clone());
@@ -66,11 +66,14 @@ fn is_available(status: &Value) -> bool {
     available.is_some_and(|it| it["status"] == "True")
 }
 
-fn follows(kubernetes_too: bool) {
+fn assert_status_tracks_pods(kubernetes_too: bool) {
     for seed in 1..5 {
         simulate(seed, async |simulation| {
             let stage = Stage::set(&simulation).await;
-            let way = Arc::new(Loses { from_now_on: AtomicBool::new(false), kubernetes_too });
+            let way = Arc::new(HangingInterceptor {
+                from_now_on: AtomicBool::new(false),
+                kubernetes_too,
+            });
             let world = &stage.sim.world;
             let started = world.start_operator_on(options("only"), Some(way.clone()));
             let _operator = started.expect("it starts");
@@ -79,7 +82,7 @@ fn follows(kubernetes_too: bool) {
             sleep(Duration::from_millis(1300 * seed)).await;
             way.from_now_on.store(true, SeqCst);
             let gone = Instant::now();
-            stage.lose_two().await;
+            stage.delete_two_members().await;
             let at_most_one = |status: &Value| status["readyReplicas"].as_u64() <= Some(1);
             stage.until("demo", at_most_one).await;
             let counted = gone.elapsed();
@@ -96,10 +99,10 @@ fn follows(kubernetes_too: bool) {
 
 #[test]
 fn the_status_follows_the_pods_while_no_member_answers() {
-    follows(false);
+    assert_status_tracks_pods(false);
 }
 
 #[test]
 fn the_status_follows_the_pods_while_every_call_hangs() {
-    follows(true);
+    assert_status_tracks_pods(true);
 }

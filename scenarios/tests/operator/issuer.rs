@@ -5,7 +5,7 @@ use kube::{
     Api,
     api::{ApiResource, DynamicObject, GroupVersionKind, PostParams},
 };
-use operator::tls::Signers;
+use operator::tls::ClusterCas;
 use serde_json::json;
 use simulator::determinism::simulate;
 
@@ -13,7 +13,7 @@ use crate::one_cluster::Stage;
 
 /// Creates the cert-manager Issuer `company`, backed by a private CA.
 async fn create_issuer(stage: &Stage) {
-    let signers = Signers::new("company", stage.sim.world.clock().now()).expect("authorities");
+    let signers = ClusterCas::new("company", stage.sim.world.clock().now()).expect("authorities");
     let authority = signers.clients.current;
     let secret = json!({
         "metadata": {"name": "company"},
@@ -30,7 +30,7 @@ async fn create_issuer(stage: &Stage) {
 }
 
 #[test]
-fn a_new_cluster_waits_for_its_certificate_and_says_for_whom() {
+fn new_cluster_waits_for_its_certificate_and_names_the_issuer() {
     simulate(1, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let tls = json!({"issuerRef": {"name": "company"}});

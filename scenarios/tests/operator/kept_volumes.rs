@@ -10,9 +10,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::one_cluster::{IMAGE_VERSION, Stage};
 
-const USE_VOLUMES: &str = "etcd.etcd.io/use-volumes";
+const USE_VOLUMES_ANNOTATION: &str = "etcd.etcd.io/use-volumes";
 
-fn spec(size: u32, more: &Value) -> Value {
+fn cluster_spec(size: u32, more: &Value) -> Value {
     let mut spec = json!({"size": size, "version": IMAGE_VERSION});
     for (key, value) in more.as_object().expect("fields") {
         spec[key] = value.clone();
@@ -21,8 +21,8 @@ fn spec(size: u32, more: &Value) -> Value {
 }
 
 /// Creates a three-member cluster, writes one key and deletes the cluster, which retains its volumes.
-async fn delete_by_mistake(stage: &Stage, more: &Value) {
-    stage.create_with(spec(3, more)).await;
+async fn create_and_delete_cluster(stage: &Stage, more: &Value) {
+    stage.create_with(cluster_spec(3, more)).await;
     stage.until_settled(3).await;
     stage.put(0, "kept", "october").await;
     let noted = async || {
@@ -30,10 +30,10 @@ async fn delete_by_mistake(stage: &Stage, more: &Value) {
         claims.iter().all(|it| it.annotations().contains_key("etcd.etcd.io/member"))
     };
     stage.until("the PVCs have member annotations", noted).await;
-    delete(stage).await;
+    delete_cluster(stage).await;
 }
 
-async fn delete(stage: &Stage) {
+async fn delete_cluster(stage: &Stage) {
     let deleted = stage.clusters().delete("demo", &DeleteParams::default()).await;
     deleted.expect("it was there");
     let gone = async || stage.all::<Pod>().await.is_empty();
@@ -41,7 +41,7 @@ async fn delete(stage: &Stage) {
 }
 
 /// Waits for `EarlierClusterKept` and returns the value that its message suggests for `annotation`.
-async fn offered(stage: &Stage, annotation: &str) -> String {
+async fn suggested_approval(stage: &Stage, annotation: &str) -> String {
     let refused = async || stage.condition("Degraded").await.1 == "EarlierClusterKept";
     stage.until("refused", refused).await;
     let told = stage.condition("Degraded").await.2;
@@ -50,23 +50,23 @@ async fn offered(stage: &Stage, annotation: &str) -> String {
 }
 
 #[test]
-fn a_cluster_that_was_deleted_by_mistake_goes_on_with_all_it_had() {
+fn recreated_cluster_recovers_its_data_from_retained_volumes() {
     let tls = json!({"tls": {"clientCertificates": false, "mode": "Preferred"}});
     for (seed, more) in [(61, json!({})), (62, tls)] {
         let run = simulate(seed, async |simulation| {
             let stage = Stage::set(&simulation).await;
-            delete_by_mistake(&stage, &more).await;
-            stage.create_with(spec(3, &more)).await;
-            let word = offered(&stage, USE_VOLUMES).await;
+            create_and_delete_cluster(&stage, &more).await;
+            stage.create_with(cluster_spec(3, &more)).await;
+            let word = suggested_approval(&stage, USE_VOLUMES_ANNOTATION).await;
             sleep(Duration::from_secs(30)).await;
             assert!(stage.all::<Pod>().await.is_empty(), "no pod may start before the approval");
             let began = Instant::now();
-            stage.annotate(USE_VOLUMES, &word).await;
+            stage.annotate(USE_VOLUMES_ANNOTATION, &word).await;
             stage.until_settled(3).await;
             assert!(began.elapsed() < Duration::from_secs(30), "{:?}", began.elapsed());
             assert_eq!(stage.get(2, "kept").await.as_deref(), Some("october"));
             // From here on the cluster behaves like any other, even without the annotation.
-            stage.patch(json!({"metadata": {"annotations": {USE_VOLUMES: null}}})).await;
+            stage.patch(json!({"metadata": {"annotations": {USE_VOLUMES_ANNOTATION: null}}})).await;
             stage.delete_pod_and_volume(1).await;
             stage.until_settled(3).await;
             stage.scale(1).await;
@@ -80,19 +80,19 @@ fn a_cluster_that_was_deleted_by_mistake_goes_on_with_all_it_had() {
 }
 
 #[test]
-fn two_volumes_of_three_are_enough_and_one_needs_another_word() {
+fn two_of_three_volumes_suffice_and_one_needs_quorum_recovery() {
     for lost in [1, 2] {
         let run = simulate(63, async |simulation| {
             let stage = Stage::set(&simulation).await;
-            delete_by_mistake(&stage, &json!({})).await;
+            create_and_delete_cluster(&stage, &json!({})).await;
             let claims = stage.objects::<PersistentVolumeClaim>();
             for ordinal in 0..lost {
                 let claim = stage.claim_of(ordinal).await;
                 claims.delete(&claim, &DeleteParams::default()).await.expect("it was there");
             }
-            stage.create_with(spec(3, &json!({}))).await;
-            let word = offered(&stage, USE_VOLUMES).await;
-            stage.annotate(USE_VOLUMES, &word).await;
+            stage.create_with(cluster_spec(3, &json!({}))).await;
+            let word = suggested_approval(&stage, USE_VOLUMES_ANNOTATION).await;
+            stage.annotate(USE_VOLUMES_ANNOTATION, &word).await;
             if lost == 2 {
                 let recovery = "etcd.etcd.io/recover-quorum=";
                 let told = async || stage.condition("Degraded").await.2.contains(recovery);
@@ -109,34 +109,34 @@ fn two_volumes_of_three_are_enough_and_one_needs_another_word() {
 }
 
 #[test]
-fn each_accident_needs_a_word_of_its_own_and_a_restore_comes_before_an_old_one() {
+fn each_deletion_needs_a_new_approval_and_older_volumes_stay_usable() {
     let run = simulate(64, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        delete_by_mistake(&stage, &json!({})).await;
+        create_and_delete_cluster(&stage, &json!({})).await;
         let mut used = String::new();
         for accident in ["the first", "the second"] {
-            stage.create_with(spec(3, &json!({}))).await;
+            stage.create_with(cluster_spec(3, &json!({}))).await;
             // Git still has the annotation value from the previous deletion.
-            stage.annotate(USE_VOLUMES, &used).await;
-            let word = offered(&stage, USE_VOLUMES).await;
+            stage.annotate(USE_VOLUMES_ANNOTATION, &used).await;
+            let word = suggested_approval(&stage, USE_VOLUMES_ANNOTATION).await;
             assert_ne!(word, used, "{accident}");
-            stage.annotate(USE_VOLUMES, &format!(" {word}\n")).await;
+            stage.annotate(USE_VOLUMES_ANNOTATION, &format!(" {word}\n")).await;
             stage.until_settled(3).await;
             assert_eq!(stage.get(0, "kept").await.as_deref(), Some("october"), "{accident}");
             used = word;
-            delete(&stage).await;
+            delete_cluster(&stage).await;
         }
         // After starting empty by mistake, the user is still offered the older volumes.
-        stage.create_with(spec(1, &json!({}))).await;
-        let first = offered(&stage, "etcd.etcd.io/start-empty").await;
+        stage.create_with(cluster_spec(1, &json!({}))).await;
+        let first = suggested_approval(&stage, "etcd.etcd.io/start-empty").await;
         stage.annotate("etcd.etcd.io/start-empty", &first).await;
         stage.until_settled(1).await;
-        delete(&stage).await;
-        stage.create_with(spec(3, &json!({}))).await;
-        assert_ne!(offered(&stage, USE_VOLUMES).await, first);
+        delete_cluster(&stage).await;
+        stage.create_with(cluster_spec(3, &json!({}))).await;
+        assert_ne!(suggested_approval(&stage, USE_VOLUMES_ANNOTATION).await, first);
         let told = stage.condition("Degraded").await.2;
         assert!(told.contains(&format!("with the UID {first}")), "{told}");
-        stage.annotate(USE_VOLUMES, &first).await;
+        stage.annotate(USE_VOLUMES_ANNOTATION, &first).await;
         stage.until_settled(3).await;
         assert_eq!(stage.get(0, "kept").await.as_deref(), Some("october"));
     });

@@ -20,7 +20,7 @@ async fn open_ports(stage: &Stage) -> Vec<u16> {
     let pods = pods.list(&ListParams::default()).await.expect("the pods");
     let ip = pods.items[0].status.as_ref().and_then(|it| it.pod_ip.clone());
     let host = world.net().add_host("stranger").expect("an address");
-    let connector = world.connector(host).within(Duration::from_secs(1));
+    let connector = world.connector(host).with_timeout(Duration::from_secs(1));
     let mut open = Vec::new();
     for port in [2379, 2380, 2381] {
         let connected = connector.connect(ip.as_ref().expect("an IP"), port).await;
@@ -30,7 +30,7 @@ async fn open_ports(stage: &Stage) -> Vec<u16> {
     open
 }
 
-async fn say(stage: &Stage, policy: Value) {
+async fn set_network_policy(stage: &Stage, policy: Value) {
     let clusters: Api<operator::EtcdCluster> = Api::default_namespaced(stage.user.clone());
     let patch = Patch::Merge(json!({"spec": {"networkPolicy": policy}}));
     let patched = clusters.patch("demo", &PatchParams::default(), &patch).await;
@@ -39,20 +39,20 @@ async fn say(stage: &Stage, policy: Value) {
 }
 
 #[test]
-fn only_members_reach_the_port_of_members_where_the_user_asks_for_a_policy() {
+fn network_policy_restricts_the_peer_port_to_members() {
     simulate(1, async |simulation| {
         let stage = Stage::set(&simulation).await;
         stage.create(3).await;
         stage.until_members(3).await;
         assert_eq!(open_ports(&stage).await, [2379, 2380, 2381]);
-        say(&stage, json!({})).await;
+        set_network_policy(&stage, json!({})).await;
         assert_eq!(open_ports(&stage).await, [2379, 2381]);
         let strangers = json!([{"podSelector": {"matchLabels": {"app": "shop"}}}]);
-        say(&stage, json!({"clientsFrom": strangers, "metricsFrom": []})).await;
+        set_network_policy(&stage, json!({"clientsFrom": strangers, "metricsFrom": []})).await;
         assert_eq!(open_ports(&stage).await, [0; 0]);
         stage.scale(4).await;
         stage.until_members(4).await;
-        say(&stage, json!(null)).await;
+        set_network_policy(&stage, json!(null)).await;
         assert_eq!(open_ports(&stage).await, [2379, 2380, 2381]);
     })
     .unwrap();

@@ -21,13 +21,13 @@ async fn delete_claim(stage: &Stage, ordinal: u32) {
     deleted.expect("it was there");
 }
 
-async fn pods(stage: &Stage) -> Vec<Option<String>> {
+async fn pod_uids(stage: &Stage) -> Vec<Option<String>> {
     let pods = stage.all::<Pod>().await;
     pods.iter().map(ResourceExt::uid).collect()
 }
 
 #[test]
-fn volumes_stay_from_the_moment_on_that_it_is_wanted() {
+fn changed_retention_policy_takes_effect_immediately() {
     let run = simulate(61, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let spec = json!({"size": 1, "storage": {"retentionPolicy": "Delete"}});
@@ -54,20 +54,20 @@ fn volumes_stay_from_the_moment_on_that_it_is_wanted() {
 }
 
 #[test]
-fn an_image_of_another_version_hides_no_outage() {
+fn image_version_mismatch_does_not_hide_an_outage() {
     let run = simulate(62, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let image = format!("gcr.io/etcd-development/etcd:v{IMAGE_VERSION}");
         let spec = json!({"size": 3, "version": IMAGE_VERSION, "image": image});
         stage.create_with(spec).await;
         stage.until_settled(3).await;
-        let before = pods(&stage).await;
+        let before = pod_uids(&stage).await;
         // The user changes `spec.version` but forgets the image tag.
         stage.edit(json!({"version": "3.5.26"})).await;
         let refused = async || stage.condition("Ready").await.1 == "InvalidSpec";
         stage.until("refused", refused).await;
         assert!(stage.condition("Ready").await.2.contains("the tag"));
-        assert_eq!(pods(&stage).await, before, "no member may be restarted");
+        assert_eq!(pod_uids(&stage).await, before, "no member may be restarted");
         stage.delete_pod_and_volume(1).await;
         let degraded = async || stage.status().await["readyReplicas"] == 2;
         stage.until("told", degraded).await;
@@ -85,18 +85,18 @@ fn a_smaller_volume_is_refused_and_changes_nothing() {
         let spec = json!({"size": 1, "storage": {"size": "8Gi"}});
         stage.create_with(spec).await;
         stage.until_settled(1).await;
-        let before = pods(&stage).await;
+        let before = pod_uids(&stage).await;
         stage.edit(json!({"storage": {"size": "1Gi"}})).await;
         let refused = async || stage.condition("Ready").await.1 == "VolumeShrinkRefused";
         stage.until("refused", refused).await;
         sleep(Duration::from_secs(30)).await;
-        assert_eq!(pods(&stage).await, before, "the quota has changed");
+        assert_eq!(pod_uids(&stage).await, before, "the quota has changed");
     });
     run.expect("a simulation");
 }
 
 #[test]
-fn a_cluster_stops_only_when_its_data_outlives_that() {
+fn scaling_to_zero_keeps_data_when_pvcs_are_terminating() {
     for size in [1, 3] {
         let run = simulate(64, async |simulation| {
             let stage = Stage::set(&simulation).await;
@@ -138,7 +138,7 @@ fn a_cluster_shrinks_although_a_claim_was_deleted_before() {
 }
 
 #[test]
-fn a_service_that_somebody_pinned_to_one_pod_leads_to_all_again() {
+fn modified_service_selector_is_reverted() {
     let run = simulate(66, async |simulation| {
         let stage = Stage::set(&simulation).await;
         stage.create(1).await;

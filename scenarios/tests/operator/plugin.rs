@@ -8,11 +8,11 @@ use serde_json::json;
 use simulator::determinism::simulate;
 
 use crate::{
-    backups::{backups, begin, store},
+    backups::{backup_api, create_cluster_with_backup_volume, volume_store},
     one_cluster::{IMAGE_VERSION, Stage},
 };
 
-pub fn session(stage: &Stage) -> Session {
+pub fn plugin_session(stage: &Stage) -> Session {
     Session {
         backend: stage.operator.backend(),
         domain: "cluster.local".to_owned(),
@@ -22,10 +22,10 @@ pub fn session(stage: &Stage) -> Session {
 }
 
 #[test]
-fn volumes_of_a_deleted_cluster_are_used_again_with_one_word() {
+fn approve_reuses_the_volumes_of_a_deleted_cluster() {
     simulate(81, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let session = session(&stage);
+        let session = plugin_session(&stage);
         let spec = || json!({"size": 3, "version": IMAGE_VERSION});
         stage.create_with(spec()).await;
         stage.until_settled(3).await;
@@ -42,13 +42,13 @@ fn volumes_of_a_deleted_cluster_are_used_again_with_one_word() {
         stage.until("gone", async || stage.all::<Pod>().await.is_empty()).await;
         stage.create_with(spec()).await;
 
-        let offers = async || approve::offers(&typed(&stage).await).len() == 2;
+        let offers = async || approve::pending_approvals(&cluster_status(&stage).await).len() == 2;
         stage.until("both approvals are offered", offers).await;
-        let told = status::one(&session, "demo").await.expect("a status");
+        let told = status::cluster_status(&session, "demo").await.expect("a status");
         assert!(told.contains("EarlierClusterKept (Degraded is True for"), "{told}");
         assert!(told.contains("more: kubectl etcd manual EarlierClusterKept"), "{told}");
         assert!(told.contains("use-volumes") && told.contains("start-empty"), "{told}");
-        let listed = list::list(&session, true).await.expect("a list");
+        let listed = list::list_as_table(&session, true).await.expect("a list");
         assert!(listed.contains("EarlierClusterKept"), "{listed}");
 
         approve::approve(&session, "demo", Some("use-volumes")).await.expect("it is waited for");
@@ -58,26 +58,26 @@ fn volumes_of_a_deleted_cluster_are_used_again_with_one_word() {
     .expect("a simulation");
 }
 
-async fn typed(stage: &Stage) -> EtcdClusterStatus {
+async fn cluster_status(stage: &Stage) -> EtcdClusterStatus {
     serde_json::from_value(stage.status().await).unwrap_or_default()
 }
 
 #[test]
-fn a_backup_is_made_and_put_back_in_place() {
+fn backup_and_in_place_restore_succeed() {
     simulate(82, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let session = session(&stage);
+        let session = plugin_session(&stage);
         let mut said = Vec::new();
-        begin(&stage, 3, json!({})).await;
+        create_cluster_with_backup_volume(&stage, 3, json!({})).await;
         let refused = backup::backup(&session, "demo", &mut said).await.expect_err("no store");
         assert!(refused.to_string().contains("spec.backup.store"), "{refused}");
-        stage.edit(json!({"backup": {"store": store()}})).await;
+        stage.edit(json!({"backup": {"store": volume_store()}})).await;
 
         backup::backup(&session, "demo", &mut said).await.expect("a backup");
         let said = String::from_utf8(said).expect("text");
         assert!(said.contains("has every write up to revision"), "{said}");
         stage.put(0, "kept", "no longer").await;
-        let made = backups(&stage).list(&Default::default()).await.expect("an answer");
+        let made = backup_api(&stage).list(&Default::default()).await.expect("an answer");
         let name = made.items.first().expect("one").name_any();
 
         let sure = |_: &str| true;
@@ -96,7 +96,7 @@ fn a_backup_is_made_and_put_back_in_place() {
 fn a_member_restarts_on_demand_but_not_while_the_cluster_is_paused() {
     simulate(83, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let session = session(&stage);
+        let session = plugin_session(&stage);
         stage.create(3).await;
         stage.until_settled(3).await;
         let uid = async |name: &str| {
@@ -124,10 +124,10 @@ fn a_member_restarts_on_demand_but_not_while_the_cluster_is_paused() {
 }
 
 #[test]
-fn a_fenced_member_stands_still_while_the_others_serve() {
+fn fenced_member_stays_stopped_while_the_others_serve() {
     simulate(85, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let session = session(&stage);
+        let session = plugin_session(&stage);
         stage.create(3).await;
         stage.until_settled(3).await;
         hands_off::fence(&session, "demo", "1", true).await.expect("it is written");
@@ -161,7 +161,7 @@ fn a_report_has_the_objects_and_no_secret() {
         let spec = json!({"size": 1, "version": IMAGE_VERSION, "tls": {}, "podTemplate": template});
         stage.create_with(spec).await;
         stage.until("ready", async || stage.condition("Ready").await.0 == "True").await;
-        let text = report::report(&session(&stage), "demo").await.expect("a report");
+        let text = report::build_report(&plugin_session(&stage), "demo").await.expect("a report");
         for part in
             ["==== EtcdCluster ====", "==== StatefulSet ====", "log of demo-0, etcd", "PASSWORD"]
         {
@@ -179,12 +179,12 @@ fn a_restore_to_a_time_before_the_first_backup_fails_and_is_withdrawn() {
     simulate(82, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let options =
-            json!({"store": store(), "schedule": "0 3 * * *", "continuous": {"interval": "1s"}});
-        begin(&stage, 1, json!({})).await;
+            json!({"store": volume_store(), "schedule": "0 3 * * *", "continuous": {"interval": "1s"}});
+        create_cluster_with_backup_volume(&stage, 1, json!({})).await;
         stage.edit(json!({"backup": options})).await;
         let is_logging = async || stage.status().await["backup"]["continuous"].is_object();
         stage.until("continuous backup runs", is_logging).await;
-        let (session, ids) = (session(&stage), stage.ids().await);
+        let (session, ids) = (plugin_session(&stage), stage.ids().await);
         let result = restore::restore(&session, "demo", "@2001-01-01T00:00:00Z", |_| true).await;
         let error = result.expect_err("an unreachable time").to_string();
         assert!(error.contains("withdrawn") && error.contains("cannot restore"), "{error}");

@@ -14,20 +14,20 @@ use operator::Options;
 use serde_json::Value;
 use simulator::{
     determinism::simulate,
-    world::{Outgoing, Ruling, Side, Wire},
+    world::{CallDestination, InterceptDecision, Interceptor, OutgoingCall},
 };
 use tokio::time::{Instant, sleep};
 
 use super::stage::{Stage, options};
 
 /// Delays every Kubernetes API call by the given duration.
-struct Slow(Duration);
+struct SlowApiServer(Duration);
 
-impl Wire for Slow {
-    fn rule(&self, call: &Outgoing) -> Ruling {
+impl Interceptor for SlowApiServer {
+    fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         match call.to {
-            Side::Kubernetes => Ruling::Late(self.0),
-            Side::Etcd => Ruling::Pass,
+            CallDestination::Kubernetes => InterceptDecision::Late(self.0),
+            CallDestination::Etcd => InterceptDecision::Pass,
         }
     }
 }
@@ -36,7 +36,7 @@ impl Wire for Slow {
 fn an_operator_leads_and_scales_though_each_answer_takes_more_than_a_second() {
     simulate(5, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let wire = Arc::new(Slow(Duration::from_millis(1200)));
+        let wire = Arc::new(SlowApiServer(Duration::from_millis(1200)));
         let _operator =
             stage.sim.world.start_operator_on(options("first"), Some(wire)).expect("an address");
         stage.create("demo", 1).await;
@@ -56,23 +56,26 @@ fn an_operator_leads_and_scales_though_each_answer_takes_more_than_a_second() {
 }
 
 /// Hangs the first read of the EtcdCluster, like a connection whose peer lost power.
-struct LosesOne(AtomicBool);
+struct HangFirstRead(AtomicBool);
 
-impl Wire for LosesOne {
-    fn rule(&self, call: &Outgoing) -> Ruling {
+impl Interceptor for HangFirstRead {
+    fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         let is_read = call.path.ends_with("/etcdclusters/demo") && !call.writes && !call.watches;
-        if call.to == Side::Kubernetes && is_read && !self.0.swap(true, Ordering::Relaxed) {
-            return Ruling::Late(Duration::from_secs(3600));
+        if call.to == CallDestination::Kubernetes
+            && is_read
+            && !self.0.swap(true, Ordering::Relaxed)
+        {
+            return InterceptDecision::Late(Duration::from_secs(3600));
         }
-        Ruling::Pass
+        InterceptDecision::Pass
     }
 }
 
 #[test]
-fn a_request_that_nobody_answers_holds_its_cluster_up_for_seconds_and_not_for_an_hour() {
+fn hanging_request_times_out_within_seconds() {
     simulate(6, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let wire = Arc::new(LosesOne(AtomicBool::new(false)));
+        let wire = Arc::new(HangFirstRead(AtomicBool::new(false)));
         let world = &stage.sim.world;
         let started = world.start_operator_on(Options::default(), Some(Arc::clone(&wire) as _));
         let _operator = started.expect("an address");
@@ -86,23 +89,23 @@ fn a_request_that_nobody_answers_holds_its_cluster_up_for_seconds_and_not_for_an
 }
 
 /// Once enabled, hangs the next watch request for member pods, like a dead connection.
-struct LosesAWatch(AtomicBool);
+struct HangNextWatch(AtomicBool);
 
-impl Wire for LosesAWatch {
-    fn rule(&self, call: &Outgoing) -> Ruling {
+impl Interceptor for HangNextWatch {
+    fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         let is_theirs = call.name == "WATCH pods" && call.path.contains("managed-by");
         if is_theirs && self.0.swap(false, Ordering::Relaxed) {
-            return Ruling::Late(Duration::from_secs(7200));
+            return InterceptDecision::Late(Duration::from_secs(7200));
         }
-        Ruling::Pass
+        InterceptDecision::Pass
     }
 }
 
 #[test]
-fn a_watch_that_never_begins_is_opened_anew() {
+fn hanging_watch_request_is_retried() {
     simulate(7, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let wire = Arc::new(LosesAWatch(AtomicBool::new(false)));
+        let wire = Arc::new(HangNextWatch(AtomicBool::new(false)));
         let world = &stage.sim.world;
         let started = world.start_operator_on(Options::default(), Some(Arc::clone(&wire) as _));
         let _operator = started.expect("an address");

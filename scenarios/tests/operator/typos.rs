@@ -20,18 +20,18 @@ use simulator::determinism::simulate;
 use tokio::time::sleep;
 
 use crate::{
-    backups::{begin, store},
+    backups::{create_cluster_with_backup_volume, volume_store},
     one_cluster::{IMAGE_VERSION, Stage},
 };
 
-async fn pods(stage: &Stage) -> Vec<Option<String>> {
+async fn pod_uids(stage: &Stage) -> Vec<Option<String>> {
     let pods = stage.all::<Pod>().await;
     pods.iter().map(ResourceExt::uid).collect()
 }
 
 /// Applies `spec` with a forced server-side apply, like a GitOps tool. Panics on rejection, because such tools then
 /// delete the object.
-async fn apply_by_force(stage: &Stage, spec: &Value) {
+async fn force_apply(stage: &Stage, spec: &Value) {
     let manifest = Patch::Apply(json!({
         "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
         "metadata": {"name": "demo"}, "spec": spec,
@@ -42,12 +42,12 @@ async fn apply_by_force(stage: &Stage, spec: &Value) {
 }
 
 #[test]
-fn a_typo_is_told_and_the_cluster_is_looked_after_as_before() {
+fn typo_is_reported_and_the_last_valid_spec_is_reconciled() {
     let run = simulate(71, async |simulation| {
         let stage = Stage::set(&simulation).await;
         stage.create(3).await;
         stage.until_settled(3).await;
-        let before = pods(&stage).await;
+        let before = pod_uids(&stage).await;
         let suites = |list| json!({"flags": {"cipher-suites": list}});
         for (wrong, place) in [
             (json!({"size": 11}), "spec.size"),
@@ -63,45 +63,45 @@ fn a_typo_is_told_and_the_cluster_is_looked_after_as_before() {
                 "ECDSA",
             ),
         ] {
-            apply_by_force(&stage, &wrong).await;
+            force_apply(&stage, &wrong).await;
             let told = async || {
                 let (_, reason, message) = stage.condition("Ready").await;
                 reason == "InvalidSpec" && message.contains(place)
             };
             stage.until(place, told).await;
-            assert_eq!(pods(&stage).await, before, "{wrong}");
+            assert_eq!(pod_uids(&stage).await, before, "{wrong}");
         }
         stage.delete_pod_and_volume(1).await;
         let away = async || stage.status().await["readyReplicas"] == 2;
         stage.until("away", away).await;
         stage.until_members(3).await;
-        apply_by_force(&stage, &json!({"size": 1, "version": IMAGE_VERSION})).await;
+        force_apply(&stage, &json!({"size": 1, "version": IMAGE_VERSION})).await;
         stage.until_settled(1).await;
     });
     run.expect("a simulation");
 }
 
 #[test]
-fn a_typo_in_what_is_said_of_backups_costs_none() {
+fn typo_in_the_backup_spec_loses_no_backups() {
     let run = simulate(75, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let keep = json!({"last": 100, "daily": 0, "weekly": 0});
-        let options = json!({"schedule": "*/10 * * * *", "store": store(), "keep": keep});
-        begin(&stage, 1, json!({"backup": options})).await;
+        let options = json!({"schedule": "*/10 * * * *", "store": volume_store(), "keep": keep});
+        create_cluster_with_backup_volume(&stage, 1, json!({"backup": options})).await;
         let wrong = json!({"store": {"volume": {"claimName": "nowhere"}}, "keep": {"last": 5000}});
         stage.edit(json!({"backup": wrong})).await;
         sleep(Duration::from_secs(2 * 3600)).await;
         let made = stage.all::<EtcdBackup>().await;
         let there = made.iter().filter_map(|it| it.status.as_ref());
-        let there =
-            there.filter(|it| it.phase == BackupPhase::Completed && json!(it.store) == store());
+        let there = there
+            .filter(|it| it.phase == BackupPhase::Completed && json!(it.store) == volume_store());
         assert!(there.count() > 10, "made, and not deleted: {made:?}");
     });
     run.expect("a simulation");
 }
 
 #[test]
-fn what_is_clearly_meant_is_understood() {
+fn unambiguous_misspellings_are_accepted() {
     let run = simulate(72, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let spec = json!({
@@ -109,7 +109,7 @@ fn what_is_clearly_meant_is_understood() {
             "options": {"quotaBackendBytes": "512Mi", "heartbeatIntervalMs": "200ms"},
             "resources": {"limits": {"cpu": 0.5}},
         });
-        apply_by_force(&stage, &spec).await;
+        force_apply(&stage, &spec).await;
         stage.until_settled(1).await;
         let status = stage.status().await;
         assert_eq!(
@@ -121,7 +121,7 @@ fn what_is_clearly_meant_is_understood() {
 }
 
 /// Returns the EtcdCluster CRD: the current one or, if `is_old`, one without TLS and backup fields.
-fn definition(is_old: bool) -> CustomResourceDefinition {
+fn cluster_crd(is_old: bool) -> CustomResourceDefinition {
     let mut crd = json!(operator::crd());
     if is_old {
         let schema = "/spec/versions/0/schema/openAPIV3Schema/properties";
@@ -141,10 +141,10 @@ fn definition(is_old: bool) -> CustomResourceDefinition {
     serde_json::from_value(crd).expect("a definition")
 }
 
-async fn define(stage: &Stage, is_old: bool) {
+async fn replace_crd(stage: &Stage, is_old: bool) {
     let definitions: Api<CustomResourceDefinition> = Api::all(stage.user.clone());
     let name = "etcdclusters.etcd.etcd.io";
-    let mut next = definition(is_old);
+    let mut next = cluster_crd(is_old);
     let live = definitions.get(name).await.expect("it is there");
     next.metadata.resource_version = live.resource_version();
     let replaced = definitions.replace(name, &PostParams::default(), &next).await;
@@ -153,7 +153,7 @@ async fn define(stage: &Stage, is_old: bool) {
 }
 
 #[test]
-fn a_definition_that_is_older_for_a_while_switches_tls_off_nowhere() {
+fn temporary_crd_downgrade_does_not_disable_tls() {
     let run = simulate(73, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let backup =
@@ -163,15 +163,15 @@ fn a_definition_that_is_older_for_a_while_switches_tls_off_nowhere() {
         stage.create_with(spec).await;
         let calm = async || stage.condition("Progressing").await.1 == "UpToDate";
         stage.until("settled", calm).await;
-        let before = pods(&stage).await;
-        define(&stage, true).await;
+        let before = pod_uids(&stage).await;
+        replace_crd(&stage, true).await;
         stage.annotate("somebody", "was here").await;
         sleep(Duration::from_secs(30)).await;
-        define(&stage, false).await;
+        replace_crd(&stage, false).await;
         sleep(Duration::from_secs(90)).await;
         let spec = stage.clusters().get("demo").await.expect("it is there").data["spec"].clone();
         assert_eq!((&spec["tls"], &spec["backup"]), (&Value::Null, &Value::Null), "dropped");
-        assert_eq!(pods(&stage).await, before, "members were restarted without TLS");
+        assert_eq!(pod_uids(&stage).await, before, "members were restarted without TLS");
         assert!(stage.status().await["tls"].is_object());
         assert!(stage.condition("Ready").await.2.contains("spec.tls"));
         // TLS is only turned off when the user disables it explicitly.
@@ -232,7 +232,7 @@ fn a_cluster_of_another_operator_is_left_alone() {
 fn a_new_cluster_with_an_invalid_spec_has_an_observed_generation() {
     let run = simulate(71, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        apply_by_force(&stage, &json!({"size": 3, "version": "latest"})).await;
+        force_apply(&stage, &json!({"size": 3, "version": "latest"})).await;
         stage.until("rejected", async || stage.condition("Ready").await.1 == "InvalidSpec").await;
         let status = stage.status().await;
         assert_eq!(status["observedGeneration"], 1, "{status}");

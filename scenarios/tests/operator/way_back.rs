@@ -12,27 +12,29 @@ use kube::{
 };
 use operator::api::{BackupPhase, EtcdBackup};
 use serde_json::json;
-use simulator::{determinism::simulate, s3::Trouble};
+use simulator::{determinism::simulate, s3::S3Fault};
 use tokio::time::sleep;
 
 use crate::{
     backups::{
-        ask_for_backup, backups, create_backup, delete_everything, restore, status_of,
-        until_complete, with_bucket,
+        backup_api, backup_status, create_backup, create_cluster_with_bucket, create_from_backup,
+        delete_cluster_and_wait, request_backup, wait_for_backup,
     },
     one_cluster::Stage,
-    restores::{begin_with_backup, long_until, restore_in_place, until_replaced},
+    restores::{
+        create_cluster_and_backup, restore_in_place, wait_for_new_cluster_id, wait_up_to_hours,
+    },
 };
 
 /// Returns the backups that the operator took before in-place restores, oldest first.
-async fn before_restores(stage: &Stage) -> Vec<EtcdBackup> {
+async fn pre_restore_backups(stage: &Stage) -> Vec<EtcdBackup> {
     let mut all = stage.all::<EtcdBackup>().await;
     all.retain(|it| it.annotations().contains_key("etcd.etcd.io/before-restore"));
     all.sort_by_key(|it| it.creation_timestamp().map(|it| it.0));
     all
 }
 
-async fn until_stopped(stage: &Stage) {
+async fn wait_for_zero_replicas(stage: &Stage) {
     let sets = stage.objects::<StatefulSet>();
     let stopped = async || {
         let set = sets.get("demo").await.expect("a StatefulSet");
@@ -42,42 +44,42 @@ async fn until_stopped(stage: &Stage) {
 }
 
 /// Restores the only pre-restore backup and asserts that the key `kept` has `value`.
-async fn undo(stage: &Stage, value: &str) {
-    let made = before_restores(stage).await;
+async fn undo_restore(stage: &Stage, value: &str) {
+    let made = pre_restore_backups(stage).await;
     let names: Vec<_> = made.iter().map(ResourceExt::name_any).collect();
     let [one] = names.as_slice() else {
         panic!("expected one pre-restore backup, found {names:?}")
     };
     let earlier = restore_in_place(stage, one).await;
-    until_replaced(stage, &earlier).await;
+    wait_for_new_cluster_id(stage, &earlier).await;
     assert_eq!(stage.get(0, "kept").await.as_deref(), Some(value));
 }
 
 #[test]
-fn a_restore_that_lasts_can_be_undone() {
+fn slow_restore_can_be_undone() {
     let run = simulate(51, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        begin_with_backup(&stage, 3, json!({})).await;
+        create_cluster_and_backup(&stage, 3, json!({})).await;
         stage.put(0, "kept", "today").await;
         let earlier = restore_in_place(&stage, "b").await;
-        until_stopped(&stage).await;
-        stage.sim.pods.set_registry_away(true);
+        wait_for_zero_replicas(&stage).await;
+        stage.sim.pods.set_registry_down(true);
         sleep(Duration::from_secs(3700)).await;
-        stage.sim.pods.set_registry_away(false);
+        stage.sim.pods.set_registry_down(false);
         let other = async || stage.status().await["clusterID"] != earlier.as_str();
-        long_until(&stage, "restored", other).await;
+        wait_up_to_hours(&stage, "restored", other).await;
         stage.until_settled(3).await;
         assert_eq!(stage.get(1, "kept").await.as_deref(), Some("yes"));
-        undo(&stage, "today").await;
+        undo_restore(&stage, "today").await;
     });
     run.expect("a simulation");
 }
 
 #[test]
-fn a_cluster_that_was_stopped_before_is_backed_up_all_the_same() {
+fn stopped_cluster_is_backed_up_before_a_restore() {
     let run = simulate(52, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        begin_with_backup(&stage, 3, json!({})).await;
+        create_cluster_and_backup(&stage, 3, json!({})).await;
         stage.put(0, "kept", "today").await;
         stage.scale(0).await;
         let gone = async || stage.all::<Pod>().await.is_empty();
@@ -85,38 +87,38 @@ fn a_cluster_that_was_stopped_before_is_backed_up_all_the_same() {
         sleep(Duration::from_secs(10 * 60)).await;
         let earlier = restore_in_place(&stage, "b").await;
         stage.scale(3).await;
-        until_replaced(&stage, &earlier).await;
+        wait_for_new_cluster_id(&stage, &earlier).await;
         stage.until_settled(3).await;
         assert_eq!(stage.get(0, "kept").await.as_deref(), Some("yes"));
-        undo(&stage, "today").await;
+        undo_restore(&stage, "today").await;
     });
     run.expect("a simulation");
 }
 
 #[test]
-fn without_a_backup_of_what_was_there_its_volumes_stay() {
+fn old_volumes_are_retained_without_a_pre_restore_backup() {
     let run = simulate(53, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        let bucket = with_bucket(&stage, 3, json!({})).await;
+        let bucket = create_cluster_with_bucket(&stage, 3, json!({})).await;
         create_backup(&stage, "b", json!({"clusterRef": {"name": "demo"}})).await;
-        until_complete(&stage, "b").await;
+        wait_for_backup(&stage, "b").await;
         stage.put(0, "kept", "today").await;
-        bucket.set_trouble(Trouble::ReadOnly);
+        bucket.set_fault(S3Fault::ReadOnly);
         let earlier = restore_in_place(&stage, "b").await;
         let tried = async || {
-            let all = before_restores(&stage).await;
+            let all = pre_restore_backups(&stage).await;
             all.iter().any(|it| it.status.as_ref().is_some_and(|it| it.message.is_some()))
         };
         stage.until("tried", tried).await;
         restore_in_place(&stage, "b/anyway").await;
-        until_replaced(&stage, &earlier).await;
+        wait_for_new_cluster_id(&stage, &earlier).await;
         stage.until_settled(3).await;
         let kept = stage.status().await["keptVolumes"].clone();
         assert_eq!(kept.as_array().map(Vec::len), Some(2), "{kept}");
         // A backup requested for the old cluster is not taken from the restored one.
-        bucket.set_trouble(Trouble::None);
+        bucket.set_fault(S3Fault::None);
         let ended = async || {
-            let all = before_restores(&stage).await;
+            let all = pre_restore_backups(&stage).await;
             all.iter()
                 .all(|it| it.status.as_ref().is_some_and(|it| it.phase == BackupPhase::Failed))
         };
@@ -126,18 +128,18 @@ fn without_a_backup_of_what_was_there_its_volumes_stay() {
 }
 
 #[test]
-fn a_bootstrap_that_was_left_in_git_brings_no_old_state_back() {
+fn stale_bootstrap_restore_waits_for_approval_if_volumes_remain() {
     let run = simulate(54, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let kept = json!({"storage": {"retentionPolicy": "Retain"}});
-        begin_with_backup(&stage, 1, kept).await;
+        create_cluster_and_backup(&stage, 1, kept).await;
         stage.put(0, "kept", "october").await;
         let params = DeleteParams::default();
         let deleted = stage.clusters().delete("demo", &params).await;
         deleted.expect("it was there");
         let gone = async || stage.all::<Pod>().await.is_empty();
         stage.until("gone", gone).await;
-        restore(&stage, 1, json!({"backupRef": {"name": "b"}})).await;
+        create_from_backup(&stage, 1, json!({"backupRef": {"name": "b"}})).await;
         let refused = async || stage.condition("Degraded").await.1 == "EarlierClusterKept";
         stage.until("refused", refused).await;
         sleep(Duration::from_secs(60)).await;
@@ -153,8 +155,8 @@ fn a_bootstrap_that_was_left_in_git_brings_no_old_state_back() {
 }
 
 /// Recreates an EtcdBackup without its status, as a tool that copies Kubernetes objects would.
-async fn copy_back(stage: &Stage, name: &str) {
-    let api = backups(stage);
+async fn recreate_without_status(stage: &Stage, name: &str) {
+    let api = backup_api(stage);
     let mut backup = api.get(name).await.expect("an EtcdBackup");
     let deleted = api.delete(name, &DeleteParams::default()).await;
     deleted.expect("it was there");
@@ -170,33 +172,33 @@ async fn copy_back(stage: &Stage, name: &str) {
 }
 
 #[test]
-fn a_copied_etcdbackup_has_the_same_data_and_one_that_takes_its_name_has_that_of_now() {
+fn copied_etcdbackup_keeps_its_snapshot_and_a_new_one_takes_another() {
     let run = simulate(57, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        begin_with_backup(&stage, 1, json!({})).await;
-        let made = status_of(&stage, "b").await.revision;
+        create_cluster_and_backup(&stage, 1, json!({})).await;
+        let made = backup_status(&stage, "b").await.revision;
         stage.put(0, "kept", "later").await;
-        copy_back(&stage, "b").await;
-        assert_eq!(until_complete(&stage, "b").await.revision, made);
-        let deleted = backups(&stage).delete("b", &DeleteParams::default()).await;
+        recreate_without_status(&stage, "b").await;
+        assert_eq!(wait_for_backup(&stage, "b").await.revision, made);
+        let deleted = backup_api(&stage).delete("b", &DeleteParams::default()).await;
         deleted.expect("it was there");
-        ask_for_backup(&stage, "b").await;
-        assert!(until_complete(&stage, "b").await.revision > made);
+        request_backup(&stage, "b").await;
+        assert!(wait_for_backup(&stage, "b").await.revision > made);
     });
     run.expect("a simulation");
 }
 
 #[test]
-fn a_cluster_begins_with_a_backup_that_came_back_without_its_status() {
+fn new_cluster_restores_an_etcdbackup_recreated_without_status() {
     let run = simulate(55, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        begin_with_backup(&stage, 1, json!({})).await;
-        delete_everything(&stage).await;
-        copy_back(&stage, "b").await;
+        create_cluster_and_backup(&stage, 1, json!({})).await;
+        delete_cluster_and_wait(&stage).await;
+        recreate_without_status(&stage, "b").await;
         // Without a cluster the backup cannot be taken again, however long it waits.
         sleep(Duration::from_secs(2 * 3600)).await;
-        assert_eq!(status_of(&stage, "b").await.phase, BackupPhase::Failed);
-        restore(&stage, 1, json!({"backupRef": {"name": "b"}})).await;
+        assert_eq!(backup_status(&stage, "b").await.phase, BackupPhase::Failed);
+        create_from_backup(&stage, 1, json!({"backupRef": {"name": "b"}})).await;
         stage.until_settled(1).await;
         assert_eq!(stage.get(0, "kept").await.as_deref(), Some("yes"));
     });
@@ -204,11 +206,11 @@ fn a_cluster_begins_with_a_backup_that_came_back_without_its_status() {
 }
 
 #[test]
-fn nobody_stops_for_an_image_that_cannot_restore() {
+fn members_keep_running_if_the_image_has_no_etcdutl() {
     let run = simulate(56, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let image = json!({"image": "registry.k8s.io/etcd"});
-        begin_with_backup(&stage, 1, image).await;
+        create_cluster_and_backup(&stage, 1, image).await;
         restore_in_place(&stage, "b").await;
         let told = async || stage.condition("Degraded").await.2.contains("has no etcdutl");
         stage.until("told", told).await;
@@ -229,14 +231,14 @@ async fn data_dirs(stage: &Stage) -> Vec<String> {
 }
 
 #[test]
-fn what_was_backed_up_makes_room_for_the_next_restore() {
+fn repeated_restores_keep_only_the_previous_data_dir() {
     let run = simulate(57, async |simulation| {
         let stage = Stage::set(&simulation).await;
-        begin_with_backup(&stage, 1, json!({})).await;
+        create_cluster_and_backup(&stage, 1, json!({})).await;
         for _ in 0..3 {
             let before = stage.ids().await.remove(0).1;
             let earlier = restore_in_place(&stage, "b").await;
-            until_replaced(&stage, &earlier).await;
+            wait_for_new_cluster_id(&stage, &earlier).await;
             stage.until_settled(1).await;
             let left = data_dirs(&stage).await;
             assert_eq!(
@@ -251,11 +253,11 @@ fn what_was_backed_up_makes_room_for_the_next_restore() {
 }
 
 /// An image that no registry has.
-const MISSING: &str = "registry.example/etcd-with-a-typo:v3.5.21";
+const MISSING_IMAGE: &str = "registry.example/etcd-with-a-typo:v3.5.21";
 
 /// Starts an in-place restore, then makes the first member's image unpullable. Returns the previous cluster ID.
 async fn restore_without_image(stage: &Stage) -> String {
-    begin_with_backup(stage, 3, json!({})).await;
+    create_cluster_and_backup(stage, 3, json!({})).await;
     stage.put(0, "kept", "today").await;
     let earlier = restore_in_place(stage, "b").await;
     let claims = stage.objects::<PersistentVolumeClaim>();
@@ -265,35 +267,35 @@ async fn restore_without_image(stage: &Stage) -> String {
         claim.annotations().contains_key("etcd.etcd.io/replaces-cluster")
     };
     stage.until("the restored data is on the volume", is_filled).await;
-    stage.sim.pods.set_registry_away(true);
-    stage.edit(json!({"image": MISSING})).await;
+    stage.sim.pods.set_registry_down(true);
+    stage.edit(json!({"image": MISSING_IMAGE})).await;
     let told = async || {
         let (holds, _, why) = stage.condition("Degraded").await;
         holds == "True" && why.contains("ImagePull") && why.contains("remove the annotation")
     };
     stage.until("told", told).await;
-    stage.sim.pods.set_registry_away(false);
+    stage.sim.pods.set_registry_down(false);
     earlier
 }
 
 #[test]
-fn a_restore_goes_on_once_the_first_member_can_start() {
+fn restore_resumes_once_the_first_member_can_start() {
     let run = simulate(58, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let earlier = restore_without_image(&stage).await;
         sleep(Duration::from_secs(600)).await;
         assert_eq!(stage.status().await["clusterID"], earlier.as_str());
         stage.edit(json!({"image": null})).await;
-        until_replaced(&stage, &earlier).await;
+        wait_for_new_cluster_id(&stage, &earlier).await;
         stage.until_settled(3).await;
         assert_eq!(stage.get(1, "kept").await.as_deref(), Some("yes"));
-        undo(&stage, "today").await;
+        undo_restore(&stage, "today").await;
     });
     run.expect("a simulation");
 }
 
 #[test]
-fn a_restore_whose_first_member_never_started_can_be_taken_back() {
+fn restore_can_be_aborted_before_the_first_member_starts() {
     let run = simulate(59, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let earlier = restore_without_image(&stage).await;
@@ -305,7 +307,7 @@ fn a_restore_whose_first_member_never_started_can_be_taken_back() {
         assert_eq!(stage.get(2, "kept").await.as_deref(), Some("today"));
         // The same backup can be requested again.
         restore_in_place(&stage, "b").await;
-        until_replaced(&stage, &earlier).await;
+        wait_for_new_cluster_id(&stage, &earlier).await;
         stage.until_settled(3).await;
         assert_eq!(stage.get(1, "kept").await.as_deref(), Some("yes"));
     });

@@ -8,12 +8,12 @@ use protobuf::Message as _;
 use raft::eraftpb::{Entry, EntryType, HardState};
 
 use super::{
-    disk::{DataDir, Identity},
+    disk::{DataDir, DataDirIdentity},
     identity,
-    member::{decode_change, decode_command, encode_change, state_of},
+    member::{decode_change, decode_command, decode_snapshot, encode_change},
     membership::{Change, Membership},
-    raft_log::{RaftLog, Write},
-    state::State,
+    raft_log::{LogWrite, RaftLog},
+    state::ReplicatedState,
     version::Quirks,
 };
 
@@ -23,7 +23,7 @@ pub(super) fn initial_members(
     token: &str,
 ) -> Vec<PbMember> {
     let members = cluster.iter().map(|(name, urls)| {
-        let peer_ur_ls = super::urls::texts(urls);
+        let peer_ur_ls = super::urls::urls_to_strings(urls);
         let id = identity::member_id(&peer_ur_ls, token, None);
         PbMember { id, name: name.clone(), peer_ur_ls, ..PbMember::default() }
     });
@@ -38,13 +38,13 @@ pub(super) fn found(own: u64, members: &[PbMember]) -> DataDir {
     let cluster = identity::cluster_id(members.iter().map(|member| member.id));
     let changes = members.iter().map(|member| Change::Add(member.clone()));
     let entries: Vec<Entry> =
-        changes.zip(1..).map(|(change, index)| change_entry(&change, index, 1)).collect();
+        changes.zip(1..).map(|(change, index)| conf_change_entry(&change, index, 1)).collect();
     let commit = entries.len() as u64;
     let mut log = RaftLog::default();
     let hard_state = Some(HardState { term: 1, vote: 0, commit });
-    log.write(&Write { hard_state, entries, snapshot: None });
+    log.write(&LogWrite { hard_state, entries, snapshot: None });
     DataDir {
-        identity: Some(Identity { member: own, cluster }),
+        identity: Some(DataDirIdentity { member: own, cluster }),
         log,
         synced_commit: commit,
         ..DataDir::default()
@@ -55,22 +55,23 @@ pub(super) fn found(own: u64, members: &[PbMember]) -> DataDir {
 /// from which it can receive one.
 pub(super) fn join(own: u64, cluster: u64, told: &[PbMember]) -> DataDir {
     let told = told.iter().map(|member| (member.id, member.peer_ur_ls.clone())).collect();
-    let identity = Some(Identity { member: own, cluster });
+    let identity = Some(DataDirIdentity { member: own, cluster });
     DataDir { identity, told, ..DataDir::default() }
 }
 
 /// Rebuilds the state from the data directory's snapshot and committed entries.
-pub(super) fn replay(data: &DataDir, quirks: Quirks, max_learners: usize) -> State {
-    let snapshot = data.log.snapshot_taken();
-    let mut state = if snapshot.is_empty() { State::default() } else { state_of(snapshot) };
+pub(super) fn replay(data: &DataDir, quirks: Quirks, max_learners: usize) -> ReplicatedState {
+    let snapshot = data.log.latest_snapshot();
+    let mut state =
+        if snapshot.is_empty() { ReplicatedState::default() } else { decode_snapshot(snapshot) };
     state.cluster = data.identity.map_or(state.cluster, |identity| identity.cluster);
     for entry in data.log.committed_after_snapshot() {
-        apply(&mut state, &entry, quirks, max_learners);
+        apply_entry(&mut state, &entry, quirks, max_learners);
     }
     state
 }
 
-fn apply(state: &mut State, entry: &Entry, quirks: Quirks, max_learners: usize) {
+fn apply_entry(state: &mut ReplicatedState, entry: &Entry, quirks: Quirks, max_learners: usize) {
     if entry.get_entry_type() == EntryType::EntryConfChange {
         let (_, change, _) = decode_change(entry);
         if state.members.validate(&change, max_learners).is_ok() {
@@ -95,19 +96,19 @@ pub(super) fn force_new_cluster(data: &mut DataDir, members: &Membership) {
         changes.push(Change::Promote(own));
     }
     let hard_state = data.log.hard_state().clone();
-    let first = data.log.last() + 1;
+    let first = data.log.last_entry_index() + 1;
     let entries: Vec<Entry> = changes
         .iter()
         .zip(first..)
-        .map(|(change, index)| change_entry(change, index, hard_state.term))
+        .map(|(change, index)| conf_change_entry(change, index, hard_state.term))
         .collect();
-    let commit = data.log.last() + entries.len() as u64;
+    let commit = data.log.last_entry_index() + entries.len() as u64;
     let hard_state = Some(HardState { commit, ..hard_state });
-    data.log.write(&Write { hard_state, entries, snapshot: None });
-    data.settle();
+    data.log.write(&LogWrite { hard_state, entries, snapshot: None });
+    data.mark_synced();
 }
 
-fn change_entry(change: &Change, index: u64, term: u64) -> Entry {
+fn conf_change_entry(change: &Change, index: u64, term: u64) -> Entry {
     let data = encode_change(change, 0)
         .write_to_bytes()
         .expect("a message without required fields can always be written");
@@ -123,28 +124,28 @@ mod tests {
 
     const QUIRKS: fn() -> Quirks = || Version::new(3, 6, 16).quirks();
 
-    fn three() -> Vec<PbMember> {
+    fn three_members() -> Vec<PbMember> {
         let cluster = crate::urls::parse_initial_cluster("a=http://a:1,b=http://b:1,c=http://c:1");
         initial_members(&cluster.expect("valid"), "token")
     }
 
     #[test]
-    fn a_founded_data_dir_replays_to_its_members() {
-        let data = found(three()[0].id, &three());
+    fn new_data_dir_replays_to_its_initial_members() {
+        let data = found(three_members()[0].id, &three_members());
         let state = replay(&data, QUIRKS(), 1);
-        assert_eq!(state.members.list(), three());
-        assert_eq!(state.cluster, identity::cluster_id(three().iter().map(|m| m.id)));
+        assert_eq!(state.members.list(), three_members());
+        assert_eq!(state.cluster, identity::cluster_id(three_members().iter().map(|m| m.id)));
     }
 
     #[test]
     fn a_forced_new_cluster_has_one_member_and_the_same_ids() {
-        let own = three()[1].id;
-        let mut data = found(own, &three());
+        let own = three_members()[1].id;
+        let mut data = found(own, &three_members());
         let before = replay(&data, QUIRKS(), 1);
         force_new_cluster(&mut data, &before.members);
         let after = replay(&data, QUIRKS(), 1);
         assert_eq!(after.members.ids().collect::<Vec<_>>(), [own]);
-        assert!(after.members.is_removed(three()[0].id));
+        assert!(after.members.is_removed(three_members()[0].id));
         assert_eq!(after.cluster, before.cluster);
     }
 }

@@ -7,7 +7,7 @@ use etcd_client::proto::{
     PbLeaseRevokeRequest, PbMember, PbPutRequest, PbTxnRequest,
 };
 
-use super::auth::{Asker, Auth, AuthChange};
+use super::auth::{AuthChange, AuthInfo, AuthStore};
 
 /// A command that is replicated as one Raft entry.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -19,7 +19,7 @@ pub(super) struct Command {
     pub(super) op: Option<Op>,
     /// The authenticated caller, or `None` for etcd's internal requests.
     #[prost(message, optional, tag = "15")]
-    pub(super) asker: Option<Asker>,
+    pub(super) asker: Option<AuthInfo>,
 }
 
 /// The operation of a replicated [`Command`].
@@ -91,7 +91,7 @@ impl Op {
 
 /// The payload in the `context` field of a Raft `ConfChange`.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct ChangeContext {
+pub(super) struct ConfChangeContext {
     #[prost(uint64, tag = "1")]
     pub(super) request: u64,
     /// The member to add, or `None` for a removal or promotion.
@@ -130,7 +130,7 @@ pub(super) struct StateDump {
     #[prost(string, tag = "13")]
     pub(super) downgrade: String,
     #[prost(message, optional, tag = "14")]
-    pub(super) auth: Option<Auth>,
+    pub(super) auth: Option<AuthStore>,
 }
 
 /// One MVCC version of a key in a snapshot.

@@ -12,7 +12,7 @@ use raft::{
 
 use super::{
     disk::Dir,
-    raft_log::{RaftLog, Write},
+    raft_log::{LogWrite, RaftLog},
 };
 
 /// The maximum size of a Raft append message. Larger batches are split.
@@ -23,21 +23,21 @@ pub(super) struct Consensus {
     node: RawNode<RaftLog>,
     dir: Dir,
     seed: u64,
-    syncing: Option<Syncing>,
+    syncing: Option<PendingSync>,
     noted_commit: u64,
 }
 
 /// A log write that is waiting for its disk sync, with the output to release afterwards.
-struct Syncing {
+struct PendingSync {
     ready: u64,
     must_sync: bool,
-    write: Write,
-    then: Output,
+    write: LogWrite,
+    then: RaftOutput,
 }
 
 /// Work that Raft requests, in this order: send messages, install the snapshot, apply entries, answer reads.
 #[derive(Debug, Default)]
-pub(super) struct Output {
+pub(super) struct RaftOutput {
     pub(super) messages: Vec<Message>,
     pub(super) snapshot: Option<Snapshot>,
     pub(super) committed: Vec<Entry>,
@@ -46,7 +46,7 @@ pub(super) struct Output {
 
 /// Raft's election timeout and heartbeat interval in ticks, and whether pre-vote is enabled.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Pace {
+pub(super) struct RaftTiming {
     pub(super) election: usize,
     pub(super) heartbeat: usize,
     pub(super) pre_vote: bool,
@@ -54,7 +54,7 @@ pub(super) struct Pace {
 
 /// A condition on which etcd's Raft library panics.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Panic {
+pub(super) enum RaftPanic {
     /// The leader's commit index is beyond this member's last entry, so the member has lost entries.
     LogLost { commit: u64, last: u64 },
 }
@@ -67,7 +67,7 @@ impl Consensus {
         mut log: RaftLog,
         members: ConfState,
         applied: u64,
-        pace: Pace,
+        pace: RaftTiming,
         seed: u64,
         dir: Dir,
     ) -> Self {
@@ -87,13 +87,13 @@ impl Consensus {
         let node = RawNode::new(&config, log, &logger)
             .expect("a non-zero ID, an election longer than a heartbeat, and an in-memory log");
         let mut consensus = Self { node, dir, seed, syncing: None, noted_commit: 0 };
-        consensus.fix_timeout();
+        consensus.set_seeded_election_timeout();
         consensus
     }
 
     /// Records that this process created the log, so that its commit index counts as written by this process.
-    pub(super) fn has_written_log(&mut self) {
-        self.noted_commit = self.committed();
+    pub(super) fn mark_log_created(&mut self) {
+        self.noted_commit = self.commit_index();
     }
 
     pub(super) fn tick(&mut self) {
@@ -102,7 +102,7 @@ impl Consensus {
             return;
         }
         self.node.tick();
-        self.fix_timeout();
+        self.set_seeded_election_timeout();
     }
 
     fn is_only_voter(&self) -> bool {
@@ -132,23 +132,23 @@ impl Consensus {
     }
 
     /// Whether `message` is a ReadIndex response from a node that is not in this member's configuration.
-    pub(super) fn is_a_strangers_read_index(&self, message: &Message) -> bool {
+    pub(super) fn is_read_index_from_non_member(&self, message: &Message) -> bool {
         message.get_msg_type() == MessageType::MsgReadIndexResp
             && self.node.raft.prs().get(message.from).is_none()
     }
 
     /// Processes a Raft message from a peer.
-    pub(super) fn step(&mut self, message: Message) -> Result<(), Panic> {
+    pub(super) fn step(&mut self, message: Message) -> Result<(), RaftPanic> {
         self.check_for_lost_log(&message)?;
         // A message that Raft rejects (unknown sender, stale term) is treated as lost.
         let _ = self.node.step(message);
-        self.fix_timeout();
+        self.set_seeded_election_timeout();
         Ok(())
     }
 
     /// Detects lost entries before raft-rs panics on them, as etcd's Raft does. A real panic would end the whole
     /// simulation.
-    fn check_for_lost_log(&self, message: &Message) -> Result<(), Panic> {
+    fn check_for_lost_log(&self, message: &Message) -> Result<(), RaftPanic> {
         let raft = &self.node.raft;
         let last = raft.raft_log.last_index();
         let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat;
@@ -157,7 +157,7 @@ impl Consensus {
             && message.commit > raft.raft_log.committed
             && message.commit > last
         {
-            return Err(Panic::LogLost { commit: message.commit, last });
+            return Err(RaftPanic::LogLost { commit: message.commit, last });
         }
         Ok(())
     }
@@ -195,28 +195,28 @@ impl Consensus {
         self.node
             .apply_conf_change(change)
             .expect("one member changes at a time, and the last voter is never removed");
-        self.fix_timeout();
+        self.set_seeded_election_timeout();
     }
 
     /// Notifies Raft that all entries up to `index` are applied.
-    pub(super) fn applied(&mut self, index: u64) {
+    pub(super) fn advance_applied(&mut self, index: u64) {
         self.node.advance_apply_to(index);
     }
 
     /// Returns Raft's next batch of work, or `None` if there is none or a sync is in flight.
-    pub(super) fn next(&mut self) -> Option<Output> {
+    pub(super) fn next_output(&mut self) -> Option<RaftOutput> {
         if self.syncing.is_some() || !self.node.has_ready() {
             return None;
         }
         let mut ready = self.node.ready();
         let snapshot = ready.snapshot().clone();
-        let write = Write {
+        let write = LogWrite {
             hard_state: ready.hs().cloned(),
             entries: ready.take_entries(),
             snapshot: (!snapshot.is_empty()).then_some(snapshot),
         };
-        let mut now = Output { messages: ready.take_messages(), ..Output::default() };
-        let then = Output {
+        let mut now = RaftOutput { messages: ready.take_messages(), ..RaftOutput::default() };
+        let then = RaftOutput {
             messages: ready.take_persisted_messages(),
             snapshot: write.snapshot.clone(),
             committed: ready.take_committed_entries(),
@@ -228,9 +228,9 @@ impl Consensus {
         }
         self.node.mut_store().write(&write);
         self.node.advance_append_async(ready);
-        self.syncing = Some(Syncing { ready: number, must_sync, write, then });
+        self.syncing = Some(PendingSync { ready: number, must_sync, write, then });
         if !must_sync {
-            now.absorb(self.synced());
+            now.merge(self.finish_sync());
         }
         Some(now)
     }
@@ -241,14 +241,14 @@ impl Consensus {
     }
 
     /// Completes the sync in flight and returns the work that waited for it.
-    pub(super) fn synced(&mut self) -> Output {
+    pub(super) fn finish_sync(&mut self) -> RaftOutput {
         let Some(syncing) = self.syncing.take() else {
-            return Output::default();
+            return RaftOutput::default();
         };
         self.dir.update(|dir| {
             dir.log.write(&syncing.write);
             if syncing.must_sync {
-                dir.settle();
+                dir.mark_synced();
             }
         });
         self.node.on_persist_ready(syncing.ready);
@@ -262,8 +262,8 @@ impl Consensus {
     }
 
     /// Whether this member is the leader and a follower needs entries that were compacted.
-    pub(super) fn somebody_lacks_entries(&self) -> bool {
-        let (raft, lost) = (&self.node.raft, self.node.store().compacted());
+    pub(super) fn follower_needs_snapshot(&self) -> bool {
+        let (raft, lost) = (&self.node.raft, self.node.store().compacted_index());
         lost > 0
             && self.is_leader()
             && raft.prs().iter().any(|(id, progress)| {
@@ -274,13 +274,13 @@ impl Consensus {
     }
 
     /// Sets the snapshot to send to followers that need compacted entries.
-    pub(super) fn offer(&mut self, snapshot: Option<Snapshot>) {
-        self.node.mut_store().offer(snapshot);
+    pub(super) fn set_outgoing_snapshot(&mut self, snapshot: Option<Snapshot>) {
+        self.node.mut_store().set_outgoing_snapshot(snapshot);
     }
 
     /// Returns the index of the snapshot prepared for lagging followers, if any.
-    pub(super) fn offered(&self) -> Option<u64> {
-        let snapshot = self.node.store().offered()?;
+    pub(super) fn outgoing_snapshot_index(&self) -> Option<u64> {
+        let snapshot = self.node.store().outgoing_snapshot()?;
         Some(snapshot.get_metadata().index)
     }
 
@@ -301,18 +301,18 @@ impl Consensus {
         self.node.raft.state == StateRole::Leader
     }
 
-    pub(super) fn committed(&self) -> u64 {
+    pub(super) fn commit_index(&self) -> u64 {
         self.node.raft.raft_log.committed
     }
 
     /// Returns the commit index that this process last wrote, or 0 if it has written none. An index written before a
     /// restart does not count.
-    pub(super) fn noted_commit(&self) -> u64 {
+    pub(super) fn written_commit_index(&self) -> u64 {
         self.noted_commit
     }
 
     /// Returns the match index of `member`, or `None` if it is unknown or this member is not the leader.
-    pub(super) fn matched(&self, member: u64) -> Option<u64> {
+    pub(super) fn match_index(&self, member: u64) -> Option<u64> {
         if !self.is_leader() {
             return None;
         }
@@ -321,16 +321,17 @@ impl Consensus {
 
     /// Replaces raft-rs's random election timeout, which uses thread-local entropy, with one derived from the seed.
     /// Must run before the next tick.
-    fn fix_timeout(&mut self) {
+    fn set_seeded_election_timeout(&mut self) {
         let election = self.node.raft.election_timeout();
-        let spread = mix(self.seed ^ mix(self.node.raft.id) ^ mix(self.node.raft.term));
+        let spread =
+            splitmix64(self.seed ^ splitmix64(self.node.raft.id) ^ splitmix64(self.node.raft.term));
         let extra = usize::try_from(spread % election as u64).unwrap_or_default();
         self.node.raft.set_randomized_election_timeout(election + extra);
     }
 }
 
-impl Output {
-    fn absorb(&mut self, later: Self) {
+impl RaftOutput {
+    fn merge(&mut self, later: Self) {
         let Self { mut messages, snapshot, mut committed, mut reads } = later;
         self.messages.append(&mut messages);
         self.snapshot = snapshot.or(mem::take(&mut self.snapshot));
@@ -340,7 +341,7 @@ impl Output {
 }
 
 /// Hashes `value` with the SplitMix64 finaliser.
-pub(super) fn mix(value: u64) -> u64 {
+pub(super) fn splitmix64(value: u64) -> u64 {
     let value = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -11,25 +11,25 @@ use super::{
 
 /// A summary of one member's data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Contents {
+pub struct DataDirSummary {
     pub member: u64,
     pub cluster: u64,
     /// The last entry that the member knows to be committed.
-    pub committed: Mark,
+    pub committed: LogEntryId,
     /// Whether the volume was rolled back and the log has not yet caught up.
     pub is_rolled_back: bool,
 }
 
 /// Identifies one Raft log entry. Two logs that share an entry also share all earlier entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mark {
+pub struct LogEntryId {
     pub index: u64,
     term: u64,
     /// The entry's payload, or `None` if the entry was compacted into the snapshot.
     data: Option<Vec<u8>>,
 }
 
-impl Contents {
+impl DataDirSummary {
     /// Whether a leader has committed an entry. Before that, the data dir has only its initial members or a restored snapshot.
     #[must_use]
     pub fn has_had_leader(&self) -> bool {
@@ -40,15 +40,15 @@ impl Contents {
 impl Disk {
     /// Returns a summary of each usable data directory on the disk.
     #[must_use]
-    pub fn contents(&self) -> Vec<Contents> {
-        self.of_each_dir(contents).into_iter().flatten().collect()
+    pub fn contents(&self) -> Vec<DataDirSummary> {
+        self.map_data_dirs(summarize_data_dir).into_iter().flatten().collect()
     }
 
     /// Whether a usable log on the disk contains the entry `mark`, or has been compacted past it.
     #[must_use]
-    pub fn has(&self, mark: &Mark) -> bool {
+    pub fn contains_entry(&self, mark: &LogEntryId) -> bool {
         let has = |dir: &DataDir| is_usable(dir) && has_entry(&dir.log, mark);
-        self.of_each_dir(has).contains(&true)
+        self.map_data_dirs(has).contains(&true)
     }
 }
 
@@ -56,31 +56,31 @@ fn is_usable(dir: &DataDir) -> bool {
     !dir.corrupt && !dir.corrupt_database && !dir.damaged
 }
 
-fn contents(dir: &DataDir) -> Option<Contents> {
+fn summarize_data_dir(dir: &DataDir) -> Option<DataDirSummary> {
     let identity = dir.identity.filter(|_| is_usable(dir))?;
     let index = dir.log.hard_state().commit;
-    Some(Contents {
+    Some(DataDirSummary {
         member: identity.member,
         cluster: identity.cluster,
         is_rolled_back: index < dir.commit_before_rollback,
-        committed: Mark {
+        committed: LogEntryId {
             index,
             term: dir.log.term_of(index).unwrap_or_default(),
-            data: data(&dir.log, index),
+            data: entry_data(&dir.log, index),
         },
     })
 }
 
-fn has_entry(log: &RaftLog, mark: &Mark) -> bool {
-    if mark.index < log.compacted() {
+fn has_entry(log: &RaftLog, mark: &LogEntryId) -> bool {
+    if mark.index < log.compacted_index() {
         return true;
     }
-    let (ours, theirs) = (data(log, mark.index), &mark.data);
+    let (ours, theirs) = (entry_data(log, mark.index), &mark.data);
     let differs = ours.is_some() && theirs.is_some() && ours != *theirs;
     log.term_of(mark.index) == Some(mark.term) && !differs
 }
 
-fn data(log: &RaftLog, index: u64) -> Option<Vec<u8>> {
+fn entry_data(log: &RaftLog, index: u64) -> Option<Vec<u8>> {
     let entries = log.entries(index, index + 1, None, GetEntriesContext::empty(false));
     Some(entries.ok()?.first()?.data.to_vec())
 }
@@ -93,17 +93,19 @@ mod tests {
 
     use super::{
         super::{
-            disk::{Dir, Identity},
-            raft_log::Write,
+            disk::{DataDirIdentity, Dir},
+            raft_log::LogWrite,
         },
         *,
     };
 
     /// Creates a disk with committed entries of these terms. The last entry's payload is `word`.
-    fn disk(terms: &[u64], word: &str) -> Disk {
+    fn disk_with_entries(terms: &[u64], word: &str) -> Disk {
         let disk = Disk::new();
-        let mut dir =
-            DataDir { identity: Some(Identity { member: 1, cluster: 7 }), ..DataDir::default() };
+        let mut dir = DataDir {
+            identity: Some(DataDirIdentity { member: 1, cluster: 7 }),
+            ..DataDir::default()
+        };
         let entries = terms.iter().zip(1..).map(|(term, index)| Entry {
             index,
             term: *term,
@@ -111,7 +113,7 @@ mod tests {
             ..Entry::default()
         });
         let hard_state = HardState { commit: terms.len() as u64, ..HardState::default() };
-        dir.log.write(&Write {
+        dir.log.write(&LogWrite {
             hard_state: Some(hard_state),
             entries: entries.collect(),
             snapshot: None,
@@ -122,30 +124,31 @@ mod tests {
     }
 
     #[test]
-    fn who_goes_further_has_what_the_other_has() {
-        let (short, long) = (disk(&[1, 1], ""), disk(&[1, 1, 2], ""));
+    fn longer_log_contains_the_entries_of_a_shorter_one() {
+        let (short, long) = (disk_with_entries(&[1, 1], ""), disk_with_entries(&[1, 1, 2], ""));
         let mark = |disk: &Disk| disk.contents()[0].committed.clone();
-        assert!(long.has(&mark(&short)));
-        assert!(!short.has(&mark(&long)));
+        assert!(long.contains_entry(&mark(&short)));
+        assert!(!short.contains_entry(&mark(&long)));
     }
 
     #[test]
-    fn two_clusters_that_parted_in_one_term_are_told_apart() {
-        let (one, other) = (disk(&[1, 2], "a"), disk(&[1, 2], "b"));
-        assert!(!one.has(&other.contents()[0].committed));
+    fn logs_that_diverge_within_a_term_are_distinguished() {
+        let (one, other) = (disk_with_entries(&[1, 2], "a"), disk_with_entries(&[1, 2], "b"));
+        assert!(!one.contains_entry(&other.contents()[0].committed));
     }
 
     #[test]
     fn a_log_that_fails_its_checksum_is_no_data() {
-        let disk = disk(&[1], "");
+        let disk = disk_with_entries(&[1], "");
         let mark = disk.contents()[0].committed.clone();
         disk.corrupt();
-        assert_eq!((disk.contents(), disk.has(&mark)), (vec![], false));
+        assert_eq!((disk.contents(), disk.contains_entry(&mark)), (vec![], false));
     }
 
     #[test]
     fn a_rolled_back_disk_has_the_earlier_log_and_is_marked() {
-        let (snapshot, current) = (disk(&[1, 1], ""), disk(&[1, 1, 2], ""));
+        let (snapshot, current) =
+            (disk_with_entries(&[1, 1], ""), disk_with_entries(&[1, 1, 2], ""));
         assert!(!current.contents()[0].is_rolled_back);
         current.roll_back_to(&snapshot);
         let contents = &current.contents()[0];
@@ -154,7 +157,7 @@ mod tests {
 
     #[test]
     fn a_database_with_a_flipped_bit_counts_only_where_flips_are_ignored() {
-        let disk = disk(&[1], "");
+        let disk = disk_with_entries(&[1], "");
         let disks = BTreeMap::from([("/data".to_owned(), disk.clone())]);
         Dir::locate(&disks, "/data/1").update(|dir| dir.damaged = true);
         assert_eq!(disk.without_bit_flips().contents().len(), 1);

@@ -8,7 +8,7 @@ use std::fmt;
 use super::version::Version;
 
 /// The exit code of a Go program that panics.
-pub(super) const EXIT_CODE: i32 = 2;
+pub(super) const PANIC_EXIT_CODE: i32 = 2;
 
 /// The cause of an etcd panic.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ impl fmt::Display for Crash {
 
 impl Crash {
     /// Returns the lines that etcd `version` prints for this panic.
-    pub(super) fn lines(&self, version: Version, time: impl fmt::Display) -> Vec<String> {
+    pub(super) fn output_lines(&self, version: Version, time: impl fmt::Display) -> Vec<String> {
         let old = version < Version::new(3, 6, 0);
         let (template, path) = match self {
             Self::LogLost { .. } if old => (include_str!("crash/log_lost-3.5.txt"), ""),
@@ -60,10 +60,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_the_log_shows_why() {
+    fn log_tail_contains_the_panic_message() {
         let crash = Crash::LogLost { commit: 9, last: 0 };
         for version in [Version::new(3, 5, 21), Version::new(3, 6, 16)] {
-            let text = crash.lines(version, "now").join("\n");
+            let text = crash.output_lines(version, "now").join("\n");
             let end = &text[text.len() - 2000..];
             assert!(end.contains("\npanic: tocommit(9) is out of range [lastIndex(0)]. Was"));
             assert!(!text.contains("{message}") && !text.contains("{time}"));

@@ -15,18 +15,18 @@ use parking_lot::Mutex;
 use super::{raft_log::RaftLog, version::Version};
 
 /// The duration of a sync on a healthy disk.
-const SYNC_TIME: Duration = Duration::from_micros(1500);
+const DEFAULT_SYNC_DELAY: Duration = Duration::from_micros(1500);
 
 /// A simulated disk. Clones share the same contents.
 #[derive(Clone, Debug)]
 pub struct Disk {
-    inner: Arc<Mutex<Content>>,
+    inner: Arc<Mutex<DiskState>>,
     /// The mount's `subPath`, which prefixes the paths of data directories.
     folder: String,
 }
 
 #[derive(Debug)]
-struct Content {
+struct DiskState {
     dirs: BTreeMap<String, DataDir>,
     /// Files outside etcd data directories, such as backups.
     files: Arc<InMemory>,
@@ -40,7 +40,7 @@ struct Content {
 #[derive(Clone, Debug, Default)]
 pub(super) struct DataDir {
     /// The member and cluster IDs in the write-ahead log, or `None` if there is no log yet.
-    pub(super) identity: Option<Identity>,
+    pub(super) identity: Option<DataDirIdentity>,
     pub(super) log: RaftLog,
     /// The last commit index that was synced. etcd does not sync for a commit index alone, so a killed process can lose
     /// the latest one.
@@ -63,14 +63,14 @@ pub(super) struct DataDir {
 
 impl DataDir {
     /// Marks the current commit index as synced, after a synced write or a clean shutdown.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn mark_synced(&mut self) {
         self.synced_commit = self.log.hard_state().commit;
     }
 }
 
 /// The IDs of the member and cluster that own a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Identity {
+pub(super) struct DataDirIdentity {
     pub(super) member: u64,
     pub(super) cluster: u64,
 }
@@ -85,10 +85,10 @@ impl Disk {
     /// Creates an empty, healthy disk.
     #[must_use]
     pub fn new() -> Self {
-        let content = Content {
+        let content = DiskState {
             dirs: BTreeMap::new(),
             files: Arc::default(),
-            sync_time: SYNC_TIME,
+            sync_time: DEFAULT_SYNC_DELAY,
             is_full: false,
             locks: BTreeMap::new(),
         };
@@ -97,7 +97,7 @@ impl Disk {
 
     /// Returns a handle to the same disk for a mount with a `subPath`.
     #[must_use]
-    pub fn below(&self, folder: &str) -> Self {
+    pub fn with_sub_path(&self, folder: &str) -> Self {
         Self { inner: Arc::clone(&self.inner), folder: folder.to_owned() }
     }
 
@@ -150,7 +150,7 @@ impl Disk {
 
     /// Restores the sync duration of a healthy disk.
     pub fn reset_sync_time(&self) {
-        self.set_sync_time(SYNC_TIME);
+        self.set_sync_time(DEFAULT_SYNC_DELAY);
     }
 
     /// Sets whether the disk is full. A member that writes to a full disk exits.
@@ -168,10 +168,10 @@ impl Disk {
     #[must_use]
     pub fn duplicate(&self) -> Self {
         let content = self.inner.lock();
-        let copy = Content {
+        let copy = DiskState {
             dirs: content.dirs.clone(),
             files: Arc::new(content.files.fork()),
-            sync_time: SYNC_TIME,
+            sync_time: DEFAULT_SYNC_DELAY,
             is_full: false,
             locks: BTreeMap::new(),
         };
@@ -199,7 +199,7 @@ impl Disk {
     /// has such corruption.
     #[must_use]
     pub fn without_bit_flips(&self) -> Self {
-        if !self.of_each_dir(|dir| dir.damaged).contains(&true) {
+        if !self.map_data_dirs(|dir| dir.damaged).contains(&true) {
             return self.clone();
         }
         let copy = self.duplicate();
@@ -216,7 +216,7 @@ impl Disk {
     }
 
     /// Calls `read` on every data directory and collects the results.
-    pub(super) fn of_each_dir<T>(&self, read: impl Fn(&DataDir) -> T) -> Vec<T> {
+    pub(super) fn map_data_dirs<T>(&self, read: impl Fn(&DataDir) -> T) -> Vec<T> {
         self.inner.lock().dirs.values().map(read).collect()
     }
 }
@@ -296,7 +296,7 @@ mod tests {
             ("/var/lib".to_owned(), outer.clone()),
             ("/var/lib/etcd".to_owned(), inner.clone()),
         ]);
-        let identity = Some(Identity { member: 1, cluster: 2 });
+        let identity = Some(DataDirIdentity { member: 1, cluster: 2 });
         Dir::locate(&disks, "/var/lib/etcd/data")
             .create(DataDir { identity, ..DataDir::default() });
         assert!(outer.is_empty());
@@ -304,16 +304,16 @@ mod tests {
     }
 
     #[test]
-    fn a_mount_of_a_similar_name_is_not_above() {
+    fn mount_with_a_common_name_prefix_does_not_match() {
         let disk = Disk::new();
         let disks = BTreeMap::from([("/var/lib/et".to_owned(), disk.clone())]);
-        let identity = Some(Identity { member: 1, cluster: 2 });
+        let identity = Some(DataDirIdentity { member: 1, cluster: 2 });
         Dir::locate(&disks, "/var/lib/etcd").create(DataDir { identity, ..DataDir::default() });
         assert!(disk.is_empty());
     }
 
     #[test]
-    fn one_process_at_a_time_has_a_data_dir() {
+    fn data_dir_lock_is_exclusive() {
         let disks = BTreeMap::from([("/var/lib/etcd".to_owned(), Disk::new())]);
         let lock = |path| Dir::locate(&disks, path).try_lock();
         let held = lock("/var/lib/etcd/a").expect("it is free");

@@ -7,39 +7,39 @@ use std::sync::Arc;
 
 use etcd_client::proto::PbAlarmMember;
 use etcd_database::{
-    AUTH, Database, FINISHED_COMPACTION, KEY, LEASE, Lease, META, PAGE, Revision, Row,
-    SCHEDULED_COMPACTION, Unreadable, Writer,
+    AUTH_BUCKET, DEFAULT_PAGE_SIZE, Database, DatabaseWriter, FINISHED_COMPACTION_KEY, KEY_BUCKET,
+    LEASE_BUCKET, Lease, META_BUCKET, ReadError, Revision, Row, SCHEDULED_COMPACTION_KEY,
 };
 use futures::FutureExt as _;
 use object_store::{ObjectStore, ObjectStoreExt, memory::InMemory, path::Path};
 use prost::Message as _;
 
 use super::{
-    auth::Auth,
+    auth::AuthStore,
     command::{LeaseDump, StateDump, VersionDump},
-    state::{CORRUPT, NO_SPACE, State},
+    state::{ALARM_CORRUPT, ALARM_NO_SPACE, ReplicatedState},
     store,
     version::Version,
 };
 
-const ALARM: &str = "alarm";
-const CLUSTER: &str = "cluster";
-const USERS: &str = "authUsers";
-const ROLES: &str = "authRoles";
+const ALARM_BUCKET: &str = "alarm";
+const CLUSTER_BUCKET: &str = "cluster";
+const USERS_BUCKET: &str = "authUsers";
+const ROLES_BUCKET: &str = "authRoles";
 /// Buckets that every etcd database has, and that the simulator leaves empty.
-const EMPTY: [&str; 2] = ["members", "members_removed"];
+const EMPTY_BUCKETS: [&str; 2] = ["members", "members_removed"];
 /// The bucket for simulator-only state.
-const SIMULATED: &str = "simulated";
+const SIMULATOR_BUCKET: &str = "simulated";
 
-const CLUSTER_VERSION: &str = "clusterVersion";
-const STORAGE_VERSION: &str = "storageVersion";
-const MADE_UP: &str = "madeUp";
+const CLUSTER_VERSION_KEY: &str = "clusterVersion";
+const STORAGE_VERSION_KEY: &str = "storageVersion";
+const PADDING_BYTES_KEY: &str = "madeUp";
 
 /// An error while decoding a database file.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum NoState {
+pub(super) enum DecodeStateError {
     #[error(transparent)]
-    Unreadable(#[from] Unreadable),
+    Unreadable(#[from] ReadError),
     #[error("invalid row in bucket {0}")]
     Row(&'static str),
 }
@@ -51,119 +51,123 @@ fn row(key: &str, value: impl Into<Vec<u8>>) -> Row {
 
 /// Encodes `state` as a database file, without the trailing checksum. `format` is the storage version, for releases
 /// that record one.
-pub(super) fn write(state: &State, format: Option<Version>) -> Vec<u8> {
-    let mut writer = Writer::new(PAGE);
+pub(super) fn encode_database(state: &ReplicatedState, format: Option<Version>) -> Vec<u8> {
+    let mut writer = DatabaseWriter::new(DEFAULT_PAGE_SIZE);
     let mut pages = Vec::new();
     let mut bucket = |name: &'static str, rows: &mut dyn Iterator<Item = Row>| {
         for row in rows {
             writer.put(row.key, row.value);
         }
         writer.end_bucket(name);
-        pages.extend_from_slice(&writer.take());
+        pages.extend_from_slice(&writer.take_pages());
     };
-    bucket(KEY, &mut state.store.rows());
+    bucket(KEY_BUCKET, &mut state.store.rows());
     let leases = state.leases.iter().map(|(&id, &granted)| Lease { id, granted, left: 0 });
-    let mut leases: Vec<Row> = leases.map(|it| it.write()).collect();
+    let mut leases: Vec<Row> = leases.map(|it| it.to_row()).collect();
     // Rows must be in byte order, which differs from numeric order for negative IDs.
     leases.sort_by(|one, other| one.key.cmp(&other.key));
-    bucket(LEASE, &mut leases.into_iter());
-    bucket(META, &mut meta(state, format).into_iter());
-    let mut alarms: Vec<Row> = state.alarms().iter().map(alarm).collect();
+    bucket(LEASE_BUCKET, &mut leases.into_iter());
+    bucket(META_BUCKET, &mut meta_rows(state, format).into_iter());
+    let mut alarms: Vec<Row> = state.alarms().iter().map(alarm_row).collect();
     alarms.sort_by(|one, other| one.key.cmp(&other.key));
-    bucket(ALARM, &mut alarms.into_iter());
+    bucket(ALARM_BUCKET, &mut alarms.into_iter());
     let version = state.cluster_version.iter();
-    let version = version.map(|it| row(CLUSTER_VERSION, it.as_bytes()));
-    bucket(CLUSTER, &mut version.into_iter());
-    bucket(AUTH, &mut state.auth.rows().into_iter());
-    bucket(USERS, &mut state.auth.user_rows());
-    bucket(ROLES, &mut state.auth.role_rows());
-    for name in EMPTY {
+    let version = version.map(|it| row(CLUSTER_VERSION_KEY, it.as_bytes()));
+    bucket(CLUSTER_BUCKET, &mut version.into_iter());
+    bucket(AUTH_BUCKET, &mut state.auth.auth_rows().into_iter());
+    bucket(USERS_BUCKET, &mut state.auth.user_rows());
+    bucket(ROLES_BUCKET, &mut state.auth.role_rows());
+    for name in EMPTY_BUCKETS {
         bucket(name, &mut std::iter::empty());
     }
-    if state.store.made_up() > 0 {
-        let made_up = row(MADE_UP, state.store.made_up().to_be_bytes());
-        bucket(SIMULATED, &mut std::iter::once(made_up));
+    if state.store.synthetic_bytes() > 0 {
+        let made_up = row(PADDING_BYTES_KEY, state.store.synthetic_bytes().to_be_bytes());
+        bucket(SIMULATOR_BUCKET, &mut std::iter::once(made_up));
     }
     let (last, head) = writer.finish();
     [&head[..], &pages, &last].concat()
 }
 
-fn alarm(alarm: &PbAlarmMember) -> Row {
+fn alarm_row(alarm: &PbAlarmMember) -> Row {
     Row { key: alarm.encode_to_vec().into(), value: Vec::new().into() }
 }
 
 /// Returns the rows of the `meta` bucket, sorted by key.
-fn meta(state: &State, format: Option<Version>) -> Vec<Row> {
+fn meta_rows(state: &ReplicatedState, format: Option<Version>) -> Vec<Row> {
     let compacted = Revision { main: state.store.compacted(), ..Revision::default() };
     let mut rows = Vec::new();
     if compacted.main > 0 {
-        rows.push(row(FINISHED_COMPACTION, compacted.write()));
-        rows.push(row(SCHEDULED_COMPACTION, compacted.write()));
+        rows.push(row(FINISHED_COMPACTION_KEY, compacted.to_bytes()));
+        rows.push(row(SCHEDULED_COMPACTION_KEY, compacted.to_bytes()));
     }
-    rows.extend(format.map(|it| row(STORAGE_VERSION, it.of_cluster().to_string())));
+    rows.extend(format.map(|it| row(STORAGE_VERSION_KEY, it.to_cluster_version().to_string())));
     rows
 }
 
 /// Decodes a database file. Also returns the revision of the scheduled compaction, which the caller must still apply.
-pub(super) fn read(file: &[u8]) -> Result<(StateDump, i64), NoState> {
+pub(super) fn decode_database(file: &[u8]) -> Result<(StateDump, i64), DecodeStateError> {
     let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
     let path = Path::from("db");
     let read = async {
         let stored = folder.put(&path, file.to_vec().into()).await;
-        stored.map_err(Unreadable::from)?;
-        dump(&Database::open(&folder, &path).await?).await
+        stored.map_err(ReadError::from)?;
+        read_state_dump(&Database::open(&folder, &path).await?).await
     };
     read.now_or_never().expect("an in-memory store never blocks")
 }
 
-async fn rows(database: &Database, name: &str) -> Result<Vec<Row>, Unreadable> {
-    let (mut rows, mut found) = (database.rows_of(name).await?, Vec::new());
+async fn read_bucket(database: &Database, name: &str) -> Result<Vec<Row>, ReadError> {
+    let (mut rows, mut found) = (database.rows_in_bucket(name).await?, Vec::new());
     while let Some(row) = rows.next().await? {
         found.push(row);
     }
     Ok(found)
 }
 
-async fn dump(database: &Database) -> Result<(StateDump, i64), NoState> {
+async fn read_state_dump(database: &Database) -> Result<(StateDump, i64), DecodeStateError> {
     let mut dump = StateDump { revision: 1, compacted: -1, ..StateDump::default() };
-    for row in rows(database, KEY).await? {
-        let at = Revision::read(&row.key)?;
-        let (kv, is_damaged) = store::read_version(at, &row).ok_or(NoState::Row(KEY))?;
+    for row in read_bucket(database, KEY_BUCKET).await? {
+        let at = Revision::from_bytes(&row.key)?;
+        let (kv, is_damaged) =
+            store::decode_row(at, &row).ok_or(DecodeStateError::Row(KEY_BUCKET))?;
         dump.is_damaged |= is_damaged;
         dump.revision = at.main;
         dump.versions.push(VersionDump { position: at.sub, deleted: at.is_deletion, kv: Some(kv) });
     }
-    for row in rows(database, LEASE).await? {
-        let lease = Lease::decode(row.value).map_err(|_| NoState::Row(LEASE))?;
+    for row in read_bucket(database, LEASE_BUCKET).await? {
+        let lease = Lease::decode(row.value).map_err(|_| DecodeStateError::Row(LEASE_BUCKET))?;
         dump.leases.push(LeaseDump { id: lease.id, ttl: lease.granted });
     }
     let mut scheduled = -1;
-    for row in rows(database, META).await? {
-        if row.key == FINISHED_COMPACTION {
-            dump.compacted = Revision::read(&row.value)?.main;
-        } else if row.key == SCHEDULED_COMPACTION {
-            scheduled = Revision::read(&row.value)?.main;
+    for row in read_bucket(database, META_BUCKET).await? {
+        if row.key == FINISHED_COMPACTION_KEY {
+            dump.compacted = Revision::from_bytes(&row.value)?.main;
+        } else if row.key == SCHEDULED_COMPACTION_KEY {
+            scheduled = Revision::from_bytes(&row.value)?.main;
         }
     }
     dump.revision = dump.revision.max(dump.compacted).max(scheduled);
-    for row in rows(database, ALARM).await? {
-        let alarm = PbAlarmMember::decode(row.key).map_err(|_| NoState::Row(ALARM))?;
+    for row in read_bucket(database, ALARM_BUCKET).await? {
+        let alarm =
+            PbAlarmMember::decode(row.key).map_err(|_| DecodeStateError::Row(ALARM_BUCKET))?;
         match alarm.alarm {
-            NO_SPACE => dump.no_space.push(alarm.member_id),
-            CORRUPT => dump.corrupt.push(alarm.member_id),
-            _ => return Err(NoState::Row(ALARM)),
+            ALARM_NO_SPACE => dump.no_space.push(alarm.member_id),
+            ALARM_CORRUPT => dump.corrupt.push(alarm.member_id),
+            _ => return Err(DecodeStateError::Row(ALARM_BUCKET)),
         }
     }
-    let version = rows(database, CLUSTER).await?.into_iter();
-    let version = version.filter(|it| it.key == CLUSTER_VERSION).last();
+    let version = read_bucket(database, CLUSTER_BUCKET).await?.into_iter();
+    let version = version.filter(|it| it.key == CLUSTER_VERSION_KEY).last();
     dump.cluster_version =
         version.map(|it| String::from_utf8_lossy(&it.value).into_owned()).unwrap_or_default();
-    let (own, users) = (rows(database, AUTH).await?, rows(database, USERS).await?);
-    let auth = Auth::read(&own, &users, &rows(database, ROLES).await?);
-    dump.auth = Some(auth.ok_or(NoState::Row(AUTH))?);
-    if let Some(made_up) = rows(database, SIMULATED).await?.pop() {
+    let (own, users) =
+        (read_bucket(database, AUTH_BUCKET).await?, read_bucket(database, USERS_BUCKET).await?);
+    let auth = AuthStore::from_rows(&own, &users, &read_bucket(database, ROLES_BUCKET).await?);
+    dump.auth = Some(auth.ok_or(DecodeStateError::Row(AUTH_BUCKET))?);
+    if let Some(made_up) = read_bucket(database, SIMULATOR_BUCKET).await?.pop() {
         let bytes = made_up.value.as_ref().try_into();
-        dump.made_up = i64::from_be_bytes(bytes.map_err(|_| NoState::Row(SIMULATED))?);
+        dump.made_up =
+            i64::from_be_bytes(bytes.map_err(|_| DecodeStateError::Row(SIMULATOR_BUCKET))?);
     }
     Ok((dump, scheduled))
 }
@@ -194,7 +198,7 @@ mod tests {
     }
 
     /// Returns a state with keys, leases, a compaction, a user and an alarm.
-    fn state() -> State {
+    fn sample_state() -> ReplicatedState {
         let grant = |id| Op::LeaseGrant(PbLeaseGrantRequest { id, ttl: 60 });
         let user = PbAuthUserAddRequest {
             name: "anna".to_owned(),
@@ -212,9 +216,9 @@ mod tests {
             Op::Compact(PbCompactionRequest { revision: 3, physical: true }),
             Op::Auth(AuthChange { op: Some(AuthOp::UserAdd(user)) }),
             Op::Grow(1 << 30),
-            Op::Alarm(PbAlarmRequest { action: 1, member_id: u64::MAX, alarm: NO_SPACE }),
+            Op::Alarm(PbAlarmRequest { action: 1, member_id: u64::MAX, alarm: ALARM_NO_SPACE }),
         ];
-        let mut state = State::default();
+        let mut state = ReplicatedState::default();
         for op in operations {
             let command = Command { request: 1, op: Some(op), asker: None };
             let applied = state.apply(&command, Version::new(3, 6, 16).quirks());
@@ -224,21 +228,22 @@ mod tests {
     }
 
     #[test]
-    fn a_state_comes_back_out_of_its_file_damage_included() {
-        let mut sound = state();
+    fn state_round_trips_including_corruption() {
+        let mut sound = sample_state();
         for damaged in [false, true] {
             if damaged {
-                sound.store.damage();
+                sound.store.mark_corrupt();
             }
-            let (dump, scheduled) = read(&write(&sound, None)).expect("a state");
+            let (dump, scheduled) =
+                decode_database(&encode_database(&sound, None)).expect("a state");
             assert_eq!(scheduled, 3);
-            assert_eq!(State::load(dump), sound);
+            assert_eq!(ReplicatedState::from_dump(dump), sound);
         }
     }
 
     /// Checks the file with real `etcdutl`, if `ETCDUTL_BIN` or `ETCDUTL_BIN_3_6` is set.
     #[test]
-    fn etcds_own_program_takes_the_file() {
+    fn etcdutl_accepts_the_file() {
         let programs = ["ETCDUTL_BIN", "ETCDUTL_BIN_3_6"].into_iter();
         let programs: Vec<_> = programs.filter_map(std::env::var_os).collect();
         if programs.is_empty() {
@@ -246,7 +251,7 @@ mod tests {
         }
         for program in programs {
             let folder = tempfile::tempdir().expect("a folder");
-            let mut file = write(&state(), Some(Version::new(3, 6, 16)));
+            let mut file = encode_database(&sample_state(), Some(Version::new(3, 6, 16)));
             let checksum = Sha256::digest(&file);
             file.extend_from_slice(&checksum);
             let path = folder.path().join("db");

@@ -14,22 +14,22 @@ use super::{
     disk::DataDir,
     identity::cluster_id,
     peers::{
-        ask_url,
-        wire::{Ask, Question, Reply, Said},
+        request_url,
+        wire::{PeerReply, PeerRequest, PeerResponse, RequestKind},
     },
-    process::{Level, Process},
-    resolving::urls_are_equal,
-    urls::{Url, parse_initial_cluster, texts},
+    process::{LogLevel, Process},
+    resolving::check_urls_equal,
+    urls::{Url, parse_initial_cluster, urls_to_strings},
     version::Version,
 };
 
 /// The per-peer timeout when a bootstrapping member checks whether it was already bootstrapped.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The per-peer timeout when a joining member fetches the member list.
-const MEMBERS_TIMEOUT: Duration = Duration::from_secs(10);
+const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates the data directory of a member that has none, by bootstrapping or joining a cluster.
-pub(super) async fn first_data(
+pub(super) async fn create_initial_data_dir(
     process: &Process,
     config: &Config,
     version: Version,
@@ -43,7 +43,7 @@ pub(super) async fn first_data(
             "couldn't find local name {name:?} in the initial cluster configuration"
         ));
     };
-    let mut all: Vec<String> = cluster.values().flat_map(|urls| texts(urls)).collect();
+    let mut all: Vec<String> = cluster.values().flat_map(|urls| urls_to_strings(urls)).collect();
     all.sort();
     if all.windows(2).any(|pair| pair[0] == pair[1]) {
         return Err(format!("initial cluster {} has duplicate url", config.initial_cluster));
@@ -51,13 +51,13 @@ pub(super) async fn first_data(
     if config.existing {
         join_existing(process, config, version, &cluster).await
     } else {
-        advertised_as_listed(process, config, own_urls).await?;
-        found_new(process, config, &cluster).await
+        check_advertised_peer_urls(process, config, own_urls).await?;
+        bootstrap_new_cluster(process, config, &cluster).await
     }
 }
 
 /// Bootstraps a member of a new cluster. Fails if a peer reports that this member has started before.
-async fn found_new(
+async fn bootstrap_new_cluster(
     process: &Process,
     config: &Config,
     cluster: &BTreeMap<String, Vec<Url>>,
@@ -65,7 +65,9 @@ async fn found_new(
     let members = initial_members(cluster, &config.token);
     let own = own_id(&members, &config.name);
     let others = remote_urls(cluster, &config.name);
-    if let Some((remote, _)) = remote_members(process, config, &others, BOOTSTRAP_TIMEOUT).await {
+    if let Some((remote, _)) =
+        fetch_remote_members(process, config, &others, BOOTSTRAP_TIMEOUT).await
+    {
         let known = remote.iter().find(|member| member.id == own);
         if known.is_some_and(|member| !member.client_ur_ls.is_empty()) {
             return Err(format!("member {own:x} has already been bootstrapped"));
@@ -85,14 +87,14 @@ async fn join_existing(
 ) -> Result<DataDir, String> {
     let others = remote_urls(cluster, &config.name);
     let Some((existing, cluster_id)) =
-        remote_members(process, config, &others, MEMBERS_TIMEOUT).await
+        fetch_remote_members(process, config, &others, MEMBER_LIST_TIMEOUT).await
     else {
         return Err("cannot fetch cluster info from peer urls: could not retrieve cluster \
                     information from the given URLs"
             .to_owned());
     };
     let matched = match_members(process, &existing, cluster).await.map_err(|error| {
-        format!("error validating peerURLs {}: {error}", describe(cluster_id, &existing))
+        format!("error validating peerURLs {}: {error}", describe_cluster(cluster_id, &existing))
     })?;
     let Some(own) = matched.get(&config.name).copied() else {
         return Err(format!("no ID for {:?}", config.name));
@@ -118,7 +120,9 @@ async fn match_members(
         let mut found = None;
         let mut last = String::from("<nil>");
         for (name, urls) in cluster {
-            match urls_are_equal(process, &member.peer_ur_ls, &texts(urls), deadline).await {
+            match check_urls_equal(process, &member.peer_ur_ls, &urls_to_strings(urls), deadline)
+                .await
+            {
                 Ok(()) => {
                     found = Some(name.clone());
                     break;
@@ -150,12 +154,13 @@ async fn check_versions(
     let mut compatible = false;
     for member in existing.iter().filter(|member| member.id != own) {
         for url in member.peer_ur_ls.iter().filter_map(|url| Url::parse(url).ok()) {
-            let Some(reply) = probe(process, config, &url, Ask::Version, limit).await else {
+            let Some(reply) = query_peer(process, config, &url, RequestKind::Version, limit).await
+            else {
                 continue;
             };
             let theirs = reply.cluster_version.parse::<Version>();
             match theirs {
-                Ok(theirs) if theirs > version.of_cluster() => {
+                Ok(theirs) if theirs > version.to_cluster_version() => {
                     return Err("incompatible with current running cluster".to_owned());
                 }
                 Ok(_) => compatible = true,
@@ -167,15 +172,15 @@ async fn check_versions(
     if compatible { Ok(()) } else { Err("incompatible with current running cluster".to_owned()) }
 }
 
-async fn probe(
+async fn query_peer(
     process: &Process,
     config: &Config,
     url: &Url,
-    ask: Ask,
+    ask: RequestKind,
     limit: Option<Duration>,
-) -> Option<Reply> {
-    let question = Question::new(ask, 0, 0, 0);
-    let asked = ask_url(process, url, &question, config.peer_dial_timeout());
+) -> Option<PeerReply> {
+    let question = PeerRequest::new(ask, 0, 0, 0);
+    let asked = request_url(process, url, &question, config.peer_dial_timeout());
     match limit {
         Some(limit) => timeout(limit, asked).await.ok()?.ok(),
         None => asked.await.ok(),
@@ -183,20 +188,23 @@ async fn probe(
 }
 
 /// Returns the member list and cluster ID from the first peer that responds.
-async fn remote_members(
+async fn fetch_remote_members(
     process: &Process,
     config: &Config,
     urls: &[Url],
     limit: Duration,
 ) -> Option<(Vec<PbMember>, u64)> {
     for url in urls {
-        let Some(reply) = probe(process, config, url, Ask::Members, Some(limit)).await else {
+        let Some(reply) = query_peer(process, config, url, RequestKind::Members, Some(limit)).await
+        else {
             let address = format!("{url}/members");
-            process.log(Level::Warn, "failed to get cluster response", &[("address", &address)]);
+            process.log(LogLevel::Warn, "failed to get cluster response", &[("address", &address)]);
             continue;
         };
-        return match reply.said() {
-            Some(Said::Members(members)) if !members.is_empty() => Some((members, reply.cluster)),
+        return match reply.response() {
+            Some(PeerResponse::Members(members)) if !members.is_empty() => {
+                Some((members, reply.cluster))
+            }
             _ => None,
         };
     }
@@ -204,14 +212,14 @@ async fn remote_members(
 }
 
 /// Checks that the advertised peer URLs match this member's entry in `--initial-cluster`.
-async fn advertised_as_listed(
+async fn check_advertised_peer_urls(
     process: &Process,
     config: &Config,
     listed: &[Url],
 ) -> Result<(), String> {
-    let (advertised, listed) = (texts(&config.advertise_peer), texts(listed));
+    let (advertised, listed) = (urls_to_strings(&config.advertise_peer), urls_to_strings(listed));
     let deadline = Instant::now() + Duration::from_secs(30);
-    let Err(error) = urls_are_equal(process, &advertised, &listed, deadline).await else {
+    let Err(error) = check_urls_equal(process, &advertised, &listed, deadline).await else {
         return Ok(());
     };
     let name = &config.name;
@@ -245,7 +253,7 @@ fn remote_urls(cluster: &BTreeMap<String, Vec<Url>>, own: &str) -> Vec<Url> {
     urls
 }
 
-fn describe(cluster: u64, members: &[PbMember]) -> String {
+fn describe_cluster(cluster: u64, members: &[PbMember]) -> String {
     let ids: Vec<String> = members.iter().map(|member| format!("{:x}", member.id)).collect();
     format!("{{ClusterID:{cluster:x} Members:[{}]}}", ids.join(" "))
 }

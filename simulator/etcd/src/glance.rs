@@ -7,7 +7,7 @@ use super::member::Member;
 
 /// The values that a member would currently return for `Status` and `MemberList`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Glance {
+pub struct StatusSnapshot {
     pub cluster: u64,
     /// The member's ID.
     pub id: u64,
@@ -29,8 +29,8 @@ pub struct Glance {
     pub members: Vec<(u64, String, bool)>,
 }
 
-impl Glance {
-    pub(super) fn at(member: &Member) -> Self {
+impl StatusSnapshot {
+    pub(super) fn from_member(member: &Member) -> Self {
         let state = member.state();
         let listed = state.members.list().into_iter();
         Self {
@@ -39,9 +39,9 @@ impl Glance {
             leader: member.leader(),
             term: member.term(),
             learner: member.is_learner(),
-            applied: member.applied(),
+            applied: member.applied_index(),
             revision: state.store.revision(),
-            database: member.allocated(),
+            database: member.db_size(),
             version: member.version().to_string(),
             members: listed.map(|it| (it.id, it.name, it.is_learner)).collect(),
         }

@@ -51,12 +51,12 @@ mod web;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-pub use contents::{Contents, Mark};
+pub use contents::{DataDirSummary, LogEntryId};
 pub use disk::Disk;
-pub use glance::Glance;
+pub use glance::StatusSnapshot;
 pub use process::{Exit, Running};
-pub use restore::{RestoreFailed, restore};
-pub use version::{NotAVersion, Quirks, Version};
+pub use restore::{RestoreError, restore};
+pub use version::{ParseVersionError, Quirks, Version};
 
 use config::Config;
 use process::Process;
@@ -85,7 +85,7 @@ impl Launch {
     /// Returns the host of the first `--listen-client-urls` entry, with `localhost` as `127.0.0.1`, or `None` if the
     /// configuration is invalid.
     #[must_use]
-    pub fn listens_on(&self) -> Option<String> {
+    pub fn client_listen_host(&self) -> Option<String> {
         let config = Config::read(&self.argv, &self.env, &self.files, self.version).ok()?;
         let host = config.listen_client.first()?.host();
         Some(if host == "localhost" { "127.0.0.1" } else { host }.to_owned())

@@ -56,7 +56,7 @@ impl Membership {
         self.removed.contains(&id)
     }
 
-    pub(super) fn removed(&self) -> impl Iterator<Item = u64> {
+    pub(super) fn removed_ids(&self) -> impl Iterator<Item = u64> {
         self.removed.iter().copied()
     }
 
@@ -81,7 +81,7 @@ impl Membership {
                 Err(Failure::MemberExists)
             }
             Change::Add(member) => {
-                self.check_urls(member)?;
+                self.check_peer_urls_unused(member)?;
                 let learners = self.members.values().filter(|other| other.is_learner).count();
                 if member.is_learner && learners >= max_learners {
                     return Err(Failure::TooManyLearners);
@@ -124,11 +124,15 @@ impl Membership {
     }
 
     /// Updates a member's peer URLs. `drops_learner` reproduces the etcd bug that also clears the learner flag.
-    pub(super) fn update(&mut self, told: &PbMember, drops_learner: bool) -> Result<(), Failure> {
+    pub(super) fn update_peer_urls(
+        &mut self,
+        told: &PbMember,
+        drops_learner: bool,
+    ) -> Result<(), Failure> {
         if !self.members.contains_key(&told.id) {
             return Err(Failure::MemberNotFound);
         }
-        self.check_urls(told)?;
+        self.check_peer_urls_unused(told)?;
         if let Some(member) = self.members.get_mut(&told.id) {
             member.peer_ur_ls.clone_from(&told.peer_ur_ls);
             member.is_learner &= !drops_learner;
@@ -136,7 +140,7 @@ impl Membership {
         Ok(())
     }
 
-    fn check_urls(&self, candidate: &PbMember) -> Result<(), Failure> {
+    fn check_peer_urls_unused(&self, candidate: &PbMember) -> Result<(), Failure> {
         let others = self.members.values().filter(|member| member.id != candidate.id);
         let mut taken = others.flat_map(|member| &member.peer_ur_ls);
         if taken.any(|url| candidate.peer_ur_ls.contains(url)) {
@@ -146,26 +150,26 @@ impl Membership {
     }
 
     /// Whether the started voters would still form a quorum after a voter is added.
-    pub(super) fn may_add_voter(&self) -> bool {
-        let (voters, started) = self.count(None);
+    pub(super) fn can_add_voter(&self) -> bool {
+        let (voters, started) = self.count_voters(None);
         // The exception lets a restored single-member cluster grow again.
         (started == 1 && voters == 1) || started >= quorum(voters + 1)
     }
 
     /// Whether the started voters would still form a quorum after voter `id` is removed.
-    pub(super) fn may_remove_voter(&self, id: u64) -> bool {
-        let (voters, started) = self.count(Some(id));
+    pub(super) fn can_remove_voter(&self, id: u64) -> bool {
+        let (voters, started) = self.count_voters(Some(id));
         started >= quorum(voters)
     }
 
     /// Whether the started voters would form a quorum after a started learner is promoted.
-    pub(super) fn may_promote(&self) -> bool {
-        let (voters, started) = self.count(None);
+    pub(super) fn can_promote_learner(&self) -> bool {
+        let (voters, started) = self.count_voters(None);
         started + 1 >= quorum(voters + 1)
     }
 
     /// Returns the number of voters and how many of them have ever started, excluding `without`.
-    fn count(&self, without: Option<u64>) -> (usize, usize) {
+    fn count_voters(&self, without: Option<u64>) -> (usize, usize) {
         let counted = || self.voters().filter(|member| Some(member.id) != without);
         (counted().count(), counted().filter(|member| !member.name.is_empty()).count())
     }
@@ -187,16 +191,16 @@ mod tests {
 
     #[test]
     fn the_last_started_member_cannot_be_removed() {
-        assert!(!Membership::new([member(1, "a")], []).may_remove_voter(1));
+        assert!(!Membership::new([member(1, "a")], []).can_remove_voter(1));
         let unstarted_second = Membership::new([member(1, "a"), member(2, "")], []);
-        assert!(!unstarted_second.may_remove_voter(1));
-        assert!(unstarted_second.may_remove_voter(2));
+        assert!(!unstarted_second.can_remove_voter(1));
+        assert!(unstarted_second.can_remove_voter(2));
     }
 
     #[test]
     fn a_second_voter_is_refused_while_the_first_added_one_has_not_started() {
-        assert!(Membership::new([member(1, "a")], []).may_add_voter());
-        assert!(!Membership::new([member(1, "a"), member(2, "")], []).may_add_voter());
+        assert!(Membership::new([member(1, "a")], []).can_add_voter());
+        assert!(!Membership::new([member(1, "a"), member(2, "")], []).can_add_voter());
     }
 
     #[test]
@@ -227,7 +231,7 @@ mod tests {
         let told = PbMember { peer_ur_ls: vec!["http://new:2380".into()], ..learner.clone() };
         for drops in [false, true] {
             let mut members = Membership::new([member(1, "a"), learner.clone()], []);
-            members.update(&told, drops).expect("a free URL");
+            members.update_peer_urls(&told, drops).expect("a free URL");
             assert_eq!(members.is_learner(2), !drops);
         }
     }

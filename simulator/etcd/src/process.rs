@@ -21,7 +21,7 @@ use super::{
     command::Op,
     config::PeerTls,
     crash::{self, Crash},
-    glance::Glance,
+    glance::StatusSnapshot,
     member::Member,
     server::Server,
     tls,
@@ -31,9 +31,9 @@ use super::{
 };
 
 /// Maximum number of log lines retained.
-const LOG_LINES: usize = 200;
+const MAX_LOG_LINES: usize = 200;
 /// Maximum number of trailing log lines included in a [`ProcessExit`].
-const LAST_WORDS: usize = 40;
+const MAX_EXIT_LOG_LINES: usize = 40;
 
 /// The exit code and final log output of an etcd process.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +45,7 @@ pub struct Exit {
 
 /// Handle to a launched etcd process. Dropping it does not stop the process.
 pub struct Running {
-    console: Arc<Console>,
+    console: Arc<SharedProcessState>,
     exit: watch::Receiver<Option<Exit>>,
 }
 
@@ -84,16 +84,18 @@ impl Running {
     #[must_use]
     pub fn grow_database(&self, bytes: u64) -> bool {
         let grow = Op::Grow(i64::try_from(bytes).unwrap_or(i64::MAX));
-        self.server().is_some_and(|server| server.act(|member, _| member.propose(grow).is_some()))
+        self.server().is_some_and(|server| {
+            server.with_member_mut(|member, _| member.propose(grow).is_some())
+        })
     }
 
     /// Corrupts the member's database by flipping a bit in data that no client reads. Returns `false` if it is not
     /// serving.
     #[must_use]
-    pub fn damage_database(&self) -> bool {
+    pub fn corrupt_database(&self) -> bool {
         let server = self.server();
         server.is_some_and(|server| {
-            server.act(|member, _| member.damage());
+            server.with_member_mut(|member, _| member.flip_bit());
             true
         })
     }
@@ -102,13 +104,15 @@ impl Running {
     #[must_use]
     pub fn has_corrupt_alarm(&self) -> bool {
         let server = self.server();
-        server.is_some_and(|it| it.look(|member| member.state().has_alarm(crate::state::CORRUPT)))
+        server.is_some_and(|it| {
+            it.with_member(|member| member.state().has_alarm(crate::state::ALARM_CORRUPT))
+        })
     }
 
     /// Returns the member's current status, or `None` if it is not serving clients.
     #[must_use]
-    pub fn glance(&self) -> Option<Glance> {
-        Some(self.server()?.look(Glance::at))
+    pub fn glance(&self) -> Option<StatusSnapshot> {
+        Some(self.server()?.with_member(StatusSnapshot::from_member))
     }
 
     /// Returns the HTTP status that a GET on the metrics port would get now, without sending one. Returns `None` for
@@ -120,7 +124,8 @@ impl Running {
             let urls = &member.config().listen_metrics;
             urls.iter().any(|url| url.port() == port)
         };
-        let status = server.look(is_metrics).then(|| web::status_at_once(&server, path))?;
+        let status =
+            server.with_member(is_metrics).then(|| web::peek_http_status(&server, path))?;
         Some(status?.as_u16())
     }
 
@@ -138,7 +143,7 @@ impl Running {
 }
 
 /// State shared between a process and its [`ProcessHandle`].
-struct Console {
+struct SharedProcessState {
     terminate: Notify,
     lines: Mutex<VecDeque<String>>,
     calls: Mutex<BTreeMap<&'static str, u64>>,
@@ -150,14 +155,14 @@ struct Console {
     server: OnceLock<Weak<Server>>,
 }
 
-impl Console {
+impl SharedProcessState {
     fn lines(&self) -> Vec<String> {
         self.lines.lock().iter().cloned().collect()
     }
 
     fn print(&self, line: String) {
         let mut lines = self.lines.lock();
-        if lines.len() == LOG_LINES {
+        if lines.len() == MAX_LOG_LINES {
             lines.pop_front();
         }
         lines.push_back(line);
@@ -172,7 +177,7 @@ pub(super) struct Process {
     clock: Clock,
     trace: Trace,
     who: String,
-    console: Arc<Console>,
+    console: Arc<SharedProcessState>,
     exit: watch::Sender<Option<Exit>>,
     /// TLS settings for peer connections. Set once the configuration has been read.
     peer_tls: OnceLock<Option<PeerTls>>,
@@ -180,7 +185,7 @@ pub(super) struct Process {
 
 /// Severity of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Level {
+pub(super) enum LogLevel {
     Info,
     Warn,
     Error,
@@ -198,7 +203,7 @@ impl Process {
         label: &str,
         files: BTreeMap<String, Vec<u8>>,
     ) -> (Arc<Self>, Running) {
-        let console = Arc::new(Console {
+        let console = Arc::new(SharedProcessState {
             terminate: Notify::new(),
             lines: Mutex::default(),
             calls: Mutex::default(),
@@ -246,18 +251,18 @@ impl Process {
     }
 
     /// Makes the server accessible through the [`ProcessHandle`].
-    pub(super) fn shows(&self, server: &Arc<Server>) {
+    pub(super) fn register_server(&self, server: &Arc<Server>) {
         // A process starts one server.
         let _ = self.console.server.set(Arc::downgrade(server));
     }
 
     /// Prints a line in the format of etcd's logger.
-    pub(super) fn log(&self, level: Level, message: &str, fields: &[(&str, &str)]) {
+    pub(super) fn log(&self, level: LogLevel, message: &str, fields: &[(&str, &str)]) {
         let level = match level {
-            Level::Info => "info",
-            Level::Warn => "warn",
-            Level::Error => "error",
-            Level::Fatal => "fatal",
+            LogLevel::Info => "info",
+            LogLevel::Warn => "warn",
+            LogLevel::Error => "error",
+            LogLevel::Fatal => "fatal",
         };
         let mut line = format!(r#"{{"level":"{level}","ts":"{}","msg":"#, self.clock.now());
         // Writing to a string cannot fail.
@@ -275,24 +280,24 @@ impl Process {
     }
 
     /// Exits with etcd's "invalid downgrade" error, because the cluster version is newer than this member's.
-    pub(super) fn leave_behind(&self, version: Version, determined: Version) {
+    pub(super) fn exit_invalid_downgrade(&self, version: Version, determined: Version) {
         let (own, determined) = (version.to_string(), determined.to_string());
         let (determined, _) = determined.rsplit_once('.').unwrap_or_default();
         let versions =
             [("current-server-version", own.as_str()), ("determined-cluster-version", determined)];
         let message = "invalid downgrade; server version is lower than determined cluster version";
         self.trace(message);
-        self.log(Level::Fatal, message, &versions);
+        self.log(LogLevel::Fatal, message, &versions);
         self.exit(1);
     }
 
     /// Prints Go panic output and exits.
     pub(super) fn crash(&self, crash: &Crash, version: Version) {
         self.trace(crash);
-        for line in crash.lines(version, self.clock.now()) {
+        for line in crash.output_lines(version, self.clock.now()) {
             self.print(line);
         }
-        self.exit(crash::EXIT_CODE);
+        self.exit(crash::PANIC_EXIT_CODE);
     }
 
     /// Exits the process with `code`. Later calls have no effect.
@@ -302,7 +307,7 @@ impl Process {
                 return false;
             }
             let lines = self.console.lines();
-            let last_words = lines[lines.len().saturating_sub(LAST_WORDS)..].to_vec();
+            let last_words = lines[lines.len().saturating_sub(MAX_EXIT_LOG_LINES)..].to_vec();
             self.trace(format_args!("exits with code {code}"));
             *exit = Some(Exit { code, last_words });
             true
@@ -310,13 +315,13 @@ impl Process {
     }
 
     /// Reads a mounted file's current contents. The error text matches etcd's.
-    pub(super) fn file(&self, path: &str) -> Result<Vec<u8>, String> {
+    pub(super) fn read_file(&self, path: &str) -> Result<Vec<u8>, String> {
         let found = self.console.files.lock().get(path).cloned();
         found.ok_or_else(|| format!("open {path}: no such file or directory"))
     }
 
     /// Reads a mounted file as it was when the process started.
-    pub(super) fn file_at_start(&self, path: &str) -> Result<Vec<u8>, String> {
+    pub(super) fn read_initial_file(&self, path: &str) -> Result<Vec<u8>, String> {
         let found = self.console.first_files.get(path).cloned();
         found.ok_or_else(|| format!("open {path}: no such file or directory"))
     }
@@ -324,11 +329,11 @@ impl Process {
     /// Spawns a task on the process's host. The task is cancelled when the process exits.
     pub(super) fn spawn(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
         let process = Arc::clone(self);
-        self.net.spawn(self.host, Box::pin(async move { process.while_it_lives(task).await }));
+        self.net.spawn(self.host, Box::pin(async move { process.run_until_exit(task).await }));
     }
 
     /// Runs `task` until it completes or the process exits.
-    pub(super) async fn while_it_lives(&self, task: impl Future<Output = ()>) {
+    pub(super) async fn run_until_exit(&self, task: impl Future<Output = ()>) {
         let mut exit = self.exit.subscribe();
         let task = pin!(task);
         tokio::select! {
@@ -339,7 +344,7 @@ impl Process {
     }
 
     /// Waits for SIGTERM.
-    pub(super) async fn terminated(&self) {
+    pub(super) async fn wait_for_sigterm(&self) {
         self.console.terminate.notified().await;
     }
 
@@ -351,7 +356,7 @@ impl Process {
     }
 
     /// Whether the network is guaranteed to be free of faults for now, so that an open connection implies a live peer.
-    pub(super) fn is_at_rest(&self) -> bool {
+    pub(super) fn is_network_fault_free(&self) -> bool {
         self.net.is_at_rest()
     }
 
@@ -371,7 +376,7 @@ impl Process {
     }
 
     /// Sets the TLS settings for peer connections.
-    pub(super) fn talks_to_peers_over(&self, tls: Option<PeerTls>) {
+    pub(super) fn set_peer_tls(&self, tls: Option<PeerTls>) {
         // A process reads its configuration once.
         let _ = self.peer_tls.set(tls);
     }

@@ -23,16 +23,16 @@ pub(super) struct RaftLog {
 
 /// A batch of changes to write to a [`RaftLog`].
 #[derive(Clone, Debug, Default)]
-pub(super) struct Write {
+pub(super) struct LogWrite {
     pub(super) hard_state: Option<HardState>,
     pub(super) entries: Vec<Entry>,
     pub(super) snapshot: Option<Snapshot>,
 }
 
 impl RaftLog {
-    pub(super) fn write(&mut self, write: &Write) {
+    pub(super) fn write(&mut self, write: &LogWrite) {
         if let Some(snapshot) = &write.snapshot {
-            self.install(snapshot.clone());
+            self.install_snapshot(snapshot.clone());
         }
         self.append(&write.entries);
         if let Some(hard_state) = &write.hard_state {
@@ -52,8 +52,8 @@ impl RaftLog {
     }
 
     /// Replaces the whole log with a snapshot received from the leader.
-    fn install(&mut self, snapshot: Snapshot) {
-        let (index, term) = position(&snapshot);
+    fn install_snapshot(&mut self, snapshot: Snapshot) {
+        let (index, term) = index_and_term(&snapshot);
         self.entries.clear();
         self.compacted = (index, term);
         self.hard_state.commit = self.hard_state.commit.max(index);
@@ -64,7 +64,7 @@ impl RaftLog {
     /// Stores a local snapshot and discards all but the last `catch_up` entries before it. The first entry is always
     /// discarded, as in `compactRaftLog` in etcd's `server.go`.
     pub(super) fn compact(&mut self, snapshot: Snapshot, catch_up: u64) {
-        let first_kept = position(&snapshot).0.saturating_sub(catch_up).max(1) + 1;
+        let first_kept = index_and_term(&snapshot).0.saturating_sub(catch_up).max(1) + 1;
         self.snapshot = snapshot;
         let Some(drop) = first_kept.checked_sub(self.compacted.0 + 1).filter(|drop| *drop > 0)
         else {
@@ -84,7 +84,7 @@ impl RaftLog {
 
     /// Committed entries after the snapshot, for replay.
     pub(super) fn committed_after_snapshot(&self) -> Vec<Entry> {
-        let from = position(&self.snapshot).0;
+        let from = index_and_term(&self.snapshot).0;
         let committed = self.hard_state.commit;
         self.entries
             .iter()
@@ -93,19 +93,19 @@ impl RaftLog {
             .collect()
     }
 
-    pub(super) fn snapshot_taken(&self) -> &Snapshot {
+    pub(super) fn latest_snapshot(&self) -> &Snapshot {
         &self.snapshot
     }
 
-    pub(super) fn offer(&mut self, snapshot: Option<Snapshot>) {
+    pub(super) fn set_outgoing_snapshot(&mut self, snapshot: Option<Snapshot>) {
         self.offered = snapshot;
     }
 
-    pub(super) fn offered(&self) -> Option<&Snapshot> {
+    pub(super) fn outgoing_snapshot(&self) -> Option<&Snapshot> {
         self.offered.as_ref()
     }
 
-    pub(super) fn compacted(&self) -> u64 {
+    pub(super) fn compacted_index(&self) -> u64 {
         self.compacted.0
     }
 
@@ -117,7 +117,7 @@ impl RaftLog {
         self.conf_state = conf_state;
     }
 
-    pub(super) fn last(&self) -> u64 {
+    pub(super) fn last_entry_index(&self) -> u64 {
         self.entries.last().map_or(self.compacted.0, |entry| entry.index)
     }
 
@@ -131,7 +131,7 @@ impl RaftLog {
 }
 
 /// Returns a snapshot's index and term, or zeros if it is empty.
-pub(super) fn position(snapshot: &Snapshot) -> (u64, u64) {
+pub(super) fn index_and_term(snapshot: &Snapshot) -> (u64, u64) {
     (snapshot.get_metadata().index, snapshot.get_metadata().term)
 }
 
@@ -172,12 +172,12 @@ impl Storage for RaftLog {
     }
 
     fn last_index(&self) -> raft::Result<u64> {
-        Ok(self.last())
+        Ok(self.last_entry_index())
     }
 
     fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
         let offered = self.offered.as_ref();
-        let new_enough = offered.filter(|snapshot| position(snapshot).0 >= request_index);
+        let new_enough = offered.filter(|snapshot| index_and_term(snapshot).0 >= request_index);
         let missing = Error::Store(StorageError::SnapshotTemporarilyUnavailable);
         new_enough.cloned().ok_or(missing)
     }
@@ -191,27 +191,30 @@ mod tests {
         Entry { index, term, ..Entry::default() }
     }
 
-    fn written(entries: Vec<Entry>) -> RaftLog {
+    fn log_with_entries(entries: Vec<Entry>) -> RaftLog {
         let mut log = RaftLog::default();
-        log.write(&Write { entries, ..Write::default() });
+        log.write(&LogWrite { entries, ..LogWrite::default() });
         log
     }
 
     #[test]
     fn a_later_leader_overwrites_the_tail() {
-        let mut log = written(vec![entry(1, 1), entry(2, 1), entry(3, 1)]);
-        log.write(&Write { entries: vec![entry(2, 2)], ..Write::default() });
-        assert_eq!((log.last(), log.term_of(2)), (2, Some(2)));
+        let mut log = log_with_entries(vec![entry(1, 1), entry(2, 1), entry(3, 1)]);
+        log.write(&LogWrite { entries: vec![entry(2, 2)], ..LogWrite::default() });
+        assert_eq!((log.last_entry_index(), log.term_of(2)), (2, Some(2)));
     }
 
     #[test]
     fn compaction_keeps_the_catch_up_entries_and_the_term_before_them() {
-        let mut log = written((1..=10).map(|index| entry(index, 1)).collect());
+        let mut log = log_with_entries((1..=10).map(|index| entry(index, 1)).collect());
         let mut snapshot = Snapshot::default();
         snapshot.mut_metadata().index = 8;
         snapshot.mut_metadata().term = 1;
         log.compact(snapshot, 3);
-        assert_eq!((log.first_index(), log.last(), log.term_of(5)), (Ok(6), 10, Some(1)));
+        assert_eq!(
+            (log.first_index(), log.last_entry_index(), log.term_of(5)),
+            (Ok(6), 10, Some(1))
+        );
         assert_eq!(log.term_of(4), None);
     }
 }

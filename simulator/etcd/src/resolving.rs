@@ -7,21 +7,25 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    process::{Level, Process},
+    process::{LogLevel, Process},
     urls::Url,
 };
 
-const RETRY: Duration = Duration::from_secs(1);
+const DNS_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Checks that two URL lists resolve to the same addresses. The error text matches etcd's.
-pub(super) async fn urls_are_equal(
+pub(super) async fn check_urls_equal(
     process: &Process,
     one: &[String],
     other: &[String],
     deadline: Instant,
 ) -> Result<(), String> {
     if one.len() != other.len() {
-        return Err(format!("len({}) != len({})", quoted(one), quoted(other)));
+        return Err(format!(
+            "len({}) != len({})",
+            format_quoted_list(one),
+            format_quoted_list(other)
+        ));
     }
     let (one, other) = (sorted(one), sorted(other));
     if one == other {
@@ -59,7 +63,7 @@ async fn resolve(process: &Process, url: &Url, deadline: Instant) -> Result<Stri
             return Ok(format!("{}://{ip}:{}", url.scheme(), url.port()));
         }
         let host = format!("{}:{}", url.host(), url.port());
-        process.log(Level::Warn, "failed to resolve URL Host", &[("host", &host)]);
+        process.log(LogLevel::Warn, "failed to resolve URL Host", &[("host", &host)]);
         if !waits {
             process.trace(format_args!("waits for {} to resolve in DNS", url.host()));
             waits = true;
@@ -71,7 +75,7 @@ async fn resolve(process: &Process, url: &Url, deadline: Instant) -> Result<Stri
                 url.host()
             ));
         }
-        sleep(RETRY.min(deadline - Instant::now())).await;
+        sleep(DNS_RETRY_INTERVAL.min(deadline - Instant::now())).await;
     }
 }
 
@@ -81,7 +85,7 @@ fn sorted(urls: &[String]) -> Vec<String> {
     urls
 }
 
-fn quoted(urls: &[String]) -> String {
+fn format_quoted_list(urls: &[String]) -> String {
     let quoted: Vec<String> = urls.iter().map(|url| format!("{url:?}")).collect();
     format!("[{}]", quoted.join(" "))
 }

@@ -10,22 +10,22 @@ use sha2::{Digest, Sha256};
 
 use super::{
     bootstrap::initial_members,
-    disk::{DataDir, Dir, Disk, Identity},
+    disk::{DataDir, DataDirIdentity, Dir, Disk},
     file,
     identity::cluster_id,
-    member::snapshot_of,
+    member::encode_snapshot,
     membership::Membership,
-    raft_log::{RaftLog, Write},
-    state::State,
+    raft_log::{LogWrite, RaftLog},
+    state::ReplicatedState,
     urls::parse_initial_cluster,
 };
 
 /// Length of the SHA-256 checksum appended to the database in a snapshot.
-const CHECKSUM: usize = 32;
+const CHECKSUM_BYTES: usize = 32;
 
 /// An error from restoring a snapshot. The messages imitate `etcdutl`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum RestoreFailed {
+pub enum RestoreError {
     /// The data dir is not empty.
     #[error("data-dir {0:?} not empty or could not be read")]
     NotEmpty(String),
@@ -48,63 +48,68 @@ pub fn restore(
     arguments: &[String],
     snapshot: &[u8],
     disks: &BTreeMap<String, Disk>,
-) -> Result<(), RestoreFailed> {
+) -> Result<(), RestoreError> {
     let value = |name: &str| {
         let at = arguments.iter().position(|argument| argument == name);
         at.and_then(|at| arguments.get(at + 1)).cloned()
     };
     let needed = |name: &str| {
-        value(name).ok_or_else(|| RestoreFailed::Arguments(format!("{name} is missing")))
+        value(name).ok_or_else(|| RestoreError::Arguments(format!("{name} is missing")))
     };
     let data_dir = needed("--data-dir")?;
     let dir = Dir::locate(disks, &data_dir);
     if dir.read().identity.is_some() {
-        return Err(RestoreFailed::NotEmpty(data_dir));
+        return Err(RestoreError::NotEmpty(data_dir));
     }
-    let (database, checksum) = snapshot.split_at(snapshot.len().saturating_sub(CHECKSUM));
+    let (database, checksum) = snapshot.split_at(snapshot.len().saturating_sub(CHECKSUM_BYTES));
     if Sha256::digest(database).as_slice() != checksum {
-        return Err(RestoreFailed::Checksum);
+        return Err(RestoreError::Checksum);
     }
     let cluster = parse_initial_cluster(&needed("--initial-cluster")?);
-    let cluster = cluster.map_err(|error| RestoreFailed::Arguments(error.to_string()))?;
+    let cluster = cluster.map_err(|error| RestoreError::Arguments(error.to_string()))?;
     let members = initial_members(&cluster, &needed("--initial-cluster-token")?);
     let name = needed("--name")?;
     let own = members.iter().find(|member| member.name == name);
     let own = own.ok_or_else(|| {
-        RestoreFailed::Arguments(format!(
+        RestoreError::Arguments(format!(
             "couldn't find local name {name:?} in the initial cluster configuration"
         ))
     })?;
-    let identity =
-        Identity { member: own.id, cluster: cluster_id(members.iter().map(|member| member.id)) };
-    let read = file::read(database);
+    let identity = DataDirIdentity {
+        member: own.id,
+        cluster: cluster_id(members.iter().map(|member| member.id)),
+    };
+    let read = file::decode_database(database);
     let (mut dump, mut scheduled) =
-        read.map_err(|error| RestoreFailed::Database(error.to_string()))?;
+        read.map_err(|error| RestoreError::Database(error.to_string()))?;
     if let Some(bump) = value("--bump-revision").and_then(|text| text.parse::<i64>().ok()) {
         dump.revision += bump;
     }
     if arguments.iter().any(|argument| argument == "--mark-compacted") {
         scheduled = dump.revision;
     }
-    let mut state = State::load(dump);
+    let mut state = ReplicatedState::from_dump(dump);
     // A real member finishes the scheduled compaction when it starts.
     if scheduled > state.store.compacted() {
         let compacted = state.store.compact(scheduled);
-        compacted.map_err(|failure| RestoreFailed::Database(failure.to_string()))?;
+        compacted.map_err(|failure| RestoreError::Database(failure.to_string()))?;
     }
     state.cluster = identity.cluster;
     state.members = Membership::new(members, []);
-    dir.create(data_of(&state, identity));
+    dir.create(build_data_dir(&state, identity));
     Ok(())
 }
 
-fn data_of(state: &State, identity: Identity) -> DataDir {
+fn build_data_dir(state: &ReplicatedState, identity: DataDirIdentity) -> DataDir {
     let (index, term) = (1, 1);
     let mut log = RaftLog::default();
-    log.write(&Write { snapshot: Some(snapshot_of(state, index, term)), ..Write::default() });
-    log.write(&Write {
+    log.write(&LogWrite {
+        snapshot: Some(encode_snapshot(state, index, term)),
+        ..LogWrite::default()
+    });
+    log.write(&LogWrite {
         hard_state: Some(HardState { term, vote: 0, commit: index }),
-        ..Write::default()
+        ..LogWrite::default()
     });
     DataDir {
         identity: Some(identity),

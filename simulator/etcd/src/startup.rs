@@ -17,27 +17,27 @@ use super::{
     crash::Crash,
     disk::{DataDir, Dir},
     failure::Failure,
-    first_start::first_data,
+    first_start::create_initial_data_dir,
     member::{Beginning, Member},
     peers::{self, Peers},
-    process::{Level, Process},
+    process::{LogLevel, Process},
     server::Server,
     state::Applied,
     tls,
-    urls::{Url, texts},
+    urls::{Url, urls_to_strings},
     version::Version,
     web,
 };
 
 /// Simulated time between exec and the start of etcd's own work.
-const EXEC: Duration = Duration::from_millis(30);
+const EXEC_DELAY: Duration = Duration::from_millis(30);
 
 /// Interval between bbolt's attempts to lock its file (`flockRetryTimeout`).
-const LOCK_RETRY: Duration = Duration::from_millis(50);
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The reason that a member failed to start.
 #[derive(Debug)]
-enum Failed {
+enum StartupError {
     /// An ordinary startup error: a fatal log line and exit code 1.
     Refused(String),
     /// The cluster has this newer minor version, so the member exits with "invalid downgrade".
@@ -48,7 +48,7 @@ enum Failed {
     Listener(String),
 }
 
-impl From<String> for Failed {
+impl From<String> for StartupError {
     fn from(error: String) -> Self {
         Self::Refused(error)
     }
@@ -56,7 +56,7 @@ impl From<String> for Failed {
 
 /// Runs a member from launch until it exits.
 pub(super) async fn run(process: Arc<Process>, launch: Launch) {
-    sleep(EXEC).await;
+    sleep(EXEC_DELAY).await;
     let Launch { argv, env, files, disks, version, seed, .. } = launch;
     let config = match Config::read(&argv, &env, &files, version) {
         Ok(config) => config,
@@ -68,74 +68,76 @@ pub(super) async fn run(process: Arc<Process>, launch: Launch) {
             return process.exit(refused.code);
         }
     };
-    process.talks_to_peers_over(config.peer_tls.clone());
-    process.log(Level::Info, "Running: ", &[("args", &argv.join(" "))]);
+    process.set_peer_tls(config.peer_tls.clone());
+    process.log(LogLevel::Info, "Running: ", &[("args", &argv.join(" "))]);
     process
         .trace(format_args!("starts: etcd {version} {}", argv.get(1..).unwrap_or(&[]).join(" ")));
     let dir = Dir::locate(&disks, &config.data_dir);
     let starting = async {
-        let lock = lock(&dir).await;
-        start(&process, config, version, seed, dir).await.map(|server| (server, lock))
+        let lock = lock_data_dir(&dir).await;
+        start_server(&process, config, version, seed, dir).await.map(|server| (server, lock))
     };
     let started = tokio::select! {
         biased;
         // Until etcd installs its SIGTERM handler, Go's default ends the process, with status 2 as PID 1.
-        () = process.terminated() => return process.exit(2),
+        () = process.wait_for_sigterm() => return process.exit(2),
         started = starting => started,
     };
     match started {
         Ok((server, _lock)) => {
-            process.terminated().await;
+            process.wait_for_sigterm().await;
             server.shut_down().await;
         }
-        Err(Failed::Crashed(crash)) => process.crash(&crash, version),
-        Err(Failed::Listener(error)) => {
+        Err(StartupError::Crashed(crash)) => process.crash(&crash, version),
+        Err(StartupError::Listener(error)) => {
             process.trace(format_args!("failed to serve clients: {error}"));
-            process.log(Level::Fatal, "listener failed", &[("error", &error)]);
+            process.log(LogLevel::Fatal, "listener failed", &[("error", &error)]);
             process.exit(1);
         }
-        Err(Failed::LeftBehind(determined)) => process.leave_behind(version, determined),
-        Err(Failed::Refused(error)) => {
+        Err(StartupError::LeftBehind(determined)) => {
+            process.exit_invalid_downgrade(version, determined)
+        }
+        Err(StartupError::Refused(error)) => {
             process.trace(format_args!("failed to start: {error}"));
             let (level, message) = if version.quirks().names_the_bootstrap {
-                (Level::Error, "bootstrap failed")
+                (LogLevel::Error, "bootstrap failed")
             } else {
-                (Level::Warn, "failed to start etcd")
+                (LogLevel::Warn, "failed to start etcd")
             };
             process.log(level, message, &[("error", &error)]);
-            process.log(Level::Fatal, "discovery failed", &[("error", &error)]);
+            process.log(LogLevel::Fatal, "discovery failed", &[("error", &error)]);
             process.exit(1);
         }
     }
 }
 
 /// Waits for an exclusive lock on the data dir, as etcd does when it opens its database.
-async fn lock(dir: &Dir) -> Arc<()> {
+async fn lock_data_dir(dir: &Dir) -> Arc<()> {
     loop {
         match dir.try_lock() {
             Some(lock) => return lock,
-            None => sleep(LOCK_RETRY).await,
+            None => sleep(LOCK_RETRY_INTERVAL).await,
         }
     }
 }
 
-async fn start(
+async fn start_server(
     process: &Arc<Process>,
     config: Config,
     version: Version,
     seed: u64,
     dir: Dir,
-) -> Result<Arc<Server>, Failed> {
-    let peer_ports = listen(process, &config.listen_peer).await?;
-    let client_ports = listen(process, &config.listen_client).await?;
-    let (data, is_first) = data_dir(process, &config, version, &dir).await?;
+) -> Result<Arc<Server>, StartupError> {
+    let peer_ports = bind_listeners(process, &config.listen_peer).await?;
+    let client_ports = bind_listeners(process, &config.listen_client).await?;
+    let (data, is_first) = open_data_dir(process, &config, version, &dir).await?;
     let Some(identity) = data.identity else {
         return Err(format!("data dir {} has no identity", config.data_dir).into());
     };
     let state = replay(&data, version.quirks(), config.max_learners);
     check_cluster_version(state.cluster_version.as_deref(), version)?;
-    if let Some(format) = data.format.filter(|format| *format > version.of_cluster()) {
-        return Err(Failed::LeftBehind(format));
+    if let Some(format) = data.format.filter(|format| *format > version.to_cluster_version()) {
+        return Err(StartupError::LeftBehind(format));
     }
     let metrics = config.listen_metrics.clone();
     let (id, cluster) = (identity.member, identity.cluster);
@@ -152,16 +154,16 @@ async fn start(
         let serving = peers::serve(Arc::clone(&server), listener, url.is_secure());
         process.spawn(serving);
     }
-    for (_, listener) in listen(process, &metrics).await? {
+    for (_, listener) in bind_listeners(process, &metrics).await? {
         process.spawn(web::serve_metrics(Arc::clone(&server), listener));
     }
-    publish(&server).await;
-    server.begins_to_serve();
-    if server.look(|member| member.config().listen_client.iter().any(Url::is_secure)) {
-        let shown = server.look(|member| member.config().tls.clone());
-        tls::server(process, shown.as_ref()).map_err(Failed::Listener)?;
+    publish_member(&server).await;
+    server.mark_serving();
+    if server.with_member(|member| member.config().listen_client.iter().any(Url::is_secure)) {
+        let shown = server.with_member(|member| member.config().tls.clone());
+        tls::server_config(process, shown.as_ref()).map_err(StartupError::Listener)?;
     }
-    process.log(Level::Info, "ready to serve client requests", &[]);
+    process.log(LogLevel::Info, "ready to serve client requests", &[]);
     process.trace("serves clients");
     for (_, listener) in client_ports {
         process.spawn(web::serve_clients(Arc::clone(&server), listener));
@@ -169,11 +171,14 @@ async fn start(
     Ok(server)
 }
 
-type Listening = (Url, Box<dyn Listener>);
+type BoundListener = (Url, Box<dyn Listener>);
 
 /// Binds the ports of `urls`. A simulated host has one interface, which also serves `localhost`, so URLs with the same
 /// port share a listener.
-async fn listen(process: &Process, urls: &[Url]) -> Result<Vec<Listening>, Failed> {
+async fn bind_listeners(
+    process: &Process,
+    urls: &[Url],
+) -> Result<Vec<BoundListener>, StartupError> {
     let mut listeners = Vec::new();
     let mut ports = BTreeSet::new();
     for url in urls.iter().filter(|url| ports.insert(url.port())) {
@@ -185,19 +190,19 @@ async fn listen(process: &Process, urls: &[Url]) -> Result<Vec<Listening>, Faile
 }
 
 /// Opens the data dir, or creates it on first start. Also returns whether it was created.
-async fn data_dir(
+async fn open_data_dir(
     process: &Process,
     config: &Config,
     version: Version,
     dir: &Dir,
-) -> Result<(DataDir, bool), Failed> {
+) -> Result<(DataDir, bool), StartupError> {
     let mut data = dir.read();
     if data.identity.is_some() {
         config.check_retention()?;
     }
     if data.corrupt_database {
         let path = format!("{}/member/snap/db", config.data_dir);
-        return Err(Failed::Crashed(Crash::Database { path }));
+        return Err(StartupError::Crashed(Crash::Database { path }));
     }
     if data.corrupt {
         return Err("walpb: crc mismatch".to_owned().into());
@@ -211,41 +216,41 @@ async fn data_dir(
         }
         return Ok((data, false));
     }
-    let data = first_data(process, config, version).await?;
+    let data = create_initial_data_dir(process, config, version).await?;
     dir.create(data.clone());
     Ok((data, true))
 }
 
-fn check_cluster_version(cluster: Option<&str>, own: Version) -> Result<(), Failed> {
+fn check_cluster_version(cluster: Option<&str>, own: Version) -> Result<(), StartupError> {
     let Some(determined) = cluster.and_then(|text| text.parse::<Version>().ok()) else {
         return Ok(());
     };
-    if own.of_cluster() >= determined {
+    if own.to_cluster_version() >= determined {
         return Ok(());
     }
     if own.quirks().knows_the_version_of_its_storage {
         return Err(format!("version \"{determined}\" is not supported").into());
     }
-    Err(Failed::LeftBehind(determined))
+    Err(StartupError::LeftBehind(determined))
 }
 
 /// Publishes this member's name and client URLs to the cluster, retrying until it succeeds.
-async fn publish(server: &Arc<Server>) {
-    let told = server.look(|member| PbMember {
+async fn publish_member(server: &Arc<Server>) {
+    let told = server.with_member(|member| PbMember {
         id: member.id(),
         name: member.config().name.clone(),
-        client_ur_ls: texts(&member.config().advertise_client),
+        client_ur_ls: urls_to_strings(&member.config().advertise_client),
         ..PbMember::default()
     });
     loop {
-        match tell(server, told.clone()).await {
+        match try_publish(server, told.clone()).await {
             Ok(_) => return,
             // The process is about to exit.
             Err(Failure::Stopped) => std::future::pending().await,
             Err(failure) => {
                 let message = "failed to publish local member to cluster through raft";
                 let error = failure.to_string();
-                server.process().log(Level::Warn, message, &[("error", &error)]);
+                server.process().log(LogLevel::Warn, message, &[("error", &error)]);
                 // Avoid a busy loop if the failure is immediate.
                 sleep(Duration::from_millis(100)).await;
             }
@@ -253,9 +258,9 @@ async fn publish(server: &Arc<Server>) {
     }
 }
 
-async fn tell(server: &Arc<Server>, told: PbMember) -> Result<Applied, Failure> {
-    if server.look(|member| member.quirks().limits_own_requests) {
-        server.check_size(&told)?;
+async fn try_publish(server: &Arc<Server>, told: PbMember) -> Result<Applied, Failure> {
+    if server.with_member(|member| member.quirks().limits_own_requests) {
+        server.check_request_size(&told)?;
     }
     server.replicate(Op::Publish(told)).await
 }

@@ -11,7 +11,7 @@ use etcd_client::proto::{
 };
 
 use super::{
-    auth::{Asker, Auth, AuthFailure},
+    auth::{AuthFailure, AuthInfo, AuthStore},
     command::{Command, LeaseDump, Op, StateDump, VersionDump},
     failure::Failure,
     membership::Membership,
@@ -20,8 +20,8 @@ use super::{
 };
 
 /// Value of etcd's `AlarmType` for the NOSPACE alarm.
-pub(super) const NO_SPACE: i32 = 1;
-pub(super) const CORRUPT: i32 = 2;
+pub(super) const ALARM_NO_SPACE: i32 = 1;
+pub(super) const ALARM_CORRUPT: i32 = 2;
 
 /// The result of applying a command. Response headers hold only the revision; the RPC layer fills in the rest.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,7 +39,7 @@ pub(super) enum Applied {
 
 /// The cluster's replicated state, as applied by one member.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct State {
+pub(super) struct ReplicatedState {
     pub(super) cluster: u64,
     pub(super) members: Membership,
     /// The cluster version as `MAJOR.MINOR.0`, once the leader has decided it.
@@ -54,11 +54,11 @@ pub(super) struct State {
     /// Granted TTL in seconds, by lease ID.
     pub(super) leases: BTreeMap<i64, i64>,
     /// Users, roles and permissions.
-    pub(super) auth: Auth,
+    pub(super) auth: AuthStore,
     alarms: BTreeSet<(i32, u64)>,
 }
 
-impl State {
+impl ReplicatedState {
     pub(super) fn alarms(&self) -> Vec<PbAlarmMember> {
         let alarm = |&(alarm, member_id): &(i32, u64)| PbAlarmMember { member_id, alarm };
         self.alarms.iter().map(alarm).collect()
@@ -70,7 +70,7 @@ impl State {
 
     /// Returns the keys attached to a lease.
     pub(super) fn lease_keys(&self, lease: i64) -> Vec<Vec<u8>> {
-        self.store.attached_to(lease)
+        self.store.keys_with_lease(lease)
     }
 
     #[expect(clippy::too_many_lines, reason = "one arm for each command")]
@@ -79,41 +79,41 @@ impl State {
             return Ok(Applied::Nothing);
         };
         if let Some(asker) = &command.asker {
-            self.may(asker, op)?;
+            self.authorize(asker, op)?;
         }
-        self.refuse_while_corrupt(op)?;
-        self.refuse_growth_without_space(op)?;
+        self.check_corrupt_alarm(op)?;
+        self.check_no_space_alarm(op)?;
         match op {
             Op::Put(put) => {
-                self.lease_exists(put.lease)?;
+                self.check_lease_exists(put.lease)?;
                 let mut response = self.store.write().put(put)?;
-                response.header = self.applied();
+                response.header = self.applied_header();
                 Ok(Applied::Put(response))
             }
             Op::Delete(delete) => {
                 let mut response = self.store.write().delete(delete);
-                response.header = self.applied();
+                response.header = self.applied_header();
                 Ok(Applied::Delete(response))
             }
             Op::Txn(txn) => {
-                txn_leases(txn).into_iter().try_for_each(|lease| self.lease_exists(lease))?;
+                txn_leases(txn).into_iter().try_for_each(|lease| self.check_lease_exists(lease))?;
                 let mut response = self.store.write().txn(txn)?;
-                response.header = self.applied();
+                response.header = self.applied_header();
                 Ok(Applied::Txn(response))
             }
             Op::Compact(compact) => {
                 self.store.compact(compact.revision)?;
                 Ok(Applied::Compact(PbCompactionResponse::default()))
             }
-            Op::LeaseGrant(grant) => self.grant(grant.id, grant.ttl),
-            Op::LeaseRevoke(revoke) => self.revoke(revoke.id),
-            Op::Alarm(alarm) => Ok(Applied::Alarm(self.alarm(alarm))),
+            Op::LeaseGrant(grant) => self.grant_lease(grant.id, grant.ttl),
+            Op::LeaseRevoke(revoke) => self.revoke_lease(revoke.id),
+            Op::Alarm(alarm) => Ok(Applied::Alarm(self.apply_alarm_request(alarm))),
             Op::Publish(member) => {
                 self.members.publish(member);
                 Ok(Applied::Nothing)
             }
             Op::UpdateMember(member) => {
-                self.members.update(member, quirks.update_drops_learner)?;
+                self.members.update_peer_urls(member, quirks.update_drops_learner)?;
                 Ok(Applied::Members(self.members.list()))
             }
             Op::ClusterVersion(version) => {
@@ -127,42 +127,46 @@ impl State {
                 Ok(Applied::Nothing)
             }
             Op::Auth(change) => {
-                self.auth.change(change)?;
+                self.auth.apply_change(change)?;
                 Ok(Applied::Nothing)
             }
             Op::Grow(0) => {
-                self.store.shrink();
+                self.store.clear_synthetic_bytes();
                 Ok(Applied::Nothing)
             }
             Op::Grow(bytes) => {
-                self.store.grow(*bytes);
+                self.store.grow_to(*bytes);
                 Ok(Applied::Nothing)
             }
         }
     }
 
     /// Checks that the caller is permitted to perform `op`. Compactions and lease grants need no permission.
-    fn may(&self, asker: &Asker, op: &Op) -> Result<(), AuthFailure> {
+    fn authorize(&self, asker: &AuthInfo, op: &Op) -> Result<(), AuthFailure> {
         match op {
-            Op::Put(put) => self.may_put(asker, put),
-            Op::Delete(delete) => self.may_delete(asker, delete),
-            Op::Txn(txn) => self.may_txn(asker, txn),
-            Op::LeaseRevoke(revoke) => self.may_end_lease(asker, revoke.id),
+            Op::Put(put) => self.authorize_put(asker, put),
+            Op::Delete(delete) => self.authorize_delete(asker, delete),
+            Op::Txn(txn) => self.authorize_txn(asker, txn),
+            Op::LeaseRevoke(revoke) => self.authorize_lease_write(asker, revoke.id),
             Op::Auth(change) if !change.is_login() => self.auth.check_root(asker),
             _ => Ok(()),
         }
     }
 
-    fn may_put(&self, asker: &Asker, put: &PbPutRequest) -> Result<(), AuthFailure> {
+    fn authorize_put(&self, asker: &AuthInfo, put: &PbPutRequest) -> Result<(), AuthFailure> {
         self.auth.check_write(asker, &put.key, &[])?;
-        self.may_end_lease(asker, put.lease)?;
+        self.authorize_lease_write(asker, put.lease)?;
         if put.prev_kv {
             self.auth.check_read(asker, &put.key, &[])?;
         }
         Ok(())
     }
 
-    fn may_delete(&self, asker: &Asker, delete: &PbDeleteRequest) -> Result<(), AuthFailure> {
+    fn authorize_delete(
+        &self,
+        asker: &AuthInfo,
+        delete: &PbDeleteRequest,
+    ) -> Result<(), AuthFailure> {
         let (key, end) = (&delete.key, &delete.range_end);
         self.auth.check_write(asker, key, end)?;
         if delete.prev_kv {
@@ -171,7 +175,11 @@ impl State {
         Ok(())
     }
 
-    pub(super) fn may_txn(&self, asker: &Asker, txn: &PbTxnRequest) -> Result<(), AuthFailure> {
+    pub(super) fn authorize_txn(
+        &self,
+        asker: &AuthInfo,
+        txn: &PbTxnRequest,
+    ) -> Result<(), AuthFailure> {
         for compare in &txn.compare {
             self.auth.check_read(asker, &compare.key, &compare.range_end)?;
         }
@@ -181,16 +189,22 @@ impl State {
                 PbTxnOpRequest::RequestRange(range) => {
                     self.auth.check_read(asker, &range.key, &range.range_end)?;
                 }
-                PbTxnOpRequest::RequestPut(put) => self.may_put(asker, put)?,
-                PbTxnOpRequest::RequestDeleteRange(delete) => self.may_delete(asker, delete)?,
-                PbTxnOpRequest::RequestTxn(txn) => self.may_txn(asker, txn)?,
+                PbTxnOpRequest::RequestPut(put) => self.authorize_put(asker, put)?,
+                PbTxnOpRequest::RequestDeleteRange(delete) => {
+                    self.authorize_delete(asker, delete)?
+                }
+                PbTxnOpRequest::RequestTxn(txn) => self.authorize_txn(asker, txn)?,
             }
         }
         Ok(())
     }
 
     /// Checks that the caller can write every key attached to a lease, because revoking it deletes them.
-    pub(super) fn may_end_lease(&self, asker: &Asker, lease: i64) -> Result<(), AuthFailure> {
+    pub(super) fn authorize_lease_write(
+        &self,
+        asker: &AuthInfo,
+        lease: i64,
+    ) -> Result<(), AuthFailure> {
         if lease == 0 || self.auth.check_root(asker).is_ok() {
             return Ok(());
         }
@@ -199,8 +213,12 @@ impl State {
     }
 
     /// Checks that the caller can read every key attached to a lease.
-    pub(super) fn may_see_lease(&self, asker: &Asker, lease: i64) -> Result<(), AuthFailure> {
-        self.auth.check_known(asker)?;
+    pub(super) fn authorize_lease_read(
+        &self,
+        asker: &AuthInfo,
+        lease: i64,
+    ) -> Result<(), AuthFailure> {
+        self.auth.check_authenticated(asker)?;
         if self.auth.check_root(asker).is_ok() {
             return Ok(());
         }
@@ -210,12 +228,12 @@ impl State {
 
     /// Returns a header with the revision of the write just applied. It is captured here because later writes may be
     /// applied before the response is sent.
-    fn applied(&self) -> Option<PbResponseHeader> {
+    fn applied_header(&self) -> Option<PbResponseHeader> {
         Some(PbResponseHeader { revision: self.store.revision(), ..PbResponseHeader::default() })
     }
 
     /// Rejects changes to keys and leases while any member has a CORRUPT alarm.
-    fn refuse_while_corrupt(&self, op: &Op) -> Result<(), Failure> {
+    fn check_corrupt_alarm(&self, op: &Op) -> Result<(), Failure> {
         let changes_data = matches!(
             op,
             Op::Put(_)
@@ -225,27 +243,27 @@ impl State {
                 | Op::LeaseGrant(_)
                 | Op::LeaseRevoke(_)
         );
-        if changes_data && self.has_alarm(CORRUPT) { Err(Failure::Corrupt) } else { Ok(()) }
+        if changes_data && self.has_alarm(ALARM_CORRUPT) { Err(Failure::Corrupt) } else { Ok(()) }
     }
 
     /// Rejects puts, transactions with puts, and lease grants while a NOSPACE alarm is active.
-    fn refuse_growth_without_space(&self, op: &Op) -> Result<(), Failure> {
+    fn check_no_space_alarm(&self, op: &Op) -> Result<(), Failure> {
         let grows = match op {
             Op::Put(_) | Op::LeaseGrant(_) => true,
             Op::Txn(txn) => super::store::txn_puts(txn),
             _ => false,
         };
-        if grows && self.has_alarm(NO_SPACE) { Err(Failure::NoSpace) } else { Ok(()) }
+        if grows && self.has_alarm(ALARM_NO_SPACE) { Err(Failure::NoSpace) } else { Ok(()) }
     }
 
-    fn lease_exists(&self, lease: i64) -> Result<(), Failure> {
+    fn check_lease_exists(&self, lease: i64) -> Result<(), Failure> {
         if lease == 0 || self.leases.contains_key(&lease) {
             return Ok(());
         }
         Err(Failure::LeaseNotFound)
     }
 
-    fn grant(&mut self, id: i64, ttl: i64) -> Result<Applied, Failure> {
+    fn grant_lease(&mut self, id: i64, ttl: i64) -> Result<Applied, Failure> {
         if self.leases.contains_key(&id) {
             return Err(Failure::LeaseExists);
         }
@@ -253,7 +271,7 @@ impl State {
         Ok(Applied::LeaseGrant(PbLeaseGrantResponse { id, ttl, ..PbLeaseGrantResponse::default() }))
     }
 
-    fn revoke(&mut self, id: i64) -> Result<Applied, Failure> {
+    fn revoke_lease(&mut self, id: i64) -> Result<Applied, Failure> {
         self.leases.remove(&id).ok_or(Failure::LeaseNotFound)?;
         let keys = self.lease_keys(id);
         let mut writer = self.store.write();
@@ -263,7 +281,7 @@ impl State {
         Ok(Applied::LeaseRevoke(PbLeaseRevokeResponse::default()))
     }
 
-    fn alarm(&mut self, request: &PbAlarmRequest) -> PbAlarmResponse {
+    fn apply_alarm_request(&mut self, request: &PbAlarmRequest) -> PbAlarmResponse {
         let named = (request.alarm, request.member_id);
         let alarms = match request.action {
             1 => {
@@ -284,7 +302,7 @@ impl State {
         PbAlarmResponse { header: None, alarms }
     }
 
-    pub(super) fn dump(&self) -> StateDump {
+    pub(super) fn to_dump(&self) -> StateDump {
         let alarmed = |kind: i32| {
             let alarms = self.alarms.iter().filter(move |(alarm, _)| *alarm == kind);
             alarms.map(|(_, member)| *member).collect()
@@ -297,22 +315,22 @@ impl State {
         StateDump {
             cluster: self.cluster,
             members: self.members.list(),
-            removed: self.members.removed().collect(),
+            removed: self.members.removed_ids().collect(),
             cluster_version: self.cluster_version.clone().unwrap_or_default(),
             downgrade: self.downgrade.clone().unwrap_or_default(),
             revision: self.store.revision(),
             compacted: self.store.compacted(),
-            made_up: self.store.made_up(),
-            is_damaged: self.store.is_damaged(),
+            made_up: self.store.synthetic_bytes(),
+            is_damaged: self.store.is_corrupt(),
             versions: self.store.dump().map(version).collect(),
             leases: self.leases.iter().map(|(&id, &ttl)| LeaseDump { id, ttl }).collect(),
-            no_space: alarmed(NO_SPACE),
-            corrupt: alarmed(CORRUPT),
+            no_space: alarmed(ALARM_NO_SPACE),
+            corrupt: alarmed(ALARM_CORRUPT),
             auth: Some(self.auth.clone()),
         }
     }
 
-    pub(super) fn load(dump: StateDump) -> Self {
+    pub(super) fn from_dump(dump: StateDump) -> Self {
         let alarms = |kind: i32, members: Vec<u64>| members.into_iter().map(move |id| (kind, id));
         let versions = dump
             .versions
@@ -325,10 +343,12 @@ impl State {
             went_back: false,
             downgrade: Some(dump.downgrade).filter(|version| !version.is_empty()),
             store: Store::load(dump.revision, dump.compacted, dump.made_up, versions)
-                .damaged(dump.is_damaged),
+                .with_corruption(dump.is_damaged),
             leases: dump.leases.into_iter().map(|lease| (lease.id, lease.ttl)).collect(),
             auth: dump.auth.unwrap_or_default(),
-            alarms: alarms(NO_SPACE, dump.no_space).chain(alarms(CORRUPT, dump.corrupt)).collect(),
+            alarms: alarms(ALARM_NO_SPACE, dump.no_space)
+                .chain(alarms(ALARM_CORRUPT, dump.corrupt))
+                .collect(),
         }
     }
 }
@@ -339,7 +359,7 @@ mod tests {
 
     use super::*;
 
-    fn apply(state: &mut State, op: Op) -> Result<Applied, Failure> {
+    fn apply(state: &mut ReplicatedState, op: Op) -> Result<Applied, Failure> {
         state.apply(
             &Command { request: 1, op: Some(op), asker: None },
             Version::new(3, 6, 16).quirks(),
@@ -352,8 +372,9 @@ mod tests {
 
     #[test]
     fn without_space_puts_fail_and_deletes_pass_until_the_alarm_is_disarmed() {
-        let mut state = State::default();
-        let alarm = |action| Op::Alarm(PbAlarmRequest { action, member_id: 1, alarm: NO_SPACE });
+        let mut state = ReplicatedState::default();
+        let alarm =
+            |action| Op::Alarm(PbAlarmRequest { action, member_id: 1, alarm: ALARM_NO_SPACE });
         apply(&mut state, alarm(1)).expect("an alarm can be raised");
         assert_eq!(apply(&mut state, put("k", 0)), Err(Failure::NoSpace));
         let delete = PbDeleteRequest { key: b"k".to_vec(), ..PbDeleteRequest::default() };
@@ -364,7 +385,7 @@ mod tests {
 
     #[test]
     fn each_write_is_answered_with_its_own_revision() {
-        let mut state = State::default();
+        let mut state = ReplicatedState::default();
         let mut revision = || match apply(&mut state, put("k", 0)) {
             Ok(Applied::Put(response)) => response.header.map(|header| header.revision),
             other => panic!("unexpected result of a put: {other:?}"),
@@ -373,8 +394,8 @@ mod tests {
     }
 
     #[test]
-    fn a_revoked_lease_takes_its_keys_with_it() {
-        let mut state = State::default();
+    fn revoking_a_lease_deletes_its_keys() {
+        let mut state = ReplicatedState::default();
         assert_eq!(apply(&mut state, put("k", 7)), Err(Failure::LeaseNotFound));
         let grant = PbLeaseGrantRequest { id: 7, ttl: 10 };
         apply(&mut state, Op::LeaseGrant(grant)).expect("a new lease");
@@ -386,13 +407,13 @@ mod tests {
 
     #[test]
     fn a_dump_loads_to_the_same_state() {
-        let mut state = State { cluster: 5, ..State::default() };
+        let mut state = ReplicatedState { cluster: 5, ..ReplicatedState::default() };
         apply(&mut state, put("k", 0)).expect("a put");
         let grant = PbLeaseGrantRequest { id: 7, ttl: 10 };
         apply(&mut state, Op::LeaseGrant(grant)).expect("a new lease");
         apply(&mut state, Op::ClusterVersion("3.6.0".into())).expect("a version");
         apply(&mut state, Op::Grow(1 << 30)).expect("a size");
         assert_eq!(state.store.bytes(), 1 << 30);
-        assert_eq!(State::load(state.dump()), state);
+        assert_eq!(ReplicatedState::from_dump(state.to_dump()), state);
     }
 }

@@ -28,7 +28,7 @@ pub(super) async fn accept(
     tls: Option<&ServerTls>,
     stream: Stream,
 ) -> io::Result<(Stream, Option<String>)> {
-    let configuration = server(process, tls).map_err(io::Error::other)?;
+    let configuration = server_config(process, tls).map_err(io::Error::other)?;
     let greeted = TlsAcceptor::from(configuration).accept(stream).await?;
     let shown = greeted.get_ref().1.peer_certificates();
     let name = shown.and_then(|shown| common_name(shown.first()?));
@@ -48,19 +48,19 @@ pub(super) async fn connect(
     name: &str,
     stream: Stream,
 ) -> io::Result<Stream> {
-    let configuration = client(process, tls).map_err(io::Error::other)?;
+    let configuration = peer_client_config(process, tls).map_err(io::Error::other)?;
     let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
     let greeted = TlsConnector::from(Arc::new(configuration)).connect(name, stream);
     Ok(Stream::new(greeted.await?))
 }
 
 /// Builds the TLS server configuration. Error texts match etcd 3.5.21 and 3.7.4.
-pub(super) fn server(
+pub(super) fn server_config(
     process: &Process,
     tls: Option<&ServerTls>,
 ) -> Result<Arc<ServerConfig>, String> {
     let tls = tls.ok_or("KeyFile and CertFile are not presented")?;
-    let (chain, key) = pair(process, &tls.certificate, &tls.key)?;
+    let (chain, key) = load_key_pair(process, &tls.certificate, &tls.key)?;
     let provider = Arc::new(ring::default_provider());
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider));
     let builder = builder.with_protocol_versions(&[&TLS13]);
@@ -68,57 +68,61 @@ pub(super) fn server(
     let builder = match &tls.authorities {
         None => builder.with_no_client_auth(),
         Some(path) => {
-            let roots = roots(&process.file_at_start(path)?);
+            let roots = parse_root_store(&process.read_initial_file(path)?);
             let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
             builder.with_client_cert_verifier(verifier.build().map_err(|it| it.to_string())?)
         }
     };
-    let mut configuration = builder.with_single_cert(chain, key).map_err(mismatch)?;
+    let mut configuration = builder.with_single_cert(chain, key).map_err(key_mismatch_error)?;
     configuration.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     configuration.session_storage = Arc::new(NoServerSessionStorage {});
     configuration.send_tls13_tickets = 0;
     Ok(Arc::new(configuration))
 }
 
-fn client(process: &Process, tls: Option<&PeerTls>) -> Result<ClientConfig, String> {
+fn peer_client_config(process: &Process, tls: Option<&PeerTls>) -> Result<ClientConfig, String> {
     let tls = tls.ok_or("KeyFile and CertFile are not presented")?;
     let (certificate, key) = &tls.client;
-    let (chain, key) = pair(process, certificate, key)?;
+    let (chain, key) = load_key_pair(process, certificate, key)?;
     let trusted = tls.server.authorities.as_ref();
-    let trusted = trusted.map(|path| process.file_at_start(path)).transpose()?;
+    let trusted = trusted.map(|path| process.read_initial_file(path)).transpose()?;
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let builder = builder.with_protocol_versions(&[&TLS13]);
     let builder = builder.map_err(|error| error.to_string())?;
-    let builder = builder.with_root_certificates(roots(&trusted.unwrap_or_default()));
+    let builder = builder.with_root_certificates(parse_root_store(&trusted.unwrap_or_default()));
     let shown = builder.with_client_auth_cert(chain, key);
-    let mut configuration = shown.map_err(mismatch)?;
+    let mut configuration = shown.map_err(key_mismatch_error)?;
     configuration.resumption = Resumption::disabled();
     Ok(configuration)
 }
 
-type Shown = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
+type CertChainAndKey = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
-fn pair(process: &Process, certificate: &str, key: &str) -> Result<Shown, String> {
-    let chain = certificates(&process.file(certificate)?);
+fn load_key_pair(
+    process: &Process,
+    certificate: &str,
+    key: &str,
+) -> Result<CertChainAndKey, String> {
+    let chain = parse_certificates(&process.read_file(certificate)?);
     if chain.is_empty() {
         return Err("tls: failed to find any PEM data in certificate input".to_owned());
     }
-    let key = PrivateKeyDer::from_pem_slice(&process.file(key)?);
+    let key = PrivateKeyDer::from_pem_slice(&process.read_file(key)?);
     let key = key.map_err(|_| "tls: failed to find any PEM data in key input".to_owned())?;
     Ok((chain, key))
 }
 
-fn mismatch(_: rustls::Error) -> String {
+fn key_mismatch_error(_: rustls::Error) -> String {
     "tls: private key does not match public key".to_owned()
 }
 
-fn certificates(pem: &[u8]) -> Vec<CertificateDer<'static>> {
+fn parse_certificates(pem: &[u8]) -> Vec<CertificateDer<'static>> {
     CertificateDer::pem_slice_iter(pem).flatten().collect()
 }
 
 /// Parses a PEM bundle of trusted CAs, skipping invalid certificates.
-fn roots(pem: &[u8]) -> RootCertStore {
+fn parse_root_store(pem: &[u8]) -> RootCertStore {
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(certificates(pem));
+    roots.add_parsable_certificates(parse_certificates(pem));
     roots
 }

@@ -15,32 +15,32 @@ pub struct Url {
 /// Error for a URL that etcd would reject.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct BadUrl(String);
+pub struct InvalidUrl(String);
 
 impl Url {
     /// Parses one URL.
     ///
     /// # Errors
     /// Fails if the scheme is not `http` or `https`, the port is missing, or the URL has a path.
-    pub fn parse(text: &str) -> Result<Self, BadUrl> {
+    pub fn parse(text: &str) -> Result<Self, InvalidUrl> {
         let text = text.trim();
         let rest = match text.split_once("://") {
             Some(("http" | "https", rest)) => rest,
             Some(("unix" | "unixs", _)) => {
-                return Err(BadUrl(format!("not modelled: {text}")));
+                return Err(InvalidUrl(format!("not modelled: {text}")));
             }
             _ => {
-                return Err(BadUrl(format!(
+                return Err(InvalidUrl(format!(
                     "URL scheme must be http, https, unix, or unixs: {text}"
                 )));
             }
         };
         let (address, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         if !path.is_empty() {
-            return Err(BadUrl(format!("URL must not contain a path: {text}")));
+            return Err(InvalidUrl(format!("URL must not contain a path: {text}")));
         }
         let malformed =
-            || BadUrl(format!(r#"URL address does not have the form "host:port": {text}"#));
+            || InvalidUrl(format!(r#"URL address does not have the form "host:port": {text}"#));
         let (host, port) = address.rsplit_once(':').ok_or_else(malformed)?;
         let port = port.parse().map_err(|_| malformed())?;
         let host = host.trim_matches(['[', ']']).to_owned();
@@ -57,7 +57,7 @@ impl Url {
     ///
     /// # Errors
     /// Fails if the list is empty or any URL is invalid.
-    pub fn parse_list(text: &str) -> Result<Vec<Self>, BadUrl> {
+    pub fn parse_list(text: &str) -> Result<Vec<Self>, InvalidUrl> {
         let parts: Vec<&str> = text.split(',').collect();
         Self::parse_all(&parts)
     }
@@ -66,9 +66,9 @@ impl Url {
     ///
     /// # Errors
     /// Fails if the list is empty or any URL is invalid.
-    pub fn parse_all<S: AsRef<str>>(texts: &[S]) -> Result<Vec<Self>, BadUrl> {
+    pub fn parse_all<S: AsRef<str>>(texts: &[S]) -> Result<Vec<Self>, InvalidUrl> {
         if texts.is_empty() {
-            return Err(BadUrl("no valid URLs given".to_owned()));
+            return Err(InvalidUrl("no valid URLs given".to_owned()));
         }
         let mut urls =
             texts.iter().map(|text| Self::parse(text.as_ref())).collect::<Result<Vec<_>, _>>()?;
@@ -102,7 +102,7 @@ impl fmt::Display for Url {
 
 /// Converts URLs to strings.
 #[must_use]
-pub fn texts(urls: &[Url]) -> Vec<String> {
+pub fn urls_to_strings(urls: &[Url]) -> Vec<String> {
     urls.iter().map(Url::to_string).collect()
 }
 
@@ -110,13 +110,13 @@ pub fn texts(urls: &[Url]) -> Vec<String> {
 ///
 /// # Errors
 /// Fails if a name is empty or a URL is invalid.
-pub fn parse_initial_cluster(text: &str) -> Result<BTreeMap<String, Vec<Url>>, BadUrl> {
+pub fn parse_initial_cluster(text: &str) -> Result<BTreeMap<String, Vec<Url>>, InvalidUrl> {
     let mut members: BTreeMap<String, Vec<Url>> = BTreeMap::new();
     for pair in text.split(',').map(str::trim).filter(|pair| !pair.is_empty()) {
         // An entry without `=` is treated as a name with an empty URL.
         let (name, url) = pair.split_once('=').unwrap_or((pair, ""));
         if name.is_empty() {
-            return Err(BadUrl(format!("empty name given for {pair:?}")));
+            return Err(InvalidUrl(format!("empty name given for {pair:?}")));
         }
         let urls = members.entry(name.to_owned()).or_default();
         urls.push(Url::parse(url)?);
@@ -140,7 +140,7 @@ mod tests {
     fn an_initial_cluster_groups_urls_by_name() {
         let members = parse_initial_cluster("a=http://a:2,b=http://b:1,a=http://a:1")
             .expect("a valid initial cluster");
-        assert_eq!(texts(&members["a"]), ["http://a:1", "http://a:2"]);
+        assert_eq!(urls_to_strings(&members["a"]), ["http://a:1", "http://a:2"]);
         assert_eq!(members.len(), 2);
     }
 }

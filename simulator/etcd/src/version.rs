@@ -17,7 +17,7 @@ pub struct Version {
 /// Error for a string that is not a valid etcd version.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid etcd version {0:?}: expected MAJOR.MINOR.PATCH, for example 3.6.16")]
-pub struct NotAVersion(String);
+pub struct ParseVersionError(String);
 
 impl Version {
     #[must_use]
@@ -27,7 +27,7 @@ impl Version {
 
     /// Returns the corresponding cluster version, which has patch number 0, for example `3.5.0`.
     #[must_use]
-    pub const fn of_cluster(self) -> Self {
+    pub const fn to_cluster_version(self) -> Self {
         Self { patch: 0, ..self }
     }
 
@@ -62,10 +62,10 @@ impl Version {
             knows_the_version_of_its_storage: since_36,
             blanks_around_alarms: if self >= Self::new(3, 7, 0) { ("  ", "") } else { (" ", " ") },
             names_the_corrupt: match (self.major, self.minor) {
-                (3, ..=4) => Names::WhoDiffersFromTheLeader,
-                (3, 5) if self.patch < 7 => Names::WhoDiffersFromTheLeader,
-                (3, 5) => Names::Nobody,
-                _ => Names::WhoDiffersFromAMajority,
+                (3, ..=4) => CorruptionAttribution::WhoDiffersFromTheLeader,
+                (3, 5) if self.patch < 7 => CorruptionAttribution::WhoDiffersFromTheLeader,
+                (3, 5) => CorruptionAttribution::Nobody,
+                _ => CorruptionAttribution::WhoDiffersFromAMajority,
             },
             snapshot_count: if since_36 { 10_000 } else { 100_000 },
             first_compaction: if since_36 { 100 } else { u64::MAX },
@@ -80,10 +80,10 @@ impl fmt::Display for Version {
 }
 
 impl FromStr for Version {
-    type Err = NotAVersion;
+    type Err = ParseVersionError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let wrong = || NotAVersion(text.to_owned());
+        let wrong = || ParseVersionError(text.to_owned());
         let mut numbers = text.trim_start_matches('v').split('.').map(str::parse::<u16>);
         let mut next = || numbers.next().and_then(Result::ok).ok_or_else(wrong);
         let version = Self::new(next()?, next()?, next()?);
@@ -94,7 +94,7 @@ impl FromStr for Version {
 /// Which members get the CORRUPT alarm when hashes differ after a compaction (`CompactHashCheck` in etcd's
 /// `server/etcdserver/corrupt.go` at v3.5.6, v3.5.21 and v3.6.14).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Names {
+pub enum CorruptionAttribution {
     /// Blames the first member whose hash differs from the leader's, even if the leader is the corrupt one.
     WhoDiffersFromTheLeader,
     /// Raises the alarm for member ID 0, meaning the whole cluster ("It isn't clear which member's data is corrupted").
@@ -152,7 +152,7 @@ pub struct Quirks {
     /// The whitespace between and after the two fields of an alarm in a `Status` response.
     pub blanks_around_alarms: (&'static str, &'static str),
     /// Which members get the CORRUPT alarm when the compact hash check fails.
-    pub names_the_corrupt: Names,
+    pub names_the_corrupt: CorruptionAttribution,
     /// Default of `--snapshot-count`.
     pub snapshot_count: u64,
     /// Number of applied entries after which the log is first compacted, so that new members need a snapshot
@@ -165,14 +165,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_reads_as_it_prints() {
+    fn version_round_trips_through_a_string() {
         assert_eq!("3.5.21".parse::<Version>().map(|v| v.to_string()), Ok("3.5.21".to_owned()));
         assert!("3.5".parse::<Version>().is_err());
         assert!("3.5.1.1".parse::<Version>().is_err());
     }
 
     #[test]
-    fn the_add_rule_was_relaxed_in_each_minor_by_its_own_patch() {
+    fn member_add_check_is_relaxed_per_minor_release() {
         let strict =
             |text: &str| text.parse::<Version>().expect("a version").quirks().add_needs_every_voter;
         assert!(strict("3.5.21") && strict("3.6.10"));

@@ -18,7 +18,7 @@ use simulator_net::{Resolve, clock::Clock};
 
 use super::{
     api::{
-        Changed,
+        ObjectChange,
         resource::{ENDPOINT_SLICES, SERVICES},
     },
     controllers::{
@@ -29,13 +29,13 @@ use super::{
 
 /// A change to the DNS data of one Service or EndpointSlice. `None` removes the data.
 #[derive(Clone, Debug)]
-enum Record {
-    Service(Key, Option<Service>),
-    Slice(Key, Option<Slice>),
+enum RecordUpdate {
+    Service(Key, Option<ServiceRecord>),
+    Slice(Key, Option<SliceRecord>),
 }
 
 #[derive(Clone, Debug)]
-enum Service {
+enum ServiceRecord {
     /// A Service that resolves to its cluster IP.
     Cluster(IpAddr),
     /// A headless Service, which resolves to the addresses of its pods.
@@ -43,13 +43,13 @@ enum Service {
 }
 
 #[derive(Clone, Debug)]
-struct Slice {
+struct SliceRecord {
     service: Key,
     endpoints: Vec<(IpAddr, Option<String>)>,
 }
 
 #[derive(Clone, Debug)]
-struct Cached {
+struct CachedAnswer {
     until: Timestamp,
     answer: Vec<IpAddr>,
 }
@@ -59,10 +59,10 @@ struct Cached {
 pub struct Zone {
     ttl: SignedDuration,
     negative_ttl: SignedDuration,
-    services: BTreeMap<Key, Service>,
-    slices: BTreeMap<Key, Slice>,
-    coming: VecDeque<(Timestamp, Record)>,
-    cache: BTreeMap<String, Cached>,
+    services: BTreeMap<Key, ServiceRecord>,
+    slices: BTreeMap<Key, SliceRecord>,
+    coming: VecDeque<(Timestamp, RecordUpdate)>,
+    cache: BTreeMap<String, CachedAnswer>,
     asked: usize,
 }
 
@@ -83,19 +83,19 @@ impl Zone {
 
     /// Whether a change affects DNS, that is, concerns a Service or an EndpointSlice.
     #[must_use]
-    pub fn concerns(change: &Changed) -> bool {
-        change.is_of(&SERVICES) || change.is_of(&ENDPOINT_SLICES)
+    pub fn is_affected_by(change: &ObjectChange) -> bool {
+        change.is_for_resource(&SERVICES) || change.is_for_resource(&ENDPOINT_SLICES)
     }
 
     /// Queues a change, which becomes visible to lookups at time `at`.
-    pub fn observe(&mut self, change: &Changed, now: Timestamp, at: Timestamp) {
-        self.apply(now);
-        let key = Key::of(&change.object);
+    pub fn observe(&mut self, change: &ObjectChange, now: Timestamp, at: Timestamp) {
+        self.apply_due_updates(now);
+        let key = Key::from_object(&change.object);
         let there = !change.deleted;
-        let record = if change.is_of(&SERVICES) {
-            Record::Service(key, there.then(|| service(&change.object)).flatten())
+        let record = if change.is_for_resource(&SERVICES) {
+            RecordUpdate::Service(key, there.then(|| parse_service(&change.object)).flatten())
         } else {
-            Record::Slice(key, there.then(|| slice(&change.object)).flatten())
+            RecordUpdate::Slice(key, there.then(|| parse_endpoint_slice(&change.object)).flatten())
         };
         // A later change never overtakes an earlier one.
         let at = self.coming.back().map_or(at, |(last, _)| at.max(*last));
@@ -104,12 +104,12 @@ impl Zone {
 
     /// Resolves a name at time `now`. Returns no addresses if the name does not exist.
     pub fn lookup(&mut self, name: &str, now: Timestamp) -> Vec<IpAddr> {
-        self.apply(now);
+        self.apply_due_updates(now);
         let name = name.trim_end_matches('.').to_ascii_lowercase();
         if let Some(cached) = self.cache.get(&name).filter(|cached| cached.until > now) {
             return cached.answer.clone();
         }
-        let mut answer = self.answer(&name);
+        let mut answer = self.lookup_uncached(&name);
         if !answer.is_empty() {
             // DNS servers rotate the addresses round-robin.
             let first = self.asked % answer.len();
@@ -119,14 +119,14 @@ impl Zone {
         let ttl = if answer.is_empty() { self.negative_ttl } else { self.ttl };
         if ttl > SignedDuration::ZERO {
             let until = now + ttl;
-            self.cache.insert(name, Cached { until, answer: answer.clone() });
+            self.cache.insert(name, CachedAnswer { until, answer: answer.clone() });
         }
         answer
     }
 
     /// Returns the endpoint addresses behind each DNS name, without the cluster domain.
-    pub fn names(&mut self, now: Timestamp) -> BTreeMap<String, BTreeSet<IpAddr>> {
-        self.apply(now);
+    pub fn addresses_by_name(&mut self, now: Timestamp) -> BTreeMap<String, BTreeSet<IpAddr>> {
+        self.apply_due_updates(now);
         let mut names: BTreeMap<String, BTreeSet<IpAddr>> = BTreeMap::new();
         for slice in self.slices.values() {
             let service = format!("{}.{}", slice.service.name, slice.service.namespace);
@@ -140,19 +140,19 @@ impl Zone {
         names
     }
 
-    fn apply(&mut self, now: Timestamp) {
+    fn apply_due_updates(&mut self, now: Timestamp) {
         while self.coming.front().is_some_and(|(at, _)| *at <= now) {
             match self.coming.pop_front() {
-                Some((_, Record::Service(key, Some(service)))) => {
+                Some((_, RecordUpdate::Service(key, Some(service)))) => {
                     self.services.insert(key, service);
                 }
-                Some((_, Record::Service(key, None))) => {
+                Some((_, RecordUpdate::Service(key, None))) => {
                     self.services.remove(&key);
                 }
-                Some((_, Record::Slice(key, Some(slice)))) => {
+                Some((_, RecordUpdate::Slice(key, Some(slice)))) => {
                     self.slices.insert(key, slice);
                 }
-                Some((_, Record::Slice(key, None))) => {
+                Some((_, RecordUpdate::Slice(key, None))) => {
                     self.slices.remove(&key);
                 }
                 None => return,
@@ -160,7 +160,7 @@ impl Zone {
         }
     }
 
-    fn answer(&self, name: &str) -> Vec<IpAddr> {
+    fn lookup_uncached(&self, name: &str) -> Vec<IpAddr> {
         let short = name.strip_suffix(".cluster.local").unwrap_or(name);
         let short = short.strip_suffix(".svc").unwrap_or(short);
         let labels: Vec<&str> = short.split('.').collect();
@@ -171,12 +171,12 @@ impl Zone {
         };
         match (self.services.get(&key), host) {
             (None, _) => Vec::new(),
-            (Some(Service::Cluster(ip)), None) => vec![*ip],
-            (Some(_), host) => self.endpoints(&key, host),
+            (Some(ServiceRecord::Cluster(ip)), None) => vec![*ip],
+            (Some(_), host) => self.endpoint_addresses(&key, host),
         }
     }
 
-    fn endpoints(&self, service: &Key, host: Option<&str>) -> Vec<IpAddr> {
+    fn endpoint_addresses(&self, service: &Key, host: Option<&str>) -> Vec<IpAddr> {
         let all = self
             .slices
             .values()
@@ -190,14 +190,14 @@ impl Zone {
     }
 }
 
-fn service(object: &Value) -> Option<Service> {
+fn parse_service(object: &Value) -> Option<ServiceRecord> {
     match object.text("/spec/clusterIP") {
-        "None" => Some(Service::Headless),
-        ip => ip.parse().ok().map(Service::Cluster),
+        "None" => Some(ServiceRecord::Headless),
+        ip => ip.parse().ok().map(ServiceRecord::Cluster),
     }
 }
 
-fn slice(object: &Value) -> Option<Slice> {
+fn parse_endpoint_slice(object: &Value) -> Option<SliceRecord> {
     let service = object.label("kubernetes.io/service-name")?;
     let mut endpoints = Vec::new();
     for endpoint in object.items("/endpoints") {
@@ -212,7 +212,7 @@ fn slice(object: &Value) -> Option<Slice> {
                 .map(|ip| (ip, hostname.clone())),
         );
     }
-    Some(Slice { service: Key::new(object.namespace(), service), endpoints })
+    Some(SliceRecord { service: Key::new(object.namespace(), service), endpoints })
 }
 
 /// A resolver that queries a shared [`Zone`] at the clock's current time.

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::{
     api::{
-        Changed,
+        ObjectChange,
         resource::{NAMESPACES, NETWORK_POLICIES, PODS},
     },
     controllers::{
@@ -48,17 +48,17 @@ impl Firewall {
     }
 
     /// Updates the cache with a change to a pod, namespace or NetworkPolicy.
-    pub fn observe(&mut self, change: &Changed) {
-        let known = if change.is_of(&PODS) {
+    pub fn observe(&mut self, change: &ObjectChange) {
+        let known = if change.is_for_resource(&PODS) {
             &mut self.pods
-        } else if change.is_of(&NAMESPACES) {
+        } else if change.is_for_resource(&NAMESPACES) {
             &mut self.namespaces
-        } else if change.is_of(&NETWORK_POLICIES) {
+        } else if change.is_for_resource(&NETWORK_POLICIES) {
             &mut self.policies
         } else {
             return;
         };
-        let key = Key::of(&change.object);
+        let key = Key::from_object(&change.object);
         if change.deleted {
             known.remove(&key);
         } else {
@@ -68,11 +68,11 @@ impl Firewall {
 
     /// Whether the NetworkPolicies allow a new connection from `from` to `to`.
     #[must_use]
-    pub fn admits(&self, from: IpAddr, to: SocketAddr) -> bool {
+    pub fn allows_connection(&self, from: IpAddr, to: SocketAddr) -> bool {
         if self.policies.is_empty() || from == to.ip() {
             return true;
         }
-        let Some(pod) = self.pod_at(to.ip()) else {
+        let Some(pod) = self.pod_by_ip(to.ip()) else {
             return true;
         };
         if self.nodes.get(&from).is_some_and(|node| node == pod.text("/spec/nodeName")) {
@@ -91,29 +91,31 @@ impl Firewall {
         let mut all = std::iter::once(first).chain(selecting);
         all.any(|policy| {
             let mut rules = policy.items("/spec/ingress").iter();
-            rules.any(|rule| has_port(rule, to.port()) && self.is_from(rule, policy, from))
+            rules.any(|rule| {
+                rule_matches_port(rule, to.port()) && self.rule_matches_source(rule, policy, from)
+            })
         })
     }
 
-    fn pod_at(&self, ip: IpAddr) -> Option<&Arc<Value>> {
+    fn pod_by_ip(&self, ip: IpAddr) -> Option<&Arc<Value>> {
         let ip = ip.to_string();
         let mut pods = self.pods.values();
         pods.find(|pod| pod.text("/status/podIP") == ip)
     }
 
-    fn is_from(&self, rule: &Value, policy: &Value, from: IpAddr) -> bool {
+    fn rule_matches_source(&self, rule: &Value, policy: &Value, from: IpAddr) -> bool {
         let peers = rule.items("/from");
-        peers.is_empty() || peers.iter().any(|peer| self.is_peer(peer, policy, from))
+        peers.is_empty() || peers.iter().any(|peer| self.peer_matches_source(peer, policy, from))
     }
 
-    fn is_peer(&self, peer: &Value, policy: &Value, from: IpAddr) -> bool {
+    fn peer_matches_source(&self, peer: &Value, policy: &Value, from: IpAddr) -> bool {
         if peer["ipBlock"].is_object() {
             let except = peer.items("/ipBlock/except").iter();
             let mut except = except.filter_map(Value::as_str);
-            return lies_in(from, peer.text("/ipBlock/cidr"))
-                && !except.any(|it| lies_in(from, it));
+            return is_in_cidr(from, peer.text("/ipBlock/cidr"))
+                && !except.any(|it| is_in_cidr(from, it));
         }
-        let Some(pod) = self.pod_at(from).or_else(|| self.workloads.get(&from)) else {
+        let Some(pod) = self.pod_by_ip(from).or_else(|| self.workloads.get(&from)) else {
             return false;
         };
         let is_near = match &peer["namespaceSelector"] {
@@ -128,7 +130,7 @@ impl Firewall {
     }
 }
 
-fn has_port(rule: &Value, port: u16) -> bool {
+fn rule_matches_port(rule: &Value, port: u16) -> bool {
     let ports = rule.items("/ports");
     let number = |value: &Value| u16::try_from(value.as_u64()?).ok();
     let covers = |wanted: &Value| {
@@ -142,7 +144,7 @@ fn has_port(rule: &Value, port: u16) -> bool {
 }
 
 /// Whether an address is in a CIDR block such as `10.0.0.0/8`.
-fn lies_in(ip: IpAddr, block: &str) -> bool {
+fn is_in_cidr(ip: IpAddr, block: &str) -> bool {
     let Some((network, length)) = block.split_once('/') else {
         return false;
     };
@@ -167,13 +169,13 @@ mod tests {
 
     const MEMBER: &str = "10.0.0.1";
     const OTHER_MEMBER: &str = "10.0.0.2";
-    const STRANGER: &str = "10.0.0.3";
+    const UNRELATED_POD: &str = "10.0.0.3";
 
     fn firewall(rules: &Value) -> Firewall {
         let mut api = ApiServer::new(1);
         let now = Timestamp::UNIX_EPOCH;
         for (name, ip, app) in
-            [("a", MEMBER, "etcd"), ("b", OTHER_MEMBER, "etcd"), ("c", STRANGER, "x")]
+            [("a", MEMBER, "etcd"), ("b", OTHER_MEMBER, "etcd"), ("c", UNRELATED_POD, "x")]
         {
             let pod = json!({
                 "metadata": {"name": name, "namespace": "default", "labels": {"app": app}},
@@ -212,12 +214,12 @@ mod tests {
         firewall.add_workload(ip(3), "default", &json!({"app": "op"}));
         firewall.add_workload(ip(4), "default", &json!({"app": "x"}));
         let member = SocketAddr::new(MEMBER.parse().expect("an IP"), 2381);
-        let admitted = [1, 2, 3, 4].map(|last| firewall.admits(ip(last), member));
+        let admitted = [1, 2, 3, 4].map(|last| firewall.allows_connection(ip(last), member));
         assert_eq!(admitted, [true, false, true, false]);
     }
 
     #[test]
-    fn a_selected_pod_is_open_to_whom_a_rule_names_and_others_to_everybody() {
+    fn only_selected_pods_are_restricted_by_ingress_rules() {
         let members = json!({"podSelector": {"matchLabels": {"app": "etcd"}}});
         let firewall = firewall(&json!([
             {"ports": [{"port": 1, "endPort": 2379}]},
@@ -226,18 +228,18 @@ mod tests {
         ]));
         let admits = |from: &str, to: &str, port| {
             let (from, to) = (from.parse().expect("an IP"), to.parse().expect("an IP"));
-            firewall.admits(from, SocketAddr::new(to, port))
+            firewall.allows_connection(from, SocketAddr::new(to, port))
         };
-        assert!(admits(STRANGER, MEMBER, 2379));
-        assert!(!admits(STRANGER, MEMBER, 2380));
+        assert!(admits(UNRELATED_POD, MEMBER, 2379));
+        assert!(!admits(UNRELATED_POD, MEMBER, 2380));
         assert!(admits(OTHER_MEMBER, MEMBER, 2380));
         assert!(!admits(OTHER_MEMBER, MEMBER, 2381));
         assert!(admits(MEMBER, MEMBER, 2381), "itself");
-        assert!(admits(MEMBER, STRANGER, 2380), "no policy selects this pod");
+        assert!(admits(MEMBER, UNRELATED_POD, 2380), "no policy selects this pod");
     }
 
     #[test]
-    fn blocks_of_addresses_are_read() {
+    fn addresses_are_matched_against_cidr_blocks() {
         for (ip, block, is_in) in [
             ("10.1.2.3", "10.0.0.0/8", true),
             ("11.1.2.3", "10.0.0.0/8", false),
@@ -247,7 +249,7 @@ mod tests {
             ("fd00::1", "0.0.0.0/0", false),
         ] {
             let ip = ip.parse().expect("an IP");
-            assert_eq!(lies_in(ip, block), is_in, "{ip} in {block}");
+            assert_eq!(is_in_cidr(ip, block), is_in, "{ip} in {block}");
         }
     }
 }

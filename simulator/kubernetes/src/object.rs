@@ -18,7 +18,7 @@ pub struct Key {
 impl Key {
     /// Creates the key from an object's metadata.
     #[must_use]
-    pub fn of(object: &Value) -> Self {
+    pub fn from_object(object: &Value) -> Self {
         Self::new(object.namespace(), object.name())
     }
 
@@ -130,7 +130,7 @@ impl Meta for Value {
     }
 
     fn created_at(&self) -> Option<Timestamp> {
-        time_at(&self["metadata"]["creationTimestamp"])
+        timestamp_from_json(&self["metadata"]["creationTimestamp"])
     }
 
     fn is_terminating(&self) -> bool {
@@ -138,7 +138,7 @@ impl Meta for Value {
     }
 
     fn deletion_time(&self) -> Option<Timestamp> {
-        time_at(&self["metadata"]["deletionTimestamp"])
+        timestamp_from_json(&self["metadata"]["deletionTimestamp"])
     }
 
     fn has_finalizer(&self, finalizer: &str) -> bool {
@@ -188,13 +188,13 @@ impl Meta for Value {
 
 /// Formats a time as a Kubernetes timestamp: RFC 3339 in whole seconds.
 #[must_use]
-pub fn stamp(at: Timestamp) -> Value {
+pub fn timestamp_to_json(at: Timestamp) -> Value {
     at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string().into()
 }
 
 /// Parses a Kubernetes timestamp from a JSON string.
 #[must_use]
-pub fn time_at(value: &Value) -> Option<Timestamp> {
+pub fn timestamp_from_json(value: &Value) -> Option<Timestamp> {
     value.as_str()?.parse().ok()
 }
 
@@ -233,7 +233,7 @@ pub fn remove_finalizer(object: &mut Value, finalizer: &str) {
 }
 
 /// Returns the JSON object at `path`, creating it and its parents if they are missing.
-pub fn object_at<'a>(value: &'a mut Value, path: &[&str]) -> &'a mut Map<String, Value> {
+pub fn ensure_object_at<'a>(value: &'a mut Value, path: &[&str]) -> &'a mut Map<String, Value> {
     let mut here = value;
     for field in path {
         here = &mut here[*field];
@@ -248,7 +248,7 @@ pub fn object_at<'a>(value: &'a mut Value, path: &[&str]) -> &'a mut Map<String,
 mod tests {
     use super::*;
 
-    fn at(second: i64) -> Timestamp {
+    fn timestamp_at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()
     }
 
@@ -258,28 +258,34 @@ mod tests {
         set_condition(
             &mut conditions,
             json!({"type": "Ready", "status": "False", "reason": "A"}),
-            at(1),
+            timestamp_at(1),
         );
         set_condition(
             &mut conditions,
             json!({"type": "Ready", "status": "False", "reason": "B"}),
-            at(2),
+            timestamp_at(2),
         );
         assert_eq!(conditions[0]["reason"], "B");
-        assert_eq!(time_at(&conditions[0]["lastTransitionTime"]), Some(at(1)));
-        set_condition(&mut conditions, json!({"type": "Ready", "status": "True"}), at(3));
+        assert_eq!(
+            timestamp_from_json(&conditions[0]["lastTransitionTime"]),
+            Some(timestamp_at(1))
+        );
+        set_condition(&mut conditions, json!({"type": "Ready", "status": "True"}), timestamp_at(3));
         assert_eq!(conditions.len(), 1);
-        assert_eq!(time_at(&conditions[0]["lastTransitionTime"]), Some(at(3)));
+        assert_eq!(
+            timestamp_from_json(&conditions[0]["lastTransitionTime"]),
+            Some(timestamp_at(3))
+        );
     }
 
     #[test]
     fn times_are_written_in_whole_seconds() {
-        let moment = at(7) + jiff::SignedDuration::from_millis(999);
-        assert_eq!(stamp(moment), "1970-01-01T00:00:07Z");
+        let moment = timestamp_at(7) + jiff::SignedDuration::from_millis(999);
+        assert_eq!(timestamp_to_json(moment), "1970-01-01T00:00:07Z");
     }
 
     #[test]
-    fn the_last_finalizer_takes_the_list_with_it() {
+    fn removing_the_last_finalizer_removes_the_list() {
         let mut object = json!({"metadata": {"name": "a"}});
         add_finalizer(&mut object, "x/y");
         add_finalizer(&mut object, "x/y");

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    api::{Changed, resource::SERVICES},
+    api::{ObjectChange, resource::SERVICES},
     controllers::object::{Key, Meta},
 };
 
@@ -28,14 +28,14 @@ pub enum Route {
 }
 
 #[derive(Clone, Debug)]
-struct Service {
+struct ServiceEntry {
     ip: IpAddr,
     /// Port names by port number.
     ports: BTreeMap<u16, String>,
 }
 
 #[derive(Clone, Debug)]
-struct Slice {
+struct SliceEntry {
     service: Key,
     ips: Vec<IpAddr>,
     /// Port numbers by port name.
@@ -43,30 +43,30 @@ struct Slice {
 }
 
 #[derive(Clone, Debug)]
-enum Update {
-    Service(Key, Option<Service>),
-    Slice(Key, Option<Slice>),
+enum RoutingUpdate {
+    Service(Key, Option<ServiceEntry>),
+    Slice(Key, Option<SliceEntry>),
 }
 
 /// The Service routing table that all nodes share.
 #[derive(Debug, Default)]
 pub struct Proxy {
-    services: BTreeMap<Key, Service>,
-    slices: BTreeMap<Key, Slice>,
-    coming: VecDeque<(Timestamp, Update)>,
+    services: BTreeMap<Key, ServiceEntry>,
+    slices: BTreeMap<Key, SliceEntry>,
+    coming: VecDeque<(Timestamp, RoutingUpdate)>,
     turns: BTreeMap<SocketAddr, usize>,
 }
 
 impl Proxy {
     /// Queues a Service or EndpointSlice change, which affects routing from time `at`.
-    pub fn observe(&mut self, change: &Changed, now: Timestamp, at: Timestamp) {
-        self.apply(now);
-        let key = Key::of(&change.object);
+    pub fn observe(&mut self, change: &ObjectChange, now: Timestamp, at: Timestamp) {
+        self.apply_due_updates(now);
+        let key = Key::from_object(&change.object);
         let there = !change.deleted;
-        let update = if change.is_of(&SERVICES) {
-            Update::Service(key, there.then(|| service(&change.object)).flatten())
+        let update = if change.is_for_resource(&SERVICES) {
+            RoutingUpdate::Service(key, there.then(|| parse_service(&change.object)).flatten())
         } else {
-            Update::Slice(key, there.then(|| slice(&change.object)).flatten())
+            RoutingUpdate::Slice(key, there.then(|| parse_endpoint_slice(&change.object)).flatten())
         };
         let at = self.coming.back().map_or(at, |(last, _)| at.max(*last));
         self.coming.push_back((at, update));
@@ -74,7 +74,7 @@ impl Proxy {
 
     /// Routes a new connection to the given address and port.
     pub fn route(&mut self, ip: IpAddr, port: u16, now: Timestamp) -> Route {
-        self.apply(now);
+        self.apply_due_updates(now);
         let found = self.services.iter().find(|(_, service)| service.ip == ip);
         let Some((key, service)) = found else {
             return Route::Direct;
@@ -99,26 +99,26 @@ impl Proxy {
     }
 
     /// Picks the endpoint for a new connection, or returns `None` if no Service serves the address.
-    pub fn backend(&mut self, ip: IpAddr, port: u16, now: Timestamp) -> Option<SocketAddr> {
+    pub fn pick_endpoint(&mut self, ip: IpAddr, port: u16, now: Timestamp) -> Option<SocketAddr> {
         match self.route(ip, port, now) {
             Route::To(endpoint) => Some(endpoint),
             Route::Direct | Route::Refused => None,
         }
     }
 
-    fn apply(&mut self, now: Timestamp) {
+    fn apply_due_updates(&mut self, now: Timestamp) {
         while self.coming.front().is_some_and(|(at, _)| *at <= now) {
             match self.coming.pop_front() {
-                Some((_, Update::Service(key, Some(service)))) => {
+                Some((_, RoutingUpdate::Service(key, Some(service)))) => {
                     self.services.insert(key, service);
                 }
-                Some((_, Update::Service(key, None))) => {
+                Some((_, RoutingUpdate::Service(key, None))) => {
                     self.services.remove(&key);
                 }
-                Some((_, Update::Slice(key, Some(slice)))) => {
+                Some((_, RoutingUpdate::Slice(key, Some(slice)))) => {
                     self.slices.insert(key, slice);
                 }
-                Some((_, Update::Slice(key, None))) => {
+                Some((_, RoutingUpdate::Slice(key, None))) => {
                     self.slices.remove(&key);
                 }
                 None => return,
@@ -131,17 +131,17 @@ fn port_number(value: &Value) -> Option<u16> {
     u16::try_from(value.as_u64()?).ok()
 }
 
-fn service(object: &Value) -> Option<Service> {
+fn parse_service(object: &Value) -> Option<ServiceEntry> {
     let ip = object.text("/spec/clusterIP").parse().ok()?;
     let ports = object
         .items("/spec/ports")
         .iter()
         .filter_map(|port| Some((port_number(&port["port"])?, port.text("/name").to_owned())))
         .collect();
-    Some(Service { ip, ports })
+    Some(ServiceEntry { ip, ports })
 }
 
-fn slice(object: &Value) -> Option<Slice> {
+fn parse_endpoint_slice(object: &Value) -> Option<SliceEntry> {
     let service = object.label("kubernetes.io/service-name")?;
     let ips = object
         .items("/endpoints")
@@ -155,5 +155,5 @@ fn slice(object: &Value) -> Option<Slice> {
         .iter()
         .filter_map(|port| Some((port.text("/name").to_owned(), port_number(&port["port"])?)))
         .collect();
-    Some(Slice { service: Key::new(object.namespace(), service), ips, ports })
+    Some(SliceEntry { service: Key::new(object.namespace(), service), ips, ports })
 }

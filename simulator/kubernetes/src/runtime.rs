@@ -73,7 +73,7 @@ pub struct HttpProbe {
 impl HttpProbe {
     /// Whether the probe only opens a connection, like `tcpSocket`. Success is reported as status 200.
     #[must_use]
-    pub fn only_connects(&self) -> bool {
+    pub fn is_tcp_only(&self) -> bool {
         self.path.is_empty()
     }
 }

@@ -13,7 +13,7 @@ pub fn selects(selector: &Value, labels: &Value) -> bool {
     matches_all(&selector["matchLabels"], labels)
         && selector["matchExpressions"]
             .as_array()
-            .is_none_or(|list| list.iter().all(|entry| expression_holds(entry, labels)))
+            .is_none_or(|list| list.iter().all(|entry| matches_expression(entry, labels)))
 }
 
 /// Whether `labels` contains every key-value pair of `wanted`, such as a Service's selector.
@@ -24,7 +24,7 @@ pub fn matches_all(wanted: &Value, labels: &Value) -> bool {
 
 /// Whether `labels` satisfies one `matchExpressions` entry of a label selector or node selector.
 #[must_use]
-pub fn expression_holds(expression: &Value, labels: &Value) -> bool {
+pub fn matches_expression(expression: &Value, labels: &Value) -> bool {
     let found = labels[expression["key"].as_str().unwrap_or_default()].as_str();
     let values = expression["values"].as_array().map_or(&[][..], Vec::as_slice);
     let listed = |found: &str| values.iter().any(|value| value == found);
@@ -73,8 +73,8 @@ mod tests {
     #[test]
     fn numbers_are_compared_as_numbers() {
         let more = json!({"key": "disks", "operator": "Gt", "values": ["9"]});
-        assert!(expression_holds(&more, &json!({"disks": "10"})));
-        assert!(!expression_holds(&more, &json!({"disks": "9"})));
-        assert!(!expression_holds(&more, &json!({})));
+        assert!(matches_expression(&more, &json!({"disks": "10"})));
+        assert!(!matches_expression(&more, &json!({"disks": "9"})));
+        assert!(!matches_expression(&more, &json!({})));
     }
 }

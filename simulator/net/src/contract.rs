@@ -16,23 +16,23 @@ use crate::{clock::Clock, determinism::simulate, trace::Trace};
 type AnyNet = Arc<dyn Net>;
 
 const PORT: u16 = 2379;
-const SOON: Duration = Duration::from_secs(2);
-const A_WHILE: Duration = Duration::from_millis(150);
+const IO_TIMEOUT: Duration = Duration::from_secs(2);
+const SHORT_DELAY: Duration = Duration::from_millis(150);
 
-fn on_sim<F: Future<Output = ()>>(case: impl FnOnce(AnyNet) -> F + Send) {
+fn run_on_sim<F: Future<Output = ()>>(case: impl FnOnce(AnyNet) -> F + Send) {
     simulate(1, async |simulation| case(Arc::new(simulation.net)).await).unwrap();
 }
 
-fn on_loopback<F: Future<Output = ()>>(case: impl FnOnce(AnyNet) -> F + Send) {
+fn run_on_loopback<F: Future<Output = ()>>(case: impl FnOnce(AnyNet) -> F + Send) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
         let trace = Trace::new(Clock::starting_at(jiff::Timestamp::UNIX_EPOCH), 100);
-        case(Arc::new(LoopbackNet::claim(trace).unwrap())).await;
+        case(Arc::new(LoopbackNet::on_free_range(trace).unwrap())).await;
     });
 }
 
 /// Starts a TCP echo server on `host` and waits until it listens.
-async fn echo_on(net: &AnyNet, host: HostId) {
+async fn start_echo_server(net: &AnyNet, host: HostId) {
     let (ready, mut is_ready) = mpsc::unbounded_channel();
     let listening = Arc::clone(net);
     let server = async move {
@@ -57,9 +57,9 @@ async fn echo_on(net: &AnyNet, host: HostId) {
     is_ready.recv().await.unwrap();
 }
 
-async fn pair(net: &AnyNet) -> (HostId, HostId, Stream) {
+async fn connected_pair(net: &AnyNet) -> (HostId, HostId, Stream) {
     let (client, server) = (net.add_host("client").unwrap(), net.add_host("server").unwrap());
-    echo_on(net, server).await;
+    start_echo_server(net, server).await;
     let stream = dial(net, client, server).await.unwrap();
     (client, server, stream)
 }
@@ -68,7 +68,7 @@ async fn dial(net: &AnyNet, from: HostId, to: HostId) -> std::io::Result<Stream>
     net.connect(from, SocketAddr::new(net.ip(to), PORT)).await
 }
 
-async fn ask(stream: &mut Stream, text: &str) -> std::io::Result<String> {
+async fn echo_round_trip(stream: &mut Stream, text: &str) -> std::io::Result<String> {
     stream.write_all(text.as_bytes()).await?;
     let mut answer = vec![0; text.len()];
     stream.read_exact(&mut answer).await?;
@@ -76,13 +76,13 @@ async fn ask(stream: &mut Stream, text: &str) -> std::io::Result<String> {
 }
 
 async fn bytes_make_a_round_trip(net: AnyNet) {
-    let (_, _, mut stream) = pair(&net).await;
-    assert_eq!(ask(&mut stream, "hello").await.unwrap(), "hello");
-    assert_eq!(ask(&mut stream, "again").await.unwrap(), "again");
+    let (_, _, mut stream) = connected_pair(&net).await;
+    assert_eq!(echo_round_trip(&mut stream, "hello").await.unwrap(), "hello");
+    assert_eq!(echo_round_trip(&mut stream, "again").await.unwrap(), "again");
 }
 
 async fn megabytes_arrive_whole(net: AnyNet) {
-    let (_, _, stream) = pair(&net).await;
+    let (_, _, stream) = connected_pair(&net).await;
     let sent: Vec<u8> = (0..3_000_000_u32).map(|index| (index / 7).to_le_bytes()[0]).collect();
     let (mut reader, mut writer) = tokio::io::split(stream);
     let mut received = vec![0; sent.len()];
@@ -102,12 +102,12 @@ async fn a_reader_that_is_late_gets_everything(net: AnyNet) {
     };
     let reader = async {
         let (mut stream, _) = listener.accept().await.unwrap();
-        sleep(A_WHILE).await;
+        sleep(SHORT_DELAY).await;
         let mut received = Vec::new();
         stream.read_to_end(&mut received).await.unwrap();
         assert_eq!(received.len(), 500_000);
     };
-    timeout(SOON, async { tokio::join!(sender, reader) }).await.unwrap();
+    timeout(IO_TIMEOUT, async { tokio::join!(sender, reader) }).await.unwrap();
 }
 
 async fn the_listener_sees_the_caller_s_address(net: AnyNet) {
@@ -120,14 +120,14 @@ async fn the_listener_sees_the_caller_s_address(net: AnyNet) {
 
 async fn a_host_reaches_itself(net: AnyNet) {
     let host = net.add_host("alone").unwrap();
-    echo_on(&net, host).await;
+    start_echo_server(&net, host).await;
     let mut by_address = dial(&net, host, host).await.unwrap();
-    assert_eq!(ask(&mut by_address, "me").await.unwrap(), "me");
+    assert_eq!(echo_round_trip(&mut by_address, "me").await.unwrap(), "me");
 }
 
 async fn a_closed_port_refuses_connections(net: AnyNet) {
     let (client, server) = (net.add_host("client").unwrap(), net.add_host("server").unwrap());
-    let refused = timeout(SOON, dial(&net, client, server)).await.unwrap();
+    let refused = timeout(IO_TIMEOUT, dial(&net, client, server)).await.unwrap();
     assert_eq!(refused.err().unwrap().kind(), ErrorKind::ConnectionRefused);
 }
 
@@ -144,7 +144,7 @@ async fn the_end_of_a_stream_is_seen(net: AnyNet) {
     let (dialled, accepted) = tokio::join!(dial(&net, client, server), listener.accept());
     drop(accepted.unwrap());
     let mut buffer = [0; 1];
-    assert_eq!(timeout(SOON, dialled.unwrap().read(&mut buffer)).await.unwrap().unwrap(), 0);
+    assert_eq!(timeout(IO_TIMEOUT, dialled.unwrap().read(&mut buffer)).await.unwrap().unwrap(), 0);
 }
 
 async fn writing_to_a_closed_stream_fails_in_the_end(net: AnyNet) {
@@ -158,43 +158,43 @@ async fn writing_to_a_closed_stream_fails_in_the_end(net: AnyNet) {
             sleep(Duration::from_millis(5)).await;
         }
     };
-    timeout(SOON, writes).await.expect("writes to a closed connection never failed");
+    timeout(IO_TIMEOUT, writes).await.expect("writes to a closed connection never failed");
 }
 
 async fn a_killed_process_resets_its_peers_and_refuses(net: AnyNet) {
-    let (client, server, mut stream) = pair(&net).await;
-    ask(&mut stream, "alive").await.unwrap();
+    let (client, server, mut stream) = connected_pair(&net).await;
+    echo_round_trip(&mut stream, "alive").await.unwrap();
     net.kill(server, Death::Process);
     let mut buffer = [0; 1];
-    let error = timeout(SOON, stream.read(&mut buffer)).await.unwrap().unwrap_err();
+    let error = timeout(IO_TIMEOUT, stream.read(&mut buffer)).await.unwrap().unwrap_err();
     assert_eq!(error.kind(), ErrorKind::ConnectionReset);
-    let refused = timeout(SOON, dial(&net, client, server)).await.unwrap();
+    let refused = timeout(IO_TIMEOUT, dial(&net, client, server)).await.unwrap();
     assert_eq!(refused.err().unwrap().kind(), ErrorKind::ConnectionRefused);
 }
 
 async fn a_lost_node_is_silent(net: AnyNet) {
-    let (client, server, mut stream) = pair(&net).await;
+    let (client, server, mut stream) = connected_pair(&net).await;
     net.kill(server, Death::Node);
     let mut buffer = [0; 1];
     assert!(
-        timeout(A_WHILE, stream.read(&mut buffer)).await.is_err(),
+        timeout(SHORT_DELAY, stream.read(&mut buffer)).await.is_err(),
         "the client noticed the node loss"
     );
     assert!(
-        timeout(A_WHILE, dial(&net, client, server)).await.is_err(),
+        timeout(SHORT_DELAY, dial(&net, client, server)).await.is_err(),
         "the lost node responded to a connection attempt"
     );
 }
 
 async fn a_killed_host_runs_again(net: AnyNet) {
     for death in [Death::Process, Death::Node] {
-        let (client, server, _) = pair(&net).await;
+        let (client, server, _) = connected_pair(&net).await;
         let address = net.ip(server);
         net.kill(server, death);
-        echo_on(&net, server).await;
+        start_echo_server(&net, server).await;
         assert_eq!(net.ip(server), address);
-        let mut stream = timeout(SOON, dial(&net, client, server)).await.unwrap().unwrap();
-        assert_eq!(ask(&mut stream, "back").await.unwrap(), "back");
+        let mut stream = timeout(IO_TIMEOUT, dial(&net, client, server)).await.unwrap().unwrap();
+        assert_eq!(echo_round_trip(&mut stream, "back").await.unwrap(), "back");
     }
 }
 
@@ -209,7 +209,7 @@ async fn killing_a_host_aborts_its_tasks(net: AnyNet) {
     net.spawn(host, Box::pin(heart));
     beats.recv().await.unwrap();
     net.kill(host, Death::Process);
-    while timeout(SOON, beats.recv())
+    while timeout(IO_TIMEOUT, beats.recv())
         .await
         .expect("the task is still running or was never dropped")
         .is_some()
@@ -217,47 +217,47 @@ async fn killing_a_host_aborts_its_tasks(net: AnyNet) {
 }
 
 async fn a_paused_host_accepts_but_does_not_answer(net: AnyNet) {
-    let (client, server, mut stream) = pair(&net).await;
+    let (client, server, mut stream) = connected_pair(&net).await;
     net.pause(server);
-    let mut second = timeout(SOON, dial(&net, client, server)).await.unwrap().unwrap();
-    assert!(timeout(A_WHILE, ask(&mut stream, "first")).await.is_err());
-    assert!(timeout(A_WHILE, ask(&mut second, "other")).await.is_err());
+    let mut second = timeout(IO_TIMEOUT, dial(&net, client, server)).await.unwrap().unwrap();
+    assert!(timeout(SHORT_DELAY, echo_round_trip(&mut stream, "first")).await.is_err());
+    assert!(timeout(SHORT_DELAY, echo_round_trip(&mut second, "other")).await.is_err());
     net.resume(server);
     let mut answer = [0; 5];
-    timeout(SOON, stream.read_exact(&mut answer)).await.unwrap().unwrap();
+    timeout(IO_TIMEOUT, stream.read_exact(&mut answer)).await.unwrap().unwrap();
     assert_eq!(&answer, b"first");
-    timeout(SOON, second.read_exact(&mut answer)).await.unwrap().unwrap();
+    timeout(IO_TIMEOUT, second.read_exact(&mut answer)).await.unwrap().unwrap();
     assert_eq!(&answer, b"other");
 }
 
 async fn a_partition_delays_data_until_healed(net: AnyNet) {
     for to_server in [true, false] {
-        let (client, server, mut stream) = pair(&net).await;
+        let (client, server, mut stream) = connected_pair(&net).await;
         let (from, to) = if to_server { (client, server) } else { (server, client) };
         net.cut(from, to);
-        assert!(timeout(A_WHILE, ask(&mut stream, "parked")).await.is_err());
+        assert!(timeout(SHORT_DELAY, echo_round_trip(&mut stream, "parked")).await.is_err());
         net.heal(from, to);
         let mut answer = [0; 6];
-        timeout(SOON, stream.read_exact(&mut answer)).await.unwrap().unwrap();
+        timeout(IO_TIMEOUT, stream.read_exact(&mut answer)).await.unwrap().unwrap();
         assert_eq!(&answer, b"parked");
     }
 }
 
 async fn a_partition_delays_connects_until_healed(net: AnyNet) {
     for to_server in [true, false] {
-        let (client, server, _) = pair(&net).await;
+        let (client, server, _) = connected_pair(&net).await;
         let (from, to) = if to_server { (client, server) } else { (server, client) };
         net.cut(from, to);
         let mut dialling = net.connect(client, SocketAddr::new(net.ip(server), PORT));
-        assert!(timeout(A_WHILE, &mut dialling).await.is_err());
+        assert!(timeout(SHORT_DELAY, &mut dialling).await.is_err());
         net.heal(from, to);
-        let mut stream = timeout(SOON, dialling).await.unwrap().unwrap();
-        assert_eq!(ask(&mut stream, "through").await.unwrap(), "through");
+        let mut stream = timeout(IO_TIMEOUT, dialling).await.unwrap().unwrap();
+        assert_eq!(echo_round_trip(&mut stream, "through").await.unwrap(), "through");
     }
 }
 
 async fn a_caller_that_dies_while_it_dials_leaves_the_port_free(net: AnyNet) {
-    let (client, server, _) = pair(&net).await;
+    let (client, server, _) = connected_pair(&net).await;
     // The client's RST may arrive together with its SYN, or later.
     for _ in 0..50 {
         let mut dialling = net.connect(client, SocketAddr::new(net.ip(server), PORT));
@@ -268,17 +268,17 @@ async fn a_caller_that_dies_while_it_dials_leaves_the_port_free(net: AnyNet) {
         }
         net.kill(client, Death::Process);
     }
-    sleep(A_WHILE).await;
+    sleep(SHORT_DELAY).await;
     net.kill(server, Death::Process);
-    echo_on(&net, server).await;
+    start_echo_server(&net, server).await;
 }
 
 async fn a_partition_does_not_affect_other_hosts(net: AnyNet) {
-    let (client, server, _) = pair(&net).await;
+    let (client, server, _) = connected_pair(&net).await;
     let bystander = net.add_host("bystander").unwrap();
     net.cut(client, server);
-    let mut stream = timeout(SOON, dial(&net, bystander, server)).await.unwrap().unwrap();
-    assert_eq!(ask(&mut stream, "fine").await.unwrap(), "fine");
+    let mut stream = timeout(IO_TIMEOUT, dial(&net, bystander, server)).await.unwrap().unwrap();
+    assert_eq!(echo_round_trip(&mut stream, "fine").await.unwrap(), "fine");
 }
 
 async fn a_removed_host_gives_its_address_back(net: AnyNet) {
@@ -296,9 +296,10 @@ async fn a_new_host_on_an_old_address_answers(net: AnyNet) {
     for round in 0..100 {
         let server = net.add_host("server").unwrap();
         if round % 10 == 0 || net.ip(server) == net.ip(client) {
-            echo_on(&net, server).await;
-            let mut stream = timeout(SOON, dial(&net, client, server)).await.unwrap().unwrap();
-            assert_eq!(ask(&mut stream, "new").await.unwrap(), "new");
+            start_echo_server(&net, server).await;
+            let mut stream =
+                timeout(IO_TIMEOUT, dial(&net, client, server)).await.unwrap().unwrap();
+            assert_eq!(echo_round_trip(&mut stream, "new").await.unwrap(), "new");
             if round % 20 == 0 {
                 net.kill(server, Death::Node);
             }
@@ -325,18 +326,18 @@ async fn active_faults_are_reported(net: AnyNet) {
 
 /// Only the simulated network can add latency and report reachability.
 #[test]
-fn who_answers_is_known() {
+fn reachability_reflects_faults() {
     simulate(1, async |simulation| {
         let net = simulation.net;
         let (one, other) = (net.add_host("one").unwrap(), net.add_host("other").unwrap());
-        let seen = || (net.is_whole(), net.answers(one, other));
+        let seen = || (net.is_whole(), net.is_reachable(one, other));
         assert_eq!(seen(), (true, true));
         net.cut(other, one);
         assert_eq!(seen(), (false, false));
         net.heal(other, one);
-        net.slow(one, other, A_WHILE);
+        net.set_extra_latency(one, other, SHORT_DELAY);
         assert_eq!(seen(), (false, true));
-        net.slow(one, other, Duration::ZERO);
+        net.set_extra_latency(one, other, Duration::ZERO);
         net.pause(other);
         assert_eq!(seen(), (false, false));
         net.resume(other);
@@ -351,10 +352,10 @@ fn who_answers_is_known() {
 macro_rules! both {
     ($($case:ident),* $(,)?) => {
         mod sim {
-            $(#[test] fn $case() { super::on_sim(super::$case); })*
+            $(#[test] fn $case() { super::run_on_sim(super::$case); })*
         }
         mod loopback {
-            $(#[test] fn $case() { super::on_loopback(super::$case); })*
+            $(#[test] fn $case() { super::run_on_loopback(super::$case); })*
         }
     };
 }

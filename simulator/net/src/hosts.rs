@@ -27,7 +27,7 @@ pub(super) struct Boot {
 
 /// Whether the tasks and sockets of a [`Boot`] may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Gate {
+pub(super) enum RunState {
     /// The host is running.
     Open,
     /// The host is paused. The task is woken when the host resumes.
@@ -45,7 +45,7 @@ struct Host {
     roots: Vec<AbortHandle>,
 }
 
-struct Table {
+struct HostTable {
     hosts: BTreeMap<HostId, Host>,
     by_address: BTreeMap<Ipv4Addr, HostId>,
     free: VecDeque<Ipv4Addr>,
@@ -55,12 +55,12 @@ struct Table {
 
 /// The hosts of one network. Clones share the same table.
 #[derive(Clone)]
-pub(super) struct Hosts(Arc<Mutex<Table>>);
+pub(super) struct Hosts(Arc<Mutex<HostTable>>);
 
 impl Hosts {
     pub(super) fn new(addresses: impl IntoIterator<Item = Ipv4Addr>) -> Self {
         let free = addresses.into_iter().collect();
-        Self(Arc::new(Mutex::new(Table {
+        Self(Arc::new(Mutex::new(HostTable {
             hosts: BTreeMap::new(),
             by_address: BTreeMap::new(),
             free,
@@ -116,12 +116,12 @@ impl Hosts {
     }
 
     /// Returns the host that currently has the address `ip`.
-    pub(super) fn owner(&self, ip: Ipv4Addr) -> Option<HostId> {
+    pub(super) fn host_by_ip(&self, ip: Ipv4Addr) -> Option<HostId> {
         self.0.lock().by_address.get(&ip).copied()
     }
 
     /// Returns the host's current boot.
-    pub(super) fn boot(&self, id: HostId) -> Boot {
+    pub(super) fn current_boot(&self, id: HostId) -> Boot {
         Boot { host: id, number: self.0.lock().host(id).boot }
     }
 
@@ -162,29 +162,29 @@ impl Hosts {
     }
 
     /// Returns whether tasks of `boot` may run. If the host is paused, `context` is woken when it resumes.
-    pub(super) fn gate(&self, boot: Boot, context: &Context<'_>) -> Gate {
+    pub(super) fn run_state(&self, boot: Boot, context: &Context<'_>) -> RunState {
         let mut table = self.0.lock();
         let frozen = table.frozen.contains(&boot.host);
         let host = table.host_mut(boot.host);
         if host.boot != boot.number {
-            return Gate::Dead;
+            return RunState::Dead;
         }
         if !frozen {
-            return Gate::Open;
+            return RunState::Open;
         }
         if !host.waiting.iter().any(|waker| waker.will_wake(context.waker())) {
             host.waiting.push(context.waker().clone());
         }
-        Gate::Frozen
+        RunState::Frozen
     }
 
     /// Wraps a task so that it suspends while the host is paused, and ends when `boot` does.
-    pub(super) fn root(&self, boot: Boot, task: BoxFuture<()>) -> Root {
-        Root { hosts: self.clone(), boot, task }
+    pub(super) fn wrap_task(&self, boot: Boot, task: BoxFuture<()>) -> HostTask {
+        HostTask { hosts: self.clone(), boot, task }
     }
 
     /// Registers a spawned task so that it is aborted when the host is killed.
-    pub(super) fn keep(&self, id: HostId, task: AbortHandle) {
+    pub(super) fn register_task(&self, id: HostId, task: AbortHandle) {
         let mut table = self.0.lock();
         let roots = &mut table.host_mut(id).roots;
         if roots.len() == roots.capacity() {
@@ -194,7 +194,7 @@ impl Hosts {
     }
 }
 
-impl Table {
+impl HostTable {
     fn host(&self, id: HostId) -> &Host {
         self.hosts.get(&id).expect("a HostId comes only from Hosts::add, which keeps every host")
     }
@@ -207,20 +207,20 @@ impl Table {
 }
 
 /// A task spawned directly on a host. It runs only while that host is alive and not paused.
-pub(super) struct Root {
+pub(super) struct HostTask {
     hosts: Hosts,
     boot: Boot,
     task: BoxFuture<()>,
 }
 
-impl Future for Root {
+impl Future for HostTask {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        match self.hosts.gate(self.boot, context) {
-            Gate::Open => self.task.as_mut().poll(context),
-            Gate::Frozen => Poll::Pending,
-            Gate::Dead => Poll::Ready(()),
+        match self.hosts.run_state(self.boot, context) {
+            RunState::Open => self.task.as_mut().poll(context),
+            RunState::Frozen => Poll::Pending,
+            RunState::Dead => Poll::Ready(()),
         }
     }
 }
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_given_back_is_given_out_again_after_all_others() {
+    fn a_released_address_is_reused_last() {
         let hosts = hosts(3);
         let first = hosts.add("a").unwrap();
         let address = hosts.ip(first);
@@ -255,14 +255,14 @@ mod tests {
     }
 
     #[test]
-    fn what_belongs_to_a_past_boot_stays_dead_after_the_next_start() {
+    fn an_earlier_boot_stays_dead_after_a_restart() {
         let hosts = hosts(1);
         let host = hosts.add("a").unwrap();
-        let (past, context) = (hosts.boot(host), Context::from_waker(Waker::noop()));
-        assert_eq!(hosts.gate(past, &context), Gate::Open);
+        let (past, context) = (hosts.current_boot(host), Context::from_waker(Waker::noop()));
+        assert_eq!(hosts.run_state(past, &context), RunState::Open);
         hosts.end_boot(host);
-        assert_eq!(hosts.gate(past, &context), Gate::Dead);
-        assert_eq!(hosts.gate(hosts.boot(host), &context), Gate::Open);
+        assert_eq!(hosts.run_state(past, &context), RunState::Dead);
+        assert_eq!(hosts.run_state(hosts.current_boot(host), &context), RunState::Open);
     }
 
     #[test]
@@ -271,8 +271,8 @@ mod tests {
         let host = hosts.add("a").unwrap();
         let context = Context::from_waker(Waker::noop());
         hosts.freeze(host);
-        assert_eq!(hosts.gate(hosts.boot(host), &context), Gate::Frozen);
+        assert_eq!(hosts.run_state(hosts.current_boot(host), &context), RunState::Frozen);
         hosts.end_boot(host);
-        assert_eq!(hosts.gate(hosts.boot(host), &context), Gate::Open);
+        assert_eq!(hosts.run_state(hosts.current_boot(host), &context), RunState::Open);
     }
 }

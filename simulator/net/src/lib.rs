@@ -26,19 +26,19 @@ use std::{
 };
 
 pub use loopback::LoopbackNet;
-pub use outside::Outside;
-pub use real_time::in_real_time;
-pub use sim::{Latency, Leftover, SimNet, SimNetOptions};
+pub use outside::RealListener;
+pub use real_time::run_in_real_time;
+pub use sim::{Latency, LeakedTasks, SimNet, SimNetOptions};
 pub use stream::{Io, Stream};
 
 /// 1 Gbit/s, in bytes per second.
-pub const GIGABIT: u64 = 125_000_000;
+pub const GIGABIT_BYTES_PER_SEC: u64 = 125_000_000;
 
 /// A boxed future that a [`Net`] can move between tasks.
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// The future returned by [`Listener::accept`]. Yields the connection and the peer's address.
-pub type Accepting<'a> =
+pub type AcceptFuture<'a> =
     Pin<Box<dyn Future<Output = io::Result<(Stream, SocketAddr)>> + Send + 'a>>;
 
 /// One simulated machine on the network: a pod, the API server, the operator.
@@ -57,7 +57,7 @@ pub enum Death {
 /// A listening TCP socket.
 pub trait Listener: Send {
     /// Waits for the next connection and returns it with the peer's address.
-    fn accept(&mut self) -> Accepting<'_>;
+    fn accept(&mut self) -> AcceptFuture<'_>;
 }
 
 /// A network of hosts, with fault injection.
@@ -100,11 +100,11 @@ pub trait Net: Send + Sync {
 
     /// Installs a filter for new connections; rejected attempts get no response. The default implementation allows all
     /// connections.
-    fn set_guard(&self, _guard: Guard) {}
+    fn set_guard(&self, _guard: ConnectionFilter) {}
 
     /// Returns the bandwidth of a connection in bytes per second. Used only to time copies of a large database.
     fn bandwidth(&self) -> u64 {
-        GIGABIT
+        GIGABIT_BYTES_PER_SEC
     }
 
     /// Declares whether a fault-free period is in progress, during which hosts may skip heartbeats to save simulation
@@ -121,7 +121,7 @@ pub trait Net: Send + Sync {
 }
 
 /// A predicate that decides whether a source IP may connect to a destination address.
-pub type Guard = Arc<dyn Fn(IpAddr, SocketAddr) -> bool + Send + Sync>;
+pub type ConnectionFilter = Arc<dyn Fn(IpAddr, SocketAddr) -> bool + Send + Sync>;
 
 /// A DNS resolver, as seen by a process on a simulated host.
 pub trait Resolve: Send + Sync {

@@ -4,12 +4,12 @@ use std::{io, net::SocketAddr};
 
 use tokio::net::TcpListener;
 
-use super::{Accepting, Listener, Stream};
+use super::{AcceptFuture, Listener, Stream};
 
 /// A [`Listener`] on a real TCP address of this machine.
-pub struct Outside(TcpListener);
+pub struct RealListener(TcpListener);
 
-impl Outside {
+impl RealListener {
     /// Listens on `address`.
     ///
     /// # Errors
@@ -27,8 +27,8 @@ impl Outside {
     }
 }
 
-impl Listener for Outside {
-    fn accept(&mut self) -> Accepting<'_> {
+impl Listener for RealListener {
+    fn accept(&mut self) -> AcceptFuture<'_> {
         Box::pin(async move {
             let (stream, from) = self.0.accept().await?;
             stream.set_nodelay(true)?;

@@ -18,13 +18,13 @@ use crate::{
 ///
 /// # Errors
 /// If the tokio runtime cannot be created.
-pub fn in_real_time<T>(seed: u64, body: impl AsyncFnOnce(Simulation) -> T) -> io::Result<T> {
+pub fn run_in_real_time<T>(seed: u64, body: impl AsyncFnOnce(Simulation) -> T) -> io::Result<T> {
     let SimulationOptions { seed, net, keep_lines } = SimulationOptions::new(seed);
-    let installed = Installed(SimNet::new(net));
+    let installed = UninstallGuard(SimNet::new(net));
     let net = installed.0.clone();
     let mut builder = Builder::new_current_thread();
     #[cfg(tokio_unstable)]
-    net.watch_tasks(
+    net.add_task_hooks(
         builder.unhandled_panic(tokio::runtime::UnhandledPanic::ShutdownRuntime),
         || (),
     );
@@ -42,9 +42,9 @@ pub fn in_real_time<T>(seed: u64, body: impl AsyncFnOnce(Simulation) -> T) -> io
 }
 
 /// Uninstalls the network from this thread on drop, even after a panic. Must outlive the runtime.
-struct Installed(SimNet);
+struct UninstallGuard(SimNet);
 
-impl Drop for Installed {
+impl Drop for UninstallGuard {
     fn drop(&mut self) {
         self.0.uninstall();
     }

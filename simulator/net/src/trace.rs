@@ -25,10 +25,10 @@ pub struct Line {
 #[derive(Clone)]
 pub struct Trace {
     clock: Clock,
-    inner: Arc<Mutex<Record>>,
+    inner: Arc<Mutex<TraceState>>,
 }
 
-struct Record {
+struct TraceState {
     hash: u64,
     next: u64,
     lines: VecDeque<Line>,
@@ -42,7 +42,7 @@ impl Trace {
     /// Creates an empty trace that keeps the last `keep` lines. The hash covers all lines.
     #[must_use]
     pub fn new(clock: Clock, keep: usize) -> Self {
-        let record = Record { hash: FNV_OFFSET, next: 0, lines: VecDeque::new(), keep };
+        let record = TraceState { hash: FNV_OFFSET, next: 0, lines: VecDeque::new(), keep };
         Self { clock, inner: Arc::new(Mutex::new(record)) }
     }
 

@@ -10,9 +10,9 @@ use crate::net::BoxFuture;
 
 /// A program that waits for SIGTERM.
 #[derive(Default)]
-pub(super) struct Bystander(Arc<Notify>);
+pub(super) struct IdleSidecar(Arc<Notify>);
 
-impl Process for Bystander {
+impl Process for IdleSidecar {
     fn terminate(&self) {
         self.0.notify_one();
     }

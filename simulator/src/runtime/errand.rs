@@ -10,32 +10,32 @@ use super::Process;
 use crate::net::{BoxFuture, HostId, Net};
 
 /// Exit code of a process that ended by SIGTERM: 128 + 15.
-const TERMINATED: i32 = 143;
+const SIGTERM_EXIT_CODE: i32 = 143;
 
 /// The exit code and output of a [`OneShotProcess`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ended {
+pub struct OneShotExit {
     pub code: i32,
     /// The process's output, used as both its log and its termination message.
     pub words: String,
 }
 
 /// A simulated process that runs one task and exits.
-pub struct Errand {
-    ended: watch::Receiver<Option<Ended>>,
+pub struct OneShotProcess {
+    ended: watch::Receiver<Option<OneShotExit>>,
     terminate: Arc<Notify>,
 }
 
-impl Errand {
+impl OneShotProcess {
     /// Spawns `work` on `host` as a process.
-    pub fn start(net: &dyn Net, host: HostId, work: BoxFuture<Ended>) -> Self {
+    pub fn start(net: &dyn Net, host: HostId, work: BoxFuture<OneShotExit>) -> Self {
         let (sender, ended) = watch::channel(None);
         let terminate = Arc::new(Notify::new());
         let asked = Arc::clone(&terminate);
         let task = async move {
             let end = tokio::select! {
                 biased;
-                () = asked.notified() => Ended { code: TERMINATED, words: String::new() },
+                () = asked.notified() => OneShotExit { code: SIGTERM_EXIT_CODE, words: String::new() },
                 end = work => end,
             };
             sender.send_replace(Some(end));
@@ -44,12 +44,12 @@ impl Errand {
         Self { ended, terminate }
     }
 
-    fn words(&self) -> Option<String> {
+    fn output(&self) -> Option<String> {
         self.ended.borrow().as_ref().map(|end| end.words.clone())
     }
 }
 
-impl Process for Errand {
+impl Process for OneShotProcess {
     fn terminate(&self) {
         self.terminate.notify_one();
     }
@@ -66,11 +66,11 @@ impl Process for Errand {
     }
 
     fn logs(&self) -> Vec<String> {
-        let words = self.words().unwrap_or_default();
+        let words = self.output().unwrap_or_default();
         words.lines().map(str::to_owned).collect()
     }
 
     fn last_words(&self) -> String {
-        self.words().unwrap_or_default()
+        self.output().unwrap_or_default()
     }
 }

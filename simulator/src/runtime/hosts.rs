@@ -25,9 +25,9 @@ impl Resolve for HostsFile {
 mod tests {
     use super::*;
 
-    struct Nothing;
+    struct EmptyDns;
 
-    impl Resolve for Nothing {
+    impl Resolve for EmptyDns {
         fn resolve(&self, _: &str) -> Vec<IpAddr> {
             Vec::new()
         }
@@ -36,7 +36,8 @@ mod tests {
     #[test]
     fn a_pod_finds_itself_before_dns_knows_it() {
         let ip = IpAddr::from([10, 0, 0, 1]);
-        let hosts = HostsFile { own: Some(("demo-0.demo".to_owned(), ip)), dns: Arc::new(Nothing) };
+        let hosts =
+            HostsFile { own: Some(("demo-0.demo".to_owned(), ip)), dns: Arc::new(EmptyDns) };
         assert_eq!(hosts.resolve("demo-0.demo"), [ip]);
         assert!(hosts.resolve("demo-1.demo").is_empty());
     }

@@ -6,11 +6,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use object_store::{ObjectStoreExt, path::Path};
 
-use super::{Ended, Errand, Process, Program, Start, hosts::HostsFile};
+use super::{OneShotExit, OneShotProcess, Process, Program, StartRequest, hosts::HostsFile};
 use crate::{
     clock::Clock,
     determinism::Seed,
-    etcd::{self, Glance, Version},
+    etcd::{self, StatusSnapshot, Version},
     kubernetes::runtime::{HttpProbe, StartFailed},
     net::{BoxFuture, HostId, Net, Resolve},
     trace::Trace,
@@ -22,7 +22,7 @@ pub trait Images: Send {
     ///
     /// # Errors
     /// If the image does not exist, or the command cannot be run.
-    fn start(&mut self, start: Start) -> Result<Box<dyn Process>, StartFailed>;
+    fn start(&mut self, start: StartRequest) -> Result<Box<dyn Process>, StartFailed>;
 }
 
 /// Provides the images `REGISTRY/etcd:vX.Y.Z`, each of which runs a simulated etcd of that version.
@@ -44,15 +44,15 @@ pub struct EtcdImages {
 }
 
 impl Images for EtcdImages {
-    fn start(&mut self, start: Start) -> Result<Box<dyn Process>, StartFailed> {
-        let Start { host, label, own_name, program } = start;
-        let version = self.version(&program.image)?;
+    fn start(&mut self, start: StartRequest) -> Result<Box<dyn Process>, StartFailed> {
+        let StartRequest { host, label, own_name, program } = start;
+        let version = self.image_version(&program.image)?;
         // The `registry.k8s.io` image does not contain `etcdutl`.
         let has_it = !program.image.starts_with("registry.k8s.io/");
-        if has_it && program.argv.first().map(String::as_str) == Some(ETCDUTL) {
-            return Ok(self.restore(host, program));
+        if has_it && program.argv.first().map(String::as_str) == Some(ETCDUTL_PATH) {
+            return Ok(self.start_etcdutl(host, program));
         }
-        let argv = argv(&program)?;
+        let argv = etcd_argv(&program)?;
         self.starts += 1;
         let seed = self.seed.derive(&format!("{label} start {}", self.starts)).0;
         let Program { env, files, disks, .. } = program;
@@ -68,27 +68,27 @@ impl Images for EtcdImages {
 }
 
 /// The path of `etcdutl` in the etcd image.
-const ETCDUTL: &str = "/usr/local/bin/etcdutl";
+const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
 
 /// The simulated time that `etcdutl` takes to restore a snapshot.
-const RESTORES_IN: Duration = Duration::from_millis(80);
+const RESTORE_DELAY: Duration = Duration::from_millis(80);
 
 impl EtcdImages {
     /// Starts a simulated `etcdutl`, which supports only `snapshot restore FILE …` and `version`.
-    fn restore(&self, host: HostId, program: Program) -> Box<dyn Process> {
+    fn start_etcdutl(&self, host: HostId, program: Program) -> Box<dyn Process> {
         let work = async move {
-            tokio::time::sleep(RESTORES_IN).await;
-            let done = restored(&program).await;
+            tokio::time::sleep(RESTORE_DELAY).await;
+            let done = run_etcdutl(&program).await;
             let (code, words) = match done {
                 Ok(()) => (0, String::new()),
                 Err(why) => (1, format!("Error: {why}")),
             };
-            Ended { code, words }
+            OneShotExit { code, words }
         };
-        Box::new(Errand::start(self.net.as_ref(), host, Box::pin(work)))
+        Box::new(OneShotProcess::start(self.net.as_ref(), host, Box::pin(work)))
     }
 
-    fn version(&self, image: &str) -> Result<Version, StartFailed> {
+    fn image_version(&self, image: &str) -> Result<Version, StartFailed> {
         let name = image.rsplit('/').next().unwrap_or_default();
         let version = name.strip_prefix("etcd:v").and_then(|text| text.parse::<Version>().ok());
         let there = |version: &Version| self.versions.is_empty() || self.versions.contains(version);
@@ -104,7 +104,7 @@ impl EtcdImages {
 
 /// Returns etcd's command line, or an error if the container runs another command. The official image has a default
 /// command but no entrypoint, so `args` alone replace the command, as on a real cluster.
-fn argv(program: &Program) -> Result<Vec<String>, StartFailed> {
+fn etcd_argv(program: &Program) -> Result<Vec<String>, StartFailed> {
     const COMMAND: &str = "/usr/local/bin/etcd";
     match program.argv.first().map(String::as_str) {
         None => Ok(vec![COMMAND.to_owned()]),
@@ -121,7 +121,7 @@ fn argv(program: &Program) -> Result<Vec<String>, StartFailed> {
     }
 }
 
-async fn restored(program: &Program) -> Result<(), String> {
+async fn run_etcdutl(program: &Program) -> Result<(), String> {
     if program.argv.get(1).map(String::as_str) == Some("version") {
         return Ok(());
     }
@@ -152,7 +152,7 @@ impl Process for EtcdProcess {
         Box::pin(async move { exited.await.code })
     }
 
-    fn glance(&self) -> Option<Glance> {
+    fn glance(&self) -> Option<StatusSnapshot> {
         self.0.glance()
     }
 
@@ -161,7 +161,7 @@ impl Process for EtcdProcess {
     }
 
     fn damage_database(&self) -> bool {
-        self.0.damage_database()
+        self.0.corrupt_database()
     }
 
     fn has_corrupt_alarm(&self) -> bool {

@@ -24,15 +24,15 @@ use std::{
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-pub use errand::{Ended, Errand};
+pub use errand::{OneShotExit, OneShotProcess};
 pub use image::{EtcdImages, Images};
-pub use program::{Process, Program, Start};
+pub use program::{Process, Program, StartRequest};
 pub use stand_in::StandIn;
 
 use self::{stand_in::repository, volumes::Volumes};
 use crate::{
     clock::Clock,
-    etcd::{Disk, Glance},
+    etcd::{Disk, StatusSnapshot},
     kubernetes::{
         api::MESH_IMAGE,
         firewall::Firewall,
@@ -45,10 +45,10 @@ use crate::{
 };
 
 /// Exit code of a process that was killed: 128 + SIGKILL.
-const KILLED: i32 = 137;
+const SIGKILL_EXIT_CODE: i32 = 137;
 
 /// The delay between a process's exit and the closing of its sockets, which lets its last writes be sent.
-const TEARDOWN: Duration = Duration::from_millis(3);
+const TEARDOWN_DELAY: Duration = Duration::from_millis(3);
 
 /// Runs containers as simulated programs. Clones share the same containers, so that both the kubelets and fault
 /// injection can use them.
@@ -66,8 +66,8 @@ struct Inner {
     /// The substitutes for images that are not simulated, keyed by image repository.
     stand_ins: BTreeMap<String, StandIn>,
     registry_away: bool,
-    pods: BTreeMap<String, Pod>,
-    containers: BTreeMap<ContainerId, Running>,
+    pods: BTreeMap<String, PodSandbox>,
+    containers: BTreeMap<ContainerId, ContainerState>,
     last: u64,
     /// The network host of each node, from which its kubelet sends probes.
     nodes: BTreeMap<String, HostId>,
@@ -76,12 +76,12 @@ struct Inner {
     observations: Vec<Observation>,
 }
 
-struct Pod {
+struct PodSandbox {
     sandbox: Sandbox,
     host: HostId,
 }
 
-struct Running {
+struct ContainerState {
     pod_uid: String,
     process: Box<dyn Process>,
     ended: bool,
@@ -89,9 +89,9 @@ struct Running {
     bystands: bool,
 }
 
-impl Running {
+impl ContainerState {
     /// Whether the container is running and is not an idle sidecar.
-    fn works(&self) -> bool {
+    fn is_running_main(&self) -> bool {
         !self.ended && !self.bystands
     }
 }
@@ -127,7 +127,7 @@ impl SimRuntime {
     }
 
     /// Registers a substitute program for all tags of `image`.
-    pub fn stand_in(&self, image: &str, with: StandIn) {
+    pub fn register_stand_in(&self, image: &str, with: StandIn) {
         self.inner.lock().stand_ins.insert(repository(image).to_owned(), with);
     }
 
@@ -142,11 +142,11 @@ impl SimRuntime {
 
     /// Returns the network host of a pod and the status of the etcd member that runs in it.
     #[must_use]
-    pub fn glance(&self, pod_uid: &str) -> Option<(HostId, Glance)> {
+    pub fn member_status(&self, pod_uid: &str) -> Option<(HostId, StatusSnapshot)> {
         let inner = self.inner.lock();
         let host = inner.pods.get(pod_uid)?.host;
         let mut running = inner.containers.values().rev();
-        let running = running.find(|it| it.pod_uid == pod_uid && it.works())?;
+        let running = running.find(|it| it.pod_uid == pod_uid && it.is_running_main())?;
         Some((host, running.process.glance()?))
     }
 
@@ -160,31 +160,31 @@ impl SimRuntime {
 
     /// Returns the network host from which the node's kubelet sends probes.
     #[must_use]
-    pub fn node(&self, node: &str) -> Option<HostId> {
+    pub fn node_host(&self, node: &str) -> Option<HostId> {
         self.inner.lock().nodes.get(node).copied()
     }
 
     /// Returns the disk of a PersistentVolume, if it has ever been mounted.
     #[must_use]
     pub fn disk(&self, volume: &str) -> Option<Disk> {
-        self.inner.lock().volumes.existing(volume)
+        self.inner.lock().volumes.persistent_disk(volume)
     }
 
     /// Starts or ends an outage of the image registry. Nodes do not cache images.
-    pub fn set_registry_away(&self, away: bool) {
+    pub fn set_registry_down(&self, away: bool) {
         self.inner.lock().registry_away = away;
     }
 
     /// Kills the pod's main process with SIGKILL.
-    pub fn kill_in(&self, namespace: &str, pod: &str) {
-        if let Some(container) = self.running_in(namespace, pod) {
+    pub fn kill_pod_process(&self, namespace: &str, pod: &str) {
+        if let Some(container) = self.main_container(namespace, pod) {
             self.kill(container, false);
         }
     }
 
     /// OOM-kills the pod's main process. Returns whether one was running.
-    pub fn run_out_of_memory(&self, namespace: &str, pod: &str) -> bool {
-        let Some(container) = self.running_in(namespace, pod) else {
+    pub fn oom_kill(&self, namespace: &str, pod: &str) -> bool {
+        let Some(container) = self.main_container(namespace, pod) else {
             return false;
         };
         self.kill(container, true);
@@ -195,24 +195,29 @@ impl SimRuntime {
     /// `false` if no member is serving in the pod, or the cluster has no leader.
     #[must_use]
     pub fn grow_database(&self, namespace: &str, pod: &str, bytes: u64) -> bool {
-        self.is_done_by(namespace, pod, |process| process.grow_database(bytes))
+        self.with_main_process(namespace, pod, |process| process.grow_database(bytes))
     }
 
     /// Flips a bit in the database of the pod's etcd member, in data that no client reads. Returns `false` if no member
     /// is serving in the pod.
     #[must_use]
     pub fn damage_database(&self, namespace: &str, pod: &str) -> bool {
-        self.is_done_by(namespace, pod, |process| process.damage_database())
+        self.with_main_process(namespace, pod, |process| process.damage_database())
     }
 
     /// Whether the pod's etcd member reports a CORRUPT alarm.
     #[must_use]
     pub fn has_corrupt_alarm(&self, namespace: &str, pod: &str) -> bool {
-        self.is_done_by(namespace, pod, |process| process.has_corrupt_alarm())
+        self.with_main_process(namespace, pod, |process| process.has_corrupt_alarm())
     }
 
-    fn is_done_by(&self, namespace: &str, pod: &str, does: impl Fn(&dyn Process) -> bool) -> bool {
-        let Some(container) = self.running_in(namespace, pod) else {
+    fn with_main_process(
+        &self,
+        namespace: &str,
+        pod: &str,
+        does: impl Fn(&dyn Process) -> bool,
+    ) -> bool {
+        let Some(container) = self.main_container(namespace, pod) else {
             return false;
         };
         let inner = self.inner.lock();
@@ -221,13 +226,13 @@ impl SimRuntime {
     }
 
     /// Returns the pod's running main container.
-    fn running_in(&self, namespace: &str, pod: &str) -> Option<ContainerId> {
+    fn main_container(&self, namespace: &str, pod: &str) -> Option<ContainerId> {
         let inner = self.inner.lock();
         let (uid, _) = inner
             .pods
             .iter()
             .find(|(_, it)| it.sandbox.namespace == namespace && it.sandbox.name == pod)?;
-        let mut running = inner.containers.iter().filter(|(_, it)| it.works());
+        let mut running = inner.containers.iter().filter(|(_, it)| it.is_running_main());
         running.find(|(_, it)| it.pod_uid == *uid).map(|(container, _)| *container)
     }
 
@@ -244,10 +249,10 @@ impl SimRuntime {
         if let Some(host) = host {
             self.net.kill(host, Death::Process);
         }
-        self.ended(container, KILLED, out_of_memory);
+        self.report_exit(container, SIGKILL_EXIT_CODE, out_of_memory);
     }
 
-    fn ended(&self, container: ContainerId, code: i32, out_of_memory: bool) {
+    fn report_exit(&self, container: ContainerId, code: i32, out_of_memory: bool) {
         let at = self.clock.now();
         let mut inner = self.inner.lock();
         let Some(running) = inner.containers.get_mut(&container) else {
@@ -261,24 +266,24 @@ impl SimRuntime {
 
     /// Returns the probe's HTTP status without using the network, if no fault is active and the program can predict it.
     /// This covers most probes, and saves a connection and often a Raft round for each.
-    fn status_at_once(
+    fn predict_probe_status(
         &self,
         inner: &Inner,
         container: ContainerId,
         probe: &HttpProbe,
     ) -> Option<u16> {
         let running = inner.containers.get(&container).filter(|it| !it.ended)?;
-        let certain = self.net.is_whole() && !probe.only_connects();
+        let certain = self.net.is_whole() && !probe.is_tcp_only();
         certain.then(|| running.process.status_at_once(probe))?
     }
 
-    fn probed(&self, container: ContainerId, token: u64, result: Result<u16, String>) {
+    fn report_probe_result(&self, container: ContainerId, token: u64, result: Result<u16, String>) {
         self.inner.lock().observations.push(Observation::Probed { container, token, result });
         self.wake.notify_one();
     }
 
     /// Spawns a task that reports the container's exit when its process ends on its own.
-    fn await_exit(&self, container: ContainerId, host: HostId) {
+    fn watch_for_exit(&self, container: ContainerId, host: HostId) {
         let exited = match self.inner.lock().containers.get(&container) {
             Some(running) => running.process.exited(),
             None => return,
@@ -286,20 +291,26 @@ impl SimRuntime {
         let runtime = self.clone();
         tokio::spawn(async move {
             let code = exited.await;
-            tokio::time::sleep(TEARDOWN).await;
-            let still = runtime.inner.lock().containers.get(&container).map(Running::works);
+            tokio::time::sleep(TEARDOWN_DELAY).await;
+            let still = runtime
+                .inner
+                .lock()
+                .containers
+                .get(&container)
+                .map(ContainerState::is_running_main);
             if still == Some(true) {
                 // The kernel closes what the process left open.
                 runtime.net.kill(host, Death::Process);
             }
-            runtime.ended(container, code, false);
+            runtime.report_exit(container, code, false);
         });
     }
 }
 
 impl ContainerRuntime for SimRuntime {
     fn create_sandbox(&mut self, sandbox: &Sandbox) -> Result<IpAddr, StartFailed> {
-        let error = |error: std::io::Error| failed("FailedCreatePodSandBox", &error.to_string());
+        let error =
+            |error: std::io::Error| start_failure("FailedCreatePodSandBox", &error.to_string());
         let mut inner = self.inner.lock();
         if !inner.nodes.contains_key(&sandbox.node) {
             let node = self.net.add_host(&sandbox.node).map_err(error)?;
@@ -307,14 +318,14 @@ impl ContainerRuntime for SimRuntime {
             inner.nodes.insert(sandbox.node.clone(), node);
         }
         let host = self.net.add_host(&sandbox.name).map_err(error)?;
-        inner.pods.insert(sandbox.uid.clone(), Pod { sandbox: sandbox.clone(), host });
+        inner.pods.insert(sandbox.uid.clone(), PodSandbox { sandbox: sandbox.clone(), host });
         Ok(self.net.ip(host))
     }
 
     fn remove_sandbox(&mut self, pod_uid: &str) {
         let mut inner = self.inner.lock();
         inner.containers.retain(|_, running| running.pod_uid != pod_uid);
-        inner.volumes.drop_scratch(pod_uid);
+        inner.volumes.delete_empty_dirs(pod_uid);
         if let Some(pod) = inner.pods.remove(pod_uid) {
             self.net.remove_host(pod.host);
         }
@@ -322,7 +333,7 @@ impl ContainerRuntime for SimRuntime {
 
     fn start(&mut self, pod_uid: &str, container: &Container) -> Result<ContainerId, StartFailed> {
         let (id, host) = self.inner.lock().start_in_pod(pod_uid, container)?;
-        self.await_exit(id, host);
+        self.watch_for_exit(id, host);
         Ok(id)
     }
 
@@ -332,7 +343,7 @@ impl ContainerRuntime for SimRuntime {
         mount: &str,
         files: &BTreeMap<String, Vec<u8>>,
     ) {
-        let files = volumes::by_path(mount, files).collect();
+        let files = volumes::with_absolute_paths(mount, files).collect();
         if let Some(running) = self.inner.lock().containers.get(&container) {
             running.process.refresh_files(files);
         }
@@ -353,9 +364,9 @@ impl ContainerRuntime for SimRuntime {
         let inner = self.inner.lock();
         let pod = inner.containers.get(&container).and_then(|it| inner.pods.get(&it.pod_uid));
         let Some(pod) = pod else { return };
-        if let Some(status) = self.status_at_once(&inner, container, probe) {
+        if let Some(status) = self.predict_probe_status(&inner, container, probe) {
             drop(inner);
-            return self.probed(container, token, Ok(status));
+            return self.report_probe_result(container, token, Ok(status));
         }
         let Some(node) = inner.nodes.get(&pod.sandbox.node).copied() else {
             return;
@@ -364,7 +375,7 @@ impl ContainerRuntime for SimRuntime {
         let to = SocketAddr::new(self.net.ip(pod.host), probe.port);
         let attempt = async move {
             let result = probe::get(runtime.net.connect(node, to), to, &probe).await;
-            runtime.probed(container, token, result);
+            runtime.report_probe_result(container, token, result);
         };
         self.net.spawn(node, Box::pin(attempt));
     }
@@ -388,6 +399,6 @@ impl ContainerRuntime for SimRuntime {
     }
 }
 
-fn failed(reason: &str, message: &str) -> StartFailed {
+fn start_failure(reason: &str, message: &str) -> StartFailed {
     StartFailed { reason: reason.to_owned(), message: message.to_owned() }
 }

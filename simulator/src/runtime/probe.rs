@@ -29,7 +29,7 @@ where
     let url = format!("http://{to}{}", probe.path);
     let limit = Duration::from_secs(u64::from(probe.timeout_seconds.max(1)));
     let failed = |why: &str| format!("Get \"{url}\": {why}");
-    match timeout(limit, ask(connecting, to, probe)).await {
+    match timeout(limit, send_probe(connecting, to, probe)).await {
         Ok(answer) => answer.map_err(|why| failed(&why)),
         Err(_) => Err(failed(
             "context deadline exceeded (Client.Timeout exceeded while awaiting headers)",
@@ -37,7 +37,7 @@ where
     }
 }
 
-async fn ask<S>(
+async fn send_probe<S>(
     connecting: impl Future<Output = io::Result<S>>,
     to: SocketAddr,
     probe: &HttpProbe,
@@ -46,7 +46,7 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let stream = connecting.await.map_err(|error| format!("dial tcp {to}: connect: {error}"))?;
-    if probe.only_connects() {
+    if probe.is_tcp_only() {
         return Ok(http::StatusCode::OK.as_u16());
     }
     let text = |error: hyper::Error| error.to_string();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    etcd::{Disk, Glance},
+    etcd::{Disk, StatusSnapshot},
     kubernetes::runtime::HttpProbe,
     net::{BoxFuture, HostId},
 };
@@ -25,7 +25,7 @@ pub struct Program {
 
 /// A request to start a program in a pod.
 #[derive(Clone, Debug)]
-pub struct Start {
+pub struct StartRequest {
     /// The pod's network host.
     pub host: HostId,
     /// Name of the pod, for the trace.
@@ -44,7 +44,7 @@ pub trait Process: Send {
     fn exited(&self) -> BoxFuture<i32>;
 
     /// Returns the member's current status, if the process is an etcd member that is serving clients.
-    fn glance(&self) -> Option<Glance> {
+    fn glance(&self) -> Option<StatusSnapshot> {
         None
     }
 

@@ -20,7 +20,7 @@ pub(super) fn repository(image: &str) -> &str {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_port_is_no_tag() {
+    fn a_registry_port_is_not_a_tag() {
         for image in ["example.org:5000/a", "example.org:5000/a:1", "example.org:5000/a:1@sha256:0"]
         {
             assert_eq!(super::repository(image), "example.org:5000/a");

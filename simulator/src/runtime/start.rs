@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Inner, Process, Program, Running, StandIn, Start, bystander::Bystander, failed,
-    stand_in::repository, volumes,
+    ContainerState, Inner, Process, Program, StandIn, StartRequest, bystander::IdleSidecar,
+    stand_in::repository, start_failure, volumes,
 };
 use crate::{
     kubernetes::runtime::{Container, ContainerId, StartFailed, Volume},
@@ -22,29 +22,30 @@ impl Inner {
         let image = &container.image;
         if self.registry_away {
             let why = format!("failed to pull image \"{image}\": dial tcp: i/o timeout");
-            return Err(failed("ErrImagePull", &why));
+            return Err(start_failure("ErrImagePull", &why));
         }
-        let refused = |why| failed("CreateContainerError", why);
+        let refused = |why| start_failure("CreateContainerError", why);
         let pod = self.pods.get(pod_uid).ok_or_else(|| refused("no sandbox"))?;
         let program = Program {
             image: image.clone(),
             argv: container.command.iter().chain(&container.args).cloned().collect(),
             env: container.env.clone(),
-            files: self.files(pod_uid, container),
+            files: self.visible_files(pod_uid, container),
             disks: self.volumes.mount(pod_uid, container),
         };
-        let start = Start {
+        let start = StartRequest {
             host: pod.host,
             label: pod.sandbox.name.clone(),
             own_name: pod.sandbox.full_name.clone(),
             program,
         };
-        let is_busy = self.containers.values().any(|it| it.pod_uid == pod_uid && it.works());
+        let is_busy =
+            self.containers.values().any(|it| it.pod_uid == pod_uid && it.is_running_main());
         let has_data = container.mounts.values().any(|it| matches!(it, Volume::Persistent { .. }));
         let stand_in = self.stand_ins.get_mut(repository(image));
         let bystands = matches!(stand_in, Some(StandIn::Idles));
         let process: Box<dyn Process> = match stand_in {
-            Some(StandIn::Idles) => Box::new(Bystander::default()),
+            Some(StandIn::Idles) => Box::new(IdleSidecar::default()),
             _ if is_busy => return Err(refused("not modelled: several containers in one pod")),
             Some(StandIn::Prepares(_)) if has_data => {
                 return Err(refused("not modelled: a script on a persistent volume"));
@@ -54,17 +55,17 @@ impl Inner {
         };
         self.last += 1;
         let (id, pod_uid) = (ContainerId(self.last), pod_uid.to_owned());
-        self.containers.insert(id, Running { pod_uid, process, ended: false, bystands });
+        self.containers.insert(id, ContainerState { pod_uid, process, ended: false, bystands });
         Ok((id, pod.host))
     }
 
     /// Returns the files that a container sees: mounted ConfigMaps and Secrets, and files that earlier containers of
     /// the pod left under its mounts.
-    fn files(&self, pod_uid: &str, container: &Container) -> BTreeMap<String, Vec<u8>> {
+    fn visible_files(&self, pod_uid: &str, container: &Container) -> BTreeMap<String, Vec<u8>> {
         let before = self.containers.values().filter(|it| it.pod_uid == pod_uid);
         let is_seen =
             |path: &str| container.mounts.keys().any(|it| path.starts_with(&format!("{it}/")));
         let left = before.flat_map(|it| it.process.left_files()).filter(|(path, _)| is_seen(path));
-        left.chain(volumes::files(container)).collect()
+        left.chain(volumes::mounted_files(container)).collect()
     }
 }

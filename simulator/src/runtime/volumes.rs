@@ -25,7 +25,7 @@ impl Volumes {
                 Volume::Files(_) => continue,
                 Volume::Persistent { volume } => {
                     let (volume, folder) = volume.split_once('/').unwrap_or((volume, ""));
-                    self.persistent.entry(volume.to_owned()).or_default().below(folder)
+                    self.persistent.entry(volume.to_owned()).or_default().with_sub_path(folder)
                 }
                 Volume::Scratch => {
                     self.scratch.entry((pod_uid.to_owned(), path.clone())).or_default().clone()
@@ -36,7 +36,7 @@ impl Volumes {
         disks
     }
 
-    pub(super) fn existing(&self, volume: &str) -> Option<Disk> {
+    pub(super) fn persistent_disk(&self, volume: &str) -> Option<Disk> {
         self.persistent.get(volume).cloned()
     }
 
@@ -47,24 +47,24 @@ impl Volumes {
         }
     }
 
-    pub(super) fn drop_scratch(&mut self, pod_uid: &str) {
+    pub(super) fn delete_empty_dirs(&mut self, pod_uid: &str) {
         self.scratch.retain(|(pod, _), _| pod != pod_uid);
     }
 }
 
 /// Returns the files of the container's mounted ConfigMaps and Secrets, by absolute path.
-pub(super) fn files(container: &Container) -> BTreeMap<String, Vec<u8>> {
+pub(super) fn mounted_files(container: &Container) -> BTreeMap<String, Vec<u8>> {
     let mut files = BTreeMap::new();
     for (path, volume) in &container.mounts {
         if let Volume::Files(content) = volume {
-            files.extend(by_path(path, content));
+            files.extend(with_absolute_paths(path, content));
         }
     }
     files
 }
 
 /// Returns the files of one mount, with `mount` prepended to each name.
-pub(super) fn by_path<'a>(
+pub(super) fn with_absolute_paths<'a>(
     mount: &'a str,
     files: &'a BTreeMap<String, Vec<u8>>,
 ) -> impl Iterator<Item = (String, Vec<u8>)> + 'a {

@@ -13,7 +13,7 @@ use jiff::{Timestamp, tz::TimeZone};
 use sha2::{Digest, Sha256};
 
 /// The maximum number of objects in one list response.
-const LISTED: usize = 1000;
+const MAX_LIST_KEYS: usize = 1000;
 
 /// A stored object and its modification time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ struct Object {
 
 /// A bucket setting that restricts uploads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rule {
+pub enum UploadRule {
     /// Object Lock is enabled, so every upload and part must have a checksum.
     Retention,
     /// The bucket policy denies uploads without an `x-amz-server-side-encryption` header.
@@ -35,7 +35,7 @@ pub enum Rule {
 #[derive(Clone, Debug, Default)]
 pub struct Bucket {
     name: String,
-    rules: Vec<Rule>,
+    rules: Vec<UploadRule>,
     objects: BTreeMap<String, Object>,
     /// The parts of each incomplete multipart upload, by upload ID and part number.
     uploads: BTreeMap<String, BTreeMap<u32, Bytes>>,
@@ -44,36 +44,36 @@ pub struct Bucket {
 
 /// An HTTP response of the S3 server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
+pub struct S3Response {
     pub status: StatusCode,
     pub headers: Vec<(http::HeaderName, String)>,
     pub body: Bytes,
 }
 
-impl Answer {
+impl S3Response {
     fn new(status: StatusCode) -> Self {
         Self { status, headers: Vec::new(), body: Bytes::new() }
     }
 
-    fn with(mut self, header: http::HeaderName, value: impl Into<String>) -> Self {
+    fn with_header(mut self, header: http::HeaderName, value: impl Into<String>) -> Self {
         self.headers.push((header, value.into()));
         self
     }
 
-    fn xml(kind: &str, content: &str) -> Self {
+    fn from_xml(kind: &str, content: &str) -> Self {
         let namespace = "http://s3.amazonaws.com/doc/2006-03-01/";
         let body = format!("<{kind} xmlns=\"{namespace}\">{content}</{kind}>");
         Self {
             body: body.into(),
-            ..Self::new(StatusCode::OK).with(CONTENT_TYPE, "application/xml")
+            ..Self::new(StatusCode::OK).with_header(CONTENT_TYPE, "application/xml")
         }
     }
 
     /// Builds an S3 XML error response.
     #[must_use]
-    pub fn refusal(status: StatusCode, code: &str, message: &str) -> Self {
+    pub fn from_error(status: StatusCode, code: &str, message: &str) -> Self {
         let body = format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>");
-        Self { body: body.into(), ..Self::new(status).with(CONTENT_TYPE, "application/xml") }
+        Self { body: body.into(), ..Self::new(status).with_header(CONTENT_TYPE, "application/xml") }
     }
 }
 
@@ -85,7 +85,7 @@ impl Bucket {
     }
 
     /// Sets the rules that later uploads must satisfy.
-    pub fn set_rules(&mut self, rules: &[Rule]) {
+    pub fn set_rules(&mut self, rules: &[UploadRule]) {
         self.rules = rules.to_vec();
     }
 
@@ -116,7 +116,7 @@ impl Bucket {
     }
 
     /// Flips one bit of an object to simulate bit rot. Returns `false` if the object is missing or empty.
-    pub fn damage(&mut self, key: &str) -> bool {
+    pub fn corrupt_object(&mut self, key: &str) -> bool {
         let object = self.objects.get_mut(key);
         object.is_some_and(|object| {
             let mut content = object.content.to_vec();
@@ -128,49 +128,51 @@ impl Bucket {
     }
 
     /// Handles an S3 request for `/BUCKET/KEY`.
-    pub fn answer(
+    pub fn handle_request(
         &mut self,
         now: Timestamp,
         (method, uri, headers): (&Method, &Uri, &HeaderMap),
         body: Bytes,
-    ) -> Answer {
-        let path = decoded(uri.path().trim_start_matches('/'));
+    ) -> S3Response {
+        let path = percent_decode(uri.path().trim_start_matches('/'));
         let (bucket, key) = path.split_once('/').unwrap_or((&path, ""));
         if bucket != self.name {
             let message = "The specified bucket does not exist";
-            return Answer::refusal(StatusCode::NOT_FOUND, "NoSuchBucket", message);
+            return S3Response::from_error(StatusCode::NOT_FOUND, "NoSuchBucket", message);
         }
-        let query = query(uri);
-        if let Some(refusal) = self.refusal(method, &query, headers) {
+        let query = parse_query(uri);
+        if let Some(refusal) = self.check_upload_rules(method, &query, headers) {
             return refusal;
         }
         match (method, key) {
-            (&Method::GET, "") => self.list(&query),
-            (&Method::GET | &Method::HEAD, key) => self.get(key, headers, method == Method::GET),
+            (&Method::GET, "") => self.list_objects(&query),
+            (&Method::GET | &Method::HEAD, key) => {
+                self.get_object(key, headers, method == Method::GET)
+            }
             (&Method::DELETE, key) => {
                 match query.get("uploadId") {
                     Some(upload) => drop(self.uploads.remove(upload)),
                     None => drop(self.objects.remove(key)),
                 }
-                Answer::new(StatusCode::NO_CONTENT)
+                S3Response::new(StatusCode::NO_CONTENT)
             }
-            (&Method::PUT, key) => self.put(now, key, &query, body),
-            (&Method::POST, key) => self.upload(now, key, &query),
+            (&Method::PUT, key) => self.put_object(now, key, &query, body),
+            (&Method::POST, key) => self.handle_multipart_upload(now, key, &query),
             _ => {
                 let message = format!("not modelled: {method}");
-                Answer::refusal(StatusCode::NOT_IMPLEMENTED, "NotImplemented", &message)
+                S3Response::from_error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", &message)
             }
         }
     }
 
     /// Returns an error response if the request breaks an [`UploadRule`]. See "Object Lock considerations" and "Using
     /// server-side encryption" in the Amazon S3 documentation.
-    fn refusal(
+    fn check_upload_rules(
         &self,
         method: &Method,
         query: &BTreeMap<String, String>,
         headers: &HeaderMap,
-    ) -> Option<Answer> {
+    ) -> Option<S3Response> {
         let has_sum = headers.keys().any(|name| {
             name.as_str().starts_with("x-amz-checksum-") || name.as_str() == "content-md5"
         });
@@ -180,25 +182,25 @@ impl Bucket {
             _ => false,
         };
         let denied = begins && !headers.contains_key("x-amz-server-side-encryption");
-        if self.rules.contains(&Rule::Retention) && method == Method::PUT && !has_sum {
+        if self.rules.contains(&UploadRule::Retention) && method == Method::PUT && !has_sum {
             let message = "Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters";
             let status = StatusCode::BAD_REQUEST;
-            return Some(Answer::refusal(status, "InvalidRequest", message));
+            return Some(S3Response::from_error(status, "InvalidRequest", message));
         }
-        (self.rules.contains(&Rule::Encryption) && denied).then(|| {
+        (self.rules.contains(&UploadRule::Encryption) && denied).then(|| {
             let message = "User is not authorized to perform: s3:PutObject with an explicit deny in a resource-based policy";
-            Answer::refusal(StatusCode::FORBIDDEN, "AccessDenied", message)
+            S3Response::from_error(StatusCode::FORBIDDEN, "AccessDenied", message)
         })
     }
 
-    fn put(
+    fn put_object(
         &mut self,
         now: Timestamp,
         key: &str,
         query: &BTreeMap<String, String>,
         body: Bytes,
-    ) -> Answer {
-        let tag = tag(&body);
+    ) -> S3Response {
+        let tag = compute_etag(&body);
         let part = query.get("partNumber").and_then(|it| it.parse().ok());
         match (query.get("uploadId"), part) {
             (Some(upload), Some(part)) => match self.uploads.get_mut(upload) {
@@ -210,49 +212,54 @@ impl Bucket {
                 self.objects.insert(key.to_owned(), object);
             }
         }
-        Answer::new(StatusCode::OK).with(ETAG, tag)
+        S3Response::new(StatusCode::OK).with_header(ETAG, tag)
     }
 
     /// Starts or completes a multipart upload. Completing uses all uploaded parts and ignores the request's part list.
-    fn upload(&mut self, now: Timestamp, key: &str, query: &BTreeMap<String, String>) -> Answer {
+    fn handle_multipart_upload(
+        &mut self,
+        now: Timestamp,
+        key: &str,
+        query: &BTreeMap<String, String>,
+    ) -> S3Response {
         let Some(upload) = query.get("uploadId") else {
             self.begun += 1;
             let upload = format!("upload-{}", self.begun);
             self.uploads.insert(upload.clone(), BTreeMap::new());
-            let content = format!("<Key>{}</Key><UploadId>{upload}</UploadId>", escaped(key));
-            return Answer::xml("InitiateMultipartUploadResult", &content);
+            let content = format!("<Key>{}</Key><UploadId>{upload}</UploadId>", escape_xml(key));
+            return S3Response::from_xml("InitiateMultipartUploadResult", &content);
         };
         let Some(parts) = self.uploads.remove(upload) else {
             return no_such_upload();
         };
         let content: Bytes = parts.into_values().flatten().collect::<Vec<u8>>().into();
-        let etag = tag(&content);
+        let etag = compute_etag(&content);
         let object = Object { content, modified: now };
         self.objects.insert(key.to_owned(), object);
         let etag = etag.replace('"', "&quot;");
-        Answer::xml("CompleteMultipartUploadResult", &format!("<ETag>{etag}</ETag>"))
+        S3Response::from_xml("CompleteMultipartUploadResult", &format!("<ETag>{etag}</ETag>"))
     }
 
-    fn get(&self, key: &str, headers: &HeaderMap, with_body: bool) -> Answer {
+    fn get_object(&self, key: &str, headers: &HeaderMap, with_body: bool) -> S3Response {
         let Some(object) = self.objects.get(key) else {
             return no_such_key(key, with_body);
         };
         let total = object.content.len();
         let range = headers.get(RANGE).and_then(|range| range.to_str().ok());
-        let range = range.and_then(|range| bounds(range, total));
+        let range = range.and_then(|range| parse_range(range, total));
         let (status, from, to) = match range {
             Some((from, to)) => (StatusCode::PARTIAL_CONTENT, from, to),
             None => (StatusCode::OK, 0, total),
         };
         let content = object.content.slice(from..to);
         let modified = object.modified.to_zoned(TimeZone::UTC);
-        let mut answer = Answer::new(status)
-            .with(ETAG, tag(&object.content))
-            .with(CONTENT_LENGTH, content.len().to_string())
-            .with(LAST_MODIFIED, modified.strftime("%a, %d %b %Y %H:%M:%S GMT").to_string());
+        let mut answer = S3Response::new(status)
+            .with_header(ETAG, compute_etag(&object.content))
+            .with_header(CONTENT_LENGTH, content.len().to_string())
+            .with_header(LAST_MODIFIED, modified.strftime("%a, %d %b %Y %H:%M:%S GMT").to_string());
         if range.is_some() {
             let range = format!("bytes {from}-{}/{total}", to.saturating_sub(1));
-            answer = answer.with(CONTENT_RANGE, range);
+            answer = answer.with_header(CONTENT_RANGE, range);
         }
         if with_body {
             answer.body = content;
@@ -260,20 +267,20 @@ impl Bucket {
         answer
     }
 
-    fn list(&self, query: &BTreeMap<String, String>) -> Answer {
+    fn list_objects(&self, query: &BTreeMap<String, String>) -> S3Response {
         let text = |name: &str| query.get(name).map(String::as_str).unwrap_or_default();
         let (prefix, after) = (text("prefix"), text("continuation-token"));
         let mut found = self.objects.iter();
         let mut found = found.by_ref().filter(|(key, _)| key.starts_with(prefix));
         let mut found = found.by_ref().filter(|(key, _)| key.as_str() > after);
         let (mut content, mut last) = (String::new(), "");
-        for (key, object) in found.by_ref().take(LISTED) {
-            let etag = tag(&object.content).replace('"', "&quot;");
+        for (key, object) in found.by_ref().take(MAX_LIST_KEYS) {
+            let etag = compute_etag(&object.content).replace('"', "&quot;");
             // Writing to a string cannot fail.
             let _ = write!(
                 content,
                 "<Contents><Key>{}</Key><LastModified>{}</LastModified><ETag>{etag}</ETag><Size>{}</Size></Contents>",
-                escaped(key),
+                escape_xml(key),
                 object.modified,
                 object.content.len()
             );
@@ -282,59 +289,59 @@ impl Bucket {
         let more = found.next().is_some();
         let _ = write!(content, "<IsTruncated>{more}</IsTruncated>");
         if more {
-            let token = escaped(last);
+            let token = escape_xml(last);
             let _ = write!(content, "<NextContinuationToken>{token}</NextContinuationToken>");
         }
-        Answer::xml("ListBucketResult", &content)
+        S3Response::from_xml("ListBucketResult", &content)
     }
 }
 
 /// Builds a 404 `NoSuchKey` response. Responses to HEAD have no body.
-fn no_such_key(key: &str, with_body: bool) -> Answer {
-    let mut answer = Answer::new(StatusCode::NOT_FOUND);
+fn no_such_key(key: &str, with_body: bool) -> S3Response {
+    let mut answer = S3Response::new(StatusCode::NOT_FOUND);
     if with_body {
-        let (code, key) = ("<Code>NoSuchKey</Code>", escaped(key));
+        let (code, key) = ("<Code>NoSuchKey</Code>", escape_xml(key));
         let message = "<Message>The specified key does not exist.</Message>";
         answer.body = format!("<Error>{code}{message}<Key>{key}</Key></Error>").into();
     }
     answer
 }
 
-fn no_such_upload() -> Answer {
+fn no_such_upload() -> S3Response {
     let message = "The specified multipart upload does not exist.";
-    Answer::refusal(StatusCode::NOT_FOUND, "NoSuchUpload", message)
+    S3Response::from_error(StatusCode::NOT_FOUND, "NoSuchUpload", message)
 }
 
 /// Returns an ETag for `content`: a truncated SHA-256, rather than S3's MD5.
-fn tag(content: &[u8]) -> String {
+fn compute_etag(content: &[u8]) -> String {
     let digest = Sha256::digest(content);
     let hex = digest.iter().take(16).map(|byte| format!("{byte:02x}"));
     format!("\"{}\"", hex.collect::<String>())
 }
 
 /// Parses a `Range` header of the form `bytes=FROM-TO` or `bytes=FROM-` into a half-open range.
-fn bounds(range: &str, total: usize) -> Option<(usize, usize)> {
+fn parse_range(range: &str, total: usize) -> Option<(usize, usize)> {
     let (from, to) = range.strip_prefix("bytes=")?.split_once('-')?;
     let from = from.parse::<usize>().ok()?;
     let to = to.parse::<usize>().map_or(total, |to| to + 1).min(total);
     (from <= to).then_some((from, to))
 }
 
-fn escaped(text: &str) -> String {
+fn escape_xml(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;")
 }
 
-fn query(uri: &Uri) -> BTreeMap<String, String> {
+fn parse_query(uri: &Uri) -> BTreeMap<String, String> {
     let pairs = uri.query().into_iter().flat_map(|query| query.split('&'));
     pairs
         .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
         // In a query, but not in a path, S3 reads `+` as a space.
-        .map(|(name, value)| (decoded(name), decoded(&value.replace('+', " "))))
+        .map(|(name, value)| (percent_decode(name), percent_decode(&value.replace('+', " "))))
         .collect()
 }
 
 /// Decodes percent-encoded text, such as `%2F` to `/`.
-fn decoded(text: &str) -> String {
+fn percent_decode(text: &str) -> String {
     let mut bytes = Vec::new();
     let mut rest = text.as_bytes();
     while let [first, after @ ..] = rest {
@@ -361,6 +368,6 @@ mod tests {
     #[test]
     fn a_plus_in_a_query_is_a_space() {
         let uri = Uri::from_static("/backups?prefix=a+b%2Bc");
-        assert_eq!(query(&uri)["prefix"], "a b+c");
+        assert_eq!(parse_query(&uri)["prefix"], "a b+c");
     }
 }

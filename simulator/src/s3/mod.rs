@@ -15,13 +15,13 @@ use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use parking_lot::{Mutex, MutexGuard};
 
-pub use bucket::{Answer, Bucket, Rule};
+pub use bucket::{Bucket, S3Response, UploadRule};
 
 use crate::{clock::Clock, net::Listener};
 
 /// A fault injected into the S3 server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Trouble {
+pub enum S3Fault {
     /// The server works normally.
     #[default]
     None,
@@ -36,20 +36,20 @@ pub enum Trouble {
 }
 
 /// Supplies the S3 server's current latency and fault, which can change while it runs.
-pub trait Conditions: fmt::Debug + Send + Sync {
+pub trait S3FaultSource: fmt::Debug + Send + Sync {
     /// Returns the delay before the server handles a request with this HTTP method and path.
     fn delay(&self, method: &str, path: &str) -> Duration;
 
     /// Returns the server's current fault, if any.
-    fn trouble(&self) -> Trouble;
+    fn trouble(&self) -> S3Fault;
 }
 
 /// A simulated S3 server with one bucket. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct S3 {
     bucket: Arc<Mutex<Bucket>>,
-    trouble: Arc<Mutex<Trouble>>,
-    conditions: Option<Arc<dyn Conditions>>,
+    trouble: Arc<Mutex<S3Fault>>,
+    conditions: Option<Arc<dyn S3FaultSource>>,
     clock: Clock,
 }
 
@@ -63,7 +63,7 @@ impl S3 {
 
     /// Makes the server take its latency and faults from `conditions`. [`S3::set_fault`] takes precedence.
     #[must_use]
-    pub fn under(self, conditions: Arc<dyn Conditions>) -> Self {
+    pub fn with_fault_source(self, conditions: Arc<dyn S3FaultSource>) -> Self {
         Self { conditions: Some(conditions), ..self }
     }
 
@@ -73,7 +73,7 @@ impl S3 {
     }
 
     /// Sets the active fault, replacing the previous one.
-    pub fn set_trouble(&self, trouble: Trouble) {
+    pub fn set_fault(&self, trouble: S3Fault) {
         *self.trouble.lock() = trouble;
     }
 
@@ -89,7 +89,7 @@ impl S3 {
                     connections.push(async move {
                         let service = service_fn(move |request| {
                             let store = store.clone();
-                            async move { store.answer(request).await }
+                            async move { store.handle_request(request).await }
                         });
                         // Connection errors are for the client to handle.
                         let _ = http1::Builder::new()
@@ -103,7 +103,10 @@ impl S3 {
         }
     }
 
-    async fn answer(&self, request: http::Request<Incoming>) -> io::Result<Response<Full<Bytes>>> {
+    async fn handle_request(
+        &self,
+        request: http::Request<Incoming>,
+    ) -> io::Result<Response<Full<Bytes>>> {
         let (head, body) = request.into_parts();
         let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
         let delay =
@@ -112,21 +115,21 @@ impl S3 {
             tokio::time::sleep(delay).await;
         }
         let trouble = match (*self.trouble.lock(), &self.conditions) {
-            (Trouble::None, Some(conditions)) => conditions.trouble(),
+            (S3Fault::None, Some(conditions)) => conditions.trouble(),
             (trouble, _) => trouble,
         };
         let changes = ![Method::GET, Method::HEAD].contains(&head.method);
-        let refuse = |status, code| Answer::refusal(status, code, "Please try again later.");
+        let refuse = |status, code| S3Response::from_error(status, code, "Please try again later.");
         let answer = match trouble {
-            Trouble::Stalled => std::future::pending().await,
-            Trouble::Unavailable => refuse(StatusCode::SERVICE_UNAVAILABLE, "SlowDown"),
-            Trouble::ReadOnly if changes => refuse(StatusCode::FORBIDDEN, "AccessDenied"),
-            Trouble::None | Trouble::ReadOnly | Trouble::AnswersLost => {
+            S3Fault::Stalled => std::future::pending().await,
+            S3Fault::Unavailable => refuse(StatusCode::SERVICE_UNAVAILABLE, "SlowDown"),
+            S3Fault::ReadOnly if changes => refuse(StatusCode::FORBIDDEN, "AccessDenied"),
+            S3Fault::None | S3Fault::ReadOnly | S3Fault::AnswersLost => {
                 let asked = (&head.method, &head.uri, &head.headers);
-                self.bucket().answer(self.clock.now(), asked, body)
+                self.bucket().handle_request(self.clock.now(), asked, body)
             }
         };
-        if trouble == Trouble::AnswersLost && changes {
+        if trouble == S3Fault::AnswersLost && changes {
             return Err(io::ErrorKind::ConnectionReset.into());
         }
         let mut response = Response::builder().status(answer.status);

@@ -15,9 +15,9 @@ use crate::{
 };
 
 /// The default etcd version: the newest one whose real behavior has been recorded.
-const VERSION: Version = Version::new(3, 6, 16);
+const DEFAULT_VERSION: Version = Version::new(3, 6, 16);
 /// The maximum number of members in a standalone cluster.
-const MOST: u8 = 9;
+const MAX_MEMBERS: u8 = 9;
 
 /// The size and version of a standalone etcd cluster, written on the command line as `3` or `3@3.5.21`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,21 +32,21 @@ pub struct ClusterSpec {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "cannot parse {0:?} as an etcd cluster: use SIZE or SIZE@VERSION, for example 3@3.5.21, \
-     with 1 to {MOST} members"
+     with 1 to {MAX_MEMBERS} members"
 )]
-pub struct NotACluster(String);
+pub struct ParseClusterSpecError(String);
 
 impl FromStr for ClusterSpec {
-    type Err = NotACluster;
+    type Err = ParseClusterSpecError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let wrong = || NotACluster(text.to_owned());
+        let wrong = || ParseClusterSpecError(text.to_owned());
         let (size, version) = match text.split_once('@') {
             Some((size, version)) => (size, version.parse().map_err(|_| wrong())?),
-            None => (text, VERSION),
+            None => (text, DEFAULT_VERSION),
         };
         let size = size.parse().map_err(|_| wrong())?;
-        if !(1..=MOST).contains(&size) {
+        if !(1..=MAX_MEMBERS).contains(&size) {
             return Err(wrong());
         }
         Ok(Self { size, version })
@@ -60,19 +60,19 @@ impl fmt::Display for ClusterSpec {
 }
 
 /// The name and exit status of a member that has exited.
-pub(super) struct Gone {
+pub(super) struct ExitedMember {
     pub(super) name: String,
     pub(super) exit: Exit,
 }
 
 /// The running standalone etcd clusters.
-pub(super) struct Clusters {
+pub(super) struct StandaloneClusters {
     /// The spec and client URLs of each cluster.
     pub(super) shown: Vec<(ClusterSpec, Vec<String>)>,
-    ends: FuturesUnordered<BoxFuture<Gone>>,
+    ends: FuturesUnordered<BoxFuture<ExitedMember>>,
 }
 
-impl Clusters {
+impl StandaloneClusters {
     /// Starts all clusters, with one host per member.
     ///
     /// # Errors
@@ -94,7 +94,7 @@ impl Clusters {
             for (member, host) in hosts.into_iter().enumerate() {
                 let label = format!("{cluster}/m{member}");
                 let start = Launch {
-                    argv: flags(&cluster, member, &addresses),
+                    argv: member_flags(&cluster, member, &addresses),
                     env: BTreeMap::new(),
                     files: BTreeMap::new(),
                     disks: BTreeMap::from([("/data".to_owned(), Disk::new())]),
@@ -105,7 +105,7 @@ impl Clusters {
                 let (net, resolver) = (Arc::clone(&platform.net), Arc::clone(resolver));
                 let trace = platform.trace.clone();
                 let running = launch(net, resolver, host, platform.clock, trace, start);
-                clusters.ends.push(end(label, running));
+                clusters.ends.push(wait_for_exit(label, running));
             }
             let urls = addresses.iter().map(|ip| format!("http://{ip}:2379"));
             clusters.shown.push((*spec, urls.collect()));
@@ -114,7 +114,7 @@ impl Clusters {
     }
 
     /// Waits for the next member to exit. Never completes if none is left.
-    pub(super) async fn next_end(&mut self) -> Gone {
+    pub(super) async fn next_exit(&mut self) -> ExitedMember {
         match self.ends.next().await {
             Some(gone) => gone,
             None => std::future::pending().await,
@@ -122,15 +122,15 @@ impl Clusters {
     }
 }
 
-fn end(name: String, running: Running) -> BoxFuture<Gone> {
+fn wait_for_exit(name: String, running: Running) -> BoxFuture<ExitedMember> {
     Box::pin(async move {
         let exit = running.exited().await;
-        Gone { name, exit }
+        ExitedMember { name, exit }
     })
 }
 
 /// Returns the etcd flags that statically bootstrap this member.
-fn flags(token: &str, member: usize, addresses: &[IpAddr]) -> Vec<String> {
+fn member_flags(token: &str, member: usize, addresses: &[IpAddr]) -> Vec<String> {
     let listed: Vec<String> = addresses
         .iter()
         .enumerate()
@@ -161,7 +161,7 @@ mod tests {
         let read = |text: &str| text.parse::<ClusterSpec>();
         let version = Version::new(3, 5, 21);
         assert_eq!(read("3@3.5.21"), Ok(ClusterSpec { size: 3, version }));
-        assert_eq!(read("1").map(|spec| spec.version), Ok(VERSION));
+        assert_eq!(read("1").map(|spec| spec.version), Ok(DEFAULT_VERSION));
         for wrong in ["", "0", "10", "x", "3@", "3@3.5", "@3.5.21", "3@3.5.21@1"] {
             let refused = read(wrong).unwrap_err().to_string();
             assert!(refused.contains("SIZE@VERSION"), "{refused}");

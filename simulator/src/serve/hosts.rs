@@ -12,31 +12,31 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::kubeconfig::{MARK, may_write};
+use super::kubeconfig::{GENERATED_MARKER, can_overwrite};
 
 /// An error writing the hosts file.
 #[derive(Debug, thiserror::Error)]
 #[error("write the hosts file {path}: {source}; name another file with --hosts")]
-pub struct HostsFailed {
+pub struct HostsFileError {
     path: PathBuf,
     source: io::Error,
 }
 
 /// The addresses of each name in cluster DNS.
-type NamesOfCluster = BTreeMap<String, BTreeSet<IpAddr>>;
+type DnsRecords = BTreeMap<String, BTreeSet<IpAddr>>;
 
 /// The generated hosts file, which is deleted on drop.
 pub(super) struct HostsFile {
     path: PathBuf,
     file: File,
     of_the_machine: String,
-    told: Option<NamesOfCluster>,
+    told: Option<DnsRecords>,
 }
 
 impl HostsFile {
-    pub(super) fn create(path: &Path) -> Result<Self, HostsFailed> {
-        let failed = |source| HostsFailed { path: path.to_owned(), source };
-        if !may_write(path).map_err(failed)? {
+    pub(super) fn create(path: &Path) -> Result<Self, HostsFileError> {
+        let failed = |source| HostsFileError { path: path.to_owned(), source };
+        if !can_overwrite(path).map_err(failed)? {
             let why = "it was not written by `simulator serve`";
             return Err(failed(io::Error::other(why)));
         }
@@ -50,17 +50,19 @@ impl HostsFile {
     }
 
     /// Rewrites the file if `names` has changed.
-    pub(super) fn tell(&mut self, names: NamesOfCluster) -> Result<(), HostsFailed> {
+    pub(super) fn update(&mut self, names: DnsRecords) -> Result<(), HostsFileError> {
         if self.told.as_ref() == Some(&names) {
             return Ok(());
         }
-        let text = format!("{MARK}\n{}\n{}", self.of_the_machine, lines(&names));
-        self.replace(&text).map_err(|source| HostsFailed { path: self.path.clone(), source })?;
+        let text =
+            format!("{GENERATED_MARKER}\n{}\n{}", self.of_the_machine, format_entries(&names));
+        self.overwrite(&text)
+            .map_err(|source| HostsFileError { path: self.path.clone(), source })?;
         self.told = Some(names);
         Ok(())
     }
 
-    fn replace(&mut self, text: &str) -> io::Result<()> {
+    fn overwrite(&mut self, text: &str) -> io::Result<()> {
         self.file.rewind()?;
         self.file.write_all(text.as_bytes())?;
         self.file.set_len(text.len() as u64)
@@ -73,7 +75,7 @@ impl Drop for HostsFile {
     }
 }
 
-fn lines(names: &NamesOfCluster) -> String {
+fn format_entries(names: &DnsRecords) -> String {
     let mut text = String::new();
     for (name, addresses) in names {
         for address in addresses {
@@ -88,19 +90,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_come_after_those_of_the_machine_and_go_with_the_world() {
+    fn entries_are_updated_and_removed_on_drop() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("hosts");
         let mut file = HostsFile::create(&path).unwrap();
-        let members = |count: u8| -> NamesOfCluster {
+        let members = |count: u8| -> DnsRecords {
             let member = |n: u8| {
                 let address = IpAddr::from([127, 16, 0, n]);
                 (format!("demo-{n}.demo.default"), BTreeSet::from([address]))
             };
             (0..count).map(member).collect()
         };
-        file.tell(members(2)).unwrap();
-        file.tell(members(1)).unwrap();
+        file.update(members(2)).unwrap();
+        file.update(members(1)).unwrap();
         let text = fs::read_to_string(&path).unwrap();
         let member = "\n127.16.0.0 demo-0.demo.default.svc.cluster.local demo-0.demo.default.svc demo-0.demo.default\n";
         assert!(text.ends_with(member), "{text}");
@@ -110,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_somebody_else_stays_as_it_is() {
+    fn a_foreign_file_is_not_overwritten() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("hosts");
         fs::write(&path, "127.0.0.1 localhost").unwrap();

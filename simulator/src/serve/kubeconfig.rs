@@ -7,11 +7,11 @@ use std::{
 };
 
 /// The first line of every generated file, which marks it as safe to overwrite.
-pub(super) const MARK: &str = "# Written by `simulator serve`.";
+pub(super) const GENERATED_MARKER: &str = "# Written by `simulator serve`.";
 
 /// An error writing the kubeconfig.
 #[derive(Debug, thiserror::Error)]
-pub enum KubeconfigFailed {
+pub enum KubeconfigError {
     /// The file exists and was not written by the simulator, so it may be a real kubeconfig.
     #[error(
         "write the kubeconfig: {0} exists and was not written by `simulator serve`; \
@@ -24,9 +24,9 @@ pub enum KubeconfigFailed {
 }
 
 /// Whether `path` does not exist or was written by this program.
-pub(super) fn may_write(path: &Path) -> io::Result<bool> {
+pub(super) fn can_overwrite(path: &Path) -> io::Result<bool> {
     match fs::read_to_string(path) {
-        Ok(present) => Ok(present.starts_with(MARK)),
+        Ok(present) => Ok(present.starts_with(GENERATED_MARKER)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
         Err(error) => Err(error),
     }
@@ -36,26 +36,26 @@ pub(super) fn may_write(path: &Path) -> io::Result<bool> {
 ///
 /// # Errors
 /// If the file cannot be written, or exists and was not written by this program.
-pub fn write(path: &Path, address: SocketAddr) -> Result<(), KubeconfigFailed> {
-    let failed = |source| KubeconfigFailed::Write { path: path.to_owned(), source };
-    if !may_write(path).map_err(failed)? {
-        return Err(KubeconfigFailed::SomebodyElses(path.to_owned()));
+pub fn write(path: &Path, address: SocketAddr) -> Result<(), KubeconfigError> {
+    let failed = |source| KubeconfigError::Write { path: path.to_owned(), source };
+    if !can_overwrite(path).map_err(failed)? {
+        return Err(KubeconfigError::SomebodyElses(path.to_owned()));
     }
-    fs::write(path, content(address)).map_err(failed)
+    fs::write(path, render_kubeconfig(address)).map_err(failed)
 }
 
 /// Removes the kubeconfig at `path` if this program wrote it.
 pub fn remove(path: &Path) {
-    let ours = fs::read_to_string(path).is_ok_and(|present| present.starts_with(MARK));
+    let ours = fs::read_to_string(path).is_ok_and(|present| present.starts_with(GENERATED_MARKER));
     if ours {
         // A leftover file is harmless: clients just fail to connect.
         let _ = fs::remove_file(path);
     }
 }
 
-fn content(address: SocketAddr) -> String {
+fn render_kubeconfig(address: SocketAddr) -> String {
     format!(
-        "{MARK}
+        "{GENERATED_MARKER}
 apiVersion: v1
 kind: Config
 current-context: simulator
@@ -86,14 +86,14 @@ mod tests {
 
     #[test]
     fn kube_reads_what_was_written() {
-        let config = kube::config::Kubeconfig::from_yaml(&content(address())).unwrap();
+        let config = kube::config::Kubeconfig::from_yaml(&render_kubeconfig(address())).unwrap();
         assert_eq!(config.current_context.as_deref(), Some("simulator"));
         let cluster = config.clusters[0].cluster.clone().unwrap();
         assert_eq!(cluster.server.as_deref(), Some("http://127.0.0.1:6443"));
     }
 
     #[test]
-    fn its_own_file_is_written_again_and_somebody_else_s_is_not() {
+    fn only_a_generated_file_is_overwritten() {
         let path =
             std::env::temp_dir().join(format!("simulator-kubeconfig-{}", std::process::id()));
         write(&path, address()).unwrap();

@@ -20,11 +20,11 @@ use crate::{
 };
 
 /// The interval at which new log lines are printed.
-const LOOK: Duration = Duration::from_millis(20);
+const LOG_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// An error that prevents `simulator etcd` from starting the member.
 #[derive(Debug, thiserror::Error)]
-pub enum MemberFailed {
+pub enum MemberStartError {
     /// The host in `--listen-client-urls` is not an IPv4 address.
     #[error(
         "find the address of the member: --listen-client-urls must have one IPv4 address, for \
@@ -48,9 +48,9 @@ pub async fn run_member(
     flags: Vec<String>,
     env: BTreeMap<String, String>,
     err: &mut (dyn io::Write + Send),
-) -> Result<i32, MemberFailed> {
-    let mut terminate = signal(SignalKind::terminate()).map_err(MemberFailed::Signals)?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(MemberFailed::Signals)?;
+) -> Result<i32, MemberStartError> {
+    let mut terminate = signal(SignalKind::terminate()).map_err(MemberStartError::Signals)?;
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(MemberStartError::Signals)?;
     #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
     let clock = Clock::starting_at(Timestamp::now());
     let trace = Trace::new(clock, 1);
@@ -64,34 +64,34 @@ pub async fn run_member(
         seed: Seed(u64::from(std::process::id())).derive(&clock.now().to_string()).0,
         label: "member".to_owned(),
     };
-    let address = match start.listens_on() {
-        Some(host) => host.parse().map_err(|_| MemberFailed::Address)?,
+    let address = match start.client_listen_host() {
+        Some(host) => host.parse().map_err(|_| MemberStartError::Address)?,
         // The flags are invalid; let the member start and report etcd's own error.
         None => Ipv4Addr::LOCALHOST,
     };
-    let net = Arc::new(LoopbackNet::on([address], trace.clone()));
-    let host = net.add_host("member").map_err(MemberFailed::Start)?;
-    let running = launch(net, Arc::new(OfTheMachine), host, clock, trace, start);
+    let net = Arc::new(LoopbackNet::with_addresses([address], trace.clone()));
+    let host = net.add_host("member").map_err(MemberStartError::Start)?;
+    let running = launch(net, Arc::new(SystemResolver), host, clock, trace, start);
     let mut exited = running.exited();
-    let mut told = Told::default();
+    let mut told = LogPrinter::default();
     loop {
         tokio::select! {
             biased;
             exit = &mut exited => {
-                told.tell(err, running.logs());
+                told.print_new_lines(err, running.logs());
                 return Ok(exit.code);
             }
             _ = terminate.recv() => running.terminate(),
             _ = interrupt.recv() => running.terminate(),
-            () = sleep(LOOK) => told.tell(err, running.logs()),
+            () = sleep(LOG_POLL_INTERVAL) => told.print_new_lines(err, running.logs()),
         }
     }
 }
 
 /// Resolves names with this machine's system resolver.
-struct OfTheMachine;
+struct SystemResolver;
 
-impl Resolve for OfTheMachine {
+impl Resolve for SystemResolver {
     fn resolve(&self, name: &str) -> Vec<std::net::IpAddr> {
         use std::net::ToSocketAddrs as _;
         let found = (name, 0).to_socket_addrs();
@@ -101,10 +101,10 @@ impl Resolve for OfTheMachine {
 
 /// Prints the new lines of a sliding log window, by remembering the previous window.
 #[derive(Default)]
-struct Told(Vec<String>);
+struct LogPrinter(Vec<String>);
 
-impl Told {
-    fn tell(&mut self, err: &mut dyn io::Write, lines: Vec<String>) {
+impl LogPrinter {
+    fn print_new_lines(&mut self, err: &mut dyn io::Write, lines: Vec<String>) {
         let known = (0..=self.0.len()).find(|from| lines.starts_with(&self.0[*from..]));
         let known = known.map_or(0, |from| self.0.len() - from);
         for line in &lines[known..] {
@@ -120,10 +120,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_told_once_also_when_the_window_moves() {
-        let (mut told, mut out) = (Told::default(), Vec::new());
+    fn each_line_is_printed_once_as_the_window_slides() {
+        let (mut told, mut out) = (LogPrinter::default(), Vec::new());
         for window in [&["a"][..], &["a", "b"], &["b", "c"], &["b", "c"], &["d", "e"]] {
-            told.tell(&mut out, window.iter().map(|it| (*it).to_owned()).collect());
+            told.print_new_lines(&mut out, window.iter().map(|it| (*it).to_owned()).collect());
         }
         assert_eq!(String::from_utf8(out).unwrap(), "a\nb\nc\nd\ne\n");
     }

@@ -17,26 +17,26 @@ use std::{
 use jiff::Timestamp;
 use tokio::signal::unix::{SignalKind, signal};
 
-use self::{etcd::Clusters, hosts::HostsFile};
+use self::{etcd::StandaloneClusters, hosts::HostsFile};
 pub use self::{
-    etcd::{ClusterSpec, NotACluster},
-    hosts::HostsFailed,
-    kubeconfig::KubeconfigFailed,
-    member::{MemberFailed, run_member},
+    etcd::{ClusterSpec, ParseClusterSpecError},
+    hosts::HostsFileError,
+    kubeconfig::KubeconfigError,
+    member::{MemberStartError, run_member},
 };
 use crate::{
     clock::Clock,
     determinism::Seed,
-    net::{LoopbackNet, Outside, Resolve},
+    net::{LoopbackNet, RealListener, Resolve},
     trace::Trace,
     world::{Platform, SimWorld, WorldOptions},
 };
 
 /// The maximum number of trace lines kept in memory.
-const KEEP_LINES: usize = 10_000;
+const MAX_TRACE_LINES: usize = 10_000;
 
 /// The interval at which new trace lines are printed and the hosts file is updated.
-const LOOKS_EVERY: Duration = Duration::from_millis(200);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Configuration for [`serve`].
 #[derive(Clone, Debug)]
@@ -57,16 +57,16 @@ pub struct ServeOptions {
 
 /// An error that stops `simulator serve`.
 #[derive(Debug, thiserror::Error)]
-pub enum ServeFailed {
+pub enum ServeError {
     /// The listen address is in use or does not belong to this machine.
     #[error("listen on {address}: {source}; choose another address with --listen")]
     Listen { address: SocketAddr, source: io::Error },
     /// The kubeconfig could not be written.
     #[error(transparent)]
-    Kubeconfig(#[from] KubeconfigFailed),
+    Kubeconfig(#[from] KubeconfigError),
     /// The hosts file could not be written.
     #[error(transparent)]
-    Hosts(#[from] HostsFailed),
+    Hosts(#[from] HostsFileError),
     /// The simulated cluster could not start, for example for lack of loopback addresses.
     #[error("start the simulated cluster: {0}")]
     World(#[source] io::Error),
@@ -85,10 +85,7 @@ pub enum ServeFailed {
 ///
 /// # Errors
 /// If the cluster cannot start, or its control plane crashes.
-pub async fn serve(
-    options: &ServeOptions,
-    out: &mut (dyn Write + Send),
-) -> Result<(), ServeFailed> {
+pub async fn serve(options: &ServeOptions, out: &mut (dyn Write + Send)) -> Result<(), ServeError> {
     serve_with_hosts(options, None, out).await
 }
 
@@ -100,37 +97,37 @@ pub async fn serve_with_hosts(
     options: &ServeOptions,
     hosts: Option<&Path>,
     out: &mut (dyn Write + Send),
-) -> Result<(), ServeFailed> {
-    let listen_failed = |source| ServeFailed::Listen { address: options.listen, source };
+) -> Result<(), ServeError> {
+    let listen_failed = |source| ServeError::Listen { address: options.listen, source };
     // Install the handlers first, so that a signal during startup is not lost.
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeFailed::Signals)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(ServeFailed::Signals)?;
-    let listener = Outside::bind(options.listen).await.map_err(listen_failed)?;
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::Signals)?;
+    let mut terminate = signal(SignalKind::terminate()).map_err(ServeError::Signals)?;
+    let listener = RealListener::bind(options.listen).await.map_err(listen_failed)?;
     let address = listener.address().map_err(listen_failed)?;
 
-    let (sim, mut clusters) = start(options).await.map_err(ServeFailed::World)?;
+    let (sim, mut clusters) = start_world(options).await.map_err(ServeError::World)?;
     sim.world.serve_api_on(Box::new(listener));
     let mut hosts = hosts.map(HostsFile::create).transpose()?;
     kubeconfig::write(&options.kubeconfig, address)?;
     // Keep serving even if the output is closed.
-    let _ = greet(out, address, options, &clusters);
+    let _ = print_banner(out, address, options, &clusters);
 
     let mut told = 0;
     loop {
         tokio::select! {
             _ = interrupt.recv() => break,
             _ = terminate.recv() => break,
-            () = sim.world.broken() => return Err(ServeFailed::Broken),
-            gone = clusters.next_end() => {
+            () = sim.world.wait_for_crash() => return Err(ServeError::Broken),
+            gone = clusters.next_exit() => {
                 let words = gone.exit.last_words.last().cloned().unwrap_or_default();
                 let _ = writeln!(out, "{} exited with code {}: {words}", gone.name, gone.exit.code);
             }
-            () = tokio::time::sleep(LOOKS_EVERY), if options.verbose || hosts.is_some() => {
+            () = tokio::time::sleep(REFRESH_INTERVAL), if options.verbose || hosts.is_some() => {
                 if options.verbose {
-                    told = tell(out, sim.world.trace(), told);
+                    told = print_trace(out, sim.world.trace(), told);
                 }
                 if let Some(hosts) = &mut hosts {
-                    hosts.tell(sim.world.names_of_cluster())?;
+                    hosts.update(sim.world.dns_records())?;
                 }
             }
         }
@@ -144,25 +141,25 @@ pub async fn serve_with_hosts(
     Ok(())
 }
 
-async fn start(options: &ServeOptions) -> io::Result<(SimWorld, Clusters)> {
+async fn start_world(options: &ServeOptions) -> io::Result<(SimWorld, StandaloneClusters)> {
     #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
     let clock = Clock::starting_at(Timestamp::now());
-    let trace = Trace::new(clock, KEEP_LINES);
-    let net = Arc::new(LoopbackNet::claim(trace.clone())?);
+    let trace = Trace::new(clock, MAX_TRACE_LINES);
+    let net = Arc::new(LoopbackNet::on_free_range(trace.clone())?);
     let platform = Platform { net, clock, trace };
     let world = WorldOptions { nodes: options.nodes, ..WorldOptions::new(Seed(options.seed)) };
     let sim = SimWorld::start_on(platform.clone(), world, Vec::new()).await?;
     let resolver: Arc<dyn Resolve> = Arc::new(sim.world.names().clone());
     let seed = Seed(options.seed).derive("etcd clusters");
-    let clusters = Clusters::start(&platform, &resolver, seed, &options.etcd)?;
+    let clusters = StandaloneClusters::start(&platform, &resolver, seed, &options.etcd)?;
     Ok((sim, clusters))
 }
 
-fn greet(
+fn print_banner(
     out: &mut dyn Write,
     address: SocketAddr,
     options: &ServeOptions,
-    clusters: &Clusters,
+    clusters: &StandaloneClusters,
 ) -> io::Result<()> {
     let (path, nodes) = (options.kubeconfig.display(), options.nodes);
     writeln!(
@@ -187,7 +184,7 @@ Pods whose image is REGISTRY/etcd:vX.Y.Z run a simulated etcd of that version.
     out.flush()
 }
 
-fn tell(out: &mut dyn Write, trace: &Trace, from: u64) -> u64 {
+fn print_trace(out: &mut dyn Write, trace: &Trace, from: u64) -> u64 {
     let lines = trace.since(from);
     for line in &lines {
         let _ = writeln!(out, "{:>10.3} {:24} {}", line.at.as_secs_f64(), line.who, line.what);

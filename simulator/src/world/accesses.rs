@@ -6,7 +6,7 @@ use http::{Method, StatusCode, Uri};
 
 /// The RBAC attributes of an API request: verb, group, resource and namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Access {
+pub struct RbacAccess {
     /// The RBAC verb: `get`, `list`, `watch`, `create`, `update`, `patch`, `delete` or `deletecollection`.
     pub verb: &'static str,
     /// API group; empty for the core group.
@@ -17,10 +17,10 @@ pub struct Access {
     pub namespace: Option<String>,
 }
 
-impl Access {
+impl RbacAccess {
     /// Returns the access that a request needs, or `None` for a non-resource request.
-    pub(super) fn asked(method: &Method, uri: &Uri) -> Option<Self> {
-        let path = Path::parse(uri.path())?;
+    pub(super) fn from_request(method: &Method, uri: &Uri) -> Option<Self> {
+        let path = ResourcePath::parse(uri.path())?;
         let query = uri.query().unwrap_or_default();
         let watches = query.split('&').any(|pair| pair == "watch=true" || pair == "watch=1");
         let verb = match (method.as_str(), path.named) {
@@ -38,20 +38,20 @@ impl Access {
     }
 
     /// Returns the additional `create` access if the response shows that a patch created the object.
-    pub(super) fn answered(&self, code: StatusCode) -> Option<Self> {
+    pub(super) fn implied_by_response(&self, code: StatusCode) -> Option<Self> {
         (self.verb == "patch" && code == StatusCode::CREATED)
             .then(|| Self { verb: "create", ..self.clone() })
     }
 }
 
-struct Path {
+struct ResourcePath {
     group: String,
     resource: String,
     namespace: Option<String>,
     named: bool,
 }
 
-impl Path {
+impl ResourcePath {
     fn parse(path: &str) -> Option<Self> {
         let segments: Vec<&str> = path.split('/').filter(|it| !it.is_empty()).collect();
         let (group, rest) = match segments.as_slice() {
@@ -81,17 +81,17 @@ impl Path {
 mod tests {
     use super::*;
 
-    fn access(method: Method, uri: &'static str) -> String {
-        let access = Access::asked(&method, &Uri::from_static(uri)).unwrap();
+    fn describe_access(method: Method, uri: &'static str) -> String {
+        let access = RbacAccess::from_request(&method, &Uri::from_static(uri)).unwrap();
         format!("{} {}.{}", access.verb, access.resource, access.group)
     }
 
     #[test]
-    fn requests_are_named_as_roles_name_them() {
+    fn requests_map_to_rbac_verbs_and_resources() {
         let sets = "/apis/apps/v1/namespaces/a/statefulsets";
-        assert_eq!(access(Method::POST, sets), "create statefulsets.apps");
-        assert_eq!(access(Method::GET, sets), "list statefulsets.apps");
-        assert_eq!(access(Method::DELETE, sets), "deletecollection statefulsets.apps");
+        assert_eq!(describe_access(Method::POST, sets), "create statefulsets.apps");
+        assert_eq!(describe_access(Method::GET, sets), "list statefulsets.apps");
+        assert_eq!(describe_access(Method::DELETE, sets), "deletecollection statefulsets.apps");
         for (method, uri, expected) in [
             (Method::GET, "/api/v1/pods?watch=1&limit=5", "watch pods."),
             (Method::GET, "/api/v1/namespaces/a/pods/b", "get pods."),
@@ -102,15 +102,15 @@ mod tests {
                 "patch etcdclusters/status.etcd.etcd.io",
             ),
         ] {
-            assert_eq!(access(method, uri), expected);
+            assert_eq!(describe_access(method, uri), expected);
         }
     }
 
     #[test]
     fn an_apply_that_creates_needs_create() {
         let uri = Uri::from_static("/api/v1/namespaces/a/configmaps/b");
-        let patch = Access::asked(&Method::PATCH, &uri).unwrap();
-        assert_eq!(patch.answered(StatusCode::OK), None);
-        assert_eq!(patch.answered(StatusCode::CREATED).unwrap().verb, "create");
+        let patch = RbacAccess::from_request(&Method::PATCH, &uri).unwrap();
+        assert_eq!(patch.implied_by_response(StatusCode::OK), None);
+        assert_eq!(patch.implied_by_response(StatusCode::CREATED).unwrap().verb, "create");
     }
 }

@@ -23,41 +23,41 @@ use operator::{
 };
 
 use super::{
-    calls::Counter,
+    calls::CallCounter,
     clients,
     connector::Connector,
-    follower::{self, Answers, Follower},
-    names::Names,
+    follower::{self, HttpHandlerSlot, LogArchiverProcess},
+    names::WorldResolver,
     operator::WorldClock,
-    ruling::Wire,
-    wire::Line,
+    ruling::Interceptor,
+    wire::Interception,
 };
 use crate::{
     etcd::Disk,
     kubernetes::runtime::StartFailed,
     net::Net,
-    runtime::{Ended, Errand, EtcdImages, Images, Process, Start},
+    runtime::{EtcdImages, Images, OneShotExit, OneShotProcess, Process, StartRequest},
 };
 
 /// The operator's container image in simulated worlds.
 pub const OPERATOR_IMAGE: &str = "etcd-operator:dev";
 
 /// The optional interceptor for the calls of all agent pods.
-pub(super) type AgentsWire = Arc<OnceLock<Arc<dyn Wire>>>;
+pub(super) type AgentInterceptorSlot = Arc<OnceLock<Arc<dyn Interceptor>>>;
 
 /// A function that wraps or replaces the volume that an agent sees at a mount path.
-pub type InPlaceOf = dyn Fn(&str, Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> + Send + Sync;
+pub type VolumeWrapper = dyn Fn(&str, Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> + Send + Sync;
 
 /// The optional [`VolumeWrapper`] applied to the volumes of all agent pods.
-pub(super) type BetweenFolders = Arc<OnceLock<Arc<InPlaceOf>>>;
+pub(super) type VolumeWrapperSlot = Arc<OnceLock<Arc<VolumeWrapper>>>;
 
 /// Provides the etcd images and the operator's agent image.
-pub(super) struct AllImages {
+pub(super) struct EtcdAndAgentImages {
     pub(super) etcd: EtcdImages,
     pub(super) net: Arc<dyn Net>,
-    pub(super) names: Names,
-    pub(super) wire: AgentsWire,
-    pub(super) between: BetweenFolders,
+    pub(super) names: WorldResolver,
+    pub(super) wire: AgentInterceptorSlot,
+    pub(super) between: VolumeWrapperSlot,
 }
 
 /// The subset of the operator's command line that agent pods use.
@@ -73,8 +73,8 @@ enum Command {
     Agent(Agent),
 }
 
-impl Images for AllImages {
-    fn start(&mut self, start: Start) -> Result<Box<dyn Process>, StartFailed> {
+impl Images for EtcdAndAgentImages {
+    fn start(&mut self, start: StartRequest) -> Result<Box<dyn Process>, StartFailed> {
         if start.program.image != OPERATOR_IMAGE {
             return self.etcd.start(start);
         }
@@ -87,7 +87,7 @@ impl Images for AllImages {
             .command;
         let connector = Connector::new(Arc::clone(&self.net), self.names.clone(), start.host);
         let follows = matches!(agent, Agent::Follow(_));
-        let (answers, (asked, stop)) = (Answers::default(), follower::stop());
+        let (answers, (asked, stop)) = (HttpHandlerSlot::default(), follower::shutdown_channel());
         let (disks, wire) = (start.program.disks, self.wire.get().cloned());
         let files = start.program.files;
         let between = self.between.get().cloned();
@@ -96,9 +96,9 @@ impl Images for AllImages {
             http: http_client(connector),
             folder: Arc::new(move |path| {
                 if path.trim_end_matches('/') == KEYS_MOUNT {
-                    return mounted(&files, KEYS_MOUNT);
+                    return secret_store(&files, KEYS_MOUNT);
                 }
-                let folder = folder(&disks, path)?;
+                let folder = open_volume(&disks, path)?;
                 let folder = match &between {
                     Some(between) => between(path, folder),
                     None => folder,
@@ -110,16 +110,16 @@ impl Images for AllImages {
             }),
             variables: start.program.env,
             clock: Arc::new(WorldClock(self.etcd.clock)),
-            serve: answers.served_on(&self.net, start.host),
+            serve: answers.serve_callback(&self.net, start.host),
             stop,
         };
         let work = async move {
-            let (code, words) = agent.last_words(&outside).await;
-            Ended { code: code.into(), words }
+            let (code, words) = agent.run_to_exit_status(&outside).await;
+            OneShotExit { code: code.into(), words }
         };
-        let running = Errand::start(self.net.as_ref(), start.host, work.boxed());
+        let running = OneShotProcess::start(self.net.as_ref(), start.host, work.boxed());
         if follows {
-            return Ok(Box::new(Follower { running, stop: asked, answers }));
+            return Ok(Box::new(LogArchiverProcess { running, stop: asked, answers }));
         }
         Ok(Box::new(running))
     }
@@ -127,15 +127,20 @@ impl Images for AllImages {
 
 struct PodDial {
     connector: Connector,
-    wire: Option<Arc<dyn Wire>>,
+    wire: Option<Arc<dyn Interceptor>>,
 }
 
 impl PodDial {
-    async fn reach(&self, host: &str, port: u16, tls: Option<TlsClient>) -> Result<Client, Error> {
+    async fn connect_member(
+        &self,
+        host: &str,
+        port: u16,
+        tls: Option<TlsClient>,
+    ) -> Result<Client, Error> {
         let other = self.wire.as_ref().and_then(|wire| wire.member(host));
         let dial = async |host: &str| {
-            let line = self.wire.clone().map(|wire| Line { wire, die: Arc::new(|| {}) });
-            let (connector, counter) = (self.connector.clone(), Counter::default());
+            let line = self.wire.clone().map(|wire| Interception { wire, die: Arc::new(|| {}) });
+            let (connector, counter) = (self.connector.clone(), CallCounter::default());
             clients::dial_etcd(connector, host, port, &counter, line, tls.as_ref()).await
         };
         if let Some(other) = &other
@@ -150,7 +155,7 @@ impl PodDial {
 impl Dial for PodDial {
     fn dial(&self, host: &str, port: u16) -> BoxFuture<'_, Result<Client, Error>> {
         let host = host.to_owned();
-        Box::pin(async move { self.reach(&host, port, None).await })
+        Box::pin(async move { self.connect_member(&host, port, None).await })
     }
 
     fn dial_tls(
@@ -160,11 +165,11 @@ impl Dial for PodDial {
         tls: &TlsClient,
     ) -> BoxFuture<'_, Result<Client, Error>> {
         let (host, tls) = (host.to_owned(), tls.clone());
-        Box::pin(async move { self.reach(&host, port, Some(tls)).await })
+        Box::pin(async move { self.connect_member(&host, port, Some(tls)).await })
     }
 }
 
-fn folder(
+fn open_volume(
     disks: &BTreeMap<String, Disk>,
     path: &str,
 ) -> object_store::Result<Arc<dyn ObjectStore>> {
@@ -173,11 +178,11 @@ fn folder(
         path: path.to_owned(),
         source: "no such folder".into(),
     })?;
-    Ok(Arc::new(Folder(disk.clone())))
+    Ok(Arc::new(DiskObjectStore(disk.clone())))
 }
 
 /// Returns an in-memory store with the files of the Secret mounted at `path`.
-fn mounted(
+fn secret_store(
     files: &BTreeMap<String, Vec<u8>>,
     path: &str,
 ) -> object_store::Result<Arc<dyn ObjectStore>> {
@@ -193,18 +198,18 @@ fn mounted(
 
 /// A mounted volume as an `ObjectStore`. Each etcd data directory appears as a single `member/snap/db` file.
 #[derive(Clone, Debug)]
-struct Folder(Disk);
+struct DiskObjectStore(Disk);
 
-const DATABASE: &str = "/member/snap/db";
+const DATABASE_PATH: &str = "/member/snap/db";
 
-impl std::fmt::Display for Folder {
+impl std::fmt::Display for DiskObjectStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("a folder")
     }
 }
 
 #[async_trait]
-impl ObjectStore for Folder {
+impl ObjectStore for DiskObjectStore {
     async fn put_opts(
         &self,
         location: &Path,
@@ -237,7 +242,7 @@ impl ObjectStore for Folder {
         let disk = self.0.clone();
         let locations = locations.map(move |location| {
             let location = location?;
-            if let Some(dir) = location.as_ref().strip_suffix(DATABASE) {
+            if let Some(dir) = location.as_ref().strip_suffix(DATABASE_PATH) {
                 disk.delete_data_dir(dir);
             }
             Ok(location)
@@ -249,7 +254,7 @@ impl ObjectStore for Folder {
         let files = self.0.files().list(prefix);
         let dirs = self.0.data_dirs().into_iter().map(|dir| {
             Ok(ObjectMeta {
-                location: Path::from(format!("{dir}{DATABASE}")),
+                location: Path::from(format!("{dir}{DATABASE_PATH}")),
                 last_modified: Default::default(),
                 size: 0,
                 e_tag: None,

@@ -12,62 +12,62 @@ use http::{Method, Request, Response, Uri};
 use parking_lot::Mutex;
 use tower::{Layer, Service};
 
-use super::Access;
+use super::RbacAccess;
 
 /// The gRPC methods of etcd that count as reads. `Alarm` is included because listing alarms cannot be distinguished by
 /// name from raising or disarming them.
-pub const ETCD_READS: [&str; 7] =
+pub const ETCD_READ_METHODS: [&str; 7] =
     ["Range", "MemberList", "Status", "Hash", "HashKV", "Watch", "Alarm"];
 
 /// The number of Kubernetes and etcd calls that a client has made.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Calls {
+pub struct ClientCallCounts {
     /// Requests to the API server, by verb and resource: `PATCH statefulsets/scale`.
     pub kubernetes: BTreeMap<String, u64>,
     /// Calls to etcd members, by method: `MemberAdd`.
     pub etcd: BTreeMap<String, u64>,
     /// The RBAC permissions that the client's requests needed.
-    pub accesses: BTreeSet<Access>,
+    pub accesses: BTreeSet<RbacAccess>,
 }
 
 /// Counts the calls of one client. Clones share the same counts.
 #[derive(Clone, Default)]
-pub struct Counter(Arc<Mutex<Calls>>);
+pub struct CallCounter(Arc<Mutex<ClientCallCounts>>);
 
-impl Counter {
+impl CallCounter {
     /// Returns the counts so far.
     #[must_use]
-    pub fn calls(&self) -> Calls {
+    pub fn calls(&self) -> ClientCallCounts {
         self.0.lock().clone()
     }
 
     /// Returns a layer that counts requests to the API server.
-    pub(super) fn kubernetes(&self) -> CountLayer {
+    pub(super) fn kubernetes_layer(&self) -> CountLayer {
         CountLayer { counter: self.clone(), count: count_kubernetes }
     }
 
     /// Returns a layer that counts calls to etcd.
-    pub(super) fn etcd(&self) -> CountLayer {
+    pub(super) fn etcd_layer(&self) -> CountLayer {
         CountLayer { counter: self.clone(), count: count_etcd }
     }
 }
 
-fn count_kubernetes(calls: &mut Calls, method: &Method, uri: &Uri) {
+fn count_kubernetes(calls: &mut ClientCallCounts, method: &Method, uri: &Uri) {
     let query = uri.query().unwrap_or_default();
     let watches = query.split('&').any(|pair| pair == "watch=true" || pair == "watch=1");
-    calls.accesses.extend(Access::asked(method, uri));
+    calls.accesses.extend(RbacAccess::from_request(method, uri));
     let verb = if watches { "WATCH" } else { method.as_str() };
-    *calls.kubernetes.entry(format!("{verb} {}", resource(uri.path()))).or_default() += 1;
+    *calls.kubernetes.entry(format!("{verb} {}", resource_from_path(uri.path()))).or_default() += 1;
 }
 
 /// Counts a call under its gRPC method, such as `MemberAdd` for `/etcdserverpb.Cluster/MemberAdd`.
-fn count_etcd(calls: &mut Calls, _: &Method, uri: &Uri) {
+fn count_etcd(calls: &mut ClientCallCounts, _: &Method, uri: &Uri) {
     let method = uri.path().rsplit('/').next().unwrap_or_default();
     *calls.etcd.entry(method.to_owned()).or_default() += 1;
 }
 
 /// Returns the resource and subresource of an API path, such as `pods` or `statefulsets/scale`.
-pub(super) fn resource(path: &str) -> String {
+pub(super) fn resource_from_path(path: &str) -> String {
     let mut segments = path.split('/').filter(|segment| !segment.is_empty());
     match segments.next() {
         Some("api") => drop(segments.next()),
@@ -89,26 +89,26 @@ pub(super) fn resource(path: &str) -> String {
 /// A tower layer that counts requests in a [`CallCounter`].
 #[derive(Clone)]
 pub(super) struct CountLayer {
-    counter: Counter,
-    count: fn(&mut Calls, &Method, &Uri),
+    counter: CallCounter,
+    count: fn(&mut ClientCallCounts, &Method, &Uri),
 }
 
 impl<S> Layer<S> for CountLayer {
-    type Service = Counted<S>;
+    type Service = CountService<S>;
 
-    fn layer(&self, inner: S) -> Counted<S> {
-        Counted { inner, layer: self.clone() }
+    fn layer(&self, inner: S) -> CountService<S> {
+        CountService { inner, layer: self.clone() }
     }
 }
 
 /// A service whose requests are counted.
 #[derive(Clone)]
-pub(super) struct Counted<S> {
+pub(super) struct CountService<S> {
     inner: S,
     layer: CountLayer,
 }
 
-impl<S, A, B> Service<Request<A>> for Counted<S>
+impl<S, A, B> Service<Request<A>> for CountService<S>
 where
     S: Service<Request<A>, Response = Response<B>>,
     S::Future: Send + 'static,
@@ -124,12 +124,12 @@ where
     fn call(&mut self, request: Request<A>) -> Self::Future {
         let counter = self.layer.counter.clone();
         (self.layer.count)(&mut counter.0.lock(), request.method(), request.uri());
-        let access = Access::asked(request.method(), request.uri());
+        let access = RbacAccess::from_request(request.method(), request.uri());
         let seen = move |answer: &Result<Response<B>, S::Error>| {
             let (Some(access), Ok(answer)) = (access, answer) else {
                 return;
             };
-            counter.0.lock().accesses.extend(access.answered(answer.status()));
+            counter.0.lock().accesses.extend(access.implied_by_response(answer.status()));
         };
         self.inner.call(request).inspect(seen).boxed()
     }
@@ -139,8 +139,8 @@ where
 mod tests {
     use super::*;
 
-    fn counted(method: Method, uri: &'static str) -> String {
-        let mut calls = Calls::default();
+    fn count_key(method: Method, uri: &'static str) -> String {
+        let mut calls = ClientCallCounts::default();
         count_kubernetes(&mut calls, &method, &Uri::from_static(uri));
         calls.kubernetes.into_keys().next().unwrap()
     }
@@ -156,14 +156,14 @@ mod tests {
             ("/apis/apps/v1/namespaces/a/statefulsets/demo/scale", "GET statefulsets/scale"),
             ("/version", "GET /version"),
         ] {
-            assert_eq!(counted(Method::GET, uri), name);
+            assert_eq!(count_key(Method::GET, uri), name);
         }
-        assert_eq!(counted(Method::PATCH, apps), "PATCH statefulsets");
+        assert_eq!(count_key(Method::PATCH, apps), "PATCH statefulsets");
     }
 
     #[test]
     fn etcd_calls_are_named_by_method() {
-        let mut calls = Calls::default();
+        let mut calls = ClientCallCounts::default();
         count_etcd(&mut calls, &Method::POST, &Uri::from_static("/etcdserverpb.Cluster/MemberAdd"));
         assert_eq!(calls.etcd.get("MemberAdd"), Some(&1));
     }

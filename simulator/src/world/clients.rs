@@ -9,7 +9,7 @@ use hyper_util::{
 use kube::client::{ClientBuilder, ConfigExt, retry::RetryPolicy};
 use operator::{
     Metrics,
-    backend::{CONNECT_TIMEOUT, endpoint},
+    backend::{CONNECT_TIMEOUT, member_endpoint},
     client,
     server_clock::ServerClock,
     tls::TlsClient,
@@ -17,28 +17,28 @@ use operator::{
 use tower::{BoxError, Service, ServiceBuilder, retry::RetryLayer, util::BoxCloneSyncService};
 
 use super::{
-    calls::Counter,
+    calls::CallCounter,
     connector::Connector,
-    ruling::Side,
-    wire::{AnyBody, Line, WireLayer},
+    ruling::CallDestination,
+    wire::{AnyBody, InterceptLayer, Interception},
 };
 
 /// The parameters for building a Kubernetes client on a simulated host.
-pub(super) struct Caller<'a> {
+pub(super) struct KubeClientParams<'a> {
     pub(super) connector: Connector,
     /// `HOST:PORT` of the API server.
     pub(super) server: &'a str,
     /// The client's `User-Agent` header.
     pub(super) agent: &'static str,
-    pub(super) counter: &'a Counter,
+    pub(super) counter: &'a CallCounter,
 }
 
 /// Creates a Kubernetes client without retries or an interceptor.
 ///
 /// # Panics
 /// If the server address or the user agent is invalid.
-pub(super) fn kube_client(caller: Caller<'_>) -> kube::Client {
-    kube::Client::new(reaches(caller, None, Some(false)), "default")
+pub(super) fn kube_client(caller: KubeClientParams<'_>) -> kube::Client {
+    kube::Client::new(http_service(caller, None, Some(false)), "default")
 }
 
 /// Creates the operator's Kubernetes client, with the same middleware as in production.
@@ -46,20 +46,20 @@ pub(super) fn kube_client(caller: Caller<'_>) -> kube::Client {
 /// # Panics
 /// If the server address is invalid.
 pub(super) fn operator_client(
-    caller: Caller<'_>,
-    line: Option<Line>,
+    caller: KubeClientParams<'_>,
+    line: Option<Interception>,
     metrics: &Metrics,
 ) -> kube::Client {
     let told = line.as_ref().and_then(|line| line.wire.asks_again());
-    let reaches = ClientBuilder::new(reaches(caller, line, told), "default");
-    client::client(reaches, metrics, &ServerClock::default())
+    let reaches = ClientBuilder::new(http_service(caller, line, told), "default");
+    client::build_client(reaches, metrics, &ServerClock::default())
 }
 
 /// Builds the HTTP stack under a `kube::Client`. `asks_again` overrides the operator's retry setting. Retries happen
 /// above the counter and interceptor, so each attempt is a separate call.
-fn reaches(
-    caller: Caller<'_>,
-    line: Option<Line>,
+fn http_service(
+    caller: KubeClientParams<'_>,
+    line: Option<Interception>,
     asks_again: Option<bool>,
 ) -> impl Service<
     Request<kube::client::Body>,
@@ -71,7 +71,7 @@ fn reaches(
     let url = format!("http://{}", caller.server);
     let config =
         kube::Config::new(url.parse().expect("the API server address is a valid host:port"));
-    let config = client::configured(config);
+    let config = client::disable_retries(config);
     let asks_again = asks_again.unwrap_or(config.default_retry);
     let agent = HeaderValue::from_static(caller.agent);
     let http = legacy::Client::builder(TokioExecutor::new())
@@ -80,8 +80,8 @@ fn reaches(
     ServiceBuilder::new()
         .layer(config.base_uri_layer())
         .option_layer(asks_again.then(|| RetryLayer::new(RetryPolicy::server_retry())))
-        .layer(caller.counter.kubernetes())
-        .layer(WireLayer { line, to: Side::Kubernetes })
+        .layer(caller.counter.kubernetes_layer())
+        .layer(InterceptLayer { line, to: CallDestination::Kubernetes })
         .map_request(move |mut request: Request<kube::client::Body>| {
             request.headers_mut().insert(USER_AGENT, agent.clone());
             request
@@ -98,16 +98,17 @@ pub(super) async fn dial_etcd(
     connector: Connector,
     host: &str,
     port: u16,
-    counter: &Counter,
-    line: Option<Line>,
+    counter: &CallCounter,
+    line: Option<Interception>,
     tls: Option<&TlsClient>,
 ) -> Result<Client, Error> {
-    let connector = connector.within(CONNECT_TIMEOUT).over_tls(tls.cloned());
-    let channel = endpoint(host, port, tls.is_some())?.connect_with_connector(connector).await?;
+    let connector = connector.with_timeout(CONNECT_TIMEOUT).with_tls(tls.cloned());
+    let channel =
+        member_endpoint(host, port, tls.is_some())?.connect_with_connector(connector).await?;
     let counted = ServiceBuilder::new()
-        .layer(counter.etcd())
+        .layer(counter.etcd_layer())
         .map_response(|response: Response<AnyBody>| response.map(tonic::body::Body::new))
-        .layer(WireLayer { line, to: Side::Etcd })
+        .layer(InterceptLayer { line, to: CallDestination::Etcd })
         .map_err(BoxError::from)
         .service(channel);
     Client::from_channel(Channel::Custom(BoxCloneSyncService::new(counted)), None).await

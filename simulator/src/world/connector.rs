@@ -17,7 +17,7 @@ use operator::tls::TlsClient;
 use tokio::time::timeout;
 use tower::Service;
 
-use super::names::Names;
+use super::names::WorldResolver;
 use crate::net::{HostId, Net, Stream};
 
 /// The default connect timeout. One is needed because a lost node never responds.
@@ -27,7 +27,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub struct Connector {
     net: Arc<dyn Net>,
-    names: Names,
+    names: WorldResolver,
     from: HostId,
     limit: Duration,
     tls: Option<TlsClient>,
@@ -36,19 +36,19 @@ pub struct Connector {
 impl Connector {
     /// Creates a connector for the host `from`.
     #[must_use]
-    pub fn new(net: Arc<dyn Net>, names: Names, from: HostId) -> Self {
+    pub fn new(net: Arc<dyn Net>, names: WorldResolver, from: HostId) -> Self {
         Self { net, names, from, limit: CONNECT_TIMEOUT, tls: None }
     }
 
     /// Sets the connect timeout.
     #[must_use]
-    pub fn within(self, limit: Duration) -> Self {
+    pub fn with_timeout(self, limit: Duration) -> Self {
         Self { limit, ..self }
     }
 
     /// Sets the TLS configuration. `None` means plaintext.
     #[must_use]
-    pub fn over_tls(self, tls: Option<TlsClient>) -> Self {
+    pub fn with_tls(self, tls: Option<TlsClient>) -> Self {
         Self { tls, ..self }
     }
 
@@ -57,12 +57,12 @@ impl Connector {
     /// # Errors
     /// If the name does not resolve, or the connection is refused or times out.
     pub async fn connect(&self, host: &str, port: u16) -> io::Result<Stream> {
-        let to = self.names.find(host, port)?;
+        let to = self.names.resolve_endpoint(host, port)?;
         let dialled = async {
             let stream = self.net.connect(self.from, to).await?;
             match &self.tls {
                 None => Ok(stream),
-                Some(tls) => tls.greet(stream).await.map(Stream::new),
+                Some(tls) => tls.handshake(stream).await.map(Stream::new),
             }
         };
         let dialled = timeout(self.limit, dialled).await;
@@ -97,12 +97,12 @@ impl Service<Uri> for Connector {
 }
 
 /// Parses `host` as an IP address, allowing brackets around IPv6.
-pub(super) fn literal(host: &str) -> Option<IpAddr> {
+pub(super) fn parse_ip_literal(host: &str) -> Option<IpAddr> {
     host.trim_matches(['[', ']']).parse().ok()
 }
 
 /// Returns the first resolved address with `port`, or a "no such host" error if there is none.
-pub(super) fn first(addresses: &[IpAddr], host: &str, port: u16) -> io::Result<SocketAddr> {
+pub(super) fn first_address(addresses: &[IpAddr], host: &str, port: u16) -> io::Result<SocketAddr> {
     let ip = addresses.first().ok_or_else(|| {
         io::Error::new(io::ErrorKind::NotFound, format!("lookup {host}: no such host"))
     })?;

@@ -9,25 +9,29 @@ use std::{
 };
 
 use futures::FutureExt;
-use operator::agent::{Page, ServePage, Stop, answer};
+use operator::agent::{HttpServerStarter, RequestHandler, ShutdownSignal, serve_http_connection};
 use tokio::sync::watch;
 
 use crate::{
-    etcd::Glance,
+    etcd::StatusSnapshot,
     kubernetes::runtime::HttpProbe,
     net::{BoxFuture, HostId, Net},
-    runtime::{Errand, Process},
+    runtime::{OneShotProcess, Process},
 };
 
 /// The log archiver's HTTP handler, set once it starts serving.
 #[derive(Clone, Default)]
-pub(super) struct Answers(Arc<OnceLock<Page>>);
+pub(super) struct HttpHandlerSlot(Arc<OnceLock<RequestHandler>>);
 
-impl Answers {
+impl HttpHandlerSlot {
     /// Returns a callback that serves the log archiver's HTTP handler on `host`.
-    pub(super) fn served_on(&self, net: &Arc<dyn Net>, host: HostId) -> Arc<ServePage> {
+    pub(super) fn serve_callback(
+        &self,
+        net: &Arc<dyn Net>,
+        host: HostId,
+    ) -> Arc<HttpServerStarter> {
         let (slot, net) = (self.clone(), Arc::clone(net));
-        Arc::new(move |address: SocketAddr, page: Page| {
+        Arc::new(move |address: SocketAddr, page: RequestHandler| {
             let (slot, net) = (slot.clone(), Arc::clone(&net));
             Box::pin(async move {
                 let mut listener = net.bind(host, address.port()).await?;
@@ -36,7 +40,10 @@ impl Answers {
                 let on_host = Arc::clone(&net);
                 let serving = async move {
                     while let Ok((stream, _)) = listener.accept().await {
-                        on_host.spawn(host, Box::pin(answer(stream, Arc::clone(&page))));
+                        on_host.spawn(
+                            host,
+                            Box::pin(serve_http_connection(stream, Arc::clone(&page))),
+                        );
                     }
                 };
                 net.spawn(host, Box::pin(serving));
@@ -47,7 +54,7 @@ impl Answers {
 }
 
 /// Returns a sender that signals SIGTERM, and the future with which the agent waits for it.
-pub(super) fn stop() -> (watch::Sender<bool>, Stop) {
+pub(super) fn shutdown_channel() -> (watch::Sender<bool>, ShutdownSignal) {
     let (sender, mut asked) = watch::channel(false);
     let stop = async move {
         if asked.wait_for(|it| *it).await.is_err() {
@@ -59,13 +66,13 @@ pub(super) fn stop() -> (watch::Sender<bool>, Stop) {
 }
 
 /// The container process of the log archiver.
-pub(super) struct Follower {
-    pub(super) running: Errand,
+pub(super) struct LogArchiverProcess {
+    pub(super) running: OneShotProcess,
     pub(super) stop: watch::Sender<bool>,
-    pub(super) answers: Answers,
+    pub(super) answers: HttpHandlerSlot,
 }
 
-impl Process for Follower {
+impl Process for LogArchiverProcess {
     fn terminate(&self) {
         self.stop.send_replace(true);
     }
@@ -74,7 +81,7 @@ impl Process for Follower {
         self.running.exited()
     }
 
-    fn glance(&self) -> Option<Glance> {
+    fn glance(&self) -> Option<StatusSnapshot> {
         None
     }
 

@@ -21,17 +21,17 @@ use tokio::{
 use tower::{BoxError, ServiceBuilder, ServiceExt};
 
 use super::{
-    API_PORT, Connector, Side, Tap,
-    wire::{AnyBody, WireLayer},
+    API_PORT, CallDestination, ClientTap, Connector,
+    wire::{AnyBody, InterceptLayer},
 };
 use crate::{kubernetes::api::json_of_protobuf, net::Stream};
 
 /// The streaming etcd methods, which bypass the interceptor because it buffers whole responses.
-const STREAMS: [&str; 3] = ["/LeaseKeepAlive", "/Snapshot", "/Observe"];
+const STREAMING_METHODS: [&str; 3] = ["/LeaseKeepAlive", "/Snapshot", "/Observe"];
 
 /// The HTTP/2 keepalive interval and timeout, equal to grpc-go's minimum. The gateway answers the program's pings
 /// itself, so it must detect an unresponsive member on the program's behalf.
-const PING: Duration = Duration::from_secs(10);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A proxy from one external program into the world's network.
 #[derive(Clone)]
@@ -39,7 +39,7 @@ pub struct Gateway {
     /// Opens connections from the program's simulated host.
     pub connector: Connector,
     /// Counts and intercepts the program's calls, if set.
-    pub tap: Option<Tap>,
+    pub tap: Option<ClientTap>,
 }
 
 impl Gateway {
@@ -50,43 +50,48 @@ impl Gateway {
     ///
     /// # Errors
     /// If the target is unreachable or either side fails. The program sees a closed connection.
-    pub async fn carry(self, mut caller: TcpStream) -> Result<(), BoxError> {
+    pub async fn proxy_connection(self, mut caller: TcpStream) -> Result<(), BoxError> {
         let to = caller.local_addr()?;
         caller.set_nodelay(true)?;
         if let Some(tap) = self.tap.as_ref().filter(|_| to.port() == API_PORT) {
-            return kubernetes(caller, self.connector, to, tap).await;
+            return proxy_kubernetes(caller, self.connector, to, tap).await;
         }
         let mut called = self.connector.connect(&to.ip().to_string(), to.port()).await?;
         let mut first = [0; 3];
         caller.peek(&mut first).await?;
         match &self.tap {
             // The HTTP/2 connection preface starts with `PRI`.
-            Some(tap) if first == *b"PRI" => grpc(caller, called, tap).await,
+            Some(tap) if first == *b"PRI" => proxy_grpc(caller, called, tap).await,
             _ => Ok(copy_bidirectional(&mut caller, &mut called).await.map(drop)?),
         }
     }
 }
 
-async fn kubernetes(
+async fn proxy_kubernetes(
     caller: TcpStream,
     connector: Connector,
     to: SocketAddr,
-    tap: &Tap,
+    tap: &ClientTap,
 ) -> Result<(), BoxError> {
     let onwards = ServiceBuilder::new()
-        .layer(tap.counter.kubernetes())
-        .layer(WireLayer { line: Some(tap.line.clone()), to: Side::Kubernetes })
+        .layer(tap.counter.kubernetes_layer())
+        .layer(InterceptLayer { line: Some(tap.line.clone()), to: CallDestination::Kubernetes })
         .service(legacy::Client::builder(TokioExecutor::new()).build(connector))
         .boxed_clone();
     let service = service_fn(move |request| {
         let onwards = onwards.clone();
-        async move { onwards.oneshot(in_json(request, to).await?).await.map_err(std::io::Error::other) }
+        async move {
+            onwards
+                .oneshot(convert_to_json(request, to).await?)
+                .await
+                .map_err(std::io::Error::other)
+        }
     });
     Ok(server::conn::http1::Builder::new().serve_connection(TokioIo::new(caller), service).await?)
 }
 
 /// Converts a protobuf request body to JSON. Go clients send protobuf where they can, but interceptors read JSON.
-async fn in_json(
+async fn convert_to_json(
     request: Request<Incoming>,
     to: SocketAddr,
 ) -> std::io::Result<Request<kube::client::Body>> {
@@ -101,32 +106,35 @@ async fn in_json(
     Ok(Request::from_parts(head, body.into()))
 }
 
-async fn grpc(caller: TcpStream, called: Stream, tap: &Tap) -> Result<(), BoxError> {
+async fn proxy_grpc(caller: TcpStream, called: Stream, tap: &ClientTap) -> Result<(), BoxError> {
     // A Go client considers a member ready once it receives data from it, and skips a silent one. So wait for the
     // member's first byte before serving.
     let (mut from_member, to_member) = tokio::io::split(called);
     let (to_client, mut heard) = tokio::io::duplex(64 << 10);
     let (sender, member) = client::conn::http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
-        .keep_alive_interval(PING)
-        .keep_alive_timeout(PING)
+        .keep_alive_interval(KEEPALIVE_INTERVAL)
+        .keep_alive_timeout(KEEPALIVE_INTERVAL)
         .handshake::<_, tonic::body::Body>(TokioIo::new(tokio::io::join(to_client, to_member)))
         .await?;
     let mut member = pin!(member);
     let first = tokio::select! {
-        first = timeout(PING * 2, from_member.read_u8()) => [first??],
+        first = timeout(KEEPALIVE_INTERVAL * 2, from_member.read_u8()) => [first??],
         ended = &mut member => return Ok(ended?),
     };
     let hears =
         async move { tokio::io::copy(&mut first.as_slice().chain(from_member), &mut heard).await };
     let send = tower::service_fn(move |request| sender.clone().send_request(request));
     let service = service_fn(move |request: Request<Incoming>| {
-        let goes_on = STREAMS.iter().any(|name| request.uri().path().ends_with(name));
+        let goes_on = STREAMING_METHODS.iter().any(|name| request.uri().path().ends_with(name));
         ServiceBuilder::new()
             .map_err(std::io::Error::other::<BoxError>)
-            .map_result(as_go_expects)
-            .layer(tap.counter.etcd())
-            .layer(WireLayer { line: (!goes_on).then(|| tap.line.clone()), to: Side::Etcd })
+            .map_result(adapt_for_grpc_go)
+            .layer(tap.counter.etcd_layer())
+            .layer(InterceptLayer {
+                line: (!goes_on).then(|| tap.line.clone()),
+                to: CallDestination::Etcd,
+            })
             .service(send.clone())
             .boxed()
             .oneshot(request.map(tonic::body::Body::new))
@@ -140,12 +148,12 @@ async fn grpc(caller: TcpStream, called: Stream, tap: &Tap) -> Result<(), BoxErr
     }
     // Still forward the responses that the member sent before it disconnected.
     program.as_mut().graceful_shutdown();
-    Ok(timeout(PING, program).await??)
+    Ok(timeout(KEEPALIVE_INTERVAL, program).await??)
 }
 
 /// Adapts a response for grpc-go. A gRPC error must be headers only, or Go treats it as a broken stream. A connection
 /// error becomes `UNAVAILABLE`, which clients retry.
-fn as_go_expects(
+fn adapt_for_grpc_go(
     answer: Result<Response<AnyBody>, BoxError>,
 ) -> Result<Response<tonic::body::Body>, BoxError> {
     Ok(match answer {

@@ -11,40 +11,45 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use serde_json::Value;
 
-use super::{API_PORT, Names, Services, World};
+use super::{API_PORT, ServiceRouter, World, WorldResolver};
 use crate::{
     clock::Clock,
-    determinism::apart,
+    determinism::run_with_fixed_entropy,
     kubernetes::{
         api::{self, ApiError, ApiServer},
         control_plane::ControlPlane,
-        controllers::cert_manager::{self, Pair},
+        controllers::cert_manager::{self, PemKeyPair},
         dns::ClusterDns,
         kubelet::Power,
         proxy::{Proxy, Route},
         runtime::ContainerRuntime,
     },
-    net::{Guard, HostId, Listener},
+    net::{ConnectionFilter, HostId, Listener},
 };
 
 /// Signs a certificate for the simulated cert-manager, using the operator's own CA code.
-pub(super) fn sign(authority: Pair, names: &[String], now: Timestamp) -> Result<Pair, String> {
-    let Pair { certificate, key } = authority;
-    let signed = ::operator::tls::Pair { certificate, key }.sign_server(names, now);
+pub(super) fn sign_certificate(
+    authority: PemKeyPair,
+    names: &[String],
+    now: Timestamp,
+) -> Result<PemKeyPair, String> {
+    let PemKeyPair { certificate, key } = authority;
+    let signed =
+        ::operator::tls::CertKeyPair { certificate, key }.issue_server_certificate(names, now);
     let signed = signed.map_err(|error| error.to_string())?;
-    Ok(Pair { certificate: signed.certificate, key: signed.key })
+    Ok(PemKeyPair { certificate: signed.certificate, key: signed.key })
 }
 
 /// Creates the resolver for the control plane's DNS records and Services.
-pub(super) fn names(plane: &ControlPlane, clock: Clock) -> Names {
+pub(super) fn cluster_resolver(plane: &ControlPlane, clock: Clock) -> WorldResolver {
     let dns = ClusterDns::new(plane.zone(), clock);
-    Names::new(Arc::new(dns), Arc::new(NodeProxy { proxy: plane.proxy(), clock }))
+    WorldResolver::new(Arc::new(dns), Arc::new(NodeProxy { proxy: plane.proxy(), clock }))
 }
 
 /// Returns a connection filter that enforces NetworkPolicies.
-pub(super) fn guard(plane: &ControlPlane) -> Guard {
+pub(super) fn network_policy_filter(plane: &ControlPlane) -> ConnectionFilter {
     let firewall = plane.firewall();
-    Arc::new(move |from, to| firewall.lock().admits(from, to))
+    Arc::new(move |from, to| firewall.lock().allows_connection(from, to))
 }
 
 struct NodeProxy {
@@ -52,7 +57,7 @@ struct NodeProxy {
     clock: Clock,
 }
 
-impl Services for NodeProxy {
+impl ServiceRouter for NodeProxy {
     fn route(&self, to: SocketAddr) -> io::Result<SocketAddr> {
         match self.proxy.lock().route(to.ip(), to.port(), self.clock.now()) {
             Route::Direct => Ok(to),
@@ -130,10 +135,11 @@ impl World {
     /// If they are already installed.
     pub fn install_crd(&self) -> Result<(), ApiError> {
         /// Cached, because the CRDs are slow to generate and the same in every world.
-        static CRDS: LazyLock<Vec<Value>> = LazyLock::new(|| apart(definitions));
+        static CRDS: LazyLock<Vec<Value>> =
+            LazyLock::new(|| run_with_fixed_entropy(load_operator_crds));
         let now = self.clock().now();
         let mut crds = CRDS.iter().cloned();
-        self.with_api(|api| crds.try_for_each(|crd| api.install(now, crd)))
+        self.with_api(|api| crds.try_for_each(|crd| api.install_crd(now, crd)))
     }
 
     /// Installs cert-manager's CRDs, unless they already exist.
@@ -146,29 +152,31 @@ impl World {
             if api.resource_of_kind("cert-manager.io/v1", "Certificate").is_some() {
                 return Ok(());
             }
-            let mut kinds = cert_manager::definitions().into_iter();
-            kinds.try_for_each(|kind| api.install(now, kind))
+            let mut kinds = cert_manager::crds().into_iter();
+            kinds.try_for_each(|kind| api.install_crd(now, kind))
         })
     }
 
     /// Sets the power state of a node, or of only its kubelet.
     pub fn set_power(&self, node: &str, power: Power) {
-        self.with_machines(|plane, api, runtime, now| {
+        self.with_control_plane(|plane, api, runtime, now| {
             plane.set_power(api, runtime, now, node, power);
         });
     }
 
     /// Permanently removes a node, including its Node object and local disks.
     pub fn remove_node(&self, node: &str) {
-        self.with_machines(|plane, api, runtime, now| plane.remove_node(api, runtime, now, node));
+        self.with_control_plane(|plane, api, runtime, now| {
+            plane.remove_node(api, runtime, now, node)
+        });
     }
 
     /// Adds a new node in the same zone as the removed node `gone`.
     pub fn replace_node(&self, gone: &str) {
-        self.with_machines(|plane, api, _, now| plane.replace_node(api, now, gone));
+        self.with_control_plane(|plane, api, _, now| plane.replace_node(api, now, gone));
     }
 
-    fn with_machines(
+    fn with_control_plane(
         &self,
         action: impl FnOnce(&mut ControlPlane, &mut ApiServer, &mut dyn ContainerRuntime, Timestamp),
     ) {
@@ -184,14 +192,14 @@ impl World {
 
 /// Returns the operator's CRDs. Also installs them in a throwaway API server, so that the CEL parser initializes its
 /// process-wide tables outside any simulation.
-fn definitions() -> Vec<Value> {
+fn load_operator_crds() -> Vec<Value> {
     let crds = ::operator::api::crds();
     let crds = crds.map(|crd| serde_json::to_value(crd).unwrap_or(Value::Null));
     let mut server = ApiServer::starting_at(0, Timestamp::UNIX_EPOCH);
     let now = Timestamp::UNIX_EPOCH;
     for crd in &crds {
         // The real installation reports any error.
-        let _ = server.install(now, crd.clone());
+        let _ = server.install_crd(now, crd.clone());
     }
     crds.into()
 }

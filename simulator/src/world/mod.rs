@@ -35,25 +35,27 @@ use tokio::{
     task::AbortHandle,
 };
 
-use self::clients::Caller;
+use self::clients::KubeClientParams;
 pub use self::{
-    accesses::Access,
-    agents::{InPlaceOf, OPERATOR_IMAGE},
-    calls::{Calls, Counter, ETCD_READS},
+    accesses::RbacAccess,
+    agents::{OPERATOR_IMAGE, VolumeWrapper},
+    calls::{CallCounter, ClientCallCounts, ETCD_READ_METHODS},
     connector::Connector,
     gateway::Gateway,
-    names::{Names, Services},
-    operator::{Ended, Operator, operator_options},
-    ruling::{Outgoing, Refusal, Retell, Ruling, Side, Wire},
+    names::{ServiceRouter, WorldResolver},
+    operator::{Operator, OperatorExit, operator_options},
+    ruling::{
+        CallDestination, InjectedError, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
+    },
     simulated::SimWorld,
-    tap::Tap,
+    tap::ClientTap,
 };
 use crate::{
     clock::Clock,
     determinism::Seed,
     kubernetes::{
         api::ApiServer,
-        control_plane::{self, ControlPlane, Places, Workers},
+        control_plane::{self, ClusterTopology, ControlPlane, WorkerOptions},
         controllers::timings::Timings,
         firewall::Firewall,
         runtime::ContainerRuntime,
@@ -77,9 +79,9 @@ pub struct WorldOptions {
     /// The delays of the simulated control plane.
     pub timings: Timings,
     /// The volume topology, and whether there is a control plane node.
-    pub places: Places,
+    pub places: ClusterTopology,
     /// Taints and clocks of the worker nodes.
-    pub workers: Workers,
+    pub workers: WorkerOptions,
 }
 
 impl WorldOptions {
@@ -112,7 +114,7 @@ pub struct RuntimeContext {
     /// The DNS resolver for pods.
     pub resolver: Arc<dyn Resolve>,
     /// The resolver that also routes Service addresses to endpoints.
-    pub names: Names,
+    pub names: WorldResolver,
     /// The runtime notifies this when it has new container events for the kubelet.
     pub wake: Arc<Notify>,
     /// Enforces NetworkPolicies. It needs the addresses that probes come from.
@@ -128,11 +130,11 @@ pub struct World {
 
 struct Inner {
     platform: Platform,
-    names: Names,
+    names: WorldResolver,
     api: Arc<Mutex<ApiServer>>,
     api_host: HostId,
     plane: Arc<Mutex<ControlPlane>>,
-    runtime: control_plane::Shared,
+    runtime: control_plane::SharedRuntime,
     /// Wakes the task that drives the control plane.
     wake: Arc<Notify>,
     driver: AbortHandle,
@@ -164,10 +166,10 @@ impl World {
             timings: options.timings,
             places: options.places,
             workers: options.workers,
-            sign: kubernetes::sign,
+            sign: kubernetes::sign_certificate,
         });
-        let names = kubernetes::names(&plane, platform.clock);
-        platform.net.set_guard(kubernetes::guard(&plane));
+        let names = kubernetes::cluster_resolver(&plane, platform.clock);
+        platform.net.set_guard(kubernetes::network_policy_filter(&plane));
         let wake = Arc::new(Notify::new());
         let context = RuntimeContext {
             resolver: Arc::new(names.clone()),
@@ -175,19 +177,19 @@ impl World {
             wake: Arc::clone(&wake),
             firewall: plane.firewall(),
         };
-        let runtime: control_plane::Shared = Arc::new(Mutex::new(runtime(context)));
+        let runtime: control_plane::SharedRuntime = Arc::new(Mutex::new(runtime(context)));
         let plane = Arc::new(Mutex::new(plane));
         let mut api = ApiServer::starting_at(options.seed.derive("api").0, platform.clock.now());
-        api.set_log_source(control_plane::logs(Arc::clone(&plane), Arc::clone(&runtime)));
+        api.set_log_source(control_plane::log_source(Arc::clone(&plane), Arc::clone(&runtime)));
         let api = Arc::new(Mutex::new(api));
         let api_host = platform.net.add_host("kube-apiserver")?;
-        names.set(API_SERVER, platform.net.ip(api_host));
+        names.add_static_entry(API_SERVER, platform.net.ip(api_host));
         let (frozen, standstill) = watch::channel(false);
-        let (driver, driven) = watched(control_plane::drive(
+        let (driver, driven) = spawn_watched(control_plane::run_control_plane(
             Arc::clone(&api),
             Arc::clone(&plane),
             Arc::clone(&runtime),
-            control_plane::Calls { wake: Arc::clone(&wake), standstill },
+            control_plane::DriverSignals { wake: Arc::clone(&wake), standstill },
             platform.clock,
             platform.trace.clone(),
         ));
@@ -199,7 +201,7 @@ impl World {
     }
 
     /// Waits until the control plane task ends unexpectedly, which indicates a bug.
-    pub async fn broken(&self) {
+    pub async fn wait_for_crash(&self) {
         let mut driven = self.inner.driven.clone();
         while driven.changed().await.is_ok() {}
     }
@@ -224,14 +226,14 @@ impl World {
 
     /// Returns all cluster DNS records. Services map to their pods' addresses, because a cluster IP is unreachable from
     /// outside.
-    pub(crate) fn names_of_cluster(&self) -> BTreeMap<String, BTreeSet<IpAddr>> {
+    pub(crate) fn dns_records(&self) -> BTreeMap<String, BTreeSet<IpAddr>> {
         let zone = self.inner.plane.lock().zone();
-        zone.lock().names(self.clock().now())
+        zone.lock().addresses_by_name(self.clock().now())
     }
 
     /// Returns the name resolver shared by all hosts.
     #[must_use]
-    pub fn names(&self) -> &Names {
+    pub fn names(&self) -> &WorldResolver {
         &self.inner.names
     }
 
@@ -247,10 +249,10 @@ impl World {
         &self,
         from: HostId,
         agent: &'static str,
-        counter: &Counter,
+        counter: &CallCounter,
     ) -> kube::Client {
         let server = format!("{API_SERVER}:{API_PORT}");
-        clients::kube_client(self.caller(from, &server, agent, counter))
+        clients::kube_client(self.client_params(from, &server, agent, counter))
     }
 
     /// Starts a private API server on `host` that shares the cluster's objects, and returns a client for it. Faults on
@@ -262,22 +264,22 @@ impl World {
         &self,
         host: HostId,
         agent: &'static str,
-        counter: &Counter,
+        counter: &CallCounter,
     ) -> io::Result<kube::Client> {
         let listener = self.net().bind(host, API_PORT).await?;
         self.serve_api_at(host, listener, Arc::clone(&self.inner.api));
         let server = SocketAddr::new(self.net().ip(host), API_PORT).to_string();
-        Ok(clients::kube_client(self.caller(host, &server, agent, counter)))
+        Ok(clients::kube_client(self.client_params(host, &server, agent, counter)))
     }
 
-    fn caller<'a>(
+    fn client_params<'a>(
         &self,
         from: HostId,
         server: &'a str,
         agent: &'static str,
-        counter: &'a Counter,
-    ) -> Caller<'a> {
-        Caller { connector: self.connector(from), server, agent, counter }
+        counter: &'a CallCounter,
+    ) -> KubeClientParams<'a> {
+        KubeClientParams { connector: self.connector(from), server, agent, counter }
     }
 
     /// Connects an etcd client on the host `from` to the member at `host:port`.
@@ -289,21 +291,21 @@ impl World {
         from: HostId,
         host: &str,
         port: u16,
-        counter: &Counter,
+        counter: &CallCounter,
     ) -> Result<etcd_client::Client, etcd_client::Error> {
-        self.dial_etcd_over(from, host, port, counter, None).await
+        self.dial_etcd_with_tls(from, host, port, counter, None).await
     }
 
     /// Like [`World::dial_etcd`], but uses TLS if `tls` is set.
     ///
     /// # Errors
     /// If the member cannot be reached, or the TLS handshake fails.
-    pub async fn dial_etcd_over(
+    pub async fn dial_etcd_with_tls(
         &self,
         from: HostId,
         host: &str,
         port: u16,
-        counter: &Counter,
+        counter: &CallCounter,
         tls: Option<&TlsClient>,
     ) -> Result<etcd_client::Client, etcd_client::Error> {
         clients::dial_etcd(self.connector(from), host, port, counter, None, tls).await
@@ -311,7 +313,9 @@ impl World {
 }
 
 /// Spawns a task and returns a receiver that closes when the task ends or panics.
-fn watched(task: impl Future<Output = ()> + Send + 'static) -> (AbortHandle, watch::Receiver<()>) {
+fn spawn_watched(
+    task: impl Future<Output = ()> + Send + 'static,
+) -> (AbortHandle, watch::Receiver<()>) {
     let (alive, ended) = watch::channel(());
     let task = tokio::spawn(async move {
         let _alive = alive;

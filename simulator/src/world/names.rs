@@ -12,11 +12,11 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::connector::{first, literal};
+use super::connector::{first_address, parse_ip_literal};
 use crate::net::Resolve;
 
 /// Routes Service cluster IPs to endpoints, like kube-proxy.
-pub trait Services: Send + Sync {
+pub trait ServiceRouter: Send + Sync {
     /// Returns the endpoint to connect to, or `to` itself if it is not a Service address.
     ///
     /// # Errors
@@ -26,26 +26,26 @@ pub trait Services: Send + Sync {
 
 /// Resolves host names and Service addresses in a world. Clones share the same state.
 #[derive(Clone)]
-pub struct Names {
+pub struct WorldResolver {
     own: Arc<Mutex<BTreeMap<String, IpAddr>>>,
     dns: Arc<dyn Resolve>,
-    services: Arc<dyn Services>,
+    services: Arc<dyn ServiceRouter>,
     dns_fails: Arc<AtomicBool>,
 }
 
-impl Names {
+impl WorldResolver {
     /// Creates a resolver that looks names up in `dns` and routes Service addresses with `services`.
-    pub fn new(dns: Arc<dyn Resolve>, services: Arc<dyn Services>) -> Self {
+    pub fn new(dns: Arc<dyn Resolve>, services: Arc<dyn ServiceRouter>) -> Self {
         Self { own: Arc::default(), dns, services, dns_fails: Arc::default() }
     }
 
     /// Starts or ends a cluster DNS outage. Static host entries and IP literals still resolve.
-    pub fn set_dns_fails(&self, fails: bool) {
+    pub fn set_dns_outage(&self, fails: bool) {
         self.dns_fails.store(fails, Ordering::Relaxed);
     }
 
     /// Adds a static entry that maps `name` to `ip`.
-    pub fn set(&self, name: &str, ip: IpAddr) {
+    pub fn add_static_entry(&self, name: &str, ip: IpAddr) {
         let mut own = self.own.lock();
         own.insert(name.to_owned(), ip);
     }
@@ -54,16 +54,16 @@ impl Names {
     ///
     /// # Errors
     /// `NotFound` if the name does not resolve, or `ConnectionRefused` if it is a Service without endpoints.
-    pub fn find(&self, host: &str, port: u16) -> io::Result<SocketAddr> {
-        let to = match literal(host) {
+    pub fn resolve_endpoint(&self, host: &str, port: u16) -> io::Result<SocketAddr> {
+        let to = match parse_ip_literal(host) {
             Some(ip) => SocketAddr::new(ip, port),
-            None => first(&self.resolve(host), host, port)?,
+            None => first_address(&self.resolve(host), host, port)?,
         };
         self.services.route(to)
     }
 }
 
-impl Resolve for Names {
+impl Resolve for WorldResolver {
     fn resolve(&self, name: &str) -> Vec<IpAddr> {
         let own = self.own.lock().get(name).copied();
         match own {

@@ -8,14 +8,15 @@ use jiff::Timestamp;
 use operator::{
     Backend, Dial, Metrics, Options,
     backend::CONNECT_TIMEOUT,
-    page::{self, PageFailed},
+    page::{self, HttpGetError},
     tls::TlsClient,
 };
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::{
-    API_PORT, API_SERVER, OPERATOR_IMAGE, World, calls::Counter, clients, ruling::Wire, wire::Line,
+    API_PORT, API_SERVER, OPERATOR_IMAGE, World, calls::CallCounter, clients, ruling::Interceptor,
+    wire::Interception,
 };
 use crate::{
     clock::Clock,
@@ -24,7 +25,7 @@ use crate::{
 
 /// The way in which the operator's process ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ended {
+pub enum OperatorExit {
     /// The operator shut down gracefully on request.
     Stopped,
     /// The operator was killed.
@@ -36,12 +37,12 @@ pub enum Ended {
 pub struct Operator {
     world: World,
     host: HostId,
-    counter: Counter,
+    counter: CallCounter,
     stop: Arc<watch::Sender<bool>>,
-    ended: Arc<Mutex<Option<Ended>>>,
+    ended: Arc<Mutex<Option<OperatorExit>>>,
     /// Notified each time the operator is killed.
     killed: Arc<Notify>,
-    wire: Option<Arc<dyn Wire>>,
+    wire: Option<Arc<dyn Interceptor>>,
 }
 
 /// Returns the default operator options with the agent image set, as when the operator runs in a pod.
@@ -66,20 +67,20 @@ impl World {
     pub fn start_operator_on(
         &self,
         options: Options,
-        wire: Option<Arc<dyn Wire>>,
+        wire: Option<Arc<dyn Interceptor>>,
     ) -> std::io::Result<Operator> {
         let host = self.add_operator_host("operator")?;
         let (stop, _) = watch::channel(false);
         let operator = Operator {
             world: self.clone(),
             host,
-            counter: Counter::default(),
+            counter: CallCounter::default(),
             stop: Arc::new(stop),
             ended: Arc::default(),
             killed: Arc::default(),
             wire,
         };
-        operator.boot(options);
+        operator.spawn_process(options);
         Ok(operator)
     }
 
@@ -95,19 +96,19 @@ impl World {
 
 impl Operator {
     /// Spawns the operator. Its clients are created on its host, so that they are killed with it.
-    fn boot(&self, options: Options) {
+    fn spawn_process(&self, options: Options) {
         let (world, host, counter) = (self.world.clone(), self.host, self.counter.clone());
         let (mut stopped, ended) = (self.stop.subscribe(), Arc::clone(&self.ended));
-        let line = self.line();
+        let line = self.interception();
         let process = async move {
-            let backend = backend(&world, host, counter, line, &options.metrics);
+            let backend = build_backend(&world, host, counter, line, &options.metrics);
             let shutdown = async move {
                 // Also stop if the handle is dropped, because nothing could stop the operator later.
                 let _ = stopped.wait_for(|stop| *stop).await;
             };
             operator::run(backend, options, shutdown).await;
             world.trace().record("operator", "stopped");
-            *ended.lock() = Some(Ended::Stopped);
+            *ended.lock() = Some(OperatorExit::Stopped);
         };
         self.world.net().spawn(host, Box::pin(process));
     }
@@ -124,7 +125,7 @@ impl Operator {
             killed: Arc::default(),
             ..self.clone()
         };
-        replica.boot(options);
+        replica.spawn_process(options);
         Ok(replica)
     }
 
@@ -132,10 +133,10 @@ impl Operator {
     #[must_use]
     pub fn backend(&self) -> Backend {
         let (counter, metrics) = (self.counter.clone(), Metrics::default());
-        backend(&self.world, self.host, counter, self.line(), &metrics)
+        build_backend(&self.world, self.host, counter, self.interception(), &metrics)
     }
 
-    fn line(&self) -> Option<Line> {
+    fn interception(&self) -> Option<Interception> {
         let wire = Arc::clone(self.wire.as_ref()?);
         // Use a weak reference: a full handle would form a cycle through the operator's own task.
         let (world, host) = (Arc::downgrade(&self.world.inner), self.host);
@@ -143,14 +144,14 @@ impl Operator {
         let die = Arc::new(move || {
             let Some(inner) = world.upgrade() else { return };
             inner.platform.net.kill(host, Death::Process);
-            *ended.lock() = Some(Ended::Killed);
+            *ended.lock() = Some(OperatorExit::Killed);
             killed.notify_one();
         });
-        Some(Line { wire, die })
+        Some(Interception { wire, die })
     }
 
     /// Waits until the operator is killed.
-    pub async fn killed(&self) {
+    pub async fn wait_until_killed(&self) {
         self.killed.notified().await;
     }
 
@@ -162,13 +163,13 @@ impl Operator {
 
     /// Returns the counter of the operator's Kubernetes and etcd calls, which spans restarts.
     #[must_use]
-    pub fn counter(&self) -> &Counter {
+    pub fn counter(&self) -> &CallCounter {
         &self.counter
     }
 
     /// Returns how the operator exited, or `None` if it is still running.
     #[must_use]
-    pub fn ended(&self) -> Option<Ended> {
+    pub fn ended(&self) -> Option<OperatorExit> {
         self.ended.lock().clone()
     }
 
@@ -180,7 +181,7 @@ impl Operator {
     /// Kills the operator, as SIGKILL or the loss of its node would.
     pub fn kill(&self, death: Death) {
         self.world.net().kill(self.host, death);
-        *self.ended.lock() = Some(Ended::Killed);
+        *self.ended.lock() = Some(OperatorExit::Killed);
         self.killed.notify_one();
     }
 
@@ -189,19 +190,19 @@ impl Operator {
         self.kill(Death::Process);
         *self.ended.lock() = None;
         self.stop.send_replace(false);
-        self.boot(options);
+        self.spawn_process(options);
     }
 }
 
-fn backend(
+fn build_backend(
     world: &World,
     host: HostId,
-    counter: Counter,
-    line: Option<Line>,
+    counter: CallCounter,
+    line: Option<Interception>,
     metrics: &Metrics,
 ) -> Backend {
     let server = format!("{API_SERVER}:{API_PORT}");
-    let caller = world.caller(host, &server, "operator", &counter);
+    let caller = world.client_params(host, &server, "operator", &counter);
     Backend {
         kube: clients::operator_client(caller, line.clone(), metrics),
         etcd: Arc::new(WorldDial { world: world.clone(), host, counter, line }),
@@ -212,8 +213,8 @@ fn backend(
 struct WorldDial {
     world: World,
     host: HostId,
-    counter: Counter,
-    line: Option<Line>,
+    counter: CallCounter,
+    line: Option<Interception>,
 }
 
 impl Dial for WorldDial {
@@ -247,13 +248,13 @@ impl Dial for WorldDial {
         host: &str,
         port: u16,
         path: &str,
-    ) -> Pin<Box<dyn Future<Output = Result<String, PageFailed>> + Send + '_>> {
-        let connector = self.world.connector(self.host).within(CONNECT_TIMEOUT);
+    ) -> Pin<Box<dyn Future<Output = Result<String, HttpGetError>> + Send + '_>> {
+        let connector = self.world.connector(self.host).with_timeout(CONNECT_TIMEOUT);
         let (host, path) = (host.to_owned(), path.to_owned());
         Box::pin(async move {
             let stream = connector.connect(&host, port).await;
-            let stream = stream.map_err(PageFailed::Connect)?;
-            page::read(TokioIo::new(stream), &host, &path).await
+            let stream = stream.map_err(HttpGetError::Connect)?;
+            page::http_get(TokioIo::new(stream), &host, &path).await
         })
     }
 }

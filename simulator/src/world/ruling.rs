@@ -9,13 +9,13 @@ use http::{Method, Uri};
 use object_store::ObjectStore;
 use tokio::sync::watch;
 
-use super::calls::{ETCD_READS, resource};
+use super::calls::{ETCD_READ_METHODS, resource_from_path};
 
 /// A Kubernetes or etcd call that is about to be sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outgoing {
+pub struct OutgoingCall {
     /// The server being called.
-    pub to: Side,
+    pub to: CallDestination,
     /// The call's name, such as `PATCH statefulsets/scale` or `MemberAdd`.
     pub name: String,
     /// Path and query.
@@ -28,7 +28,7 @@ pub struct Outgoing {
 
 /// The kind of server that a call goes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Side {
+pub enum CallDestination {
     /// The API server.
     Kubernetes,
     /// An etcd member.
@@ -37,13 +37,13 @@ pub enum Side {
 
 /// An interceptor's decision about one call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ruling {
+pub enum InterceptDecision {
     /// Send the call normally.
     Pass,
     /// Send the call after this delay.
     Late(Duration),
     /// Do not send the call; return this error instead.
-    Refuse(Refusal),
+    Refuse(InjectedError),
     /// Do not send the call; fake a successful response. For Kubernetes, it echoes the request body.
     Pretend,
     /// Send the call, but drop the response and report a connection reset.
@@ -56,7 +56,7 @@ pub enum Ruling {
 
 /// An error response that an interceptor returns in place of the server's.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct InjectedError {
     /// The HTTP status code. Ignored for etcd calls, which always fail with `UNAVAILABLE`.
     pub code: u16,
     /// The reason in the Kubernetes `Status`, such as `Conflict`.
@@ -66,30 +66,30 @@ pub struct Refusal {
 }
 
 /// Rewrites one line of a watch stream, given without its newline. `None` leaves the line unchanged.
-pub type Retell = Box<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send>;
+pub type WatchRewriter = Box<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send>;
 
 /// Observes the Kubernetes and etcd calls of one process, and can delay, fail or modify them.
-pub trait Wire: Send + Sync {
+pub trait Interceptor: Send + Sync {
     /// Decides what happens to `call`.
-    fn rule(&self, call: &Outgoing) -> Ruling;
+    fn rule(&self, call: &OutgoingCall) -> InterceptDecision;
 
     /// Returns a `host:port` to redirect the call to, if any.
-    fn detour(&self, _call: &Outgoing) -> Option<String> {
+    fn detour(&self, _call: &OutgoingCall) -> Option<String> {
         None
     }
 
     /// Returns a replacement for the request body, if any.
-    fn request(&self, _call: &Outgoing, _body: &Bytes) -> Option<Bytes> {
+    fn request(&self, _call: &OutgoingCall, _body: &Bytes) -> Option<Bytes> {
         None
     }
 
     /// Returns a replacement for the response body, if any. Not called for watches.
-    fn answer(&self, _call: &Outgoing, _body: &Bytes) -> Option<Bytes> {
+    fn answer(&self, _call: &OutgoingCall, _body: &Bytes) -> Option<Bytes> {
         None
     }
 
     /// Returns a function that rewrites the events of a Kubernetes watch, if any.
-    fn retell(&self, _call: &Outgoing) -> Option<Retell> {
+    fn retell(&self, _call: &OutgoingCall) -> Option<WatchRewriter> {
         None
     }
 
@@ -116,29 +116,33 @@ pub trait Wire: Send + Sync {
     }
 }
 
-impl Outgoing {
+impl OutgoingCall {
     /// Whether the request body is a single message that an interceptor can replace. Includes etcd's `Range`, whose
     /// body says whether the read is linearizable.
-    pub(super) fn has_one_message(&self) -> bool {
-        self.writes || (self.to == Side::Etcd && self.name == "Range")
+    pub(super) fn has_replaceable_body(&self) -> bool {
+        self.writes || (self.to == CallDestination::Etcd && self.name == "Range")
     }
 
     /// Classifies a request by its method and URI.
-    pub(super) fn of(to: Side, method: &Method, uri: &Uri) -> Self {
+    pub(super) fn from_request(to: CallDestination, method: &Method, uri: &Uri) -> Self {
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let last = uri.path().rsplit('/').next().unwrap_or_default();
         let mut words = uri.query().unwrap_or_default().split('&');
         let watches = match to {
-            Side::Kubernetes => words.any(|pair| pair == "watch=true" || pair == "watch=1"),
-            Side::Etcd => last == "Watch",
+            CallDestination::Kubernetes => {
+                words.any(|pair| pair == "watch=true" || pair == "watch=1")
+            }
+            CallDestination::Etcd => last == "Watch",
         };
         let (name, writes) = match to {
-            Side::Kubernetes => {
+            CallDestination::Kubernetes => {
                 let verb = if watches { "WATCH" } else { method.as_str() };
-                let name = format!("{verb} {}", resource(uri.path()));
+                let name = format!("{verb} {}", resource_from_path(uri.path()));
                 (name, *method != Method::GET)
             }
-            Side::Etcd => (last.to_owned(), !watches && !ETCD_READS.contains(&last)),
+            CallDestination::Etcd => {
+                (last.to_owned(), !watches && !ETCD_READ_METHODS.contains(&last))
+            }
         };
         Self { to, name, path: path.to_owned(), writes, watches }
     }
@@ -149,23 +153,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn calls_are_told_apart_by_whether_they_change_something() {
+    fn calls_are_classified_as_reads_writes_or_watches() {
         let call = |to, method: Method, uri: &'static str| {
-            let call = Outgoing::of(to, &method, &Uri::from_static(uri));
+            let call = OutgoingCall::from_request(to, &method, &Uri::from_static(uri));
             (call.name, call.writes, call.watches)
         };
         let sets = "http://k/apis/apps/v1/namespaces/a/statefulsets/demo";
         assert_eq!(
-            call(Side::Kubernetes, Method::PATCH, sets),
+            call(CallDestination::Kubernetes, Method::PATCH, sets),
             ("PATCH statefulsets".to_owned(), true, false)
         );
         assert_eq!(
-            call(Side::Kubernetes, Method::GET, "http://k/api/v1/pods?watch=true"),
+            call(CallDestination::Kubernetes, Method::GET, "http://k/api/v1/pods?watch=true"),
             ("WATCH pods".to_owned(), false, true)
         );
         let add = "http://m/etcdserverpb.Cluster/MemberAdd";
-        assert_eq!(call(Side::Etcd, Method::POST, add), ("MemberAdd".to_owned(), true, false));
+        assert_eq!(
+            call(CallDestination::Etcd, Method::POST, add),
+            ("MemberAdd".to_owned(), true, false)
+        );
         let list = "http://m/etcdserverpb.Cluster/MemberList";
-        assert!(!call(Side::Etcd, Method::POST, list).1);
+        assert!(!call(CallDestination::Etcd, Method::POST, list).1);
     }
 }

@@ -3,8 +3,8 @@
 use std::{io, sync::Arc};
 
 use super::{
-    Platform, RuntimeContext, Wire, World, WorldOptions,
-    agents::{AgentsWire, AllImages, BetweenFolders, InPlaceOf},
+    Interceptor, Platform, RuntimeContext, World, WorldOptions,
+    agents::{AgentInterceptorSlot, EtcdAndAgentImages, VolumeWrapper, VolumeWrapperSlot},
 };
 use crate::{
     determinism::Simulation,
@@ -20,18 +20,18 @@ pub struct SimWorld {
     pub world: World,
     /// The container runtime, which gives access to each pod's host and disks.
     pub pods: SimRuntime,
-    agents: AgentsWire,
-    between: BetweenFolders,
+    agents: AgentInterceptorSlot,
+    between: VolumeWrapperSlot,
 }
 
 impl SimWorld {
     /// Sets the interceptor for all agent pods (not the operator itself). Only the first call has an effect.
-    pub fn put_agents_on(&self, wire: Arc<dyn Wire>) {
+    pub fn set_agent_interceptor(&self, wire: Arc<dyn Interceptor>) {
         let _ = self.agents.set(wire);
     }
 
     /// Sets a wrapper for the volumes mounted in agent pods. Only the first call has an effect.
-    pub fn put_between_folders(&self, between: Arc<InPlaceOf>) {
+    pub fn set_volume_wrapper(&self, between: Arc<VolumeWrapper>) {
         let _ = self.between.set(between);
     }
 
@@ -60,8 +60,8 @@ impl SimWorld {
         versions: Vec<Version>,
     ) -> io::Result<Self> {
         let seed = options.seed.derive("etcd");
-        let (mut pods, agents) = (None, AgentsWire::default());
-        let between = BetweenFolders::default();
+        let (mut pods, agents) = (None, AgentInterceptorSlot::default());
+        let between = VolumeWrapperSlot::default();
         let runtime = |context: RuntimeContext| {
             let names = context.names.clone();
             let etcd = EtcdImages {
@@ -73,7 +73,7 @@ impl SimWorld {
                 versions,
                 starts: 0,
             };
-            let images = AllImages {
+            let images = EtcdAndAgentImages {
                 etcd,
                 net: Arc::clone(&platform.net),
                 names,

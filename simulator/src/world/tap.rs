@@ -8,41 +8,44 @@ use etcd_client::{Channel, Client, Error};
 use tower::{BoxError, ServiceBuilder, service_fn, util::BoxCloneSyncService};
 
 use super::{
-    calls::Counter,
-    ruling::{Side, Wire},
-    wire::{AnyBody, Line, WireLayer},
+    calls::CallCounter,
+    ruling::{CallDestination, Interceptor},
+    wire::{AnyBody, InterceptLayer, Interception},
 };
 
 /// Counts and intercepts the Kubernetes and etcd calls of one process.
 #[derive(Clone)]
-pub struct Tap {
-    pub(super) counter: Counter,
-    pub(super) line: Line,
+pub struct ClientTap {
+    pub(super) counter: CallCounter,
+    pub(super) line: Interception,
 }
 
-impl Tap {
+impl ClientTap {
     /// Creates a tap. `die` is called when the interceptor decides to kill the process.
     pub fn new(
-        counter: Counter,
-        wire: Arc<dyn Wire>,
+        counter: CallCounter,
+        wire: Arc<dyn Interceptor>,
         die: impl Fn() + Send + Sync + 'static,
     ) -> Self {
         let die = Arc::new(die);
-        let line = Line { wire, die };
+        let line = Interception { wire, die };
         Self { counter, line }
     }
 
     /// Wraps `client` so that its requests are counted and intercepted.
     #[must_use]
-    pub fn kube(&self, client: &kube::Client) -> kube::Client {
+    pub fn wrap_kube_client(&self, client: &kube::Client) -> kube::Client {
         let (client, namespace) = (client.clone(), client.default_namespace().to_owned());
         let send = service_fn(move |request| {
             let client = client.clone();
             async move { client.send(request).await }
         });
         let tapped = ServiceBuilder::new()
-            .layer(self.counter.kubernetes())
-            .layer(WireLayer { line: Some(self.line.clone()), to: Side::Kubernetes })
+            .layer(self.counter.kubernetes_layer())
+            .layer(InterceptLayer {
+                line: Some(self.line.clone()),
+                to: CallDestination::Kubernetes,
+            })
             .service(send);
         kube::Client::new(tapped, namespace)
     }
@@ -51,11 +54,14 @@ impl Tap {
     ///
     /// # Errors
     /// If `etcd-client` rejects the channel.
-    pub async fn etcd(&self, channel: tonic::transport::Channel) -> Result<Client, Error> {
+    pub async fn wrap_etcd_channel(
+        &self,
+        channel: tonic::transport::Channel,
+    ) -> Result<Client, Error> {
         let tapped = ServiceBuilder::new()
-            .layer(self.counter.etcd())
+            .layer(self.counter.etcd_layer())
             .map_response(|response: http::Response<AnyBody>| response.map(tonic::body::Body::new))
-            .layer(WireLayer { line: Some(self.line.clone()), to: Side::Etcd })
+            .layer(InterceptLayer { line: Some(self.line.clone()), to: CallDestination::Etcd })
             .map_err(BoxError::from)
             .service(channel);
         Client::from_channel(Channel::Custom(BoxCloneSyncService::new(tapped)), None).await

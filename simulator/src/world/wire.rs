@@ -13,67 +13,69 @@ use hyper::body::{Body, Frame};
 use tokio::sync::watch;
 use tower::{BoxError, Layer, Service};
 
-use super::ruling::{Outgoing, Refusal, Retell, Ruling, Side, Wire};
+use super::ruling::{
+    CallDestination, InjectedError, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
+};
 
 /// A callback that kills the calling process.
-pub(super) type Die = Arc<dyn Fn() + Send + Sync>;
+pub(super) type KillCallback = Arc<dyn Fn() + Send + Sync>;
 
 /// An interceptor, together with the callback that kills the process it intercepts.
 #[derive(Clone)]
-pub(super) struct Line {
-    pub(super) wire: Arc<dyn Wire>,
-    pub(super) die: Die,
+pub(super) struct Interception {
+    pub(super) wire: Arc<dyn Interceptor>,
+    pub(super) die: KillCallback,
 }
 
 /// A tower layer that applies an interceptor to a client. Does nothing if `line` is `None`.
 #[derive(Clone)]
-pub(super) struct WireLayer {
-    pub(super) line: Option<Line>,
-    pub(super) to: Side,
+pub(super) struct InterceptLayer {
+    pub(super) line: Option<Interception>,
+    pub(super) to: CallDestination,
 }
 
-impl<S> Layer<S> for WireLayer {
-    type Service = Wired<S>;
+impl<S> Layer<S> for InterceptLayer {
+    type Service = InterceptService<S>;
 
-    fn layer(&self, inner: S) -> Wired<S> {
-        Wired { inner, layer: self.clone() }
+    fn layer(&self, inner: S) -> InterceptService<S> {
+        InterceptService { inner, layer: self.clone() }
     }
 }
 
 /// A service whose calls pass through an interceptor.
 #[derive(Clone)]
-pub(super) struct Wired<S> {
+pub(super) struct InterceptService<S> {
     inner: S,
-    layer: WireLayer,
+    layer: InterceptLayer,
 }
 
 /// A boxed response body for both the Kubernetes and the etcd client.
 pub(super) type AnyBody = UnsyncBoxBody<Bytes, BoxError>;
 
 /// A request body that can be built from bytes.
-pub(super) trait OfBytes {
+pub(super) trait BodyFromBytes {
     /// Creates a body that contains `bytes`.
     fn of_bytes(bytes: Bytes) -> Self;
 }
 
-impl OfBytes for kube::client::Body {
+impl BodyFromBytes for kube::client::Body {
     fn of_bytes(bytes: Bytes) -> Self {
         bytes.into()
     }
 }
 
-impl OfBytes for tonic::body::Body {
+impl BodyFromBytes for tonic::body::Body {
     fn of_bytes(bytes: Bytes) -> Self {
         Self::new(Full::new(bytes))
     }
 }
 
-impl<S, B, R> Service<Request<B>> for Wired<S>
+impl<S, B, R> Service<Request<B>> for InterceptService<S>
 where
     S: Service<Request<B>, Response = Response<R>> + Clone + Send + 'static,
     S::Error: Into<BoxError>,
     S::Future: Send,
-    B: Body<Data = Bytes> + OfBytes + Send + 'static,
+    B: Body<Data = Bytes> + BodyFromBytes + Send + 'static,
     B::Error: Into<BoxError>,
     R: Body<Data = Bytes> + Send + 'static,
     R::Error: Into<BoxError>,
@@ -90,17 +92,20 @@ where
         // The clone that was polled ready is the one to call.
         let ready = self.inner.clone();
         let inner = std::mem::replace(&mut self.inner, ready);
-        let WireLayer { line, to } = self.layer.clone();
+        let InterceptLayer { line, to } = self.layer.clone();
         Box::pin(async move {
             match line {
-                None => plain(inner, request).await,
-                Some(line) => carry(inner, request, line, to).await,
+                None => call_directly(inner, request).await,
+                Some(line) => call_intercepted(inner, request, line, to).await,
             }
         })
     }
 }
 
-async fn plain<S, B, R>(mut inner: S, request: Request<B>) -> Result<Response<AnyBody>, BoxError>
+async fn call_directly<S, B, R>(
+    mut inner: S,
+    request: Request<B>,
+) -> Result<Response<AnyBody>, BoxError>
 where
     S: Service<Request<B>, Response = Response<R>>,
     S::Error: Into<BoxError>,
@@ -111,57 +116,60 @@ where
     Ok(response.map(|body| body.map_err(Into::into).boxed_unsync()))
 }
 
-async fn carry<S, B, R>(
+async fn call_intercepted<S, B, R>(
     inner: S,
     mut request: Request<B>,
-    line: Line,
-    to: Side,
+    line: Interception,
+    to: CallDestination,
 ) -> Result<Response<AnyBody>, BoxError>
 where
     S: Service<Request<B>, Response = Response<R>>,
     S::Error: Into<BoxError>,
-    B: Body<Data = Bytes> + OfBytes + Send + 'static,
+    B: Body<Data = Bytes> + BodyFromBytes + Send + 'static,
     B::Error: Into<BoxError>,
     R: Body<Data = Bytes> + Send + 'static,
     R::Error: Into<BoxError>,
 {
-    let call = Outgoing::of(to, request.method(), request.uri());
+    let call = OutgoingCall::from_request(to, request.method(), request.uri());
     let ruling = line.wire.rule(&call);
     match &ruling {
-        Ruling::Late(time) => tokio::time::sleep(*time).await,
-        Ruling::Refuse(refusal) => return Ok(refused(to, refusal)),
-        Ruling::DieBefore => return dead(&line.die).await,
-        Ruling::Pretend => return pretended(to, request).await,
-        Ruling::Pass | Ruling::LoseAnswer | Ruling::DieAfter => {}
+        InterceptDecision::Late(time) => tokio::time::sleep(*time).await,
+        InterceptDecision::Refuse(refusal) => return Ok(error_response(to, refusal)),
+        InterceptDecision::DieBefore => return kill_caller(&line.die).await,
+        InterceptDecision::Pretend => return fake_success(to, request).await,
+        InterceptDecision::Pass | InterceptDecision::LoseAnswer | InterceptDecision::DieAfter => {}
     }
     if let Some(authority) = line.wire.detour(&call) {
-        *request.uri_mut() = at(request.uri(), &authority)?;
+        *request.uri_mut() = with_authority(request.uri(), &authority)?;
     }
-    if call.has_one_message() {
-        request = sent(request, &line, &call).await?;
+    if call.has_replaceable_body() {
+        request = rewrite_request(request, &line, &call).await?;
     }
-    let response = plain(inner, request).await?;
+    let response = call_directly(inner, request).await?;
     match ruling {
         // The interceptor still sees the response, so it knows whether the call succeeded.
-        Ruling::LoseAnswer => {
-            drop(answered(response, &line, &call).await);
+        InterceptDecision::LoseAnswer => {
+            drop(rewrite_response(response, &line, &call).await);
             let lost = std::io::Error::from(std::io::ErrorKind::ConnectionReset);
             Err(Box::new(lost))
         }
-        Ruling::DieAfter => {
-            drop(answered(response, &line, &call).await);
-            dead(&line.die).await
+        InterceptDecision::DieAfter => {
+            drop(rewrite_response(response, &line, &call).await);
+            kill_caller(&line.die).await
         }
-        _ if call.watches && to == Side::Etcd => Ok(response),
+        _ if call.watches && to == CallDestination::Etcd => Ok(response),
         _ if call.watches => {
-            let response = quiet(response, line.wire.silence());
-            Ok(retold(response, line.wire.retell(&call)))
+            let response = stall_watch(response, line.wire.silence());
+            Ok(rewrite_watch(response, line.wire.retell(&call)))
         }
-        _ => answered(response, &line, &call).await,
+        _ => rewrite_response(response, &line, &call).await,
     }
 }
 
-async fn pretended<B>(to: Side, request: Request<B>) -> Result<Response<AnyBody>, BoxError>
+async fn fake_success<B>(
+    to: CallDestination,
+    request: Request<B>,
+) -> Result<Response<AnyBody>, BoxError>
 where
     B: Body<Data = Bytes>,
     B::Error: Into<BoxError>,
@@ -169,8 +177,8 @@ where
     let sent = request.into_body().collect().await;
     let sent = sent.map_err(Into::into)?.to_bytes();
     let (kind, bytes, trailers) = match to {
-        Side::Kubernetes => ("application/json", sent, None),
-        Side::Etcd => {
+        CallDestination::Kubernetes => ("application/json", sent, None),
+        CallDestination::Etcd => {
             let mut done = http::HeaderMap::new();
             done.insert("grpc-status", http::HeaderValue::from_static("0"));
             // A gRPC frame with an empty message.
@@ -184,20 +192,24 @@ where
 }
 
 /// Kills the calling process and never returns.
-async fn dead<T>(die: &Die) -> T {
+async fn kill_caller<T>(die: &KillCallback) -> T {
     die();
     std::future::pending().await
 }
 
-fn at(uri: &Uri, authority: &str) -> Result<Uri, BoxError> {
+fn with_authority(uri: &Uri, authority: &str) -> Result<Uri, BoxError> {
     let mut parts = uri.clone().into_parts();
     parts.authority = Some(authority.parse()?);
     Ok(Uri::from_parts(parts)?)
 }
 
-async fn sent<B>(request: Request<B>, line: &Line, call: &Outgoing) -> Result<Request<B>, BoxError>
+async fn rewrite_request<B>(
+    request: Request<B>,
+    line: &Interception,
+    call: &OutgoingCall,
+) -> Result<Request<B>, BoxError>
 where
-    B: Body<Data = Bytes> + OfBytes + Send + 'static,
+    B: Body<Data = Bytes> + BodyFromBytes + Send + 'static,
     B::Error: Into<BoxError>,
 {
     let (mut head, body) = request.into_parts();
@@ -212,10 +224,10 @@ where
     Ok(Request::from_parts(head, B::of_bytes(bytes)))
 }
 
-async fn answered(
+async fn rewrite_response(
     response: Response<AnyBody>,
-    line: &Line,
-    call: &Outgoing,
+    line: &Interception,
+    call: &OutgoingCall,
 ) -> Result<Response<AnyBody>, BoxError> {
     let (mut head, body) = response.into_parts();
     let collected = body.collect().await?;
@@ -235,7 +247,10 @@ async fn answered(
 }
 
 /// Stalls a watch while `silence` is true, then ends it with a 410 "too old resource version" error.
-fn quiet(response: Response<AnyBody>, silence: Option<watch::Receiver<bool>>) -> Response<AnyBody> {
+fn stall_watch(
+    response: Response<AnyBody>,
+    silence: Option<watch::Receiver<bool>>,
+) -> Response<AnyBody> {
     let Some(silence) = silence else {
         return response;
     };
@@ -260,7 +275,7 @@ fn quiet(response: Response<AnyBody>, silence: Option<watch::Receiver<bool>>) ->
                 None => {
                     // A dropped sender also ends the stall.
                     let _ = silence.wait_for(|silenced| !*silenced).await;
-                    Some((Ok(Frame::data(expired())), (frames, silence, true)))
+                    Some((Ok(Frame::data(watch_expired_event())), (frames, silence, true)))
                 }
             }
         });
@@ -269,7 +284,7 @@ fn quiet(response: Response<AnyBody>, silence: Option<watch::Receiver<bool>>) ->
 }
 
 /// Applies `retell` to every line of a watch response.
-fn retold(response: Response<AnyBody>, retell: Option<Retell>) -> Response<AnyBody> {
+fn rewrite_watch(response: Response<AnyBody>, retell: Option<WatchRewriter>) -> Response<AnyBody> {
     let Some(retell) = retell else {
         return response;
     };
@@ -277,7 +292,8 @@ fn retold(response: Response<AnyBody>, retell: Option<Retell>) -> Response<AnyBo
         let state = (BodyStream::new(body), Vec::new(), retell);
         let frames = stream::unfold(state, |(mut frames, mut begun, retell)| async move {
             let frame = frames.next().await?;
-            let frame = frame.map(|it| it.map_data(|data| lines(&mut begun, &data, &retell)));
+            let frame = frame
+                .map(|it| it.map_data(|data| rewrite_complete_lines(&mut begun, &data, &retell)));
             Some((frame, (frames, begun, retell)))
         });
         StreamBody::new(frames).boxed_unsync()
@@ -286,7 +302,7 @@ fn retold(response: Response<AnyBody>, retell: Option<Retell>) -> Response<AnyBo
 
 /// Appends `piece` to the buffer `begun` and returns the completed lines, rewritten. A partial line stays in the
 /// buffer.
-fn lines(begun: &mut Vec<u8>, piece: &[u8], retell: &Retell) -> Bytes {
+fn rewrite_complete_lines(begun: &mut Vec<u8>, piece: &[u8], retell: &WatchRewriter) -> Bytes {
     begun.extend_from_slice(piece);
     let end = begun.iter().rposition(|byte| *byte == b'\n');
     let rest = begun.split_off(end.map_or(0, |end| end + 1));
@@ -300,7 +316,7 @@ fn lines(begun: &mut Vec<u8>, piece: &[u8], retell: &Retell) -> Bytes {
     told.into()
 }
 
-fn expired() -> Bytes {
+fn watch_expired_event() -> Bytes {
     let line = serde_json::json!({
         "type": "ERROR",
         "object": {
@@ -311,10 +327,10 @@ fn expired() -> Bytes {
     format!("{line}\n").into()
 }
 
-fn refused(to: Side, refusal: &Refusal) -> Response<AnyBody> {
-    let Refusal { code, reason, message } = refusal;
+fn error_response(to: CallDestination, refusal: &InjectedError) -> Response<AnyBody> {
+    let InjectedError { code, reason, message } = refusal;
     let (builder, body) = match to {
-        Side::Kubernetes => {
+        CallDestination::Kubernetes => {
             let status = serde_json::json!({
                 "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
                 "message": message, "reason": reason, "code": code,
@@ -327,7 +343,7 @@ fn refused(to: Side, refusal: &Refusal) -> Response<AnyBody> {
             };
             (builder, Bytes::from(status.to_string()))
         }
-        Side::Etcd => {
+        CallDestination::Etcd => {
             let builder = Response::builder().header("content-type", "application/grpc");
             let builder = builder.header("grpc-status", "14");
             let plain: String = message.chars().filter(|c| (' '..='~').contains(c)).collect();
@@ -343,19 +359,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_watch_is_retold_line_by_line_however_it_is_cut() {
-        let retell: Retell = Box::new(|line| (line == b"one").then(|| b"two".to_vec()));
+    fn watch_lines_are_rewritten_across_chunks() {
+        let retell: WatchRewriter = Box::new(|line| (line == b"one").then(|| b"two".to_vec()));
         let mut begun = Vec::new();
-        let mut told = |piece: &[u8]| lines(&mut begun, piece, &retell).to_vec();
+        let mut told = |piece: &[u8]| rewrite_complete_lines(&mut begun, piece, &retell).to_vec();
         assert_eq!(told(b"on"), b"");
         assert_eq!(told(b"e\nother\non"), b"two\nother\n");
         assert_eq!(told(b"e\n"), b"two\n");
     }
 
     #[test]
-    fn a_detour_keeps_path_and_query() {
+    fn a_redirect_keeps_path_and_query() {
         let uri = Uri::from_static("http://k:6443/api/v1/pods?limit=1");
-        let there = at(&uri, "stale:6443").expect("a valid host:port");
+        let there = with_authority(&uri, "stale:6443").expect("a valid host:port");
         assert_eq!(there, "http://stale:6443/api/v1/pods?limit=1");
     }
 }

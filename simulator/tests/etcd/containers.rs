@@ -16,10 +16,10 @@ const VERSIONS: [&str; 2] = ["3.5.21", "3.6.16"];
 
 /// Returns the path of the etcd binary for each version, extracting it if necessary.
 pub(crate) fn programs() -> Result<Vec<PathBuf>, TestcontainersError> {
-    VERSIONS.into_iter().map(program).collect()
+    VERSIONS.into_iter().map(extract_binary).collect()
 }
 
-fn program(version: &str) -> Result<PathBuf, TestcontainersError> {
+fn extract_binary(version: &str) -> Result<PathBuf, TestcontainersError> {
     let program = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("etcd-{version}"));
     if program.exists() {
         return Ok(program);

@@ -8,10 +8,10 @@ use simulator::kubernetes::api::resource::BUILT_INS;
 
 use crate::real::Server;
 
-const KIND: &str = "x-kubernetes-group-version-kind";
-const REFERENCE: &str = "#/components/schemas/";
+const GVK_EXTENSION: &str = "x-kubernetes-group-version-kind";
+const REF_PREFIX: &str = "#/components/schemas/";
 /// Kinds that appear only in subresource requests and have no collection.
-const BESIDE: [(&str, &str); 3] =
+const SUBRESOURCE_KINDS: [(&str, &str); 3] =
     [("", "Binding"), ("autoscaling", "Scale"), ("policy", "Eviction")];
 
 type Schemas = BTreeMap<String, Value>;
@@ -24,7 +24,7 @@ fn the_types_of_built_in_kinds_are_those_of_a_real_server() {
     };
     let file = "kubernetes/src/schema/types/kubernetes-1.34.json";
     let file = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(file);
-    let described = written(described(&server));
+    let described = serialize_schemas(fetch_schemas(&server));
     if env::var_os("RECORD").is_some() {
         fs::write(&file, &described).expect("written");
     }
@@ -34,8 +34,8 @@ fn the_types_of_built_in_kinds_are_those_of_a_real_server() {
 }
 
 /// Fetches the schemas of the simulated kinds and of all types that they reference, by name.
-fn described(server: &Server) -> Schemas {
-    let roots = BUILT_INS.iter().map(|r| r.root());
+fn fetch_schemas(server: &Server) -> Schemas {
+    let roots = BUILT_INS.iter().map(|r| r.api_path());
     let mut all = Schemas::new();
     for root in roots.chain(["/apis/autoscaling/v1".to_owned()]) {
         let document = server.document(&format!("/openapi/v3{root}"));
@@ -44,57 +44,59 @@ fn described(server: &Server) -> Schemas {
     }
     let mut needed = Schemas::new();
     for (name, schema) in &all {
-        if kind(schema).is_some_and(|kind| is_known(&kind)) {
-            include(name, &all, &mut needed);
+        if single_gvk(schema).is_some_and(|kind| is_simulated_kind(&kind)) {
+            include_with_references(name, &all, &mut needed);
         }
     }
     needed
 }
 
-fn kind(schema: &Value) -> Option<Value> {
-    match schema[KIND].as_array()?.as_slice() {
+fn single_gvk(schema: &Value) -> Option<Value> {
+    match schema[GVK_EXTENSION].as_array()?.as_slice() {
         [kind] => Some(kind.clone()),
         _ => None,
     }
 }
 
-fn is_known(kind: &Value) -> bool {
+fn is_simulated_kind(kind: &Value) -> bool {
     let built_in = BUILT_INS.iter().map(|r| (r.group.as_ref(), r.kind.as_ref()));
-    let mut known = built_in.chain(BESIDE);
+    let mut known = built_in.chain(SUBRESOURCE_KINDS);
     kind["version"] == "v1"
         && known.any(|(group, name)| kind["group"] == group && kind["kind"] == name)
 }
 
-fn include(name: &str, all: &Schemas, needed: &mut Schemas) {
+fn include_with_references(name: &str, all: &Schemas, needed: &mut Schemas) {
     if needed.insert(name.to_owned(), all[name].clone()).is_none() {
-        references(&all[name]).iter().for_each(|name| include(name, all, needed));
+        referenced_names(&all[name])
+            .iter()
+            .for_each(|name| include_with_references(name, all, needed));
     }
 }
 
-fn references(schema: &Value) -> Vec<String> {
+fn referenced_names(schema: &Value) -> Vec<String> {
     match schema {
         Value::Object(fields) => {
             let own = fields.get("$ref").and_then(Value::as_str);
-            let own = own.map(|it| it.trim_start_matches(REFERENCE).to_owned());
-            own.into_iter().chain(fields.values().flat_map(references)).collect()
+            let own = own.map(|it| it.trim_start_matches(REF_PREFIX).to_owned());
+            own.into_iter().chain(fields.values().flat_map(referenced_names)).collect()
         }
-        Value::Array(items) => items.iter().flat_map(references).collect(),
+        Value::Array(items) => items.iter().flat_map(referenced_names).collect(),
         _ => Vec::new(),
     }
 }
 
 /// Serializes the schemas one per line, for readable diffs. Fields common to all kinds are written once.
-fn written(mut schemas: Schemas) -> String {
+fn serialize_schemas(mut schemas: Schemas) -> String {
     let common = &schemas["io.k8s.api.core.v1.ConfigMap"]["properties"];
     let common =
         ["apiVersion", "kind", "metadata"].map(|name| (name.to_owned(), common[name].clone()));
     let common = Map::from_iter(common);
-    for schema in schemas.values_mut().filter(|schema| kind(schema).is_some()) {
+    for schema in schemas.values_mut().filter(|schema| single_gvk(schema).is_some()) {
         let fields = schema["properties"].as_object_mut().expect("fields");
         fields.retain(|name, field| common.get(name) != Some(field));
     }
     let lines = schemas.iter().map(|(name, schema)| format!("{}:{schema}", json!(name)));
     let lines = lines.collect::<Vec<_>>().join(",\n");
     let text = format!("{{\"object\":{},\n\"definitions\":{{\n{lines}\n}}}}\n", json!(common));
-    text.replace(&format!(r#""$ref":"{REFERENCE}"#), r#""$ref":""#)
+    text.replace(&format!(r#""$ref":"{REF_PREFIX}"#), r#""$ref":""#)
 }

@@ -16,29 +16,29 @@ pub(super) struct KeyState<'a> {
 
 impl<'a> KeyState<'a> {
     /// Whether etcd can give this response to the request in this state.
-    pub(super) fn allows(&self, request: &Request, response: &Response) -> bool {
-        let returns_current = response.found() == self.value;
+    pub(super) fn allows_response(&self, request: &Request, response: &Response) -> bool {
+        let returns_current = response.returned_value() == self.value;
         match (request, response) {
             (_, Response::Unknown) => true,
             (
                 Request::Put { .. } | Request::Grant { .. } | Request::Revoke { .. },
                 Response::Ok { .. },
-            ) => self.accepts(request),
-            (_, Response::Ok { .. }) => self.accepts(request) && returns_current,
+            ) => self.precondition_holds(request),
+            (_, Response::Ok { .. }) => self.precondition_holds(request) && returns_current,
             (Request::CompareAndSwap { .. }, Response::CompareFailed { .. }) => {
-                !self.accepts(request) && returns_current
+                !self.precondition_holds(request) && returns_current
             }
             (Request::Swap { .. } | Request::Revoke { .. }, Response::LeaseNotFound) => {
-                !self.accepts(request)
+                !self.precondition_holds(request)
             }
             (_, Response::CompareFailed { .. } | Response::LeaseNotFound) => false,
         }
     }
 
     /// Returns the state after etcd has applied the request.
-    pub(super) fn after(&self, request: &'a Request) -> Self {
+    pub(super) fn after_request(&self, request: &'a Request) -> Self {
         let mut next = self.clone();
-        if !self.accepts(request) {
+        if !self.precondition_holds(request) {
             return next;
         }
         match request {
@@ -64,7 +64,7 @@ impl<'a> KeyState<'a> {
     }
 
     /// Whether the precondition of the request holds.
-    fn accepts(&self, request: &Request) -> bool {
+    fn precondition_holds(&self, request: &Request) -> bool {
         match request {
             Request::Get | Request::Put { .. } | Request::Delete => true,
             Request::CompareAndSwap { expected, .. } => expected.as_deref() == self.value,

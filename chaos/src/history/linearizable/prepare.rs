@@ -16,50 +16,52 @@ use std::{
 use crate::history::{Operation, Request, Response};
 
 /// The operations on one key, ready for the search.
-pub(super) struct Problem<'a> {
+pub(super) struct SearchProblem<'a> {
     /// Sorted by call time.
-    pub(super) required: Vec<Required<'a>>,
-    pub(super) optional: Vec<Optional<'a>>,
+    pub(super) required: Vec<RequiredOperation<'a>>,
+    pub(super) optional: Vec<OptionalGroup<'a>>,
 }
 
 /// An operation that every linearization must contain.
-pub(super) struct Required<'a> {
+pub(super) struct RequiredOperation<'a> {
     pub(super) operation: &'a Operation,
     /// The latest time at which the operation can have taken effect.
     pub(super) deadline: Duration,
 }
 
 /// A group of equal requests with unknown outcomes. A linearization may contain any number of them.
-pub(super) struct Optional<'a> {
+pub(super) struct OptionalGroup<'a> {
     pub(super) request: &'a Request,
     /// The call times of the requests, sorted.
     pub(super) calls: Vec<Duration>,
 }
 
 /// Splits the operations on one key into required and optional ones, and drops the irrelevant ones.
-pub(super) fn problem<'a>(operations: &[&'a Operation]) -> Problem<'a> {
+pub(super) fn build_problem<'a>(operations: &[&'a Operation]) -> SearchProblem<'a> {
     let mut operations = operations.to_vec();
     operations.sort_by_key(|operation| operation.began);
-    let uses = Uses::of(&operations);
+    let uses = References::from_operations(&operations);
     let mut required = Vec::new();
     let mut optional: BTreeMap<&Request, Vec<Duration>> = BTreeMap::new();
     for operation in operations {
         let request = &operation.request;
         if operation.response != Response::Unknown {
-            required.push(Required { operation, deadline: operation.ended });
-        } else if let Some(returned) = request.value().and_then(|it| uses.returned.get(it)) {
-            required.push(Required { operation, deadline: operation.began.max(*returned) });
+            required.push(RequiredOperation { operation, deadline: operation.ended });
+        } else if let Some(returned) = request.written_value().and_then(|it| uses.returned.get(it))
+        {
+            required
+                .push(RequiredOperation { operation, deadline: operation.began.max(*returned) });
         } else if uses.may_depend_on(request) {
             optional.entry(request).or_default().push(operation.began);
         }
     }
-    let optional = optional.into_iter().map(|(request, calls)| Optional { request, calls });
-    Problem { required, optional: optional.collect() }
+    let optional = optional.into_iter().map(|(request, calls)| OptionalGroup { request, calls });
+    SearchProblem { required, optional: optional.collect() }
 }
 
 /// The values and leases that operations refer to.
 #[derive(Default)]
-struct Uses<'a> {
+struct References<'a> {
     /// For each value, the time at which a response first returned it.
     returned: BTreeMap<&'a str, Duration>,
     /// Values that a transaction expected.
@@ -68,11 +70,11 @@ struct Uses<'a> {
     leases: BTreeSet<i64>,
 }
 
-impl<'a> Uses<'a> {
-    fn of(operations: &[&'a Operation]) -> Self {
+impl<'a> References<'a> {
+    fn from_operations(operations: &[&'a Operation]) -> Self {
         let mut uses = Self::default();
         for operation in operations {
-            if let Some(value) = operation.response.found() {
+            if let Some(value) = operation.response.returned_value() {
                 let first = uses.returned.entry(value).or_insert(operation.ended);
                 *first = operation.ended.min(*first);
             }

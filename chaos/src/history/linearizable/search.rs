@@ -10,11 +10,11 @@ use std::{
     time::Duration,
 };
 
-use super::{model::KeyState, prepare::Problem};
+use super::{model::KeyState, prepare::SearchProblem};
 use crate::history::Operation;
 
 /// The result of the search on one key.
-pub(super) enum Conclusion<'a> {
+pub(super) enum SearchOutcome<'a> {
     Linearizable,
     /// No valid order exists. The longest valid prefix ends before this operation.
     StuckAt(&'a Operation),
@@ -23,7 +23,7 @@ pub(super) enum Conclusion<'a> {
 
 /// A search node: the state after a prefix of a linearization.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Position<'a> {
+struct SearchNode<'a> {
     /// The number of required operations that are either in the prefix or in `ready`.
     admitted: usize,
     /// Indexes of the required operations that may come next.
@@ -32,19 +32,27 @@ struct Position<'a> {
 }
 
 /// The number of operations that a prefix uses from each optional group, by group index.
-type Used = BTreeMap<usize, usize>;
+type UsedOptionalCounts = BTreeMap<usize, usize>;
 
 /// Searches for a linearization in at most `budget` steps.
-pub(super) fn run<'a>(problem: &Problem<'a>, budget: usize) -> Conclusion<'a> {
-    let mut queue = VecDeque::from([(Position::default().admit(problem), Used::new())]);
-    let mut visited: BTreeMap<Position<'a>, Vec<Used>> = BTreeMap::new();
+pub(super) fn find_linearization<'a>(
+    problem: &SearchProblem<'a>,
+    budget: usize,
+) -> SearchOutcome<'a> {
+    let mut queue = VecDeque::from([(
+        SearchNode::default().admit_ready_operations(problem),
+        UsedOptionalCounts::new(),
+    )]);
+    let mut visited: BTreeMap<SearchNode<'a>, Vec<UsedOptionalCounts>> = BTreeMap::new();
     let (mut steps, mut furthest) = (0, (0, 0));
     while let Some((position, used)) = queue.pop_front() {
-        let Some(due) = position.most_urgent(problem) else { return Conclusion::Linearizable };
+        let Some(due) = position.next_due_operation(problem) else {
+            return SearchOutcome::Linearizable;
+        };
         let earlier = visited.entry(position.clone()).or_default();
         steps += 1 + earlier.len();
         if steps > budget {
-            return Conclusion::OutOfBudget;
+            return SearchOutcome::OutOfBudget;
         }
         if earlier.iter().any(|fewer| is_subset(fewer, &used)) {
             continue;
@@ -58,23 +66,23 @@ pub(super) fn run<'a>(problem: &Problem<'a>, budget: usize) -> Conclusion<'a> {
         }
         queue.extend(position.after_optional(problem, &used, problem.required[due].deadline));
     }
-    Conclusion::StuckAt(problem.required[furthest.1].operation)
+    SearchOutcome::StuckAt(problem.required[furthest.1].operation)
 }
 
-fn is_subset(fewer: &Used, more: &Used) -> bool {
+fn is_subset(fewer: &UsedOptionalCounts, more: &UsedOptionalCounts) -> bool {
     fewer.iter().all(|(group, count)| more.get(group).is_some_and(|it| it >= count))
 }
 
-impl<'a> Position<'a> {
+impl<'a> SearchNode<'a> {
     /// Returns the ready operation with the earliest deadline; `None` once the linearization is complete.
-    fn most_urgent(&self, problem: &Problem<'a>) -> Option<usize> {
+    fn next_due_operation(&self, problem: &SearchProblem<'a>) -> Option<usize> {
         self.ready.iter().copied().min_by_key(|index| problem.required[*index].deadline)
     }
 
     /// Marks as ready every operation that was called before the earliest open deadline.
-    fn admit(mut self, problem: &Problem<'a>) -> Self {
+    fn admit_ready_operations(mut self, problem: &SearchProblem<'a>) -> Self {
         while let Some(next) = problem.required.get(self.admitted) {
-            let deadline = self.most_urgent(problem).map(|it| problem.required[it].deadline);
+            let deadline = self.next_due_operation(problem).map(|it| problem.required[it].deadline);
             if deadline.is_some_and(|deadline| next.operation.began > deadline) {
                 break;
             }
@@ -85,28 +93,29 @@ impl<'a> Position<'a> {
     }
 
     /// Returns the node after a ready operation, if its response is possible in this state.
-    fn after_required(&self, problem: &Problem<'a>, index: usize) -> Option<Self> {
+    fn after_required(&self, problem: &SearchProblem<'a>, index: usize) -> Option<Self> {
         let Operation { request, response, .. } = problem.required[index].operation;
-        self.state.allows(request, response).then(|| {
+        self.state.allows_response(request, response).then(|| {
             let ready = self.ready.iter().copied().filter(|it| *it != index).collect();
-            Self { admitted: self.admitted, ready, state: self.state.after(request) }.admit(problem)
+            Self { admitted: self.admitted, ready, state: self.state.after_request(request) }
+                .admit_ready_operations(problem)
         })
     }
 
     /// Returns the nodes after each optional operation that was called by `now` and changes the state.
     fn after_optional(
         &self,
-        problem: &Problem<'a>,
-        used: &Used,
+        problem: &SearchProblem<'a>,
+        used: &UsedOptionalCounts,
         now: Duration,
-    ) -> Vec<(Self, Used)> {
+    ) -> Vec<(Self, UsedOptionalCounts)> {
         let mut positions = Vec::new();
         for (index, group) in problem.optional.iter().enumerate() {
             let count = used.get(&index).copied().unwrap_or(0);
             if group.calls.get(count).is_none_or(|call| *call > now) {
                 continue;
             }
-            let state = self.state.after(group.request);
+            let state = self.state.after_request(group.request);
             if state != self.state {
                 let mut used = used.clone();
                 used.insert(index, count + 1);

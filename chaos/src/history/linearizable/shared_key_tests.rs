@@ -1,64 +1,80 @@
 //! Tests of the checker on transactions, deletes and leases.
 
-use super::{Budget, model::KeyState, verify};
+use super::{SearchBudget, model::KeyState, verify};
 use crate::{
     history::{
         Operation,
         Request::{self, Delete, Get, Grant, Revoke},
         Response::{self, CompareFailed, LeaseNotFound, Unknown},
-        example::{cas, shared},
+        example::{cas, shared_operation},
     },
-    traffic::Dice,
+    traffic::SplitMix64,
 };
 
 fn swap(value: &str, lease: Option<i64>) -> Request {
     Request::Swap { value: value.to_owned(), lease }
 }
 
-fn ok(found: Option<&str>) -> Response {
+fn ok_response(found: Option<&str>) -> Response {
     Response::Ok { revision: 1, found: found.map(str::to_owned) }
 }
 
-fn failed(found: Option<&str>) -> Response {
+fn compare_failed(found: Option<&str>) -> Response {
     CompareFailed { revision: 1, found: found.map(str::to_owned) }
 }
 
 fn is_linearizable(operations: &[Operation]) -> bool {
-    let findings = verify(operations, Budget { steps_per_operation: 20 });
+    let findings = verify(operations, SearchBudget { steps_per_operation: 20 });
     assert_eq!(findings.undecided, []);
     findings.violations.is_empty()
 }
 
 /// Whether the steps are linearizable when each is called after the previous one has returned.
-fn in_sequence(steps: impl IntoIterator<Item = (Request, Response)>) -> bool {
+fn is_linearizable_in_sequence(steps: impl IntoIterator<Item = (Request, Response)>) -> bool {
     let timed = (0..).step_by(10).zip(steps);
-    let operations = timed.map(|(at, (request, response))| shared((at, at + 5), request, response));
+    let operations =
+        timed.map(|(at, (request, response))| shared_operation((at, at + 5), request, response));
     is_linearizable(&operations.collect::<Vec<_>>())
 }
 
 #[test]
 fn only_one_of_two_concurrent_transactions_wins() {
-    let race =
-        |second| [shared((0, 9), cas(None, "a"), ok(None)), shared((0, 9), cas(None, "b"), second)];
-    assert!(is_linearizable(&race(failed(Some("a")))));
-    assert!(!is_linearizable(&race(ok(None))));
-    assert!(!is_linearizable(&race(ok(Some("a")))));
-    assert!(!is_linearizable(&race(failed(None))));
+    let race = |second| {
+        [
+            shared_operation((0, 9), cas(None, "a"), ok_response(None)),
+            shared_operation((0, 9), cas(None, "b"), second),
+        ]
+    };
+    assert!(is_linearizable(&race(compare_failed(Some("a")))));
+    assert!(!is_linearizable(&race(ok_response(None))));
+    assert!(!is_linearizable(&race(ok_response(Some("a")))));
+    assert!(!is_linearizable(&race(compare_failed(None))));
 }
 
 #[test]
 fn a_deleted_value_does_not_come_back() {
-    let then = |found| [(swap("a", None), ok(None)), (Delete, ok(Some("a"))), (Get, ok(found))];
-    assert!(in_sequence(then(None)));
-    assert!(!in_sequence(then(Some("a"))));
+    let then = |found| {
+        [
+            (swap("a", None), ok_response(None)),
+            (Delete, ok_response(Some("a"))),
+            (Get, ok_response(found)),
+        ]
+    };
+    assert!(is_linearizable_in_sequence(then(None)));
+    assert!(!is_linearizable_in_sequence(then(Some("a"))));
 }
 
 #[test]
 fn a_revoke_deletes_the_key_only_while_it_is_attached() {
     let revoked = |between, found| {
-        let leased = [(Grant { lease: 1 }, ok(None)), (swap("a", Some(1)), ok(None))];
-        let rest = [(between, ok(Some("a"))), (Revoke { lease: 1 }, ok(None)), (Get, ok(found))];
-        in_sequence(leased.into_iter().chain(rest))
+        let leased =
+            [(Grant { lease: 1 }, ok_response(None)), (swap("a", Some(1)), ok_response(None))];
+        let rest = [
+            (between, ok_response(Some("a"))),
+            (Revoke { lease: 1 }, ok_response(None)),
+            (Get, ok_response(found)),
+        ];
+        is_linearizable_in_sequence(leased.into_iter().chain(rest))
     };
     assert!(revoked(Get, None) && !revoked(Get, Some("a")));
     assert!(revoked(swap("b", None), Some("b")) && !revoked(swap("b", None), None));
@@ -66,36 +82,40 @@ fn a_revoke_deletes_the_key_only_while_it_is_attached() {
 
 #[test]
 fn a_granted_lease_exists_until_it_is_revoked() {
-    let (grant, put) = ((Grant { lease: 1 }, ok(None)), swap("a", Some(1)));
-    assert!(!in_sequence([grant.clone(), (put.clone(), LeaseNotFound)]));
-    assert!(in_sequence([
+    let (grant, put) = ((Grant { lease: 1 }, ok_response(None)), swap("a", Some(1)));
+    assert!(!is_linearizable_in_sequence([grant.clone(), (put.clone(), LeaseNotFound)]));
+    assert!(is_linearizable_in_sequence([
         grant.clone(),
         (Revoke { lease: 1 }, Unknown),
         (put.clone(), LeaseNotFound)
     ]));
-    assert!(!in_sequence([grant, (Revoke { lease: 1 }, ok(None)), (put, ok(None))]));
+    assert!(!is_linearizable_in_sequence([
+        grant,
+        (Revoke { lease: 1 }, ok_response(None)),
+        (put, ok_response(None))
+    ]));
 }
 
 #[test]
 fn an_unread_put_with_a_lease_can_explain_a_missing_key() {
     let steps = |lease| {
         [
-            (swap("a", None), ok(None)),
-            (Grant { lease: 1 }, ok(None)),
+            (swap("a", None), ok_response(None)),
+            (Grant { lease: 1 }, ok_response(None)),
             (swap("b", lease), Unknown),
-            (Revoke { lease: 1 }, ok(None)),
-            (Get, ok(None)),
+            (Revoke { lease: 1 }, ok_response(None)),
+            (Get, ok_response(None)),
         ]
     };
-    assert!(in_sequence(steps(Some(1))));
-    assert!(!in_sequence(steps(None)));
+    assert!(is_linearizable_in_sequence(steps(Some(1))));
+    assert!(!is_linearizable_in_sequence(steps(None)));
 }
 
 #[test]
 fn each_of_many_unknown_deletes_takes_effect_at_most_once() {
     let vanishes = |times: usize| {
-        let writes = (0..=times).map(|it| (swap(&it.to_string(), None), ok(None)));
-        in_sequence(vec![(Delete, Unknown); 100].into_iter().chain(writes))
+        let writes = (0..=times).map(|it| (swap(&it.to_string(), None), ok_response(None)));
+        is_linearizable_in_sequence(vec![(Delete, Unknown); 100].into_iter().chain(writes))
     };
     assert!(vanishes(100));
     assert!(!vanishes(101));
@@ -106,58 +126,64 @@ fn a_stale_read_is_found_after_many_unknown_operations_on_leases() {
     let outages = (1..60).flat_map(|lease| {
         [
             (Grant { lease: -lease }, Unknown),
-            (Grant { lease }, ok(None)),
+            (Grant { lease }, ok_response(None)),
             (swap(&format!("u{lease}"), Some(lease)), Unknown),
             (Delete, Unknown),
             (Revoke { lease }, Unknown),
             (Revoke { lease }, LeaseNotFound),
-            (Get, ok(None)),
+            (Get, ok_response(None)),
         ]
     });
-    let end =
-        |found| [(swap("a", None), ok(None)), (swap("b", None), ok(Some("a"))), (Get, ok(found))];
-    assert!(in_sequence(outages.clone().chain(end(Some("b")))));
-    assert!(!in_sequence(outages.chain(end(Some("a")))));
+    let end = |found| {
+        [
+            (swap("a", None), ok_response(None)),
+            (swap("b", None), ok_response(Some("a"))),
+            (Get, ok_response(found)),
+        ]
+    };
+    assert!(is_linearizable_in_sequence(outages.clone().chain(end(Some("b")))));
+    assert!(!is_linearizable_in_sequence(outages.chain(end(Some("a")))));
 }
 
 /// Whether a linearization exists, by brute force and without the checker's reductions.
-fn has_order<'a>(state: &KeyState<'a>, open: &[&'a Operation]) -> bool {
+fn has_linearization<'a>(state: &KeyState<'a>, open: &[&'a Operation]) -> bool {
     let answered = open.iter().filter(|it| it.response != Unknown);
     let Some(deadline) = answered.map(|it| it.ended).min() else { return true };
     open.iter().enumerate().any(|(index, next)| {
         let rest = [&open[..index], &open[index + 1..]].concat();
         next.began <= deadline
-            && state.allows(&next.request, &next.response)
-            && has_order(&state.after(&next.request), &rest)
+            && state.allows_response(&next.request, &next.response)
+            && has_linearization(&state.after_request(&next.request), &rest)
     })
 }
 
-fn random_operation(dice: &mut Dice, index: u64) -> Operation {
+fn random_operation(dice: &mut SplitMix64, index: u64) -> Operation {
     let mut earlier =
-        || Some(dice.roll(2 * index + 1)).filter(|it| *it < index).map(|it| it.to_string());
+        || Some(dice.next_below(2 * index + 1)).filter(|it| *it < index).map(|it| it.to_string());
     let (value, expected, found) = (index.to_string(), earlier(), earlier());
-    let (request, response) = match dice.roll(8) {
-        0 => (Get, ok(found.as_deref())),
-        1 => (Request::Put { value }, ok(None)),
-        2 => (swap(&value, Some(1)), ok(found.as_deref())),
-        3 if expected == found => (cas(expected.as_deref(), &value), ok(found.as_deref())),
-        3 => (cas(expected.as_deref(), &value), failed(found.as_deref())),
-        4 => (Delete, ok(found.as_deref())),
-        5 => (Grant { lease: 1 }, ok(None)),
-        6 => (Revoke { lease: 1 }, ok(None)),
+    let (request, response) = match dice.next_below(8) {
+        0 => (Get, ok_response(found.as_deref())),
+        1 => (Request::Put { value }, ok_response(None)),
+        2 => (swap(&value, Some(1)), ok_response(found.as_deref())),
+        3 if expected == found => (cas(expected.as_deref(), &value), ok_response(found.as_deref())),
+        3 => (cas(expected.as_deref(), &value), compare_failed(found.as_deref())),
+        4 => (Delete, ok_response(found.as_deref())),
+        5 => (Grant { lease: 1 }, ok_response(None)),
+        6 => (Revoke { lease: 1 }, ok_response(None)),
         _ => (Revoke { lease: 1 }, LeaseNotFound),
     };
-    let began = index + dice.roll(3);
-    let response = if dice.roll(2) == 0 { Unknown } else { response };
-    shared((began, began + dice.roll(3)), request, response)
+    let began = index + dice.next_below(3);
+    let response = if dice.next_below(2) == 0 { Unknown } else { response };
+    shared_operation((began, began + dice.next_below(3)), request, response)
 }
 
 #[test]
 fn the_reductions_do_not_change_the_verdict() {
-    let (mut dice, mut linearizable) = (Dice::new(1), 0);
+    let (mut dice, mut linearizable) = (SplitMix64::new(1), 0);
     for _ in 0..5_000 {
         let operations: Vec<_> = (0..7).map(|index| random_operation(&mut dice, index)).collect();
-        let expected = has_order(&KeyState::default(), &operations.iter().collect::<Vec<_>>());
+        let expected =
+            has_linearization(&KeyState::default(), &operations.iter().collect::<Vec<_>>());
         assert_eq!(is_linearizable(&operations), expected, "{operations:#?}");
         linearizable += usize::from(expected);
     }

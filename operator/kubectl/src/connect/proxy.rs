@@ -30,7 +30,8 @@ pub(super) fn from_environment(
     let is_loopback = host == "localhost" || parse_ip(&host).is_some_and(|ip| ip.is_loopback());
     let no_proxy = read("NO_PROXY").unwrap_or_default().to_lowercase();
     let port = port.unwrap_or(default_port);
-    let is_excluded = no_proxy.split(',').any(|entry| excludes(entry.trim(), &host, port));
+    let is_excluded =
+        no_proxy.split(',').any(|entry| matches_no_proxy_entry(entry.trim(), &host, port));
     (!is_loopback && !is_excluded).then_some(proxy)
 }
 
@@ -58,7 +59,7 @@ pub(super) fn normalize(proxy: &str) -> Result<String, InvalidProxy> {
 }
 
 /// Whether one entry of `NO_PROXY` matches a server.
-fn excludes(entry: &str, host: &str, port: u16) -> bool {
+fn matches_no_proxy_entry(entry: &str, host: &str, port: u16) -> bool {
     if entry == "*" {
         return true;
     }
@@ -107,7 +108,7 @@ fn is_in_range(ip: IpAddr, network: IpAddr, bits: u32) -> bool {
 mod tests {
     use super::*;
 
-    fn select(scheme: &str, host: &str, variables: &[(&str, &str)]) -> Option<String> {
+    fn select_proxy(scheme: &str, host: &str, variables: &[(&str, &str)]) -> Option<String> {
         from_environment(scheme, host, Some(6443), |name| {
             variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned())
         })
@@ -115,18 +116,18 @@ mod tests {
 
     #[test]
     fn only_the_variable_for_the_scheme_is_read() {
-        assert_eq!(select("https", "api", &[("ALL_PROXY", "a"), ("HTTP_PROXY", "b")]), None);
-        assert_eq!(select("http", "api", &[("HTTPS_PROXY", "a")]), None);
+        assert_eq!(select_proxy("https", "api", &[("ALL_PROXY", "a"), ("HTTP_PROXY", "b")]), None);
+        assert_eq!(select_proxy("http", "api", &[("HTTPS_PROXY", "a")]), None);
         let both = [("HTTPS_PROXY", "a"), ("https_proxy", "b")];
-        assert_eq!(select("https", "api", &both).as_deref(), Some("a"));
+        assert_eq!(select_proxy("https", "api", &both).as_deref(), Some("a"));
         let empty = [("HTTPS_PROXY", ""), ("https_proxy", "b")];
-        assert_eq!(select("https", "api", &empty).as_deref(), Some("b"));
+        assert_eq!(select_proxy("https", "api", &empty).as_deref(), Some("b"));
     }
 
     #[test]
     fn loopback_is_never_proxied() {
         for host in ["localhost", "127.0.0.1", "127.8.0.2", "[::1]", "[::ffff:127.0.0.1]"] {
-            assert_eq!(select("https", host, &[("HTTPS_PROXY", "proxy")]), None, "{host}");
+            assert_eq!(select_proxy("https", host, &[("HTTPS_PROXY", "proxy")]), None, "{host}");
         }
     }
 
@@ -151,7 +152,8 @@ mod tests {
             ("2001:db8::1", "[2001:db8::1]", true),
             ("[2001:db8::1]:6443", "[2001:db8::1]", true),
         ] {
-            let proxy = select("https", host, &[("HTTPS_PROXY", "proxy"), ("no_proxy", no_proxy)]);
+            let proxy =
+                select_proxy("https", host, &[("HTTPS_PROXY", "proxy"), ("no_proxy", no_proxy)]);
             assert_eq!(proxy.is_none(), is_direct, "{no_proxy} for {host}");
         }
     }

@@ -10,13 +10,13 @@ use futures::future::{BoxFuture, FutureExt};
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 
 /// A stream to a port of a pod.
-pub struct Forwarded {
+pub struct ForwardedStream {
     bytes: DuplexStream,
     /// The kubelet's error message, if it sends one. `None` once the stream has ended.
     trouble: Option<BoxFuture<'static, Option<String>>>,
 }
 
-impl Forwarded {
+impl ForwardedStream {
     pub(super) fn new(
         bytes: DuplexStream,
         trouble: impl Future<Output = Option<String>> + Send + 'static,
@@ -25,7 +25,7 @@ impl Forwarded {
     }
 }
 
-impl AsyncRead for Forwarded {
+impl AsyncRead for ForwardedStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -42,7 +42,7 @@ impl AsyncRead for Forwarded {
     }
 }
 
-impl AsyncWrite for Forwarded {
+impl AsyncWrite for ForwardedStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

@@ -5,26 +5,30 @@ use kube::{
     Api, ResourceExt,
     api::{ListParams, LogParams},
 };
-use operator::{causes::chain, identity::CLUSTER_UID};
+use operator::{causes::error_chain, identity::CLUSTER_UID_LABEL};
 
 use crate::Session;
 
 /// Maximum number of lines per log. A healthy member writes a few hundred a day.
-const LINES: i64 = 2000;
+const MAX_LOG_LINES: i64 = 2000;
 /// Maximum number of bytes per log, enough for lines of 1 KiB each.
-const BYTES: i64 = 4 << 20;
+const MAX_LOG_BYTES: i64 = 4 << 20;
 
-pub(super) async fn of(session: &Session, uid: &str, name: &str) -> Vec<(String, String)> {
+pub(super) async fn collect_logs(
+    session: &Session,
+    uid: &str,
+    name: &str,
+) -> Vec<(String, String)> {
     let mut parts = Vec::new();
     let pods = session.api::<Pod>();
-    let own = pods.list(&ListParams::default().labels(&format!("{CLUSTER_UID}={uid}"))).await;
+    let own = pods.list(&ListParams::default().labels(&format!("{CLUSTER_UID_LABEL}={uid}"))).await;
     match own {
         Err(failure) => {
-            parts.push(("logs".to_owned(), format!("failed to read: {}\n", chain(&failure))))
+            parts.push(("logs".to_owned(), format!("failed to read: {}\n", error_chain(&failure))))
         }
         Ok(own) => {
             for pod in &own.items {
-                parts.extend(of_pod(&pods, pod).await);
+                parts.extend(collect_pod_logs(&pods, pod).await);
             }
         }
     }
@@ -34,15 +38,16 @@ pub(super) async fn of(session: &Session, uid: &str, name: &str) -> Vec<(String,
         Err(failure) => {
             parts.push((
                 "log of the operator".to_owned(),
-                format!("failed to read: {}\n", chain(&failure)),
+                format!("failed to read: {}\n", error_chain(&failure)),
             ));
         }
         Ok(operators) => {
             for pod in &operators.items {
                 let namespace = pod.namespace().unwrap_or_default();
                 let pods: Api<Pod> = Api::namespaced(session.backend.kube.clone(), &namespace);
-                let log = log(&pods, &pod.name_any(), None, false).await;
-                let mine = log.lines().filter(|line| is_ours(line, &session.namespace, name));
+                let log = fetch_log(&pods, &pod.name_any(), None, false).await;
+                let mine =
+                    log.lines().filter(|line| is_relevant_line(line, &session.namespace, name));
                 let mine: String = mine.map(|line| format!("{line}\n")).collect();
                 parts.push((format!("log of the operator, {}", pod.name_any()), mine));
             }
@@ -52,7 +57,7 @@ pub(super) async fn of(session: &Session, uid: &str, name: &str) -> Vec<(String,
 }
 
 /// Collects the logs of all containers of a pod, including the previous log of a restarted container.
-async fn of_pod(pods: &Api<Pod>, pod: &Pod) -> Vec<(String, String)> {
+async fn collect_pod_logs(pods: &Api<Pod>, pod: &Pod) -> Vec<(String, String)> {
     let name = pod.name_any();
     let spec = pod.spec.as_ref();
     let containers = spec.into_iter().flat_map(|it| {
@@ -67,28 +72,28 @@ async fn of_pod(pods: &Api<Pod>, pod: &Pod) -> Vec<(String, String)> {
     for container in containers {
         let title = format!("log of {name}, {container}");
         if restarted.contains(&container.as_str()) {
-            let before = log(pods, &name, Some(&container), true).await;
+            let before = fetch_log(pods, &name, Some(&container), true).await;
             parts.push((format!("{title}, before its last restart"), before));
         }
-        parts.push((title, log(pods, &name, Some(&container), false).await));
+        parts.push((title, fetch_log(pods, &name, Some(&container), false).await));
     }
     parts
 }
 
-async fn log(pods: &Api<Pod>, pod: &str, container: Option<&str>, previous: bool) -> String {
+async fn fetch_log(pods: &Api<Pod>, pod: &str, container: Option<&str>, previous: bool) -> String {
     let which = LogParams {
         container: container.map(str::to_owned),
         previous,
-        tail_lines: Some(LINES),
-        limit_bytes: Some(BYTES),
+        tail_lines: Some(MAX_LOG_LINES),
+        limit_bytes: Some(MAX_LOG_BYTES),
         ..LogParams::default()
     };
     let log = pods.logs(pod, &which).await;
-    log.unwrap_or_else(|failure| format!("failed to read: {}\n", chain(&failure)))
+    log.unwrap_or_else(|failure| format!("failed to read: {}\n", error_chain(&failure)))
 }
 
 /// Whether an operator log line, in text or JSON format, is about this cluster or about no cluster.
-fn is_ours(line: &str, namespace: &str, name: &str) -> bool {
+fn is_relevant_line(line: &str, namespace: &str, name: &str) -> bool {
     let says = |field: &str, value: &str| {
         line.contains(&format!("{field}=\"{value}\""))
             || line.contains(&format!("\"{field}\":\"{value}\""))
@@ -99,11 +104,11 @@ fn is_ours(line: &str, namespace: &str, name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::is_ours;
+    use super::is_relevant_line;
 
     #[test]
-    fn lines_of_other_clusters_are_nobodys_business() {
-        let ours = |line| is_ours(line, "shop", "demo");
+    fn lines_about_other_clusters_are_excluded() {
+        let ours = |line| is_relevant_line(line, "shop", "demo");
         assert!(ours("INFO leading"));
         assert!(ours("INFO changed the cluster namespace=\"shop\" cluster=\"demo\""));
         assert!(ours(r#"{"level":"INFO","namespace":"shop","cluster":"demo"}"#));

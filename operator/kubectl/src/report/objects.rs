@@ -12,101 +12,112 @@ use kube::{
 use operator::{
     EtcdCluster,
     api::{EtcdBackup, EtcdUser},
-    causes::chain,
-    identity::CLUSTER_UID,
+    causes::error_chain,
+    identity::CLUSTER_UID_LABEL,
 };
 use serde_json::Value;
 
-use crate::{Session, status::is_about};
+use crate::{Session, status::belongs_to_cluster};
 
 /// The way to find the objects of one kind that belong to the cluster.
-enum Of {
+enum MatchBy {
     Label,
     Reference,
     Event,
 }
 
-pub(super) async fn of(session: &Session, cluster: &EtcdCluster) -> Vec<(String, String)> {
+pub(super) async fn collect_objects(
+    session: &Session,
+    cluster: &EtcdCluster,
+) -> Vec<(String, String)> {
     let kinds = [
-        (kind::<EtcdBackup>(), Of::Reference),
-        (kind::<EtcdUser>(), Of::Reference),
-        (kind::<StatefulSet>(), Of::Label),
-        (kind::<Pod>(), Of::Label),
-        (kind::<PersistentVolumeClaim>(), Of::Label),
-        (kind::<Service>(), Of::Label),
-        (kind::<ConfigMap>(), Of::Label),
-        (kind::<PodDisruptionBudget>(), Of::Label),
-        (kind::<Event>(), Of::Event),
+        (api_resource::<EtcdBackup>(), MatchBy::Reference),
+        (api_resource::<EtcdUser>(), MatchBy::Reference),
+        (api_resource::<StatefulSet>(), MatchBy::Label),
+        (api_resource::<Pod>(), MatchBy::Label),
+        (api_resource::<PersistentVolumeClaim>(), MatchBy::Label),
+        (api_resource::<Service>(), MatchBy::Label),
+        (api_resource::<ConfigMap>(), MatchBy::Label),
+        (api_resource::<PodDisruptionBudget>(), MatchBy::Label),
+        (api_resource::<Event>(), MatchBy::Event),
     ];
     let own = serde_json::to_value(cluster).unwrap_or_default();
-    let mut parts = vec![("EtcdCluster".to_owned(), yaml(own))];
+    let mut parts = vec![("EtcdCluster".to_owned(), to_redacted_yaml(own))];
     for (kind, of) in kinds {
-        parts.push((kind.kind.clone(), listed(session, cluster, &kind, &of).await));
+        parts.push((kind.kind.clone(), list_as_yaml(session, cluster, &kind, &of).await));
     }
     parts
 }
 
-fn kind<K: Resource<DynamicType = ()>>() -> ApiResource {
+fn api_resource<K: Resource<DynamicType = ()>>() -> ApiResource {
     ApiResource::erase::<K>(&())
 }
 
-async fn listed(session: &Session, cluster: &EtcdCluster, kind: &ApiResource, of: &Of) -> String {
+async fn list_as_yaml(
+    session: &Session,
+    cluster: &EtcdCluster,
+    kind: &ApiResource,
+    of: &MatchBy,
+) -> String {
     let api: Api<DynamicObject> =
         Api::namespaced_with(session.backend.kube.clone(), &session.namespace, kind);
-    let label = format!("{CLUSTER_UID}={}", cluster.uid().unwrap_or_default());
+    let label = format!("{CLUSTER_UID_LABEL}={}", cluster.uid().unwrap_or_default());
     let which = match of {
-        Of::Label => ListParams::default().labels(&label),
-        Of::Reference | Of::Event => ListParams::default(),
+        MatchBy::Label => ListParams::default().labels(&label),
+        MatchBy::Reference | MatchBy::Event => ListParams::default(),
     };
     let list = match api.list(&which).await {
         Ok(list) => list.items,
-        Err(failure) => return format!("failed to read: {}\n", chain(&failure)),
+        Err(failure) => return format!("failed to read: {}\n", error_chain(&failure)),
     };
     let name = cluster.name_any();
     let belongs = |it: &DynamicObject| match of {
-        Of::Label => true,
-        Of::Reference => it.data["spec"]["clusterRef"]["name"] == name.as_str(),
-        Of::Event => {
-            it.data["involvedObject"]["name"].as_str().is_some_and(|it| is_about(it, &name))
-        }
+        MatchBy::Label => true,
+        MatchBy::Reference => it.data["spec"]["clusterRef"]["name"] == name.as_str(),
+        MatchBy::Event => it.data["involvedObject"]["name"]
+            .as_str()
+            .is_some_and(|it| belongs_to_cluster(it, &name)),
     };
     let found = list.into_iter().filter(belongs);
     let found: Vec<String> =
-        found.map(|it| yaml(serde_json::to_value(it).unwrap_or_default())).collect();
+        found.map(|it| to_redacted_yaml(serde_json::to_value(it).unwrap_or_default())).collect();
     if found.is_empty() { "none\n".to_owned() } else { found.join("---\n") }
 }
 
-fn yaml(mut object: Value) -> String {
-    without_secrets(&mut object);
+fn to_redacted_yaml(mut object: Value) -> String {
+    redact_object(&mut object);
     serde_saphyr::to_string(&object)
         .unwrap_or_else(|failure| format!("failed to serialize: {failure}\n"))
 }
 
 /// Domains of the annotations that are kept. Other tools may store whole manifests in theirs.
-const KNOWN: [&str; 2] = ["etcd.etcd.io/", "kubernetes.io/"];
+const KEPT_ANNOTATION_DOMAINS: [&str; 2] = ["etcd.etcd.io/", "kubernetes.io/"];
 
 /// Container fields that may contain passwords. For the etcd container, only `env` is redacted.
-const PRIVATE: [&str; 4] = ["args", "command", "env", "httpHeaders"];
+const SENSITIVE_FIELDS: [&str; 4] = ["args", "command", "env", "httpHeaders"];
 
 /// Redacts possible secrets, including those in JSON stored as a string, and removes `managedFields`.
-fn without_secrets(object: &mut Value) {
+fn redact_object(object: &mut Value) {
     match object {
         Value::Object(fields) => {
             fields.remove("managedFields");
             if let Some(Value::Object(annotations)) = fields.get_mut("annotations") {
-                annotations.retain(|key, _| KNOWN.iter().any(|known| key.contains(known)));
+                annotations.retain(|key, _| {
+                    KEPT_ANNOTATION_DOMAINS.iter().any(|known| key.contains(known))
+                });
                 annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
             }
             let is_etcd = fields.get("name").is_some_and(|name| name == "etcd");
             for (key, value) in fields.iter_mut() {
-                let is_private = PRIVATE.contains(&key.as_str()) && !(is_etcd && key != "env");
-                if is_private { blank(value) } else { without_secrets(value) }
+                let is_private =
+                    SENSITIVE_FIELDS.contains(&key.as_str()) && !(is_etcd && key != "env");
+                if is_private { redact_values(value) } else { redact_object(value) }
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(without_secrets),
+        Value::Array(items) => items.iter_mut().for_each(redact_object),
         Value::String(text) if text.starts_with('{') => {
             if let Ok(mut noted) = serde_json::from_str::<Value>(text) {
-                without_secrets(&mut noted);
+                redact_object(&mut noted);
                 *text = noted.to_string();
             }
         }
@@ -115,13 +126,13 @@ fn without_secrets(object: &mut Value) {
 }
 
 /// Replaces every value with a placeholder, except for `name` and `valueFrom`.
-fn blank(value: &mut Value) {
+fn redact_values(value: &mut Value) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(blank),
+        Value::Array(items) => items.iter_mut().for_each(redact_values),
         Value::Object(fields) => {
             for (key, value) in fields.iter_mut() {
                 if !["name", "valueFrom"].contains(&key.as_str()) {
-                    blank(value);
+                    redact_values(value);
                 }
             }
         }
@@ -136,8 +147,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_of_variables_are_left_out_wherever_they_stand() {
-        let text = yaml(json!({
+    fn environment_values_are_redacted_everywhere() {
+        let text = to_redacted_yaml(json!({
             "metadata": {"annotations": {
                 "kubectl.kubernetes.io/last-applied-configuration": "hunter2",
                 "example.org/noted": "hunter2",

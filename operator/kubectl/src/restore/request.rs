@@ -15,12 +15,12 @@ use kube::{
         watcher::{self, watch_object},
     },
 };
-use operator::{EtcdCluster, causes::chain, identity::RESTORE_ANNOTATION};
+use operator::{EtcdCluster, causes::error_chain, identity::RESTORE_ANNOTATION};
 use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
-use super::verdict::{Verdict, is_restoring, verdict};
-use crate::{Failed, Session, backup::is_refusal, written_here};
+use super::verdict::{Verdict, is_restoring, restore_verdict};
+use crate::{PluginError, Session, backup::is_permanent_error, plugin_patch_params};
 
 /// Why a request was not accepted, and what state it is left in.
 #[derive(Debug, thiserror::Error)]
@@ -43,12 +43,12 @@ enum RequestError {
     Superseded,
     #[error(
         "{}\nThe request is still in place, and the restore may start later. To withdraw it: {withdraw}",
-        chain(cause)
+        error_chain(cause)
     )]
     StillInPlace { cause: WaitError, withdraw: String },
     #[error(
         "{}\nThe request may have been stored, and the restore may start later. To withdraw it: {withdraw}",
-        chain(cause)
+        error_chain(cause)
     )]
     MaybeInPlace { cause: WaitError, withdraw: String },
 }
@@ -72,11 +72,11 @@ pub(crate) async fn submit_and_wait(
     value: &str,
     timeout: Option<Duration>,
     progress: &mut impl FnMut(&str),
-) -> Result<(), Failed> {
+) -> Result<(), PluginError> {
     let (api, name) = (session.api::<EtcdCluster>(), cluster.name_any());
     let context = session.context.as_ref().map(|it| format!(" --context {it}")).unwrap_or_default();
     let namespace = &session.namespace;
-    let mut request = Request {
+    let mut request = RestoreRequest {
         changes: watch_object(api.clone(), &name).default_backoff().boxed(),
         api,
         uid: cluster.uid(),
@@ -87,13 +87,13 @@ pub(crate) async fn submit_and_wait(
             "`kubectl annotate etcdcluster {name} -n {namespace}{context} {RESTORE_ANNOTATION}-`"
         ),
     };
-    let failed = |error: RequestError| Failed::Refused(chain(&error));
+    let failed = |error: RequestError| PluginError::Refused(error_chain(&error));
     request.submit().await.map_err(failed)?;
     progress("restore requested; waiting for the operator. Ctrl-C does not withdraw the request");
     request.await_verdict(progress).await.map_err(failed)
 }
 
-struct Request<'a> {
+struct RestoreRequest<'a> {
     api: Api<EtcdCluster>,
     changes: BoxStream<'static, Result<Option<EtcdCluster>, watcher::Error>>,
     uid: Option<String>,
@@ -104,7 +104,7 @@ struct Request<'a> {
     withdraw: String,
 }
 
-impl Request<'_> {
+impl RestoreRequest<'_> {
     /// Withdraws any earlier request, waits until its verdict is gone from the status, and writes the new one.
     async fn submit(&mut self) -> Result<(), RequestError> {
         let mut awaits_cleanup = false;
@@ -122,12 +122,13 @@ impl Request<'_> {
                 return Err(RequestError::ClusterReplaced);
             }
             let has_request = cluster.annotations().contains_key(RESTORE_ANNOTATION);
-            awaits_cleanup = !has_request && verdict(&status, &self.cluster_id) != Verdict::Absent;
+            awaits_cleanup =
+                !has_request && restore_verdict(&status, &self.cluster_id) != Verdict::Absent;
             if has_request {
                 self.annotate(&cluster, None).await.map_err(RequestError::NotSubmitted)?;
             } else if !awaits_cleanup {
                 let written = self.annotate(&cluster, Some(self.value)).await;
-                if written.map_err(|cause| self.submit_failed(cause))? {
+                if written.map_err(|cause| self.classify_submit_error(cause))? {
                     return Ok(());
                 }
             }
@@ -137,21 +138,22 @@ impl Request<'_> {
     async fn await_verdict(&mut self, progress: &mut impl FnMut(&str)) -> Result<(), RequestError> {
         let mut last_message = String::new();
         loop {
-            let cluster = self.next_state().await.map_err(|cause| self.still_in_place(cause))?;
+            let cluster =
+                self.next_state().await.map_err(|cause| self.still_in_place_error(cause))?;
             let cluster = cluster.ok_or(RequestError::Deleted)?;
             let status = cluster.status.clone().unwrap_or_default();
             let annotation = cluster.annotations().get(RESTORE_ANNOTATION);
             if annotation.is_some_and(|value| value != self.value) {
                 return Err(RequestError::Superseded);
             }
-            match verdict(&status, &self.cluster_id) {
+            match restore_verdict(&status, &self.cluster_id) {
                 Verdict::Accepted => return Ok(()),
                 Verdict::Rejected(message) => match self.annotate(&cluster, None).await {
                     Ok(true) => return Err(RequestError::Rejected(message.to_owned())),
                     Ok(false) => {}
                     Err(cause) => {
                         progress(&format!("the operator rejected the restore: {message}"));
-                        return Err(self.still_in_place(cause));
+                        return Err(self.still_in_place_error(cause));
                     }
                 },
                 _ if annotation.is_none() => return Err(RequestError::Superseded),
@@ -174,7 +176,9 @@ impl Request<'_> {
             };
             match change.transpose() {
                 Ok(state) => return Ok(state.flatten().filter(|it| it.uid() == self.uid)),
-                Err(error) if is_refusal(&error) => return Err(WaitError::Watch(error.into())),
+                Err(error) if is_permanent_error(&error) => {
+                    return Err(WaitError::Watch(error.into()));
+                }
                 Err(_) => {}
             }
         }
@@ -191,7 +195,7 @@ impl Request<'_> {
             "resourceVersion": seen.resource_version(),
             "annotations": {RESTORE_ANNOTATION: value},
         }});
-        match self.api.patch(&seen.name_any(), &written_here(), &Patch::Merge(patch)).await {
+        match self.api.patch(&seen.name_any(), &plugin_patch_params(), &Patch::Merge(patch)).await {
             Ok(_) => Ok(true),
             Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(false),
             Err(error) => Err(WaitError::Annotate(error.into())),
@@ -199,7 +203,7 @@ impl Request<'_> {
     }
 
     /// Only a 4xx response proves that the API server did not store the request.
-    fn submit_failed(&self, cause: WaitError) -> RequestError {
+    fn classify_submit_error(&self, cause: WaitError) -> RequestError {
         if let WaitError::Annotate(error) = &cause
             && matches!(&**error, kube::Error::Api(answer) if answer.code < 500)
         {
@@ -208,7 +212,7 @@ impl Request<'_> {
         RequestError::MaybeInPlace { cause, withdraw: self.withdraw.clone() }
     }
 
-    fn still_in_place(&self, cause: WaitError) -> RequestError {
+    fn still_in_place_error(&self, cause: WaitError) -> RequestError {
         RequestError::StillInPlace { cause, withdraw: self.withdraw.clone() }
     }
 }

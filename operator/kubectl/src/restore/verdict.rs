@@ -4,9 +4,9 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use operator::api::{DEGRADED, EtcdClusterStatus, PROGRESSING, RestorePhase};
 
-const RESTORING: &str = "Restoring";
-const PENDING: &str = "RestorePending";
-const REJECTED: &str = "RestoreRejected";
+const REASON_RESTORING: &str = "Restoring";
+const REASON_PENDING: &str = "RestorePending";
+const REASON_REJECTED: &str = "RestoreRejected";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict<'a> {
@@ -21,9 +21,9 @@ pub(super) enum Verdict<'a> {
 }
 
 /// Returns the verdict on a request for the cluster with this ID.
-pub(super) fn verdict<'a>(status: &'a EtcdClusterStatus, cluster_id: &str) -> Verdict<'a> {
+pub(super) fn restore_verdict<'a>(status: &'a EtcdClusterStatus, cluster_id: &str) -> Verdict<'a> {
     let is_replaced = status.cluster_id.as_ref().is_some_and(|id| id != cluster_id);
-    if is_replaced || find(status, PROGRESSING, &[RESTORING]).is_some() {
+    if is_replaced || find_condition(status, PROGRESSING, &[REASON_RESTORING]).is_some() {
         return Verdict::Accepted;
     }
     // The conditions may report a worse problem instead, so they are only a fallback for an operator or CRD without
@@ -38,27 +38,35 @@ pub(super) fn verdict<'a>(status: &'a EtcdClusterStatus, cluster_id: &str) -> Ve
             }
             RestorePhase::Pending => {
                 return Verdict::Pending(
-                    find(status, PROGRESSING, &[PENDING]).map_or("", |it| &it.message),
+                    find_condition(status, PROGRESSING, &[REASON_PENDING])
+                        .map_or("", |it| &it.message),
                 );
             }
             _ => return Verdict::Accepted,
         }
     }
-    let degraded = find(status, DEGRADED, &[PENDING, REJECTED]).filter(|it| it.status == "True");
+    let degraded = find_condition(status, DEGRADED, &[REASON_PENDING, REASON_REJECTED])
+        .filter(|it| it.status == "True");
     if let Some(rejection) = degraded {
         return Verdict::Rejected(&rejection.message);
     }
-    find(status, PROGRESSING, &[PENDING])
+    find_condition(status, PROGRESSING, &[REASON_PENDING])
         .map_or(Verdict::Absent, |it| Verdict::Pending(&it.message))
 }
 
 /// Whether a restore is running. When `Progressing` reports one step of the restore, `Degraded` still has the reason
 /// `Restoring`.
 pub(super) fn is_restoring(status: &EtcdClusterStatus) -> bool {
-    [PROGRESSING, DEGRADED].iter().any(|type_| find(status, type_, &[RESTORING]).is_some())
+    [PROGRESSING, DEGRADED]
+        .iter()
+        .any(|type_| find_condition(status, type_, &[REASON_RESTORING]).is_some())
 }
 
-fn find<'a>(status: &'a EtcdClusterStatus, type_: &str, reasons: &[&str]) -> Option<&'a Condition> {
+fn find_condition<'a>(
+    status: &'a EtcdClusterStatus,
+    type_: &str,
+    reasons: &[&str],
+) -> Option<&'a Condition> {
     status.conditions.iter().find(|it| it.type_ == type_ && reasons.contains(&it.reason.as_str()))
 }
 
@@ -69,7 +77,11 @@ mod tests {
 
     use super::{Verdict::*, *};
 
-    fn status(id: Option<&str>, progressing: &str, degraded: (&str, &str)) -> EtcdClusterStatus {
+    fn status_with_conditions(
+        id: Option<&str>,
+        progressing: &str,
+        degraded: (&str, &str),
+    ) -> EtcdClusterStatus {
         let condition = |type_: &str, (status, reason): (&str, &str)| Condition {
             type_: type_.to_owned(),
             status: status.to_owned(),
@@ -95,30 +107,43 @@ mod tests {
             (Some("a"), "UpToDate", healthy, Absent),
             (None, "UpToDate", healthy, Absent),
             (Some("b"), "UpToDate", healthy, Accepted),
-            (Some("a"), RESTORING, ("True", RESTORING), Accepted),
-            (Some("a"), PENDING, healthy, Pending(PROGRESSING)),
-            (Some("a"), PENDING, ("False", PENDING), Pending(PROGRESSING)),
-            (Some("a"), PENDING, ("True", "MemberUnhealthy"), Pending(PROGRESSING)),
-            (Some("a"), PENDING, ("True", PENDING), Rejected(DEGRADED)),
-            (Some("a"), "UpToDate", ("True", REJECTED), Rejected(DEGRADED)),
+            (Some("a"), REASON_RESTORING, ("True", REASON_RESTORING), Accepted),
+            (Some("a"), REASON_PENDING, healthy, Pending(PROGRESSING)),
+            (Some("a"), REASON_PENDING, ("False", REASON_PENDING), Pending(PROGRESSING)),
+            (Some("a"), REASON_PENDING, ("True", "MemberUnhealthy"), Pending(PROGRESSING)),
+            (Some("a"), REASON_PENDING, ("True", REASON_PENDING), Rejected(DEGRADED)),
+            (Some("a"), "UpToDate", ("True", REASON_REJECTED), Rejected(DEGRADED)),
         ] {
-            let status = status(id, progressing, degraded);
-            assert_eq!(verdict(&status, "a"), expected, "{id:?} {progressing} {degraded:?}");
+            let status = status_with_conditions(id, progressing, degraded);
+            assert_eq!(
+                restore_verdict(&status, "a"),
+                expected,
+                "{id:?} {progressing} {degraded:?}"
+            );
         }
     }
 
     #[test]
     fn a_restore_is_running_while_progressing_names_one_of_its_steps() {
-        assert!(is_restoring(&status(Some("a"), "AnyStep", ("False", RESTORING))));
-        assert!(!is_restoring(&status(Some("a"), PENDING, ("True", PENDING))));
+        assert!(is_restoring(&status_with_conditions(
+            Some("a"),
+            "AnyStep",
+            ("False", REASON_RESTORING)
+        )));
+        assert!(!is_restoring(&status_with_conditions(
+            Some("a"),
+            REASON_PENDING,
+            ("True", REASON_PENDING)
+        )));
     }
 
     #[test]
     fn a_rejection_is_seen_while_the_conditions_report_another_problem() {
-        let mut status = status(Some("a"), "MemberUnhealthy", ("True", "MemberUnhealthy"));
+        let mut status =
+            status_with_conditions(Some("a"), "MemberUnhealthy", ("True", "MemberUnhealthy"));
         let (phase, message) = (RestorePhase::Rejected, Some("too late".to_owned()));
         status.restore =
             Some(operator::api::RestoreStatus { phase, message, ..Default::default() });
-        assert_eq!(verdict(&status, "a"), Rejected("too late"));
+        assert_eq!(restore_verdict(&status, "a"), Rejected("too late"));
     }
 }

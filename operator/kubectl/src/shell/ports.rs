@@ -5,44 +5,49 @@ use kube::ResourceExt;
 use operator::{EtcdCluster, identity::CLIENT_PORT};
 use tokio::{io::copy_bidirectional, net::TcpListener};
 
-use crate::{Failed, Session, forward::Forward, hands_off, here};
+use crate::{PluginError, Session, forward::PortForwarder, hands_off, io_error};
 
 /// Starts forwarding a local port to each running member, or only to `member`, and returns the ports.
-pub(super) async fn open(
+pub(super) async fn open_local_ports(
     session: &Session,
     cluster: &EtcdCluster,
     member: Option<&str>,
-) -> Result<Vec<u16>, Failed> {
+) -> Result<Vec<u16>, PluginError> {
     let name = cluster.name_any();
     let pods = session.api::<Pod>();
-    let mut found = session.pods_of(cluster).await?;
+    let mut found = session.member_pods(cluster).await?;
     if let Some(member) = member {
         let names: Vec<String> = found.iter().map(ResourceExt::name_any).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let wanted = hands_off::find(&name, member, &names)?;
+        let wanted = hands_off::find_member(&name, member, &names)?;
         found.retain(|pod| pod.name_any() == wanted);
     }
     let runs =
         |pod: &&Pod| pod.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Running");
     let mut ports = Vec::new();
     for pod in found.iter().filter(runs) {
-        let listener = TcpListener::bind(("127.0.0.1", 0)).await.map_err(here("open a port"))?;
-        ports.push(listener.local_addr().map_err(here("open a port"))?.port());
-        tokio::spawn(forward(listener, Forward::new(pods.clone()), pod.name_any()));
+        let listener =
+            TcpListener::bind(("127.0.0.1", 0)).await.map_err(io_error("open a port"))?;
+        ports.push(listener.local_addr().map_err(io_error("open a port"))?.port());
+        tokio::spawn(forward_connections(
+            listener,
+            PortForwarder::new(pods.clone()),
+            pod.name_any(),
+        ));
     }
     if ports.is_empty() {
-        let status = session.command("status", &name);
+        let status = session.format_command("status", &name);
         let why = format!("no member of {name} is running; run {status} to see why");
-        return Err(Failed::Refused(why));
+        return Err(PluginError::Refused(why));
     }
     Ok(ports)
 }
 
-async fn forward(listener: TcpListener, to: Forward, pod: String) {
+async fn forward_connections(listener: TcpListener, to: PortForwarder, pod: String) {
     while let Ok((mut here, _)) = listener.accept().await {
         let (to, pod) = (to.clone(), pod.clone());
         tokio::spawn(async move {
-            match to.to_pod(&pod, CLIENT_PORT).await {
+            match to.connect_to_pod(&pod, CLIENT_PORT).await {
                 // Copy until the connection closes. Errors only end this connection.
                 Ok(mut there) => drop(copy_bidirectional(&mut here, &mut there).await),
                 Err(failure) => crate::print_to_stderr(&failure.to_string()),

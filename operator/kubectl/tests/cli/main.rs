@@ -8,22 +8,22 @@ use std::{io, process::Stdio};
 
 use serde_json::{Value, json};
 
-use mock::{Mock, condition, finish};
+use mock::{MockApiServer, condition, run_to_completion};
 
 #[tokio::test]
 async fn lists_are_printed_as_json_on_request() {
-    let mock = Mock::idle().await;
+    let mock = MockApiServer::start_idle().await;
     for line in ["status -A -o json", "status -o json"] {
-        let run = mock.run(line).await;
+        let run = mock.run_plugin(line).await;
         let printed: Value = serde_json::from_str(&run.stdout).expect("JSON");
         assert_eq!(printed["items"][0]["name"], "demo");
-        assert_eq!(printed["items"][0]["status"]["clusterID"], mock::ID);
+        assert_eq!(printed["items"][0]["status"]["clusterID"], mock::CLUSTER_ID);
     }
 }
 
 #[tokio::test]
 async fn a_closed_pipe_does_not_cause_a_panic() {
-    let mock = Mock::idle().await;
+    let mock = MockApiServer::start_idle().await;
     for (line, code) in [
         ("--help", 0),
         ("status -A", 0),
@@ -32,7 +32,7 @@ async fn a_closed_pipe_does_not_cause_a_panic() {
         ("restore demo @latest --yes --timeout 1s", 1),
     ] {
         let closed = || Stdio::from(io::pipe().expect("a pipe").1);
-        let mut command = mock.command(line);
+        let mut command = mock.plugin_command(line);
         let status = command.stdout(closed()).stderr(closed()).status().await;
         assert_eq!(status.expect("it starts").code(), Some(code), "{line}");
     }
@@ -48,13 +48,14 @@ async fn approvals_that_can_lose_writes_need_confirmation() {
         ("use-volumes", false),
         ("maintenance-approved-at", false),
     ] {
-        let mock = Mock::start(|_| vec![json!([condition("Progressing", "Restoring")])]).await;
-        mock.offer(word, "1a/b");
-        let mut run = finish(mock.command(&format!("approve demo {word}"))).await;
+        let mock =
+            MockApiServer::start(|_| vec![json!([condition("Progressing", "Restoring")])]).await;
+        mock.request_approval(word, "1a/b");
+        let mut run = run_to_completion(mock.plugin_command(&format!("approve demo {word}"))).await;
         if needs_confirmation {
             run.assert_failed(&["can lose writes", "--yes"]);
             assert_eq!(mock.annotation(word), None, "{word}");
-            run = mock.run(&format!("approve demo {word} --yes")).await;
+            run = mock.run_plugin(&format!("approve demo {word} --yes")).await;
         }
         run.assert_succeeded();
         assert_eq!(mock.annotation(word).as_deref(), Some("1a/b"), "{word}");

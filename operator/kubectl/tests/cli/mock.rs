@@ -22,17 +22,17 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::{net::TcpListener, process::Command, sync::watch, time::timeout};
 
-pub const ID: &str = "9d3f0c1b2a4e5f60";
+pub const CLUSTER_ID: &str = "9d3f0c1b2a4e5f60";
 
 /// A scripted operator: given the restore annotation after a patch, returns the successive condition lists to write.
-type Operator = fn(Option<&str>) -> Vec<Value>;
+type ScriptedOperator = fn(Option<&str>) -> Vec<Value>;
 
-pub struct Mock {
+pub struct MockApiServer {
     pub address: String,
     folder: TempDir,
     /// Every state of the cluster. A state's `resourceVersion` is its index plus one.
     history: watch::Sender<Vec<Value>>,
-    operator: Operator,
+    operator: ScriptedOperator,
     pub requests: Mutex<Vec<(String, HeaderMap)>>,
 }
 
@@ -44,16 +44,16 @@ pub fn condition(type_: &str, reason: &str) -> Value {
     })
 }
 
-impl Mock {
+impl MockApiServer {
     /// Starts a server whose operator never responds.
-    pub async fn idle() -> Arc<Self> {
+    pub async fn start_idle() -> Arc<Self> {
         Self::start(|_| Vec::new()).await
     }
 
-    pub async fn start(operator: Operator) -> Arc<Self> {
+    pub async fn start(operator: ScriptedOperator) -> Arc<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let mut status = json!(operator::api::EtcdClusterStatus::default());
-        status["clusterID"] = json!(ID);
+        status["clusterID"] = json!(CLUSTER_ID);
         let store = json!({"s3": {"bucket": "backups", "credentialsSecretRef": {"name": "keys"}}});
         let cluster = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
@@ -80,7 +80,7 @@ impl Mock {
         mock
     }
 
-    pub fn path(&self, file: &str) -> PathBuf {
+    pub fn temp_path(&self, file: &str) -> PathBuf {
         self.folder.path().join(file)
     }
 
@@ -91,18 +91,18 @@ impl Mock {
             "clusters": [{"name": "mock", "cluster": cluster}],
             "contexts": [{"name": "mock", "context": {"cluster": "mock", "namespace": ""}}],
         });
-        fs::write(self.path("config"), kubeconfig.to_string()).expect("to write");
+        fs::write(self.temp_path("config"), kubeconfig.to_string()).expect("to write");
     }
 
-    pub fn command(&self, line: &str) -> Command {
+    pub fn plugin_command(&self, line: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_kubectl-etcd"));
-        command.args(line.split(' ')).env_clear().env("KUBECONFIG", self.path("config"));
+        command.args(line.split(' ')).env_clear().env("KUBECONFIG", self.temp_path("config"));
         command.stdin(Stdio::null()).kill_on_drop(true);
         command
     }
 
-    pub async fn run(&self, line: &str) -> Run {
-        finish(self.command(line)).await
+    pub async fn run_plugin(&self, line: &str) -> PluginOutput {
+        run_to_completion(self.plugin_command(line)).await
     }
 
     pub fn annotation(&self, name: &str) -> Option<String> {
@@ -111,15 +111,17 @@ impl Mock {
     }
 
     pub fn set_restore_annotation(&self, value: &str) {
-        self.update(|it| it["metadata"]["annotations"] = json!({"etcd.etcd.io/restore": value}));
+        self.update_cluster(|it| {
+            it["metadata"]["annotations"] = json!({"etcd.etcd.io/restore": value})
+        });
     }
 
     pub fn set_conditions(&self, conditions: Value) {
-        self.update(|cluster| cluster["status"]["conditions"] = conditions);
+        self.update_cluster(|cluster| cluster["status"]["conditions"] = conditions);
     }
 
     /// Sets a condition whose message requests the approval `word`.
-    pub fn offer(&self, word: &str, value: &str) {
+    pub fn request_approval(&self, word: &str, value: &str) {
         let mut degraded = condition("Degraded", "QuorumLost");
         degraded["message"] = json!(format!(
             "`kubectl annotate etcdcluster demo -n default --overwrite etcd.etcd.io/{word}={value}`"
@@ -128,7 +130,7 @@ impl Mock {
     }
 
     /// Waits until the cluster has a restore annotation.
-    pub async fn until_requested(&self) {
+    pub async fn wait_for_restore_request(&self) {
         let mut changes = self.history.subscribe();
         while self.annotation("restore").is_none() {
             let changed = timeout(Duration::from_secs(60), changes.changed()).await;
@@ -136,7 +138,7 @@ impl Mock {
         }
     }
 
-    pub fn update(&self, change: impl FnOnce(&mut Value)) {
+    pub fn update_cluster(&self, change: impl FnOnce(&mut Value)) {
         let mut cluster = self.cluster();
         change(&mut cluster);
         self.history.send_modify(|history| {
@@ -170,7 +172,7 @@ impl Mock {
             let metadata = json!({"resourceVersion": cluster["metadata"]["resourceVersion"]});
             (200, json!({"metadata": metadata, "items": [cluster]}))
         } else {
-            failure(404)
+            error_response(404)
         };
         let response = Response::builder().status(code).body(Full::from(format!("{body}\n")));
         Ok(response.expect("a response"))
@@ -188,11 +190,11 @@ impl Mock {
     fn patch(&self, patch: &Value) -> (u16, Value) {
         let expected = &patch["metadata"]["resourceVersion"];
         if !expected.is_null() && *expected != self.cluster()["metadata"]["resourceVersion"] {
-            return failure(409);
+            return error_response(409);
         }
         let mut annotations = patch["metadata"]["annotations"].as_object().expect("a map").clone();
         annotations.retain(|_, value| !value.is_null());
-        self.update(|cluster| cluster["metadata"]["annotations"] = json!(annotations));
+        self.update_cluster(|cluster| cluster["metadata"]["annotations"] = json!(annotations));
         let patched = self.cluster();
         for conditions in (self.operator)(self.annotation("restore").as_deref()) {
             self.set_conditions(conditions);
@@ -201,25 +203,29 @@ impl Mock {
     }
 }
 
-fn failure(code: u16) -> (u16, Value) {
+fn error_response(code: u16) -> (u16, Value) {
     (code, json!({"kind": "Status", "status": "Failure", "message": "failed", "code": code}))
 }
 
 #[derive(Debug)]
-pub struct Run {
+pub struct PluginOutput {
     code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
 }
 
-pub async fn finish(mut command: Command) -> Run {
+pub async fn run_to_completion(mut command: Command) -> PluginOutput {
     let output = timeout(Duration::from_secs(60), command.output()).await;
     let output = output.expect("it ends").expect("it starts");
     let text = |bytes| String::from_utf8(bytes).expect("UTF-8");
-    Run { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
+    PluginOutput {
+        code: output.status.code(),
+        stdout: text(output.stdout),
+        stderr: text(output.stderr),
+    }
 }
 
-impl Run {
+impl PluginOutput {
     #[track_caller]
     pub fn assert_succeeded(&self) {
         assert_eq!(self.code, Some(0), "{self:?}");

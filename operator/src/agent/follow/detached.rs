@@ -14,31 +14,31 @@ use tokio::time::Instant;
 use tracing::info;
 
 use super::{
-    FollowFailed,
-    position::{Origin, backed_up_revision},
-    record::Record,
+    ArchiverError,
+    position::{PositionOrigin, newest_backup_revision},
+    record::LogWriter,
 };
 
 /// The interval at which the backup request is repeated, because it is lost with the pod. The kubelet restarts a
 /// container without back-off if it has run for ten minutes.
-const REQUEST_INTERVAL: Duration = Duration::from_secs(11 * 60);
+const BACKUP_REQUEST_INTERVAL: Duration = Duration::from_secs(11 * 60);
 
 /// The state of a change log that is waiting for a full backup.
 #[derive(Clone, Copy)]
-pub(super) struct Detached {
+pub(super) struct DetachedLog {
     /// The lowest revision that a full backup must have for the log to continue it.
     from: i64,
     since: Instant,
 }
 
-impl Detached {
+impl DetachedLog {
     /// Starts waiting for a full backup, or returns `None` if the log needs none. Fails in order to request the backup,
     /// unless the previous run has done so.
     pub(super) async fn resume(
-        origin: Origin,
-        record: &mut Record,
-    ) -> Result<Option<Self>, FollowFailed> {
-        let Origin::Detached { from, is_requested } = origin else { return Ok(None) };
+        origin: PositionOrigin,
+        record: &mut LogWriter,
+    ) -> Result<Option<Self>, ArchiverError> {
+        let PositionOrigin::Detached { from, is_requested } = origin else { return Ok(None) };
         let detached = Self { from, since: Instant::now() };
         if !is_requested {
             return Err(detached.request_backup(record).await);
@@ -49,23 +49,23 @@ impl Detached {
 
     /// Whether the store has the awaited full backup. Fails periodically in order to repeat the request. `record` must
     /// have no buffered writes.
-    pub(super) async fn is_attached(
+    pub(super) async fn has_base_backup(
         self,
         store: &Arc<dyn ObjectStore>,
         folder: &Path,
-        record: &mut Record,
-    ) -> Result<bool, FollowFailed> {
-        if backed_up_revision(store, folder, record.history()).await? >= Some(self.from) {
+        record: &mut LogWriter,
+    ) -> Result<bool, ArchiverError> {
+        if newest_backup_revision(store, folder, record.history()).await? >= Some(self.from) {
             return Ok(true);
         }
-        if self.since.elapsed() >= REQUEST_INTERVAL {
+        if self.since.elapsed() >= BACKUP_REQUEST_INTERVAL {
             return Err(self.request_backup(record).await);
         }
         Ok(false)
     }
 
-    async fn request_backup(self, record: &mut Record) -> FollowFailed {
+    async fn request_backup(self, record: &mut LogWriter) -> ArchiverError {
         let why = format!("the change log has a gap before revision {}", self.from + 1);
-        record.store().await.err().unwrap_or(FollowFailed::NoBackup(why))
+        record.upload_file().await.err().unwrap_or(ArchiverError::NoBackup(why))
     }
 }

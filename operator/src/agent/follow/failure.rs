@@ -6,36 +6,36 @@ use jiff::Timestamp;
 use tonic::Code;
 
 use crate::{
-    agent::{StoreFailed, log::Unreadable, stored::Unknown},
-    api::RecipientsRefused,
+    agent::{StoreError, log::LogReadError, stored::CatalogError},
+    api::InvalidRecipients,
     etcd::CallFailed,
-    tls::TlsFailed,
+    tls::TlsError,
 };
 
 /// The maximum wait for a watch to deliver a revision that the member has already committed.
-pub(super) const SILENCE: Duration = Duration::from_secs(20);
+pub(super) const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// An error that makes the log archiver exit.
 #[derive(Debug, thiserror::Error)]
-pub enum FollowFailed {
+pub enum ArchiverError {
     /// The backup store cannot be opened.
     #[error(transparent)]
-    Store(#[from] StoreFailed),
+    Store(#[from] StoreError),
     /// The backups in the store cannot be listed or read.
     #[error(transparent)]
-    Unknown(#[from] Unknown),
+    Unknown(#[from] CatalogError),
     /// The `age` recipients are invalid.
     #[error(transparent)]
-    Recipients(#[from] RecipientsRefused),
+    Recipients(#[from] InvalidRecipients),
     /// The TLS certificates for etcd are invalid.
     #[error(transparent)]
-    Tls(#[from] TlsFailed),
+    Tls(#[from] TlsError),
     /// The change log cannot continue without a new full backup.
     #[error("a full backup is needed: {0}")]
     NoBackup(String),
     /// The newest change log file is unreadable.
     #[error("a full backup is needed: failed to read the last change log file {0}")]
-    Damaged(String, #[source] Unreadable),
+    Damaged(String, #[source] LogReadError),
     /// The cluster is not the one that wrote the log, or was reset to an earlier state.
     #[error(
         "the cluster does not match the change log in the store: {0}. After a quorum recovery, \
@@ -49,11 +49,11 @@ pub enum FollowFailed {
         until: Timestamp,
         /// The last connection error.
         #[source]
-        why: Lost,
+        why: ConnectionError,
     },
     /// No member has responded since the archiver started.
     #[error("failed to reach the cluster")]
-    Unreached(#[source] Lost),
+    Unreached(#[source] ConnectionError),
     /// The upload of a log file failed.
     #[error("writes since {until:.0} are not backed up: failed to store {file}")]
     NotStored {
@@ -71,21 +71,21 @@ pub enum FollowFailed {
     Packing(#[from] io::Error),
 }
 
-impl FollowFailed {
+impl ArchiverError {
     /// Whether a new full backup would let the archiver continue.
-    pub(in super::super) fn wants_backup(&self) -> bool {
+    pub(in super::super) fn needs_full_backup(&self) -> bool {
         matches!(self, Self::NoBackup(_) | Self::Damaged(..))
     }
 
     /// Whether the pod must be recreated, because it may predate its ServiceAccount's cloud identity.
-    pub(in super::super) fn wants_pod(&self) -> bool {
-        matches!(self, Self::Store(StoreFailed::NoIdentity(_) | StoreFailed::NotIdentified(_)))
+    pub(in super::super) fn needs_new_pod(&self) -> bool {
+        matches!(self, Self::Store(StoreError::NoIdentity(_) | StoreError::NotIdentified(_)))
     }
 }
 
 /// An error that ends one connection to a member. Reconnecting may help.
 #[derive(Debug, thiserror::Error)]
-pub enum Lost {
+pub enum ConnectionError {
     /// The connection could not be established or was interrupted.
     #[error("the connection to the member was lost")]
     Connection(#[from] etcd_client::Error),
@@ -102,11 +102,11 @@ pub enum Lost {
     #[error("etcd has compacted its history up to revision {0}")]
     Compacted(i64),
     /// The watch did not deliver a committed revision in time.
-    #[error("the member's watch did not deliver revision {0} within {SILENCE:?}")]
+    #[error("the member's watch did not deliver revision {0} within {WATCH_DELIVERY_TIMEOUT:?}")]
     Silent(i64),
 }
 
-impl Lost {
+impl ConnectionError {
     /// Whether a watch response exceeded the size limit of this client or of etcd's gRPC server.
     pub(super) fn is_too_large(&self) -> bool {
         let codes = [Code::OutOfRange, Code::ResourceExhausted];
@@ -115,30 +115,30 @@ impl Lost {
 }
 
 /// An error that ends either the current connection (`Here`) or the whole archiver (`All`).
-pub(super) enum Broken {
-    Here(Lost),
-    All(FollowFailed),
+pub(super) enum SessionError {
+    Here(ConnectionError),
+    All(ArchiverError),
 }
 
-impl From<Lost> for Broken {
-    fn from(lost: Lost) -> Self {
+impl From<ConnectionError> for SessionError {
+    fn from(lost: ConnectionError) -> Self {
         Self::Here(lost)
     }
 }
 
-impl From<CallFailed> for Broken {
+impl From<CallFailed> for SessionError {
     fn from(failed: CallFailed) -> Self {
         Self::Here(failed.into())
     }
 }
 
-impl From<FollowFailed> for Broken {
-    fn from(failed: FollowFailed) -> Self {
+impl From<ArchiverError> for SessionError {
+    fn from(failed: ArchiverError) -> Self {
         Self::All(failed)
     }
 }
 
-impl From<io::Error> for Broken {
+impl From<io::Error> for SessionError {
     fn from(error: io::Error) -> Self {
         Self::All(error.into())
     }

@@ -10,16 +10,16 @@ use std::{
 use http::StatusCode;
 use tokio::time::Instant;
 
-use crate::agent::SAVED_REVISION;
+use crate::agent::SAVED_REVISION_METRIC;
 
 /// The lower bound of the readiness timeout, so that transient delays do not fail the probe when the interval is short.
-const LEAST: Duration = Duration::from_secs(15);
+const MIN_READINESS_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A shared handle to the log archiver's progress, from which `/readyz` and `/metrics` are served.
 #[derive(Clone)]
-pub(super) struct Told(Arc<Mutex<Saved>>);
+pub(super) struct ArchiverHealth(Arc<Mutex<ArchiveProgress>>);
 
-struct Saved {
+struct ArchiveProgress {
     /// The archiver is ready for this long after the store was last up to date.
     patience: Duration,
     /// The last time the store was up to date, or the archiver's start time.
@@ -30,10 +30,10 @@ struct Saved {
     bytes: u64,
 }
 
-impl Told {
+impl ArchiverHealth {
     pub(super) fn new(interval: Duration) -> Self {
-        let patience = (interval * 3).max(LEAST);
-        Self(Arc::new(Mutex::new(Saved {
+        let patience = (interval * 3).max(MIN_READINESS_TIMEOUT);
+        Self(Arc::new(Mutex::new(ArchiveProgress {
             patience,
             at: Instant::now(),
             is_any: false,
@@ -43,17 +43,17 @@ impl Told {
     }
 
     /// Records that every write up to `revision` is stored. `bytes` is the total uploaded so far.
-    pub(super) fn saved(&self, revision: i64, bytes: u64) {
+    pub(super) fn record_progress(&self, revision: i64, bytes: u64) {
         let mut saved = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        *saved = Saved { at: Instant::now(), is_any: true, revision, bytes, ..*saved };
+        *saved = ArchiveProgress { at: Instant::now(), is_any: true, revision, bytes, ..*saved };
     }
 
     /// Sets the revision that the store can restore, without counting that as progress.
-    pub(super) fn has_stored(&self, revision: i64) {
+    pub(super) fn set_restorable_revision(&self, revision: i64) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).revision = revision;
     }
 
-    pub(super) fn answer(&self, path: &str) -> (StatusCode, String) {
+    pub(super) fn handle_request(&self, path: &str) -> (StatusCode, String) {
         let saved = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let unsaved = saved.at.elapsed();
         match path {
@@ -66,10 +66,10 @@ impl Told {
             ),
             "/metrics" => {
                 let seconds = unsaved.as_secs();
-                let Saved { revision, bytes, .. } = *saved;
+                let ArchiveProgress { revision, bytes, .. } = *saved;
                 let metrics = [
                     ("etcd_backup_unsaved_seconds", "gauge", seconds),
-                    (SAVED_REVISION, "gauge", revision.unsigned_abs()),
+                    (SAVED_REVISION_METRIC, "gauge", revision.unsigned_abs()),
                     ("etcd_backup_stored_bytes_total", "counter", bytes),
                 ];
                 let lines = metrics
@@ -89,15 +89,15 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn it_follows_while_little_is_unsaved() {
-        let told = Told::new(Duration::from_secs(10));
-        let is_ready = || told.answer("/readyz").0 == StatusCode::OK;
+    async fn ready_until_three_intervals_are_missed() {
+        let told = ArchiverHealth::new(Duration::from_secs(10));
+        let is_ready = || told.handle_request("/readyz").0 == StatusCode::OK;
         assert!(!is_ready());
-        told.saved(812, 5000);
+        told.record_progress(812, 5000);
         assert!(is_ready());
         tokio::time::advance(Duration::from_secs(30)).await;
         assert!(is_ready());
-        let metrics = told.answer("/metrics").1;
+        let metrics = told.handle_request("/metrics").1;
         for line in ["etcd_backup_unsaved_seconds 30\n", "etcd_backup_saved_revision 812\n"] {
             assert!(metrics.contains(line), "{metrics}");
         }

@@ -7,32 +7,36 @@ use std::mem;
 
 use etcd_client::{Client, WatchOptions, WatchStream, proto::PbWatchResponse};
 
-use super::Lost;
-use crate::database::{KeyValue, Write};
+use super::ConnectionError;
+use crate::database::{KeyValue, WriteEvent};
 
 /// The largest unfragmented response that the agent holds in memory: a delete of about a million keys.
-const LARGEST_WHOLE: usize = 32 << 20;
+const MAX_UNFRAGMENTED_BYTES: usize = 32 << 20;
 
 /// The maximum size of a response fragment. etcd's fragments are slightly larger than its request limit, which is 1.5
 /// MiB by default.
-const LARGEST_FRAGMENT: usize = 256 << 20;
+const MAX_FRAGMENT_BYTES: usize = 256 << 20;
 
 /// All writes of one revision, in order.
-pub(super) type Revision = Vec<Write>;
+pub(super) type RevisionWrites = Vec<WriteEvent>;
 
-pub(super) struct Watch {
+pub(super) struct RevisionWatch {
     answers: WatchStream,
     /// The writes received so far of a revision that may continue in the next fragment.
-    begun: Revision,
+    begun: RevisionWrites,
 }
 
-impl Watch {
+impl RevisionWatch {
     /// Watches all keys from a revision on.
     ///
     /// Fragments are a last resort: etcd's time to build one is quadratic in its number of events (`sendFragments` in its
     /// `v3rpc/watch.go`), which is over a minute for a delete of 100,000 keys.
-    pub(super) async fn open(client: &Client, from: i64, in_fragments: bool) -> Result<Self, Lost> {
-        let largest = if in_fragments { LARGEST_FRAGMENT } else { LARGEST_WHOLE };
+    pub(super) async fn open(
+        client: &Client,
+        from: i64,
+        in_fragments: bool,
+    ) -> Result<Self, ConnectionError> {
+        let largest = if in_fragments { MAX_FRAGMENT_BYTES } else { MAX_UNFRAGMENTED_BYTES };
         let mut client = client.watch_client().max_decoding_message_size(largest);
         let options = WatchOptions::new().with_all_keys().with_start_revision(from);
         let options = if in_fragments { options.with_fragment() } else { options };
@@ -41,18 +45,18 @@ impl Watch {
     }
 
     /// Waits for the next watch response and returns the revisions that it completes. Cancel safe.
-    pub(super) async fn next(&mut self) -> Result<Vec<Revision>, Lost> {
-        let answer = self.answers.message().await?.ok_or(Lost::Ended)?.0;
+    pub(super) async fn next_revisions(&mut self) -> Result<Vec<RevisionWrites>, ConnectionError> {
+        let answer = self.answers.message().await?.ok_or(ConnectionError::Ended)?.0;
         if answer.compact_revision > 0 {
-            return Err(Lost::Compacted(answer.compact_revision));
+            return Err(ConnectionError::Compacted(answer.compact_revision));
         }
         if answer.canceled {
-            return Err(Lost::Refused(answer.cancel_reason));
+            return Err(ConnectionError::Refused(answer.cancel_reason));
         }
-        Ok(self.whole(answer))
+        Ok(self.collect_complete_revisions(answer))
     }
 
-    fn whole(&mut self, answer: PbWatchResponse) -> Vec<Revision> {
+    fn collect_complete_revisions(&mut self, answer: PbWatchResponse) -> Vec<RevisionWrites> {
         let mut whole = Vec::new();
         for event in answer.events {
             let is_deletion = event.r#type != 0;
@@ -70,7 +74,7 @@ impl Watch {
             if self.begun.last().is_some_and(|it| it.kv.mod_revision != kv.mod_revision) {
                 whole.push(mem::take(&mut self.begun));
             }
-            self.begun.push(Write { is_deletion, kv });
+            self.begun.push(WriteEvent { is_deletion, kv });
         }
         if !answer.fragment && !self.begun.is_empty() {
             whole.push(mem::take(&mut self.begun));

@@ -2,46 +2,46 @@
 
 use object_store::path::Path;
 
-use super::Span;
+use super::LogSpan;
 
 /// The span and path of a change log file.
-pub(in super::super) type File = (Span, Path);
+pub(in super::super) type LogFileEntry = (LogSpan, Path);
 
 /// A sequence of log files without missing revisions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in super::super) struct Chain {
+pub(in super::super) struct LogChain {
     /// The files in replay order.
-    pub(in super::super) files: Vec<File>,
+    pub(in super::super) files: Vec<LogFileEntry>,
     /// The last revision that the files reach.
     pub(in super::super) last: i64,
 }
 
 /// Selects the files that cover the revisions after `after`, up to `to` or the first gap. `files` must be sorted by
 /// first revision.
-pub(in super::super) fn chain(files: &[File], after: i64, to: i64) -> Chain {
-    let (mut found, mut last): (Vec<File>, i64) = (Vec::new(), after);
-    let mut best: Option<&File> = None;
+pub(in super::super) fn build_chain(files: &[LogFileEntry], after: i64, to: i64) -> LogChain {
+    let (mut found, mut last): (Vec<LogFileEntry>, i64) = (Vec::new(), after);
+    let mut best: Option<&LogFileEntry> = None;
     for file in files {
         let (span, _) = file;
         if span.first > last + 1 {
             // Of the files that continue from `last`, take the one that reaches furthest.
-            last = take(&mut found, best.take(), last);
+            last = push_file(&mut found, best.take(), last);
         }
         if last >= to {
-            return Chain { files: found, last: to };
+            return LogChain { files: found, last: to };
         }
         if span.first > last + 1 {
-            return Chain { files: found, last };
+            return LogChain { files: found, last };
         }
         if span.last > best.map_or(last, |(it, _)| it.last) {
             best = Some(file);
         }
     }
-    last = take(&mut found, best, last);
-    Chain { files: found, last: last.min(to) }
+    last = push_file(&mut found, best, last);
+    LogChain { files: found, last: last.min(to) }
 }
 
-fn take(found: &mut Vec<File>, file: Option<&File>, last: i64) -> i64 {
+fn push_file(found: &mut Vec<LogFileEntry>, file: Option<&LogFileEntry>, last: i64) -> i64 {
     let Some(file) = file else { return last };
     found.push(file.clone());
     file.0.last
@@ -53,30 +53,30 @@ mod tests {
 
     use super::*;
 
-    fn way(files: &[(i64, i64)], after: i64, to: i64) -> (Vec<(i64, i64)>, i64) {
+    fn chained_ranges(files: &[(i64, i64)], after: i64, to: i64) -> (Vec<(i64, i64)>, i64) {
         let until = Timestamp::UNIX_EPOCH;
-        let file = |&(first, last): &(i64, i64)| (Span { first, last, until }, Path::from("x"));
-        let files: Vec<File> = files.iter().map(file).collect();
-        let Chain { files, last } = chain(&files, after, to);
+        let file = |&(first, last): &(i64, i64)| (LogSpan { first, last, until }, Path::from("x"));
+        let files: Vec<LogFileEntry> = files.iter().map(file).collect();
+        let LogChain { files, last } = build_chain(&files, after, to);
         (files.iter().map(|(it, _)| (it.first, it.last)).collect(), last)
     }
 
     #[test]
-    fn the_way_goes_on_until_a_revision_is_missing() {
+    fn chain_ends_at_the_first_missing_revision() {
         let files = [(1, 5), (6, 9), (10, 9), (10, 20), (25, 30)];
-        assert_eq!(way(&files, 0, 12), (vec![(1, 5), (6, 9), (10, 20)], 12));
-        assert_eq!(way(&files, 0, 9), (vec![(1, 5), (6, 9)], 9));
+        assert_eq!(chained_ranges(&files, 0, 12), (vec![(1, 5), (6, 9), (10, 20)], 12));
+        assert_eq!(chained_ranges(&files, 0, 9), (vec![(1, 5), (6, 9)], 9));
         // A full backup may end in the middle of a file.
-        assert_eq!(way(&files, 7, i64::MAX), (vec![(6, 9), (10, 20)], 20));
-        assert_eq!(way(&files, 22, 30), (vec![], 22));
-        assert_eq!(way(&files, 24, i64::MAX), (vec![(25, 30)], 30));
-        assert_eq!(way(&files, 30, i64::MAX), (vec![], 30));
-        assert_eq!(way(&[], 7, 8), (vec![], 7));
+        assert_eq!(chained_ranges(&files, 7, i64::MAX), (vec![(6, 9), (10, 20)], 20));
+        assert_eq!(chained_ranges(&files, 22, 30), (vec![], 22));
+        assert_eq!(chained_ranges(&files, 24, i64::MAX), (vec![(25, 30)], 30));
+        assert_eq!(chained_ranges(&files, 30, i64::MAX), (vec![], 30));
+        assert_eq!(chained_ranges(&[], 7, 8), (vec![], 7));
     }
 
     #[test]
-    fn of_two_agents_the_one_that_leads_further_is_followed() {
+    fn overlapping_file_that_reaches_furthest_is_chosen() {
         let files = [(1, 5), (1, 7), (3, 4), (6, 8), (8, 12), (8, 9), (13, 13)];
-        assert_eq!(way(&files, 0, i64::MAX), (vec![(1, 7), (8, 12), (13, 13)], 13));
+        assert_eq!(chained_ranges(&files, 0, i64::MAX), (vec![(1, 7), (8, 12), (13, 13)], 13));
     }
 }

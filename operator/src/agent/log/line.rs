@@ -12,13 +12,13 @@ use serde::{
     de::{Error, Visitor},
 };
 
-use crate::database::{KeyValue, Write};
+use crate::database::{KeyValue, WriteEvent};
 
 /// One entry of the change log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in super::super) enum Line {
+pub(in super::super) enum LogEntry {
     /// A key was written or deleted.
-    Write(Write),
+    Write(WriteEvent),
     /// The granted TTL, in seconds, of a lease that later lines use.
     Lease { id: i64, granted: i64 },
     /// All writes before this line had happened by this time.
@@ -28,13 +28,13 @@ pub(in super::super) enum Line {
 /// The JSON form of any log line. The fields that are present determine its type.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-struct Text {
+struct JsonLine {
     #[serde(rename = "type", skip_serializing_if = "is_zero")]
     kind: i64,
     #[serde(skip_serializing_if = "Option::is_none")]
-    kv: Option<Kv>,
+    kv: Option<JsonKeyValue>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    lease: Option<Granted>,
+    lease: Option<JsonLease>,
     #[serde(skip_serializing_if = "Option::is_none")]
     time: Option<Timestamp>,
 }
@@ -42,7 +42,7 @@ struct Text {
 /// A key-value pair in etcd's JSON format, which omits zero and empty fields.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-struct Kv {
+struct JsonKeyValue {
     key: Base64,
     #[serde(skip_serializing_if = "is_zero")]
     create_revision: i64,
@@ -57,26 +57,26 @@ struct Kv {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Granted {
+struct JsonLease {
     id: i64,
     granted: i64,
 }
 
 /// etcd's event type number for a deletion.
-const DELETE: i64 = 1;
+const DELETE_EVENT_TYPE: i64 = 1;
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes fields by reference")]
 fn is_zero(number: &i64) -> bool {
     *number == 0
 }
 
-impl Line {
+impl LogEntry {
     /// Appends the line to `text` as JSON, followed by a newline.
-    pub(super) fn write(&self, text: &mut Vec<u8>) {
+    pub(super) fn write_json(&self, text: &mut Vec<u8>) {
         let line = match self {
-            Self::Write(Write { is_deletion, kv }) => Text {
-                kind: if *is_deletion { DELETE } else { 0 },
-                kv: Some(Kv {
+            Self::Write(WriteEvent { is_deletion, kv }) => JsonLine {
+                kind: if *is_deletion { DELETE_EVENT_TYPE } else { 0 },
+                kv: Some(JsonKeyValue {
                     key: Base64(kv.key.clone()),
                     create_revision: kv.create_revision,
                     mod_revision: kv.mod_revision,
@@ -84,28 +84,28 @@ impl Line {
                     value: Base64(kv.value.clone()),
                     lease: kv.lease,
                 }),
-                ..Text::default()
+                ..JsonLine::default()
             },
             Self::Lease { id, granted } => {
-                let lease = Some(Granted { id: *id, granted: *granted });
-                Text { lease, ..Text::default() }
+                let lease = Some(JsonLease { id: *id, granted: *granted });
+                JsonLine { lease, ..JsonLine::default() }
             }
-            Self::Time(time) => Text { time: Some(*time), ..Text::default() },
+            Self::Time(time) => JsonLine { time: Some(*time), ..JsonLine::default() },
         };
         serde_json::to_writer(&mut *text, &line).expect("serializing to a Vec cannot fail");
         text.push(b'\n');
     }
 
     /// Parses a line. Returns `None` for a line type that this release does not know.
-    pub(super) fn read(text: &[u8]) -> serde_json::Result<Option<Self>> {
-        let Text { kind, kv, lease, time } = serde_json::from_slice(text)?;
+    pub(super) fn parse_json(text: &[u8]) -> serde_json::Result<Option<Self>> {
+        let JsonLine { kind, kv, lease, time } = serde_json::from_slice(text)?;
         let write = kv.map(|kv| {
             let (key, value) = (kv.key.0, kv.value.0);
-            let Kv { create_revision, mod_revision, version, lease, .. } = kv;
+            let JsonKeyValue { create_revision, mod_revision, version, lease, .. } = kv;
             let kv = KeyValue { key, create_revision, mod_revision, version, value, lease };
-            Self::Write(Write { is_deletion: kind == DELETE, kv })
+            Self::Write(WriteEvent { is_deletion: kind == DELETE_EVENT_TYPE, kv })
         });
-        let lease = lease.map(|Granted { id, granted }| Self::Lease { id, granted });
+        let lease = lease.map(|JsonLease { id, granted }| Self::Lease { id, granted });
         Ok(write.or(lease).or(time.map(Self::Time)))
     }
 }
@@ -128,8 +128,8 @@ impl Serialize for Base64 {
 
 impl<'de> Deserialize<'de> for Base64 {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        struct Text;
-        impl Visitor<'_> for Text {
+        struct Base64Visitor;
+        impl Visitor<'_> for Base64Visitor {
             type Value = Base64;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -140,7 +140,7 @@ impl<'de> Deserialize<'de> for Base64 {
                 STANDARD.decode(text).map(|it| Base64(it.into())).map_err(E::custom)
             }
         }
-        from.deserialize_str(Text)
+        from.deserialize_str(Base64Visitor)
     }
 }
 
@@ -148,15 +148,15 @@ impl<'de> Deserialize<'de> for Base64 {
 mod tests {
     use super::*;
 
-    fn text(line: &Line) -> String {
+    fn round_trip(line: &LogEntry) -> String {
         let mut text = Vec::new();
-        line.write(&mut text);
-        assert_eq!(Line::read(&text).expect("JSON").as_ref(), Some(line));
+        line.write_json(&mut text);
+        assert_eq!(LogEntry::parse_json(&text).expect("JSON").as_ref(), Some(line));
         String::from_utf8(text).expect("text")
     }
 
     #[test]
-    fn a_write_looks_as_etcdctl_prints_it() {
+    fn write_matches_etcdctl_json_output() {
         let kv = KeyValue {
             key: "foo".into(),
             create_revision: 2,
@@ -165,23 +165,26 @@ mod tests {
             value: Bytes::from_static(b"\xff\0"),
             lease: 7,
         };
-        let put = Line::Write(Write { is_deletion: false, kv });
+        let put = LogEntry::Write(WriteEvent { is_deletion: false, kv });
         let expected = r#"{"kv":{"key":"Zm9v","create_revision":2,"mod_revision":3,"version":2,"value":"/wA=","lease":7}}"#;
-        assert_eq!(text(&put), format!("{expected}\n"));
+        assert_eq!(round_trip(&put), format!("{expected}\n"));
         let kv = KeyValue { key: "foo".into(), mod_revision: 4, ..KeyValue::default() };
-        let deletion = Line::Write(Write { is_deletion: true, kv });
-        assert_eq!(text(&deletion), "{\"type\":1,\"kv\":{\"key\":\"Zm9v\",\"mod_revision\":4}}\n");
+        let deletion = LogEntry::Write(WriteEvent { is_deletion: true, kv });
+        assert_eq!(
+            round_trip(&deletion),
+            "{\"type\":1,\"kv\":{\"key\":\"Zm9v\",\"mod_revision\":4}}\n"
+        );
     }
 
     #[test]
-    fn other_lines_are_told_apart_and_unknown_ones_passed_by() {
-        let lease = Line::Lease { id: 7, granted: 60 };
-        assert_eq!(text(&lease), "{\"lease\":{\"id\":7,\"granted\":60}}\n");
-        let time = Line::Time("2026-12-20T10:03:00Z".parse().expect("a time"));
-        assert_eq!(text(&time), "{\"time\":\"2026-12-20T10:03:00Z\"}\n");
-        assert_eq!(Line::read(br#"{"users": 3}"#).expect("JSON"), None);
+    fn lease_and_time_lines_parse_and_unknown_lines_are_skipped() {
+        let lease = LogEntry::Lease { id: 7, granted: 60 };
+        assert_eq!(round_trip(&lease), "{\"lease\":{\"id\":7,\"granted\":60}}\n");
+        let time = LogEntry::Time("2026-12-20T10:03:00Z".parse().expect("a time"));
+        assert_eq!(round_trip(&time), "{\"time\":\"2026-12-20T10:03:00Z\"}\n");
+        assert_eq!(LogEntry::parse_json(br#"{"users": 3}"#).expect("JSON"), None);
         assert!(
-            Line::read(b"{\"kv\": {\"key\": \"Zm9").is_err(),
+            LogEntry::parse_json(b"{\"kv\": {\"key\": \"Zm9").is_err(),
             "a truncated line must not parse"
         );
     }

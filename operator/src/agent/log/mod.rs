@@ -22,24 +22,24 @@ use jiff::{
 };
 use object_store::path::Path;
 
-pub(super) use chain::{Chain, File, chain};
-pub(super) use line::Line;
-pub(super) use outline::Outline;
-pub(super) use read::{Unreadable, lines};
-pub(super) use replay::replay;
-pub(super) use write::LogFile;
+pub(super) use chain::{LogChain, LogFileEntry, build_chain};
+pub(super) use line::LogEntry;
+pub(super) use outline::RevisionFingerprint;
+pub(super) use read::{LogReadError, read_entries};
+pub(super) use replay::replay_log;
+pub(super) use write::LogFileBuilder;
 
 /// The directory for a cluster's change logs, next to its full backups.
-pub(super) const LOG: &str = "log";
+pub(super) const LOG_DIR: &str = "log";
 /// The file name suffix of an unencrypted log file.
-const ENDING: &str = ".jsonl.zst";
+const LOG_FILE_SUFFIX: &str = ".jsonl.zst";
 /// The timestamp format in log file names, the same as for full backups.
-const TIME: &str = "%Y%m%dT%H%M%SZ";
+const FILE_TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
 /// Identifies one linear sequence of a cluster's revisions, like a PostgreSQL timeline. A restore changes the cluster
 /// ID. A quorum recovery keeps the ID but may reuse revision numbers, so recoveries are counted too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct History {
+pub struct HistoryId {
     /// The etcd cluster ID.
     pub cluster: u64,
     /// The number of quorum recoveries so far.
@@ -49,30 +49,30 @@ pub struct History {
 /// The error for a string that is not a valid [`HistoryId`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a valid cluster history ID")]
-pub struct NoHistory(String);
+pub struct InvalidHistoryId(String);
 
-impl fmt::Display for History {
+impl fmt::Display for HistoryId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:x}-{}", self.cluster, self.recoveries)
     }
 }
 
-impl FromStr for History {
-    type Err = NoHistory;
+impl FromStr for HistoryId {
+    type Err = InvalidHistoryId;
 
-    fn from_str(text: &str) -> Result<Self, NoHistory> {
+    fn from_str(text: &str) -> Result<Self, InvalidHistoryId> {
         let read = || {
             let (cluster, recoveries) = text.split_once('-')?;
             let cluster = u64::from_str_radix(cluster, 16).ok()?;
             Some(Self { cluster, recoveries: recoveries.parse().ok()? })
         };
-        read().ok_or_else(|| NoHistory(text.to_owned()))
+        read().ok_or_else(|| InvalidHistoryId(text.to_owned()))
     }
 }
 
 /// The revision range and end time of a log file, as encoded in its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Span {
+pub(super) struct LogSpan {
     /// The first revision in the file.
     pub(super) first: i64,
     /// The last revision in the file, or `first - 1` if it has no writes.
@@ -81,27 +81,27 @@ pub(super) struct Span {
     pub(super) until: Timestamp,
 }
 
-impl Span {
+impl LogSpan {
     /// Returns the log file's path below the `cluster` directory.
-    pub(super) fn file(&self, cluster: &Path, history: History) -> Path {
+    pub(super) fn file_path(&self, cluster: &Path, history: HistoryId) -> Path {
         let Self { first, last, until } = self;
-        let until = until.to_zoned(TimeZone::UTC).strftime(TIME);
-        let name = format!("{first:019}-{last:019}-{until}{ENDING}");
-        cluster.clone().join(LOG).join(history.to_string()).join(name)
+        let until = until.to_zoned(TimeZone::UTC).strftime(FILE_TIME_FORMAT);
+        let name = format!("{first:019}-{last:019}-{until}{LOG_FILE_SUFFIX}");
+        cluster.clone().join(LOG_DIR).join(history.to_string()).join(name)
     }
 
     /// Parses the history and span from a log file's path. Returns `None` for any other file.
-    pub(super) fn read(file: &Path) -> Option<(History, Self)> {
+    pub(super) fn parse_path(file: &Path) -> Option<(HistoryId, Self)> {
         let mut parts: Vec<_> = file.parts().collect();
         let name = parts.pop()?;
         let history = parts.pop()?.as_ref().parse().ok()?;
-        if parts.pop()?.as_ref() != LOG {
+        if parts.pop()?.as_ref() != LOG_DIR {
             return None;
         }
-        let encrypted = || Some(Outline::split(name.as_ref())?.0);
-        let mut words = name.as_ref().strip_suffix(ENDING).or_else(encrypted)?.split('-');
+        let encrypted = || Some(RevisionFingerprint::split_file_name(name.as_ref())?.0);
+        let mut words = name.as_ref().strip_suffix(LOG_FILE_SUFFIX).or_else(encrypted)?.split('-');
         let (first, last) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-        let until = strtime::parse(TIME, words.next()?).ok()?.to_datetime().ok()?;
+        let until = strtime::parse(FILE_TIME_FORMAT, words.next()?).ok()?.to_datetime().ok()?;
         let until = Offset::UTC.to_timestamp(until).ok()?;
         (words.next().is_none() && first > 0 && last >= first - 1)
             .then_some((history, Self { first, last, until }))
@@ -113,17 +113,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_tells_what_is_in_a_file() {
+    fn log_file_name_encodes_history_and_span() {
         let until = "2026-12-20T10:03:00Z".parse().expect("a time");
-        let span = Span { first: 812, last: 901, until };
-        let history = History { cluster: 0xcdf8_181e_3277_8e48, recoveries: 1 };
-        let file = span.file(&Path::from("prod/shop/demo/u"), history);
+        let span = LogSpan { first: 812, last: 901, until };
+        let history = HistoryId { cluster: 0xcdf8_181e_3277_8e48, recoveries: 1 };
+        let file = span.file_path(&Path::from("prod/shop/demo/u"), history);
         let numbers = "0000000000000000812-0000000000000000901";
         assert_eq!(
             file.as_ref(),
             format!("prod/shop/demo/u/log/cdf8181e32778e48-1/{numbers}-20261220T100300Z.jsonl.zst")
         );
-        assert_eq!(Span::read(&file), Some((history, span)));
+        assert_eq!(LogSpan::parse_path(&file), Some((history, span)));
         for other in [
             "prod/shop/demo/u/20261220T060000Z-0000000000000000042-3e23e816.json",
             "log/cdf8181e32778e48-1/7-5-20261220T100300Z.jsonl.zst",
@@ -132,7 +132,7 @@ mod tests {
             "cdf8181e32778e48-1/7-9-20261220T100300Z.jsonl.zst",
         ] {
             let file = Path::parse(other).expect("a path");
-            assert_eq!(Span::read(&file), None, "{other}");
+            assert_eq!(LogSpan::parse_path(&file), None, "{other}");
         }
     }
 }

@@ -7,19 +7,19 @@
 use object_store::path::Path;
 use sha2::{Digest, Sha256};
 
-use super::ENDING;
-use crate::{agent::manifest::beside, api::ENCRYPTED, database::Write};
+use super::LOG_FILE_SUFFIX;
+use crate::{agent::manifest::replace_suffix, api::ENCRYPTED_SUFFIX, database::WriteEvent};
 
 /// A hash of the metadata and the key and value lengths of the puts in one revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in super::super) struct Outline(u32);
+pub(in super::super) struct RevisionFingerprint(u32);
 
-impl Outline {
+impl RevisionFingerprint {
     /// Computes the fingerprint of `writes`. Ignores deletions, which etcd may not resend after compacting up to their
     /// revision.
-    pub(in super::super) fn of(writes: &[Write]) -> Self {
+    pub(in super::super) fn from_writes(writes: &[WriteEvent]) -> Self {
         let mut hash = Sha256::new();
-        for Write { kv, .. } in writes.iter().filter(|it| !it.is_deletion) {
+        for WriteEvent { kv, .. } in writes.iter().filter(|it| !it.is_deletion) {
             for number in [kv.mod_revision, kv.create_revision, kv.version, kv.lease] {
                 hash.update(number.to_be_bytes());
             }
@@ -32,49 +32,60 @@ impl Outline {
     }
 
     /// Returns the path of the encrypted form of the log file `plain`.
-    pub(in super::super) fn name(self, plain: &Path) -> Path {
-        beside(plain, ENDING, &format!("-{:08x}{ENDING}{ENCRYPTED}", self.0))
+    pub(in super::super) fn encrypted_path(self, plain: &Path) -> Path {
+        replace_suffix(
+            plain,
+            LOG_FILE_SUFFIX,
+            &format!("-{:08x}{LOG_FILE_SUFFIX}{ENCRYPTED_SUFFIX}", self.0),
+        )
     }
 
     /// Parses the fingerprint from an encrypted log file's path. Returns `None` for any other file.
-    pub(in super::super) fn read(file: &Path) -> Option<Self> {
-        Some(Self::split(file.filename()?)?.1)
+    pub(in super::super) fn from_path(file: &Path) -> Option<Self> {
+        Some(Self::split_file_name(file.filename()?)?.1)
     }
 
     /// Splits an encrypted log file's name into `FIRST-LAST-UNTIL` and the fingerprint.
-    pub(super) fn split(name: &str) -> Option<(&str, Self)> {
-        let (span, own) = name.strip_suffix(ENCRYPTED)?.strip_suffix(ENDING)?.rsplit_once('-')?;
+    pub(super) fn split_file_name(name: &str) -> Option<(&str, Self)> {
+        let (span, own) =
+            name.strip_suffix(ENCRYPTED_SUFFIX)?.strip_suffix(LOG_FILE_SUFFIX)?.rsplit_once('-')?;
         Some((span, Self(u32::from_str_radix(own, 16).ok()?)))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{super::Span, *};
+    use super::{super::LogSpan, *};
     use crate::database::KeyValue;
 
-    fn put(version: i64, value: &'static str) -> Write {
+    fn put(version: i64, value: &'static str) -> WriteEvent {
         let kv =
             KeyValue { key: "pin".into(), version, value: value.into(), ..KeyValue::default() };
-        Write { is_deletion: false, kv }
+        WriteEvent { is_deletion: false, kv }
     }
 
     #[test]
-    fn it_tells_writes_apart_and_nothing_of_what_they_say() {
-        let outline = Outline::of(&[put(1, "1234")]);
-        assert_ne!(outline, Outline::of(&[put(2, "1234")]));
-        assert_ne!(outline, Outline::of(&[put(1, "12345")]));
-        assert_eq!(outline, Outline::of(&[put(1, "9876")]));
-        let deletion = Write { is_deletion: true, ..put(0, "") };
-        assert_eq!(outline, Outline::of(&[deletion, put(1, "1234")]));
+    fn fingerprint_depends_on_metadata_but_not_on_content() {
+        let outline = RevisionFingerprint::from_writes(&[put(1, "1234")]);
+        assert_ne!(outline, RevisionFingerprint::from_writes(&[put(2, "1234")]));
+        assert_ne!(outline, RevisionFingerprint::from_writes(&[put(1, "12345")]));
+        assert_eq!(outline, RevisionFingerprint::from_writes(&[put(1, "9876")]));
+        let deletion = WriteEvent { is_deletion: true, ..put(0, "") };
+        assert_eq!(outline, RevisionFingerprint::from_writes(&[deletion, put(1, "1234")]));
     }
 
     #[test]
-    fn the_name_of_an_encrypted_file_says_as_much_as_that_of_another() {
+    fn encrypted_file_name_encodes_the_same_span() {
         let plain = Path::from("u/log/c1-0/7-9-20261220T100300Z.jsonl.zst");
-        let file = Outline(0xab).name(&plain);
+        let file = RevisionFingerprint(0xab).encrypted_path(&plain);
         assert_eq!(file.filename(), Some("7-9-20261220T100300Z-000000ab.jsonl.zst.age"));
-        assert_eq!(Span::read(&file).expect("a span"), Span::read(&plain).expect("a span"));
-        assert_eq!((Outline::read(&file), Outline::read(&plain)), (Some(Outline(0xab)), None));
+        assert_eq!(
+            LogSpan::parse_path(&file).expect("a span"),
+            LogSpan::parse_path(&plain).expect("a span")
+        );
+        assert_eq!(
+            (RevisionFingerprint::from_path(&file), RevisionFingerprint::from_path(&plain)),
+            (Some(RevisionFingerprint(0xab)), None)
+        );
     }
 }

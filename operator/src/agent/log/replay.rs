@@ -10,79 +10,81 @@ use futures::{
 };
 use object_store::{ObjectStore, path::Path};
 
-use super::{Line, lines};
+use super::{LogEntry, read_entries};
 use crate::{
-    agent::packing::pieces,
-    database::{Later, Lease},
+    agent::packing::read_chunks,
+    database::{Lease, ReplayEntry},
 };
 
 /// An error while replaying a change log file.
 #[derive(Debug, thiserror::Error)]
-pub(in super::super) enum Unusable {
+pub(in super::super) enum ReplayError {
     #[error("failed to read change log file {0}")]
-    Unreadable(String, #[source] super::Unreadable),
+    Unreadable(String, #[source] super::LogReadError),
     #[error("change log file {file} skips from revision {last} to {found}")]
     Gap { file: String, found: i64, last: i64 },
 }
 
 /// Streams the rows and leases that `files` contain after revision `after`. The files must be in replay order.
-pub(in super::super) fn replay(
+pub(in super::super) fn replay_log(
     store: &Arc<dyn ObjectStore>,
     files: &[Path],
     after: i64,
-) -> BoxStream<'static, Result<Later, Box<dyn Error + Send + Sync>>> {
+) -> BoxStream<'static, Result<ReplayEntry, Box<dyn Error + Send + Sync>>> {
     let (store, files) = (Arc::clone(store), files.to_vec());
     let steps = stream::iter(files).flat_map(move |file| {
-        let lines = lines(pieces(&store, &file)).map(Step::Line);
-        stream::iter([Step::File(file)]).chain(lines)
+        let lines = read_entries(read_chunks(&store, &file)).map(ReplayInput::Line);
+        stream::iter([ReplayInput::File(file)]).chain(lines)
     });
-    let mut place = Place { file: Path::default(), last: after, writes: 0 };
-    let rows = steps.map(move |step| place.go(step));
+    let mut place = ReplayCursor { file: Path::default(), last: after, writes: 0 };
+    let rows = steps.map(move |step| place.advance(step));
     rows.try_filter_map(|row| std::future::ready(Ok(row))).map_err(Into::into).boxed()
 }
 
 /// An input to the replay: the start of a new file, or a line of the current one.
-enum Step {
+enum ReplayInput {
     File(Path),
-    Line(Result<Line, super::Unreadable>),
+    Line(Result<LogEntry, super::LogReadError>),
 }
 
 /// The current file and the last revision that was replayed.
-struct Place {
+struct ReplayCursor {
     file: Path,
     last: i64,
     /// The number of writes of revision `last` that were read from the current file.
     writes: i64,
 }
 
-impl Place {
-    fn go(&mut self, step: Step) -> Result<Option<Later>, Unusable> {
+impl ReplayCursor {
+    fn advance(&mut self, step: ReplayInput) -> Result<Option<ReplayEntry>, ReplayError> {
         let name = |file: &Path| file.filename().unwrap_or_default().to_owned();
         let line = match step {
-            Step::File(file) => {
+            ReplayInput::File(file) => {
                 // A revision never spans files, so a repeat of `last` in the new file is a duplicate.
                 (self.file, self.writes) = (file, 0);
                 return Ok(None);
             }
-            Step::Line(line) => line.map_err(|why| Unusable::Unreadable(name(&self.file), why))?,
+            ReplayInput::Line(line) => {
+                line.map_err(|why| ReplayError::Unreadable(name(&self.file), why))?
+            }
         };
         let write = match line {
-            Line::Write(write) => write,
-            Line::Lease { id, granted } => {
-                return Ok(Some(Later::Lease(Lease { id, granted, left: 0 })));
+            LogEntry::Write(write) => write,
+            LogEntry::Lease { id, granted } => {
+                return Ok(Some(ReplayEntry::Lease(Lease { id, granted, left: 0 })));
             }
-            Line::Time(_) => return Ok(None),
+            LogEntry::Time(_) => return Ok(None),
         };
         let found = write.kv.mod_revision;
         if found == self.last + 1 {
             (self.last, self.writes) = (found, 0);
         } else if found > self.last {
-            return Err(Unusable::Gap { file: name(&self.file), found, last: self.last });
+            return Err(ReplayError::Gap { file: name(&self.file), found, last: self.last });
         } else if found < self.last || self.writes == 0 {
             return Ok(None);
         }
         self.writes += 1;
-        Ok(Some(Later::Row(write.row(self.writes - 1))))
+        Ok(Some(ReplayEntry::Row(write.to_row(self.writes - 1))))
     }
 }
 
@@ -91,43 +93,44 @@ mod tests {
     use jiff::Timestamp;
     use object_store::{ObjectStoreExt, memory::InMemory};
 
-    use super::{super::LogFile, *};
-    use crate::database::{KeyValue, Revision, Write};
+    use super::{super::LogFileBuilder, *};
+    use crate::database::{KeyValue, Revision, WriteEvent};
 
     /// Stores a log file with two writes for each revision from `first` to `last`.
-    async fn store(store: &Arc<dyn ObjectStore>, first: i64, last: i64) -> Path {
+    async fn store_log_file(store: &Arc<dyn ObjectStore>, first: i64, last: i64) -> Path {
         let now = Timestamp::UNIX_EPOCH;
-        let mut file = LogFile::after(first - 1, now).expect("memory");
+        let mut file = LogFileBuilder::starting_after(first - 1, now).expect("memory");
         for mod_revision in first..=last {
             let write = |key: &'static str| {
                 let kv = KeyValue { key: key.into(), mod_revision, ..KeyValue::default() };
-                Write { is_deletion: false, kv }
+                WriteEvent { is_deletion: false, kv }
             };
-            file.revision(vec![write("a"), write("b")], now).expect("memory");
+            file.append_revision(vec![write("a"), write("b")], now).expect("memory");
         }
-        let (_, bytes) = file.end(now, now).expect("memory");
+        let (_, bytes) = file.finish(now, now).expect("memory");
         let path = Path::from(format!("{first}-{last}"));
         store.put(&path, bytes.into()).await.expect("room");
         path
     }
 
     #[tokio::test]
-    async fn revisions_come_once_and_in_order_and_none_is_missing() {
+    async fn replay_deduplicates_revisions_and_rejects_gaps() {
         let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let mut files = Vec::new();
         for (first, last) in [(1, 5), (4, 7), (7, 8)] {
-            files.push(store(&folder, first, last).await);
+            files.push(store_log_file(&folder, first, last).await);
         }
-        let rows: Vec<Later> = replay(&folder, &files, 3).try_collect().await.expect("a log");
+        let rows: Vec<ReplayEntry> =
+            replay_log(&folder, &files, 3).try_collect().await.expect("a log");
         let found = rows.into_iter().map(|it| match it {
-            Later::Row(row) => Revision::read(&row.key).expect("a revision"),
-            Later::Lease(_) => unreachable!("the fixture has no leases"),
+            ReplayEntry::Row(row) => Revision::from_bytes(&row.key).expect("a revision"),
+            ReplayEntry::Lease(_) => unreachable!("the fixture has no leases"),
         });
         let found: Vec<(i64, i64)> = found.map(|it| (it.main, it.sub)).collect();
         let expected: Vec<_> = (4..=8).flat_map(|main| [(main, 0), (main, 1)]).collect();
         assert_eq!(found, expected);
         files.remove(1);
-        let refused = replay(&folder, &files, 0).try_collect::<Vec<_>>().await;
+        let refused = replay_log(&folder, &files, 0).try_collect::<Vec<_>>().await;
         let told = refused.expect_err("6 is missing").to_string();
         assert_eq!(told, "change log file 7-8 skips from revision 5 to 7");
     }

@@ -7,16 +7,16 @@ use std::io::{self, Write as _};
 use jiff::{SignedDuration, Timestamp};
 use zstd::stream::write::Encoder;
 
-use super::{Line, Span};
-use crate::{agent::packing::compressor, database::Write};
+use super::{LogEntry, LogSpan};
+use crate::{agent::packing::zstd_encoder, database::WriteEvent};
 
 /// The compressed size at which a file is uploaded early, to bound memory use. One revision may overshoot it.
-const FULL: usize = 16 << 20;
+const MAX_FILE_BYTES: usize = 16 << 20;
 /// The interval between timestamps while revisions keep arriving.
-const NOTED: SignedDuration = SignedDuration::from_secs(1);
+const TIMESTAMP_INTERVAL: SignedDuration = SignedDuration::from_secs(1);
 
 /// A change log file that is being built in memory.
-pub(in super::super) struct LogFile {
+pub(in super::super) struct LogFileBuilder {
     packed: Encoder<'static, Vec<u8>>,
     line: Vec<u8>,
     first: i64,
@@ -26,18 +26,18 @@ pub(in super::super) struct LogFile {
     received: Option<Timestamp>,
 }
 
-impl LogFile {
+impl LogFileBuilder {
     /// Starts a file for the revisions after `last`. All revisions up to `last` must have arrived by `now`.
-    pub(in super::super) fn after(last: i64, now: Timestamp) -> io::Result<Self> {
-        let packed = compressor()?;
+    pub(in super::super) fn starting_after(last: i64, now: Timestamp) -> io::Result<Self> {
+        let packed = zstd_encoder()?;
         let mut file =
             Self { packed, line: Vec::new(), first: last + 1, last, noted: now, received: None };
-        file.put(&Line::Time(now))?;
+        file.append_entry(&LogEntry::Time(now))?;
         Ok(file)
     }
 
     /// Returns the last revision in the file, or the one before the file if it is empty.
-    pub(in super::super) fn last(&self) -> i64 {
+    pub(in super::super) fn last_revision(&self) -> i64 {
         self.last
     }
 
@@ -48,26 +48,26 @@ impl LogFile {
 
     /// Whether the file has reached `MAX_FILE_BYTES` and must be uploaded.
     pub(in super::super) fn is_full(&self) -> bool {
-        self.packed.get_ref().len() >= FULL
+        self.packed.get_ref().len() >= MAX_FILE_BYTES
     }
 
     /// Records the granted TTL of a lease that a following write uses.
-    pub(in super::super) fn lease(&mut self, id: i64, granted: i64) -> io::Result<()> {
-        self.put(&Line::Lease { id, granted })
+    pub(in super::super) fn append_lease(&mut self, id: i64, granted: i64) -> io::Result<()> {
+        self.append_entry(&LogEntry::Lease { id, granted })
     }
 
     /// Appends all writes of the next revision, which arrived at `now`.
-    pub(in super::super) fn revision(
+    pub(in super::super) fn append_revision(
         &mut self,
-        writes: Vec<Write>,
+        writes: Vec<WriteEvent>,
         now: Timestamp,
     ) -> io::Result<()> {
-        if now.duration_since(self.noted) >= NOTED {
-            self.note(now)?;
+        if now.duration_since(self.noted) >= TIMESTAMP_INTERVAL {
+            self.append_timestamp(now)?;
         }
         for write in writes {
             self.last = write.kv.mod_revision;
-            self.put(&Line::Write(write))?;
+            self.append_entry(&LogEntry::Write(write))?;
         }
         self.received = Some(now);
         Ok(())
@@ -75,32 +75,32 @@ impl LogFile {
 
     /// Finishes the file at time `now`, and returns its span and compressed bytes. The caller guarantees that no write
     /// acknowledged before `until` is missing.
-    pub(in super::super) fn end(
+    pub(in super::super) fn finish(
         mut self,
         until: Timestamp,
         now: Timestamp,
-    ) -> io::Result<(Span, Vec<u8>)> {
-        self.note(now)?;
-        let span = Span { first: self.first, last: self.last, until };
+    ) -> io::Result<(LogSpan, Vec<u8>)> {
+        self.append_timestamp(now)?;
+        let span = LogSpan { first: self.first, last: self.last, until };
         Ok((span, self.packed.finish()?))
     }
 
     /// Writes a timestamp, unless the clock has not advanced past the previous one.
-    fn note(&mut self, now: Timestamp) -> io::Result<()> {
+    fn append_timestamp(&mut self, now: Timestamp) -> io::Result<()> {
         if now <= self.noted {
             return Ok(());
         }
         // A restore dates a write by the next time after it. After a quiet period, `now` would be too late for that.
         if let Some(received) = self.received.take().filter(|it| (self.noted..now).contains(it)) {
-            self.put(&Line::Time(received))?;
+            self.append_entry(&LogEntry::Time(received))?;
         }
         self.noted = now;
-        self.put(&Line::Time(now))
+        self.append_entry(&LogEntry::Time(now))
     }
 
-    fn put(&mut self, line: &Line) -> io::Result<()> {
+    fn append_entry(&mut self, line: &LogEntry) -> io::Result<()> {
         self.line.clear();
-        line.write(&mut self.line);
+        line.write_json(&mut self.line);
         self.packed.write_all(&self.line)
     }
 }
@@ -110,19 +110,19 @@ mod tests {
     use super::*;
     use crate::database::KeyValue;
 
-    fn at(millisecond: i64) -> Timestamp {
+    fn at_millisecond(millisecond: i64) -> Timestamp {
         Timestamp::from_millisecond(millisecond).expect("a time")
     }
 
     /// Returns the time that a restore assigns to each write: the first timestamp after it in the file.
-    fn dates(arrivals: &[i64], end: i64) -> Vec<i64> {
-        let mut file = LogFile::after(1, at(0)).expect("a file");
+    fn assigned_write_times(arrivals: &[i64], end: i64) -> Vec<i64> {
+        let mut file = LogFileBuilder::starting_after(1, at_millisecond(0)).expect("a file");
         for (revision, arrival) in (2..).zip(arrivals) {
             let kv = KeyValue { mod_revision: revision, ..KeyValue::default() };
-            let write = Write { is_deletion: false, kv };
-            file.revision(vec![write], at(*arrival)).expect("it is added");
+            let write = WriteEvent { is_deletion: false, kv };
+            file.append_revision(vec![write], at_millisecond(*arrival)).expect("it is added");
         }
-        let (_, packed) = file.end(at(end), at(end)).expect("it ends");
+        let (_, packed) = file.finish(at_millisecond(end), at_millisecond(end)).expect("it ends");
         let text = zstd::decode_all(packed.as_slice()).expect("zstd");
         let (mut dates, mut writes) = (Vec::new(), 0);
         for line in String::from_utf8(text).expect("text").lines() {
@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn a_write_is_dated_within_a_second_however_long_it_is_quiet_afterwards() {
         for arrivals in [&[400][..], &[3000], &[100, 900, 1000, 1100, 6000, 6500]] {
-            let dates = dates(arrivals, 10_000);
+            let dates = assigned_write_times(arrivals, 10_000);
             assert_eq!(dates.len(), arrivals.len());
             for (arrival, date) in arrivals.iter().zip(dates) {
                 assert!((*arrival..arrival + 1000).contains(&date), "{arrival} is dated {date}");

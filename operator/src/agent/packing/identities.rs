@@ -6,16 +6,16 @@
 use object_store::{ObjectStoreExt, path::Path};
 
 use crate::{
-    agent::Folders,
-    api::{SECRET_KEY, has_secret_key},
+    agent::DirectoryOpener,
+    api::{SECRET_KEY_PREFIX, has_secret_key},
 };
 
 /// Larger files in a key directory are skipped.
-const LARGEST: u64 = 1 << 20;
+const MAX_KEY_FILE_BYTES: u64 = 1 << 20;
 
 /// An error while reading the `age` key files.
 #[derive(Debug, thiserror::Error)]
-pub enum KeysUnreadable {
+pub enum KeyFileError {
     /// The file does not exist or is not readable.
     #[error("failed to read the secret keys in {0}")]
     File(String, #[source] object_store::Error),
@@ -26,7 +26,7 @@ pub enum KeysUnreadable {
 
 /// The reason why an encrypted file cannot be decrypted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Locked {
+pub enum DecryptionKeyError {
     /// No key file was configured.
     #[error(
         "it is encrypted, but no decryption key is configured: put the `age-keygen` key file in \
@@ -38,7 +38,7 @@ pub enum Locked {
     /// The configured Secret or files contain no key.
     #[error(
         "it is encrypted, but the identitySecretRef Secret (command line: --identity) is \
-         missing or has no {SECRET_KEY} line: create it from the `age-keygen` key file, without \
+         missing or has no {SECRET_KEY_PREFIX} line: create it from the `age-keygen` key file, without \
          a passphrase"
     )]
     NoKey,
@@ -66,33 +66,37 @@ pub enum Locked {
 pub(in super::super) struct Identities {
     keys: Vec<Box<dyn age::Identity + Send + Sync>>,
     are_named: bool,
-    misspelt: Option<Locked>,
+    misspelt: Option<DecryptionKeyError>,
 }
 
 impl Identities {
     /// Loads the keys from `places`, each of which is a key file or a directory of key files.
-    pub(in super::super) async fn read(
+    pub(in super::super) async fn load(
         places: &[String],
-        folders: &Folders,
-    ) -> Result<Self, KeysUnreadable> {
+        folders: &DirectoryOpener,
+    ) -> Result<Self, KeyFileError> {
         let mut found = Self { are_named: !places.is_empty(), ..Self::default() };
         for place in places {
             if has_secret_key(place) {
-                return Err(KeysUnreadable::Pasted);
+                return Err(KeyFileError::Pasted);
             }
-            let read = found.look_at(place, folders).await;
-            read.map_err(|error| KeysUnreadable::File(place.clone(), error))?;
+            let read = found.load_path(place, folders).await;
+            read.map_err(|error| KeyFileError::File(place.clone(), error))?;
         }
         Ok(found)
     }
 
-    async fn look_at(&mut self, place: &str, folders: &Folders) -> object_store::Result<()> {
+    async fn load_path(
+        &mut self,
+        place: &str,
+        folders: &DirectoryOpener,
+    ) -> object_store::Result<()> {
         let (above, name) = place.split_at(place.rfind('/').map_or(0, |at| at + 1));
         let above = if above.is_empty() { "." } else { above };
         let as_file = async { folders(above)?.get(&Path::parse(name)?).await?.bytes().await };
         let no_file = match as_file.await {
             Ok(content) => {
-                self.add(name, &content);
+                self.add_keys_from_file(name, &content);
                 return Ok(());
             }
             Err(error) => error,
@@ -100,9 +104,9 @@ impl Identities {
         // The path is not a readable file, so try it as a directory.
         let folder = folders(&format!("{place}/")).map_err(|_| no_file)?;
         for file in folder.list_with_delimiter(None).await?.objects {
-            if file.size <= LARGEST {
+            if file.size <= MAX_KEY_FILE_BYTES {
                 let content = folder.get(&file.location).await?.bytes().await?;
-                self.add(file.location.as_ref(), &content);
+                self.add_keys_from_file(file.location.as_ref(), &content);
             }
         }
         Ok(())
@@ -110,35 +114,36 @@ impl Identities {
 
     /// Adds the keys found in a file's `content`. Keys are ASCII, so dropping NUL bytes also handles PowerShell's
     /// UTF-16.
-    pub(super) fn add(&mut self, file: &str, content: &[u8]) {
+    pub(super) fn add_keys_from_file(&mut self, file: &str, content: &[u8]) {
         self.are_named = true;
         let text = String::from_utf8_lossy(content).replace('\0', "").to_ascii_uppercase();
         for (line, text) in (1..).zip(text.lines()) {
             let text = text.split('#').next().unwrap_or_default();
             let words = text.split(|it: char| !it.is_ascii_alphanumeric() && it != '-');
-            for word in words.filter(|it| it.starts_with(SECRET_KEY)) {
+            for word in words.filter(|it| it.starts_with(SECRET_KEY_PREFIX)) {
                 if let Ok(key) = word.parse::<age::x25519::Identity>() {
                     self.keys.push(Box::new(key));
                 } else if let Ok(key) = word.parse::<age::pq::Identity>() {
                     self.keys.push(Box::new(key));
                 } else {
-                    self.misspelt = Some(Locked::Misspelt { file: file.to_owned(), line });
+                    self.misspelt =
+                        Some(DecryptionKeyError::Misspelt { file: file.to_owned(), line });
                 }
             }
         }
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = &dyn age::Identity> {
+    pub(super) fn iter_keys(&self) -> impl Iterator<Item = &dyn age::Identity> {
         self.keys.iter().map(|it| it.as_ref() as &dyn age::Identity)
     }
 
     /// Returns the most likely reason why none of the keys matched.
-    pub(super) fn locked(&self) -> Locked {
+    pub(super) fn no_match_reason(&self) -> DecryptionKeyError {
         match &self.misspelt {
             Some(misspelt) => misspelt.clone(),
-            None if !self.are_named => Locked::NotNamed,
-            None if self.keys.is_empty() => Locked::NoKey,
-            None => Locked::OtherKey,
+            None if !self.are_named => DecryptionKeyError::NotNamed,
+            None if self.keys.is_empty() => DecryptionKeyError::NoKey,
+            None => DecryptionKeyError::OtherKey,
         }
     }
 }

@@ -7,9 +7,11 @@ mod identities;
 mod pack;
 mod unpack;
 
-pub(super) use identities::{Identities, KeysUnreadable, Locked};
-pub(super) use pack::{Packer, Recipients, compressor};
-pub(super) use unpack::{Pieces, UnpackFailed, decompressed, decrypted, pieces, unpacked};
+pub(super) use identities::{DecryptionKeyError, Identities, KeyFileError};
+pub(super) use pack::{Packer, Recipients, zstd_encoder};
+pub(super) use unpack::{
+    ChunkStream, UnpackError, decompress_stream, decrypt_stream, read_chunks, unpack_stream,
+};
 
 #[cfg(test)]
 mod tests;

@@ -11,14 +11,14 @@ use std::{
 use age::{Encryptor, stream::StreamWriter};
 use zstd::stream::write::Encoder;
 
-use crate::api::{Recipient, RecipientsRefused, recipients};
+use crate::api::{InvalidRecipients, Recipient, parse_recipients};
 
 /// zstd's default compression level.
-const LEVEL: i32 = 3;
+const COMPRESSION_LEVEL: i32 = 3;
 
 /// Creates an in-memory zstd encoder that appends a checksum.
-pub(in super::super) fn compressor() -> io::Result<Encoder<'static, Vec<u8>>> {
-    let mut encoder = Encoder::new(Vec::new(), LEVEL)?;
+pub(in super::super) fn zstd_encoder() -> io::Result<Encoder<'static, Vec<u8>>> {
+    let mut encoder = Encoder::new(Vec::new(), COMPRESSION_LEVEL)?;
     encoder.include_checksum(true)?;
     Ok(encoder)
 }
@@ -29,18 +29,18 @@ pub(in super::super) struct Recipients(Arc<[Recipient]>);
 
 impl Recipients {
     /// Parses the `--recipient` arguments. Returns `None` if there are none.
-    pub(in super::super) fn read(written: &[String]) -> Result<Option<Self>, RecipientsRefused> {
-        (!written.is_empty()).then(|| Ok(Self(recipients(written)?.into()))).transpose()
+    pub(in super::super) fn parse(written: &[String]) -> Result<Option<Self>, InvalidRecipients> {
+        (!written.is_empty()).then(|| Ok(Self(parse_recipients(written)?.into()))).transpose()
     }
 
     /// Encrypts a file that is in memory.
     pub(in super::super) fn encrypt(&self, file: &[u8]) -> io::Result<Vec<u8>> {
-        let mut writer = self.writer(Vec::new())?;
+        let mut writer = self.encrypting_writer(Vec::new())?;
         writer.write_all(file)?;
         writer.finish()
     }
 
-    fn writer<W: Write>(&self, to: W) -> io::Result<StreamWriter<W>> {
+    fn encrypting_writer<W: Write>(&self, to: W) -> io::Result<StreamWriter<W>> {
         let keys = self.0.iter().map(|it| it.as_ref() as &dyn age::Recipient);
         Encryptor::with_recipients(keys).map_err(io::Error::other)?.wrap_output(to)
     }
@@ -49,8 +49,8 @@ impl Recipients {
 /// Compresses and encrypts a file chunk by chunk. Both steps are optional.
 pub(in super::super) struct Packer {
     compressor: Option<Encoder<'static, Vec<u8>>>,
-    encryptor: Option<StreamWriter<Outlet>>,
-    packed: Outlet,
+    encryptor: Option<StreamWriter<SharedBuffer>>,
+    packed: SharedBuffer,
 }
 
 impl Packer {
@@ -58,37 +58,37 @@ impl Packer {
         compresses: bool,
         recipients: Option<&Recipients>,
     ) -> io::Result<Self> {
-        let packed = Outlet::default();
+        let packed = SharedBuffer::default();
         Ok(Self {
-            compressor: compresses.then(compressor).transpose()?,
-            encryptor: recipients.map(|it| it.writer(packed.clone())).transpose()?,
+            compressor: compresses.then(zstd_encoder).transpose()?,
+            encryptor: recipients.map(|it| it.encrypting_writer(packed.clone())).transpose()?,
             packed,
         })
     }
 
     /// Packs the next chunk, and returns the output that is ready so far.
-    pub(in super::super) fn put(&mut self, piece: &[u8]) -> io::Result<Vec<u8>> {
+    pub(in super::super) fn pack_chunk(&mut self, piece: &[u8]) -> io::Result<Vec<u8>> {
         match &mut self.compressor {
             Some(compressor) => {
                 compressor.write_all(piece)?;
                 let compressed = mem::take(compressor.get_mut());
-                self.pass_on(&compressed)?;
+                self.write_output(&compressed)?;
             }
-            None => self.pass_on(piece)?,
+            None => self.write_output(piece)?,
         }
         Ok(self.packed.take())
     }
 
     /// Finishes the file and returns the remaining output.
-    pub(in super::super) fn end(mut self) -> io::Result<Vec<u8>> {
+    pub(in super::super) fn finish(mut self) -> io::Result<Vec<u8>> {
         if let Some(compressor) = self.compressor.take() {
-            self.pass_on(&compressor.finish()?)?;
+            self.write_output(&compressor.finish()?)?;
         }
         self.encryptor.map(StreamWriter::finish).transpose()?;
         Ok(self.packed.take())
     }
 
-    fn pass_on(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn write_output(&mut self, bytes: &[u8]) -> io::Result<()> {
         match &mut self.encryptor {
             Some(encryptor) => encryptor.write_all(bytes),
             None => self.packed.write_all(bytes),
@@ -98,9 +98,9 @@ impl Packer {
 
 /// A shared output buffer, needed because `age` returns its inner writer only at the end of the file.
 #[derive(Clone, Default)]
-struct Outlet(Arc<Mutex<Vec<u8>>>);
+struct SharedBuffer(Arc<Mutex<Vec<u8>>>);
 
-impl Outlet {
+impl SharedBuffer {
     fn lock(&self) -> MutexGuard<'_, Vec<u8>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -110,7 +110,7 @@ impl Outlet {
     }
 }
 
-impl Write for Outlet {
+impl Write for SharedBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.lock().write(bytes)
     }

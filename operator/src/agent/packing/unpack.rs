@@ -15,24 +15,24 @@ use futures::{
 use object_store::{ObjectStore, path::Path};
 use zstd::stream::raw::{Decoder, Operation};
 
-use super::{Identities, Locked};
+use super::{DecryptionKeyError, Identities};
 use crate::agent::patience;
 
 /// The number of bytes unpacked at a time, equal to the chunk size of `age`.
-pub(super) const PIECE: usize = 64 << 10;
+pub(super) const CHUNK_BYTES: usize = 64 << 10;
 /// The magic bytes at the start of `age` and zstd files.
-const AGE: &[u8] = b"age-encryption.org/";
-const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
+const AGE_MAGIC: &[u8] = b"age-encryption.org/";
+const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
 
 /// An error while downloading, decrypting or decompressing a file.
 #[derive(Debug, thiserror::Error)]
-pub enum UnpackFailed {
+pub enum UnpackError {
     /// Reading from the store failed.
     #[error(transparent)]
     Store(#[from] object_store::Error),
     /// No secret key decrypts the file.
     #[error(transparent)]
-    Locked(#[from] Locked),
+    Locked(#[from] DecryptionKeyError),
     /// The file is corrupt.
     #[error("the file is corrupt")]
     Damaged(#[source] io::Error),
@@ -41,7 +41,7 @@ pub enum UnpackFailed {
     Cut,
 }
 
-impl From<io::Error> for UnpackFailed {
+impl From<io::Error> for UnpackError {
     /// Recovers an `UnpackError` that `age` passed through as an I/O error, and classifies other errors by their kind.
     fn from(error: io::Error) -> Self {
         error.downcast().unwrap_or_else(|error| match error.kind() {
@@ -52,40 +52,41 @@ impl From<io::Error> for UnpackFailed {
 }
 
 /// A file's content as a stream of chunks.
-pub(in super::super) type Pieces = BoxStream<'static, Result<Bytes, UnpackFailed>>;
+pub(in super::super) type ChunkStream = BoxStream<'static, Result<Bytes, UnpackError>>;
 
 /// Streams a file from the store without decrypting or decompressing it.
-pub(in super::super) fn pieces(store: &Arc<dyn ObjectStore>, file: &Path) -> Pieces {
-    patience::read(store, file).err_into().boxed()
+pub(in super::super) fn read_chunks(store: &Arc<dyn ObjectStore>, file: &Path) -> ChunkStream {
+    patience::read_resumable(store, file).err_into().boxed()
 }
 
 /// Decrypts `file` if it is encrypted, then decompresses it if it is compressed.
-pub(in super::super) async fn unpacked(
-    file: Pieces,
+pub(in super::super) async fn unpack_stream(
+    file: ChunkStream,
     keys: &Identities,
-) -> Result<Pieces, UnpackFailed> {
-    let (is_compressed, file) = begins_with(decrypted(file, keys).await?, ZSTD).await?;
-    if is_compressed { decompressed(file) } else { Ok(file) }
+) -> Result<ChunkStream, UnpackError> {
+    let (is_compressed, file) = peek_magic(decrypt_stream(file, keys).await?, ZSTD_MAGIC).await?;
+    if is_compressed { decompress_stream(file) } else { Ok(file) }
 }
 
 /// Decrypts `file` if it is encrypted, and otherwise returns it unchanged.
-pub(in super::super) async fn decrypted(
-    file: Pieces,
+pub(in super::super) async fn decrypt_stream(
+    file: ChunkStream,
     keys: &Identities,
-) -> Result<Pieces, UnpackFailed> {
-    let (is_encrypted, file) = begins_with(file, AGE).await?;
+) -> Result<ChunkStream, UnpackError> {
+    let (is_encrypted, file) = peek_magic(file, AGE_MAGIC).await?;
     if !is_encrypted {
         return Ok(file);
     }
     let file: BoxStream<'static, io::Result<Bytes>> = file.map_err(io::Error::other).boxed();
     let header = Decryptor::new_async_buffered(file.into_async_read()).boxed().await;
-    let reader = header.and_then(|it| it.decrypt_async(keys.all())).map_err(|why| match why {
-        DecryptError::NoMatchingKeys => UnpackFailed::Locked(keys.locked()),
-        DecryptError::Io(error) => error.into(),
-        other => UnpackFailed::Damaged(io::Error::other(other)),
-    })?;
+    let reader =
+        header.and_then(|it| it.decrypt_async(keys.iter_keys())).map_err(|why| match why {
+            DecryptError::NoMatchingKeys => UnpackError::Locked(keys.no_match_reason()),
+            DecryptError::Io(error) => error.into(),
+            other => UnpackError::Damaged(io::Error::other(other)),
+        })?;
     let pieces = stream::try_unfold(reader, |mut reader| async move {
-        let mut piece = vec![0; PIECE];
+        let mut piece = vec![0; CHUNK_BYTES];
         let length = reader.read(&mut piece).await?;
         piece.truncate(length);
         Ok((length > 0).then(|| (piece.into(), reader)))
@@ -94,9 +95,9 @@ pub(in super::super) async fn decrypted(
 }
 
 /// Returns whether `file` starts with `magic`, and a stream of the complete file.
-async fn begins_with(file: Pieces, magic: &[u8]) -> Result<(bool, Pieces), UnpackFailed> {
+async fn peek_magic(file: ChunkStream, magic: &[u8]) -> Result<(bool, ChunkStream), UnpackError> {
     // `age` polls the stream again after it has ended.
-    let mut file: Pieces = file.fuse().boxed();
+    let mut file: ChunkStream = file.fuse().boxed();
     let mut seen: Vec<Bytes> = Vec::new();
     while seen.iter().map(Bytes::len).sum::<usize>() < magic.len() {
         let Some(piece) = file.try_next().await? else { break };
@@ -107,14 +108,14 @@ async fn begins_with(file: Pieces, magic: &[u8]) -> Result<(bool, Pieces), Unpac
 }
 
 /// Decompresses a zstd stream.
-pub(in super::super) fn decompressed(file: Pieces) -> Result<Pieces, UnpackFailed> {
+pub(in super::super) fn decompress_stream(file: ChunkStream) -> Result<ChunkStream, UnpackError> {
     let (decoder, packed) = (Decoder::new()?, Bytes::new());
-    let state = Decompressing { file, decoder, packed, has_more: false, is_whole: false };
-    Ok(stream::try_unfold(state, Decompressing::next).boxed())
+    let state = DecompressionState { file, decoder, packed, has_more: false, is_whole: false };
+    Ok(stream::try_unfold(state, DecompressionState::next_chunk).boxed())
 }
 
-struct Decompressing {
-    file: Pieces,
+struct DecompressionState {
+    file: ChunkStream,
     decoder: Decoder<'static>,
     packed: Bytes,
     /// Whether the last output chunk was full, so the decoder may have more output.
@@ -123,21 +124,21 @@ struct Decompressing {
     is_whole: bool,
 }
 
-impl Decompressing {
-    async fn next(mut self) -> Result<Option<(Bytes, Self)>, UnpackFailed> {
-        let mut piece = vec![0; PIECE];
+impl DecompressionState {
+    async fn next_chunk(mut self) -> Result<Option<(Bytes, Self)>, UnpackError> {
+        let mut piece = vec![0; CHUNK_BYTES];
         loop {
             while self.packed.is_empty() && !self.has_more {
                 match self.file.try_next().await? {
                     Some(packed) => self.packed = packed,
                     None if self.is_whole => return Ok(None),
-                    None => return Err(UnpackFailed::Cut),
+                    None => return Err(UnpackError::Cut),
                 }
             }
             let done = self.decoder.run_on_buffers(&self.packed, &mut piece)?;
             self.packed.advance(done.bytes_read);
             self.is_whole = done.remaining == 0;
-            self.has_more = !self.is_whole && done.bytes_written == PIECE;
+            self.has_more = !self.is_whole && done.bytes_written == CHUNK_BYTES;
             if done.bytes_written > 0 {
                 // Writers buffer many chunks and count their length, not their capacity.
                 piece.truncate(done.bytes_written);

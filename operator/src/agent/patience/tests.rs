@@ -16,24 +16,24 @@ use object_store::{
 };
 
 use super::*;
-use crate::agent::http::Given;
+use crate::agent::http::SharedClientConnector;
 
 const CONTENT: &[u8] = b"what was written a long time ago, and takes long to come";
 
 #[derive(Debug, thiserror::Error)]
 #[error("connection reset")]
-struct Reset;
+struct ConnectionReset;
 
 /// A fake S3 server that resets each connection after `after` bytes. It sends no ETag, so `object_store` does not
 /// resume by itself.
 #[derive(Debug)]
-struct Breaking {
+struct FlakyStore {
     after: usize,
     asked: Arc<AtomicUsize>,
 }
 
 #[async_trait]
-impl HttpService for Breaking {
+impl HttpService for FlakyStore {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         self.asked.fetch_add(1, Ordering::Relaxed);
         let from = request.headers().get(RANGE).map_or(0, |range| {
@@ -45,7 +45,7 @@ impl HttpService for Breaking {
         let to = (from + self.after).min(size);
         let mut frames = vec![Ok(Frame::data(Bytes::from_static(&CONTENT[from..to])))];
         if to < size || self.after == 0 {
-            frames.push(Err(HttpError::new(HttpErrorKind::Interrupted, Reset)));
+            frames.push(Err(HttpError::new(HttpErrorKind::Interrupted, ConnectionReset)));
         }
         let range = format!("bytes {from}-{}/{size}", size - 1);
         let answer = Response::builder()
@@ -59,35 +59,35 @@ impl HttpService for Breaking {
 
 async fn read_all(after: usize) -> (Result<Vec<Bytes>>, usize) {
     let asked = Arc::new(AtomicUsize::new(0));
-    let service = Breaking { after, asked: Arc::clone(&asked) };
+    let service = FlakyStore { after, asked: Arc::clone(&asked) };
     let store = AmazonS3Builder::new()
         .with_bucket_name("b")
         .with_access_key_id("a")
         .with_secret_access_key("b")
-        .with_http_connector(Given(HttpClient::new(service)))
+        .with_http_connector(SharedClientConnector(HttpClient::new(service)))
         .build();
     let store: Arc<dyn ObjectStore> = Arc::new(store.expect("a store"));
-    let read = read(&store, &Path::from("a")).try_collect().await;
+    let read = read_resumable(&store, &Path::from("a")).try_collect().await;
     (read, asked.load(Ordering::Relaxed))
 }
 
 #[tokio::test]
-async fn a_file_comes_whole_however_often_its_connection_breaks() {
+async fn download_resumes_after_every_connection_reset() {
     let (pieces, asked) = read_all(10).await;
     assert_eq!(pieces.expect("a file").concat(), CONTENT);
     assert_eq!(asked, CONTENT.len().div_ceil(10));
 }
 
 #[tokio::test]
-async fn a_store_that_sends_nothing_is_given_up() {
+async fn download_without_progress_fails() {
     let (pieces, asked) = read_all(0).await;
     assert!(pieces.is_err());
     assert_eq!(asked, 1);
 }
 
 #[test]
-fn time_decides_how_often_a_request_is_tried() {
-    let rule = retries(PATIENCE);
+fn retries_are_limited_by_time_not_count() {
+    let rule = retry_config(STORE_RETRY_TIMEOUT);
     let least = rule.backoff.init_backoff * u32::try_from(rule.max_retries).expect("a number");
     assert!(least > rule.retry_timeout, "the retry count must not run out before the timeout");
 }

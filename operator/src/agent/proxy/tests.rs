@@ -9,16 +9,16 @@ use tokio::{
 };
 
 use super::*;
-use crate::{agent::live_http_client, causes::chain};
+use crate::{agent::production_http_client, causes::error_chain};
 
-fn variables<const N: usize>(set: [(&str, &str); N]) -> BTreeMap<String, String> {
+fn env_vars<const N: usize>(set: [(&str, &str); N]) -> BTreeMap<String, String> {
     let set = set.into_iter();
     set.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
 /// Starts a fake proxy that replies to one request with `answer`. Returns its address and a task that yields the
 /// request.
-async fn proxy(answer: &'static str) -> (String, JoinHandle<String>) {
+async fn spawn_fake_proxy(answer: &'static str) -> (String, JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let heard = tokio::spawn(async move {
@@ -32,21 +32,21 @@ async fn proxy(answer: &'static str) -> (String, JoinHandle<String>) {
     (address, heard)
 }
 
-async fn get(url: &str, variables: &BTreeMap<String, String>) -> Result<u16, String> {
-    let client = live_http_client(variables).map_err(|failure| chain(&failure))?;
+async fn http_get(url: &str, variables: &BTreeMap<String, String>) -> Result<u16, String> {
+    let client = production_http_client(variables).map_err(|failure| error_chain(&failure))?;
     let request = Request::get(url).body(Bytes::new().into()).unwrap();
     let answer = client.execute(request).await;
-    answer.map(|it| it.status().as_u16()).map_err(|failure| chain(&failure))
+    answer.map(|it| it.status().as_u16()).map_err(|failure| error_chain(&failure))
 }
 
-const FINE: &str = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
+const OK_RESPONSE: &str = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
 
 #[tokio::test]
-async fn a_proxy_reads_plain_requests_and_is_told_who_asks() {
-    let (address, heard) = proxy(FINE).await;
+async fn plain_requests_are_forwarded_with_proxy_credentials() {
+    let (address, heard) = spawn_fake_proxy(OK_RESPONSE).await;
     let proxy = format!("http://me:p%40ss@{address}");
-    let told = variables([("HTTP_PROXY", &proxy), ("NO_PROXY", "10.0.0.0/8")]);
-    assert_eq!(get("http://store.test:9000/backups", &told).await, Ok(200));
+    let told = env_vars([("HTTP_PROXY", &proxy), ("NO_PROXY", "10.0.0.0/8")]);
+    assert_eq!(http_get("http://store.test:9000/backups", &told).await, Ok(200));
     let heard = heard.await.unwrap();
     assert!(heard.starts_with("GET http://store.test:9000/backups HTTP/1.1"), "{heard}");
     assert!(heard.contains("proxy-authorization: Basic bWU6cEBzcw=="), "{heard}");
@@ -54,10 +54,11 @@ async fn a_proxy_reads_plain_requests_and_is_told_who_asks() {
 }
 
 #[tokio::test]
-async fn a_proxy_is_asked_for_a_tunnel_to_a_store_with_tls() {
-    let (address, heard) = proxy("HTTP/1.1 407 Proxy Authentication Required\r\n\r\n").await;
-    let told = variables([("https_proxy", &address)]);
-    let refused = get("https://store.test/backups", &told).await.unwrap_err();
+async fn https_requests_use_a_connect_tunnel() {
+    let (address, heard) =
+        spawn_fake_proxy("HTTP/1.1 407 Proxy Authentication Required\r\n\r\n").await;
+    let told = env_vars([("https_proxy", &address)]);
+    let refused = http_get("https://store.test/backups", &told).await.unwrap_err();
     let heard = heard.await.unwrap();
     assert!(heard.starts_with("CONNECT store.test:443 HTTP/1.1"), "{heard}");
     let named = format!("failed to connect through the proxy http://{address}/");
@@ -66,29 +67,29 @@ async fn a_proxy_is_asked_for_a_tunnel_to_a_store_with_tls() {
 }
 
 #[tokio::test]
-async fn whoever_needs_no_proxy_is_asked_directly() {
-    let (address, heard) = proxy(FINE).await;
-    let told = variables([("ALL_PROXY", "http://127.0.0.1:1"), ("NO_PROXY", "127.0.0.1")]);
-    assert_eq!(get(&format!("http://{address}/backups"), &told).await, Ok(200));
+async fn no_proxy_hosts_are_reached_directly() {
+    let (address, heard) = spawn_fake_proxy(OK_RESPONSE).await;
+    let told = env_vars([("ALL_PROXY", "http://127.0.0.1:1"), ("NO_PROXY", "127.0.0.1")]);
+    assert_eq!(http_get(&format!("http://{address}/backups"), &told).await, Ok(200));
     assert!(heard.await.unwrap().starts_with("GET /backups HTTP/1.1"));
 }
 
 #[tokio::test]
-async fn the_proxy_of_a_store_counts_more_than_those_of_the_operator() {
-    let (address, heard) = proxy(FINE).await;
-    let told = variables([
+async fn store_proxy_overrides_the_operators_proxies() {
+    let (address, heard) = spawn_fake_proxy(OK_RESPONSE).await;
+    let told = env_vars([
         (STORE_PROXY, &address),
         ("HTTP_PROXY", "http://127.0.0.1:1"),
         ("NO_PROXY", "*"),
     ]);
-    assert_eq!(get("http://store.test/backups", &told).await, Ok(200));
+    assert_eq!(http_get("http://store.test/backups", &told).await, Ok(200));
     assert!(heard.await.unwrap().starts_with("GET http://store.test/backups"));
 }
 
 #[test]
-fn what_is_no_proxy_is_refused_by_name() {
+fn invalid_proxy_error_names_the_variable() {
     let refused = |value| {
-        let refused = Proxies::new(&variables([("HTTPS_PROXY", value)]));
+        let refused = ProxyRules::new(&env_vars([("HTTPS_PROXY", value)]));
         refused.unwrap_err().to_string()
     };
     assert!(refused("http://a b").starts_with("HTTPS_PROXY is not the address of a proxy"));
@@ -96,19 +97,19 @@ fn what_is_no_proxy_is_refused_by_name() {
         refused("ftp://proxy:21").starts_with("HTTPS_PROXY has the unsupported proxy scheme ftp")
     );
     for fine in ["", " http://proxy:3128 ", "proxy:3128", "socks5h://proxy:1080"] {
-        Proxies::new(&variables([("HTTPS_PROXY", fine)])).unwrap();
+        ProxyRules::new(&env_vars([("HTTPS_PROXY", fine)])).unwrap();
     }
 }
 
 #[test]
-fn pods_get_what_is_said_of_proxies_without_passwords() {
-    let said = variables([
+fn pods_get_proxy_variables_without_passwords() {
+    let said = env_vars([
         ("HTTPS_PROXY", "http://me:secret@proxy:3128"),
         ("http_proxy", "proxy:3128"),
         ("NO_PROXY", ".cluster.local,10.0.0.0/8"),
         ("AWS_SECRET_ACCESS_KEY", "unrelated secret"),
     ]);
-    let passed = variables([
+    let passed = env_vars([
         ("HTTPS_PROXY", "http://proxy:3128"),
         ("http_proxy", "proxy:3128"),
         ("NO_PROXY", ".cluster.local,10.0.0.0/8"),
@@ -117,9 +118,9 @@ fn pods_get_what_is_said_of_proxies_without_passwords() {
 }
 
 #[test]
-fn credentials_of_a_pod_are_fetched_past_every_proxy() {
+fn eks_pod_identity_bypasses_every_proxy() {
     for name in [STORE_PROXY, "HTTP_PROXY", "ALL_PROXY"] {
-        let proxies = Proxies::new(&variables([(name, "http://proxy:3128")])).unwrap();
+        let proxies = ProxyRules::new(&env_vars([(name, "http://proxy:3128")])).unwrap();
         let is_direct = |url: &'static str| proxies.0.intercept(&Uri::from_static(url)).is_none();
         assert!(is_direct("http://169.254.170.23/v1/credentials"), "{name}");
         assert!(is_direct("http://[fd00:ec2::23]/v1/credentials"), "{name}");

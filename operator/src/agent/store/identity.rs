@@ -22,29 +22,29 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{StoreFailed, secret};
+use super::{StoreError, required_env_var};
 use crate::agent::AgentContext;
 
 /// The environment variables that AWS injects into a pod: one set for IAM roles for service accounts (IRSA), and one
 /// for EKS Pod Identity.
-const AMAZON: &[&[(&str, AmazonS3ConfigKey)]] = &[
+const AWS_IDENTITY_ENV_VARS: &[&[(&str, AmazonS3ConfigKey)]] = &[
     &[
         ("AWS_ROLE_ARN", AmazonS3ConfigKey::RoleArn),
         ("AWS_WEB_IDENTITY_TOKEN_FILE", AmazonS3ConfigKey::WebIdentityTokenFile),
     ],
     &[
-        (CREDENTIALS_URI, AmazonS3ConfigKey::ContainerCredentialsFullUri),
+        (CREDENTIALS_URI_ENV_VAR, AmazonS3ConfigKey::ContainerCredentialsFullUri),
         (
             "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
             AmazonS3ConfigKey::ContainerAuthorizationTokenFile,
         ),
     ],
 ];
-const CREDENTIALS_URI: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
-const STS_URL: &str = "AWS_ENDPOINT_URL_STS";
+const CREDENTIALS_URI_ENV_VAR: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
+const STS_URL_ENV_VAR: &str = "AWS_ENDPOINT_URL_STS";
 
 /// Returns the AWS domain for `region`. China and the European Sovereign Cloud have their own.
-pub(super) fn domain_of(region: &str) -> &'static str {
+pub(super) fn aws_domain(region: &str) -> &'static str {
     match region.split('-').next() {
         Some("cn") => "amazonaws.com.cn",
         Some("eusc") => "amazonaws.eu",
@@ -52,27 +52,27 @@ pub(super) fn domain_of(region: &str) -> &'static str {
     }
 }
 
-pub(super) fn as_amazon_knows_it(
+pub(super) fn with_aws_workload_identity(
     mut builder: AmazonS3Builder,
     bucket_region: &str,
     context: &AgentContext,
-) -> Result<AmazonS3Builder, StoreFailed> {
-    let is_there = |(variable, _): &(&'static str, _)| secret(context, variable).is_ok();
-    let found = AMAZON.iter().find(|all| all.iter().all(is_there));
+) -> Result<AmazonS3Builder, StoreError> {
+    let is_there = |(variable, _): &(&'static str, _)| required_env_var(context, variable).is_ok();
+    let found = AWS_IDENTITY_ENV_VARS.iter().find(|all| all.iter().all(is_there));
     for (variable, key) in found
-        .ok_or(StoreFailed::NoIdentity(
+        .ok_or(StoreError::NoIdentity(
             "AWS: add the annotation eks.amazonaws.com/role-arn to it, or create an EKS Pod \
          Identity association",
         ))?
         .iter()
     {
-        builder = builder.with_config(*key, secret(context, variable)?);
+        builder = builder.with_config(*key, required_env_var(context, variable)?);
     }
     // Use STS in the pod's region, which the cluster can reach; the bucket may be in another region.
-    let region = secret(context, "AWS_REGION").unwrap_or(bucket_region);
-    let url = match secret(context, STS_URL) {
+    let region = required_env_var(context, "AWS_REGION").unwrap_or(bucket_region);
+    let url = match required_env_var(context, STS_URL_ENV_VAR) {
         Ok(url) => url.to_owned(),
-        Err(_) => format!("https://sts.{region}.{}", domain_of(region)),
+        Err(_) => format!("https://sts.{region}.{}", aws_domain(region)),
     };
     builder = builder.with_config(AmazonS3ConfigKey::StsEndpoint, url);
     Ok(builder)
@@ -80,23 +80,23 @@ pub(super) fn as_amazon_knows_it(
 
 /// The domains of Azure Blob Storage. Only these may receive the bearer token, which grants all of the pod's
 /// permissions.
-const OF_AZURE: [&str; 3] =
+const AZURE_BLOB_DOMAINS: [&str; 3] =
     [".blob.core.windows.net", ".blob.core.usgovcloudapi.net", ".blob.core.chinacloudapi.cn"];
 
-pub(super) fn as_azure_knows_it(
+pub(super) fn with_azure_workload_identity(
     builder: MicrosoftAzureBuilder,
     endpoint: Option<&str>,
     context: &AgentContext,
-) -> Result<MicrosoftAzureBuilder, StoreFailed> {
+) -> Result<MicrosoftAzureBuilder, StoreError> {
     if let Some(endpoint) = endpoint {
         let host = endpoint.strip_prefix("https://").and_then(|it| it.split('/').next());
-        if !host.is_some_and(|host| OF_AZURE.iter().any(|it| host.ends_with(it))) {
-            return Err(StoreFailed::NotOfAzure(endpoint.to_owned()));
+        if !host.is_some_and(|host| AZURE_BLOB_DOMAINS.iter().any(|it| host.ends_with(it))) {
+            return Err(StoreError::NotOfAzure(endpoint.to_owned()));
         }
     }
     let value = |variable| {
-        secret(context, variable).map_err(|_| {
-            StoreFailed::NoIdentity(
+        required_env_var(context, variable).map_err(|_| {
+            StoreError::NoIdentity(
                 "Azure: add the annotation azure.workload.identity/client-id to it, and check \
                  that the Azure Workload ID webhook is running",
             )
@@ -106,20 +106,20 @@ pub(super) fn as_azure_knows_it(
         .with_config(AzureConfigKey::ClientId, value("AZURE_CLIENT_ID")?)
         .with_config(AzureConfigKey::AuthorityId, value("AZURE_TENANT_ID")?)
         .with_config(AzureConfigKey::FederatedTokenFile, value("AZURE_FEDERATED_TOKEN_FILE")?);
-    if let Ok(authority) = secret(context, "AZURE_AUTHORITY_HOST") {
+    if let Ok(authority) = required_env_var(context, "AZURE_AUTHORITY_HOST") {
         let authority = authority.trim_end_matches('/');
         builder = builder.with_config(AzureConfigKey::AuthorityHost, authority);
     }
     Ok(builder)
 }
 
-const EXCHANGE: &str = "https://sts.googleapis.com/v1/token";
-const SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
+const GOOGLE_STS_URL: &str = "https://sts.googleapis.com/v1/token";
+const GOOGLE_OAUTH_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 /// A token is refreshed this long before it expires. If the refresh fails, the old token is used until it expires.
-const EARLY: Duration = Duration::from_secs(300);
+const TOKEN_REFRESH_MARGIN: Duration = Duration::from_secs(300);
 
 /// A credential provider that exchanges a ServiceAccount token for a Google access token, and caches the result.
-pub(super) struct Exchanged {
+pub(super) struct GoogleTokenProvider {
     http: HttpClient,
     /// The STS audience, which identifies the workload identity provider.
     audience: String,
@@ -128,21 +128,21 @@ pub(super) struct Exchanged {
     latest: Mutex<Option<(Arc<GcpCredential>, Instant)>>,
 }
 
-impl std::fmt::Debug for Exchanged {
+impl std::fmt::Debug for GoogleTokenProvider {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Exchanged({})", self.audience)
     }
 }
 
 #[derive(Deserialize)]
-struct Answer {
+struct TokenResponse {
     access_token: String,
     expires_in: u64,
 }
 
 /// An error while exchanging the ServiceAccount token with Google STS.
 #[derive(Debug, thiserror::Error)]
-enum NotExchanged {
+enum TokenExchangeError {
     #[error("failed to read the ServiceAccount token from {0}")]
     NoToken(String, #[source] std::io::Error),
     #[error("failed to request a token from Google STS")]
@@ -153,7 +153,7 @@ enum NotExchanged {
     Refused(StatusCode, String),
 }
 
-impl NotExchanged {
+impl TokenExchangeError {
     /// Whether another attempt may succeed.
     fn is_transient(&self) -> bool {
         match self {
@@ -167,7 +167,7 @@ impl NotExchanged {
     }
 }
 
-impl Exchanged {
+impl GoogleTokenProvider {
     pub(super) fn new(
         http: HttpClient,
         audience: String,
@@ -178,11 +178,13 @@ impl Exchanged {
     }
 
     /// Retries transient failures for as long as requests to the store are retried.
-    async fn exchange_with_retries(&self) -> Result<(Arc<GcpCredential>, Instant), NotExchanged> {
+    async fn exchange_with_retries(
+        &self,
+    ) -> Result<(Arc<GcpCredential>, Instant), TokenExchangeError> {
         let RetryConfig { backoff, retry_timeout, .. } = &self.retries;
         let (start, mut delay) = (Instant::now(), backoff.init_backoff);
         loop {
-            match self.exchange().await {
+            match self.exchange_token().await {
                 Err(error) if error.is_transient() && start.elapsed() < *retry_timeout => {
                     sleep(delay).await;
                     delay = (delay * 2).min(backoff.max_backoff);
@@ -192,36 +194,37 @@ impl Exchanged {
         }
     }
 
-    async fn exchange(&self) -> Result<(Arc<GcpCredential>, Instant), NotExchanged> {
+    async fn exchange_token(&self) -> Result<(Arc<GcpCredential>, Instant), TokenExchangeError> {
         let file = &self.token_file;
-        let token =
-            fs::read_to_string(file).map_err(|error| NotExchanged::NoToken(file.clone(), error))?;
+        let token = fs::read_to_string(file)
+            .map_err(|error| TokenExchangeError::NoToken(file.clone(), error))?;
         let asked = json!({
             "grantType": "urn:ietf:params:oauth:grant-type:token-exchange",
             "requestedTokenType": "urn:ietf:params:oauth:token-type:access_token",
             "subjectTokenType": "urn:ietf:params:oauth:token-type:jwt",
             "subjectToken": token.trim(),
             "audience": self.audience,
-            "scope": SCOPE,
+            "scope": GOOGLE_OAUTH_SCOPE,
         });
-        let request = Request::builder().method(Method::POST).uri(EXCHANGE);
+        let request = Request::builder().method(Method::POST).uri(GOOGLE_STS_URL);
         let request = request.header(CONTENT_TYPE, "application/json");
         let asked_at = Instant::now();
         let answer = self.http.execute(request.body(asked.to_string().into())?).await?;
         let status = answer.status();
         let answer = answer.into_body().bytes().await?;
-        let told = || NotExchanged::Refused(status, String::from_utf8_lossy(&answer).into_owned());
+        let told =
+            || TokenExchangeError::Refused(status, String::from_utf8_lossy(&answer).into_owned());
         if !status.is_success() {
             return Err(told());
         }
-        let read: Answer = serde_json::from_slice(&answer).map_err(|_| told())?;
+        let read: TokenResponse = serde_json::from_slice(&answer).map_err(|_| told())?;
         let credential = GcpCredential { bearer: read.access_token };
         Ok((Arc::new(credential), asked_at + Duration::from_secs(read.expires_in)))
     }
 }
 
 #[async_trait]
-impl CredentialProvider for Exchanged {
+impl CredentialProvider for GoogleTokenProvider {
     type Credential = GcpCredential;
 
     async fn get_credential(&self) -> object_store::Result<Arc<GcpCredential>> {
@@ -229,13 +232,16 @@ impl CredentialProvider for Exchanged {
         let now = Instant::now();
         let old = latest.clone().filter(|(_, ends)| *ends > now);
         if let Some((token, ends)) = &old
-            && *ends > now + EARLY
+            && *ends > now + TOKEN_REFRESH_MARGIN
         {
             return Ok(Arc::clone(token));
         }
         // While the old token is valid, the next request retries the exchange.
-        let exchanged =
-            if old.is_some() { self.exchange().await } else { self.exchange_with_retries().await };
+        let exchanged = if old.is_some() {
+            self.exchange_token().await
+        } else {
+            self.exchange_with_retries().await
+        };
         match exchanged {
             Ok(new) => Ok(Arc::clone(&latest.insert(new).0)),
             Err(failed) => match old {

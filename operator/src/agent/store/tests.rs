@@ -14,21 +14,21 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    agent::{AgentContext, BackupJob, backup::made_already},
+    agent::{AgentContext, BackupJob, backup::find_existing_backup},
     backend::{SystemClock, TcpDial},
 };
 
-type Heard = Arc<Mutex<Vec<http::request::Parts>>>;
+type RecordedRequests = Arc<Mutex<Vec<http::request::Parts>>>;
 
 #[derive(Debug)]
-struct Listening {
-    heard: Heard,
+struct FakeS3 {
+    heard: RecordedRequests,
     /// The response to list requests.
     lists: (StatusCode, &'static str),
 }
 
 #[async_trait]
-impl HttpService for Listening {
+impl HttpService for FakeS3 {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let head = request.into_parts().0;
         let query = head.uri.query().unwrap_or_default();
@@ -46,31 +46,34 @@ impl HttpService for Listening {
     }
 }
 
-const EMPTY: (StatusCode, &str) = (StatusCode::OK, "<ListBucketResult></ListBucketResult>");
+const EMPTY_LISTING: (StatusCode, &str) = (StatusCode::OK, "<ListBucketResult></ListBucketResult>");
 
-async fn opened(fields: Value, lists: (StatusCode, &'static str)) -> (Opened, Heard) {
+async fn open_fake_s3(
+    fields: Value,
+    lists: (StatusCode, &'static str),
+) -> (OpenStoreResult, RecordedRequests) {
     let mut s3 = json!({"bucket": "backups", "credentialsSecretRef": {"name": "keys"}});
     for (field, value) in fields.as_object().expect("fields") {
         s3[field] = value.clone();
     }
     let store: Store = serde_json::from_value(json!({"s3": s3})).expect("a store");
-    let heard = Heard::default();
+    let heard = RecordedRequests::default();
     let keys = [("AWS_ACCESS_KEY_ID", "id\n"), ("AWS_SECRET_ACCESS_KEY", " secret\r\n")];
     let context = AgentContext {
         etcd: Arc::new(TcpDial),
-        http: HttpClient::new(Listening { heard: Arc::clone(&heard), lists }),
+        http: HttpClient::new(FakeS3 { heard: Arc::clone(&heard), lists }),
         folder: Arc::new(|_| unreachable!("there is no volume")),
         variables: BTreeMap::from(keys.map(|(key, value)| (key.to_owned(), value.to_owned()))),
         clock: Arc::new(SystemClock),
-        serve: Arc::new(crate::agent::serve_page),
+        serve: Arc::new(crate::agent::start_http_server),
         stop: std::future::pending().boxed().shared(),
     };
-    (open(&store, &Path::from("shop/demo/u1"), &context).await, heard)
+    (open_store(&store, &Path::from("shop/demo/u1"), &context).await, heard)
 }
 
 /// Returns the requests of one simple and one multipart upload to an S3 store with these `fields`.
-async fn uploads(fields: Value) -> Vec<http::request::Parts> {
-    let (store, heard) = opened(fields, EMPTY).await;
+async fn upload_requests(fields: Value) -> Vec<http::request::Parts> {
+    let (store, heard) = open_fake_s3(fields, EMPTY_LISTING).await;
     let (store, path) = (store.expect("a store"), Path::from("a"));
     let put = store.put(&path, PutPayload::from_static(b"{}"));
     put.await.expect("an answer");
@@ -86,7 +89,7 @@ fn header<'a>(request: &'a http::request::Parts, name: &str) -> Option<&'a str> 
 }
 
 #[tokio::test]
-async fn uploads_have_a_checksum_where_the_store_knows_it() {
+async fn uploads_have_a_checksum_if_the_store_supports_it() {
     let amazon = "https://s3.eu-central-1.amazonaws.com";
     let other = "https://minio.example.org:9000";
     for (fields, expected) in [
@@ -96,7 +99,7 @@ async fn uploads_have_a_checksum_where_the_store_knows_it() {
         (json!({"endpoint": other, "checksums": true}), true),
         (json!({"checksums": false}), false),
     ] {
-        for request in uploads(fields.clone()).await {
+        for request in upload_requests(fields.clone()).await {
             let sum = ["x-amz-checksum-sha256", "x-amz-checksum-algorithm"];
             let found = sum.iter().any(|name| header(&request, name).is_some());
             assert_eq!(found, expected, "{fields}: {request:?}");
@@ -105,7 +108,7 @@ async fn uploads_have_a_checksum_where_the_store_knows_it() {
 }
 
 #[tokio::test]
-async fn encryption_is_asked_for_by_name() {
+async fn uploads_set_server_side_encryption_headers() {
     let key = "arn:aws:kms:eu-central-1:1:key/k";
     for (fields, expected) in [
         (json!({}), [None, None]),
@@ -116,7 +119,7 @@ async fn encryption_is_asked_for_by_name() {
             [Some("aws:kms:dsse"), Some(key)],
         ),
     ] {
-        let requests = uploads(fields.clone()).await;
+        let requests = upload_requests(fields.clone()).await;
         // Parts inherit the encryption of their upload and must not repeat the headers.
         for request in requests.iter().take(2) {
             let names = ["", "-aws-kms-key-id"];
@@ -128,7 +131,7 @@ async fn encryption_is_asked_for_by_name() {
 }
 
 #[tokio::test]
-async fn the_address_of_a_store_is_read_as_people_write_it() {
+async fn endpoint_region_and_bucket_are_normalized() {
     for (fields, expected) in [
         (json!({}), "https://backups.s3.us-east-1.amazonaws.com/a"),
         (json!({"region": "eu-central-1\n"}), "https://backups.s3.eu-central-1.amazonaws.com/a"),
@@ -150,7 +153,7 @@ async fn the_address_of_a_store_is_read_as_people_write_it() {
             "https://backups.s3.example.org/a",
         ),
     ] {
-        let requests = uploads(fields.clone()).await;
+        let requests = upload_requests(fields.clone()).await;
         assert_eq!(requests[0].uri.to_string(), expected, "{fields}");
         let signed = header(&requests[0], "authorization").expect("a signature");
         assert!(signed.contains("Credential=id/"), "{signed}");
@@ -159,35 +162,36 @@ async fn the_address_of_a_store_is_read_as_people_write_it() {
 
 #[tokio::test]
 async fn files_are_found_below_a_prefix_that_begins_with_a_blank() {
-    const LISTED: &str = "<ListBucketResult><Contents><Key> prod/a</Key><Size>1</Size>\
+    const LISTING_RESPONSE: &str = "<ListBucketResult><Contents><Key> prod/a</Key><Size>1</Size>\
         <LastModified>2026-12-20T06:00:00.000Z</LastModified></Contents></ListBucketResult>";
-    let (store, _) = opened(json!({}), (StatusCode::OK, LISTED)).await;
+    let (store, _) = open_fake_s3(json!({}), (StatusCode::OK, LISTING_RESPONSE)).await;
     let found = store.expect("a store").list(None).next().await;
     let found = found.expect("a file").expect("an answer");
     assert_eq!(found.location.as_ref(), " prod/a");
 }
 
 #[tokio::test]
-async fn a_store_that_does_not_show_what_is_in_it_is_none() {
+async fn failed_listing_rejects_the_store_unless_access_is_denied() {
     let refused = async |status, body| {
-        let (store, _) = opened(json!({"endpoint": "http://minio/backups"}), (status, body)).await;
-        store.map(drop).map_err(|failed| chain(&failed))
+        let (store, _) =
+            open_fake_s3(json!({"endpoint": "http://minio/backups"}), (status, body)).await;
+        store.map(drop).map_err(|failed| error_chain(&failed))
     };
     let missing = refused(StatusCode::NOT_FOUND, "<Error><Code>NoSuchKey</Code></Error>").await;
     let missing = missing.unwrap_err();
     assert!(missing.contains("bucket backups does not exist in the store"), "{missing}");
     assert!(missing.contains("remove the name from the endpoint"), "{missing}");
     let wrong = "<Code>AuthorizationHeaderMalformed</Code> the region 'us-east-1' is wrong";
-    let wrong = advised(refused(StatusCode::BAD_REQUEST, wrong).await.unwrap_err());
+    let wrong = with_configuration_hint(refused(StatusCode::BAD_REQUEST, wrong).await.unwrap_err());
     assert!(wrong.starts_with("set region in the store configuration: "), "{wrong}");
     let may_only_store = refused(StatusCode::FORBIDDEN, "<Code>AccessDenied</Code>").await;
     assert_eq!(may_only_store, Ok(()));
 }
 
 #[tokio::test]
-async fn without_the_right_to_list_only_names_of_now_are_backed_up() {
+async fn without_list_permission_only_unambiguous_backups_are_taken() {
     let refused = (StatusCode::FORBIDDEN, "<Code>AccessDenied</Code>");
-    let (store, _) = opened(json!({}), refused).await;
+    let (store, _) = open_fake_s3(json!({}), refused).await;
     let store = store.expect("a store");
     let outcome = async |more: &[&str]| {
         let line = "backup --member m --store {} --cluster shop/demo/u1 --name b";
@@ -196,7 +200,7 @@ async fn without_the_right_to_list_only_names_of_now_are_backed_up() {
         let job = <BackupJob as clap::Args>::augment_args(clap::Command::new("agent"))
             .try_get_matches_from(line)
             .and_then(|it| <BackupJob as clap::FromArgMatches>::from_arg_matches(&it));
-        let made = made_already(&store, &job.expect("a job"), 1).await;
+        let made = find_existing_backup(&store, &job.expect("a job"), 1).await;
         made.map(|found| found.is_some()).map_err(|error| error.to_string())
     };
     let keep = r#"{"last":1,"daily":0,"weekly":0}"#;

@@ -13,12 +13,12 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
-use crate::{agent::live_http_client, api::STORE_AUTHORITIES_FILE, causes::chain};
+use crate::{agent::production_http_client, api::STORE_CA_FILE, causes::error_chain};
 
 /// A certificate, and its key.
-type Pair = (rcgen::Certificate, KeyPair);
+type CertificateAndKey = (rcgen::Certificate, KeyPair);
 
-fn authority(names: &[&str]) -> Pair {
+fn self_signed_ca(names: &[&str]) -> CertificateAndKey {
     let names = names.iter().map(|it| (*it).to_owned());
     let mut params = CertificateParams::new(names.collect::<Vec<_>>()).expect("names");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -27,7 +27,7 @@ fn authority(names: &[&str]) -> Pair {
 }
 
 /// Returns a private CA and a server certificate for `localhost` that it has signed.
-fn company() -> (Pair, Pair) {
+fn private_ca_and_server() -> (CertificateAndKey, CertificateAndKey) {
     let mut params = CertificateParams::new(Vec::new()).expect("no names");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let signer = KeyPair::generate().expect("a key");
@@ -39,7 +39,7 @@ fn company() -> (Pair, Pair) {
 }
 
 /// Starts a fake HTTPS store with this certificate and returns its port.
-async fn store((certificate, key): &Pair) -> u16 {
+async fn spawn_tls_store((certificate, key): &CertificateAndKey) -> u16 {
     let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
@@ -65,25 +65,25 @@ async fn store((certificate, key): &Pair) -> u16 {
 }
 
 /// Sends a GET request with `file` as `ca.crt`, and returns the status code or the error message.
-async fn ask(url: &str, file: Option<&[u8]>) -> Result<u16, String> {
+async fn get_with_ca(url: &str, file: Option<&[u8]>) -> Result<u16, String> {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("ca.crt");
     if let Some(file) = file {
         fs::write(&path, file).expect("a file");
     }
     let path = path.to_str().expect("a path").to_owned();
-    let variables = BTreeMap::from([(STORE_AUTHORITIES_FILE.to_owned(), path)]);
-    let client = live_http_client(&variables).map_err(|failure| chain(&failure))?;
+    let variables = BTreeMap::from([(STORE_CA_FILE.to_owned(), path)]);
+    let client = production_http_client(&variables).map_err(|failure| error_chain(&failure))?;
     let request = Request::get(url).body(Bytes::new().into()).expect("a URL");
     let answer = client.execute(request).await;
-    answer.map(|it| it.status().as_u16()).map_err(|failure| chain(&failure))
+    answer.map(|it| it.status().as_u16()).map_err(|failure| error_chain(&failure))
 }
 
 #[tokio::test]
-async fn the_authority_of_a_store_is_read_however_it_was_saved() {
-    let ((own, _), server) = company();
-    let url = format!("https://localhost:{}/backups", store(&server).await);
-    let (pem, other) = (own.pem(), authority(&["other"]).0.pem());
+async fn store_ca_is_parsed_in_any_encoding() {
+    let ((own, _), server) = private_ca_and_server();
+    let url = format!("https://localhost:{}/backups", spawn_tls_store(&server).await);
+    let (pem, other) = (own.pem(), self_signed_ca(&["other"]).0.pem());
     let ways = [
         pem.clone(),
         pem.replace('\r', "").replace('\n', "\r\n"),
@@ -93,40 +93,41 @@ async fn the_authority_of_a_store_is_read_however_it_was_saved() {
         pem.lines().collect::<Vec<_>>().join("\\n"),
     ];
     for way in ways {
-        assert_eq!(ask(&url, Some(way.as_bytes())).await, Ok(200), "{way}");
+        assert_eq!(get_with_ca(&url, Some(way.as_bytes())).await, Ok(200), "{way}");
     }
-    assert_eq!(ask(&url, Some(own.der())).await, Ok(200));
+    assert_eq!(get_with_ca(&url, Some(own.der())).await, Ok(200));
 }
 
 #[tokio::test]
-async fn a_store_that_nobody_trusts_says_where_its_authority_belongs() {
-    let (_, server) = company();
-    let url = format!("https://localhost:{}/backups", store(&server).await);
+async fn untrusted_store_error_points_to_ca_crt() {
+    let (_, server) = private_ca_and_server();
+    let url = format!("https://localhost:{}/backups", spawn_tls_store(&server).await);
     for file in [None, Some(&b" \n"[..])] {
-        let refused = ask(&url, file).await.unwrap_err();
+        let refused = get_with_ca(&url, file).await.unwrap_err();
         assert!(refused.contains("under the key ca.crt"), "{refused}");
         assert!(refused.contains("UnknownIssuer"), "{refused}");
     }
 }
 
 #[tokio::test]
-async fn what_is_no_certificate_is_refused_by_name() {
-    let key = authority(&["a"]).1.serialize_pem();
-    let pem = authority(&["a"]).0.pem();
+async fn invalid_ca_crt_is_rejected() {
+    let key = self_signed_ca(&["a"]).1.serialize_pem();
+    let pem = self_signed_ca(&["a"]).0.pem();
     for file in ["company-ca", &key, &pem[..200], &pem.replace('M', "?")] {
-        let refused = ask("https://localhost:1/", Some(file.as_bytes())).await;
+        let refused = get_with_ca("https://localhost:1/", Some(file.as_bytes())).await;
         let refused = refused.unwrap_err();
         assert!(refused.contains("ca.crt in the store's Secret is not a valid"), "{refused}");
     }
 }
 
 #[tokio::test]
-async fn a_store_that_has_signed_its_own_certificate_is_trusted_by_that() {
-    let server = authority(&["localhost"]);
-    let port = store(&server).await;
+async fn self_signed_store_certificate_is_trusted_if_in_ca_crt() {
+    let server = self_signed_ca(&["localhost"]);
+    let port = spawn_tls_store(&server).await;
     let pem = server.0.pem();
-    let ask =
-        async |host: &str| ask(&format!("https://{host}:{port}/"), Some(pem.as_bytes())).await;
+    let ask = async |host: &str| {
+        get_with_ca(&format!("https://{host}:{port}/"), Some(pem.as_bytes())).await
+    };
     assert_eq!(ask("localhost").await, Ok(200));
     let refused = ask("127.0.0.1").await.unwrap_err();
     assert!(refused.contains("not valid for name"), "{refused}");

@@ -2,23 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use super::{items, value_of};
+use super::{comma_separated_items, flag_value};
 use crate::api::{EtcdClusterSpec, TlsMode};
 
 /// With client TLS, etcd exits unless `cipher-suites` has this suite or its RSA variant (Go's `http2.ConfigureServer`).
-pub(super) const HTTP2_ECDSA: &str = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
-const HTTP2_RSA: &str = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
+pub(super) const HTTP2_ECDSA_SUITE: &str = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
+const HTTP2_RSA_SUITE: &str = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
 
 /// The TLS 1.2 suites for ECDSA certificates that HTTP/2 permits (RFC 9113, appendix A).
-const ECDSA: [&str; 4] = [
-    HTTP2_ECDSA,
+const ECDSA_SUITES: [&str; 4] = [
+    HTTP2_ECDSA_SUITE,
     "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",
     "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305",
     "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
 ];
 
 /// The remaining cipher suites that etcd accepts (`GetCipherSuite` in its `tlsutil`, which reads Go's `crypto/tls`).
-const OTHER: [&str; 23] = [
+const OTHER_SUITES: [&str; 23] = [
     "TLS_AES_128_GCM_SHA256",
     "TLS_AES_256_GCM_SHA384",
     "TLS_CHACHA20_POLY1305_SHA256",
@@ -29,7 +29,7 @@ const OTHER: [&str; 23] = [
     "TLS_ECDHE_RSA_WITH_3DES_EDE_CBC_SHA",
     "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA",
     "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256",
-    HTTP2_RSA,
+    HTTP2_RSA_SUITE,
     "TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA",
     "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384",
     "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305",
@@ -45,12 +45,16 @@ const OTHER: [&str; 23] = [
 ];
 
 /// Returns the first cipher suite in `list` that etcd does not know. etcd exits on it, with or without TLS.
-pub(super) fn unknown(list: &str) -> Option<&str> {
-    items(list).find(|name| !ECDSA.contains(name) && !OTHER.contains(name))
+pub(super) fn find_unknown_suite(list: &str) -> Option<&str> {
+    comma_separated_items(list)
+        .find(|name| !ECDSA_SUITES.contains(name) && !OTHER_SUITES.contains(name))
 }
 
-fn has_any(flags: &BTreeMap<String, String>, suites: &[&str]) -> Option<bool> {
-    Some(items(value_of(flags, "cipher-suites")?).any(|name| suites.contains(&name)))
+fn has_any_suite(flags: &BTreeMap<String, String>, suites: &[&str]) -> Option<bool> {
+    Some(
+        comma_separated_items(flag_value(flags, "cipher-suites")?)
+            .any(|name| suites.contains(&name)),
+    )
 }
 
 impl EtcdClusterSpec {
@@ -58,10 +62,11 @@ impl EtcdClusterSpec {
     pub(crate) fn cipher_suite_conflict(&self) -> Option<String> {
         let tls = self.tls.as_ref().filter(|tls| tls.mode != TlsMode::Disabled)?;
         let flags = &self.options.flags;
-        let peers_use_tls12 = self.size > 1 && value_of(flags, "tls-max-version") == Some("TLS1.2");
-        let why = if !has_any(flags, &[HTTP2_ECDSA, HTTP2_RSA])? {
+        let peers_use_tls12 =
+            self.size > 1 && flag_value(flags, "tls-max-version") == Some("TLS1.2");
+        let why = if !has_any_suite(flags, &[HTTP2_ECDSA_SUITE, HTTP2_RSA_SUITE])? {
             "lacks the suite that HTTP/2 requires, so etcd would not start"
-        } else if has_any(flags, &ECDSA)? {
+        } else if has_any_suite(flags, &ECDSA_SUITES)? {
             return None;
         } else if tls.secret_ref.is_none() {
             "has no suite for the members' ECDSA certificates, so no TLS 1.2 client could connect"
@@ -70,7 +75,7 @@ impl EtcdClusterSpec {
         } else {
             return None;
         };
-        Some(format!("spec.options.flags.cipher-suites {why}: add {HTTP2_ECDSA}"))
+        Some(format!("spec.options.flags.cipher-suites {why}: add {HTTP2_ECDSA_SUITE}"))
     }
 }
 
@@ -93,16 +98,16 @@ mod tests {
         let suites = "TLS_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384";
         assert!(conflict(&json!({}), suites, "TLS1.3").contains("HTTP/2"));
         assert_eq!(conflict(&json!({"mode": "Disabled"}), suites, "TLS1.3"), "");
-        assert_eq!(conflict(&json!({}), HTTP2_ECDSA, "TLS1.2"), "");
+        assert_eq!(conflict(&json!({}), HTTP2_ECDSA_SUITE, "TLS1.2"), "");
     }
 
     #[test]
     fn ecdsa_certificates_need_an_ecdsa_suite() {
         let (generated, provided) = (json!({}), json!({"secretRef": {"name": "rsa"}}));
-        assert!(conflict(&generated, HTTP2_RSA, "TLS1.3").contains("no TLS 1.2 client"));
-        assert!(conflict(&provided, HTTP2_RSA, "TLS1.2").contains("peer certificates"));
-        assert_eq!(conflict(&provided, HTTP2_RSA, "TLS1.3"), "");
-        let mixed = format!("{HTTP2_RSA}, TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384");
+        assert!(conflict(&generated, HTTP2_RSA_SUITE, "TLS1.3").contains("no TLS 1.2 client"));
+        assert!(conflict(&provided, HTTP2_RSA_SUITE, "TLS1.2").contains("peer certificates"));
+        assert_eq!(conflict(&provided, HTTP2_RSA_SUITE, "TLS1.3"), "");
+        let mixed = format!("{HTTP2_RSA_SUITE}, TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384");
         assert_eq!(conflict(&generated, &mixed, "TLS1.2"), "");
     }
 }

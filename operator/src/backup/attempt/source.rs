@@ -2,20 +2,20 @@
 //!
 //! Invariants: an invalid spec never causes a backup to go to an unintended store, or to be stored unencrypted.
 
-use super::Seen;
+use super::ObservedBackup;
 use crate::{
-    agent::NO_IMAGE,
+    agent::NO_AGENT_IMAGE_MESSAGE,
     api::{BackupWaitReason, EtcdBackup, EtcdCluster, MemberRole, MemberStatus, Store},
 };
 
 /// Returns the name of the source member and the store, or the reason why the backup must wait.
-pub(super) fn find(
-    seen: &Seen<'_>,
+pub(super) fn select_member_and_store(
+    seen: &ObservedBackup<'_>,
     number: u32,
 ) -> Result<(String, Store), (BackupWaitReason, String)> {
     let (cluster, store) =
-        cluster_and_store(seen).map_err(|why| (BackupWaitReason::NotStarted, why))?;
-    let member = member(seen.backup, cluster, number).ok_or_else(|| {
+        resolve_cluster_and_store(seen).map_err(|why| (BackupWaitReason::NotStarted, why))?;
+    let member = select_member(seen.backup, cluster, number).ok_or_else(|| {
         let name = &seen.backup.spec.cluster_ref.name;
         let why =
             format!("no member of {name} is healthy: the backup will start as soon as one is");
@@ -24,7 +24,9 @@ pub(super) fn find(
     Ok((member.name.clone(), store.clone()))
 }
 
-fn cluster_and_store<'a>(seen: &Seen<'a>) -> Result<(&'a EtcdCluster, &'a Store), String> {
+fn resolve_cluster_and_store<'a>(
+    seen: &ObservedBackup<'a>,
+) -> Result<(&'a EtcdCluster, &'a Store), String> {
     if let Some(why) = seen.backup.spec.refused.first() {
         return Err(why.message.clone());
     }
@@ -38,14 +40,17 @@ fn cluster_and_store<'a>(seen: &Seen<'a>) -> Result<(&'a EtcdCluster, &'a Store)
              its conditions"
         ));
     }
-    let store = store(seen.backup, cluster)?;
+    let store = resolve_store(seen.backup, cluster)?;
     if !seen.has_image {
-        return Err(NO_IMAGE.to_owned());
+        return Err(NO_AGENT_IMAGE_MESSAGE.to_owned());
     }
     Ok((cluster, store))
 }
 
-fn store<'a>(backup: &'a EtcdBackup, cluster: &'a EtcdCluster) -> Result<&'a Store, String> {
+fn resolve_store<'a>(
+    backup: &'a EtcdBackup,
+    cluster: &'a EtcdCluster,
+) -> Result<&'a Store, String> {
     if let Some(own) = &backup.spec.store {
         return Ok(own);
     }
@@ -66,7 +71,7 @@ fn store<'a>(backup: &'a EtcdBackup, cluster: &'a EtcdCluster) -> Result<&'a Sto
 
 /// Selects a healthy voter, preferring followers to spare the leader. Retries and successive backups rotate through the
 /// members, so that one member with diverged data does not affect every backup.
-fn member<'a>(
+fn select_member<'a>(
     backup: &EtcdBackup,
     cluster: &'a EtcdCluster,
     number: u32,
@@ -75,7 +80,7 @@ fn member<'a>(
     let healthy = members.filter(|it| it.healthy && !it.learner);
     let (leader, mut healthy): (Vec<_>, Vec<_>) =
         healthy.partition(|it| it.role == MemberRole::Leader);
-    let first = lot(backup) % healthy.len().max(1);
+    let first = uid_hash(backup) % healthy.len().max(1);
     healthy.rotate_left(first);
     healthy.extend(leader);
     let turn = usize::try_from(number - 1).unwrap_or_default() % healthy.len().max(1);
@@ -83,7 +88,7 @@ fn member<'a>(
 }
 
 /// Returns a hash of the backup's UID, used to vary the first source member between backups.
-fn lot(backup: &EtcdBackup) -> usize {
+fn uid_hash(backup: &EtcdBackup) -> usize {
     let uid = backup.metadata.uid.as_deref().unwrap_or_default();
     uid.bytes().map(usize::from).sum()
 }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::observe::BEFORE_RESTORE;
+use crate::observe::BEFORE_RESTORE_ANNOTATION;
 
 fn backup(status: serde_json::Value) -> EtcdBackup {
     let backup = json!({
@@ -32,17 +32,17 @@ fn at(minute: u32) -> Timestamp {
     now.parse().expect("a time")
 }
 
-fn decide(status: serde_json::Value, state: Option<AgentState>, minute: u32) -> Step {
+fn decide(status: serde_json::Value, state: Option<AgentState>, minute: u32) -> BackupStep {
     let id = "c1".to_owned();
-    look(&backup(status), state, &id, |seen| next(seen, at(minute)))
+    with_observed_backup(&backup(status), state, &id, |seen| next_backup_step(seen, at(minute)))
 }
 
-fn look(
+fn with_observed_backup(
     backup: &EtcdBackup,
     state: Option<AgentState>,
     cluster_id: &String,
-    decide: impl Fn(&Seen<'_>) -> Step,
-) -> Step {
+    decide: impl Fn(&ObservedBackup<'_>) -> BackupStep,
+) -> BackupStep {
     let cluster = cluster();
     let pod = state.map(|state| AgentPod {
         name: "b-1".to_owned(),
@@ -54,7 +54,7 @@ fn look(
         node: None,
         state,
     });
-    decide(&Seen {
+    decide(&ObservedBackup {
         backup,
         cluster: Some(&cluster),
         cluster_id: Some(cluster_id),
@@ -63,7 +63,7 @@ fn look(
     })
 }
 
-fn failed(minute: u32) -> Option<AgentState> {
+fn failed_pod_state(minute: u32) -> Option<AgentState> {
     let finished = format!("2026-12-20T06:{minute:02}:00Z").parse().ok();
     let message = "no bucket".to_owned();
     Some(AgentState::Failed { message, finished })
@@ -71,23 +71,28 @@ fn failed(minute: u32) -> Option<AgentState> {
 
 #[test]
 fn a_follower_is_read_first_and_another_member_next() {
-    let member = |step: Step| step.start.map(|it| (it.number, it.member));
+    let member = |step: BackupStep| step.start.map(|it| (it.number, it.member));
     let first = decide(json!({}), None, 0);
     assert_eq!(first.status.phase, BackupPhase::Running);
     assert_eq!(member(first), Some((1, "demo-1".to_owned())));
-    let again = decide(json!({"phase": "Running", "attempts": 1}), failed(1), 2);
+    let again = decide(json!({"phase": "Running", "attempts": 1}), failed_pod_state(1), 2);
     assert_eq!(member(again), Some((2, "demo-0".to_owned())));
 }
 
 #[test]
-fn nothing_goes_to_a_store_that_is_typed_wrongly() {
+fn an_invalid_store_blocks_the_backup() {
     let mut cluster = cluster();
     let bucket = json!({"s3": {"bucket": "b", "endpoint": {"host": "minio"}}});
     cluster.spec = serde_json::from_value(json!({"backup": {"store": bucket}})).expect("a spec");
     let begins = |backup: &EtcdBackup| {
-        let seen =
-            Seen { backup, cluster: Some(&cluster), cluster_id: None, pod: None, has_image: true };
-        let step = next(&seen, at(0));
+        let seen = ObservedBackup {
+            backup,
+            cluster: Some(&cluster),
+            cluster_id: None,
+            pod: None,
+            has_image: true,
+        };
+        let step = next_backup_step(&seen, at(0));
         (step.start.is_some(), step.status.message.unwrap_or_default())
     };
     let mut backup = backup(json!({}));
@@ -99,20 +104,20 @@ fn nothing_goes_to_a_store_that_is_typed_wrongly() {
 }
 
 #[test]
-fn a_pod_that_failed_is_followed_after_a_pause_until_it_is_given_up() {
+fn a_failed_pod_is_retried_with_backoff_until_the_timeout() {
     let running = json!({"phase": "Running", "attempts": 4});
-    let soon = decide(running.clone(), failed(10), 11);
+    let soon = decide(running.clone(), failed_pod_state(10), 11);
     assert_eq!(
         (soon.start, soon.status.message.as_deref()),
         (None, Some("attempt 4 failed: no bucket"))
     );
-    assert!(decide(running.clone(), failed(10), 12).start.is_some());
-    let late = decide(running, failed(10), 60);
+    assert!(decide(running.clone(), failed_pod_state(10), 12).start.is_some());
+    let late = decide(running, failed_pod_state(10), 60);
     assert_eq!((late.status.phase, late.again), (BackupPhase::Failed, None));
 }
 
 #[test]
-fn what_a_pod_has_made_is_written_down_before_the_pod_goes() {
+fn the_result_is_recorded_before_the_pod_is_deleted() {
     let done = json!({"backup": {
         "format": 1, "name": "b", "cluster": "n/demo/u", "time": "2026-12-20T06:00:00Z",
         "revision": 42, "compactRevision": -1, "hash": 7, "size": 24608, "sha256": "ab",
@@ -126,12 +131,12 @@ fn what_a_pod_has_made_is_written_down_before_the_pod_goes() {
     assert_eq!(step.status.location.as_deref(), Some("pvc://backups/n/demo/u/x.db"));
     assert!(!step.clean_up && step.start.is_none());
     assert_eq!(step.status.message, None);
-    let known = decide(json!({"phase": "Completed", "attempts": 1}), failed(1), 2);
+    let known = decide(json!({"phase": "Completed", "attempts": 1}), failed_pod_state(1), 2);
     assert!(known.clean_up && known.start.is_none());
 }
 
 #[test]
-fn a_pod_that_never_starts_is_given_up_and_one_that_works_is_not() {
+fn only_a_pod_that_never_starts_times_out() {
     let running = json!({"phase": "Running", "attempts": 1});
     let state = |trouble: Option<&str>| {
         let trouble = trouble.map(str::to_owned);
@@ -147,11 +152,11 @@ fn a_pod_that_never_starts_is_given_up_and_one_that_works_is_not() {
 }
 
 #[test]
-fn what_kubernetes_refuses_is_told_and_ends_like_any_other_failure() {
+fn a_rejected_pod_is_reported_and_times_out() {
     let (backup, id) = (backup(json!({})), "c1".to_owned());
     let refused = |minute| {
-        look(&backup, None, &id, |seen| {
-            held_up(seen, "exceeded quota".to_owned(), true, at(minute))
+        with_observed_backup(&backup, None, &id, |seen| {
+            blocked_backup_step(seen, "exceeded quota".to_owned(), true, at(minute))
         })
     };
     let told = refused(1);
@@ -160,40 +165,41 @@ fn what_kubernetes_refuses_is_told_and_ends_like_any_other_failure() {
     assert!(told.again.is_some());
     assert_eq!(refused(60).status.phase, BackupPhase::Failed);
     // A backup that is queued behind others does not time out.
-    let waits =
-        look(&backup, None, &id, |seen| held_up(seen, "after b2".to_owned(), false, at(90)));
+    let waits = with_observed_backup(&backup, None, &id, |seen| {
+        blocked_backup_step(seen, "after b2".to_owned(), false, at(90))
+    });
     assert_eq!(waits.status.phase, BackupPhase::Pending);
     assert!(waits.again < told.again, "the other backup may end within seconds");
 }
 
 #[test]
-fn a_copy_that_stands_for_another_cluster_is_only_looked_for() {
+fn a_copy_from_another_cluster_is_only_looked_up() {
     let id = "c1".to_owned();
     let only_found = |before: &str| {
         let mut copy = backup(json!({}));
         let value = format!("{before}/b");
-        copy.metadata.annotations = Some([(BEFORE_RESTORE.to_owned(), value)].into());
-        let step = look(&copy, None, &id, |seen| next(seen, at(1)));
+        copy.metadata.annotations = Some([(BEFORE_RESTORE_ANNOTATION.to_owned(), value)].into());
+        let step = with_observed_backup(&copy, None, &id, |seen| next_backup_step(seen, at(1)));
         step.start.map(|it| it.only_found)
     };
     assert_eq!((only_found("c0"), only_found("c1")), (Some(true), Some(false)));
 }
 
 #[test]
-fn a_backup_has_the_data_of_the_cluster_that_there_was() {
+fn a_backup_fails_if_the_cluster_id_changes() {
     let asked = backup(json!({"phase": "Pending", "clusterID": "c1"}));
     let other = "c2".to_owned();
-    let step = look(&asked, None, &other, |seen| next(seen, at(1)));
+    let step = with_observed_backup(&asked, None, &other, |seen| next_backup_step(seen, at(1)));
     assert_eq!((step.status.phase, step.start), (BackupPhase::Failed, None));
     let noted = decide(json!({}), None, 1).status.cluster_id;
     assert_eq!(noted.as_deref(), Some("c1"));
 }
 
 #[test]
-fn a_pod_that_failed_goes_where_no_other_can_follow() {
+fn a_failed_pod_is_deleted_if_no_retry_can_start() {
     let backup = backup(json!({"phase": "Running", "attempts": 1, "clusterID": "c1"}));
-    let step = look(&backup, failed(10), &"c1".to_owned(), |seen| {
-        next(&Seen { cluster: None, cluster_id: None, ..*seen }, at(20))
+    let step = with_observed_backup(&backup, failed_pod_state(10), &"c1".to_owned(), |seen| {
+        next_backup_step(&ObservedBackup { cluster: None, cluster_id: None, ..*seen }, at(20))
     });
     assert!(step.clean_up && step.start.is_none() && step.again.is_some(), "{step:?}");
 }
@@ -203,9 +209,10 @@ fn a_pod_that_cannot_start_is_deleted_with_its_cluster_and_one_that_runs_may_fin
     let backup = backup(json!({"phase": "Running", "attempts": 1, "clusterID": "c1"}));
     let is_deleted = |trouble: Option<&str>| {
         let state = AgentState::Running { trouble: trouble.map(str::to_owned) };
-        let without_cluster =
-            |seen: &Seen<'_>| next(&Seen { cluster: None, cluster_id: None, ..*seen }, at(6));
-        look(&backup, Some(state), &"c1".to_owned(), without_cluster).clean_up
+        let without_cluster = |seen: &ObservedBackup<'_>| {
+            next_backup_step(&ObservedBackup { cluster: None, cluster_id: None, ..*seen }, at(6))
+        };
+        with_observed_backup(&backup, Some(state), &"c1".to_owned(), without_cluster).clean_up
     };
     assert!(is_deleted(Some("CreateContainerConfigError")));
     assert!(!is_deleted(None));
@@ -217,7 +224,7 @@ fn a_restore_supersedes_only_the_failed_backup_before_an_upgrade() {
         let mut backup = backup(json!({"phase": phase, "clusterID": "c1"}));
         backup.annotations_mut().insert(annotation.to_owned(), "3.6.16".to_owned());
         let id = id.to_owned();
-        is_superseded(&Seen {
+        is_superseded(&ObservedBackup {
             backup: &backup,
             cluster: None,
             cluster_id: Some(&id),
@@ -225,8 +232,8 @@ fn a_restore_supersedes_only_the_failed_backup_before_an_upgrade() {
             has_image: true,
         })
     };
-    assert!(superseded("Failed", BEFORE_UPGRADE, "c2"));
-    assert!(!superseded("Failed", BEFORE_UPGRADE, "c1"));
-    assert!(!superseded("Completed", BEFORE_UPGRADE, "c2"));
-    assert!(!superseded("Failed", SCHEDULED, "c2"));
+    assert!(superseded("Failed", BEFORE_UPGRADE_ANNOTATION, "c2"));
+    assert!(!superseded("Failed", BEFORE_UPGRADE_ANNOTATION, "c1"));
+    assert!(!superseded("Completed", BEFORE_UPGRADE_ANNOTATION, "c2"));
+    assert!(!superseded("Failed", SCHEDULED_ANNOTATION, "c2"));
 }

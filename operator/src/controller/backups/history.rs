@@ -9,28 +9,30 @@ use serde_json::{Value, json};
 
 use crate::{
     api::EtcdCluster,
-    observe::{AgentPod, AgentState, agent_pod},
+    observe::{AgentPod, AgentState, agent_pod_view},
 };
 
 /// Backup pod annotation with the cluster's number of quorum recoveries at pod creation. Absent for 0.
-const RECOVERIES: &str = "etcd.etcd.io/recoveries";
+const RECOVERIES_ANNOTATION: &str = "etcd.etcd.io/recoveries";
 
-pub(super) fn recoveries(cluster: &EtcdCluster) -> u32 {
+pub(super) fn recovery_count(cluster: &EtcdCluster) -> u32 {
     cluster.status.as_ref().map_or(0, |it| it.recoveries)
 }
 
-pub(super) fn record(pod: &mut Value, cluster: &EtcdCluster) {
-    if recoveries(cluster) > 0 {
-        pod["metadata"]["annotations"][RECOVERIES] = json!(recoveries(cluster).to_string());
+pub(super) fn annotate_recovery_count(pod: &mut Value, cluster: &EtcdCluster) {
+    if recovery_count(cluster) > 0 {
+        pod["metadata"]["annotations"][RECOVERIES_ANNOTATION] =
+            json!(recovery_count(cluster).to_string());
     }
 }
 
 /// Returns the state of a backup pod. A pod that predates a quorum recovery and is still pending counts as failed.
-pub(super) fn view(pod: &Pod, cluster: Option<&EtcdCluster>) -> AgentPod {
-    let mut view = agent_pod(pod);
-    let recorded = pod.annotations().get(RECOVERIES).and_then(|it| it.parse().ok()).unwrap_or(0);
+pub(super) fn backup_pod_state(pod: &Pod, cluster: Option<&EtcdCluster>) -> AgentPod {
+    let mut view = agent_pod_view(pod);
+    let recorded =
+        pod.annotations().get(RECOVERIES_ANNOTATION).and_then(|it| it.parse().ok()).unwrap_or(0);
     let is_pending = pod.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Pending");
-    if is_pending && cluster.is_some_and(|it| recoveries(it) > recorded) {
+    if is_pending && cluster.is_some_and(|it| recovery_count(it) > recorded) {
         let message =
             "the cluster went through a quorum recovery before the pod started".to_owned();
         view.state = AgentState::Failed { message, finished: view.created };
@@ -51,9 +53,9 @@ mod tests {
     fn only_a_pending_pod_from_before_a_recovery_counts_as_failed() {
         let has_failed = |phase: &str, then: u32, now: u32| {
             let mut pod = json!({"metadata": {"name": "b"}, "status": {"phase": phase}});
-            record(&mut pod, &cluster(then));
+            annotate_recovery_count(&mut pod, &cluster(then));
             let pod = serde_json::from_value(pod).expect("a pod");
-            matches!(view(&pod, Some(&cluster(now))).state, AgentState::Failed { .. })
+            matches!(backup_pod_state(&pod, Some(&cluster(now))).state, AgentState::Failed { .. })
         };
         assert!(has_failed("Pending", 0, 1) && has_failed("Pending", 1, 2));
         assert!(!has_failed("Pending", 1, 1) && !has_failed("Running", 0, 1));

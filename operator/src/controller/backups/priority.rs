@@ -10,23 +10,23 @@ use std::{
 use tokio::time::Instant;
 
 /// Time after which a waiting backup loses its priority unless it retries. Waiting backups retry every 2 s.
-const ASKS_WITHIN: Duration = Duration::from_secs(10);
+const PRIORITY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// For each cluster (namespace and name): the on-demand backup that last tried to start, and when.
 #[derive(Default)]
-pub(in crate::controller) struct Priority(Mutex<BTreeMap<[String; 2], (String, Instant)>>);
+pub(in crate::controller) struct BackupPriority(Mutex<BTreeMap<[String; 2], (String, Instant)>>);
 
-impl Priority {
+impl BackupPriority {
     /// Records that an on-demand backup wants to start. For a scheduled backup, fails with the name of a waiting
     /// on-demand one.
-    pub(super) fn ask(
+    pub(super) fn request_start(
         &self,
         cluster: &[String; 2],
         name: &str,
         is_scheduled: bool,
     ) -> Result<(), String> {
         let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        waiting.retain(|_, (_, asked)| asked.elapsed() < ASKS_WITHIN);
+        waiting.retain(|_, (_, asked)| asked.elapsed() < PRIORITY_TIMEOUT);
         if is_scheduled {
             return waiting.get(cluster).map_or(Ok(()), |(first, _)| Err(first.clone()));
         }
@@ -42,11 +42,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_scheduled_backup_yields_while_a_requested_one_of_its_cluster_waits() {
         let [demo, other] = ["demo", "other"].map(|name| ["n".to_owned(), name.to_owned()]);
-        let priority = Priority::default();
-        assert_eq!(priority.ask(&demo, "manual", false), Ok(()));
-        assert_eq!(priority.ask(&demo, "nightly", true), Err("manual".to_owned()));
-        assert_eq!(priority.ask(&other, "nightly", true), Ok(()));
-        tokio::time::advance(ASKS_WITHIN).await;
-        assert_eq!(priority.ask(&demo, "nightly", true), Ok(()));
+        let priority = BackupPriority::default();
+        assert_eq!(priority.request_start(&demo, "manual", false), Ok(()));
+        assert_eq!(priority.request_start(&demo, "nightly", true), Err("manual".to_owned()));
+        assert_eq!(priority.request_start(&other, "nightly", true), Ok(()));
+        tokio::time::advance(PRIORITY_TIMEOUT).await;
+        assert_eq!(priority.request_start(&demo, "nightly", true), Ok(()));
     }
 }

@@ -9,7 +9,7 @@ use kube::CustomResource;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{Look, Trouble};
+use super::{CertificateError, CertificateReconciler};
 use crate::{
     api::IssuerReference,
     resources::{drift, tls as render},
@@ -49,16 +49,16 @@ struct CertificateCondition {
 }
 
 impl CertificateStatus {
-    fn is(&self, kind: &str) -> Option<&CertificateCondition> {
+    fn condition(&self, kind: &str) -> Option<&CertificateCondition> {
         self.conditions.iter().find(|it| it.kind == kind)
     }
 }
 
 /// Time after which a certificate that is still pending is reported as a problem.
-const SIGNED_WITHIN: SignedDuration = SignedDuration::from_mins(1);
+const ISSUANCE_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// The result of obtaining an externally signed server certificate.
-pub(super) struct Issued {
+pub(super) struct IssuanceResult {
     /// The usable certificate, or the reason why there is none.
     pub(super) own: Result<ExternalCertificate, String>,
     /// Whether cert-manager is expected to issue a new certificate soon.
@@ -67,34 +67,37 @@ pub(super) struct Issued {
     pub(super) trouble: Option<String>,
 }
 
-impl Issued {
+impl IssuanceResult {
     /// Wraps a certificate from a user-provided Secret, for which no issuance is pending.
-    pub(super) fn of_user(own: Result<ExternalCertificate, String>) -> Self {
+    pub(super) fn from_user_secret(own: Result<ExternalCertificate, String>) -> Self {
         Self { own, is_awaited: false, trouble: None }
     }
 
-    fn refused(why: String) -> Self {
-        Self::of_user(Err(why))
+    fn from_error(why: String) -> Self {
+        Self::from_user_secret(Err(why))
     }
 }
 
-impl Look<'_> {
+impl CertificateReconciler<'_> {
     /// Requests a certificate from cert-manager and reads its Secret.
-    pub(super) async fn issued(&self, issuer: &IssuerReference) -> Result<Issued, Trouble> {
-        let certificate = match self.asked_for(issuer).await {
+    pub(super) async fn request_certificate(
+        &self,
+        issuer: &IssuerReference,
+    ) -> Result<IssuanceResult, CertificateError> {
+        let certificate = match self.ensure_certificate_resource(issuer).await {
             Ok(certificate) => certificate,
-            Err(Trouble::Retry(kube::Error::Api(answer))) if answer.code == 404 => {
+            Err(CertificateError::Retry(kube::Error::Api(answer))) if answer.code == 404 => {
                 let why = "spec.tls.issuerRef is set, but cert-manager is not installed";
-                return Ok(Issued::refused(why.to_owned()));
+                return Ok(IssuanceResult::from_error(why.to_owned()));
             }
             // Members keep their current certificate.
-            Err(Trouble::Refused(why)) => return Ok(Issued::refused(why)),
+            Err(CertificateError::Refused(why)) => return Ok(IssuanceResult::from_error(why)),
             Err(trouble) => return Err(trouble),
         };
-        let name = self.desired.identity.server_certificate();
+        let name = self.desired.identity.server_certificate_name();
         let status = certificate.and_then(|it| it.status).unwrap_or_default();
-        let issuing = status.is("Issuing").filter(|it| it.status == "True");
-        let unready = status.is("Ready").filter(|it| it.status != "True");
+        let issuing = status.condition("Issuing").filter(|it| it.status == "True");
+        let unready = status.condition("Ready").filter(|it| it.status != "True");
         let pending = issuing.or(unready);
         let waited = pending.and_then(|it| Some(self.now().duration_since(it.since?)));
         let IssuerReference { kind, name: signer, .. } = issuer;
@@ -105,21 +108,30 @@ impl Look<'_> {
         );
         let secret = self.api::<Secret>().get_opt(&name).await?;
         let is_awaited = pending.is_some() || status.conditions.is_empty();
-        let is_late = waited.is_some_and(|it| it >= SIGNED_WITHIN);
-        Ok(Issued {
+        let is_late = waited.is_some_and(|it| it >= ISSUANCE_TIMEOUT);
+        Ok(IssuanceResult {
             trouble: (is_awaited && is_late).then(|| why.clone()),
-            own: secret.map_or(Err(why), |it| self.checked(&name, &it)),
+            own: secret.map_or(Err(why), |it| self.validate_certificate_secret(&name, &it)),
             is_awaited: is_awaited && !is_late,
         })
     }
 
     /// Creates or updates the `Certificate`. Returns it if it was already up to date, or `None` after a write.
-    async fn asked_for(&self, issuer: &IssuerReference) -> Result<Option<Certificate>, Trouble> {
-        let wanted = render::certificate(self.desired, issuer, &self.names());
-        let kept = self.ours::<Certificate>(&self.desired.identity.server_certificate()).await?;
-        if kept.as_ref().is_some_and(|kept| drift::covers(&json!(kept), &wanted)) {
+    async fn ensure_certificate_resource(
+        &self,
+        issuer: &IssuerReference,
+    ) -> Result<Option<Certificate>, CertificateError> {
+        let wanted = render::cert_manager_certificate(
+            self.desired,
+            issuer,
+            &self.server_certificate_names(),
+        );
+        let kept = self
+            .get_cluster_object::<Certificate>(&self.desired.identity.server_certificate_name())
+            .await?;
+        if kept.as_ref().is_some_and(|kept| drift::contains_fields(&json!(kept), &wanted)) {
             return Ok(kept);
         }
-        self.put(kept.as_ref(), wanted).await.map(|()| None)
+        self.create_or_update(kept.as_ref(), wanted).await.map(|()| None)
     }
 }

@@ -8,29 +8,29 @@ use futures::future::join_all;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, api::GetParams};
 
-use super::Context;
+use super::ReconcileContext;
 use crate::{
     api::{EtcdCluster, EtcdUser},
     desired::Desired,
-    resources::tls::user_secret,
+    resources::tls::user_secret_name,
 };
 
 /// Whether a client Secret has been deleted. Application pods that mount it cannot start without it.
-pub(super) async fn is_any_missing(
+pub(super) async fn is_client_secret_missing(
     cluster: &EtcdCluster,
-    context: &Context,
+    context: &ReconcileContext,
     desired: &Desired,
     users: &[Arc<EtcdUser>],
 ) -> bool {
     let Some(tls) = &desired.tls else {
         return false;
     };
-    if !context.memory.may_miss_secrets(cluster) {
+    if !context.memory.is_secret_check_due(cluster) {
         return false;
     }
     let users = users.iter().filter(|_| tls.client_certificates);
-    let shared = desired.identity.client_tls_secret();
-    let names = users.map(|user| user_secret(user)).chain([shared]);
+    let shared = desired.identity.client_tls_secret_name();
+    let names = users.map(|user| user_secret_name(user)).chain([shared]);
     let namespace = &desired.identity.namespace;
     let secrets: Api<Secret> = Api::namespaced(context.backend.kube.clone(), namespace);
     let looks = names.map(async |name| {

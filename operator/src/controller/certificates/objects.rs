@@ -12,13 +12,13 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::{Look, Trouble};
+use super::{CertificateError, CertificateReconciler};
 use crate::{
-    api::EtcdCluster, execute::create_rendered, identity::Identity, object::Namespaced,
+    api::EtcdCluster, execute::create_from_json, identity::ClusterIdentity, object::Namespaced,
     observe::is_owned_by, resources::FIELD_MANAGER,
 };
 
-impl Look<'_> {
+impl CertificateReconciler<'_> {
     pub(super) fn api<K>(&self) -> Api<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
@@ -28,23 +28,26 @@ impl Look<'_> {
     }
 
     /// Gets an object if it exists. Fails if the cluster does not own it.
-    pub(super) async fn ours<K>(&self, name: &str) -> Result<Option<K>, Trouble>
+    pub(super) async fn get_cluster_object<K>(
+        &self,
+        name: &str,
+    ) -> Result<Option<K>, CertificateError>
     where
         K: Namespaced,
     {
-        let Identity { name: cluster, uid, .. } = &self.desired.identity;
+        let ClusterIdentity { name: cluster, uid, .. } = &self.desired.identity;
         let kind = EtcdCluster::kind(&());
-        self.owned_by(name, kind, cluster, uid).await
+        self.get_owned_object(name, kind, cluster, uid).await
     }
 
     /// Gets an object if it exists. Fails if it does not belong to the given owner.
-    pub(super) async fn owned_by<K>(
+    pub(super) async fn get_owned_object<K>(
         &self,
         name: &str,
         owner_kind: Cow<'_, str>,
         owner: &str,
         uid: &str,
-    ) -> Result<Option<K>, Trouble>
+    ) -> Result<Option<K>, CertificateError>
     where
         K: Namespaced,
     {
@@ -58,22 +61,26 @@ impl Look<'_> {
         let mut owners = found.owner_references().iter();
         if owners.any(|it| it.kind == owner_kind && it.name == owner) {
             // It belongs to an earlier owner of the same name, so garbage collection is about to delete it.
-            return Err(Trouble::Changed(format!("{kind} {name}")));
+            return Err(CertificateError::Changed(format!("{kind} {name}")));
         }
-        Err(Trouble::Refused(format!(
+        Err(CertificateError::Refused(format!(
             "{kind} {name} already exists and is not owned by the operator: rename or delete it"
         )))
     }
 
     /// Creates the object, or updates it if it has not changed since `seen` was read.
-    pub(super) async fn put<K>(&self, seen: Option<&K>, wanted: Value) -> Result<(), Trouble>
+    pub(super) async fn create_or_update<K>(
+        &self,
+        seen: Option<&K>,
+        wanted: Value,
+    ) -> Result<(), CertificateError>
     where
         K: Namespaced,
     {
         let Some(seen) = seen else {
             let object = format!("{} {}", K::kind(&()), wanted["metadata"]["name"]);
-            let is_made = create_rendered::<K>(&self.api(), wanted).await?;
-            return if is_made { Ok(()) } else { Err(Trouble::Changed(object)) };
+            let is_made = create_from_json::<K>(&self.api(), wanted).await?;
+            return if is_made { Ok(()) } else { Err(CertificateError::Changed(object)) };
         };
         let mut change = wanted;
         change["metadata"]["uid"] = json!(seen.uid());
@@ -85,14 +92,14 @@ impl Look<'_> {
     }
 
     /// Writes a Secret if its data differs, and returns whether it did.
-    pub(super) async fn put_data(
+    pub(super) async fn write_secret_if_changed(
         &self,
         seen: Option<&Secret>,
         wanted: Value,
-    ) -> Result<bool, Trouble> {
+    ) -> Result<bool, CertificateError> {
         let is_news = seen.is_none_or(|secret| json!(secret.data) != wanted["data"]);
         if is_news {
-            self.put(seen, wanted).await?;
+            self.create_or_update(seen, wanted).await?;
         }
         Ok(is_news)
     }

@@ -5,47 +5,48 @@
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, PodStatus};
 use serde_json::Value;
 
-use super::ended;
+use super::terminated_state;
 use crate::{
-    last_words::LastWords,
-    resources::{agent_pod::AGENT, pod::CONTAINER},
+    last_words::ExitCause,
+    resources::{agent_pod::AGENT_CONTAINER, pod::ETCD_CONTAINER},
 };
 
 /// After more restarts than this, the last exit is reported even while the next attempt runs.
-const TOLERATED_RESTARTS: i32 = 2;
+const MAX_TOLERATED_RESTARTS: i32 = 2;
 
 /// Log fragments that etcd 3.6 prints for v2 keys in the WAL (a stack frame, because the message is truncated) and in a
 /// Raft snapshot.
-const V2_KEYS: [&str; 2] = ["etcdserver.v2ToV3Request", "custom content in v2store"];
+const V2_KEY_LOG_PATTERNS: [&str; 2] = ["etcdserver.v2ToV3Request", "custom content in v2store"];
 
 /// Returns why the etcd sidecar last exited, starting with its first exit. `None` once the agent has its snapshot.
-pub(super) fn unreadable(status: &PodStatus) -> Option<String> {
+pub(super) fn data_dir_read_error(status: &PodStatus) -> Option<String> {
     let container =
         |name: &str| status.init_container_statuses.iter().flatten().find(|it| it.name == name);
-    let reader = container(CONTAINER)?;
+    let reader = container(ETCD_CONTAINER)?;
     let is_running = reader.state.as_ref().is_some_and(|it| it.running.is_some());
-    let may_succeed = is_running && reader.restart_count <= TOLERATED_RESTARTS;
-    if may_succeed || container(AGENT).and_then(ended).is_some() {
+    let may_succeed = is_running && reader.restart_count <= MAX_TOLERATED_RESTARTS;
+    if may_succeed || container(AGENT_CONTAINER).and_then(terminated_state).is_some() {
         return None;
     }
-    let exit = ended(reader).or_else(|| reader.last_state.as_ref()?.terminated.as_ref())?;
-    Some(format!("etcd cannot read the data dir: {}", cause(exit)))
+    let exit =
+        terminated_state(reader).or_else(|| reader.last_state.as_ref()?.terminated.as_ref())?;
+    Some(format!("etcd cannot read the data dir: {}", describe_exit(exit)))
 }
 
-fn cause(exit: &ContainerStateTerminated) -> String {
+fn describe_exit(exit: &ContainerStateTerminated) -> String {
     let log = exit.message.as_deref().unwrap_or_default();
     if exit.reason.as_deref() == Some("OOMKilled") {
         return "it ran out of memory: raise spec.resources.limits.memory".to_owned();
     }
-    if V2_KEYS.iter().any(|it| log.contains(it)) {
+    if V2_KEY_LOG_PATTERNS.iter().any(|it| log.contains(it)) {
         return "it contains v2 API keys, which etcd 3.6 and later reject: set spec.version to a \
              3.5 release"
             .to_owned();
     }
-    let known = LastWords::of(log).map(|it| it.to_string());
+    let known = ExitCause::of(log).map(|it| it.to_string());
     known.or_else(|| log.lines().find_map(fatal_message)).unwrap_or_else(|| {
         let code = exit.exit_code;
-        format!("it exited with code {code}: see the log of the container {CONTAINER} in the restore pod")
+        format!("it exited with code {code}: see the log of the container {ETCD_CONTAINER} in the restore pod")
     })
 }
 
@@ -70,7 +71,7 @@ mod tests {
 
     use super::*;
 
-    fn reported(state: &Value, last_state: &Value, agent: &Value) -> Option<String> {
+    fn read_error_for(state: &Value, last_state: &Value, agent: &Value) -> Option<String> {
         let container = |name: &str, state: &Value, last_state: &Value| {
             json!({
                 "name": name, "image": "", "imageID": "", "ready": false, "restartCount": 0,
@@ -79,10 +80,10 @@ mod tests {
         };
         let all = [container("etcd", state, last_state), container("agent", agent, &json!({}))];
         let status = serde_json::from_value(json!({"initContainerStatuses": all}));
-        unreadable(&status.expect("a status"))
+        data_dir_read_error(&status.expect("a status"))
     }
 
-    fn exited(log: &str) -> Value {
+    fn terminated_with_log(log: &str) -> Value {
         json!({"terminated": {"exitCode": 2, "message": log}})
     }
 
@@ -101,7 +102,9 @@ mod tests {
             ),
             ("\tschedule.go:101 +0x16f", "exited with code 2"),
         ] {
-            let message = reported(&exited(log), &json!({}), &json!({"running": {}})).expect(cause);
+            let message =
+                read_error_for(&terminated_with_log(log), &json!({}), &json!({"running": {}}))
+                    .expect(cause);
             assert!(message.contains(cause), "{message}");
         }
     }
@@ -109,9 +112,9 @@ mod tests {
     #[test]
     fn an_exit_is_not_reported_during_the_next_attempt_or_after_the_snapshot() {
         let (running, waiting) = (json!({"running": {}}), json!({"waiting": {}}));
-        assert!(reported(&waiting, &exited(""), &running).is_some());
-        assert_eq!(reported(&running, &exited(""), &running), None);
+        assert!(read_error_for(&waiting, &terminated_with_log(""), &running).is_some());
+        assert_eq!(read_error_for(&running, &terminated_with_log(""), &running), None);
         let done = json!({"terminated": {"exitCode": 0}});
-        assert_eq!(reported(&exited(""), &json!({}), &done), None);
+        assert_eq!(read_error_for(&terminated_with_log(""), &json!({}), &done), None);
     }
 }

@@ -6,11 +6,13 @@ use super::*;
 use crate::{
     api::{EtcdBackup, EtcdCluster},
     desired::{Desired, RestoreSource},
-    resources::agent_pod::{BackupSource, backup_pod, cluster_of_backup, pulled, restore_pod},
+    resources::agent_pod::{
+        BackupPodInputs, backup_pod, cluster_of_backup, restore_pod, with_pull_policy,
+    },
     validate::validate,
 };
 
-fn wanted(spec: Value) -> Desired {
+fn desired_from_spec(spec: Value) -> Desired {
     let cluster: EtcdCluster = serde_json::from_value(json!({
         "apiVersion": "etcd.etcd.io/v1alpha1",
         "kind": "EtcdCluster",
@@ -21,34 +23,34 @@ fn wanted(spec: Value) -> Desired {
     validate(&cluster, "cluster.local").expect("a valid resource")
 }
 
-fn store() -> Value {
+fn s3_store() -> Value {
     json!({"s3": {
         "bucket": "b", "prefix": "$(POD_NAME)/$$", "credentialsSecretRef": {"name": "keys"},
     }})
 }
 
-fn backup(desired: &Desired, size: Option<i64>) -> Value {
+fn render_backup_pod(desired: &Desired, size: Option<i64>) -> Value {
     let backup: EtcdBackup = serde_json::from_value(json!({
         "metadata": {"name": "b", "uid": "u"}, "spec": {"clusterRef": {"name": "demo"}},
     }))
     .expect("a backup");
-    let source = BackupSource {
+    let source = BackupPodInputs {
         image: "operator",
         variables: &BTreeMap::new(),
         cluster: &desired.identity,
         member: 0,
-        store: &serde_json::from_value(store()).expect("a store"),
+        store: &serde_json::from_value(s3_store()).expect("a store"),
         template: &desired.pod_template,
-        resources: &with_room(&desired.resources, size),
+        resources: &with_snapshot_storage(&desired.resources, size),
         tls: None,
         more: Vec::new(),
     };
-    pulled(backup_pod(&backup, 1, &source), Some("IfNotPresent"))
+    with_pull_policy(backup_pod(&backup, 1, &source), Some("IfNotPresent"))
 }
 
-fn restore(desired: &Desired, size: Option<i64>) -> Value {
+fn render_restore_pod(desired: &Desired, size: Option<i64>) -> Value {
     let source = RestoreSource {
-        store: serde_json::from_value(store()).expect("a store"),
+        store: serde_json::from_value(s3_store()).expect("a store"),
         cluster: "shop/demo".to_owned(),
         backup: "b".to_owned(),
         size,
@@ -56,11 +58,11 @@ fn restore(desired: &Desired, size: Option<i64>) -> Value {
     };
     let now = "2026-12-20T06:00:00Z".parse().expect("a time");
     let pod = restore_pod(desired, "operator", &BTreeMap::new(), &source, now);
-    pulled(pod, Some("IfNotPresent"))
+    with_pull_policy(pod, Some("IfNotPresent"))
 }
 
 #[test]
-fn the_first_pod_on_a_volume_runs_where_the_member_may() {
+fn restore_pod_inherits_member_scheduling() {
     let on_ssd = json!({"nodeSelectorTerms": [
         {"matchExpressions": [{"key": "disk", "operator": "In", "values": ["ssd"]}]},
     ]});
@@ -76,7 +78,7 @@ fn the_first_pod_on_a_volume_runs_where_the_member_may() {
         "maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule",
         "labelSelector": {"matchLabels": {"app": "shop"}},
     }]);
-    let desired = wanted(json!({"podTemplate": {
+    let desired = desired_from_spec(json!({"podTemplate": {
         "metadata": {"labels": {"app": "shop"}},
         "affinity": {
             "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": on_ssd},
@@ -84,13 +86,13 @@ fn the_first_pod_on_a_volume_runs_where_the_member_may() {
         },
         "topologySpreadConstraints": spread,
     }}));
-    let first = &restore(&desired, None)["spec"];
+    let first = &render_restore_pod(&desired, None)["spec"];
     let required = "requiredDuringSchedulingIgnoredDuringExecution";
     assert_eq!(first["affinity"]["nodeAffinity"][required], on_ssd);
     assert_eq!(first["affinity"]["podAffinity"][required], json!(near[..2]));
     assert_eq!(first["topologySpreadConstraints"], spread);
     // The backup volume may be on another node.
-    let beside = &backup(&desired, None)["spec"];
+    let beside = &render_backup_pod(&desired, None)["spec"];
     let preferred = "preferredDuringSchedulingIgnoredDuringExecution";
     let preferred = &beside["affinity"]["nodeAffinity"][preferred][0]["preference"];
     assert_eq!(*preferred, on_ssd["nodeSelectorTerms"][0]);
@@ -99,8 +101,8 @@ fn the_first_pod_on_a_volume_runs_where_the_member_may() {
 }
 
 #[test]
-fn pods_have_what_a_mesh_or_a_policy_asks_for_and_are_no_members() {
-    let desired = wanted(json!({"podTemplate": {"metadata": {
+fn pods_keep_mesh_labels_but_not_member_labels() {
+    let desired = desired_from_spec(json!({"podTemplate": {"metadata": {
         "labels": {
             "app": "shop", "app.kubernetes.io/part-of": "shop", "sidecar.istio.io/inject": "false",
         },
@@ -113,7 +115,7 @@ fn pods_have_what_a_mesh_or_a_policy_asks_for_and_are_no_members() {
             "container.apparmor.security.beta.kubernetes.io/etcd": "runtime/default",
         },
     }}}));
-    let (backup, restore) = (backup(&desired, None), restore(&desired, None));
+    let (backup, restore) = (render_backup_pod(&desired, None), render_restore_pod(&desired, None));
     for pod in [&backup, &restore] {
         let labels = &pod["metadata"]["labels"];
         assert_eq!(labels["sidecar.istio.io/inject"], "false");
@@ -123,7 +125,7 @@ fn pods_have_what_a_mesh_or_a_policy_asks_for_and_are_no_members() {
         let mut annotations = pod["metadata"]["annotations"].clone();
         let annotations = annotations.as_object_mut().expect("annotations");
         annotations.remove("kubectl.kubernetes.io/default-container");
-        annotations.remove(crate::resources::agent_pod::PEER_URL);
+        annotations.remove(crate::resources::agent_pod::PEER_URL_ANNOTATION);
         assert_eq!(json!(annotations), json!({"linkerd.io/inject": "disabled"}));
         assert!(pod["spec"]["readinessGates"][0].is_object(), "the pod must never become ready");
     }
@@ -136,7 +138,7 @@ fn pods_have_what_a_mesh_or_a_policy_asks_for_and_are_no_members() {
 
 /// The scheduler also honors the anti-affinity of pods that are already running.
 #[test]
-fn no_member_keeps_away_from_a_backup() {
+fn member_anti_affinity_does_not_select_backup_pod() {
     let equal = |key: &str, value: &str| json!({"labelSelector": {"matchLabels": {key: value}}});
     let (instance, manager) = ("app.kubernetes.io/instance", "app.kubernetes.io/managed-by");
     let dedicated = json!([{"key": "example.com/tier", "operator": "NotIn", "values": ["etcd"]}]);
@@ -150,11 +152,11 @@ fn no_member_keeps_away_from_a_backup() {
     ] {
         term["topologyKey"] = json!("kubernetes.io/hostname");
         let apart = json!({"requiredDuringSchedulingIgnoredDuringExecution": [term]});
-        let desired = wanted(json!({"podTemplate": {
+        let desired = desired_from_spec(json!({"podTemplate": {
             "affinity": {"podAntiAffinity": apart},
             "metadata": {"labels": {"example.com/tier": "etcd"}},
         }}));
-        let pod: Pod = serde_json::from_value(backup(&desired, None)).expect("a pod");
+        let pod: Pod = serde_json::from_value(render_backup_pod(&desired, None)).expect("a pod");
         let labels = pod.metadata.labels.clone().unwrap_or_default();
         let all = [instance, manager, "app.kubernetes.io/name", "example.com/tier"];
         for key in all {
@@ -173,7 +175,7 @@ fn no_member_keeps_away_from_a_backup() {
 
 /// A LimitRange checks requests and limits against its minimums, and against each other.
 #[test]
-fn containers_ask_for_what_members_do() {
+fn containers_inherit_member_resources() {
     let requests = json!({"cpu": "1", "memory": "2Gi"});
     let limits = json!({"cpu": "2", "memory": "4Gi"});
     for (resources, expected) in [
@@ -181,8 +183,9 @@ fn containers_ask_for_what_members_do() {
         (json!({"requests": requests}), &requests),
         (json!({"limits": limits}), &limits),
     ] {
-        let desired = wanted(json!({"resources": resources}));
-        let (backup, restore) = (backup(&desired, Some(1 << 30)), restore(&desired, None));
+        let desired = desired_from_spec(json!({"resources": resources}));
+        let (backup, restore) =
+            (render_backup_pod(&desired, Some(1 << 30)), render_restore_pod(&desired, None));
         for container in [&backup["spec"]["containers"][0], &restore["spec"]["initContainers"][0]] {
             let given = &container["resources"];
             assert_eq!(given["requests"], *expected, "{resources}");
@@ -193,42 +196,46 @@ fn containers_ask_for_what_members_do() {
 }
 
 #[test]
-fn no_request_is_above_its_limit_and_a_snapshot_has_room() {
+fn requests_stay_within_limits_and_fit_snapshot() {
     let limits = json!({"cpu": "50m", "memory": "100Mi", "ephemeral-storage": "1Gi"});
-    let desired = wanted(json!({"resources": {"limits": limits}}));
+    let desired = desired_from_spec(json!({"resources": {"limits": limits}}));
     let gibibytes = |count: i64| Some(count << 30);
     let resources = |pod: &Value| pod["spec"]["containers"][0]["resources"].clone();
-    let small = resources(&backup(&desired, Some(1000)));
+    let small = resources(&render_backup_pod(&desired, Some(1000)));
     assert_eq!(small["limits"], limits);
     let least = json!({"cpu": "50m", "memory": "100Mi", "ephemeral-storage": "1100"});
     assert_eq!(small["requests"], least);
-    let large = resources(&backup(&desired, gibibytes(4)));
+    let large = resources(&render_backup_pod(&desired, gibibytes(4)));
     let limit = |resources: &Value| {
         let limit = resources["limits"]["ephemeral-storage"].as_str()?;
         limit.parse::<i64>().ok()
     };
     assert!(limit(&large) > gibibytes(4), "{large}");
     // The pod's disk usage counts against the combined limits of its containers.
-    let pod = restore(&desired, gibibytes(4));
+    let pod = render_restore_pod(&desired, gibibytes(4));
     assert!(limit(&resources(&pod)) > gibibytes(4), "{pod}");
     assert!(limit(&pod["spec"]["initContainers"][0]["resources"]) > gibibytes(4));
-    let unknown = resources(&backup(&desired, None));
+    let unknown = resources(&render_backup_pod(&desired, None));
     assert_eq!(unknown["limits"], json!({"cpu": "50m", "memory": "100Mi"}));
     // Some nodes do not track ephemeral storage, and some namespaces have their own limit.
-    let free = resources(&backup(&wanted(json!({})), gibibytes(4)));
+    let free = resources(&render_backup_pod(&desired_from_spec(json!({})), gibibytes(4)));
     assert_eq!(free["requests"], json!({"cpu": "100m", "memory": "128Mi"}));
     assert_eq!(free["limits"], json!({}));
     let requests = json!({"requests": {"ephemeral-storage": "1Gi"}});
-    let asking = resources(&backup(&wanted(json!({"resources": requests})), gibibytes(4)));
+    let asking = resources(&render_backup_pod(
+        &desired_from_spec(json!({"resources": requests})),
+        gibibytes(4),
+    ));
     assert!(limit(&asking) > gibibytes(4), "a request must come with a limit");
 }
 
 #[test]
-fn what_a_user_writes_is_no_variable_and_authorities_are_a_file() {
-    let desired = wanted(json!({}));
-    for (pod, place) in
-        [(backup(&desired, None), "containers"), (restore(&desired, None), "initContainers")]
-    {
+fn escapes_arguments_and_mounts_store_ca() {
+    let desired = desired_from_spec(json!({}));
+    for (pod, place) in [
+        (render_backup_pod(&desired, None), "containers"),
+        (render_restore_pod(&desired, None), "initContainers"),
+    ] {
         let container = &pod["spec"][place][0];
         assert_eq!(container["imagePullPolicy"], "IfNotPresent");
         let arguments = container["args"].to_string();

@@ -4,10 +4,10 @@
 
 use jiff::Timestamp;
 
-use super::InUse;
-use crate::tls::{Pair, Signers, TlsFailed, authority::Holder};
+use super::ActiveCertificates;
+use crate::tls::{CertKeyPair, ClusterCas, TlsError, authority::CertificateSubject};
 
-impl InUse {
+impl ActiveCertificates {
     /// Returns the client certificate for the etcd user `name`, issuing or renewing it if needed.
     ///
     /// While the shared client certificate is still signed by a replaced CA, returns the existing certificate `has`, if
@@ -15,37 +15,37 @@ impl InUse {
     ///
     /// # Errors
     /// See [`TlsFailed`].
-    pub fn of_user(
+    pub fn user_certificate(
         &self,
         name: &str,
-        has: Option<Pair>,
-        signers: &Signers,
+        has: Option<CertKeyPair>,
+        signers: &ClusterCas,
         now: Timestamp,
-    ) -> Result<Option<Pair>, TlsFailed> {
-        self.one_more(&Holder::Client(name), has, signers, now)
+    ) -> Result<Option<CertKeyPair>, TlsError> {
+        self.issue_or_renew(&CertificateSubject::Client(name), has, signers, now)
     }
 
     /// Like [`Self::user_certificate`], but without a common name, for clients that log in with a password.
     ///
     /// # Errors
     /// See [`TlsFailed`].
-    pub fn nameless(
+    pub fn anonymous_certificate(
         &self,
-        has: Option<Pair>,
-        signers: &Signers,
+        has: Option<CertKeyPair>,
+        signers: &ClusterCas,
         now: Timestamp,
-    ) -> Result<Option<Pair>, TlsFailed> {
-        self.one_more(&Holder::Nameless, has, signers, now)
+    ) -> Result<Option<CertKeyPair>, TlsError> {
+        self.issue_or_renew(&CertificateSubject::Nameless, has, signers, now)
     }
 
-    fn one_more(
+    fn issue_or_renew(
         &self,
-        holder: &Holder<'_>,
-        has: Option<Pair>,
-        signers: &Signers,
+        holder: &CertificateSubject<'_>,
+        has: Option<CertKeyPair>,
+        signers: &ClusterCas,
         now: Timestamp,
-    ) -> Result<Option<Pair>, TlsFailed> {
-        let has = has.filter(Pair::is_whole);
+    ) -> Result<Option<CertKeyPair>, TlsError> {
+        let has = has.filter(CertKeyPair::is_well_formed);
         let Some(signer) = signers.clients.signer_of(&self.user.certificate) else {
             return Ok(has);
         };

@@ -2,11 +2,11 @@
 
 use jiff::SignedDuration;
 
-use super::{order::HEARD_WITHIN, *};
+use super::{order::PROPAGATION_DELAY, *};
 use crate::tls::{
-    Authorities,
-    authority::Holder,
-    certificate::{expires, is_for_ed25519, leads_to},
+    RotatingCa,
+    authority::CertificateSubject,
+    certificate::{expiry_time, has_ed25519_key, is_chain_signed_by},
     earlier,
 };
 
@@ -15,35 +15,43 @@ fn day(number: i64) -> Timestamp {
     first + SignedDuration::from_hours(24 * number)
 }
 
-fn names() -> Vec<String> {
+fn server_names() -> Vec<String> {
     vec!["demo-client.default.svc".to_owned(), "localhost".to_owned()]
 }
 
-fn wanted<'a>(
-    signers: &'a Signers,
+fn desired_certificates<'a>(
+    signers: &'a ClusterCas,
     names: &'a [String],
     members_know: bool,
     now: Timestamp,
-) -> Wanted<'a> {
-    Wanted { signers, own: None, names, peer_names: names, members_know, members_show: true, now }
+) -> DesiredCertificates<'a> {
+    DesiredCertificates {
+        signers,
+        own: None,
+        names,
+        peer_names: names,
+        members_know,
+        members_show: true,
+        now,
+    }
 }
 
 /// Runs rotation steps until nothing changes, with members that apply each step immediately.
-fn settle(
+fn rotate_until_stable(
     mut now: Timestamp,
-    from: &InUse,
-    signers: &Signers,
+    from: &ActiveCertificates,
+    signers: &ClusterCas,
     own: Option<&ExternalCertificate>,
-) -> InUse {
-    let (mut before, names) = (from.clone(), names());
+) -> ActiveCertificates {
+    let (mut before, names) = (from.clone(), server_names());
     let mut members_know = true;
     for _ in 0..20 {
-        let wanted = wanted(signers, &names, members_know, now);
-        let after = before.next(&Wanted { own, ..wanted }).expect("a step");
+        let wanted = desired_certificates(signers, &names, members_know, now);
+        let after = before.next_step(&DesiredCertificates { own, ..wanted }).expect("a step");
         assert_all_trust_each_other(&before, &after);
         // Members restart after the step.
         members_know = after.accepted == before.accepted;
-        now += HEARD_WITHIN;
+        now += PROPAGATION_DELAY;
         if after == before && members_know {
             return after;
         }
@@ -53,9 +61,10 @@ fn settle(
 }
 
 /// Asserts that members and clients accept each other with any mix of the old and new certificates and CA bundles.
-fn assert_all_trust_each_other(before: &InUse, after: &InUse) {
-    let trusts =
-        |list: &[String], pair: &Pair| list.iter().any(|it| leads_to(&pair.certificate, it));
+fn assert_all_trust_each_other(before: &ActiveCertificates, after: &ActiveCertificates) {
+    let trusts = |list: &[String], pair: &CertKeyPair| {
+        list.iter().any(|it| is_chain_signed_by(&pair.certificate, it))
+    };
     for (one, other) in [(before, after), (after, before), (after, after)] {
         assert!(trusts(&one.authorities, &other.server), "a client refuses a member");
         assert!(trusts(&one.accepted, &other.operator), "a member refuses the operator");
@@ -66,20 +75,27 @@ fn assert_all_trust_each_other(before: &InUse, after: &InUse) {
     }
 }
 
-fn begun() -> (Signers, InUse) {
-    let signers = Signers::new("demo", day(0)).expect("authorities");
-    let first = InUse::first(&wanted(&signers, &names(), true, day(0))).expect("certificates");
+fn new_cluster_certificates() -> (ClusterCas, ActiveCertificates) {
+    let signers = ClusterCas::new("demo", day(0)).expect("authorities");
+    let first =
+        ActiveCertificates::initial(&desired_certificates(&signers, &server_names(), true, day(0)))
+            .expect("certificates");
     (signers, first)
 }
 
 #[test]
 fn client_and_peer_certificates_are_renewed_while_a_restart_for_new_trust_waits() {
-    let (signers, first) = begun();
-    let next = first.next(&wanted(&signers, &names(), false, day(250))).expect("a step");
-    let pairs = |it: &InUse| [&it.operator, &it.user, &it.peer, &it.peer_client].map(Pair::clone);
+    let (signers, first) = new_cluster_certificates();
+    let next = first
+        .next_step(&desired_certificates(&signers, &server_names(), false, day(250)))
+        .expect("a step");
+    let pairs = |it: &ActiveCertificates| {
+        [&it.operator, &it.user, &it.peer, &it.peer_client].map(CertKeyPair::clone)
+    };
     for (old, new) in pairs(&first).iter().zip(pairs(&next)) {
         assert!(
-            expires(&new.certificate).expect("a date") > expires(&old.certificate).expect("a date")
+            expiry_time(&new.certificate).expect("a date")
+                > expiry_time(&old.certificate).expect("a date")
         );
     }
     assert_all_trust_each_other(&first, &next);
@@ -87,61 +103,69 @@ fn client_and_peer_certificates_are_renewed_while_a_restart_for_new_trust_waits(
 
 #[test]
 fn certificates_are_renewed_in_time_and_nothing_else_changes() {
-    let (signers, first) = begun();
-    assert_eq!(settle(day(200), &first, &signers, None), first);
-    let renewed = settle(day(250), &first, &signers, None);
+    let (signers, first) = new_cluster_certificates();
+    assert_eq!(rotate_until_stable(day(200), &first, &signers, None), first);
+    let renewed = rotate_until_stable(day(250), &first, &signers, None);
     assert_ne!(renewed.server, first.server);
     assert_ne!(renewed.operator, first.operator);
     assert_eq!(renewed.accepted, first.accepted, "no member restarts for it");
 }
 
 #[test]
-fn another_authority_is_trusted_before_it_signs_and_the_old_one_is_forgotten() {
-    let (_, first) = begun();
-    let others = Signers::new("demo", day(1)).expect("authorities");
-    let last = settle(day(1), &first, &others, None);
+fn new_ca_is_trusted_before_it_signs_and_old_ca_is_dropped() {
+    let (_, first) = new_cluster_certificates();
+    let others = ClusterCas::new("demo", day(1)).expect("authorities");
+    let last = rotate_until_stable(day(1), &first, &others, None);
     let signers = [&others.clients.current, &others.clients.next].map(|it| it.certificate.clone());
     assert_eq!((&last.authorities[..], &last.accepted[..]), (&signers[..], &signers[..]));
-    assert!(leads_to(&last.server.certificate, &signers[0]));
+    assert!(is_chain_signed_by(&last.server.certificate, &signers[0]));
 }
 
 #[test]
-fn the_next_authority_follows_without_another_word() {
-    let (signers, _) = begun();
-    assert_eq!(signers.successors("demo", day(2900)).expect("none"), None);
-    let after = signers.successors("demo", day(2930)).expect("authorities");
+fn next_ca_takes_over_automatically() {
+    let (signers, _) = new_cluster_certificates();
+    assert_eq!(signers.rotate_if_due("demo", day(2900)).expect("none"), None);
+    let after = signers.rotate_if_due("demo", day(2930)).expect("authorities");
     let after = after.expect("successors");
     assert_eq!(after.clients.current, signers.clients.next);
     // The operator was away for years.
-    let late = signers.successors("demo", day(7000)).expect("authorities");
+    let late = signers.rotate_if_due("demo", day(7000)).expect("authorities");
     assert!(late.is_some_and(|it| it.clients.current != signers.clients.next));
 }
 
 #[test]
-fn a_users_own_certificate_is_checked_and_comes_after_its_authority() {
-    let (signers, first) = begun();
-    let foreign = Authorities::new("corp", day(0)).expect("authorities");
+fn external_certificate_is_validated_and_used_after_its_ca_is_trusted() {
+    let (signers, first) = new_cluster_certificates();
+    let foreign = RotatingCa::new("corp", day(0)).expect("authorities");
     let made = |names: &[String], now| {
-        let server = foreign.issue(&Holder::Server(names), now).expect("a certificate");
+        let server = foreign.issue(&CertificateSubject::Server(names), now).expect("a certificate");
         ExternalCertificate { server, authorities: vec![foreign.current.certificate.clone()] }
     };
-    let own = made(&names(), day(0));
-    own.check(&names(), day(1)).expect("sound");
-    let last = settle(day(1), &first, &signers, Some(&own));
+    let own = made(&server_names(), day(0));
+    own.check(&server_names(), day(1)).expect("sound");
+    let last = rotate_until_stable(day(1), &first, &signers, Some(&own));
     assert_eq!((&last.server, &last.authorities), (&own.server, &own.authorities));
     assert!(last.accepted.contains(&own.authorities[0]));
-    assert_eq!((first.brought(&signers), last.brought(&signers)), (None, Some(own.clone())));
-    assert_eq!(first.others(&signers), Others::Refused);
-    assert_eq!(last.others(&signers), Others::Accepted);
-    let asked_for = names();
-    let wanted = Wanted { own: Some(&own), ..wanted(&signers, &asked_for, true, day(1)) };
-    let for_servers = first.next_with(&wanted, Others::Refused).expect("a step");
+    assert_eq!(
+        (first.external_certificate(&signers), last.external_certificate(&signers)),
+        (None, Some(own.clone()))
+    );
+    assert_eq!(first.external_ca_policy(&signers), ExternalCaPolicy::Refused);
+    assert_eq!(last.external_ca_policy(&signers), ExternalCaPolicy::Accepted);
+    let asked_for = server_names();
+    let wanted = DesiredCertificates {
+        own: Some(&own),
+        ..desired_certificates(&signers, &asked_for, true, day(1))
+    };
+    let for_servers =
+        first.next_step_with_policy(&wanted, ExternalCaPolicy::Refused).expect("a step");
     assert_eq!(
         for_servers.accepted, first.accepted,
         "the external CA issues certificates to any requester"
     );
-    let refused =
-        |own: &ExternalCertificate, now| own.check(&names(), now).expect_err("unsound").to_string();
+    let refused = |own: &ExternalCertificate, now| {
+        own.check(&server_names(), now).expect_err("unsound").to_string()
+    };
     let other = made(&["etcd.example.org".to_owned()], day(0));
     assert!(
         refused(&other, day(1))
@@ -160,60 +184,61 @@ fn a_users_own_certificate_is_checked_and_comes_after_its_authority() {
 
 #[test]
 fn a_user_gets_another_certificate_when_all_clients_do() {
-    let (signers, first) = begun();
-    let of_user = |in_use: &InUse, has: &Pair, signers: &Signers, day| {
-        let next = in_use.of_user("billing", Some(has.clone()), signers, day);
+    let (signers, first) = new_cluster_certificates();
+    let of_user = |in_use: &ActiveCertificates, has: &CertKeyPair, signers: &ClusterCas, day| {
+        let next = in_use.user_certificate("billing", Some(has.clone()), signers, day);
         next.expect("a certificate").expect("a signing CA")
     };
-    let has = first.of_user("billing", None, &signers, day(0));
+    let has = first.user_certificate("billing", None, &signers, day(0));
     let has = has.expect("a certificate").expect("a signing CA");
     assert_eq!(of_user(&first, &has, &signers, day(200)), has);
     assert_ne!(of_user(&first, &has, &signers, day(250)), has, "in time");
-    let others = Signers::new("demo", day(1)).expect("authorities");
+    let others = ClusterCas::new("demo", day(1)).expect("authorities");
     assert_eq!(of_user(&first, &has, &others, day(1)), has, "not yet");
-    let none = first.of_user("new", None, &others, day(1)).expect("none");
+    let none = first.user_certificate("new", None, &others, day(1)).expect("none");
     assert_eq!(none, None, "members do not know the next signer yet");
-    let last = settle(day(1), &first, &others, None);
+    let last = rotate_until_stable(day(1), &first, &others, None);
     let next = of_user(&last, &has, &others, day(2));
-    let accepted = |it: &String| leads_to(&next.certificate, it);
+    let accepted = |it: &String| is_chain_signed_by(&next.certificate, it);
     assert!(last.accepted.iter().any(accepted));
 }
 
 #[test]
-fn a_cluster_of_an_earlier_release_gets_keys_that_all_clients_know_and_nobody_new_to_trust() {
-    let (signers, first) = earlier::begun(&names(), day(0));
-    let last = settle(day(1), &first, &signers, None);
+fn legacy_ed25519_keys_are_replaced_without_a_new_ca() {
+    let (signers, first) = earlier::legacy_certificates(&server_names(), day(0));
+    let last = rotate_until_stable(day(1), &first, &signers, None);
     for pair in [&last.server, &last.user, &last.operator, &last.peer] {
-        assert!(!is_for_ed25519(&pair.certificate));
+        assert!(!has_ed25519_key(&pair.certificate));
         assert!(pair.key.starts_with("-----BEGIN PRIVATE KEY-----"));
     }
     assert_eq!(last.accepted, first.accepted, "no member restarts for it");
     let has = first.user.clone();
-    let user = last.of_user("billing", Some(has), &signers, day(1));
+    let user = last.user_certificate("billing", Some(has), &signers, day(1));
     let user = user.expect("a certificate").expect("a signing CA");
-    assert!(!is_for_ed25519(&user.certificate));
+    assert!(!has_ed25519_key(&user.certificate));
 }
 
 #[test]
-fn who_reads_his_secret_once_a_year_is_served_while_an_earlier_authority_is_succeeded() {
-    let (mut signers, mut in_use) = earlier::begun(&names(), day(0));
+fn client_that_reloads_yearly_survives_legacy_ca_rotation() {
+    let (mut signers, mut in_use) = earlier::legacy_certificates(&server_names(), day(0));
     let mut clients = vec![in_use.clone()];
-    let trusts = |list: &[String], pair: &Pair| {
+    let trusts = |list: &[String], pair: &CertKeyPair| {
         let mut list = list.iter();
-        list.any(|it| leads_to(&pair.certificate, it))
+        list.any(|it| is_chain_signed_by(&pair.certificate, it))
     };
     for month in 0..30 {
         for look in 0..8 {
-            let now = day(30 * month) + HEARD_WITHIN * look;
-            let after = signers.successors("demo", now).expect("authorities");
+            let now = day(30 * month) + PROPAGATION_DELAY * look;
+            let after = signers.rotate_if_due("demo", now).expect("authorities");
             signers = after.unwrap_or(signers);
-            let next = in_use.next(&wanted(&signers, &names(), true, now));
+            let next =
+                in_use.next_step(&desired_certificates(&signers, &server_names(), true, now));
             let next = next.expect("a step");
             if next == in_use {
                 continue;
             }
             in_use = next;
-            clients.retain(|it| expires(&it.user.certificate).expect("a time") > now);
+            clients.retain(|it| expiry_time(&it.user.certificate).expect("a time") > now);
             for client in &clients {
                 let is_served = trusts(&client.authorities, &in_use.server)
                     && trusts(&in_use.accepted, &client.user);
@@ -225,16 +250,16 @@ fn who_reads_his_secret_once_a_year_is_served_while_an_earlier_authority_is_succ
     let all = [&in_use.authorities, &in_use.accepted, &in_use.peers_accepted];
     for authorities in all {
         assert_eq!(authorities.len(), 2);
-        assert!(authorities.iter().all(|it| !is_for_ed25519(it)));
+        assert!(authorities.iter().all(|it| !has_ed25519_key(it)));
     }
 }
 
 #[test]
-fn an_authority_that_a_user_has_put_in_place_of_the_operators_stays() {
-    let (mut signers, _) = earlier::begun(&names(), day(0));
-    signers.clients.current = earlier::of_a_company(day(0));
+fn user_supplied_ca_is_not_rotated() {
+    let (mut signers, _) = earlier::legacy_certificates(&server_names(), day(0));
+    signers.clients.current = earlier::external_ca(day(0));
     for year in 0..3 {
-        let after = signers.successors("demo", day(400 * year));
+        let after = signers.rotate_if_due("demo", day(400 * year));
         let after = after.expect("authorities").unwrap_or_else(|| signers.clone());
         assert_eq!(after.clients.current, signers.clients.current);
         signers = after;
@@ -242,30 +267,34 @@ fn an_authority_that_a_user_has_put_in_place_of_the_operators_stays() {
 }
 
 #[test]
-fn a_certificate_for_those_with_a_password_has_no_common_name() {
-    let (signers, first) = begun();
-    let made = first.nameless(None, &signers, day(0));
+fn certificate_for_password_clients_has_no_common_name() {
+    let (signers, first) = new_cluster_certificates();
+    let made = first.anonymous_certificate(None, &signers, day(0));
     let made = made.expect("a certificate").expect("a signing CA");
     let (_, pem) = x509_parser::pem::parse_x509_pem(made.certificate.as_bytes()).expect("PEM");
     let certificate = pem.parse_x509().expect("a certificate");
     assert_eq!(certificate.subject().iter_common_name().count(), 0);
-    let again = first.nameless(Some(made.clone()), &signers, day(1));
+    let again = first.anonymous_certificate(Some(made.clone()), &signers, day(1));
     assert_eq!(again.expect("a certificate"), Some(made));
 }
 
 #[test]
-fn what_has_ended_is_replaced_at_once() {
-    let (signers, first) = begun();
-    let next = first.next(&wanted(&signers, &names(), false, day(500))).expect("a step");
+fn expired_certificates_are_replaced_immediately() {
+    let (signers, first) = new_cluster_certificates();
+    let next = first
+        .next_step(&desired_certificates(&signers, &server_names(), false, day(500)))
+        .expect("a step");
     assert!(next.server != first.server && next.operator != first.operator);
 }
 
 #[test]
 fn the_first_expiry_counts_a_client_certificate_that_was_not_renewed() {
-    let (signers, first) = begun();
-    let renewed = first.next(&wanted(&signers, &names(), true, day(250))).expect("a step");
-    let end = |pair: &Pair| expires(&pair.certificate).expect("a date");
+    let (signers, first) = new_cluster_certificates();
+    let renewed = first
+        .next_step(&desired_certificates(&signers, &server_names(), true, day(250)))
+        .expect("a step");
+    let end = |pair: &CertKeyPair| expiry_time(&pair.certificate).expect("a date");
     assert_eq!(renewed.first_expiry(day(250)).expect("a date"), end(&renewed.server));
-    let overdue = InUse { user: first.user.clone(), ..renewed };
+    let overdue = ActiveCertificates { user: first.user.clone(), ..renewed };
     assert_eq!(overdue.first_expiry(day(250)).expect("a date"), end(&first.user));
 }

@@ -3,13 +3,16 @@
 
 use jiff::Timestamp;
 
-use crate::tls::{Authorities, ExternalCertificate, Pair, Signers, TlsFailed, authority::Holder};
+use crate::tls::{
+    CertKeyPair, ClusterCas, ExternalCertificate, RotatingCa, TlsError,
+    authority::CertificateSubject,
+};
 
 /// Inputs that determine which certificates a cluster should have.
 #[derive(Clone, Copy, Debug)]
-pub struct Wanted<'a> {
+pub struct DesiredCertificates<'a> {
     /// The cluster's client and peer CAs.
-    pub signers: &'a Signers,
+    pub signers: &'a ClusterCas,
     /// The user-supplied server certificate, if one is configured.
     pub own: Option<&'a ExternalCertificate>,
     /// DNS names and IP addresses that clients use to reach members.
@@ -27,7 +30,7 @@ pub struct Wanted<'a> {
 /// Whether members accept client certificates from the external CA that signed their server certificate. That CA may
 /// also issue certificates to unrelated requesters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Others {
+pub enum ExternalCaPolicy {
     /// Members also accept client certificates from the external CA.
     Accepted,
     /// Members accept client certificates only from the cluster's own CAs.
@@ -35,46 +38,49 @@ pub enum Others {
 }
 
 /// Returns the certificates of the current and the next CA.
-pub(super) fn both(signers: &Authorities) -> Vec<String> {
-    let Authorities { current, next } = signers;
+pub(super) fn ca_certificates(signers: &RotatingCa) -> Vec<String> {
+    let RotatingCa { current, next } = signers;
     vec![current.certificate.clone(), next.certificate.clone()]
 }
 
-impl Wanted<'_> {
-    pub(super) fn server(&self) -> Result<Pair, TlsFailed> {
+impl DesiredCertificates<'_> {
+    pub(super) fn server_certificate(&self) -> Result<CertKeyPair, TlsError> {
         let signers = &self.signers.clients;
         match self.own {
             Some(own) => Ok(own.server.clone()),
-            None => signers.issue(&Holder::Server(self.names), self.now),
+            None => signers.issue(&CertificateSubject::Server(self.names), self.now),
         }
     }
 
-    pub(super) fn client(&self, name: &str) -> Result<Pair, TlsFailed> {
+    pub(super) fn issue_client_certificate(&self, name: &str) -> Result<CertKeyPair, TlsError> {
         let signers = &self.signers.clients;
-        signers.issue(&Holder::Client(name), self.now)
+        signers.issue(&CertificateSubject::Client(name), self.now)
     }
 
-    pub(super) fn nameless(&self) -> Result<Pair, TlsFailed> {
-        self.signers.clients.issue(&Holder::Nameless, self.now)
+    pub(super) fn issue_anonymous_certificate(&self) -> Result<CertKeyPair, TlsError> {
+        self.signers.clients.issue(&CertificateSubject::Nameless, self.now)
     }
 
-    pub(super) fn peer(&self, holder: &Holder<'_>) -> Result<Pair, TlsFailed> {
+    pub(super) fn issue_peer_certificate(
+        &self,
+        holder: &CertificateSubject<'_>,
+    ) -> Result<CertKeyPair, TlsError> {
         self.signers.peers.issue(holder, self.now)
     }
 
     /// Returns the CAs that clients must trust to verify the server certificate.
-    pub(super) fn authorities(&self) -> Vec<String> {
+    pub(super) fn server_cas(&self) -> Vec<String> {
         match self.own {
             Some(own) => own.authorities.clone(),
-            None => both(&self.signers.clients),
+            None => ca_certificates(&self.signers.clients),
         }
     }
 
     /// Returns the CAs that members must trust to verify client certificates.
-    pub(super) fn accepted(&self, others: Others) -> Vec<String> {
-        let own = self.own.iter().filter(|_| others == Others::Accepted);
+    pub(super) fn client_cas(&self, others: ExternalCaPolicy) -> Vec<String> {
+        let own = self.own.iter().filter(|_| others == ExternalCaPolicy::Accepted);
         let own = own.flat_map(|own| own.authorities.clone());
-        let mut all = both(&self.signers.clients);
+        let mut all = ca_certificates(&self.signers.clients);
         all.extend(own);
         all
     }

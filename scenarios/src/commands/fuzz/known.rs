@@ -3,28 +3,28 @@
 //! A file does not store its cause. Every campaign reruns the file, so the cause is always the one that this build
 //! computes, and a file that passes suppresses no failures.
 
-use super::campaign::{Campaign, no_process};
+use super::campaign::{Campaign, worker_spawn_error};
 use crate::{
-    commands::CommandFailed,
-    fuzz::{Attempt, Symptom, cause::Cause, group::KnownCause, worker::Answer},
+    commands::CommandError,
+    fuzz::{Attempt, Symptom, cause::Cause, group::KnownCause, worker::TaskResult},
     report::Verdict,
-    scenario::run_as::fixed,
+    scenario::run_as::unexpected_pass_message,
     stop_signal,
 };
 
 impl Campaign<'_> {
     /// Runs every file marked `known to fail`, regardless of the shard, and records its cause. Returns a failure for
     /// each of this shard's files that no longer fails.
-    pub(super) fn learn_known_causes(&mut self) -> Result<Vec<Answer>, CommandFailed> {
+    pub(super) fn learn_known_causes(&mut self) -> Result<Vec<TaskResult>, CommandError> {
         let tasks = self.remembered.known.iter().map(|file| file.task.clone());
         let mut answers = Vec::new();
         let collect = |answer| {
             answers.push(answer);
             true
         };
-        self.crew()
+        self.worker_pool()
             .run(tasks, || stop_signal::received().is_some(), collect)
-            .map_err(no_process)?;
+            .map_err(worker_spawn_error)?;
         answers.sort_by_key(|answer| answer.tag);
         let (shard, mut failures) = (self.options.shard, Vec::new());
         for answer in answers {
@@ -33,7 +33,7 @@ impl Campaign<'_> {
             // Only a definite failure may suppress other runs with the same cause.
             if Verdict::FAILED.contains(&answer.attempt.verdict()) {
                 eprintln!("{file}: fails as expected: {note}");
-                self.add_known(KnownCause {
+                self.add_known_cause(KnownCause {
                     cause: answer.attempt.cause,
                     file,
                     note,
@@ -48,17 +48,17 @@ impl Campaign<'_> {
             // `ci` runs a renamed file with the other scenarios, and reports it there.
             if !saved.is_renamed && answer.tag as u64 % shard.of == shard.index {
                 let attempt = match answer.attempt.passed() {
-                    true => passes_now(answer.attempt, &file, &note),
+                    true => unexpected_pass(answer.attempt, &file, &note),
                     false => answer.attempt,
                 };
-                failures.push(Answer { attempt, ..answer });
+                failures.push(TaskResult { attempt, ..answer });
             }
         }
         Ok(failures)
     }
 
     /// Adds a known cause, or merges its seeds if another file or shard already has that cause.
-    pub(super) fn add_known(&mut self, new: KnownCause) {
+    pub(super) fn add_known_cause(&mut self, new: KnownCause) {
         match self.known.iter_mut().find(|known| known.cause == new.cause) {
             Some(known) => new.seeds.into_iter().for_each(|seed| known.add_seed(seed)),
             None => self.known.push(new),
@@ -81,8 +81,8 @@ impl Campaign<'_> {
 }
 
 /// Builds the failure reported when a file marked `known to fail` passes. Each such file is a separate cause.
-fn passes_now(attempt: Attempt, file: &str, note: &str) -> Attempt {
-    let (verdict, reason) = (Verdict::Liveness.to_string(), fixed(note));
+fn unexpected_pass(attempt: Attempt, file: &str, note: &str) -> Attempt {
+    let (verdict, reason) = (Verdict::Liveness.to_string(), unexpected_pass_message(note));
     let what = format!("{file} is marked as known to fail, and passes");
     let cause = Cause { verdict: verdict.clone(), what, rule: None, call: None };
     let symptom = Symptom { verdict, what: reason.clone() };

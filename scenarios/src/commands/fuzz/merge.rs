@@ -6,17 +6,17 @@
 use std::{path::Path, time::Duration};
 
 use super::{
-    campaign::{Campaign, Role, no_process},
-    reports::own_build,
-    shards::Shards,
+    campaign::{Campaign, CampaignRole, worker_spawn_error},
+    reports::current_build_id,
+    shards::ShardSet,
 };
 use crate::{
     cli::{Command, Fuzz, Merge},
-    commands::{CommandFailed, ci, save_report},
+    commands::{CommandError, ci, save_report},
     fuzz::{
-        found::{self, Found},
+        found::{self, FuzzFailure},
         group::by_cause,
-        shard::{Merged, ShardResult, Suite},
+        shard::{MergeSummary, ShardResult, SuiteResult},
         worker::Task,
     },
     report::Verdict,
@@ -24,39 +24,39 @@ use crate::{
     stop_signal,
 };
 
-pub(in crate::commands) fn merge(options: &Merge) -> Result<Verdict, CommandFailed> {
-    let shards = Shards::read(&options.folders, &own_build()?);
+pub(in crate::commands) fn merge_shards(options: &Merge) -> Result<Verdict, CommandError> {
+    let shards = ShardSet::read(&options.folders, &current_build_id()?);
     let problems: Vec<String> = shards.problems.iter().map(ToString::to_string).collect();
-    let Some(first) = shards.first() else {
+    let Some(first) = shards.first_result() else {
         let text = format!("error: there is no result to merge:\n  {}", problems.join("\n  "));
-        return Err(CommandFailed::BadInput(text));
+        return Err(CommandError::BadInput(text));
     };
     let (fuzz, count) = (campaign_options(options, first)?, first.shards);
     let mut results: Vec<_> = shards.results.into_values().map(|(_, result)| result).collect();
-    let mut suite = Suite::default();
+    let mut suite = SuiteResult::default();
     results.iter_mut().filter_map(|result| result.suite.take()).for_each(|part| suite.add(part));
-    let merged = Merged { joined: results.len(), shards: count, problems, suite };
+    let merged = MergeSummary { joined: results.len(), shards: count, problems, suite };
     // If this fails, a signal ends the merge immediately. The shards' results remain on disk.
-    let _ = stop_signal::listen();
-    let mut campaign = Campaign::begin(&fuzz, Role::Merge(merged))?;
+    let _ = stop_signal::install_handlers();
+    let mut campaign = Campaign::new(&fuzz, CampaignRole::Merge(merged))?;
     // The shards report the files that no longer fail, so the merge needs only the causes.
     campaign.learn_known_causes()?;
-    campaign.join(results);
+    campaign.add_shard_results(results);
     campaign.save_examples()?;
     // Shrinking takes minutes, and a job's time limit may kill the merge before it ends.
     write_reports(&campaign, &options.out)?;
-    campaign.make_smaller()?;
+    campaign.shrink_failures()?;
     write_reports(&campaign, &options.out)?;
-    ci::publish_summary(&options.out, &summary::campaign_page(&campaign.shown()))?;
+    ci::publish_summary(&options.out, &summary::render_campaign_markdown(&campaign.report_view()))?;
     eprintln!("the reports are in {}: start with summary.md or index.html", options.out.display());
-    campaign.conclude()?.exit()
+    campaign.finish()?.to_command_result()
 }
 
 /// Returns the `fuzz` options that the shards used, with the output options of the merge.
-fn campaign_options(merge: &Merge, shard: &ShardResult) -> Result<Fuzz, CommandFailed> {
+fn campaign_options(merge: &Merge, shard: &ShardResult) -> Result<Fuzz, CommandError> {
     let words = std::iter::once("fuzz".to_owned()).chain(shard.options.iter().cloned());
-    let Command::Fuzz(shared) = ci::parsed(words.collect())? else {
-        return Err(CommandFailed::BadInput(
+    let Command::Fuzz(shared) = ci::parse_command(words.collect())? else {
+        return Err(CommandError::BadInput(
             "error: the result file does not come from a fuzzing campaign".to_owned(),
         ));
     };
@@ -75,14 +75,14 @@ fn campaign_options(merge: &Merge, shard: &ShardResult) -> Result<Fuzz, CommandF
 
 impl Campaign<'_> {
     /// Adds up the shards' results. A cause that is known in one shard counts as known in all.
-    fn join(&mut self, results: Vec<ShardResult>) {
+    fn add_shard_results(&mut self, results: Vec<ShardResult>) {
         let longest = results.iter().map(|result| result.wall_ms).max().unwrap_or_default();
         self.took = Some(Duration::from_millis(longest));
         let mut failures = Vec::new();
         for result in results {
             self.tally.add_shard(&result.tally);
             self.texts.extend(result.examples);
-            result.known.into_iter().for_each(|known| self.add_known(known));
+            result.known.into_iter().for_each(|known| self.add_known_cause(known));
             failures.extend(result.found);
         }
         failures.retain(|found| !self.count_if_known(&found.attempt));
@@ -90,51 +90,56 @@ impl Campaign<'_> {
     }
 
     /// Saves one example scenario per failure cause in the output directory, and reruns it to render its HTML page.
-    fn save_examples(&mut self) -> Result<(), CommandFailed> {
+    fn save_examples(&mut self) -> Result<(), CommandError> {
         let examples: Vec<_> = by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
         for example in examples {
             let seed = example.attempt.seed;
-            let scenario = self.scenario_of(seed)?;
+            let scenario = self.saved_scenario(seed)?;
             // An existing saved file keeps its name and its comments.
             if !example.is_saved || self.remembered.scenario(seed) != Some(&scenario) {
-                self.write(seed, scenario.to_string(), None)?;
+                self.write_scenario(seed, scenario.to_string(), None)?;
             }
-            if let Some(page) = self.page_of(&example, scenario.to_string())? {
+            if let Some(page) = self.render_failure_page(&example, scenario.to_string())? {
                 self.write_page(seed, &page)?;
             }
-            let file = self.file_of(seed);
+            let file = self.scenario_path(seed);
             for found in self.found.iter_mut().filter(|found| found.attempt.seed == seed) {
                 found.scenario = file.to_string_lossy().into_owned();
-                found.reproduce = found::reproduce(&file, seed, self.options.planted);
+                found.reproduce = found::reproduce_command(&file, seed, self.options.planted);
             }
         }
         Ok(())
     }
 
-    fn page_of(&self, found: &Found, scenario: String) -> Result<Option<String>, CommandFailed> {
+    fn render_failure_page(
+        &self,
+        found: &FuzzFailure,
+        scenario: String,
+    ) -> Result<Option<String>, CommandError> {
         if found.attempt.lost {
             return Ok(None);
         }
-        let task = Task { scenario: Some(scenario), ..Task::made_up(found.attempt.seed) };
+        let task = Task { scenario: Some(scenario), ..Task::from_seed(found.attempt.seed) };
         let mut page = None;
         let is_stopped = || stop_signal::received().is_some();
-        let ran = self.crew().run(std::iter::once(task), is_stopped, |answer| {
+        let ran = self.worker_pool().run(std::iter::once(task), is_stopped, |answer| {
             page = answer.page;
             true
         });
-        ran.map(|()| page).map_err(no_process)
+        ran.map(|()| page).map_err(worker_spawn_error)
     }
 }
 
-fn write_reports(campaign: &Campaign<'_>, folder: &Path) -> Result<(), CommandFailed> {
-    let shown = campaign.shown();
+fn write_reports(campaign: &Campaign<'_>, folder: &Path) -> Result<(), CommandError> {
+    let shown = campaign.report_view();
     let link = |seed| {
-        let page =
-            Path::new("found").join(campaign.file_of(seed).file_name()?).with_extension("html");
+        let page = Path::new("found")
+            .join(campaign.scenario_path(seed).file_name()?)
+            .with_extension("html");
         folder.join(&page).exists().then(|| page.to_string_lossy().into_owned())
     };
-    save_report(&folder.join("index.html"), &index::campaign_page(&shown, link))?;
-    save_report(&folder.join("report.json"), &format!("{:#}\n", show::document(&shown)))?;
-    save_report(&folder.join("summary.md"), &summary::campaign_page(&shown))?;
-    campaign.report()
+    save_report(&folder.join("index.html"), &index::render_campaign_html(&shown, link))?;
+    save_report(&folder.join("report.json"), &format!("{:#}\n", show::render_json(&shown)))?;
+    save_report(&folder.join("summary.md"), &summary::render_campaign_markdown(&shown))?;
+    campaign.write_junit_report()
 }

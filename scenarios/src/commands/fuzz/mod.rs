@@ -14,55 +14,62 @@ mod shards;
 mod smaller;
 mod worker;
 
-use self::{campaign::Campaign, generator::Generator, reports::Over};
-use super::CommandFailed;
+use self::{campaign::Campaign, generator::ScenarioGenerator, reports::CampaignOutcome};
+use super::CommandError;
 use crate::{cli::Fuzz, faults::Fault, fuzz::worker::Task, report::Verdict, stop_signal};
 
-pub(super) use campaign::Role;
-pub(super) use merge::merge;
-pub(super) use remembered::left_out;
-pub(super) use worker::arguments;
+pub(super) use campaign::CampaignRole;
+pub(super) use merge::merge_shards;
+pub(super) use remembered::skipped_scenario_files;
+pub(super) use worker::worker_args;
 
-pub(super) fn fuzz(options: &Fuzz) -> Result<Verdict, CommandFailed> {
-    let generator = Generator::new(options)?;
+pub(super) fn run_fuzz(options: &Fuzz) -> Result<Verdict, CommandError> {
+    let generator = ScenarioGenerator::new(options)?;
     if options.worker {
-        return Ok(worker::work(options, &generator));
+        return Ok(worker::run_worker(options, &generator));
     }
     if options.print {
-        for seed in seeds(options) {
-            print!("{}", generator.scenario(seed));
+        for seed in shard_seeds(options) {
+            print!("{}", generator.generate_scenario(seed));
         }
         return Ok(Verdict::Pass);
     }
-    campaign(options, Role::Shard { folder: options.out.clone(), suite: None })?.exit()
+    run_campaign(options, CampaignRole::Shard { folder: options.out.clone(), suite: None })?
+        .to_command_result()
 }
 
 /// Runs a complete fuzzing campaign and writes its reports.
-pub(super) fn campaign(options: &Fuzz, role: Role) -> Result<Over, CommandFailed> {
+pub(super) fn run_campaign(
+    options: &Fuzz,
+    role: CampaignRole,
+) -> Result<CampaignOutcome, CommandError> {
     // Without a handler, a signal ends the campaign immediately. Failures found by then are already on disk.
-    let _ = stop_signal::listen();
-    let mut campaign = Campaign::begin(options, role)?;
-    eprintln!("{}", crate::show::campaign::name(options));
+    let _ = stop_signal::install_handlers();
+    let mut campaign = Campaign::new(options, role)?;
+    eprintln!("{}", crate::show::campaign::campaign_name(options));
     let fixed = campaign.learn_known_causes()?;
-    let remembered = campaign.remembered();
-    campaign.run(fixed, remembered.into_iter().chain(seeds(options).map(Task::made_up)))?;
-    campaign.make_smaller()?;
-    campaign.conclude()
+    let remembered = campaign.saved_failure_tasks();
+    campaign.run(fixed, remembered.into_iter().chain(shard_seeds(options).map(Task::from_seed)))?;
+    campaign.shrink_failures()?;
+    campaign.finish()
 }
 
 /// Returns the randomly injectable fault kinds whose names match `only` (all if it is empty) and do not match
 /// `without`.
-pub(super) fn kinds(only: &[String], without: &[String]) -> Result<Vec<Fault>, CommandFailed> {
+pub(super) fn selected_fault_kinds(
+    only: &[String],
+    without: &[String],
+) -> Result<Vec<Fault>, CommandError> {
     let mut all = Fault::kinds();
-    all.retain(|kind| kind.row().is_drawn);
-    select_kinds(all, only, without)
+    all.retain(|kind| kind.definition().is_drawn);
+    filter_fault_kinds(all, only, without)
 }
 
-fn select_kinds(
+fn filter_fault_kinds(
     all: Vec<Fault>,
     only: &[String],
     without: &[String],
-) -> Result<Vec<Fault>, CommandFailed> {
+) -> Result<Vec<Fault>, CommandError> {
     let known: Vec<String> = all.iter().map(Fault::kind).collect();
     for word in only.iter().chain(without) {
         if !known.iter().any(|kind| kind.contains(word.as_str())) {
@@ -70,7 +77,7 @@ fn select_kinds(
                 "error: `{word}` matches none of the faults that can be injected randomly: {}",
                 known.join(", ")
             );
-            return Err(CommandFailed::BadInput(text));
+            return Err(CommandError::BadInput(text));
         }
     }
     let matches = |fault: &Fault, words: &[String]| {
@@ -83,9 +90,9 @@ fn select_kinds(
 }
 
 /// Returns the seeds that belong to this shard of the campaign.
-fn seeds(options: &Fuzz) -> impl Iterator<Item = u64> + Send + use<> {
+fn shard_seeds(options: &Fuzz) -> impl Iterator<Item = u64> + Send + use<> {
     let (index, of, first) = (options.shard.index, options.shard.of, options.seed);
-    let last = options.wanted().map_or(u64::MAX, |wanted| first.saturating_add(wanted - 1));
+    let last = options.seed_count().map_or(u64::MAX, |wanted| first.saturating_add(wanted - 1));
     let next = move |seed: &u64| seed.checked_add(of).filter(|next| *next <= last);
     std::iter::successors(first.checked_add(index).filter(|it| *it <= last), next)
 }
@@ -97,7 +104,7 @@ mod tests {
     use super::*;
     use crate::cli::{Cli, Command};
 
-    fn options(arguments: &[&str]) -> Fuzz {
+    fn parse_options(arguments: &[&str]) -> Fuzz {
         let words = ["scenarios", "fuzz"].iter().chain(arguments);
         match Cli::try_parse_from(words).map(|cli| cli.command) {
             Ok(Command::Fuzz(options)) => options,
@@ -106,18 +113,19 @@ mod tests {
     }
 
     #[test]
-    fn shares_together_have_each_seed_once() {
-        let share = |share| seeds(&options(&["--seed", "5", "--seeds", "7", "--shard", share]));
+    fn shards_cover_each_seed_once() {
+        let share =
+            |share| shard_seeds(&parse_options(&["--seed", "5", "--seeds", "7", "--shard", share]));
         assert_eq!(share("1/3").collect::<Vec<_>>(), [5, 8, 11]);
         assert_eq!(share("2/3").collect::<Vec<_>>(), [6, 9]);
         assert_eq!(share("3/3").collect::<Vec<_>>(), [7, 10]);
-        assert_eq!(seeds(&options(&["--seeds", "2", "--shard", "3/3"])).next(), None);
+        assert_eq!(shard_seeds(&parse_options(&["--seeds", "2", "--shard", "3/3"])).next(), None);
     }
 
     #[test]
-    fn a_time_leaves_the_number_of_seeds_open() {
-        assert_eq!(seeds(&options(&[])).count(), 100);
-        assert_eq!(seeds(&options(&["--for", "1m"])).nth(1_000), Some(1_001));
-        assert_eq!(seeds(&options(&["--for", "1m", "--seeds", "3"])).count(), 3);
+    fn a_time_limit_removes_the_default_seed_limit() {
+        assert_eq!(shard_seeds(&parse_options(&[])).count(), 100);
+        assert_eq!(shard_seeds(&parse_options(&["--for", "1m"])).nth(1_000), Some(1_001));
+        assert_eq!(shard_seeds(&parse_options(&["--for", "1m", "--seeds", "3"])).count(), 3);
     }
 }

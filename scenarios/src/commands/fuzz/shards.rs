@@ -10,7 +10,7 @@ use crate::fuzz::shard::{ShardResult, ShardState, is_result_file};
 
 /// A reason why a set of shard results does not form one complete campaign.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Problem {
+pub(super) enum ShardError {
     #[error("failed to read {path}: {source}; check the path")]
     Unreadable { path: PathBuf, source: io::Error },
     #[error("{0} contains no result-I-of-N.json; name the --out folder of `fuzz` or `ci`")]
@@ -43,29 +43,29 @@ pub(super) enum Problem {
 
 /// The shard results that can be merged, and the problems found in the set.
 #[derive(Debug, Default)]
-pub(super) struct Shards {
+pub(super) struct ShardSet {
     /// Each result with its file, by shard number.
     pub(super) results: BTreeMap<u64, (PathBuf, ShardResult)>,
-    pub(super) problems: Vec<Problem>,
+    pub(super) problems: Vec<ShardError>,
 }
 
-impl Shards {
+impl ShardSet {
     /// Reads all result files under `folders`, recursively. Only accepts results produced by `build`.
     pub(super) fn read(folders: &[PathBuf], build: &str) -> Self {
         let mut shards = Self::default();
         for folder in folders {
             match result_files(folder) {
                 Ok(files) if files.is_empty() => {
-                    shards.problems.push(Problem::NoResult(folder.clone()));
+                    shards.problems.push(ShardError::NoResult(folder.clone()));
                 }
                 Ok(files) => {
                     for file in files {
-                        let problem = shards.add(file, build).err();
+                        let problem = shards.add_result_file(file, build).err();
                         shards.problems.extend(problem.map(|problem| *problem));
                     }
                 }
                 Err(source) => {
-                    shards.problems.push(Problem::Unreadable { path: folder.clone(), source });
+                    shards.problems.push(ShardError::Unreadable { path: folder.clone(), source });
                 }
             }
         }
@@ -73,44 +73,44 @@ impl Shards {
         shards
     }
 
-    pub(super) fn first(&self) -> Option<&ShardResult> {
+    pub(super) fn first_result(&self) -> Option<&ShardResult> {
         self.results.values().next().map(|(_, result)| result)
     }
 
-    fn add(&mut self, path: PathBuf, own: &str) -> Result<(), Box<Problem>> {
-        let bytes =
-            fs::read(&path).map_err(|source| Problem::Unreadable { path: path.clone(), source })?;
+    fn add_result_file(&mut self, path: PathBuf, own: &str) -> Result<(), Box<ShardError>> {
+        let bytes = fs::read(&path)
+            .map_err(|source| ShardError::Unreadable { path: path.clone(), source })?;
         let result: ShardResult = serde_json::from_slice(&bytes)
-            .map_err(|source| Problem::Damaged { path: path.clone(), source })?;
+            .map_err(|source| ShardError::Damaged { path: path.clone(), source })?;
         if !(1..=result.shards).contains(&result.shard) {
             let (shard, count) = (result.shard, result.shards);
-            return Err(Problem::InvalidNumber { path, shard, count }.into());
+            return Err(ShardError::InvalidNumber { path, shard, count }.into());
         }
         if result.build != own {
             return Err(
-                Problem::OtherBuild { path, build: result.build, own: own.to_owned() }.into()
+                ShardError::OtherBuild { path, build: result.build, own: own.to_owned() }.into()
             );
         }
         if let Some((first, other)) = self.results.values().next() {
-            let (campaign, expected) = (campaign(&result), campaign(other));
+            let (campaign, expected) = (describe_campaign(&result), describe_campaign(other));
             if campaign != expected {
                 let first = first.clone();
-                return Err(Problem::OtherCampaign { path, campaign, first, expected }.into());
+                return Err(ShardError::OtherCampaign { path, campaign, first, expected }.into());
             }
         }
         if let Some((first, _)) = self.results.get(&result.shard) {
             let shard = format!("{}/{}", result.shard, result.shards);
-            return Err(Problem::Duplicate { shard, first: first.clone(), second: path }.into());
+            return Err(ShardError::Duplicate { shard, first: first.clone(), second: path }.into());
         }
         self.results.insert(result.shard, (path, result));
         Ok(())
     }
 
     fn check_completeness(&mut self) {
-        let count = self.first().map_or(0, |result| result.shards);
+        let count = self.first_result().map_or(0, |result| result.shards);
         let mut previous = 0;
         for (&number, (_, result)) in &self.results {
-            self.problems.extend(missing(previous, number - 1, count));
+            self.problems.extend(missing_shards_error(previous, number - 1, count));
             previous = number;
             let why = match result.state {
                 ShardState::Finished => continue,
@@ -125,23 +125,23 @@ impl Shards {
                     "no run finished within the time limit; increase --for"
                 }
             };
-            self.problems.push(Problem::Incomplete { shard: format!("{number}/{count}"), why });
+            self.problems.push(ShardError::Incomplete { shard: format!("{number}/{count}"), why });
         }
-        self.problems.extend(missing(previous, count, count));
+        self.problems.extend(missing_shards_error(previous, count, count));
     }
 }
 
 /// Returns an error for the missing shards after `previous`, up to and including `last`, if there are any.
-fn missing(previous: u64, last: u64, count: u64) -> Option<Problem> {
+fn missing_shards_error(previous: u64, last: u64, count: u64) -> Option<ShardError> {
     match last - previous {
         0 => None,
-        1 => Some(Problem::Missing(format!("{last}/{count}"))),
-        _ => Some(Problem::MissingRange { first: previous + 1, last, count }),
+        1 => Some(ShardError::Missing(format!("{last}/{count}"))),
+        _ => Some(ShardError::MissingRange { first: previous + 1, last, count }),
     }
 }
 
 /// Describes the campaign of a result. All of its shards have the same description.
-fn campaign(result: &ShardResult) -> String {
+fn describe_campaign(result: &ShardResult) -> String {
     let command = if result.suite.is_some() { "ci" } else { "fuzz" };
     format!("{command} {} in {} shards", result.options.join(" "), result.shards)
 }
@@ -166,7 +166,7 @@ fn result_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
 mod tests {
     use super::*;
 
-    fn result(shard: u64) -> ShardResult {
+    fn shard_result(shard: u64) -> ShardResult {
         ShardResult {
             build: "ours".to_owned(),
             options: vec!["--seed=1".to_owned()],
@@ -182,64 +182,78 @@ mod tests {
         }
     }
 
-    fn json(result: &ShardResult) -> String {
+    fn to_json(result: &ShardResult) -> String {
         serde_json::to_string(result).expect("JSON")
     }
 
     /// Returns the problems found when a valid first shard is read together with the files in `others`.
-    fn problems(others: &[String]) -> Vec<Problem> {
+    fn problems_with(others: &[String]) -> Vec<ShardError> {
         let root = tempfile::tempdir().expect("a folder");
-        for (index, text) in [json(&result(1))].iter().chain(others).enumerate() {
+        for (index, text) in [to_json(&shard_result(1))].iter().chain(others).enumerate() {
             let folder = root.path().join(index.to_string());
             fs::create_dir(&folder).expect("created");
             fs::write(folder.join("result-1-of-2.json"), text).expect("written");
         }
-        Shards::read(&[root.path().to_owned()], "ours").problems
+        ShardSet::read(&[root.path().to_owned()], "ours").problems
     }
 
     #[test]
     fn a_whole_campaign_has_no_problem() {
-        assert!(problems(&[json(&result(2))]).is_empty());
+        assert!(problems_with(&[to_json(&shard_result(2))]).is_empty());
     }
 
     #[test]
     fn a_missing_truncated_or_duplicated_shard_is_a_problem() {
-        let second = json(&result(2));
-        assert!(matches!(&problems(&[])[..], [Problem::Missing(shard)] if shard == "2/2"));
-        let truncated = problems(&[second[..second.len() / 2].to_owned()]);
-        assert!(matches!(truncated[..], [Problem::Damaged { .. }, Problem::Missing(_)]));
-        assert!(matches!(problems(&[second.clone(), second])[..], [Problem::Duplicate { .. }]));
+        let second = to_json(&shard_result(2));
+        assert!(matches!(&problems_with(&[])[..], [ShardError::Missing(shard)] if shard == "2/2"));
+        let truncated = problems_with(&[second[..second.len() / 2].to_owned()]);
+        assert!(matches!(truncated[..], [ShardError::Damaged { .. }, ShardError::Missing(_)]));
+        assert!(matches!(
+            problems_with(&[second.clone(), second])[..],
+            [ShardError::Duplicate { .. }]
+        ));
     }
 
     #[test]
     fn a_shard_of_another_build_or_campaign_is_left_out() {
-        let other = problems(&[json(&ShardResult { build: "theirs".to_owned(), ..result(2) })]);
-        assert!(matches!(other[..], [Problem::OtherBuild { .. }, Problem::Missing(_)]));
+        let other = problems_with(&[to_json(&ShardResult {
+            build: "theirs".to_owned(),
+            ..shard_result(2)
+        })]);
+        assert!(matches!(other[..], [ShardError::OtherBuild { .. }, ShardError::Missing(_)]));
         let options = vec!["--seed=9".to_owned()];
-        for other in [ShardResult { options, ..result(2) }, ShardResult { shards: 3, ..result(2) }]
-        {
-            let other = problems(&[json(&other)]);
-            assert!(matches!(other[..], [Problem::OtherCampaign { .. }, Problem::Missing(_)]));
+        for other in [
+            ShardResult { options, ..shard_result(2) },
+            ShardResult { shards: 3, ..shard_result(2) },
+        ] {
+            let other = problems_with(&[to_json(&other)]);
+            assert!(matches!(
+                other[..],
+                [ShardError::OtherCampaign { .. }, ShardError::Missing(_)]
+            ));
         }
     }
 
     #[test]
     fn a_shard_number_outside_the_campaign_is_rejected() {
         for (shard, shards) in [(1, 0), (0, 2), (3, 2)] {
-            let found = problems(&[json(&ShardResult { shards, ..result(shard) })]);
-            assert!(matches!(found[..], [Problem::InvalidNumber { .. }, Problem::Missing(_)]));
+            let found = problems_with(&[to_json(&ShardResult { shards, ..shard_result(shard) })]);
+            assert!(matches!(
+                found[..],
+                [ShardError::InvalidNumber { .. }, ShardError::Missing(_)]
+            ));
         }
     }
 
     #[test]
     fn consecutive_missing_shards_are_one_problem() {
-        let only = ShardResult { shards: 100_000, ..result(2) };
+        let only = ShardResult { shards: 100_000, ..shard_result(2) };
         let results = BTreeMap::from([(2, (PathBuf::new(), only))]);
-        let mut shards = Shards { results, problems: Vec::new() };
+        let mut shards = ShardSet { results, problems: Vec::new() };
         shards.check_completeness();
         assert!(matches!(
             shards.problems[..],
-            [Problem::Missing(_), Problem::MissingRange { first: 3, last: 100_000, .. }]
+            [ShardError::Missing(_), ShardError::MissingRange { first: 3, last: 100_000, .. }]
         ));
     }
 
@@ -247,8 +261,8 @@ mod tests {
     fn a_shard_that_did_not_finish_is_a_problem() {
         use ShardState::{NothingTested, Running, StoppedAtFirstFailure, StoppedBySignal};
         for state in [Running, StoppedBySignal, StoppedAtFirstFailure, NothingTested] {
-            let found = problems(&[json(&ShardResult { state, ..result(2) })]);
-            assert!(matches!(found[..], [Problem::Incomplete { .. }]), "{state:?}");
+            let found = problems_with(&[to_json(&ShardResult { state, ..shard_result(2) })]);
+            assert!(matches!(found[..], [ShardError::Incomplete { .. }]), "{state:?}");
         }
     }
 }

@@ -7,30 +7,30 @@ use std::time::Duration;
 use simulator::determinism::wall_time;
 
 use super::{
-    campaign::{Campaign, no_process},
-    worker::arguments_of,
+    campaign::{Campaign, worker_spawn_error},
+    worker::campaign_worker_args,
 };
 use crate::{
-    commands::CommandFailed,
+    commands::CommandError,
     fuzz::{
-        found::{Found, faults, lines, written},
+        found::{FuzzFailure, fault_count, instruction_count, with_failure_header},
         group::by_cause,
-        smaller::{Limits, Smallest, make_smaller},
+        smaller::{ShrinkLimits, SmallestFailure, shrink_with_limits},
     },
-    scenario::{RunAs, Scenario},
-    show::short,
+    scenario::{Scenario, ScenarioOptions},
+    show::format_short_duration,
     stop_signal,
 };
 
 /// The maximum number of smaller scenarios to try per failure.
-const SHRINK_TRIES: u32 = 200;
+const MAX_SHRINK_ATTEMPTS: u32 = 200;
 
 /// Shrinking skips the remaining causes when less than this is left of `--shrink-total`.
 const MIN_TIME_LEFT: Duration = Duration::from_secs(1);
 
 impl Campaign<'_> {
     /// Shrinks the example of each failure cause in turn, until `--shrink-total` is used up.
-    pub(super) fn make_smaller(&mut self) -> Result<(), CommandFailed> {
+    pub(super) fn shrink_failures(&mut self) -> Result<(), CommandError> {
         if self.options.no_shrink {
             return Ok(());
         }
@@ -44,49 +44,67 @@ impl Campaign<'_> {
             }
             let left = deadline.saturating_sub(wall_time());
             let shrunk = if left < MIN_TIME_LEFT {
-                Found { shrink_skipped: true, ..found }
+                FuzzFailure { shrink_skipped: true, ..found }
             } else {
-                self.shrink(found, left.min(self.options.shrink_for.duration()))?
+                self.shrink_and_save(found, left.min(self.options.shrink_for.duration()))?
             };
             let seed = shrunk.attempt.seed;
             if let Some(found) = self.found.iter_mut().find(|it| it.attempt.seed == seed) {
                 *found = shrunk;
             }
-            self.report()?;
+            self.write_junit_report()?;
         }
         Ok(())
     }
 
     /// Shrinks one failure for at most `time`, and saves the smaller scenario.
-    fn shrink(&mut self, found: Found, time: Duration) -> Result<Found, CommandFailed> {
-        let Smallest { scenario, answer, tried } = self.smaller_than(&found, time)?;
-        let mut shrunk = Found { tried, shrink_skipped: false, ..found };
+    fn shrink_and_save(
+        &mut self,
+        found: FuzzFailure,
+        time: Duration,
+    ) -> Result<FuzzFailure, CommandError> {
+        let SmallestFailure { scenario, answer, tried } =
+            self.find_smallest_scenario(&found, time)?;
+        let mut shrunk = FuzzFailure { tried, shrink_skipped: false, ..found };
         if let Some(answer) = answer {
-            let scenario = written(&scenario, &answer.attempt, self.options.planted, true);
-            self.write(answer.attempt.seed, scenario.to_string(), answer.page.as_deref())?;
-            (shrunk.faults, shrunk.lines) = (faults(&scenario), lines(&scenario));
+            let scenario =
+                with_failure_header(&scenario, &answer.attempt, self.options.planted, true);
+            self.write_scenario(answer.attempt.seed, scenario.to_string(), answer.page.as_deref())?;
+            (shrunk.faults, shrunk.lines) = (fault_count(&scenario), instruction_count(&scenario));
             // The final report describes the shrunk file.
             shrunk.attempt = answer.attempt;
         }
         Ok(shrunk)
     }
 
-    fn smaller_than(&mut self, found: &Found, time: Duration) -> Result<Smallest, CommandFailed> {
+    fn find_smallest_scenario(
+        &mut self,
+        found: &FuzzFailure,
+        time: Duration,
+    ) -> Result<SmallestFailure, CommandError> {
         let seed = found.attempt.seed;
-        let limits =
-            Limits { tries: SHRINK_TRIES, time, run: Duration::from_secs(self.options.limit_s) };
-        eprintln!("seed {seed}: shrinking for at most {}", short(time));
-        let saved = self.scenario_of(seed)?;
-        let scenario = Scenario { story: Vec::new(), run_as: RunAs::default(), ..saved };
-        let arguments = arguments_of(self.options);
-        let smallest =
-            make_smaller(&scenario, &found.attempt, &limits, &arguments, &mut |tried, now| {
-                let left = faults(now);
-                self.tell(&format!(
+        let limits = ShrinkLimits {
+            tries: MAX_SHRINK_ATTEMPTS,
+            time,
+            run: Duration::from_secs(self.options.limit_s),
+        };
+        eprintln!("seed {seed}: shrinking for at most {}", format_short_duration(time));
+        let saved = self.saved_scenario(seed)?;
+        let scenario = Scenario { story: Vec::new(), run_as: ScenarioOptions::default(), ..saved };
+        let arguments = campaign_worker_args(self.options);
+        let smallest = shrink_with_limits(
+            &scenario,
+            &found.attempt,
+            &limits,
+            &arguments,
+            &mut |tried, now| {
+                let left = fault_count(now);
+                self.show_progress(&format!(
                     "seed {seed}: {tried} smaller scenarios tried, {left} faults left"
                 ));
-            });
+            },
+        );
         self.progress.clear();
-        smallest.map_err(no_process)
+        smallest.map_err(worker_spawn_error)
     }
 }

@@ -6,24 +6,23 @@ use std::io::Write;
 
 use simulator::determinism::wall_time;
 
-use super::generator::Generator;
+use super::generator::ScenarioGenerator;
 use crate::{
     cli::Fuzz,
-    commands::recording::Recording,
+    commands::recording::RunRecording,
     fuzz::{
-        attempt_heard,
         cpu::cpu_time,
-        found,
-        worker::{Answer, Task},
+        found, run_with_listener,
+        worker::{Task, TaskResult},
     },
-    planted::Plant,
-    report::{Subject, Verdict},
+    planted::PlantedBug,
+    report::{RunParameters, Verdict},
     run::WorldKind,
     scenario::parse,
 };
 
 /// Returns the command-line arguments that start this program as a worker.
-pub(in crate::commands) fn arguments(planted: Option<&'static Plant>) -> Vec<String> {
+pub(in crate::commands) fn worker_args(planted: Option<&'static PlantedBug>) -> Vec<String> {
     let mut arguments = vec!["fuzz".to_owned(), "--worker".to_owned()];
     if let Some(plant) = planted {
         arguments.extend(["--planted", plant.name].map(str::to_owned));
@@ -32,9 +31,9 @@ pub(in crate::commands) fn arguments(planted: Option<&'static Plant>) -> Vec<Str
 }
 
 /// Returns the worker arguments for a campaign, including its generator and output options.
-pub(super) fn arguments_of(options: &Fuzz) -> Vec<String> {
-    let mut arguments = arguments(options.planted);
-    arguments.extend(Generator::arguments(options));
+pub(super) fn campaign_worker_args(options: &Fuzz) -> Vec<String> {
+    let mut arguments = worker_args(options.planted);
+    arguments.extend(ScenarioGenerator::command_line_args(options));
     if options.html {
         let folder = options.out.to_string_lossy().into_owned();
         arguments.extend(["--html".to_owned(), "--out".to_owned(), folder]);
@@ -43,11 +42,11 @@ pub(super) fn arguments_of(options: &Fuzz) -> Vec<String> {
 }
 
 /// Runs tasks from standard input until standard input or standard output is closed.
-pub(super) fn work(options: &Fuzz, generator: &Generator) -> Verdict {
+pub(super) fn run_worker(options: &Fuzz, generator: &ScenarioGenerator) -> Verdict {
     let lines = std::io::stdin().lines().map_while(Result::ok);
     for task in lines.map_while(|line| serde_json::from_str::<Task>(&line).ok()) {
         let mut out = std::io::stdout().lock();
-        let answer = answer(options, generator, &task);
+        let answer = run_task(options, generator, &task);
         let written = serde_json::to_writer(&mut out, &answer).is_ok() && writeln!(out).is_ok();
         if !written {
             break;
@@ -56,31 +55,31 @@ pub(super) fn work(options: &Fuzz, generator: &Generator) -> Verdict {
     Verdict::Pass
 }
 
-fn answer(options: &Fuzz, generator: &Generator, task: &Task) -> Answer {
+fn run_task(options: &Fuzz, generator: &ScenarioGenerator, task: &Task) -> TaskResult {
     let cpu_before = cpu_time();
     let given = task.scenario.as_ref().and_then(|text| parse(text).ok());
     let is_given = given.is_some();
-    let scenario = given.unwrap_or_else(|| generator.scenario(task.seed));
-    let (mut recording, began) = (Recording::default(), wall_time());
-    let (attempt, ran) = attempt_heard(&scenario, task.seed, options.planted, &mut |event| {
+    let scenario = given.unwrap_or_else(|| generator.generate_scenario(task.seed));
+    let (mut recording, began) = (RunRecording::default(), wall_time());
+    let (attempt, ran) = run_with_listener(&scenario, task.seed, options.planted, &mut |event| {
         if options.html {
-            recording.add(event);
+            recording.record_event(event);
         }
     });
     let page = (options.html && !attempt.passed()).then(|| {
-        let file = found::file(&options.out, task.seed);
-        let subject = Subject {
+        let file = found::scenario_path(&options.out, task.seed);
+        let subject = RunParameters {
             scenario: file.to_string_lossy().into_owned(),
             world: WorldKind::Sim.name().to_owned(),
             seed: task.seed,
             etcd_version: scenario.cluster.version.to_string(),
-            reproduce: found::reproduce(&file, task.seed, options.planted),
+            reproduce: found::reproduce_command(&file, task.seed, options.planted),
         };
-        let report = recording.report(subject, ran, wall_time() - began);
-        let written = found::written(&scenario, &attempt, options.planted, is_given);
-        recording.page(&report, &written)
+        let report = recording.build_report(subject, ran, wall_time() - began);
+        let written = found::with_failure_header(&scenario, &attempt, options.planted, is_given);
+        recording.render_page(&report, &written)
     });
     let cpu = cpu_time().zip(cpu_before).map(|(now, before)| now.saturating_sub(before));
     let cpu_ms = u64::try_from(cpu.unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
-    Answer { attempt, page, is_remembered: task.is_remembered, tag: task.tag, cpu_ms }
+    TaskResult { attempt, page, is_remembered: task.is_remembered, tag: task.tag, cpu_ms }
 }

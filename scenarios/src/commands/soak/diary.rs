@@ -8,44 +8,46 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use simulator::determinism::wall_time;
 
-use super::{episode::Current, journal::Journal, metrics::Metrics, reached::Reached};
+use super::{
+    episode::CurrentEpisode, journal::SoakJournal, metrics::SoakMetrics, reached::SoakCheckpoint,
+};
 use crate::{
     cli,
-    commands::CommandFailed,
+    commands::CommandError,
     memory::memory_kib,
-    report::{Subject, Verdict},
-    run::{About, Event, Mark, Ran, SoakProgress, WorldKind},
+    report::{RunParameters, Verdict},
+    run::{Marker, MarkerKind, RunEvent, RunResult, SoakProgress, WorldKind},
     scenario::Scenario,
-    show::{progress::Progress, seconds},
+    show::{format_seconds, progress::Progress},
     stop_signal,
 };
 
-pub(super) struct Diary<'a> {
+pub(super) struct SoakReporter<'a> {
     options: &'a cli::Soak,
-    subject: Subject,
-    journal: Option<Journal>,
+    subject: RunParameters,
+    journal: Option<SoakJournal>,
     next: Duration,
     began: Duration,
     beginning: &'a Scenario,
     /// The totals of the earlier processes that this soak run resumes.
-    before: Reached,
-    reached: Reached,
-    metrics: Metrics,
+    before: SoakCheckpoint,
+    reached: SoakCheckpoint,
+    metrics: SoakMetrics,
     last: Option<SoakProgress>,
     /// The size of the largest database file since the last report, in bytes.
     database: i64,
-    episode: Current,
+    episode: CurrentEpisode,
     progress: Progress,
 }
 
-impl<'a> Diary<'a> {
-    pub(super) fn begin(
+impl<'a> SoakReporter<'a> {
+    pub(super) fn start(
         options: &'a cli::Soak,
-        subject: Subject,
-        journal: Option<Journal>,
+        subject: RunParameters,
+        journal: Option<SoakJournal>,
         beginning: &'a Scenario,
-        before: Reached,
-        metrics: Metrics,
+        before: SoakCheckpoint,
+        metrics: SoakMetrics,
     ) -> Self {
         let mut diary = Self {
             options,
@@ -59,7 +61,7 @@ impl<'a> Diary<'a> {
             reached: before.clone(),
             before,
             metrics,
-            episode: Current::default(),
+            episode: CurrentEpisode::default(),
             progress: Progress::on_stderr(),
         };
         #[expect(
@@ -67,11 +69,11 @@ impl<'a> Diary<'a> {
             reason = "the start time is shown to users as a wall-clock date"
         )]
         let now = jiff::Timestamp::now();
-        let Subject { world, seed, etcd_version, reproduce, .. } = &diary.subject;
+        let RunParameters { world, seed, etcd_version, reproduce, .. } = &diary.subject;
         let mut text = format!("seed {seed}, etcd {etcd_version}, world {world}, started {now:.0}");
         let lived = diary.before.world;
         if !lived.is_zero() {
-            text = format!("{text}, resumed after {}", span(lived));
+            text = format!("{text}, resumed after {}", format_duration(lived));
         }
         let line = json!({
             "what": "begin",
@@ -80,36 +82,38 @@ impl<'a> Diary<'a> {
             "etcd_version": etcd_version,
             "world": world,
             "version": env!("CARGO_PKG_VERSION"),
-            "build": *cli::BUILD,
+            "build": *cli::BUILD_VERSION,
             "resumed_after_s": lived.as_secs(),
             "command": reproduce,
         });
-        diary.note_reached();
-        diary.say(&line, &text);
+        diary.save_checkpoint();
+        diary.log_record(&line, &text);
         diary
     }
 
-    pub(super) fn hear(&mut self, event: Event) {
-        self.episode.hear(&event);
+    pub(super) fn handle_event(&mut self, event: RunEvent) {
+        self.episode.record_event(&event);
         match event {
-            Event::Turned(reached) => {
+            RunEvent::Turned(reached) => {
                 self.database = self.database.max(reached.database);
-                let sum = self.before.and(&reached, wall_time() - self.began);
-                self.reached = Reached { failed: self.reached.failed.take(), ..sum };
+                let sum = self.before.with_progress(&reached, wall_time() - self.began);
+                self.reached = SoakCheckpoint { failed: self.reached.failed.take(), ..sum };
                 self.last = Some(reached.clone());
-                self.note_reached();
+                self.save_checkpoint();
                 if reached.at >= self.next {
                     self.next = reached.at + self.options.report_every.duration();
-                    self.report(&reached, "report");
+                    self.write_report(&reached, "report");
                 }
             }
-            Event::Marked(mark) if mark.about == About::Violation => self.found(&mark),
-            Event::Waiting { at, missing } => {
-                self.progress.show(&format!("{}  {missing}", seconds(at)));
+            RunEvent::Marked(mark) if mark.about == MarkerKind::Violation => {
+                self.report_violation(&mark)
             }
-            Event::Happened(moment) if self.options.verbose => {
+            RunEvent::Waiting { at, missing } => {
+                self.progress.show(&format!("{}  {missing}", format_seconds(at)));
+            }
+            RunEvent::Happened(moment) if self.options.verbose => {
                 self.progress.clear();
-                println!("{:>10}  {}", seconds(moment.at), moment.what);
+                println!("{:>10}  {}", format_seconds(moment.at), moment.what);
             }
             _ => {}
         }
@@ -117,50 +121,50 @@ impl<'a> Diary<'a> {
         if self.options.world != WorldKind::Kube
             && let Some(signal) = stop_signal::received()
         {
-            self.last_report();
+            self.write_final_report();
             let line = json!({"what": "stopped", "by": signal.to_string()});
-            self.say(&line, &format!("STOPPED  by {signal}"));
+            self.log_record(&line, &format!("STOPPED  by {signal}"));
             let found = self.reached.failed.as_ref().map(|(verdict, _)| verdict.exit_code());
             std::process::exit(found.unwrap_or(signal.exit_code()).into());
         }
     }
 
-    fn note_reached(&self) {
-        self.metrics.set(&self.reached, self.last.as_ref().map_or(0, |last| last.database));
+    fn save_checkpoint(&self) {
+        self.metrics.update(&self.reached, self.last.as_ref().map_or(0, |last| last.database));
         if let Some(journal) = &self.journal {
-            journal.reach(&self.reached);
+            journal.save_checkpoint(&self.reached);
         }
     }
 
     /// Records a failure in the checkpoint if it is worse than any earlier one.
-    fn fail(&mut self, verdict: Verdict, why: &str) {
+    fn record_failure(&mut self, verdict: Verdict, why: &str) {
         if self.reached.failed.as_ref().is_none_or(|(known, _)| known.worse(verdict) != *known) {
             self.reached.failed = Some((verdict, why.to_owned()));
-            self.note_reached();
+            self.save_checkpoint();
         }
     }
 
     /// Saves and reports a violation immediately, because the process may be killed before the episode ends.
-    fn found(&mut self, violation: &Mark) {
+    fn report_violation(&mut self, violation: &Marker) {
         if matches!(self.reached.failed, Some((Verdict::Safety, _))) {
             return;
         }
         let why = &violation.what;
-        let mut so_far = Ran::crashed(why.clone(), violation.at);
+        let mut so_far = RunResult::crashed(why.clone(), violation.at);
         so_far.outcome.verdict = Verdict::Safety;
-        if let Err(error) = self.keep_the_episode(so_far) {
+        if let Err(error) = self.save_failed_episode(so_far) {
             eprintln!("{error}");
         }
-        self.fail(Verdict::Safety, why);
-        let line = json!({"what": "violation", "reason": why, "episode": self.episode.lines()});
-        self.say(&line, &format!("VIOLATION  {why}"));
+        self.record_failure(Verdict::Safety, why);
+        let line = json!({"what": "violation", "reason": why, "episode": self.episode.describe()});
+        self.log_record(&line, &format!("VIOLATION  {why}"));
     }
 
     /// Appends `line` to the soak log, and prints either `line` (with `--json`) or `text`.
-    fn say(&mut self, line: &Value, text: &str) {
+    fn log_record(&mut self, line: &Value, text: &str) {
         self.progress.clear();
         if let Some(journal) = &mut self.journal {
-            journal.write(line);
+            journal.append_record(line);
         }
         if self.options.json {
             println!("{line}");
@@ -169,13 +173,13 @@ impl<'a> Diary<'a> {
         }
     }
 
-    fn last_report(&mut self) {
+    fn write_final_report(&mut self) {
         if let Some(last) = self.last.take() {
-            self.report(&last, "end");
+            self.write_report(&last, "end");
         }
     }
 
-    fn report(&mut self, reached: &SoakProgress, what: &str) {
+    fn write_report(&mut self, reached: &SoakProgress, what: &str) {
         let (wall, memory) = (self.reached.wall, memory_kib("self", "VmRSS:"));
         let database = std::mem::take(&mut self.database).max(reached.database);
         let reached = self.reached.clone();
@@ -201,7 +205,7 @@ impl<'a> Diary<'a> {
             "{:>8} world time, {:>8.0} s wall-clock: {} episodes, {} faults, {} backups \
              verified, {} writes acknowledged, {} unknown, {} reads, longest stall {:.1} s, \
              largest database {:.1} MiB, memory {mib}",
-            span(reached.world),
+            format_duration(reached.world),
             wall.as_secs_f64(),
             reached.episodes,
             reached.faults,
@@ -212,15 +216,15 @@ impl<'a> Diary<'a> {
             stall.as_secs_f64(),
             database as f64 / f64::from(1 << 20),
         );
-        if let Some(over) = self.over_a_limit(memory, stall) {
+        if let Some(over) = self.exceeded_limit(memory, stall) {
             line["over"] = over.clone().into();
             text = format!("{text}\n  over the limit: {over}");
-            self.fail(Verdict::Liveness, &over);
+            self.record_failure(Verdict::Liveness, &over);
         }
-        self.say(&line, &text);
+        self.log_record(&line, &text);
     }
 
-    fn over_a_limit(&self, memory: Option<u64>, stall: Duration) -> Option<String> {
+    fn exceeded_limit(&self, memory: Option<u64>, stall: Duration) -> Option<String> {
         let most = self.options.most_memory;
         let memory = memory.map(|kib| kib / 1024).zip(most).filter(|(has, most)| has > most);
         let longest = self.options.longest_stall.filter(|longest| stall > longest.duration());
@@ -236,8 +240,8 @@ impl<'a> Diary<'a> {
             })
     }
 
-    pub(super) fn close(mut self, ran: Ran) -> Result<Verdict, CommandFailed> {
-        self.last_report();
+    pub(super) fn finish(mut self, ran: RunResult) -> Result<Verdict, CommandError> {
+        self.write_final_report();
         let outcome = &ran.outcome;
         let (took, mut verdict, mut reason) =
             (self.before.world + outcome.took, outcome.verdict, outcome.reason.clone());
@@ -249,42 +253,45 @@ impl<'a> Diary<'a> {
             "verdict": verdict,
             "reason": reason,
             "said": outcome.said,
-            "episode": self.episode.lines(),
+            "episode": self.episode.describe(),
             "situations": outcome.situations,
             "world_s": took.as_secs(),
             "reproduce": self.subject.reproduce,
         });
         let mut text: Vec<String> = reason.iter().map(|reason| format!("why: {reason}")).collect();
         if outcome.verdict != Verdict::Pass {
-            text.extend(outcome.violations.first().map(|it| format!("rule: {}", it.rule())));
+            text.extend(
+                outcome.violations.first().map(|it| format!("rule: {}", it.describe_invariant())),
+            );
             text.extend(outcome.said.iter().cloned());
-            text.extend(self.episode.lines());
-            text.extend(self.keep_the_episode(ran)?);
+            text.extend(self.episode.describe());
+            text.extend(self.save_failed_episode(ran)?);
         }
         // The `kube` world reports an interruption as a crash, which must not be recorded as a failure.
         if let Some(why) = reason.filter(|why| !why.contains("the run was interrupted")) {
-            self.fail(verdict, &why);
+            self.record_failure(verdict, &why);
         }
         let verdict_in_capitals = verdict.to_string().to_uppercase();
         let (seed, version) = (self.subject.seed, &self.subject.etcd_version);
-        let in_the_world = span(took);
+        let in_the_world = format_duration(took);
         text.push(format!(
             "{verdict_in_capitals}  {in_the_world} world time, seed {seed}, etcd {version}"
         ));
         text.push(format!("reproduce: {}", self.subject.reproduce));
-        self.say(&line, &text.join("\n"));
+        self.log_record(&line, &text.join("\n"));
         Ok(verdict)
     }
 
     /// Saves the failed episode as a scenario and an HTML page, and returns a message with their paths.
-    fn keep_the_episode(&self, ran: Ran) -> Result<Vec<String>, CommandFailed> {
+    fn save_failed_episode(&self, ran: RunResult) -> Result<Vec<String>, CommandError> {
         let Some(journal) = &self.journal else { return Ok(Vec::new()) };
         let episode = self.episode.clone();
         let wall = wall_time() - self.began;
-        let (scenario, page) = episode.written(self.beginning, self.subject.clone(), ran, wall);
+        let (scenario, page) =
+            episode.into_scenario_and_page(self.beginning, self.subject.clone(), ran, wall);
         let name = format!("soak-{}", self.subject.seed);
-        let file = journal.keep(&format!("{name}.scenario"), &scenario.to_string())?;
-        let page = journal.keep(&format!("{name}.html"), &page)?;
+        let file = journal.save_file(&format!("{name}.scenario"), &scenario.to_string())?;
+        let page = journal.save_file(&format!("{name}.html"), &page)?;
         Ok(vec![format!(
             "standalone scenario for this episode: {}, HTML report: {}",
             file.display(),
@@ -293,7 +300,7 @@ impl<'a> Diary<'a> {
     }
 }
 
-pub(super) fn span(time: Duration) -> String {
+pub(super) fn format_duration(time: Duration) -> String {
     let minutes = time.as_secs() / 60;
     match minutes {
         0..=119 => format!("{minutes} min"),

@@ -4,29 +4,31 @@
 use std::time::Duration;
 
 use crate::{
-    commands::recording::Recording,
-    report::{Report, Subject},
-    run::{Episode, Event, Ran},
-    scenario::{Expectation, Instruction, RunAs, Scenario, Span, Step, actions::cluster::CREATE},
+    commands::recording::RunRecording,
+    report::{Report, RunParameters},
+    run::{Episode, RunEvent, RunResult},
+    scenario::{
+        Expectation, Instruction, Scenario, ScenarioOptions, Span, Step, actions::cluster::CREATE,
+    },
 };
 
 #[derive(Clone, Default)]
-pub(super) struct Current {
+pub(super) struct CurrentEpisode {
     episode: Option<Episode>,
-    recording: Recording,
+    recording: RunRecording,
 }
 
-impl Current {
-    pub(super) fn hear(&mut self, event: &Event) {
-        if let Event::Episode(episode) = event {
+impl CurrentEpisode {
+    pub(super) fn record_event(&mut self, event: &RunEvent) {
+        if let RunEvent::Episode(episode) = event {
             self.episode = Some((**episode).clone());
-            self.recording = Recording::default();
+            self.recording = RunRecording::default();
         }
-        self.recording.add(event.clone());
+        self.recording.record_event(event.clone());
     }
 
     /// Describes the current episode as scenario sentences. Empty before the first episode.
-    pub(super) fn lines(&self) -> Vec<String> {
+    pub(super) fn describe(&self) -> Vec<String> {
         let Some(episode) = &self.episode else { return Vec::new() };
         let cluster = &episode.cluster;
         let mut lines = vec![format!(
@@ -39,28 +41,33 @@ impl Current {
 
     /// Returns a scenario that replays the episode on a new cluster, and its HTML page. A failure that depends on
     /// earlier episodes only reproduces by rerunning the whole soak.
-    pub(super) fn written(
+    pub(super) fn into_scenario_and_page(
         mut self,
         beginning: &Scenario,
-        subject: Subject,
-        ran: Ran,
+        subject: RunParameters,
+        ran: RunResult,
         wall: Duration,
     ) -> (Scenario, String) {
         let seed = subject.seed;
-        let report = self.recording.report(subject, ran, wall);
+        let report = self.recording.build_report(subject, ran, wall);
         let scenario = match self.episode {
             None => {
-                let run_as = RunAs { seed: Some(seed), ..beginning.run_as.clone() };
+                let run_as = ScenarioOptions { seed: Some(seed), ..beginning.run_as.clone() };
                 Scenario { run_as, ..beginning.clone() }
             }
-            Some(episode) => alone(beginning, &episode, seed, &report),
+            Some(episode) => standalone_scenario(beginning, &episode, seed, &report),
         };
-        let page = self.recording.page(&report, &scenario);
+        let page = self.recording.render_page(&report, &scenario);
         (scenario, page)
     }
 }
 
-fn alone(beginning: &Scenario, episode: &Episode, seed: u64, report: &Report) -> Scenario {
+fn standalone_scenario(
+    beginning: &Scenario,
+    episode: &Episode,
+    seed: u64,
+    report: &Report,
+) -> Scenario {
     let mut instructions = vec![CREATE.once()];
     let count = episode.cluster.size;
     let within = Span::from_millis(600_000);
@@ -72,7 +79,7 @@ fn alone(beginning: &Scenario, episode: &Episode, seed: u64, report: &Report) ->
             format!("Episode {} of `scenarios soak`, seed {seed}.", episode.number),
             format!("{}: {}", report.verdict, reason.replace('\n', " ").trim()),
         ],
-        run_as: RunAs { seed: Some(seed), ..beginning.run_as.clone() },
+        run_as: ScenarioOptions { seed: Some(seed), ..beginning.run_as.clone() },
         cluster: episode.cluster.clone(),
         steps: vec![Step { title: "create".to_owned(), instructions }, episode.step.clone()],
         ..beginning.clone()

@@ -24,24 +24,25 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::reached::Reached;
+use super::reached::SoakCheckpoint;
 use crate::memory::memory_kib;
 
 /// The maximum number of concurrent connections. Further ones wait.
-const CONNECTIONS: usize = 16;
+const MAX_CONNECTIONS: usize = 16;
 
 /// The time limit for a connection, which serves one request. Also the delay after a failed `accept`.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+const OPEN_METRICS_CONTENT_TYPE: &str =
+    "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// The latest soak totals and database size, shared with the metrics server.
 #[derive(Clone, Default)]
-pub(super) struct Metrics(Arc<Mutex<(Reached, i64)>>);
+pub(super) struct SoakMetrics(Arc<Mutex<(SoakCheckpoint, i64)>>);
 
-impl Metrics {
+impl SoakMetrics {
     /// Updates the exported totals and the size of the largest database.
-    pub(super) fn set(&self, reached: &Reached, database: i64) {
+    pub(super) fn update(&self, reached: &SoakCheckpoint, database: i64) {
         *self.0.lock() = (reached.clone(), database);
     }
 
@@ -53,26 +54,28 @@ impl Metrics {
         thread::spawn(move || {
             let accepted =
                 futures::stream::poll_fn(|context| listener.poll_accept(context).map(Some));
-            runtime.block_on(accepted.for_each_concurrent(CONNECTIONS, |it| metrics.serve_one(it)));
+            runtime.block_on(
+                accepted.for_each_concurrent(MAX_CONNECTIONS, |it| metrics.serve_connection(it)),
+            );
         });
         Ok(address)
     }
 
-    async fn serve_one(&self, accepted: io::Result<(TcpStream, SocketAddr)>) {
+    async fn serve_connection(&self, accepted: io::Result<(TcpStream, SocketAddr)>) {
         // `accept` usually fails because file descriptors ran out. Back off until some are free.
-        let Ok((stream, _)) = accepted else { return sleep(PATIENCE).await };
+        let Ok((stream, _)) = accepted else { return sleep(CONNECTION_TIMEOUT).await };
         let answer = service_fn(|request| {
-            std::future::ready(Ok::<_, Infallible>(self.answer(request.uri().path())))
+            std::future::ready(Ok::<_, Infallible>(self.handle_request(request.uri().path())))
         });
         let connection =
             http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), answer);
         // Ignore errors: the scraper will retry.
-        let _ = timeout(PATIENCE, connection).await;
+        let _ = timeout(CONNECTION_TIMEOUT, connection).await;
     }
 
-    fn answer(&self, path: &str) -> Response<String> {
-        let (status, kind, body) = match (path == "/metrics").then(|| self.text()) {
-            Some(Ok(text)) => (StatusCode::OK, OPEN_METRICS, text),
+    fn handle_request(&self, path: &str) -> Response<String> {
+        let (status, kind, body) = match (path == "/metrics").then(|| self.encode_metrics()) {
+            Some(Ok(text)) => (StatusCode::OK, OPEN_METRICS_CONTENT_TYPE, text),
             Some(Err(why)) => (StatusCode::INTERNAL_SERVER_ERROR, "text/plain", why.to_string()),
             None => (
                 StatusCode::NOT_FOUND,
@@ -86,7 +89,7 @@ impl Metrics {
         response
     }
 
-    fn text(&self) -> Result<String, fmt::Error> {
+    fn encode_metrics(&self) -> Result<String, fmt::Error> {
         let (reached, database) = self.0.lock().clone();
         let (mut registry, clients) = (Registry::with_prefix("soak"), reached.clients);
         for (name, help, count) in [

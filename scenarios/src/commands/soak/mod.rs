@@ -15,73 +15,81 @@ use std::{sync::Arc, time::Duration};
 
 use serde_json::json;
 
-use self::{diary::Diary, journal::Journal, metrics::Metrics, reached::Reached};
-use super::{CommandFailed, fuzz::kinds};
+use self::{
+    diary::SoakReporter, journal::SoakJournal, metrics::SoakMetrics, reached::SoakCheckpoint,
+};
+use super::{CommandError, fuzz::selected_fault_kinds};
 use crate::{
     cli,
     faults::Fault,
-    fuzz::{soak::MadeUpEpisodes, story::UPGRADES},
-    report::{Subject, Verdict},
+    fuzz::{soak::GeneratedEpisodes, story::UPGRADE_VERSIONS},
+    report::{RunParameters, Verdict},
     reproduce,
-    run::{Request, Soak, WorldKind},
+    run::{RunRequest, SoakConfig, WorldKind},
     scenario::{
-        Cluster, EtcdVersion, Expectation, Instruction, RunAs, Scenario, Span, Step, Surroundings,
-        Traffic, Volumes,
-        actions::{cluster::CREATE, data::SCHEDULE},
-        schedule,
+        Cluster, EtcdVersion, Expectation, Instruction, KubernetesSetup, Scenario, ScenarioOptions,
+        Span, Step, Traffic, VolumeRetention,
+        actions::{cluster::CREATE, data::SCHEDULE_BACKUPS},
+        cron_schedule,
         slot::Value,
     },
     stop_signal,
-    worlds::{self, Entered},
+    worlds::{self, PrepareOutcome},
 };
 
-const DEFAULT_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
+const DEFAULT_ETCD_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
 
-pub(super) fn soak(options: &cli::Soak) -> Result<Verdict, CommandFailed> {
-    check(options)?;
-    let kinds = kinds(&options.only, &options.without)?;
-    let entered = worlds::enter(options.world, options.etcd.as_deref(), &options.kube);
+pub(super) fn run_soak(options: &cli::Soak) -> Result<Verdict, CommandError> {
+    validate_options(options)?;
+    let kinds = selected_fault_kinds(&options.only, &options.without)?;
+    let entered = worlds::prepare_world(options.world, options.etcd.as_deref(), &options.kube);
     let ground = match entered {
-        Ok(Entered::Here(ground)) => ground,
-        Ok(Entered::Elsewhere(code)) => return Err(CommandFailed::EndedElsewhere(code)),
-        Err(error) => return Err(CommandFailed::BadInput(error.to_string())),
+        Ok(PrepareOutcome::Here(ground)) => ground,
+        Ok(PrepareOutcome::Elsewhere(code)) => return Err(CommandError::EndedElsewhere(code)),
+        Err(error) => return Err(CommandError::BadInput(error.to_string())),
     };
-    let only = ground.etcd_version().map_err(|error| CommandFailed::Cannot(error.to_string()))?;
-    let version = options.etcd_version.or(only).unwrap_or(DEFAULT_VERSION);
+    let only = ground.etcd_version().map_err(|error| CommandError::Cannot(error.to_string()))?;
+    let version = options.etcd_version.or(only).unwrap_or(DEFAULT_ETCD_VERSION);
     let upgrades = match only {
         Some(_) => vec![],
-        None => upgrades(&options.upgrade_to),
+        None => upgrade_versions(&options.upgrade_to),
     };
-    let journal = options.out.as_deref().map(Journal::open).transpose()?;
-    let next = journal.as_ref().and_then(Journal::next_seed);
-    let resumed =
-        journal.as_ref().filter(|_| options.resume).map(Journal::reached).transpose()?.flatten();
+    let journal = options.out.as_deref().map(SoakJournal::open).transpose()?;
+    let next = journal.as_ref().and_then(SoakJournal::next_seed);
+    let resumed = journal
+        .as_ref()
+        .filter(|_| options.resume)
+        .map(SoakJournal::load_checkpoint)
+        .transpose()?
+        .flatten();
     let seed = next.filter(|_| resumed.is_some()).or(options.seed).or(next).unwrap_or(1);
     let before = resumed.unwrap_or_default();
-    let mut life = life(options, seed, kinds, upgrades);
+    let mut life = soak_config(options, seed, kinds, upgrades);
     life.lasting = life.lasting.saturating_sub(before.world);
     if life.lasting.is_zero() || before.failed.is_some() {
-        return Ok(over_already(options, before));
+        return Ok(report_already_finished(options, before));
     }
-    let (subject, metrics) = (subject(options, seed, version, life.lasting), metrics(options)?);
-    let request = Request {
+    let (subject, metrics) =
+        (describe_run(options, seed, version, life.lasting), start_metrics_server(options)?);
+    let request = RunRequest {
         planted: options.planted,
         soak: Some(life),
-        ..Request::new(beginning(options, version), seed)
+        ..RunRequest::new(initial_scenario(options, version), seed)
     };
     if options.world != WorldKind::Kube {
         // Without a handler, a signal ends the soak run before its final report.
-        let _ = stop_signal::listen();
+        let _ = stop_signal::install_handlers();
     }
-    let mut diary = Diary::begin(options, subject, journal, &request.scenario, before, metrics);
+    let mut diary =
+        SoakReporter::start(options, subject, journal, &request.scenario, before, metrics);
     let ran = ground
-        .run(&request, &mut |event| diary.hear(event))
-        .map_err(|failed| CommandFailed::Cannot(failed.to_string()))?;
-    diary.close(ran)
+        .run(&request, &mut |event| diary.handle_event(event))
+        .map_err(|failed| CommandError::Cannot(failed.to_string()))?;
+    diary.finish(ran)
 }
 
 /// Prints and returns the verdict of a resumed soak run that has already finished or failed.
-fn over_already(options: &cli::Soak, reached: Reached) -> Verdict {
+fn report_already_finished(options: &cli::Soak, reached: SoakCheckpoint) -> Verdict {
     let (verdict, reason) = reached.failed.unzip();
     let verdict = verdict.unwrap_or(Verdict::Pass);
     if options.json {
@@ -91,7 +99,8 @@ fn over_already(options: &cli::Soak, reached: Reached) -> Verdict {
         println!("{line}");
     } else {
         reason.iter().for_each(|reason| println!("why: {reason}"));
-        let (verdict, lived) = (verdict.to_string().to_uppercase(), diary::span(reached.world));
+        let (verdict, lived) =
+            (verdict.to_string().to_uppercase(), diary::format_duration(reached.world));
         println!(
             "{verdict}  this soak run already ended after {lived}; omit --resume to start a new one"
         );
@@ -99,11 +108,11 @@ fn over_already(options: &cli::Soak, reached: Reached) -> Verdict {
     verdict
 }
 
-fn metrics(options: &cli::Soak) -> Result<Metrics, CommandFailed> {
-    let metrics = Metrics::default();
+fn start_metrics_server(options: &cli::Soak) -> Result<SoakMetrics, CommandError> {
+    let metrics = SoakMetrics::default();
     if let Some(address) = options.metrics {
         let address = metrics.serve(address).map_err(|error| {
-            CommandFailed::BadInput(format!(
+            CommandError::BadInput(format!(
                 "error: failed to listen on --metrics {address}: {error}"
             ))
         })?;
@@ -113,7 +122,7 @@ fn metrics(options: &cli::Soak) -> Result<Metrics, CommandFailed> {
 }
 
 /// Removes `--resume` and the seed, duration, output and metrics options from the command-line arguments.
-fn of_one_life(mut typed: impl Iterator<Item = String>) -> Vec<String> {
+fn strip_resume_args(mut typed: impl Iterator<Item = String>) -> Vec<String> {
     let mut words = Vec::new();
     while let Some(word) = typed.next() {
         match word.split('=').next().unwrap_or_default() {
@@ -130,11 +139,16 @@ fn of_one_life(mut typed: impl Iterator<Item = String>) -> Vec<String> {
 }
 
 /// Describes the soak run for reports. The reproduce command is the typed command plus the seed actually used.
-fn subject(options: &cli::Soak, seed: u64, version: EtcdVersion, lasting: Duration) -> Subject {
+fn describe_run(
+    options: &cli::Soak,
+    seed: u64,
+    version: EtcdVersion,
+    lasting: Duration,
+) -> RunParameters {
     let mut words = vec!["scenarios".to_owned()];
     let typed = std::env::args().skip(1);
     if options.resume {
-        words.extend(of_one_life(typed));
+        words.extend(strip_resume_args(typed));
         words.extend(["--hours".to_owned(), (lasting.as_secs_f64() / 3600.0).to_string()]);
     } else {
         words.extend(typed);
@@ -142,7 +156,7 @@ fn subject(options: &cli::Soak, seed: u64, version: EtcdVersion, lasting: Durati
     if options.seed.is_none() || options.resume {
         words.extend(["--seed".to_owned(), seed.to_string()]);
     }
-    Subject {
+    RunParameters {
         scenario: "soak".to_owned(),
         world: options.world.name().to_owned(),
         seed,
@@ -151,14 +165,19 @@ fn subject(options: &cli::Soak, seed: u64, version: EtcdVersion, lasting: Durati
     }
 }
 
-fn life(options: &cli::Soak, seed: u64, kinds: Vec<Fault>, upgrades: Vec<EtcdVersion>) -> Soak {
+fn soak_config(
+    options: &cli::Soak,
+    seed: u64,
+    kinds: Vec<Fault>,
+    upgrades: Vec<EtcdVersion>,
+) -> SoakConfig {
     let hours = options.days * 24.0 + options.hours;
-    Soak {
+    SoakConfig {
         lasting: Duration::from_secs_f64(hours.max(0.01) * 3600.0),
         episode: options.episode.duration(),
         per: options.per.duration(),
         report_every: options.report_every.duration(),
-        episodes: Arc::new(MadeUpEpisodes {
+        episodes: Arc::new(GeneratedEpisodes {
             seed,
             kinds,
             // Most real StorageClasses do not allow volume expansion.
@@ -171,9 +190,9 @@ fn life(options: &cli::Soak, seed: u64, kinds: Vec<Fault>, upgrades: Vec<EtcdVer
     }
 }
 
-fn upgrades(chosen: &[EtcdVersion]) -> Vec<EtcdVersion> {
+fn upgrade_versions(chosen: &[EtcdVersion]) -> Vec<EtcdVersion> {
     let mut upgrades = match chosen {
-        [] => UPGRADES.to_vec(),
+        [] => UPGRADE_VERSIONS.to_vec(),
         chosen => chosen.to_vec(),
     };
     upgrades.sort_unstable();
@@ -181,27 +200,30 @@ fn upgrades(chosen: &[EtcdVersion]) -> Vec<EtcdVersion> {
 }
 
 /// Builds the scenario that creates the cluster and starts the clients before the first episode.
-fn beginning(options: &cli::Soak, version: EtcdVersion) -> Scenario {
+fn initial_scenario(options: &cli::Soak, version: EtcdVersion) -> Scenario {
     let mut instructions = vec![CREATE.once()];
     instructions.extend(
         Span::from_millis(600_000)
             .map(|within| Instruction::Expect(Expectation::Members { count: 3, within })),
     );
-    let schedule = options.backups.map(|every| SCHEDULE.with([Value::Span(every)]));
+    let schedule = options.backups.map(|every| SCHEDULE_BACKUPS.with([Value::Span(every)]));
     instructions.extend(schedule);
     Scenario {
         story: vec!["The initial cluster of a soak run.".to_owned()],
-        run_as: RunAs { planted: options.planted.map(|it| it.name.to_owned()), ..RunAs::default() },
+        run_as: ScenarioOptions {
+            planted: options.planted.map(|it| it.name.to_owned()),
+            ..ScenarioOptions::default()
+        },
         cluster: Cluster {
             name: "demo".to_owned(),
             size: 3,
             version,
-            volumes: Volumes::Deleted,
+            volumes: VolumeRetention::Deleted,
             tls: false,
             quota_follows: true,
         },
         traffic: Some(Traffic { puts: options.puts, reads: options.reads, keys: 8 }),
-        surroundings: Surroundings::default(),
+        surroundings: KubernetesSetup::default(),
         unscripted: false,
         steps: vec![Step { title: "create".to_owned(), instructions }],
         finally: vec![],
@@ -209,7 +231,7 @@ fn beginning(options: &cli::Soak, version: EtcdVersion) -> Scenario {
 }
 
 /// Rejects invalid or incompatible options.
-fn check(options: &cli::Soak) -> Result<(), CommandFailed> {
+fn validate_options(options: &cli::Soak) -> Result<(), CommandError> {
     let text = if options.etcd.is_some() && options.world != WorldKind::Process {
         "--etcd sets the etcd binary for `--world process`; for other worlds use --etcd-version"
     } else if options.planted.is_some() && options.world != WorldKind::Sim {
@@ -221,10 +243,10 @@ fn check(options: &cli::Soak) -> Result<(), CommandFailed> {
         "--days and --hours must add up to between 0 and 3650 days"
     } else if options.days == 0.0 && options.hours == 0.0 {
         "set the duration with --days or --hours, on the world's clock"
-    } else if let Some(Err(why)) = options.backups.map(schedule) {
-        return Err(CommandFailed::BadInput(format!("error: --backups: {why}")));
+    } else if let Some(Err(why)) = options.backups.map(cron_schedule) {
+        return Err(CommandError::BadInput(format!("error: --backups: {why}")));
     } else {
         return Ok(());
     };
-    Err(CommandFailed::BadInput(format!("error: {text}")))
+    Err(CommandError::BadInput(format!("error: {text}")))
 }

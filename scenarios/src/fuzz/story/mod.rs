@@ -13,45 +13,45 @@ use std::time::Duration;
 
 use chaos::{
     Span,
-    fault::{Target, Trigger},
+    fault::{FaultTarget, FaultTrigger},
 };
 use rand::{Rng, rngs::SmallRng};
-use simulator::{determinism::Seed, kubernetes::control_plane::Reach};
+use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
-use self::triggers::{Resizes, UNLIKELY_KEPT};
-use super::swarm::Swarm;
+use self::triggers::{KEEP_UNLIKELY_FAULT_PROBABILITY, SizeChange};
+use super::swarm::FaultGenerator;
 use crate::{
-    faults::{Fault, Place, ScheduledFault},
+    faults::{Fault, FaultLocation, ScheduledFault},
     scenario::{
         Action, Cluster, Condition, EtcdVersion, Expectation, Instruction, Step,
         actions::{
             cluster::{CREATE, DELETE, SCALE},
-            data::FILL,
+            data::FILL_DATABASE,
         },
         slot::Value,
-        story::Story as Told,
+        story::ScenarioState as Told,
     },
 };
 
 /// Milliseconds allowed for the cluster to reach its desired state after all faults are healed.
-pub(super) const CONVERGES: u64 = 300_000;
+pub(super) const CONVERGE_TIMEOUT_MS: u64 = 300_000;
 /// Milliseconds for which a converged cluster must stay unchanged.
-const STAYS: u64 = 20_000;
+const STABLE_PERIOD_MS: u64 = 20_000;
 
 /// The maximum volume size in GiB. A full volume must be copied within [`CONVERGE_TIMEOUT_MS`].
-const LARGEST_VOLUME: u32 = 5;
+const MAX_VOLUME_GIB: u32 = 5;
 
 /// The etcd versions that generated scenarios upgrade to, in order. The first is recent enough to allow an upgrade to
 /// the next minor version.
-pub const UPGRADES: [EtcdVersion; 2] =
+pub const UPGRADE_VERSIONS: [EtcdVersion; 2] =
     [EtcdVersion { major: 3, minor: 5, patch: 26 }, EtcdVersion { major: 3, minor: 6, patch: 17 }];
 
 /// Generates random scenario steps, and tracks the cluster state that they lead to.
-pub struct Story {
+pub struct ScenarioGenerator {
     /// How the step being generated changes the number of members.
-    resizes: Resizes,
+    resizes: SizeChange,
     random: SmallRng,
-    swarm: Swarm,
+    swarm: FaultGenerator,
     /// The desired state after the instructions generated so far.
     told: Told,
     /// Whether members have run the desired version. etcd cannot skip a release, even while the cluster is stopped.
@@ -60,7 +60,7 @@ pub struct Story {
     upgrades: Vec<EtcdVersion>,
     volumes_grow: bool,
     /// The volume topology: which nodes can mount a volume.
-    pub(super) volumes: Reach,
+    pub(super) volumes: VolumeTopology,
     /// The minimum size that the cluster is scaled to.
     pub(super) fewest: u32,
     /// Whether a node has been removed permanently.
@@ -77,22 +77,22 @@ pub struct Story {
     has_moved: bool,
 }
 
-impl Story {
+impl ScenarioGenerator {
     /// Creates a generator for a cluster that does not exist yet. Faults are drawn from `swarm`.
     #[must_use]
-    pub fn new(random: SmallRng, swarm: Swarm, cluster: &Cluster) -> Self {
+    pub fn new(random: SmallRng, swarm: FaultGenerator, cluster: &Cluster) -> Self {
         let mut told = Told::new(cluster, false, &[]);
         // Every generated step assumes that the cluster exists or is being created.
-        let _ = told.tell(&CREATE.once());
+        let _ = told.apply_instruction(&CREATE.once());
         Self {
-            resizes: Resizes::default(),
+            resizes: SizeChange::default(),
             random,
             swarm,
             told,
             runs_version: true,
-            upgrades: UPGRADES.to_vec(),
+            upgrades: UPGRADE_VERSIONS.to_vec(),
             volumes_grow: true,
-            volumes: Reach::default(),
+            volumes: VolumeTopology::default(),
             fewest: 0,
             node_gone: false,
             fills: false,
@@ -105,7 +105,7 @@ impl Story {
 
     /// Disables steps that expand volumes.
     #[must_use]
-    pub fn with_volumes_as_they_are(self) -> Self {
+    pub fn without_volume_expansion(self) -> Self {
         Self { volumes_grow: false, ..self }
     }
 
@@ -116,131 +116,131 @@ impl Story {
     }
 
     /// Draws a new random subset of `kinds` for the faults of later steps.
-    pub fn swarm_anew(&mut self, kinds: &[Fault]) {
-        self.swarm = Swarm::new(Seed(self.random.random()), kinds);
+    pub fn redraw_fault_kinds(&mut self, kinds: &[Fault]) {
+        self.swarm = FaultGenerator::new(Seed(self.random.random()), kinds);
     }
 
     /// Returns the desired number of members after the steps generated so far.
     #[must_use]
-    pub fn size(&self) -> u32 {
+    pub fn desired_size(&self) -> u32 {
         self.told.size.unwrap_or_default()
     }
 
     /// Appends a user action to `instructions` and applies it to the tracked state.
-    fn act(&mut self, instructions: &mut Vec<Instruction>, next: Instruction) {
+    fn push_action(&mut self, instructions: &mut Vec<Instruction>, next: Instruction) {
         // Callers pass only valid actions; an invalid one would make the scenario fail to parse.
-        let _ = self.told.tell(&next);
+        let _ = self.told.apply_instruction(&next);
         instructions.push(next);
     }
 
-    pub(super) fn create(&mut self) -> Step {
+    pub(super) fn creation_step(&mut self) -> Step {
         let count = self.random.random_range(0..=2);
-        let mut instructions = self.strikes(count, Duration::from_secs(8), false, false);
+        let mut instructions = self.draw_faults(count, Duration::from_secs(8), false, false);
         instructions.push(CREATE.once());
-        self.settle(&mut instructions, count > 0);
-        if self.fills && self.size() > 0 {
+        self.push_convergence_checks(&mut instructions, count > 0);
+        if self.fills && self.desired_size() > 0 {
             let mebibytes = self.random.random_range(1..=10) * 200;
-            instructions.push(FILL.with([Value::Number(mebibytes)]));
+            instructions.push(FILL_DATABASE.with([Value::Number(mebibytes)]));
         }
         Step { title: "create".to_owned(), instructions }
     }
 
     /// Generates a step that scales or edits the cluster under faults, heals them, and expects convergence.
-    pub fn change(&mut self, number: u32) -> Step {
-        let before = self.size();
+    pub fn random_change_step(&mut self, number: u32) -> Step {
+        let before = self.desired_size();
         let mut edits = Vec::new();
         let what = self.random.random_range(0..10);
         if what < 7 {
-            self.scale(&mut edits);
+            self.push_random_scale(&mut edits);
             if self.random.random_bool(0.3) {
-                self.pause(&mut edits);
-                self.scale(&mut edits);
+                self.push_short_wait(&mut edits);
+                self.push_random_scale(&mut edits);
             }
         }
         if (6..9).contains(&what) {
-            self.edit(&mut edits);
+            self.push_random_edit(&mut edits);
         }
         let sizes = edits.iter().filter_map(|edit| match edit {
-            Instruction::Do(Action::User(deed)) if deed.is(&SCALE) => Some(deed.number()),
+            Instruction::Do(Action::User(deed)) if deed.is_kind(&SCALE) => Some(deed.number()),
             _ => None,
         });
         let least = sizes.clone().chain([before]).min().unwrap_or(0);
-        self.resizes = Resizes { grows: sizes.max() > Some(before), shrinks: least < before };
+        self.resizes = SizeChange { grows: sizes.max() > Some(before), shrinks: least < before };
         let count = self.random.random_range(1..=4);
-        let mut instructions = self.strikes(count, Duration::from_secs(20), true, least >= 3);
-        self.resizes = Resizes::default();
+        let mut instructions = self.draw_faults(count, Duration::from_secs(20), true, least >= 3);
+        self.resizes = SizeChange::default();
         instructions.extend(edits);
-        self.settle(&mut instructions, true);
+        self.push_convergence_checks(&mut instructions, true);
         Step { title: format!("change {number}"), instructions }
     }
 
-    pub(super) fn may_go_back(&self) -> bool {
-        self.goes_back && self.may_restore()
+    pub(super) fn can_restore_in_place(&self) -> bool {
+        self.goes_back && self.can_restore()
     }
 
     /// Whether a step may fill the database up to its quota. Requires etcd 3.5.23 or later: the operator does not
     /// defragment earlier releases, where that can corrupt data.
-    pub(super) fn may_fill_up(&self) -> bool {
+    pub(super) fn can_fill_database(&self) -> bool {
         let release = |it: EtcdVersion| (it.major, it.minor, it.patch);
         self.fills_up
-            && self.size() > 0
+            && self.desired_size() > 0
             && self.runs_version
             && release(self.told.version) >= (3, 5, 23)
     }
 
-    fn may_grow_volumes(&self) -> bool {
-        self.volumes_grow && self.told.volume < LARGEST_VOLUME
+    fn can_expand_volumes(&self) -> bool {
+        self.volumes_grow && self.told.volume < MAX_VOLUME_GIB
     }
 
-    pub(super) fn may_restore(&self) -> bool {
-        let has_data = self.size() > 0 && !self.node_gone;
+    pub(super) fn can_restore(&self) -> bool {
+        let has_data = self.desired_size() > 0 && !self.node_gone;
         // A nearly full volume has no room for the restored copy.
-        has_data && !self.fills && !self.fills_up && self.volumes == Reach::Everywhere
+        has_data && !self.fills && !self.fills_up && self.volumes == VolumeTopology::Everywhere
     }
 
-    pub(super) fn has_noted_a_moment(&self) -> bool {
+    pub(super) fn has_restore_target(&self) -> bool {
         self.told.moment.is_some()
     }
 
-    pub(super) fn end(&mut self) -> Step {
+    pub(super) fn final_step(&mut self) -> Step {
         let mut instructions = Vec::new();
-        if self.size() > 0 && !self.loses_quorum {
+        if self.desired_size() > 0 && !self.loses_quorum {
             instructions.push(Instruction::Expect(Expectation::WritesReadable));
         }
         // A quorum recovery retains the PVCs of the other members, even after the cluster is deleted.
         if self.random.random_bool(0.3) && !self.loses_quorum && !self.has_moved {
-            let strikes = self.strikes(1, Duration::from_secs(3), false, false);
+            let strikes = self.draw_faults(1, Duration::from_secs(3), false, false);
             let struck = !strikes.is_empty();
             instructions.extend(strikes);
-            self.act(&mut instructions, DELETE.once());
+            self.push_action(&mut instructions, DELETE.once());
             if struck {
-                instructions.extend(wait(10_000));
-                heal(&mut instructions);
+                instructions.extend(wait_instruction(10_000));
+                push_heal(&mut instructions);
             }
-            if let Some(within) = Span::from_millis(CONVERGES) {
+            if let Some(within) = Span::from_millis(CONVERGE_TIMEOUT_MS) {
                 instructions.push(Instruction::Expect(Expectation::NothingLeft { within }));
             }
         }
         if instructions.is_empty() {
-            instructions.extend(wait(1_000));
+            instructions.extend(wait_instruction(1_000));
         }
         Step { title: "end".to_owned(), instructions }
     }
 
     /// Whether a correct operator can survive this fault if it destroys a node. A lost node must not hold local
     /// volumes. Permanent removal also needs volumes that every node can mount, and happens at most once.
-    fn may_go(&self, fault: &Fault) -> bool {
-        match (takes_machine(fault), fault.lasts()) {
-            (true, None) => self.volumes == Reach::Everywhere && !self.node_gone,
+    fn is_node_loss_survivable(&self, fault: &Fault) -> bool {
+        match (destroys_node(fault), fault.duration()) {
+            (true, None) => self.volumes == VolumeTopology::Everywhere && !self.node_gone,
             // A replacement node joins later.
-            (true, Some(_)) => self.volumes != Reach::Node,
+            (true, Some(_)) => self.volumes != VolumeTopology::Node,
             (false, _) => true,
         }
     }
 
     /// Draws up to `count` scheduled faults. Faults that target a member are included only if `members` is true, and at
     /// most one destroys data, if `one_may_lose_data` is true.
-    fn strikes(
+    fn draw_faults(
         &mut self,
         count: usize,
         within: Duration,
@@ -250,19 +250,23 @@ impl Story {
         let mut may_lose_data = one_may_lose_data;
         let mut strikes = Vec::new();
         for _ in 0..count * 8 {
-            let Some(strike) = self.swarm.strike(within) else {
+            let Some(strike) = self.swarm.draw_scheduled_fault(within) else {
                 break;
             };
-            if strike.fault.target().is_some() && !members || !self.may_go(&strike.fault) {
+            if strike.fault.target().is_some() && !members
+                || !self.is_node_loss_survivable(&strike.fault)
+            {
                 continue;
             }
-            if !self.resizes.will_trigger(&strike) && !self.swarm.keeps(UNLIKELY_KEPT) {
+            if !self.resizes.will_trigger(&strike)
+                && !self.swarm.random_bool(KEEP_UNLIKELY_FAULT_PROBABILITY)
+            {
                 continue;
             }
-            if strike.fault.row().destroys_data && !std::mem::take(&mut may_lose_data) {
+            if strike.fault.definition().destroys_data && !std::mem::take(&mut may_lose_data) {
                 continue;
             }
-            self.node_gone |= takes_machine(&strike.fault) && strike.fault.lasts().is_none();
+            self.node_gone |= destroys_node(&strike.fault) && strike.fault.duration().is_none();
             strikes.push(Instruction::Do(Action::Strike(strike)));
             if strikes.len() == count {
                 break;
@@ -273,22 +277,22 @@ impl Story {
 
     /// Returns a fault of this kind on member `ordinal` that lasts until it is healed, or `None` if the kind is
     /// excluded. The fault is scheduled rather than immediate, because another fault may have removed the pod.
-    fn until_healed(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
-        let fault = self.swarm.allowed(kind)?.hitting(Target::Ordinal(ordinal));
+    fn fault_until_healed(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
+        let fault = self.swarm.allowed_kind(kind)?.hitting(FaultTarget::Ordinal(ordinal));
         let fault = fault.lasting(Span::from_millis(1_200_000)?);
-        let trigger = Trigger::In(Span::from_millis(1)?);
+        let trigger = FaultTrigger::In(Span::from_millis(1)?);
         Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
     }
 
-    fn settle(&mut self, instructions: &mut Vec<Instruction>, struck: bool) {
+    fn push_convergence_checks(&mut self, instructions: &mut Vec<Instruction>, struck: bool) {
         if struck {
             let time = self.random.random_range(3..=25);
-            instructions.extend(wait(time * 1_000));
-            heal(instructions);
+            instructions.extend(wait_instruction(time * 1_000));
+            push_heal(instructions);
         }
-        let spans = (Span::from_millis(CONVERGES), Span::from_millis(STAYS));
+        let spans = (Span::from_millis(CONVERGE_TIMEOUT_MS), Span::from_millis(STABLE_PERIOD_MS));
         if let (Some(within), Some(lasting)) = spans {
-            let count = self.size();
+            let count = self.desired_size();
             // The stability check is slow, so only some steps include it.
             let stays = self.random.random_bool(0.4);
             if stays {
@@ -311,7 +315,7 @@ impl Story {
 }
 
 /// Appends `heal everything`, after a wait if delayed faults are still pending. A cancelled fault would test nothing.
-fn heal(instructions: &mut Vec<Instruction>) {
+fn push_heal(instructions: &mut Vec<Instruction>) {
     let heal = Instruction::Do(Action::Heal);
     let healed = instructions.iter().rposition(|it| *it == heal).map_or(0, |last| last + 1);
     let mut left = Duration::ZERO;
@@ -319,7 +323,7 @@ fn heal(instructions: &mut Vec<Instruction>) {
         match instruction {
             Instruction::Do(Action::Wait(span)) => left = left.saturating_sub(span.duration()),
             Instruction::Do(Action::Strike(strike)) => {
-                if let Trigger::In(span) = strike.trigger {
+                if let FaultTrigger::In(span) = strike.trigger {
                     left = left.max(span.duration());
                 }
             }
@@ -327,16 +331,16 @@ fn heal(instructions: &mut Vec<Instruction>) {
         }
     }
     if !left.is_zero() {
-        instructions.extend(wait(left.as_secs() * 1_000 + 2_000));
+        instructions.extend(wait_instruction(left.as_secs() * 1_000 + 2_000));
     }
     instructions.push(heal);
 }
 
-fn takes_machine(fault: &Fault) -> bool {
-    fault.row().place == Place::Node && fault.row().destroys_data
+fn destroys_node(fault: &Fault) -> bool {
+    fault.definition().place == FaultLocation::Node && fault.definition().destroys_data
 }
 
-fn wait(millis: u64) -> Option<Instruction> {
+fn wait_instruction(millis: u64) -> Option<Instruction> {
     let span = Span::from_millis(millis)?;
     Some(Instruction::Do(Action::Wait(span)))
 }

@@ -1,37 +1,40 @@
 //! Predicts the cluster states and operator calls that a step causes, so that the generator picks faults whose triggers
 //! fire.
 
-use chaos::fault::{Call, Situation, Trigger};
+use chaos::fault::{FaultTrigger, OperatorCall, TriggerSituation};
 
 use crate::faults::ScheduledFault;
 
 /// The probability of keeping a fault whose trigger is unlikely to fire. Repairs and restores sometimes fire such
 /// triggers.
-pub(super) const UNLIKELY_KEPT: f64 = 0.1;
+pub(super) const KEEP_UNLIKELY_FAULT_PROBABILITY: f64 = 0.1;
 
 /// How a step changes the number of members.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Resizes {
+pub(super) struct SizeChange {
     pub(super) grows: bool,
     pub(super) shrinks: bool,
 }
 
-impl Resizes {
+impl SizeChange {
     /// Whether the step causes the cluster state and the operator call that this fault waits for.
     pub(super) fn will_trigger(self, scheduled: &ScheduledFault) -> bool {
         let has_situation = match scheduled.trigger {
-            Trigger::When(Situation::Learner | Situation::Unstarted) => self.grows,
-            Trigger::When(Situation::PodGoing) => self.shrinks,
-            Trigger::When(Situation::NoLeader) => false,
-            Trigger::Now | Trigger::In(_) | Trigger::Every(..) => true,
-        };
-        let has_call = scheduled.fault.call().is_none_or(|(_, call)| match call {
-            Call::MemberAdd | Call::MemberPromote => self.grows,
-            Call::MemberRemove | Call::Deletion => self.shrinks,
-            Call::MoveLeader => false,
-            Call::Write | Call::ConfigWrite | Call::StatefulSetWrite | Call::StatusWrite => {
-                self.grows || self.shrinks
+            FaultTrigger::When(TriggerSituation::Learner | TriggerSituation::Unstarted) => {
+                self.grows
             }
+            FaultTrigger::When(TriggerSituation::PodGoing) => self.shrinks,
+            FaultTrigger::When(TriggerSituation::NoLeader) => false,
+            FaultTrigger::Now | FaultTrigger::In(_) | FaultTrigger::Every(..) => true,
+        };
+        let has_call = scheduled.fault.trigger_call().is_none_or(|(_, call)| match call {
+            OperatorCall::MemberAdd | OperatorCall::MemberPromote => self.grows,
+            OperatorCall::MemberRemove | OperatorCall::Deletion => self.shrinks,
+            OperatorCall::MoveLeader => false,
+            OperatorCall::Write
+            | OperatorCall::ConfigWrite
+            | OperatorCall::StatefulSetWrite
+            | OperatorCall::StatusWrite => self.grows || self.shrinks,
         });
         has_situation && has_call
     }
@@ -44,9 +47,10 @@ mod tests {
 
     #[test]
     fn only_a_step_that_grows_the_cluster_has_a_learner() {
-        let fault = Fault::named("kill").expect("a kind of fault");
-        let scheduled = ScheduledFault { trigger: Trigger::When(Situation::Learner), fault };
-        assert!(Resizes { grows: true, shrinks: false }.will_trigger(&scheduled));
-        assert!(!Resizes { grows: false, shrinks: true }.will_trigger(&scheduled));
+        let fault = Fault::from_name("kill").expect("a kind of fault");
+        let scheduled =
+            ScheduledFault { trigger: FaultTrigger::When(TriggerSituation::Learner), fault };
+        assert!(SizeChange { grows: true, shrinks: false }.will_trigger(&scheduled));
+        assert!(!SizeChange { grows: false, shrinks: true }.will_trigger(&scheduled));
     }
 }

@@ -11,26 +11,27 @@ use crate::scenario::{Environment, Span};
 /// Draws the simulated environment for a seed. Each setting uses its own random stream.
 pub(crate) fn draw(seed: Seed) -> Environment {
     let seed = seed.derive("environment");
-    let span =
-        |dimension, millis: &[u64]| vary(seed, dimension, millis).and_then(Span::from_millis);
+    let span = |dimension, millis: &[u64]| {
+        maybe_choose(seed, dimension, millis).and_then(Span::from_millis)
+    };
     let default = Environment::default();
     Environment {
         // Large factors are rare, because they make a run several times as expensive.
-        kubernetes_slowdown: vary(seed, "timings", &[2, 2, 3, 3, 5, 5, 10, 20, 50])
+        kubernetes_slowdown: maybe_choose(seed, "timings", &[2, 2, 3, 3, 5, 5, 10, 20, 50])
             .unwrap_or(default.kubernetes_slowdown),
         dns_cache: span("DNS cache", &[1_000, 5_000, 30_000]),
         latency: span("latency", &[2, 5, 10, 25]),
-        nodes: vary(seed, "nodes", &[4, 5, 6]).unwrap_or(default.nodes),
+        nodes: maybe_choose(seed, "nodes", &[4, 5, 6]).unwrap_or(default.nodes),
         // Taints are rare, because every spec then needs a toleration.
-        tainted: vary(seed, "taint", &[true, false, false]).unwrap_or(default.tainted),
+        tainted: maybe_choose(seed, "taint", &[true, false, false]).unwrap_or(default.tainted),
         clock_skew: span("clock skew", &[1_000, 5_000, 30_000, 120_000]),
         snapshot_transfer: span("store", &[1_000, 5_000, 20_000, 90_000]),
-        two_operators: vary(seed, "operators", &[true]).unwrap_or(default.two_operators),
+        two_operators: maybe_choose(seed, "operators", &[true]).unwrap_or(default.two_operators),
     }
 }
 
 /// Returns a random one of `values` for half of the seeds, and `None` for the others.
-fn vary<T: Copy>(seed: Seed, dimension: &str, values: &[T]) -> Option<T> {
+fn maybe_choose<T: Copy>(seed: Seed, dimension: &str, values: &[T]) -> Option<T> {
     let mut random = seed.stream(dimension);
     values.choose(&mut random).copied().filter(|_| random.random_bool(0.5))
 }
@@ -40,7 +41,7 @@ impl Environment {
     ///
     /// Such a deadline has to cover about ten pod starts in a row. Each of them takes a second
     /// times the slowdown of Kubernetes, and may wait for a cached DNS answer or for a snapshot.
-    pub(crate) fn slowdown(&self) -> u32 {
+    pub(crate) fn timeout_factor(&self) -> u32 {
         const SECONDS_PER_FACTOR: u64 = 15;
         let seconds = |span: Option<Span>| span.map_or(0, |span| span.duration().as_secs());
         let per_start = u64::from(self.kubernetes_slowdown.saturating_sub(1)) * 2
@@ -91,8 +92,11 @@ mod tests {
     #[test]
     fn deadlines_grow_only_in_a_slow_environment() {
         let default = Environment::default();
-        assert_eq!(Environment { nodes: 6, tainted: true, ..default }.slowdown(), 1);
-        assert_eq!(Environment { kubernetes_slowdown: 50, ..default }.slowdown(), 8);
-        assert_eq!(Environment { dns_cache: Span::from_millis(30_000), ..default }.slowdown(), 3);
+        assert_eq!(Environment { nodes: 6, tainted: true, ..default }.timeout_factor(), 1);
+        assert_eq!(Environment { kubernetes_slowdown: 50, ..default }.timeout_factor(), 8);
+        assert_eq!(
+            Environment { dns_cache: Span::from_millis(30_000), ..default }.timeout_factor(),
+            3
+        );
     }
 }

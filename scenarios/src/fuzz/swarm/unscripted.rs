@@ -4,27 +4,27 @@ use std::time::Duration;
 
 use chaos::{
     Span,
-    fault::{Call, Damage, Role, Target},
+    fault::{DamageKind, FaultTarget, OperatorCall, TargetRole},
 };
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
 use super::log_uniform;
-use crate::faults::{Fault, Place};
+use crate::faults::{Fault, FaultLocation};
 
-const SHORTEST: Duration = Duration::from_millis(500);
+const MIN_FAULT_DURATION: Duration = Duration::from_millis(500);
 /// The maximum duration of a short fault, which ends before any of the [`CLUSTER_TIMEOUTS_SECS`] expires.
-const LONGEST_SHORT: Duration = Duration::from_secs(45);
-const LONGEST: Duration = Duration::from_secs(15 * 60);
+const MAX_SHORT_FAULT_DURATION: Duration = Duration::from_secs(45);
+const MAX_FAULT_DURATION: Duration = Duration::from_secs(15 * 60);
 /// The maximum duration of faults that are expensive to simulate. It exceeds the two shorter [`CLUSTER_TIMEOUTS_SECS`].
-const LONGEST_EXPENSIVE: Duration = Duration::from_secs(70);
+const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 
 /// Timeouts that faults should end close to: the node monitor grace period, the operator's member and learner timeouts,
 /// and the default toleration of an unreachable node.
-const TIMEOUTS: [u64; 3] = [50, 60, 300];
+const CLUSTER_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
 
 /// The probability of enabling a fault kind whose `odds` are zero, which scripted scenarios leave out.
-const DEFAULT_ODDS: f64 = 0.5;
+const DEFAULT_KIND_PROBABILITY: f64 = 0.5;
 
 /// The fault kinds enabled for one seed, and the random stream that draws from them.
 pub(super) struct UnscriptedFaults {
@@ -37,8 +37,8 @@ impl UnscriptedFaults {
         let mut random = seed.stream("unscripted faults");
         let mut kinds = allowed.to_vec();
         kinds.retain(|kind| {
-            let odds = kind.row().odds;
-            random.random_bool(if odds > 0.0 { odds } else { DEFAULT_ODDS })
+            let odds = kind.definition().odds;
+            random.random_bool(if odds > 0.0 { odds } else { DEFAULT_KIND_PROBABILITY })
         });
         if kinds.is_empty() {
             kinds.extend(allowed.choose(&mut random));
@@ -48,13 +48,13 @@ impl UnscriptedFaults {
 
     pub(super) fn draw(&mut self) -> Option<Fault> {
         let kind = *self.kinds.choose(&mut self.random)?;
-        if kind.row().damage == Some(Damage::Database) {
+        if kind.definition().damage == Some(DamageKind::Database) {
             // Two simulated bit flips give the same hash, and would outvote the healthy member.
             self.kinds.retain(|other| *other != kind);
         }
-        let mut fault = kind.hitting(self.target(&kind)?).lasting(self.duration(&kind)?);
+        let mut fault = kind.hitting(self.draw_target(&kind)?).lasting(self.draw_duration(&kind)?);
         if fault.peer().is_some() {
-            fault = fault.with_peer(Target::Any);
+            fault = fault.with_peer(FaultTarget::Any);
         }
         if fault.factor().is_some() {
             fault = fault.with_factor(self.random.random_range(2..=10));
@@ -65,40 +65,45 @@ impl UnscriptedFaults {
         }
         // Prefer the generic write trigger, the only call that the operator is certain to make.
         Some(match self.random.random_bool(0.8) {
-            true => fault.at(self.random.random_range(1..=8), Call::Write),
-            false => fault.at(1, Call::ALL.choose(&mut self.random)?.1),
+            true => fault.at(self.random.random_range(1..=8), OperatorCall::Write),
+            false => fault.at(1, OperatorCall::ALL.choose(&mut self.random)?.1),
         })
     }
 
-    fn target(&mut self, kind: &Fault) -> Option<Target> {
-        const TARGETS: [(Target, usize); 6] = [
-            (Target::Any, 6),
-            (Target::OrAny(Role::Leader), 7),
-            (Target::OrAny(Role::Follower), 2),
-            (Target::OrAny(Role::Learner), 2),
-            (Target::OrAny(Role::Majority), 2),
-            (Target::All, 1),
+    fn draw_target(&mut self, kind: &Fault) -> Option<FaultTarget> {
+        const WEIGHTED_TARGETS: [(FaultTarget, usize); 6] = [
+            (FaultTarget::Any, 6),
+            (FaultTarget::OrAny(TargetRole::Leader), 7),
+            (FaultTarget::OrAny(TargetRole::Follower), 2),
+            (FaultTarget::OrAny(TargetRole::Learner), 2),
+            (FaultTarget::OrAny(TargetRole::Majority), 2),
+            (FaultTarget::All, 1),
         ];
-        let row = kind.row();
-        let removes_nodes = row.place == Place::Node && row.destroys_data;
+        let row = kind.definition();
+        let removes_nodes = row.place == FaultLocation::Node && row.destroys_data;
         let hits_one = kind.peer().is_some() || row.damage.is_some() || removes_nodes;
-        let possible = TARGETS.into_iter().filter(|(target, _)| !(hits_one && target.is_group()));
-        let weighted: Vec<Target> =
+        let possible =
+            WEIGHTED_TARGETS.into_iter().filter(|(target, _)| !(hits_one && target.is_group()));
+        let weighted: Vec<FaultTarget> =
             possible.flat_map(|(target, weight)| std::iter::repeat_n(target, weight)).collect();
         weighted.choose(&mut self.random).copied()
     }
 
     /// Draws a fault duration: 70% are short, 20% end just before or after a cluster timeout, and 10% are long.
-    fn duration(&mut self, kind: &Fault) -> Option<Span> {
+    fn draw_duration(&mut self, kind: &Fault) -> Option<Span> {
         let drawn = match self.random.random_range(0..10) {
-            0..7 => log_uniform(&mut self.random, SHORTEST, LONGEST_SHORT)?,
+            0..7 => log_uniform(&mut self.random, MIN_FAULT_DURATION, MAX_SHORT_FAULT_DURATION)?,
             7..9 => {
-                let timeout = TIMEOUTS.choose(&mut self.random)?;
+                let timeout = CLUSTER_TIMEOUTS_SECS.choose(&mut self.random)?;
                 Span::from_millis(self.random.random_range(timeout - 5..=timeout + 20) * 1_000)?
             }
-            _ => log_uniform(&mut self.random, LONGEST_SHORT, LONGEST)?,
+            _ => log_uniform(&mut self.random, MAX_SHORT_FAULT_DURATION, MAX_FAULT_DURATION)?,
         };
-        let longest = if kind.row().is_expensive { LONGEST_EXPENSIVE } else { LONGEST };
+        let longest = if kind.definition().is_expensive {
+            MAX_EXPENSIVE_FAULT_DURATION
+        } else {
+            MAX_FAULT_DURATION
+        };
         Span::from_millis(u64::try_from(drawn.duration().min(longest).as_millis()).ok()?)
     }
 }
@@ -109,21 +114,21 @@ mod tests {
 
     use super::*;
     use crate::{
-        fuzz::swarm::Swarm,
+        fuzz::swarm::FaultGenerator,
         scenario::{Action, Instruction, parse},
     };
 
-    fn drawn(seed: u64) -> Vec<Fault> {
-        let mut swarm = Swarm::new(Seed(seed), &Fault::kinds());
-        (0..30).filter_map(|_| swarm.fault()).collect()
+    fn draw_faults(seed: u64) -> Vec<Fault> {
+        let mut swarm = FaultGenerator::new(Seed(seed), &Fault::kinds());
+        (0..30).filter_map(|_| swarm.draw_unscripted_fault()).collect()
     }
 
     #[test]
     fn every_kind_is_drawn_and_parses_back_for_a_cluster_of_one() {
         let mut kinds = BTreeSet::new();
         for fault in (0..100)
-            .flat_map(drawn)
-            .filter(|fault| kinds.insert((fault.kind(), fault.row().words, fault.target())))
+            .flat_map(draw_faults)
+            .filter(|fault| kinds.insert((fault.kind(), fault.definition().words, fault.target())))
         {
             let text = format!(
                 "cluster demo: size 1, version 3.6.16\n\
@@ -142,7 +147,7 @@ mod tests {
 
     #[test]
     fn most_faults_are_short_and_some_outlast_every_timeout() {
-        let lasting = (0..100).flat_map(drawn).filter_map(|fault| fault.lasts());
+        let lasting = (0..100).flat_map(draw_faults).filter_map(|fault| fault.duration());
         let seconds: Vec<u64> = lasting.map(|span| span.duration().as_secs()).collect();
         let percent = |range: std::ops::RangeInclusive<u64>| {
             seconds.iter().filter(|it| range.contains(it)).count() * 100 / seconds.len()
@@ -157,7 +162,10 @@ mod tests {
     #[test]
     fn a_seed_flips_at_most_one_bit() {
         let flips = |seed| {
-            drawn(seed).iter().filter(|it| it.row().damage == Some(Damage::Database)).count()
+            draw_faults(seed)
+                .iter()
+                .filter(|it| it.definition().damage == Some(DamageKind::Database))
+                .count()
         };
         assert_eq!((0..100).map(flips).max(), Some(1));
     }

@@ -1,14 +1,14 @@
 //! The last steps of an unscripted scenario: they remove everything that blocks the operator, then run the oracles.
 
-use chaos::fault::Damage;
+use chaos::fault::DamageKind;
 use rand::Rng;
 
-use super::{Generator, seconds};
+use super::{UnscriptedGenerator, span_from_secs};
 use crate::{
     inputs::TABLE,
     scenario::{
         Action, Expectation, Instruction, Oracle, Span,
-        actions::{generic, meddling::ALLOW_PODS},
+        actions::{generic, meddling::REMOVE_POD_QUOTA},
         slot::Value,
     },
 };
@@ -20,64 +20,66 @@ const CONVERGE_TIMEOUT: u64 = 20 * 60;
 /// Seconds allowed for a backup, or for a new cluster to start.
 const START_TIMEOUT: u64 = 6 * 60;
 
-impl Generator {
+impl UnscriptedGenerator {
     /// Heals all faults, removes blocking annotations and quotas, and expects the cluster to recover. The user approves
     /// no maintenance here, because repairs must not wait for it.
-    pub(super) fn recover(&mut self) {
+    pub(super) fn push_recovery_phase(&mut self) {
         self.push(Instruction::Do(Action::Heal));
         self.push(generic::FOLLOW_URGENT_ADVICE.with([Value::Span(Span::SECOND)]));
-        self.push(ALLOW_PODS.once());
-        let patch = self.spec.make_reachable();
+        self.push(REMOVE_POD_QUOTA.once());
+        let patch = self.spec.remove_convergence_blockers();
         self.push_patch(patch);
         // An older CRD may have pruned fields.
-        if self.damages.contains(&Damage::Schema) {
-            self.push_patch(Some(self.spec.whole()));
+        if self.damages.contains(&DamageKind::Schema) {
+            self.push_patch(Some(self.spec.full_patch()));
         }
         let is_blocking = |key: &&&str| TABLE.annotations[**key].blocks;
         let blocking: Vec<&str> = self.annotations.iter().filter(is_blocking).copied().collect();
         if !blocking.is_empty() {
             // Give a pending request time to take effect before its annotation is removed.
             let millis = self.random.random_range(0..=12) * 10_000;
-            self.wait(millis);
+            self.push_wait(millis);
         }
         for key in blocking {
             self.remove_annotation(key);
         }
         if self.is_safety_only {
-            self.wait(150_000);
+            self.push_wait(150_000);
         } else {
-            self.expect(Oracle::Recovers, CONVERGE_TIMEOUT);
+            self.expect_oracle(Oracle::Recovers, CONVERGE_TIMEOUT);
         }
     }
 
-    pub(super) fn converge(&mut self) {
+    pub(super) fn push_convergence_phase(&mut self) {
         self.push(generic::FOLLOW_ADVICE.with([Value::Span(Span::SECOND)]));
-        self.expect(Oracle::Converges, CONVERGE_TIMEOUT);
-        if TABLE.has_reachable_store(self.spec.valid()) {
-            self.expect(Oracle::BackupSucceeds, START_TIMEOUT);
+        self.expect_oracle(Oracle::Converges, CONVERGE_TIMEOUT);
+        if TABLE.has_reachable_store(self.spec.valid_spec()) {
+            self.expect_oracle(Oracle::BackupSucceeds, START_TIMEOUT);
         }
         // Each of the last two checks costs as much as a short scenario, so a seed gets at most one of them.
         match self.random.random_range(0..3) {
-            0 => self.expect_effect(),
+            0 => self.expect_edit_takes_effect(),
             // A cluster that has joined another one keeps etcd's defaults, which a new cluster does not have.
-            1 if !self.spec.has("bootstrap.join") => self.expect(Oracle::SameAsNew, START_TIMEOUT),
+            1 if !self.spec.has_field("bootstrap.join") => {
+                self.expect_oracle(Oracle::SameAsNew, START_TIMEOUT)
+            }
             _ => {}
         }
     }
 
-    fn expect_effect(&mut self) {
+    fn expect_edit_takes_effect(&mut self) {
         let patch = match self.random.random_bool(0.4) {
-            true => self.spec.make_mistake(&mut self.random),
-            false => self.spec.visible_edit(&mut self.random),
+            true => self.spec.set_invalid_value(&mut self.random),
+            false => self.spec.edit_with_immediate_effect(&mut self.random),
         };
-        self.prepare();
+        self.create_prerequisites();
         if let Some(patch) = patch {
-            self.expect(Oracle::EditHasEffect(patch), START_TIMEOUT);
+            self.expect_oracle(Oracle::EditHasEffect(patch), START_TIMEOUT);
         }
     }
 
-    fn expect(&mut self, oracle: Oracle, timeout: u64) {
-        let within = seconds(timeout + 120 * (self.slowdown - 1));
+    fn expect_oracle(&mut self, oracle: Oracle, timeout: u64) {
+        let within = span_from_secs(timeout + 120 * (self.slowdown - 1));
         self.push(Instruction::Expect(Expectation::Oracle { oracle, within }));
     }
 }

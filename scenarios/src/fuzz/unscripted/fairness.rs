@@ -7,13 +7,13 @@ use serde_json::Value;
 use crate::{
     inputs::{TABLE, Validity, Yaml},
     scenario::{
-        Action, Deed, Expectation, Instruction, Oracle, Scenario,
+        Action, Expectation, Instruction, Oracle, Scenario, UserAction,
         actions::{
-            Data,
-            generic::{self, CREATE_WITH, PATCH},
-            meddling::{ALLOW_PODS, FIT_PODS},
+            DataEffect,
+            generic::{self, CREATE_WITH_SPEC, PATCH_SPEC},
+            meddling::{REMOVE_POD_QUOTA, SET_POD_QUOTA},
         },
-        parse::instruction,
+        parse::parse_instruction,
     },
 };
 
@@ -23,14 +23,22 @@ use crate::{
 ///
 /// Returns the reason why it cannot.
 pub(in crate::fuzz) fn check(scenario: &Scenario) -> Result<(), &'static str> {
-    let mut state =
-        State { scenario, spec: Value::Null, done: Vec::new(), obstacles: BTreeSet::new() };
+    let mut state = FairnessChecker {
+        scenario,
+        spec: Value::Null,
+        done: Vec::new(),
+        obstacles: BTreeSet::new(),
+    };
     for line in scenario.steps.iter().flat_map(|step| &step.instructions) {
         match line {
-            Instruction::Do(Action::User(deed)) => state.act(deed)?,
-            Instruction::Do(Action::Strike(_)) => drop(state.obstacles.insert(Obstacle::Fault)),
-            Instruction::Do(Action::Heal) => drop(state.obstacles.remove(&Obstacle::Fault)),
-            Instruction::Expect(Expectation::Oracle { oracle, .. }) => state.expect(oracle)?,
+            Instruction::Do(Action::User(deed)) => state.apply_action(deed)?,
+            Instruction::Do(Action::Strike(_)) => {
+                drop(state.obstacles.insert(OperatorBlocker::Fault))
+            }
+            Instruction::Do(Action::Heal) => drop(state.obstacles.remove(&OperatorBlocker::Fault)),
+            Instruction::Expect(Expectation::Oracle { oracle, .. }) => {
+                state.check_oracle(oracle)?
+            }
             Instruction::Do(Action::Wait(_)) | Instruction::Expect(_) => {}
         }
         state.done.push(line);
@@ -39,51 +47,52 @@ pub(in crate::fuzz) fn check(scenario: &Scenario) -> Result<(), &'static str> {
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Obstacle<'a> {
+enum OperatorBlocker<'a> {
     Fault,
     PodQuota,
     Annotation(&'a str),
 }
 
-struct State<'a> {
+struct FairnessChecker<'a> {
     scenario: &'a Scenario,
     spec: Value,
     done: Vec<&'a Instruction>,
-    obstacles: BTreeSet<Obstacle<'a>>,
+    obstacles: BTreeSet<OperatorBlocker<'a>>,
 }
 
-impl<'a> State<'a> {
-    fn act(&mut self, deed: &'a Deed) -> Result<(), &'static str> {
-        if deed.row.data == Data::Begins {
+impl<'a> FairnessChecker<'a> {
+    fn apply_action(&mut self, deed: &'a UserAction) -> Result<(), &'static str> {
+        if deed.row.data == DataEffect::Begins {
             self.spec = self.scenario.cluster.spec();
-            self.obstacles.retain(|it| !matches!(it, Obstacle::Annotation(_)));
+            self.obstacles.retain(|it| !matches!(it, OperatorBlocker::Annotation(_)));
         }
-        let blocks = || TABLE.annotations.get(deed.key()).is_some_and(|it| it.blocks);
-        if deed.is(&CREATE_WITH) || deed.is(&PATCH) {
-            return self.patch(deed.yaml());
-        } else if deed.is(&generic::ANNOTATE) && blocks() {
-            self.obstacles.insert(Obstacle::Annotation(deed.key()));
-        } else if deed.is(&generic::REMOVE_ANNOTATION) {
-            self.obstacles.remove(&Obstacle::Annotation(deed.key()));
-        } else if deed.is(&FIT_PODS) {
-            self.obstacles.insert(Obstacle::PodQuota);
-        } else if deed.is(&ALLOW_PODS) {
-            self.obstacles.remove(&Obstacle::PodQuota);
+        let blocks = || TABLE.annotations.get(deed.annotation_key()).is_some_and(|it| it.blocks);
+        if deed.is_kind(&CREATE_WITH_SPEC) || deed.is_kind(&PATCH_SPEC) {
+            return self.apply_patch(deed.yaml());
+        } else if deed.is_kind(&generic::ANNOTATE) && blocks() {
+            self.obstacles.insert(OperatorBlocker::Annotation(deed.annotation_key()));
+        } else if deed.is_kind(&generic::REMOVE_ANNOTATION) {
+            self.obstacles.remove(&OperatorBlocker::Annotation(deed.annotation_key()));
+        } else if deed.is_kind(&SET_POD_QUOTA) {
+            self.obstacles.insert(OperatorBlocker::PodQuota);
+        } else if deed.is_kind(&REMOVE_POD_QUOTA) {
+            self.obstacles.remove(&OperatorBlocker::PodQuota);
         }
         Ok(())
     }
 
-    fn patch(&mut self, patch: &Yaml) -> Result<(), &'static str> {
+    fn apply_patch(&mut self, patch: &Yaml) -> Result<(), &'static str> {
         json_patch::merge(&mut self.spec, patch.value());
-        let was_done = |line: &String| instruction(line).is_some_and(|it| self.done.contains(&&it));
-        let mut needed = TABLE.present(&self.spec).flat_map(|(_, field)| &field.prepare);
+        let was_done =
+            |line: &String| parse_instruction(line).is_some_and(|it| self.done.contains(&&it));
+        let mut needed = TABLE.fields_set_in(&self.spec).flat_map(|(_, field)| &field.prepare);
         if !needed.all(|name| TABLE.prerequisites[name].iter().any(was_done)) {
             return Err("the spec refers to an object that does not exist");
         }
         Ok(())
     }
 
-    fn expect(&mut self, oracle: &Oracle) -> Result<(), &'static str> {
+    fn check_oracle(&mut self, oracle: &Oracle) -> Result<(), &'static str> {
         let reaction = self.done.iter().rev().find_map(|line| match line {
             Instruction::Do(Action::User(deed)) => {
                 let rows = [
@@ -91,7 +100,7 @@ impl<'a> State<'a> {
                     &generic::FOLLOW_URGENT_ADVICE,
                     &generic::IGNORE_ADVICE,
                 ];
-                rows.into_iter().any(|row| deed.is(row)).then_some(deed)
+                rows.into_iter().any(|row| deed.is_kind(row)).then_some(deed)
             }
             _ => None,
         });
@@ -100,9 +109,9 @@ impl<'a> State<'a> {
             checks.any(|it| matches!(it, Instruction::Expect(Expectation::Oracle { oracle, .. }) if *oracle == earlier))
         };
         let is_in_order = match oracle {
-            Oracle::Recovers => reaction.is_some_and(|it| !it.is(&generic::IGNORE_ADVICE)),
+            Oracle::Recovers => reaction.is_some_and(|it| !it.is_kind(&generic::IGNORE_ADVICE)),
             Oracle::Converges => {
-                reaction.is_some_and(|it| it.is(&generic::FOLLOW_ADVICE))
+                reaction.is_some_and(|it| it.is_kind(&generic::FOLLOW_ADVICE))
                     && follows(Oracle::Recovers)
             }
             _ => follows(Oracle::Converges),
@@ -122,7 +131,7 @@ impl<'a> State<'a> {
         match oracle {
             Oracle::EditHasEffect(patch) => {
                 let before = self.spec.clone();
-                self.patch(patch)?;
+                self.apply_patch(patch)?;
                 (self.spec != before).then_some(()).ok_or("the patch changes nothing")
             }
             _ => Ok(()),

@@ -14,52 +14,55 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use chaos::fault::Damage;
+use chaos::fault::DamageKind;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
-use simulator::{determinism::Seed, kubernetes::control_plane::Reach};
+use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
 pub(super) use self::fairness::check;
-use self::spec::Spec;
+use self::spec::SpecGenerator;
 use super::{
     generate,
-    swarm::{Swarm, environment},
+    swarm::{FaultGenerator, environment},
 };
 use crate::{
     faults::Fault,
-    inputs::{Prefix, TABLE},
+    inputs::{ScenarioPrefix, TABLE},
     scenario::{
-        Action, Cluster, Expectation, Instruction, RunAs, Scenario, Span, Step, Surroundings,
-        Traffic, parse::instruction, story::Story,
+        Action, Cluster, Expectation, Instruction, KubernetesSetup, Scenario, ScenarioOptions,
+        Span, Step, Traffic, parse::parse_instruction, story::ScenarioState,
     },
 };
 
 /// The share of seeds that check safety only. They end without waiting for the cluster to recover.
-const SAFETY_ONLY: f64 = 0.25;
+const SAFETY_ONLY_PROBABILITY: f64 = 0.25;
 
 /// The share of *narrow* seeds, which repeat a few operations on one or two fields. With many kinds of operations, one
 /// of them usually destroys the state that two others must build up together.
-const NARROW: f64 = 0.5;
+const FEW_OPERATIONS_PROBABILITY: f64 = 0.5;
 
 /// Generates the unscripted scenario for `seed`, using only faults of the given `kinds`.
 #[must_use]
 pub(crate) fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     let seed = Seed(seed).derive("unscripted");
     let environment = environment::draw(seed);
-    let mut surroundings = Surroundings { environment, ..generate::surroundings_of(seed, false) };
-    let mut generator = Generator::new(seed, kinds, &surroundings);
-    let mut steps = vec![generator.step("create", Generator::create)];
-    steps.push(generator.step("overlapping operations", Generator::operate));
-    steps.push(generator.step("heal and recover", Generator::recover));
+    let mut surroundings =
+        KubernetesSetup { environment, ..generate::draw_kubernetes_setup(seed, false) };
+    let mut generator = UnscriptedGenerator::new(seed, kinds, &surroundings);
+    let mut steps = vec![generator.build_step("create", UnscriptedGenerator::push_creation_phase)];
+    steps.push(
+        generator.build_step("overlapping operations", UnscriptedGenerator::push_random_operations),
+    );
+    steps.push(generator.build_step("heal and recover", UnscriptedGenerator::push_recovery_phase));
     if !generator.is_safety_only {
-        steps.push(generator.step("converge", Generator::converge));
+        steps.push(generator.build_step("converge", UnscriptedGenerator::push_convergence_phase));
     }
     // A restore pod mounts the backup volume and a member's, so both have to be on one node.
-    if generator.spec.has("backup.store.volume") {
-        surroundings.places.volumes = Reach::Everywhere;
+    if generator.spec.has_field("backup.store.volume") {
+        surroundings.places.volumes = VolumeTopology::Everywhere;
     }
     Scenario {
         story: Vec::new(),
-        run_as: RunAs::default(),
+        run_as: ScenarioOptions::default(),
         cluster: generator.cluster,
         traffic: Some(Traffic { puts: 1, reads: 1, keys: 4 }),
         surroundings,
@@ -69,9 +72,9 @@ pub(crate) fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     }
 }
 
-struct Generator {
+struct UnscriptedGenerator {
     random: SmallRng,
-    swarm: Swarm,
+    swarm: FaultGenerator,
     /// The kinds of faults that the command line allows.
     kinds: Vec<Fault>,
     is_safety_only: bool,
@@ -81,12 +84,12 @@ struct Generator {
     /// The number of remaining operations that follow each other within seconds, so that they overlap the bootstrap.
     hurried: u32,
     /// The kinds of data corruption that faults have caused so far.
-    damages: Vec<Damage>,
+    damages: Vec<DamageKind>,
     cluster: Cluster,
-    spec: Spec,
-    prefix: Option<&'static Prefix>,
+    spec: SpecGenerator,
+    prefix: Option<&'static ScenarioPrefix>,
     /// The tracked scenario state, which validates each instruction as the parser will.
-    story: Story,
+    story: ScenarioState,
     /// Keys of the annotations that the user has set.
     annotations: BTreeSet<&'static str>,
     /// The names of the prerequisite objects that were already created.
@@ -95,20 +98,21 @@ struct Generator {
     lines: Vec<Instruction>,
 }
 
-impl Generator {
-    fn new(seed: Seed, kinds: &[Fault], surroundings: &Surroundings) -> Self {
+impl UnscriptedGenerator {
+    fn new(seed: Seed, kinds: &[Fault], surroundings: &KubernetesSetup) -> Self {
         let mut random = seed.stream("operations");
-        let mut spec = Spec::draw(&mut seed.stream("spec"), surroundings.environment.tainted);
+        let mut spec =
+            SpecGenerator::draw(&mut seed.stream("spec"), surroundings.environment.tainted);
         let prefix = prefix::draw(&mut seed.stream("prefix"), kinds, &mut spec);
-        let is_narrow = random.random_bool(NARROW);
+        let is_narrow = random.random_bool(FEW_OPERATIONS_PROBABILITY);
         if is_narrow {
-            spec.narrow(&mut random);
+            spec.restrict_to_few_fields(&mut random);
         }
-        let cluster = spec.heading();
-        let mut story = Story::new(&cluster, true, &surroundings.own);
+        let cluster = spec.cluster_declaration();
+        let mut story = ScenarioState::new(&cluster, true, &surroundings.own);
         story.unscripted = true;
         Self {
-            is_safety_only: random.random_bool(SAFETY_ONLY),
+            is_safety_only: random.random_bool(SAFETY_ONLY_PROBABILITY),
             is_narrow,
             hurried: if !is_narrow && random.random_bool(0.4) {
                 random.random_range(1..=6)
@@ -116,9 +120,9 @@ impl Generator {
                 0
             },
             random,
-            swarm: Swarm::new(seed, kinds),
+            swarm: FaultGenerator::new(seed, kinds),
             kinds: kinds.to_vec(),
-            slowdown: surroundings.environment.slowdown().into(),
+            slowdown: surroundings.environment.timeout_factor().into(),
             damages: Vec::new(),
             cluster,
             spec,
@@ -130,28 +134,28 @@ impl Generator {
         }
     }
 
-    fn step(&mut self, title: &str, write: fn(&mut Self)) -> Step {
+    fn build_step(&mut self, title: &str, write: fn(&mut Self)) -> Step {
         write(self);
         Step { title: title.to_owned(), instructions: std::mem::take(&mut self.lines) }
     }
 
     /// Appends an instruction if it is valid in the current state. Returns whether it was appended.
     fn push(&mut self, line: Instruction) -> bool {
-        let makes_sense = self.story.tell(&line).is_ok();
+        let makes_sense = self.story.apply_instruction(&line).is_ok();
         self.lines.extend(makes_sense.then_some(line));
         makes_sense
     }
 
     /// Parses a random one of `lines` and appends it. Returns whether it was appended.
     fn push_one_of(&mut self, lines: &[String]) -> bool {
-        let line = lines.choose(&mut self.random).and_then(|line| instruction(line));
+        let line = lines.choose(&mut self.random).and_then(|line| parse_instruction(line));
         line.is_some_and(|line| self.push(line))
     }
 
     /// Creates the objects that the spec refers to, and that do not exist yet.
-    fn prepare(&mut self) {
+    fn create_prerequisites(&mut self) {
         let names: Vec<_> =
-            TABLE.present(self.spec.valid()).flat_map(|(_, it)| &it.prepare).collect();
+            TABLE.fields_set_in(self.spec.valid_spec()).flat_map(|(_, it)| &it.prepare).collect();
         for name in names {
             if self.prepared.insert(name) {
                 self.push_one_of(&TABLE.prerequisites[name]);
@@ -159,13 +163,13 @@ impl Generator {
         }
     }
 
-    fn wait(&mut self, millis: u64) {
+    fn push_wait(&mut self, millis: u64) {
         self.lines.extend(Span::from_millis(millis).map(|it| Instruction::Do(Action::Wait(it))));
     }
 
     /// Appends a random wait before the next operation. Most operations start while the previous one is in progress,
     /// and some waits outlast the operator's timeouts of one and five minutes.
-    fn pause(&mut self) {
+    fn push_random_wait(&mut self) {
         let millis = match self.random.random_range(0..100) {
             _ if self.hurried > 0 => self.random.random_range(1..40) * 100,
             0..40 if self.is_narrow => self.random.random_range(30..100) * 1_000,
@@ -176,12 +180,16 @@ impl Generator {
             _ => self.random.random_range(10..35) * 10_000,
         };
         self.hurried = self.hurried.saturating_sub(1);
-        self.wait(millis);
+        self.push_wait(millis);
     }
 }
 
 /// Picks one of `items` with a probability proportional to its weight.
-fn weighted<T: Copy>(random: &mut SmallRng, items: &[T], weight: impl Fn(&T) -> f64) -> Option<T> {
+fn choose_weighted<T: Copy>(
+    random: &mut SmallRng,
+    items: &[T],
+    weight: impl Fn(&T) -> f64,
+) -> Option<T> {
     let mut left = items.iter().map(&weight).sum::<f64>() * random.random_range(0.0..1.0);
     items.iter().copied().find(|it| {
         left -= weight(it);
@@ -190,7 +198,7 @@ fn weighted<T: Copy>(random: &mut SmallRng, items: &[T], weight: impl Fn(&T) -> 
 }
 
 /// Picks up to `count` distinct items, each drawn like [`choose_weighted`].
-fn weighted_subset<T: Copy>(
+fn choose_weighted_subset<T: Copy>(
     random: &mut SmallRng,
     mut items: Vec<T>,
     count: usize,
@@ -198,12 +206,12 @@ fn weighted_subset<T: Copy>(
 ) -> Vec<T> {
     let draw = || {
         let indexes: Vec<usize> = (0..items.len()).collect();
-        let index = weighted(random, &indexes, |index| weight(&items[*index]))?;
+        let index = choose_weighted(random, &indexes, |index| weight(&items[*index]))?;
         Some(items.swap_remove(index))
     };
     std::iter::from_fn(draw).take(count).collect()
 }
 
-fn seconds(count: u64) -> Span {
+fn span_from_secs(count: u64) -> Span {
     Span::from_millis(count * 1_000).unwrap_or(Span::SECOND)
 }

@@ -1,12 +1,12 @@
 //! The operations that an unscripted scenario consists of.
 
-use chaos::fault::{Damage, Role, Target, Trigger};
+use chaos::fault::{DamageKind, FaultTarget, FaultTrigger, TargetRole};
 use rand::{Rng, seq::IndexedRandom};
 
-use super::{Generator, seconds, weighted, weighted_subset};
+use super::{UnscriptedGenerator, choose_weighted, choose_weighted_subset, span_from_secs};
 use crate::{
-    faults::{Fault, Place, ScheduledFault},
-    inputs::{Annotation, TABLE, When, Yaml},
+    faults::{Fault, FaultLocation, ScheduledFault},
+    inputs::{Annotation, InputTiming, TABLE, Yaml},
     scenario::{
         Action, Instruction,
         actions::{cluster::DELETE, generic},
@@ -35,7 +35,7 @@ enum Operation {
 
 /// The operations that are not defined in the input table, each with the share of seeds that use it and its weight in
 /// those seeds.
-const BUILT_IN: [(Operation, f64, u32); 9] = [
+const BUILT_IN_OPERATIONS: [(Operation, f64, u32); 9] = [
     (Operation::Edit, 0.9, 6),
     (Operation::EditAndUndo, 0.4, 2),
     (Operation::Mistake, 0.2, 1),
@@ -48,64 +48,71 @@ const BUILT_IN: [(Operation, f64, u32); 9] = [
 ];
 
 /// The weight of an operation that is defined in the input table.
-const ROW_WEIGHT: u32 = 2;
+const TABLE_OPERATION_WEIGHT: u32 = 2;
 
-impl Generator {
-    pub(super) fn create(&mut self) {
-        self.prepare();
+impl UnscriptedGenerator {
+    pub(super) fn push_creation_phase(&mut self) {
+        self.create_prerequisites();
         self.push_creation();
-        self.change_reaction();
+        self.change_advice_policy();
         match self.prefix {
             Some(prefix) => self.push_prefix(prefix),
-            None => self.wait(if self.hurried > 0 { 100 } else { 10_000 * (1 + self.slowdown) }),
+            None => {
+                self.push_wait(if self.hurried > 0 { 100 } else { 10_000 * (1 + self.slowdown) })
+            }
         }
     }
 
-    pub(super) fn operate(&mut self) {
+    pub(super) fn push_random_operations(&mut self) {
         let operations = self.choose_operations();
         let mut left = self.random.random_range(if self.is_narrow { 4..=8 } else { 5..=16 });
         // An operation that is impossible in the current state does not count.
         for _ in 0..100 {
-            let Some((operation, _)) = weighted(&mut self.random, &operations, |it| it.1.into())
+            let Some((operation, _)) =
+                choose_weighted(&mut self.random, &operations, |it| it.1.into())
             else {
                 break;
             };
-            if left > 0 && self.perform(operation) {
+            if left > 0 && self.push_operation(operation) {
                 left -= 1;
-                self.pause();
+                self.push_random_wait();
             }
         }
-        self.wait(1_000);
+        self.push_wait(1_000);
     }
 
     /// Chooses the operations that this seed uses, with their weights.
     fn choose_operations(&mut self) -> Vec<(Operation, u32)> {
-        let annotations = TABLE.annotations.iter().filter(|(_, it)| it.when == When::Always);
-        let annotations =
-            annotations.map(|(key, it)| (Operation::Annotate(key, it), it.odds, ROW_WEIGHT));
+        let annotations = TABLE.annotations.iter().filter(|(_, it)| it.when == InputTiming::Always);
+        let annotations = annotations
+            .map(|(key, it)| (Operation::Annotate(key, it), it.odds, TABLE_OPERATION_WEIGHT));
         let others = TABLE.actions.iter();
-        let others = others.map(|it| (Operation::Other(&it.lines, &it.needs), it.odds, ROW_WEIGHT));
-        let all = BUILT_IN.into_iter().chain(annotations).chain(others);
+        let others = others
+            .map(|it| (Operation::Other(&it.lines, &it.needs), it.odds, TABLE_OPERATION_WEIGHT));
+        let all = BUILT_IN_OPERATIONS.into_iter().chain(annotations).chain(others);
         if self.is_narrow {
-            return self.choose_few(all.collect());
+            return self.choose_few_operations(all.collect());
         }
         let chosen = all.filter(|(_, odds, _)| self.random.random_bool(*odds));
         chosen.map(|(operation, _, weight)| (operation, weight)).collect()
     }
 
     /// Chooses the operations for a narrow seed: spec edits, and one or two other operations that the spec allows.
-    fn choose_few(&mut self, mut all: Vec<(Operation, f64, u32)>) -> Vec<(Operation, u32)> {
+    fn choose_few_operations(
+        &mut self,
+        mut all: Vec<(Operation, f64, u32)>,
+    ) -> Vec<(Operation, u32)> {
         all.retain(|(operation, ..)| match operation {
             Operation::Edit | Operation::EditAndUndo | Operation::Mistake => false,
             Operation::ChangeReaction | Operation::RepeatAdvice => false,
-            Operation::Annotate(_, row) => self.has_all(&row.needs),
-            Operation::Other(_, needs) => self.has_all(needs),
+            Operation::Annotate(_, row) => self.spec_has_paths(&row.needs),
+            Operation::Other(_, needs) => self.spec_has_paths(needs),
             Operation::Fault | Operation::LoseData | Operation::Damage | Operation::Recreate => {
                 true
             }
         });
         let count = self.random.random_range(1..=2);
-        let chosen = weighted_subset(&mut self.random, all, count, |(_, odds, _)| *odds);
+        let chosen = choose_weighted_subset(&mut self.random, all, count, |(_, odds, _)| *odds);
         chosen
             .into_iter()
             .map(|(operation, ..)| (operation, 2))
@@ -114,52 +121,54 @@ impl Generator {
     }
 
     /// Appends the instructions for `operation`. Returns false if it is impossible in the current state.
-    fn perform(&mut self, operation: Operation) -> bool {
+    fn push_operation(&mut self, operation: Operation) -> bool {
         match operation {
             Operation::Edit => {
-                let patch = self.spec.edit(&mut self.random);
+                let patch = self.spec.random_edit(&mut self.random);
                 self.push_patch(patch)
             }
             Operation::EditAndUndo => {
-                self.perform(Operation::Edit) && {
-                    self.pause();
-                    let patch = self.spec.undo();
+                self.push_operation(Operation::Edit) && {
+                    self.push_random_wait();
+                    let patch = self.spec.undo_last_edit();
                     self.push_patch(patch);
                     true
                 }
             }
             Operation::Mistake => {
-                let patch = self.spec.make_mistake(&mut self.random);
+                let patch = self.spec.set_invalid_value(&mut self.random);
                 self.push_patch(patch)
             }
             Operation::Annotate(key, row) => self.annotate(key, row),
-            Operation::Other(lines, needs) => self.has_all(needs) && self.push_one_of(lines),
-            Operation::Fault => self.swarm.fault().is_some_and(|fault| self.push_fault(fault)),
-            Operation::LoseData => self.lose_data(),
-            Operation::Damage => self.damage(|_| true),
-            Operation::Recreate => self.recreate(),
-            Operation::ChangeReaction => self.change_reaction(),
+            Operation::Other(lines, needs) => self.spec_has_paths(needs) && self.push_one_of(lines),
+            Operation::Fault => {
+                self.swarm.draw_unscripted_fault().is_some_and(|fault| self.push_fault(fault))
+            }
+            Operation::LoseData => self.push_data_loss_fault(),
+            Operation::Damage => self.push_corruption_fault(|_| true),
+            Operation::Recreate => self.recreate_cluster(),
+            Operation::ChangeReaction => self.change_advice_policy(),
             Operation::RepeatAdvice => self.push(generic::REPEAT_ADVICE.once()),
         }
     }
 
-    fn has_all(&self, paths: &[String]) -> bool {
-        paths.iter().all(|path| self.spec.has(path))
+    fn spec_has_paths(&self, paths: &[String]) -> bool {
+        paths.iter().all(|path| self.spec.has_field(path))
     }
 
     fn may_have_backup(&self) -> bool {
         let is_backup = |line: &Instruction| matches!(line, Instruction::Do(Action::User(deed)) if deed.yaml().value()["kind"] == "EtcdBackup");
-        self.spec.has("backup.schedule") || self.lines.iter().any(is_backup)
+        self.spec.has_field("backup.schedule") || self.lines.iter().any(is_backup)
     }
 
     fn push_creation(&mut self) {
-        let patch = self.spec.beyond(&self.cluster);
-        self.push(generic::CREATE_WITH.with([Value::Yaml(patch)]));
+        let patch = self.spec.diff_from(&self.cluster);
+        self.push(generic::CREATE_WITH_SPEC.with([Value::Yaml(patch)]));
     }
 
     pub(super) fn push_patch(&mut self, patch: Option<Yaml>) -> bool {
-        self.prepare();
-        patch.is_some_and(|patch| self.push(generic::PATCH.with([Value::Yaml(patch)])))
+        self.create_prerequisites();
+        patch.is_some_and(|patch| self.push(generic::PATCH_SPEC.with([Value::Yaml(patch)])))
     }
 
     /// Sets an annotation, or removes it again.
@@ -167,7 +176,8 @@ impl Generator {
         if self.annotations.contains(key) && self.random.random_bool(0.6) {
             return self.remove_annotation(key);
         }
-        let Some(value) = row.valid.choose(&mut self.random).filter(|_| self.has_all(&row.needs))
+        let Some(value) =
+            row.valid.choose(&mut self.random).filter(|_| self.spec_has_paths(&row.needs))
         else {
             return false;
         };
@@ -191,36 +201,40 @@ impl Generator {
     }
 
     pub(super) fn push_fault(&mut self, fault: Fault) -> bool {
-        let damage = fault.row().damage;
+        let damage = fault.definition().damage;
         let has_victim = match damage {
-            Some(Damage::StoreObject) => {
-                self.may_have_backup() && TABLE.has_reachable_store(self.spec.valid())
+            Some(DamageKind::StoreObject) => {
+                self.may_have_backup() && TABLE.has_reachable_store(self.spec.valid_spec())
             }
-            Some(Damage::Rollback) => self.spec.size() >= 3,
+            Some(DamageKind::Rollback) => self.spec.size() >= 3,
             // Two simulated bit flips give the same hash, and would outvote the healthy member.
-            Some(Damage::Database) if self.damages.contains(&Damage::Database) => false,
+            Some(DamageKind::Database) if self.damages.contains(&DamageKind::Database) => false,
             _ => {
                 let members =
                     u64::from(fault.target().is_some()) + u64::from(fault.peer().is_some());
                 self.spec.size() >= members
             }
         };
-        let line = Instruction::Do(Action::Strike(ScheduledFault { trigger: Trigger::Now, fault }));
+        let line =
+            Instruction::Do(Action::Strike(ScheduledFault { trigger: FaultTrigger::Now, fault }));
         self.damages.extend(damage.filter(|_| has_victim));
         has_victim && self.push(line)
     }
 
-    fn damage(&mut self, is_wanted: fn(Damage) -> bool) -> bool {
+    fn push_corruption_fault(&mut self, is_wanted: fn(DamageKind) -> bool) -> bool {
         let kinds: Vec<Fault> = self
             .kinds
             .iter()
-            .filter(|it| it.row().damage.is_some_and(is_wanted))
+            .filter(|it| it.definition().damage.is_some_and(is_wanted))
             .copied()
             .collect();
-        let kind = weighted(&mut self.random, &kinds, |it| it.row().odds.max(0.3));
-        let target =
-            if self.random.random_bool(0.5) { Target::Any } else { Target::OrAny(Role::Leader) };
-        let lasts = seconds(self.random.random_range(5..=120));
+        let kind = choose_weighted(&mut self.random, &kinds, |it| it.definition().odds.max(0.3));
+        let target = if self.random.random_bool(0.5) {
+            FaultTarget::Any
+        } else {
+            FaultTarget::OrAny(TargetRole::Leader)
+        };
+        let lasts = span_from_secs(self.random.random_range(5..=120));
         kind.is_some_and(|kind| self.push_fault(kind.hitting(target).lasting(lasts)))
     }
 
@@ -228,26 +242,26 @@ impl Generator {
     /// others would notice.
     fn maybe_damage_store(&mut self) {
         if self.random.random_bool(0.5) {
-            self.damage(|it| it == Damage::StoreObject);
+            self.push_corruption_fault(|it| it == DamageKind::StoreObject);
         }
     }
 
-    fn lose_data(&mut self) -> bool {
+    fn push_data_loss_fault(&mut self) -> bool {
         let destroys = |it: &&Fault| {
-            let row = it.row();
-            row.destroys_data && row.place == Place::Member && row.damage.is_none()
+            let row = it.definition();
+            row.destroys_data && row.place == FaultLocation::Member && row.damage.is_none()
         };
         let faults: Vec<Fault> = self.kinds.iter().filter(destroys).copied().collect();
-        let fault = weighted(&mut self.random, &faults, |it| it.row().odds);
+        let fault = choose_weighted(&mut self.random, &faults, |it| it.definition().odds);
         let targets = [
-            Target::OrAny(Role::Leader),
-            Target::OrAny(Role::Majority),
-            Target::OrAny(Role::Majority),
-            Target::All,
+            FaultTarget::OrAny(TargetRole::Leader),
+            FaultTarget::OrAny(TargetRole::Majority),
+            FaultTarget::OrAny(TargetRole::Majority),
+            FaultTarget::All,
         ];
         let target = targets.choose(&mut self.random).copied();
         // Without a backup, nothing is left to test once all data is gone.
-        let loses_all = target == Some(Target::All) || self.spec.size() < 3;
+        let loses_all = target == Some(FaultTarget::All) || self.spec.size() < 3;
         if loses_all && !self.may_have_backup() && self.random.random_bool(0.7) {
             return false;
         }
@@ -255,9 +269,9 @@ impl Generator {
     }
 
     /// Deletes the cluster and creates one of the same name: empty, from a backup, or on the retained volumes.
-    fn recreate(&mut self) -> bool {
+    fn recreate_cluster(&mut self) -> bool {
         // Clients of a joined cluster still know the address of the external members.
-        if self.spec.has("bootstrap.join") {
+        if self.spec.has_field("bootstrap.join") {
             return false;
         }
         // A second deletion usually comes before the first restore has shown its result.
@@ -267,16 +281,18 @@ impl Generator {
         self.push(DELETE.once());
         self.annotations.clear();
         let millis = *[0, 1_000, 40_000].choose(&mut self.random).unwrap_or(&0);
-        self.wait(millis);
+        self.push_wait(millis);
         // Without a backup the operator can only reject a restore, which leaves little to test.
         let restores = self.may_have_backup() || self.random.random_bool(0.1);
-        self.spec.recreate(restores, &mut self.random);
-        if self.spec.has("bootstrap.restore") {
+        self.spec.prepare_recreation(restores, &mut self.random);
+        if self.spec.has_field("bootstrap.restore") {
             self.maybe_damage_store();
         }
-        self.prepare();
+        self.create_prerequisites();
         self.push_creation();
-        for (key, row) in TABLE.annotations.iter().filter(|(_, it)| it.when == When::Recreation) {
+        for (key, row) in
+            TABLE.annotations.iter().filter(|(_, it)| it.when == InputTiming::Recreation)
+        {
             if self.annotations.is_empty() && self.random.random_bool(row.odds) {
                 self.annotate(key, row);
             }
@@ -284,9 +300,10 @@ impl Generator {
         true
     }
 
-    fn change_reaction(&mut self) -> bool {
-        let delay =
-            [Value::Span(seconds(*[1, 1, 5, 30, 120].choose(&mut self.random).unwrap_or(&1)))];
+    fn change_advice_policy(&mut self) -> bool {
+        let delay = [Value::Span(span_from_secs(
+            *[1, 1, 5, 30, 120].choose(&mut self.random).unwrap_or(&1),
+        ))];
         let line = match self.random.random_range(0..10) {
             0 => generic::IGNORE_ADVICE.once(),
             1 => generic::FOLLOW_ADVICE.with(delay),

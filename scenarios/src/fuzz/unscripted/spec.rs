@@ -4,28 +4,28 @@
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
-use super::{weighted, weighted_subset};
+use super::{choose_weighted, choose_weighted_subset};
 use crate::{
-    inputs::{Field, TABLE, Validity, When, Yaml, document},
-    scenario::{Cluster, Volumes, version},
+    inputs::{Field, InputTiming, TABLE, Validity, Yaml, document},
+    scenario::{Cluster, VolumeRetention, parse_version},
 };
 
-type Row = (&'static String, &'static Field);
+type FieldEntry = (&'static String, &'static Field);
 
 /// Returns the probability that a field is set at creation rather than by a later edit. A `latent` field needs time to
 /// take effect; for the others, the edit itself starts a rollout.
-fn set_at_creation(field: &Field) -> f64 {
+fn set_at_creation_probability(field: &Field) -> f64 {
     if field.latent { 0.75 } else { 0.45 }
 }
 
 /// The maximum number of attempts to find a valid edit. All of them fail mainly when the seed uses very few fields.
-const PROPOSALS: usize = 8;
+const MAX_EDIT_ATTEMPTS: usize = 8;
 
 /// Added to each field's `odds` to get its weight when an edit picks a field, so `size` is edited more often than a
 /// label.
-const BASE_WEIGHT: f64 = 0.2;
+const BASE_FIELD_WEIGHT: f64 = 0.2;
 
-pub(super) struct Spec {
+pub(super) struct SpecGenerator {
     /// The spec without the current invalid value, if there is one.
     valid: Value,
     /// The path and value of the invalid field that is currently set.
@@ -33,50 +33,61 @@ pub(super) struct Spec {
     /// The valid spec before the last edit.
     previous: Value,
     /// The fields that this seed edits.
-    rows: Vec<Row>,
+    rows: Vec<FieldEntry>,
     /// Whether all nodes are tainted, so that the spec must keep a toleration.
     needs_toleration: bool,
 }
 
-impl Spec {
+impl SpecGenerator {
     /// Chooses the fields that a seed edits, and generates the initial spec.
     pub(super) fn draw(random: &mut SmallRng, needs_toleration: bool) -> Self {
-        let rows = TABLE.fields.iter().filter(|(_, it)| random.random_bool(it.odds())).collect();
+        let rows =
+            TABLE.fields.iter().filter(|(_, it)| random.random_bool(it.probability())).collect();
         let valid = json!({"storage": {"size": "1Gi"}});
         let mut spec =
             Self { valid, mistake: None, previous: Value::Null, rows, needs_toleration: false };
         for path in ["size", "version", "storage.retentionPolicy"] {
-            spec.propose(TABLE.below(path).take(1).collect(), When::FirstCreation, random);
+            spec.try_set_fields(
+                TABLE.fields_under(path).take(1).collect(),
+                InputTiming::FirstCreation,
+                random,
+            );
         }
         if needs_toleration {
-            let tolerating: Vec<Row> = TABLE.fields.iter().filter(|(_, it)| it.tolerates).collect();
+            let tolerating: Vec<FieldEntry> =
+                TABLE.fields.iter().filter(|(_, it)| it.tolerates).collect();
             let row = tolerating.choose(random).copied();
-            spec.propose(row.into_iter().collect(), When::FirstCreation, random);
+            spec.try_set_fields(row.into_iter().collect(), InputTiming::FirstCreation, random);
             spec.needs_toleration = true;
         }
         for row in spec.rows.clone() {
             // External etcd members have no tolerations.
-            let is_first = row.1.when == When::FirstCreation && !needs_toleration;
-            if is_first || row.1.when == When::Always && random.random_bool(set_at_creation(row.1))
+            let is_first = row.1.when == InputTiming::FirstCreation && !needs_toleration;
+            if is_first
+                || row.1.when == InputTiming::Always
+                    && random.random_bool(set_at_creation_probability(row.1))
             {
-                spec.propose_at_creation(row, When::FirstCreation, random);
+                spec.try_set_if_unset(row, InputTiming::FirstCreation, random);
             }
         }
         spec
     }
 
     /// Limits edits to one or two fields that take effect immediately, preferring those with high `odds`.
-    pub(super) fn narrow(&mut self, random: &mut SmallRng) {
-        let rows = TABLE.fields.iter().filter(|(_, it)| !it.latent && it.when == When::Always);
+    pub(super) fn restrict_to_few_fields(&mut self, random: &mut SmallRng) {
+        let rows =
+            TABLE.fields.iter().filter(|(_, it)| !it.latent && it.when == InputTiming::Always);
         let count = random.random_range(1..=2);
-        self.rows = weighted_subset(random, rows.collect(), count, |(_, it)| it.odds().powi(2));
+        self.rows = choose_weighted_subset(random, rows.collect(), count, |(_, it)| {
+            it.probability().powi(2)
+        });
     }
 
-    pub(super) fn valid(&self) -> &Value {
+    pub(super) fn valid_spec(&self) -> &Value {
         &self.valid
     }
 
-    pub(super) fn has(&self, path: &str) -> bool {
+    pub(super) fn has_field(&self, path: &str) -> bool {
         document::get(&self.valid, path).is_some()
     }
 
@@ -85,33 +96,33 @@ impl Spec {
     }
 
     /// Returns the cluster declaration for a scenario that starts with this spec.
-    pub(super) fn heading(&self) -> Cluster {
+    pub(super) fn cluster_declaration(&self) -> Cluster {
         let is_retained = self.valid["storage"]["retentionPolicy"] == "Retain";
         Cluster {
             name: "demo".to_owned(),
             size: u32::try_from(self.size()).unwrap_or(0),
-            version: version(self.valid["version"].as_str().unwrap_or_default())
+            version: parse_version(self.valid["version"].as_str().unwrap_or_default())
                 .expect("every version in the input table is valid, which a test checks"),
-            volumes: if is_retained { Volumes::Kept } else { Volumes::Deleted },
+            volumes: if is_retained { VolumeRetention::Kept } else { VolumeRetention::Deleted },
             tls: false,
             quota_follows: true,
         }
     }
 
     /// Returns the merge patch that turns the manifest of `heading` into this spec.
-    pub(super) fn beyond(&self, heading: &Cluster) -> Yaml {
+    pub(super) fn diff_from(&self, heading: &Cluster) -> Yaml {
         document::diff(&heading.spec(), &self.valid).into()
     }
 
     /// Returns a patch that rewrites every field except `bootstrap`, which applies only at creation.
-    pub(super) fn whole(&self) -> Yaml {
+    pub(super) fn full_patch(&self) -> Yaml {
         let mut whole = self.valid.clone();
         document::remove(&mut whole, "bootstrap");
         whole.into()
     }
 
     /// Returns the spec as stored in the API server, including the current invalid value.
-    fn written(&self) -> Value {
+    fn stored_spec(&self) -> Value {
         let mut written = self.valid.clone();
         if let Some((path, value)) = &self.mistake {
             document::set(&mut written, path, value.clone());
@@ -121,24 +132,24 @@ impl Spec {
 
     /// Applies `change` and clears the current invalid value. Returns the resulting merge patch, or `None` if nothing
     /// changed.
-    fn patch(&mut self, change: impl FnOnce(&mut Self)) -> Option<Yaml> {
-        let before = self.written();
+    fn apply_change(&mut self, change: impl FnOnce(&mut Self)) -> Option<Yaml> {
+        let before = self.stored_spec();
         self.mistake = None;
         change(self);
-        let after = self.written();
+        let after = self.stored_spec();
         (before != after).then(|| document::diff(&before, &after).into())
     }
 
     /// Sets, changes or removes one of the seed's fields.
-    pub(super) fn edit(&mut self, random: &mut SmallRng) -> Option<Yaml> {
+    pub(super) fn random_edit(&mut self, random: &mut SmallRng) -> Option<Yaml> {
         self.previous = self.valid.clone();
-        self.patch(|spec| {
-            for _ in 0..PROPOSALS {
-                let weight = |(_, field): &Row| BASE_WEIGHT + field.odds();
-                let Some(row) = weighted(random, &spec.rows, weight) else { return };
-                let is_changed = match spec.has(row.0) && random.random_bool(0.25) {
-                    true => spec.remove(row.0),
-                    false => spec.propose(vec![row], When::Always, random),
+        self.apply_change(|spec| {
+            for _ in 0..MAX_EDIT_ATTEMPTS {
+                let weight = |(_, field): &FieldEntry| BASE_FIELD_WEIGHT + field.probability();
+                let Some(row) = choose_weighted(random, &spec.rows, weight) else { return };
+                let is_changed = match spec.has_field(row.0) && random.random_bool(0.25) {
+                    true => spec.try_remove_field(row.0),
+                    false => spec.try_set_fields(vec![row], InputTiming::Always, random),
                 };
                 if is_changed {
                     return;
@@ -148,48 +159,51 @@ impl Spec {
     }
 
     /// Reverts the last edit, unless it set a field that the generator never removes.
-    pub(super) fn undo(&mut self) -> Option<Yaml> {
+    pub(super) fn undo_last_edit(&mut self) -> Option<Yaml> {
         let previous = self.previous.clone();
-        self.patch(|spec| _ = spec.accept(previous, When::Always))
+        self.apply_change(|spec| _ = spec.accept_if_allowed(previous, InputTiming::Always))
     }
 
     /// Merges a patch into the spec, if the result is valid. Returns whether the spec now has the patch's values.
-    pub(super) fn merge(&mut self, patch: &Value, when: When) -> bool {
+    pub(super) fn merge(&mut self, patch: &Value, when: InputTiming) -> bool {
         let mut candidate = self.valid.clone();
         json_patch::merge(&mut candidate, patch);
-        candidate == self.valid || self.accept(candidate, when)
+        candidate == self.valid || self.accept_if_allowed(candidate, when)
     }
 
     /// Sets a random field to an invalid value, and returns the patch.
-    pub(super) fn make_mistake(&mut self, random: &mut SmallRng) -> Option<Yaml> {
-        let rows: Vec<Row> = TABLE.fields.iter().filter(|(_, it)| !it.invalid.is_empty()).collect();
+    pub(super) fn set_invalid_value(&mut self, random: &mut SmallRng) -> Option<Yaml> {
+        let rows: Vec<FieldEntry> =
+            TABLE.fields.iter().filter(|(_, it)| !it.invalid.is_empty()).collect();
         let (path, field) = *rows.choose(random)?;
         let value = field.invalid.choose(random)?.clone();
-        self.patch(|spec| spec.mistake = Some((path, value)))
+        self.apply_change(|spec| spec.mistake = Some((path, value)))
     }
 
     /// Changes a random field that must immediately affect the cluster's Kubernetes objects, and returns the patch.
-    pub(super) fn visible_edit(&mut self, random: &mut SmallRng) -> Option<Yaml> {
-        let rows: Vec<Row> = TABLE.fields.iter().filter(|(_, it)| !it.latent).collect();
-        (0..PROPOSALS).find_map(|_| {
+    pub(super) fn edit_with_immediate_effect(&mut self, random: &mut SmallRng) -> Option<Yaml> {
+        let rows: Vec<FieldEntry> = TABLE.fields.iter().filter(|(_, it)| !it.latent).collect();
+        (0..MAX_EDIT_ATTEMPTS).find_map(|_| {
             let row = *rows.choose(random)?;
             let mut candidate = self.valid.clone();
-            fill(&mut candidate, vec![row], random);
+            set_random_values(&mut candidate, vec![row], random);
             // Replacing a section would remove its fields, and those may have no immediate effect.
             let replaces_section = document::get(&self.valid, row.0).is_some_and(Value::is_object)
-                && TABLE.below(row.0).any(|(path, field)| field.latent && self.has(path));
+                && TABLE
+                    .fields_under(row.0)
+                    .any(|(path, field)| field.latent && self.has_field(path));
             let is_visible = !replaces_section
                 && !row.1.permanent
                 && candidate["size"] != 0
-                && self.allows(&candidate, When::Always);
-            is_visible.then(|| self.patch(|spec| spec.valid = candidate))?
+                && self.is_change_allowed(&candidate, InputTiming::Always);
+            is_visible.then(|| self.apply_change(|spec| spec.valid = candidate))?
         })
     }
 
     /// Returns a patch that lets the cluster converge: it clears the invalid value, starts a stopped cluster, and
     /// reverts a request to shrink the volumes.
-    pub(super) fn make_reachable(&mut self) -> Option<Yaml> {
-        self.patch(|spec| {
+    pub(super) fn remove_convergence_blockers(&mut self) -> Option<Yaml> {
+        self.apply_change(|spec| {
             if spec.size() == 0 {
                 spec.valid["size"] = json!(3);
             }
@@ -204,38 +218,45 @@ impl Spec {
     }
 
     /// Chooses the `bootstrap` settings for a cluster that replaces a deleted one.
-    pub(super) fn recreate(&mut self, restores: bool, random: &mut SmallRng) {
+    pub(super) fn prepare_recreation(&mut self, restores: bool, random: &mut SmallRng) {
         self.mistake = None;
         document::remove(&mut self.valid, "bootstrap");
-        let restores = restores && self.has("backup.store");
-        for row in TABLE.fields.iter().filter(|(_, it)| it.when == When::Recreation && restores) {
-            if random.random_bool(row.1.odds()) {
-                self.propose_at_creation(row, When::Recreation, random);
+        let restores = restores && self.has_field("backup.store");
+        for row in
+            TABLE.fields.iter().filter(|(_, it)| it.when == InputTiming::Recreation && restores)
+        {
+            if random.random_bool(row.1.probability()) {
+                self.try_set_if_unset(row, InputTiming::Recreation, random);
             }
         }
     }
 
-    fn propose_at_creation(&mut self, row: Row, when: When, random: &mut SmallRng) {
-        if !self.has(row.0) {
-            self.propose(vec![row], when, random);
+    fn try_set_if_unset(&mut self, row: FieldEntry, when: InputTiming, random: &mut SmallRng) {
+        if !self.has_field(row.0) {
+            self.try_set_fields(vec![row], when, random);
         }
     }
 
     /// Sets these fields, and the fields that they require, to random valid values. Returns whether the spec changed.
-    fn propose(&mut self, rows: Vec<Row>, when: When, random: &mut SmallRng) -> bool {
+    fn try_set_fields(
+        &mut self,
+        rows: Vec<FieldEntry>,
+        when: InputTiming,
+        random: &mut SmallRng,
+    ) -> bool {
         let mut candidate = self.valid.clone();
-        fill(&mut candidate, rows, random);
-        self.accept(candidate, when)
+        set_random_values(&mut candidate, rows, random);
+        self.accept_if_allowed(candidate, when)
     }
 
-    fn remove(&mut self, path: &str) -> bool {
+    fn try_remove_field(&mut self, path: &str) -> bool {
         let mut candidate = self.valid.clone();
         document::remove(&mut candidate, path);
-        self.accept(candidate, When::Always)
+        self.accept_if_allowed(candidate, InputTiming::Always)
     }
 
-    fn accept(&mut self, candidate: Value, when: When) -> bool {
-        let is_accepted = candidate != self.valid && self.allows(&candidate, when);
+    fn accept_if_allowed(&mut self, candidate: Value, when: InputTiming) -> bool {
+        let is_accepted = candidate != self.valid && self.is_change_allowed(&candidate, when);
         if is_accepted {
             self.valid = candidate;
         }
@@ -243,14 +264,15 @@ impl Spec {
     }
 
     /// Whether the user may change the spec to `candidate` at this time.
-    fn allows(&self, candidate: &Value, when: When) -> bool {
+    fn is_change_allowed(&self, candidate: &Value, when: InputTiming) -> bool {
         let may_change = |(path, field): (&String, &Field)| {
             let (before, after) =
                 (document::get(&self.valid, path), document::get(candidate, path));
             let parent = path.rsplit_once('.').map_or("", |(parent, _)| parent);
-            let is_new = before.is_none() && (when != When::Always || !self.has(parent));
+            let is_new =
+                before.is_none() && (when != InputTiming::Always || !self.has_field(parent));
             before == after
-                || (field.when == When::Always || field.when == when)
+                || (field.when == InputTiming::Always || field.when == when)
                     && (!field.permanent || is_new)
                     && (!field.required || after.is_some())
         };
@@ -261,10 +283,13 @@ impl Spec {
 }
 
 /// Sets each field in `rows` to one of its valid values, then sets the required fields that `spec` still lacks.
-fn fill(spec: &mut Value, mut rows: Vec<Row>, random: &mut SmallRng) {
+fn set_random_values(spec: &mut Value, mut rows: Vec<FieldEntry>, random: &mut SmallRng) {
     // The loop is bounded, so it ends even if no field in the table satisfies a requirement.
     for _ in 0..TABLE.fields.len() {
-        let Some((path, field)) = rows.pop().or_else(|| missing_row(spec, random)) else { return };
+        let Some((path, field)) = rows.pop().or_else(|| missing_required_field(spec, random))
+        else {
+            return;
+        };
         let copied = field.copies.as_ref().and_then(|source| document::get(spec, source));
         let Some(value) = copied.or(field.valid.choose(random)).cloned() else { return };
         document::set(spec, path, value);
@@ -272,12 +297,12 @@ fn fill(spec: &mut Value, mut rows: Vec<Row>, random: &mut SmallRng) {
 }
 
 /// Returns a field that satisfies the first unmet `needs` entry of `spec`.
-fn missing_row(spec: &Value, random: &mut SmallRng) -> Option<Row> {
-    let mut needs = TABLE.present(spec).flat_map(|(_, field)| &field.needs);
+fn missing_required_field(spec: &Value, random: &mut SmallRng) -> Option<FieldEntry> {
+    let mut needs = TABLE.fields_set_in(spec).flat_map(|(_, field)| &field.needs);
     let need = needs.find(|path| document::get(spec, path).is_none())?;
-    let rows: Vec<Row> = TABLE.below(need).collect();
+    let rows: Vec<FieldEntry> = TABLE.fields_under(need).collect();
     match rows[..] {
         [only] => Some(only),
-        _ => weighted(random, &rows, |(_, field)| field.odds()),
+        _ => choose_weighted(random, &rows, |(_, field)| field.probability()),
     }
 }

@@ -6,8 +6,8 @@ use super::*;
 use crate::{
     inputs::{Validity, document},
     scenario::{
-        Deed,
-        actions::generic::{CREATE_WITH, PATCH},
+        UserAction,
+        actions::generic::{CREATE_WITH_SPEC, PATCH_SPEC},
         parse,
     },
 };
@@ -15,7 +15,7 @@ use crate::{
 static SCENARIOS: LazyLock<Vec<Scenario>> =
     LazyLock::new(|| (1..=1_500).map(|seed| scenario(seed, &Fault::kinds())).collect());
 
-fn deeds(scenario: &Scenario) -> impl Iterator<Item = &Deed> {
+fn user_actions(scenario: &Scenario) -> impl Iterator<Item = &UserAction> {
     scenario.steps.iter().flat_map(|step| &step.instructions).filter_map(|line| match line {
         Instruction::Do(Action::User(deed)) => Some(deed),
         _ => None,
@@ -23,11 +23,11 @@ fn deeds(scenario: &Scenario) -> impl Iterator<Item = &Deed> {
 }
 
 #[test]
-fn every_line_in_the_table_is_a_sentence() {
+fn every_line_in_the_table_parses() {
     let actions = TABLE.actions.iter().flat_map(|it| &it.lines);
     let prefixes = TABLE.prefixes.iter().flat_map(|it| &it.lines);
     for line in actions.chain(prefixes).chain(TABLE.prerequisites.values().flatten()) {
-        assert!(instruction(line).is_some(), "{line}");
+        assert!(parse_instruction(line).is_some(), "{line}");
     }
 }
 
@@ -44,9 +44,9 @@ fn every_seed_gives_a_fair_scenario_that_parses_back() {
 fn every_row_of_the_table_is_generated() {
     let mut missing: BTreeSet<&str> =
         TABLE.fields.keys().chain(TABLE.annotations.keys()).map(String::as_str).collect();
-    for deed in SCENARIOS.iter().flat_map(deeds) {
+    for deed in SCENARIOS.iter().flat_map(user_actions) {
         missing.retain(|name| {
-            *name != deed.key() && document::get(deed.yaml().value(), name).is_none()
+            *name != deed.annotation_key() && document::get(deed.yaml().value(), name).is_none()
         });
     }
     assert_eq!(missing, BTreeSet::new());
@@ -54,11 +54,13 @@ fn every_row_of_the_table_is_generated() {
 
 /// The oracle for rejected specs skips any spec whose validity the input table cannot decide.
 #[test]
-fn the_table_knows_every_generated_spec() {
+fn every_generated_spec_has_known_validity() {
     for made in SCENARIOS.iter().take(300) {
         let mut spec = made.cluster.spec();
-        for deed in deeds(made).filter(|it| it.is(&CREATE_WITH) || it.is(&PATCH)) {
-            if deed.is(&CREATE_WITH) {
+        for deed in
+            user_actions(made).filter(|it| it.is_kind(&CREATE_WITH_SPEC) || it.is_kind(&PATCH_SPEC))
+        {
+            if deed.is_kind(&CREATE_WITH_SPEC) {
                 spec = made.cluster.spec();
             }
             json_patch::merge(&mut spec, deed.yaml().value());

@@ -18,14 +18,14 @@ use serde_json::json;
 
 use crate::{
     adapter::Adapter,
-    kubectl::{chain, failed},
-    world::{CannotBegin, WorldFailed},
+    kubectl::{format_error_chain, kubernetes_error},
+    world::{WorldOperationError, WorldSetupError},
 };
 
 /// The label that the `kind-config` deployment sets on the operator's pods.
-const LABEL: &str = "app.kubernetes.io/name=etcd-operator";
+const OPERATOR_POD_LABEL: &str = "app.kubernetes.io/name=etcd-operator";
 
-pub(crate) struct Deployed {
+pub(crate) struct DeployedOperator {
     pods: Store<Pod>,
     kube: Client,
     label: String,
@@ -38,45 +38,54 @@ pub(crate) struct Deployed {
 
 /// Finds the single Deployment that matches `label`, and returns the pod API of its namespace and its pod selector. It
 /// must be unique, because faults delete these pods and many operators use the same labels.
-async fn pods_of_the_one(kube: &Client, label: &str) -> Result<(Api<Pod>, String), CannotBegin> {
+async fn find_deployment_pod_selector(
+    kube: &Client,
+    label: &str,
+) -> Result<(Api<Pod>, String), WorldSetupError> {
     let cannot = |why: String| {
-        CannotBegin(format!("failed to find the operator by the label selector {label}: {why}"))
+        WorldSetupError(format!("failed to find the operator by the label selector {label}: {why}"))
     };
     let found =
         Api::<Deployment>::all(kube.clone()).list(&ListParams::default().labels(label)).await;
-    let found = found.map_err(|error| cannot(chain(&error)))?.items;
+    let found = found.map_err(|error| cannot(format_error_chain(&error)))?.items;
     let [Deployment { metadata, spec: Some(spec), .. }] = &found[..] else {
         return Err(cannot(format!(
             "{} Deployments match; the adapter's `deployed` selector must match exactly one",
             found.len()
         )));
     };
-    let selector = Selector::try_from(spec.selector.clone()).map_err(|it| cannot(chain(&it)))?;
+    let selector =
+        Selector::try_from(spec.selector.clone()).map_err(|it| cannot(format_error_chain(&it)))?;
     Ok((
         Api::namespaced(kube.clone(), metadata.namespace.as_deref().unwrap_or_default()),
         selector.to_string(),
     ))
 }
 
-impl Deployed {
+impl DeployedOperator {
     pub(super) async fn find(
         kube: &Client,
         adapter: Option<&Adapter>,
-    ) -> Result<Self, CannotBegin> {
-        let label = adapter.map_or(Some(LABEL), |it| it.deployed.as_deref()).ok_or_else(|| {
-            CannotBegin(
-                "on a real cluster, the adapter must set `deployed` to the labels of the \
+    ) -> Result<Self, WorldSetupError> {
+        let label = adapter
+            .map_or(Some(OPERATOR_POD_LABEL), |it| it.deployed.as_deref())
+            .ok_or_else(|| {
+                WorldSetupError(
+                    "on a real cluster, the adapter must set `deployed` to the labels of the \
                  operator's Deployment"
-                    .to_owned(),
-            )
-        })?;
+                        .to_owned(),
+                )
+            })?;
         let (api, of_pods) = match adapter {
-            Some(_) => pods_of_the_one(kube, label).await?,
+            Some(_) => find_deployment_pod_selector(kube, label).await?,
             None => (Api::all(kube.clone()), label.to_owned()),
         };
         let found = api.list(&ListParams::default().labels(&of_pods)).await;
         let found = found.map_err(|error| {
-            CannotBegin(format!("failed to list the operator's pods: {}", chain(&error)))
+            WorldSetupError(format!(
+                "failed to list the operator's pods: {}",
+                format_error_chain(&error)
+            ))
         })?;
         let (store, writer) = reflector::store();
         let watched = watcher(api, watcher::Config::default().labels(&of_pods)).default_backoff();
@@ -86,13 +95,15 @@ impl Deployed {
             label: label.to_owned(),
             scaled: Mutex::default(),
             pods: store,
-            first: found.items.iter().map(name).collect(),
-            restarts: Mutex::new(found.items.iter().map(|it| (uid(it), restarts(it))).collect()),
+            first: found.items.iter().map(namespaced_name).collect(),
+            restarts: Mutex::new(
+                found.items.iter().map(|it| (uid(it), restart_count(it))).collect(),
+            ),
         })
     }
 
     /// Returns the operator's pods at the start of the run, as `namespace/name`.
-    pub(super) fn pods(&self) -> &[String] {
+    pub(super) fn initial_pods(&self) -> &[String] {
         &self.first
     }
 
@@ -107,23 +118,24 @@ impl Deployed {
     }
 
     /// Deletes the operator's pods with no grace period. Their Deployment recreates them.
-    pub(super) async fn kill(&self) -> Result<(), WorldFailed> {
+    pub(super) async fn kill(&self) -> Result<(), WorldOperationError> {
         let at_once = DeleteParams::default().grace_period(0);
         for pod in self.pods.state() {
             let metadata = &pod.metadata;
             let namespace = metadata.namespace.as_deref().unwrap_or_default();
             let pods: Api<Pod> = Api::namespaced(self.kube.clone(), namespace);
             let deleted = pods.delete(metadata.name.as_deref().unwrap_or_default(), &at_once).await;
-            deleted.map_err(|error| failed("delete the operator's pod", error))?;
+            deleted.map_err(|error| kubernetes_error("delete the operator's pod", error))?;
         }
         Ok(())
     }
 
     /// Scales the operator's Deployments to 0, or back to their previous size if `up` is true.
-    pub(super) async fn scale(&self, up: bool) -> Result<(), WorldFailed> {
+    pub(super) async fn scale(&self, up: bool) -> Result<(), WorldOperationError> {
         let all: Api<Deployment> = Api::all(self.kube.clone());
         let found = all.list(&ListParams::default().labels(&self.label)).await;
-        let found = found.map_err(|error| failed("list the operator's Deployments", error))?;
+        let found =
+            found.map_err(|error| kubernetes_error("list the operator's Deployments", error))?;
         for deployment in found.items {
             let name = deployment.metadata.name.unwrap_or_default();
             let namespace = deployment.metadata.namespace.unwrap_or_default();
@@ -141,30 +153,31 @@ impl Deployed {
             let api: Api<Deployment> = Api::namespaced(self.kube.clone(), &namespace);
             let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
             let patched = api.patch(&name, &PatchParams::default(), &patch).await;
-            patched.map_err(|error| failed(&format!("scale Deployment {name}"), error))?;
+            patched
+                .map_err(|error| kubernetes_error(&format!("scale Deployment {name}"), error))?;
         }
         Ok(())
     }
 
-    pub(super) fn addresses(&self) -> Vec<IpAddr> {
+    pub(super) fn pod_ips(&self) -> Vec<IpAddr> {
         let pods = self.pods.state();
         let address = |pod: &Pod| pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok();
         pods.iter().filter_map(|pod| address(pod)).collect()
     }
 
-    pub(super) fn crashed(&self) -> Option<String> {
+    pub(super) fn crash_reason(&self) -> Option<String> {
         let mut known = self.restarts.lock();
         self.pods.state().iter().find_map(|pod| {
             let before = *known.entry(uid(pod)).or_default();
-            (restarts(pod) > before).then(|| {
-                let (name, why) = (name(pod), last_words(pod));
+            (restart_count(pod) > before).then(|| {
+                let (name, why) = (namespaced_name(pod), describe_last_termination(pod));
                 format!("the operator's pod {name} was restarted{why}")
             })
         })
     }
 }
 
-fn name(pod: &Pod) -> String {
+fn namespaced_name(pod: &Pod) -> String {
     let metadata = &pod.metadata;
     let namespace = metadata.namespace.as_deref().unwrap_or_default();
     format!("{namespace}/{}", metadata.name.as_deref().unwrap_or_default())
@@ -174,12 +187,12 @@ fn uid(pod: &Pod) -> String {
     pod.metadata.uid.clone().unwrap_or_default()
 }
 
-fn restarts(pod: &Pod) -> i32 {
+fn restart_count(pod: &Pod) -> i32 {
     let status = pod.status.iter().flat_map(|it| &it.container_statuses);
     status.flatten().map(|container| container.restart_count).sum()
 }
 
-fn last_words(pod: &Pod) -> String {
+fn describe_last_termination(pod: &Pod) -> String {
     let mut containers = pod.status.iter().flat_map(|it| &it.container_statuses).flatten();
     let ended = containers.find_map(|it| it.last_state.as_ref()?.terminated.as_ref());
     ended.map_or(String::new(), |ended| {
@@ -204,7 +217,7 @@ mod tests {
             }]},
         }))
         .expect("a pod");
-        assert_eq!((name(&pod), restarts(&pod)), ("sys/op-1".to_owned(), 2));
-        assert_eq!(last_words(&pod), ": exit code 137, OOMKilled");
+        assert_eq!((namespaced_name(&pod), restart_count(&pod)), ("sys/op-1".to_owned(), 2));
+        assert_eq!(describe_last_termination(&pod), ": exit code 137, OOMKilled");
     }
 }

@@ -8,37 +8,38 @@ use std::sync::{Arc, Weak};
 use etcd_client::{Client, Error};
 use operator::{
     Backend, Dial, Options,
-    backend::{BoxFuture, CONNECT_TIMEOUT, KEEP_ALIVE, SystemClock},
+    backend::{BoxFuture, CONNECT_TIMEOUT, KEEP_ALIVE_INTERVAL, SystemClock},
     tls::TlsClient,
 };
 use parking_lot::Mutex;
-use simulator::world::{Counter, Tap, Wire};
+use simulator::world::{CallCounter, ClientTap, Interceptor};
 use tokio::{
     runtime::{Handle, Runtime},
     time::sleep,
 };
 
-use super::COMING_BACK;
+use super::RESTART_DELAY;
 use crate::{
     kubernetes::{
         connection::Connection,
-        reach::{Limits, Reach},
+        reach::{ConnectionTimeouts, PodDialer},
     },
-    world::{Calls, CannotBegin},
+    world::{CallCounts, WorldSetupError},
 };
 
 /// The same connection timeouts that the operator uses in production.
-const LIMITS: Limits = Limits { connect: CONNECT_TIMEOUT, keep_alive: KEEP_ALIVE };
+const OPERATOR_TIMEOUTS: ConnectionTimeouts =
+    ConnectionTimeouts { connect: CONNECT_TIMEOUT, keep_alive: KEEP_ALIVE_INTERVAL };
 
 /// An operator that runs in this process.
-pub(crate) struct InProcess(Arc<Life>);
+pub(crate) struct InProcessOperator(Arc<OperatorRuntime>);
 
-struct Life {
+struct OperatorRuntime {
     config: kube::Config,
     namespace: String,
-    reach: Arc<Reach>,
-    wire: Arc<dyn Wire>,
-    counter: Counter,
+    reach: Arc<PodDialer>,
+    wire: Arc<dyn Interceptor>,
+    counter: CallCounter,
     /// The test runner's runtime, which outlives the operator's.
     world: Handle,
     running: Mutex<Option<Runtime>>,
@@ -46,31 +47,31 @@ struct Life {
     ended: Mutex<Option<String>>,
 }
 
-impl Drop for Life {
+impl Drop for OperatorRuntime {
     fn drop(&mut self) {
         self.kill();
     }
 }
 
-impl InProcess {
+impl InProcessOperator {
     pub(super) fn start(
         connection: &Connection,
         namespace: &str,
-        reach: &Arc<Reach>,
-        wire: Arc<dyn Wire>,
-    ) -> Result<Self, CannotBegin> {
-        let operator = Self(Arc::new(Life {
+        reach: &Arc<PodDialer>,
+        wire: Arc<dyn Interceptor>,
+    ) -> Result<Self, WorldSetupError> {
+        let operator = Self(Arc::new(OperatorRuntime {
             config: connection.config.clone(),
             namespace: namespace.to_owned(),
             reach: Arc::clone(reach),
             wire,
-            counter: Counter::default(),
+            counter: CallCounter::default(),
             world: Handle::current(),
             running: Mutex::default(),
             ended: Mutex::default(),
         }));
-        let started = operator.boot();
-        started.map_err(|why| CannotBegin(format!("failed to start the operator: {why}")))?;
+        let started = operator.launch();
+        started.map_err(|why| WorldSetupError(format!("failed to start the operator: {why}")))?;
         Ok(operator)
     }
 
@@ -80,33 +81,33 @@ impl InProcess {
     }
 
     /// Starts or restarts the operator.
-    pub(super) fn boot(&self) -> std::io::Result<()> {
-        Life::boot(&self.0)
+    pub(super) fn launch(&self) -> std::io::Result<()> {
+        OperatorRuntime::launch(&self.0)
     }
 
-    pub(super) fn calls(&self) -> Calls {
+    pub(super) fn call_counts(&self) -> CallCounts {
         let counted = self.0.counter.calls();
-        Calls { kubernetes: counted.kubernetes, etcd: counted.etcd }
+        CallCounts { kubernetes: counted.kubernetes, etcd: counted.etcd }
     }
 
     pub(super) fn is_dead(&self) -> bool {
         self.0.running.lock().is_none()
     }
 
-    pub(super) fn crashed(&self) -> Option<String> {
+    pub(super) fn crash_reason(&self) -> Option<String> {
         let ended = self.0.ended.lock().clone();
         ended.map(|why| format!("the operator exited: {why}"))
     }
 }
 
-impl Life {
+impl OperatorRuntime {
     fn kill(&self) {
         if let Some(runtime) = self.running.lock().take() {
             runtime.shutdown_background();
         }
     }
 
-    fn boot(life: &Arc<Self>) -> std::io::Result<()> {
+    fn launch(life: &Arc<Self>) -> std::io::Result<()> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("operator")
@@ -135,11 +136,11 @@ impl Life {
         let kube = kube::Client::try_from(self.config.clone());
         let kube = kube.map_err(|error| error.to_string())?;
         let life = Arc::downgrade(&self);
-        let die = move || die_and_come_back(&life);
-        let tap = Tap::new(self.counter.clone(), self.wire.clone(), die);
+        let die = move || kill_and_schedule_restart(&life);
+        let tap = ClientTap::new(self.counter.clone(), self.wire.clone(), die);
         let backend = Backend {
-            kube: tap.kube(&kube),
-            etcd: Arc::new(Tapped { reach: Arc::clone(&self.reach), tap }),
+            kube: tap.wrap_kube_client(&kube),
+            etcd: Arc::new(InterceptingDialer { reach: Arc::clone(&self.reach), tap }),
             clock: Arc::new(SystemClock),
         };
         let options = Options { namespace: Some(self.namespace.clone()), ..Options::default() };
@@ -151,31 +152,31 @@ impl Life {
 }
 
 /// Kills the operator at an intercepted call, and restarts it after [`RESTART_DELAY`].
-fn die_and_come_back(life: &Weak<Life>) {
+fn kill_and_schedule_restart(life: &Weak<OperatorRuntime>) {
     let Some(alive) = life.upgrade() else { return };
     alive.kill();
     let life = Weak::clone(life);
     alive.world.spawn(async move {
-        sleep(COMING_BACK).await;
+        sleep(RESTART_DELAY).await;
         let Some(life) = life.upgrade() else { return };
-        if let Err(why) = Life::boot(&life) {
+        if let Err(why) = OperatorRuntime::launch(&life) {
             *life.ended.lock() = Some(why.to_string());
         }
     });
 }
 
 /// Connects to etcd members through the run's pod dialer, and passes the operator's requests through the interceptor.
-struct Tapped {
-    reach: Arc<Reach>,
-    tap: Tap,
+struct InterceptingDialer {
+    reach: Arc<PodDialer>,
+    tap: ClientTap,
 }
 
-impl Dial for Tapped {
+impl Dial for InterceptingDialer {
     fn dial(&self, host: &str, port: u16) -> BoxFuture<'_, Result<Client, Error>> {
         let host = host.to_owned();
         Box::pin(async move {
-            let channel = self.reach.open(&host, port, LIMITS, None).await?;
-            self.tap.etcd(channel).await
+            let channel = self.reach.open_channel(&host, port, OPERATOR_TIMEOUTS, None).await?;
+            self.tap.wrap_etcd_channel(channel).await
         })
     }
 
@@ -187,8 +188,9 @@ impl Dial for Tapped {
     ) -> BoxFuture<'_, Result<Client, Error>> {
         let (host, tls) = (host.to_owned(), tls.clone());
         Box::pin(async move {
-            let channel = self.reach.open(&host, port, LIMITS, Some(&tls)).await?;
-            self.tap.etcd(channel).await
+            let channel =
+                self.reach.open_channel(&host, port, OPERATOR_TIMEOUTS, Some(&tls)).await?;
+            self.tap.wrap_etcd_channel(channel).await
         })
     }
 }

@@ -13,50 +13,50 @@ use kube::{
     Api, Client,
     api::{ListParams, Patch, PatchParams},
 };
-use simulator::world::Wire;
+use simulator::world::Interceptor;
 use tokio::time::{Duration, sleep, timeout};
 
-use super::{OperatorChoice, connection::Connection, reach::Reach};
+use super::{OperatorChoice, connection::Connection, reach::PodDialer};
 use crate::{
     adapter::Adapter,
-    kubectl::{chain, cluster_api},
-    world::{Calls, CannotBegin, WorldFailed, lacks},
+    kubectl::{cluster_api, format_error_chain},
+    world::{CallCounts, WorldOperationError, WorldSetupError, unsupported_error},
 };
-use deployed::Deployed;
-use in_process::InProcess;
-use program::Program;
+use deployed::DeployedOperator;
+use in_process::InProcessOperator;
+use program::OperatorProcess;
 
 /// The delay before a killed local operator is restarted.
-const COMING_BACK: Duration = Duration::from_secs(1);
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// How long to wait for a new CRD to become `Established`.
-const ESTABLISHED: Duration = Duration::from_secs(30);
+const CRD_ESTABLISHED_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A handle to the operator under test.
 pub(crate) enum Operator {
-    Deployed(Deployed),
-    InProcess(InProcess),
-    Program(Program),
+    Deployed(DeployedOperator),
+    InProcess(InProcessOperator),
+    Program(OperatorProcess),
 }
 
 impl Operator {
     /// Finds the deployed operator, or installs the CRD and starts a local one. The requests of an in-process operator
     /// pass through `wire`.
-    pub(crate) async fn choose(
+    pub(crate) async fn find_or_start(
         choice: &OperatorChoice,
         connection: &Connection,
         namespace: &str,
-        reach: &Arc<Reach>,
-        wire: Arc<dyn Wire>,
+        reach: &Arc<PodDialer>,
+        wire: Arc<dyn Interceptor>,
         adapter: Option<&Adapter>,
-    ) -> Result<Self, CannotBegin> {
-        let deployed = Deployed::find(&connection.kube, adapter).await?;
+    ) -> Result<Self, WorldSetupError> {
+        let deployed = DeployedOperator::find(&connection.kube, adapter).await?;
         if *choice == OperatorChoice::Deployed {
-            served(&connection.kube, namespace, adapter).await?;
+            check_crd_installed(&connection.kube, namespace, adapter).await?;
             return Ok(Self::Deployed(deployed));
         }
-        if let Some(pod) = deployed.pods().first() {
-            return Err(CannotBegin(format!(
+        if let Some(pod) = deployed.initial_pods().first() {
+            return Err(WorldSetupError(format!(
                 "an operator is already running in this cluster (pod {pod}) and would conflict \
                  with a second one; use --operator deployed, or scale it to 0 first"
             )));
@@ -64,9 +64,9 @@ impl Operator {
         install_crd(&connection.kube).await?;
         match choice {
             OperatorChoice::Program(path) => {
-                Program::start(path, connection, namespace).map(Self::Program)
+                OperatorProcess::start(path, connection, namespace).map(Self::Program)
             }
-            _ => InProcess::start(connection, namespace, reach, wire).map(Self::InProcess),
+            _ => InProcessOperator::start(connection, namespace, reach, wire).map(Self::InProcess),
         }
     }
 
@@ -80,19 +80,19 @@ impl Operator {
     }
 
     /// Kills the operator and lets it restart, as a Deployment's pod would.
-    pub(crate) async fn kill_once(&self) -> Result<(), WorldFailed> {
+    pub(crate) async fn kill_and_restart(&self) -> Result<(), WorldOperationError> {
         match self {
             Self::Deployed(operator) => operator.kill().await,
             Self::InProcess(_) | Self::Program(_) => {
                 self.stop().await?;
-                sleep(COMING_BACK).await;
+                sleep(RESTART_DELAY).await;
                 self.start().await
             }
         }
     }
 
     /// Stops the operator until [`Operator::start`] is called.
-    pub(crate) async fn stop(&self) -> Result<(), WorldFailed> {
+    pub(crate) async fn stop(&self) -> Result<(), WorldOperationError> {
         match self {
             Self::Deployed(operator) => operator.scale(false).await,
             Self::InProcess(operator) => {
@@ -107,26 +107,30 @@ impl Operator {
     }
 
     /// Restarts the operator after [`Operator::stop`].
-    pub(crate) async fn start(&self) -> Result<(), WorldFailed> {
+    pub(crate) async fn start(&self) -> Result<(), WorldOperationError> {
         let started = match self {
             Self::Deployed(operator) => return operator.scale(true).await,
-            Self::InProcess(operator) => operator.boot(),
-            Self::Program(operator) => operator.boot(),
+            Self::InProcess(operator) => operator.launch(),
+            Self::Program(operator) => operator.launch(),
         };
-        started.map_err(|error| WorldFailed::Host {
+        started.map_err(|error| WorldOperationError::Host {
             doing: "the operator again after stopping it".to_owned(),
             why: error.to_string(),
         })
     }
 
     /// Suspends or resumes the operator process. Only a child process supports this.
-    pub(crate) async fn pause(&self, paused: bool) -> Result<(), WorldFailed> {
+    pub(crate) async fn set_paused(&self, paused: bool) -> Result<(), WorldOperationError> {
         match self {
-            Self::Program(operator) => operator.pause(paused).map_err(|error| WorldFailed::Host {
-                doing: "kill -STOP on the operator".to_owned(),
-                why: error.to_string(),
-            }),
-            Self::Deployed(_) | Self::InProcess(_) => Err(lacks(" (this needs --operator PATH)")),
+            Self::Program(operator) => {
+                operator.set_paused(paused).map_err(|error| WorldOperationError::Host {
+                    doing: "kill -STOP on the operator".to_owned(),
+                    why: error.to_string(),
+                })
+            }
+            Self::Deployed(_) | Self::InProcess(_) => {
+                Err(unsupported_error(" (this needs --operator PATH)"))
+            }
         }
     }
 
@@ -136,9 +140,9 @@ impl Operator {
     }
 
     /// Returns the operator's Kubernetes and etcd request counts, which are known only for an in-process operator.
-    pub(crate) fn calls(&self) -> Option<Calls> {
+    pub(crate) fn call_counts(&self) -> Option<CallCounts> {
         match self {
-            Self::InProcess(operator) => Some(operator.calls()),
+            Self::InProcess(operator) => Some(operator.call_counts()),
             Self::Deployed(_) | Self::Program(_) => None,
         }
     }
@@ -149,47 +153,47 @@ impl Operator {
     }
 
     /// Returns the IPs of the operator's pods; empty if it runs on this machine.
-    pub(crate) fn addresses(&self) -> Vec<IpAddr> {
+    pub(crate) fn pod_ips(&self) -> Vec<IpAddr> {
         match self {
-            Self::Deployed(operator) => operator.addresses(),
+            Self::Deployed(operator) => operator.pod_ips(),
             Self::InProcess(_) | Self::Program(_) => Vec::new(),
         }
     }
 
     /// Returns a description of the crash if the operator exited unexpectedly.
-    pub(crate) fn crashed(&self) -> Option<String> {
+    pub(crate) fn crash_reason(&self) -> Option<String> {
         match self {
-            Self::Deployed(operator) => operator.crashed(),
-            Self::InProcess(operator) => operator.crashed(),
-            Self::Program(operator) => operator.crashed(),
+            Self::Deployed(operator) => operator.crash_reason(),
+            Self::InProcess(operator) => operator.crash_reason(),
+            Self::Program(operator) => operator.crash_reason(),
         }
     }
 }
 
 /// Checks that EtcdClusters can be listed. A deployed operator is expected to have installed its CRD.
-async fn served(
+async fn check_crd_installed(
     kube: &Client,
     namespace: &str,
     adapter: Option<&Adapter>,
-) -> Result<(), CannotBegin> {
+) -> Result<(), WorldSetupError> {
     let listed =
         cluster_api(kube.clone(), namespace, adapter).list(&ListParams::default().limit(1)).await;
     let how = adapter
         .map_or(" Deploy it with `kind-config/deploy`, or pass --operator in-process", |_| "");
     listed.map(drop).map_err(|error| {
-        CannotBegin(format!(
+        WorldSetupError(format!(
             "failed to list EtcdClusters in {namespace}: {}\n  is the operator deployed?{how}",
-            chain(&error)
+            format_error_chain(&error)
         ))
     })
 }
 
-async fn install_crd(kube: &Client) -> Result<(), CannotBegin> {
+async fn install_crd(kube: &Client) -> Result<(), WorldSetupError> {
     let definitions: Api<CustomResourceDefinition> = Api::all(kube.clone());
     let definition = operator::crd();
     let name = definition.metadata.name.clone().unwrap_or_default();
     let failed = |error: kube::Error| {
-        CannotBegin(format!("failed to install the CRD {name}: {}", chain(&error)))
+        WorldSetupError(format!("failed to install the CRD {name}: {}", format_error_chain(&error)))
     };
     let params = PatchParams::apply("scenarios").force();
     let applied = definitions.patch(&name, &params, &Patch::Apply(&definition)).await;
@@ -205,9 +209,9 @@ async fn install_crd(kube: &Client) -> Result<(), CannotBegin> {
             sleep(Duration::from_millis(100)).await;
         }
     };
-    match timeout(ESTABLISHED, established).await {
+    match timeout(CRD_ESTABLISHED_TIMEOUT, established).await {
         Ok(result) => result.map_err(failed),
-        Err(_) => Err(CannotBegin(format!(
+        Err(_) => Err(WorldSetupError(format!(
             "failed to install the CRD {name}: timed out waiting for it to become Established"
         ))),
     }

@@ -10,10 +10,10 @@ use std::{
 use parking_lot::Mutex;
 use tempfile::NamedTempFile;
 
-use crate::{kubernetes::connection::Connection, world::CannotBegin};
+use crate::{kubernetes::connection::Connection, world::WorldSetupError};
 
 /// An operator executable that runs as a child process.
-pub(crate) struct Program {
+pub(crate) struct OperatorProcess {
     path: PathBuf,
     namespace: String,
     kubeconfig: NamedTempFile,
@@ -21,29 +21,29 @@ pub(crate) struct Program {
     running: Mutex<Option<Child>>,
 }
 
-impl Drop for Program {
+impl Drop for OperatorProcess {
     fn drop(&mut self) {
         self.kill();
     }
 }
 
-impl Program {
+impl OperatorProcess {
     pub(super) fn start(
         path: &Path,
         connection: &Connection,
         namespace: &str,
-    ) -> Result<Self, CannotBegin> {
+    ) -> Result<Self, WorldSetupError> {
         let failed = |why: &dyn std::fmt::Display| {
-            CannotBegin(format!("failed to start the operator {}: {why}", path.display()))
+            WorldSetupError(format!("failed to start the operator {}: {why}", path.display()))
         };
         let operator = Self {
             path: path.to_owned(),
             namespace: namespace.to_owned(),
-            kubeconfig: connection.kubeconfig_file().map_err(|error| failed(&error))?,
+            kubeconfig: connection.write_temp_kubeconfig().map_err(|error| failed(&error))?,
             log: std::env::temp_dir().join(format!("operator-{namespace}.log")),
             running: Mutex::default(),
         };
-        operator.boot().map_err(|error| failed(&error))?;
+        operator.launch().map_err(|error| failed(&error))?;
         Ok(operator)
     }
 
@@ -62,7 +62,7 @@ impl Program {
     }
 
     /// Starts or restarts the operator process.
-    pub(in crate::kubernetes) fn boot(&self) -> std::io::Result<()> {
+    pub(in crate::kubernetes) fn launch(&self) -> std::io::Result<()> {
         let log = File::options().create(true).append(true).open(&self.log)?;
         let child = Command::new(&self.path)
             .args(["run", "--namespace", &self.namespace])
@@ -75,7 +75,7 @@ impl Program {
         Ok(())
     }
 
-    pub(in crate::kubernetes) fn pause(&self, paused: bool) -> std::io::Result<()> {
+    pub(in crate::kubernetes) fn set_paused(&self, paused: bool) -> std::io::Result<()> {
         let running = self.running.lock();
         let Some(child) = &*running else {
             return Ok(());
@@ -88,7 +88,7 @@ impl Program {
         Err(std::io::Error::other(format!("`kill` failed with {status}")))
     }
 
-    pub(super) fn crashed(&self) -> Option<String> {
+    pub(super) fn crash_reason(&self) -> Option<String> {
         let mut running = self.running.lock();
         let status = running.as_mut()?.try_wait().ok()??;
         let log = self.log.display();

@@ -8,98 +8,114 @@ mod checks;
 mod requests;
 mod state;
 
-use chaos::{Observation, Violation, fault::Damage};
+use chaos::{Observation, Violation, fault::DamageKind};
 
-pub(super) use self::state::Oracles;
-use super::{Run, Stopped};
+pub(super) use self::state::OracleState;
+use super::{RunFailure, ScenarioRun};
 use crate::{
     faults::Fault,
     inputs::placeholder,
     oracles::{
         advice::{self, Advice},
-        durability::Kind,
+        durability::RequestKind,
     },
-    run::About,
+    run::MarkerKind,
     scenario::{
-        Deed,
-        actions::{Data, generic::ANNOTATE, meddling::DELETE_CLAIMS, others::DELETE_EXTERNAL},
+        UserAction,
+        actions::{
+            DataEffect, generic::ANNOTATE, meddling::DELETE_PVCS, others::DELETE_EXTERNAL_MEMBERS,
+        },
     },
     user::{Cluster, User},
-    world::WorldFailed,
+    world::WorldOperationError,
 };
 
-impl Run<'_> {
+impl ScenarioRun<'_> {
     /// Performs a user action, or skips it if the cluster's state does not allow it.
-    pub(super) async fn try_deed(&mut self, deed: &Deed) -> Result<(), Stopped> {
+    pub(super) async fn try_user_action(&mut self, deed: &UserAction) -> Result<(), RunFailure> {
         // The oracles read volumes and the backup store, and generated manifests must not reach a real cluster.
         self.user.require_simulated_kubernetes("run an unscripted scenario")?;
-        if deed.is(&ANNOTATE) {
-            let value = self.expand(deed.quoted()).await?;
-            let typed = Advice::Annotate { key: deed.key().to_owned(), value: value.clone() };
-            self.annotate(deed.key(), &value, self.is_advised(&typed)).await?;
-            return self.look().await;
+        if deed.is_kind(&ANNOTATE) {
+            let value = self.expand_placeholders(deed.annotation_value()).await?;
+            let typed =
+                Advice::Annotate { key: deed.annotation_key().to_owned(), value: value.clone() };
+            self.annotate(deed.annotation_key(), &value, self.is_advised(&typed)).await?;
+            return self.observe().await;
         }
         match deed.row.data {
-            Data::Ends => {
+            DataEffect::Ends => {
                 self.stop_traffic().await;
                 self.deleted = Some(self.user.elapsed());
             }
-            Data::GoesBack => self.open_request(Kind::Restore, deed.to_string(), None).await,
-            Data::Moves => self.note_resize(),
-            _ if deed.is(&DELETE_CLAIMS) || deed.is(&DELETE_EXTERNAL) => self.note_destroyed(),
+            DataEffect::GoesBack => {
+                self.open_lossy_request(RequestKind::Restore, deed.to_string(), None).await
+            }
+            DataEffect::Moves => self.record_resize(),
+            _ if deed.is_kind(&DELETE_PVCS) || deed.is_kind(&DELETE_EXTERNAL_MEMBERS) => {
+                self.record_data_destroyed()
+            }
             _ => {}
         }
         let act = async |user: &User, cluster: &Cluster| (deed.row.act)(user, cluster, deed).await;
-        let is_done = self.attempt(deed, act).await?;
-        if matches!(deed.row.data, Data::Begins | Data::BeginsAgain | Data::Returns) {
+        let is_done = self.attempt_or_skip(deed, act).await?;
+        if matches!(
+            deed.row.data,
+            DataEffect::Begins | DataEffect::BeginsAgain | DataEffect::Returns
+        ) {
             self.oracles.is_creation_rejected = !is_done && self.oracles.spec.was_pruned();
-            self.request_new_cluster().await?;
+            self.track_recreated_cluster().await?;
             self.oracles.ledger.get_or_insert_with(|| self.user.start_ledger());
         }
-        self.look().await
+        self.observe().await
     }
 
     /// Runs `act`, and skips `line` if Kubernetes or etcd rejects it. Returns whether it succeeded.
-    async fn attempt(
+    async fn attempt_or_skip(
         &mut self,
         line: &impl ToString,
-        act: impl AsyncFn(&User, &Cluster) -> Result<(), WorldFailed>,
-    ) -> Result<bool, Stopped> {
-        let done = self.patiently(async |user, cluster| match act(user, cluster).await {
-            Err(refused @ (WorldFailed::Kubernetes { .. } | WorldFailed::Etcd(_))) => {
-                Ok(Some(refused))
-            }
+        act: impl AsyncFn(&User, &Cluster) -> Result<(), WorldOperationError>,
+    ) -> Result<bool, RunFailure> {
+        let done = self.with_retries(async |user, cluster| match act(user, cluster).await {
+            Err(
+                refused @ (WorldOperationError::Kubernetes { .. } | WorldOperationError::Etcd(_)),
+            ) => Ok(Some(refused)),
             other => other.map(|()| None),
         });
         let refused = done.await?;
         if let Some(refused) = &refused {
-            self.skip(line, &refused.to_string());
+            self.record_skipped_line(line, &refused.to_string());
         }
         Ok(refused.is_none())
     }
 
     /// Passes an observation to the oracles, and returns the violations that they find.
-    pub(super) async fn ask_oracles(
+    pub(super) async fn check_oracles(
         &mut self,
         look: &Observation,
-    ) -> Result<Vec<Violation>, Stopped> {
-        let object = self.patiently(async |user, cluster| user.cluster_object(&cluster.name).await);
+    ) -> Result<Vec<Violation>, RunFailure> {
+        let object =
+            self.with_retries(async |user, cluster| user.cluster_object(&cluster.name).await);
         self.oracles.object = object.await?.unwrap_or_default();
-        let violations = self.oracles.judge(look, !self.faults.is_over(), self.user.now());
+        let violations =
+            self.oracles.check_observation(look, !self.faults.is_healed(), self.user.now());
         // The invariants accept one new cluster ID per count, and a restore may start long after its request.
-        self.went_back += u32::from(self.oracles.requests.awaits_restore());
+        self.went_back += u32::from(self.oracles.requests.has_pending_restore());
         let is_serving = self.oracles.is_serving(look.at);
         let is_there = look.resource.is_some() || !look.others.is_empty();
-        if is_serving && is_there && self.traffic.is_none() && !self.oracles.requests.any_open() {
+        if is_serving
+            && is_there
+            && self.traffic.is_none()
+            && !self.oracles.requests.has_open_request()
+        {
             // After a quorum recovery, etcd reuses the revisions of lost writes.
             self.told = 0;
-            self.start_traffic_anew();
+            self.start_new_history();
         }
         Ok(violations)
     }
 
     /// Runs the command that a status condition recommends, if the simulated user's reaction delay has passed.
-    pub(super) async fn follow_advice(&mut self) -> Result<(), Stopped> {
+    pub(super) async fn follow_advice(&mut self) -> Result<(), RunFailure> {
         let Some(resource) = self.last.as_ref().and_then(|look| look.resource.as_ref()) else {
             return Ok(());
         };
@@ -107,21 +123,25 @@ impl Run<'_> {
         let is_current = self.is_advised(&due);
         match &due {
             Advice::Annotate { key, value } => {
-                if value.contains(placeholder::BACKUP) && !self.has_backup() {
+                if value.contains(placeholder::BACKUP_PLACEHOLDER) && !self.has_backup() {
                     return Ok(());
                 }
-                let value = self.expand(value).await?;
-                let command = self.note_advice(format!("annotate {key}={value}"));
-                self.attempt(&command, async |user, _| user.prepare_external_members(key).await)
-                    .await?;
+                let value = self.expand_placeholders(value).await?;
+                let command = self.log_followed_advice(format!("annotate {key}={value}"));
+                self.attempt_or_skip(&command, async |user, _| {
+                    user.prepare_external_members(key).await
+                })
+                .await?;
                 self.annotate(key, &value, is_current).await
             }
             Advice::Delete(objects) => {
-                self.note_destroyed();
+                self.record_data_destroyed();
                 for (kind, name) in objects {
-                    let command = self.note_advice(format!("delete {kind} {name}"));
-                    self.attempt(&command, async |user, _| user.delete_object(kind, name).await)
-                        .await?;
+                    let command = self.log_followed_advice(format!("delete {kind} {name}"));
+                    self.attempt_or_skip(&command, async |user, _| {
+                        user.delete_object(kind, name).await
+                    })
+                    .await?;
                 }
                 Ok(())
             }
@@ -131,41 +151,42 @@ impl Run<'_> {
     /// Whether a status condition currently recommends `command`.
     fn is_advised(&self, command: &Advice) -> bool {
         let resource = self.last.iter().flat_map(|look| &look.resource);
-        resource.flat_map(advice::in_conditions).any(|it| it == *command)
+        resource.flat_map(advice::recommended_commands).any(|it| it == *command)
     }
 
-    async fn expand(&mut self, text: &str) -> Result<String, Stopped> {
-        self.patiently(async |user, cluster| user.expand(&cluster.name, text).await).await
+    async fn expand_placeholders(&mut self, text: &str) -> Result<String, RunFailure> {
+        self.with_retries(async |user, cluster| user.expand_placeholders(&cluster.name, text).await)
+            .await
     }
 
     fn has_backup(&self) -> bool {
         self.last.iter().flat_map(|look| &look.backups).any(|it| it.content.is_some())
     }
 
-    fn note_advice(&mut self, command: String) -> String {
+    fn log_followed_advice(&mut self, command: String) -> String {
         let what = format!("follows the advice to {command}");
-        self.note(format!("user: {what}"));
-        self.mark(About::User, what, None);
+        self.log_timeline(format!("user: {what}"));
+        self.emit_marker(MarkerKind::User, what, None);
         command
     }
 
-    fn note_destroyed(&mut self) {
+    fn record_data_destroyed(&mut self) {
         self.destroyed = Some(self.user.elapsed());
-        self.oracles.note_damage();
+        self.oracles.record_data_damage();
     }
 
     /// Notifies the oracles of a fault that is about to be injected.
-    pub(super) fn before_fault(&mut self, fault: &Fault) {
-        let row = fault.row();
+    pub(super) fn notify_oracles_of_fault(&mut self, fault: &Fault) {
+        let row = fault.definition();
         if row.destroys_data {
-            self.oracles.note_damage();
+            self.oracles.record_data_damage();
         }
         match row.damage {
-            Some(Damage::StoreObject) => {
-                self.oracles.has_lost_backup |= fault.lasts().is_none();
-                self.oracles.requests.drop_floors();
+            Some(DamageKind::StoreObject) => {
+                self.oracles.has_lost_backup |= fault.duration().is_none();
+                self.oracles.requests.clear_min_revisions();
             }
-            Some(Damage::Schema) => self.oracles.spec.note_pruned_fields(),
+            Some(DamageKind::Schema) => self.oracles.spec.note_pruned_fields(),
             _ => {}
         }
     }

@@ -4,13 +4,13 @@
 use operator::identity::{RECOVERY_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION};
 use serde_json::Value;
 
-use super::{Run, Stopped};
+use super::{RunFailure, ScenarioRun};
 use crate::oracles::{
-    durability::{Floor, Kind, Request},
-    store::{self, Stored},
+    durability::{MinRevision, RecoveryRequest, RequestKind},
+    store::{self, StoredRevisions},
 };
 
-impl Run<'_> {
+impl ScenarioRun<'_> {
     /// Sets an annotation on the EtcdCluster. `is_advised` is true if a status condition currently recommends this
     /// exact command.
     pub(super) async fn annotate(
@@ -18,120 +18,138 @@ impl Run<'_> {
         key: &str,
         value: &str,
         is_advised: bool,
-    ) -> Result<(), Stopped> {
+    ) -> Result<(), RunFailure> {
         let request = match key {
             // A recommended recovery must account for the backup store. An unprompted one only has to keep the members'
             // data.
-            RECOVERY_ANNOTATION if !is_advised => Some((Kind::QuorumRecovery, self.on_members())),
-            RECOVERY_ANNOTATION => Some((Kind::QuorumRecovery, self.surviving_writes())),
-            RESTORE_ANNOTATION if is_advised => Some((Kind::Restore, self.surviving_writes())),
-            RESTORE_ANNOTATION => Some((Kind::Restore, self.restore_target(value).await?)),
-            USE_VOLUMES_ANNOTATION if is_advised => {
-                Some((Kind::ReuseVolumes, self.retained_writes(value)))
+            RECOVERY_ANNOTATION if !is_advised => {
+                Some((RequestKind::QuorumRecovery, self.highest_voter_revision()))
             }
-            USE_VOLUMES_ANNOTATION => Some((Kind::ReuseVolumes, None)),
+            RECOVERY_ANNOTATION => {
+                Some((RequestKind::QuorumRecovery, self.highest_surviving_revision()))
+            }
+            RESTORE_ANNOTATION if is_advised => {
+                Some((RequestKind::Restore, self.highest_surviving_revision()))
+            }
+            RESTORE_ANNOTATION => {
+                Some((RequestKind::Restore, self.restore_target_revision(value).await?))
+            }
+            USE_VOLUMES_ANNOTATION if is_advised => {
+                Some((RequestKind::ReuseVolumes, self.retained_volume_revision(value)))
+            }
+            USE_VOLUMES_ANNOTATION => Some((RequestKind::ReuseVolumes, None)),
             _ => None,
         };
         if let Some((kind, floor)) = request {
-            if kind == Kind::Restore {
+            if kind == RequestKind::Restore {
                 let names_backup = floor.is_some() && !value.contains('@');
                 self.oracles.is_restore_possible = is_advised || names_backup;
             }
-            self.open_request(kind, value.to_owned(), floor).await;
+            self.open_lossy_request(kind, value.to_owned(), floor).await;
         }
         let command = format!("annotate {key}={value}");
-        self.attempt(&command, async |user, cluster| {
+        self.attempt_or_skip(&command, async |user, cluster| {
             user.annotate(&cluster.name, key, Some(value.to_owned())).await
         })
         .await
         .map(drop)
     }
 
-    pub(super) async fn open_request(&mut self, kind: Kind, value: String, floor: Option<Floor>) {
+    pub(super) async fn open_lossy_request(
+        &mut self,
+        kind: RequestKind,
+        value: String,
+        floor: Option<MinRevision>,
+    ) {
         self.stop_traffic().await;
-        self.went_back += u32::from(kind == Kind::Restore);
-        let request = Request::new(kind, value, floor, self.oracles.lineage.clone());
-        self.oracles.requests.open(request);
+        self.went_back += u32::from(kind == RequestKind::Restore);
+        let request = RecoveryRequest::new(kind, value, floor, self.oracles.lineage.clone());
+        self.oracles.requests.add(request);
     }
 
     /// Opens a request that may lose writes if the user has just recreated a deleted cluster.
-    pub(super) async fn request_new_cluster(&mut self) -> Result<(), Stopped> {
+    pub(super) async fn track_recreated_cluster(&mut self) -> Result<(), RunFailure> {
         if self.deleted.is_none() {
             return Ok(());
         }
-        let object = self.patiently(async |user, cluster| user.cluster_object(&cluster.name).await);
+        let object =
+            self.with_retries(async |user, cluster| user.cluster_object(&cluster.name).await);
         let object = object.await?.unwrap_or_default();
         let restore = &object["spec"]["bootstrap"]["restore"];
         let is_named = restore["from"].as_str().is_some_and(|it| it != "latest");
         let floor = match &restore["to"] {
             _ if restore["cluster"].is_null() || is_named => None,
             // If the store has a gap, the restore has to fail instead of stopping there.
-            Value::Null => self.stored().map(|it| Floor {
+            Value::Null => self.stored_revisions().map(|it| MinRevision {
                 revision: it.highest,
                 because: "the latest state in the backup store had revision",
             }),
-            to => self.chosen_revision(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
+            to => self.requested_revision_floor(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
         };
         // Without a UID, the name may stand for several clusters in the store.
         let is_unique =
             restore["cluster"].as_str().is_some_and(|it| it.ends_with(&self.oracles.lineage.uid));
         self.oracles.is_restore_possible = is_unique && restore["to"].is_null() && floor.is_some();
-        self.open_request(Kind::NewCluster, "spec.bootstrap".to_owned(), floor).await;
+        self.open_lossy_request(RequestKind::NewCluster, "spec.bootstrap".to_owned(), floor).await;
         Ok(())
     }
 
-    fn stored(&self) -> Option<Stored> {
-        store::stored(&self.user.store_objects(), &self.oracles.lineage)
+    fn stored_revisions(&self) -> Option<StoredRevisions> {
+        store::stored_revisions(&self.user.store_objects(), &self.oracles.lineage)
     }
 
     /// Returns the highest revision in the backup store or on a responsive voter.
-    fn surviving_writes(&self) -> Option<Floor> {
+    fn highest_surviving_revision(&self) -> Option<MinRevision> {
         let because = "the backup store had every write up to revision";
-        let stored = self.stored().map(|it| Floor { revision: it.restorable, because });
-        stored.max(self.on_members())
+        let stored =
+            self.stored_revisions().map(|it| MinRevision { revision: it.restorable, because });
+        stored.max(self.highest_voter_revision())
     }
 
-    fn on_members(&self) -> Option<Floor> {
+    fn highest_voter_revision(&self) -> Option<MinRevision> {
         // During a fault, the operator may be unable to reach a member that the user can reach.
         let look = self
             .last
             .as_ref()
-            .filter(|look| self.faults.is_over() && self.destroyed < Some(look.at));
+            .filter(|look| self.faults.is_healed() && self.destroyed < Some(look.at));
         let pods = look.iter().flat_map(|look| &look.pods).filter(|pod| !pod.volume_going);
         let voters = pods.filter_map(|pod| pod.member.as_ref()).filter(|member| {
             !member.learner && format!("{:x}", member.cluster) == self.oracles.lineage.cluster_id
         });
         let because = "a surviving member had revision";
-        voters.map(|it| Floor { revision: it.revision, because }).max()
+        voters.map(|it| MinRevision { revision: it.revision, because }).max()
     }
 
     /// The revision that a `restore` annotation names, directly or through an EtcdBackup.
-    async fn restore_target(&mut self, value: &str) -> Result<Option<Floor>, Stopped> {
+    async fn restore_target_revision(
+        &mut self,
+        value: &str,
+    ) -> Result<Option<MinRevision>, RunFailure> {
         let target = value.split('/').nth(1).unwrap_or_default();
         if let Some(revision) = target.strip_prefix('@') {
-            return Ok(self.chosen_revision(revision.parse().ok()));
+            return Ok(self.requested_revision_floor(revision.parse().ok()));
         }
         let backups =
-            self.patiently(async |user, cluster| user.completed_backups(&cluster.name).await);
+            self.with_retries(async |user, cluster| user.completed_backups(&cluster.name).await);
         let backup = backups.await?.into_iter().find(|it| {
             it["metadata"]["name"] == target
                 && it["status"]["clusterID"] == self.oracles.lineage.cluster_id.as_str()
         });
-        Ok(self.chosen_revision(backup.and_then(|it| it["status"]["revision"].as_i64())))
+        Ok(self.requested_revision_floor(backup.and_then(|it| it["status"]["revision"].as_i64())))
     }
 
     /// Returns the requested revision as the minimum to preserve, or `None` after a quorum recovery, which makes
     /// revisions ambiguous.
-    fn chosen_revision(&self, revision: Option<i64>) -> Option<Floor> {
+    fn requested_revision_floor(&self, revision: Option<i64>) -> Option<MinRevision> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
-        Some(Floor { revision, because: "the user asked for revision" })
+        Some(MinRevision { revision, because: "the user asked for revision" })
     }
 
     /// Returns the last acknowledged revision, if `uid` is the cluster that served last and its volumes are undamaged.
-    fn retained_writes(&self, uid: &str) -> Option<Floor> {
+    fn retained_volume_revision(&self, uid: &str) -> Option<MinRevision> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;
         (uid == oracles.lineage.uid && !oracles.is_damaged)
-            .then_some(Floor { revision: last.revision, because: "the volumes had revision" })
+            .then_some(MinRevision { revision: last.revision, because: "the volumes had revision" })
     }
 }

@@ -2,34 +2,34 @@
 
 use std::{sync::Arc, time::Duration};
 
-use chaos::{Observation, Violation, observation::Resource};
+use chaos::{Observation, Violation, observation::ObservedCluster};
 use jiff::Timestamp;
-use operator::{api::PAUSED, identity::RESTORE_ANNOTATION};
+use operator::{api::PAUSED_ANNOTATION, identity::RESTORE_ANNOTATION};
 use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::oracles::{
-    durability::{Lineage, Requests, Seen},
+    durability::{DataLineage, RecoveryRequests, RequestObservation},
     ledger::Ledger,
     spec::SpecOracle,
 };
 
 /// The cluster counts as serving for this long after the ledger client sent a write that was acknowledged.
-const RECENT_WRITE: Duration = Duration::from_secs(3);
+const RECENT_WRITE_PERIOD: Duration = Duration::from_secs(3);
 
 /// The documented period in which a blocked restore may still start.
-const BLOCKED_RESTORE_GRACE: Duration = Duration::from_secs(10 * 60);
+const BLOCKED_RESTORE_GRACE_PERIOD: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Default)]
-pub(in crate::runner) struct Oracles {
+pub(in crate::runner) struct OracleState {
     /// `None` until the user creates a cluster.
     pub(super) ledger: Option<Arc<Mutex<Ledger>>>,
-    pub(super) requests: Requests,
+    pub(super) requests: RecoveryRequests,
     pub(super) spec: SpecOracle,
     /// The EtcdCluster at the last observation; `null` while there is none.
     pub(super) object: Arc<Value>,
     /// The cluster's UID, cluster ID and recovery count, as last shown in its status.
-    pub(super) lineage: Lineage,
+    pub(super) lineage: DataLineage,
     /// Whether a fault or the user has destroyed data since all members last agreed.
     pub(super) is_damaged: bool,
     /// Whether a fault has permanently removed an object from the backup store.
@@ -46,25 +46,25 @@ pub(in crate::runner) struct Oracles {
     pub(super) is_creation_rejected: bool,
 }
 
-impl Oracles {
+impl OracleState {
     /// When the ledger client sent its last acknowledged write.
-    pub(super) fn last_write(&self) -> Option<Duration> {
+    pub(super) fn last_write_time(&self) -> Option<Duration> {
         Some(self.ledger.as_ref()?.lock().last_acknowledged()?.sent)
     }
 
-    pub(super) fn note_damage(&mut self) {
+    pub(super) fn record_data_damage(&mut self) {
         self.is_damaged = true;
-        self.requests.drop_floors();
+        self.requests.clear_min_revisions();
     }
 
     /// Whether the ledger client's writes are being acknowledged.
     pub(super) fn is_serving(&self, now: Duration) -> bool {
-        self.last_write().is_some_and(|at| at + RECENT_WRITE > now)
+        self.last_write_time().is_some_and(|at| at + RECENT_WRITE_PERIOD > now)
     }
 
     /// Whether the requested restore must no longer start. A blocked restore may still start within a grace period,
     /// unless its target was in the future.
-    fn rejects_restore(&mut self, look: &Observation, now: Timestamp) -> bool {
+    fn is_restore_rejected(&mut self, look: &Observation, now: Timestamp) -> bool {
         let reason = look.resource.as_ref().and_then(degraded_reason);
         if reason != Some("RestorePending") {
             self.restore_deadline = None;
@@ -76,43 +76,45 @@ impl Oracles {
         let is_future =
             target.parse().is_ok_and(|to: i64| look.members().all(|it| it.revision < to))
                 || target.parse().is_ok_and(|to: Timestamp| to > now);
-        let grace = if is_future { Duration::ZERO } else { BLOCKED_RESTORE_GRACE };
+        let grace = if is_future { Duration::ZERO } else { BLOCKED_RESTORE_GRACE_PERIOD };
         look.at >= *self.restore_deadline.get_or_insert(look.at + grace)
     }
 
     /// Checks an observation and returns any violations. `now` is its wall-clock time.
-    pub(super) fn judge(
+    pub(super) fn check_observation(
         &mut self,
         look: &Observation,
         has_fault: bool,
         now: Timestamp,
     ) -> Vec<Violation> {
         let resource = look.resource.as_ref();
-        let lineage = lineage(&self.object, &self.lineage, now);
+        let lineage = lineage_from_status(&self.object, &self.lineage, now);
         // Losses first: a request closes as soon as the ledger has seen its result.
         let losses = self.ledger.iter().flat_map(|ledger| ledger.lock().take_losses());
-        let mut violations: Vec<_> = losses.filter_map(|it| self.requests.judge(&it)).collect();
-        violations.extend(self.spec.judge(look, &self.object, has_fault));
-        let is_running = |it: &Resource| {
-            it.condition("Available") == Some(true) && !it.annotations.contains_key(PAUSED)
+        let mut violations: Vec<_> =
+            losses.filter_map(|it| self.requests.check_loss(&it)).collect();
+        violations.extend(self.spec.check(look, &self.object, has_fault));
+        let is_running = |it: &ObservedCluster| {
+            it.condition("Available") == Some(true)
+                && !it.annotations.contains_key(PAUSED_ANNOTATION)
         };
-        let rejects_restore = self.rejects_restore(look, now);
-        self.requests.observe(&Seen {
+        let rejects_restore = self.is_restore_rejected(look, now);
+        self.requests.observe(&RequestObservation {
             at: look.at,
             lineage: lineage.as_ref(),
             is_undisturbed: !has_fault && resource.is_some_and(is_running),
             restore: resource.and_then(|it| it.annotations.get(RESTORE_ANNOTATION)),
             rejects_restore,
-            last_write: self.last_write(),
+            last_write: self.last_write_time(),
         });
         if let Some(lineage) = lineage {
             self.lineage = lineage;
         }
-        let releases = look.members().map(|member| release(&member.version));
+        let releases = look.members().map(|member| parse_major_minor(&member.version));
         self.newest_release = releases.fold(self.newest_release, Option::max);
-        let is_settled = resource.is_some_and(|it| look.settled_at(it.wanted).is_ok());
+        let is_settled = resource.is_some_and(|it| look.check_converged(it.wanted).is_ok());
         let has_served_since =
-            look.destroyed.is_none_or(|at| self.last_write() > Some(at + RECENT_WRITE));
+            look.destroyed.is_none_or(|at| self.last_write_time() > Some(at + RECENT_WRITE_PERIOD));
         if is_settled && has_served_since && self.is_serving(look.at) && !has_fault {
             self.is_damaged = false;
         }
@@ -122,8 +124,12 @@ impl Oracles {
 
 /// Reads the cluster's identity from the status of `object`. `before` is the previous identity, used to timestamp a
 /// change.
-fn lineage(object: &Value, before: &Lineage, now: Timestamp) -> Option<Lineage> {
-    let mut lineage = Lineage {
+fn lineage_from_status(
+    object: &Value,
+    before: &DataLineage,
+    now: Timestamp,
+) -> Option<DataLineage> {
+    let mut lineage = DataLineage {
         uid: object["metadata"]["uid"].as_str()?.to_owned(),
         cluster_id: object["status"]["clusterID"].as_str()?.to_owned(),
         recoveries: object["status"]["recoveries"].as_u64().unwrap_or(0),
@@ -136,13 +142,13 @@ fn lineage(object: &Value, before: &Lineage, now: Timestamp) -> Option<Lineage> 
 }
 
 /// Parses the major and minor numbers of an etcd version.
-pub(super) fn release(version: &str) -> Option<(u16, u16)> {
+pub(super) fn parse_major_minor(version: &str) -> Option<(u16, u16)> {
     let mut numbers = version.split('.').map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }
 
 /// The reason of the `Degraded` condition while it is true.
-pub(super) fn degraded_reason(resource: &Resource) -> Option<&str> {
+pub(super) fn degraded_reason(resource: &ObservedCluster) -> Option<&str> {
     let mut conditions = resource.conditions.iter();
     Some(&conditions.find(|it| it.kind == "Degraded" && it.holds == Some(true))?.reason)
 }

@@ -2,49 +2,49 @@
 
 use serde_json::json;
 
-use super::{Data, Row, USUAL};
+use super::{ActionDefinition, DEFAULT_ACTION, DataEffect};
 
-pub(super) static ROWS: &[&Row] = &[
+pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CREATE,
-    &CREATE_AGAIN,
+    &RECREATE_FROM_MANIFEST,
     &SCALE,
     &UPGRADE,
     &LIMIT_MEMORY,
     &GROW_VOLUMES,
-    &MISSING_IMAGE,
-    &RIGHT_IMAGE,
+    &USE_MISSING_IMAGE,
+    &USE_VALID_IMAGE,
     &REQUIRE_TLS,
     &PREFER_TLS,
     &DISABLE_TLS,
     &DELETE,
 ];
 
-pub static CREATE: Row = Row {
+pub static CREATE: ActionDefinition = ActionDefinition {
     words: "create the cluster",
     meaning: "the user creates the cluster",
-    tell: |story, _| story.create(),
-    data: Data::Begins,
-    act: |user, cluster, _| Box::pin(user.create(cluster, None)),
-    ..USUAL
+    tell: |story, _| story.create_cluster(),
+    data: DataEffect::Begins,
+    act: |user, cluster, _| Box::pin(user.create_cluster(cluster, None)),
+    ..DEFAULT_ACTION
 };
 
-pub static CREATE_AGAIN: Row = Row {
+pub static RECREATE_FROM_MANIFEST: ActionDefinition = ActionDefinition {
     words: "create the cluster again from its manifest",
     meaning: "the user reapplies the manifest that last created the cluster, including any backup \
          that it restores from",
     tell: |story, _| {
-        let is_first = story.is_absent().is_ok() && !story.was_created();
-        if is_first { story.exists().map(drop) } else { story.create() }
+        let is_first = story.require_no_cluster().is_ok() && !story.was_created();
+        if is_first { story.require_cluster().map(drop) } else { story.create_cluster() }
     },
-    data: Data::BeginsAgain,
-    act: |user, cluster, _| Box::pin(user.create(cluster, user.in_git())),
-    ..USUAL
+    data: DataEffect::BeginsAgain,
+    act: |user, cluster, _| Box::pin(user.create_cluster(cluster, user.original_bootstrap())),
+    ..DEFAULT_ACTION
 };
 
-pub static SCALE: Row = Row {
+pub static SCALE: ActionDefinition = ActionDefinition {
     words: "scale to <size>",
     meaning: "the user sets the number of members",
-    tell: |story, it| match story.exists()? {
+    tell: |story, it| match story.require_cluster()? {
         now if now == it.number() => Err(format!("the desired cluster size is already {now}")),
         now => {
             // Scaling up from zero rejoins the external members, which kept running.
@@ -53,104 +53,110 @@ pub static SCALE: Row = Row {
             Ok(())
         }
     },
-    data: Data::Moves,
+    data: DataEffect::Moves,
     act: |user, cluster, it| Box::pin(user.scale(&cluster.name, it.number())),
-    ..USUAL
+    ..DEFAULT_ACTION
 };
 
-pub static UPGRADE: Row = Row {
+pub static UPGRADE: ActionDefinition = ActionDefinition {
     words: "upgrade to <version>",
     meaning: "the user sets the etcd version",
     tell: |story, it| {
-        story.exists()?;
+        story.require_cluster()?;
         story.version = it.version().unwrap_or(story.version);
         Ok(())
     },
     act: |user, cluster, it| {
         let version = it.version().map(|version| version.to_string());
-        Box::pin(user.change(cluster, it, json!({"version": version})))
+        Box::pin(user.change_spec(cluster, it, json!({"version": version})))
     },
-    ..USUAL
+    ..DEFAULT_ACTION
 };
 
-pub static LIMIT_MEMORY: Row = Row {
+pub static LIMIT_MEMORY: ActionDefinition = ActionDefinition {
     words: "limit memory to <mebibytes> MiB",
     meaning: "the user limits the memory of each member",
     act: |user, cluster, it| {
         let memory = format!("{}Mi", it.number());
-        Box::pin(user.change(cluster, it, json!({"resources": {"limits": {"memory": memory}}})))
+        Box::pin(user.change_spec(
+            cluster,
+            it,
+            json!({"resources": {"limits": {"memory": memory}}}),
+        ))
     },
-    ..USUAL
+    ..DEFAULT_ACTION
 };
 
-pub static GROW_VOLUMES: Row = Row {
+pub static GROW_VOLUMES: ActionDefinition = ActionDefinition {
     words: "grow volumes to <gibibytes> GiB",
     meaning: "the user sets the size of the members' volumes",
     tell: |story, it| {
-        story.exists()?;
+        story.require_cluster()?;
         story.volume = it.number();
         Ok(())
     },
     act: |user, cluster, it| {
         let size = format!("{}Gi", it.number());
-        Box::pin(user.change(cluster, it, json!({"storage": {"size": size}})))
+        Box::pin(user.change_spec(cluster, it, json!({"storage": {"size": size}})))
     },
-    ..USUAL
+    ..DEFAULT_ACTION
 };
 
-pub static MISSING_IMAGE: Row = Row {
+pub static USE_MISSING_IMAGE: ActionDefinition = ActionDefinition {
     words: "use an image that nobody has",
     meaning: "the user sets an image that cannot be pulled",
     act: |user, cluster, it| {
         let image = "registry.invalid/nobody/has-this";
-        Box::pin(user.change(cluster, it, json!({"image": image})))
+        Box::pin(user.change_spec(cluster, it, json!({"image": image})))
     },
-    ..USUAL
+    ..DEFAULT_ACTION
 };
 
-pub static RIGHT_IMAGE: Row = Row {
+pub static USE_VALID_IMAGE: ActionDefinition = ActionDefinition {
     words: "use the right image again",
     meaning: "the user reverts to a valid image",
-    act: |user, cluster, it| Box::pin(user.change(cluster, it, json!({"image": user.image()}))),
-    ..USUAL
+    act: |user, cluster, it| {
+        Box::pin(user.change_spec(cluster, it, json!({"image": user.etcd_image()})))
+    },
+    ..DEFAULT_ACTION
 };
 
-pub static REQUIRE_TLS: Row = Row {
+pub static REQUIRE_TLS: ActionDefinition = ActionDefinition {
     words: "serve clients over TLS alone",
     meaning: "the user sets TLS mode Required, so plaintext clients are rejected",
     act: |user, cluster, it| {
-        Box::pin(user.change(cluster, it, json!({"tls": {"mode": "Required"}})))
+        Box::pin(user.change_spec(cluster, it, json!({"tls": {"mode": "Required"}})))
     },
-    ..USUAL
+    ..DEFAULT_ACTION
 };
 
-pub static PREFER_TLS: Row = Row {
+pub static PREFER_TLS: ActionDefinition = ActionDefinition {
     words: "serve clients over TLS as well",
     meaning: "the user sets TLS mode Preferred, so both TLS and plaintext clients are served",
     act: |user, cluster, it| {
-        Box::pin(user.change(cluster, it, json!({"tls": {"mode": "Preferred"}})))
+        Box::pin(user.change_spec(cluster, it, json!({"tls": {"mode": "Preferred"}})))
     },
-    ..USUAL
+    ..DEFAULT_ACTION
 };
 
-pub static DISABLE_TLS: Row = Row {
+pub static DISABLE_TLS: ActionDefinition = ActionDefinition {
     words: "serve clients without TLS",
     meaning: "the user disables TLS",
     act: |user, cluster, it| {
-        Box::pin(user.change(cluster, it, json!({"tls": {"mode": "Disabled"}})))
+        Box::pin(user.change_spec(cluster, it, json!({"tls": {"mode": "Disabled"}})))
     },
-    ..USUAL
+    ..DEFAULT_ACTION
 };
 
-pub static DELETE: Row = Row {
+pub static DELETE: ActionDefinition = ActionDefinition {
     words: "delete the cluster",
     meaning: "the clients stop, then the user deletes the cluster",
     tell: |story, _| {
-        story.exists()?;
+        story.require_cluster()?;
         story.size = None;
         Ok(())
     },
-    data: Data::Ends,
-    act: |user, cluster, _| Box::pin(user.delete(&cluster.name)),
-    ..USUAL
+    data: DataEffect::Ends,
+    act: |user, cluster, _| Box::pin(user.delete_cluster(&cluster.name)),
+    ..DEFAULT_ACTION
 };

@@ -1,193 +1,195 @@
 //! Actions for backups, restores, database size and quorum recovery.
 
-use super::{Data, Row, USUAL};
-use crate::scenario::{schedule, story::Moment};
+use super::{ActionDefinition, DEFAULT_ACTION, DataEffect};
+use crate::scenario::{cron_schedule, story::RestoreTargetStage};
 
-pub(super) static ROWS: &[&Row] = &[
+pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &BACK_UP,
-    &SCHEDULE,
-    &RESTORE,
-    &GO_BACK,
-    &STORE_WRITES,
-    &NOTE_MOMENT,
-    &UNDO,
-    &RETURN,
-    &APPROVE,
-    &NOTE_APPROVAL,
-    &APPROVE_AS_NOTED,
-    &FILL,
-    &EMPTY,
+    &SCHEDULE_BACKUPS,
+    &CREATE_FROM_BACKUP,
+    &RESTORE_IN_PLACE,
+    &ENABLE_CONTINUOUS_BACKUP,
+    &RECORD_RESTORE_TARGET,
+    &RESTORE_TO_TARGET,
+    &CREATE_FROM_ARCHIVED_LOG,
+    &APPROVE_RECOVERY,
+    &SAVE_APPROVAL,
+    &APPLY_SAVED_APPROVAL,
+    &FILL_DATABASE,
+    &DELETE_FILLER_DATA,
 ];
 
-pub static BACK_UP: Row = Row {
+pub static BACK_UP: ActionDefinition = ActionDefinition {
     words: "back up the cluster",
     meaning: "the user records the expected contents, then requests a backup to a PVC",
     tell: |story, _| {
-        story.exists()?;
+        story.require_cluster()?;
         story.backed_up = true;
         Ok(())
     },
-    act: |user, cluster, _| Box::pin(user.back_up(cluster)),
-    ..USUAL
+    act: |user, cluster, _| Box::pin(user.request_backup(cluster)),
+    ..DEFAULT_ACTION
 };
 
-pub static SCHEDULE: Row = Row {
+pub static SCHEDULE_BACKUPS: ActionDefinition = ActionDefinition {
     words: "schedule backups and drills every <duration>",
     meaning: "the user schedules backups and drills (restore tests of the latest backup) at this \
          interval",
     tell: |story, it| {
-        story.exists()?;
+        story.require_cluster()?;
         story.has_drills = true;
-        schedule(it.span()).map(drop)
+        cron_schedule(it.duration_arg()).map(drop)
     },
     act: |user, cluster, it| {
         // The parser has already rejected intervals that have no cron schedule.
-        Box::pin(user.schedule_backups(cluster, schedule(it.span()).unwrap_or_default()))
+        Box::pin(
+            user.schedule_backups(cluster, cron_schedule(it.duration_arg()).unwrap_or_default()),
+        )
     },
-    ..USUAL
+    ..DEFAULT_ACTION
 };
 
-pub static RESTORE: Row = Row {
+pub static CREATE_FROM_BACKUP: ActionDefinition = ActionDefinition {
     words: "create the cluster from its backup",
     meaning: "the user recreates the cluster from its last backup, with the spec in the scenario header",
     tell: |story, _| {
-        story.is_absent()?;
-        story.has_a_backup()?;
-        story.create()
+        story.require_no_cluster()?;
+        story.require_backup()?;
+        story.create_cluster()
     },
-    data: Data::Returns,
-    act: |user, cluster, _| Box::pin(user.create(cluster, user.bootstrap())),
-    ..USUAL
+    data: DataEffect::Returns,
+    act: |user, cluster, _| Box::pin(user.create_cluster(cluster, user.bootstrap_from_backup())),
+    ..DEFAULT_ACTION
 };
 
-pub static GO_BACK: Row = Row {
+pub static RESTORE_IN_PLACE: ActionDefinition = ActionDefinition {
     words: "restore the cluster in place",
     meaning: "the user restores the last backup into the existing cluster; clients stop until the \
          restore completes",
     tell: |story, _| {
-        if story.exists()? == 0 {
+        if story.require_cluster()? == 0 {
             return Err("the cluster is stopped at this point: scale it up first".to_owned());
         }
-        story.has_a_backup()?;
+        story.require_backup()?;
         story.goes_back = true;
         Ok(())
     },
-    data: Data::GoesBack,
-    act: |user, cluster, _| Box::pin(user.go_back(cluster)),
-    ..USUAL
+    data: DataEffect::GoesBack,
+    act: |user, cluster, _| Box::pin(user.restore_latest_backup(cluster)),
+    ..DEFAULT_ACTION
 };
 
-pub static STORE_WRITES: Row = Row {
+pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
     words: "store every write within <duration>",
     meaning: "the user enables continuous backup: each write reaches the backup store within this \
          time (1s to 5m)",
     tell: |story, it| {
-        story.exists()?;
-        let seconds = it.span().duration().as_secs();
+        story.require_cluster()?;
+        let seconds = it.duration_arg().duration().as_secs();
         let is_taken = (1..=300).contains(&seconds);
         is_taken
             .then_some(())
             .ok_or_else(|| "the duration must be between 1s and 5m".to_owned())?;
-        story.moment = story.moment.max(Some(Moment::Followed));
+        story.moment = story.moment.max(Some(RestoreTargetStage::Followed));
         Ok(())
     },
-    act: |user, cluster, it| Box::pin(user.store_writes(cluster, it.span())),
-    ..USUAL
+    act: |user, cluster, it| Box::pin(user.enable_continuous_backup(cluster, it.duration_arg())),
+    ..DEFAULT_ACTION
 };
 
-pub static NOTE_MOMENT: Row = Row {
+pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
     words: "note what the cluster has",
     meaning: "the user records a restore target: the current revision and every key with its value, \
          versions and lease",
     tell: |story, _| {
-        story.exists()?;
+        story.require_cluster()?;
         story
             .moment
             .ok_or("continuous backup is not enabled: add `store every write within 5s` first")?;
-        story.moment = Some(Moment::Noted);
+        story.moment = Some(RestoreTargetStage::Noted);
         Ok(())
     },
-    act: |user, _, _| Box::pin(user.note_moment()),
-    ..USUAL
+    act: |user, _, _| Box::pin(user.record_restore_target()),
+    ..DEFAULT_ACTION
 };
 
-pub static UNDO: Row = Row {
+pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
     words: "restore the cluster to what was noted",
     meaning: "all keys are deleted and compacted, then the user restores the cluster to the recorded \
          revision",
     tell: |story, _| {
-        if story.exists()? == 0 {
+        if story.require_cluster()? == 0 {
             return Err("the cluster is stopped at this point: scale it up first".to_owned());
         }
-        story.has_a_moment()?;
+        story.require_restore_target()?;
         story.goes_back = true;
         Ok(())
     },
-    data: Data::GoesBack,
-    act: |user, cluster, _| Box::pin(user.undo(cluster)),
-    ..USUAL
+    data: DataEffect::GoesBack,
+    act: |user, cluster, _| Box::pin(user.wipe_and_restore(cluster)),
+    ..DEFAULT_ACTION
 };
 
-pub static RETURN: Row = Row {
+pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
     words: "create the cluster from all that was stored",
     meaning: "the user recreates the cluster from the latest write in the backup store, with the \
          spec in the scenario header",
     tell: |story, _| {
-        story.is_absent()?;
-        story.has_a_moment()?;
-        story.create()
+        story.require_no_cluster()?;
+        story.require_restore_target()?;
+        story.create_cluster()
     },
-    data: Data::Returns,
+    data: DataEffect::Returns,
     act: |user, cluster, _| {
         let bootstrap = user.bootstrap_from_log(&cluster.name);
-        Box::pin(user.create(cluster, Some(bootstrap)))
+        Box::pin(user.create_cluster(cluster, Some(bootstrap)))
     },
-    ..USUAL
+    ..DEFAULT_ACTION
 };
 
-pub static APPROVE: Row = Row {
+pub static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
     words: "give the word that the status asks for",
     also: Some("approve the recovery"),
     meaning: "the user approves the recovery that the status recommends after a permanent quorum loss",
     act: |user, cluster, _| Box::pin(user.approve(&cluster.name)),
-    ..USUAL
+    ..DEFAULT_ACTION
 };
 
-static NOTE_APPROVAL: Row = Row {
+static SAVE_APPROVAL: ActionDefinition = ActionDefinition {
     words: "note the word that the status asks for",
     meaning: "the user saves the approval command from the status without running it yet",
     tell: |story, _| {
-        story.exists()?;
+        story.require_cluster()?;
         story.noted = true;
         Ok(())
     },
-    act: |user, cluster, _| Box::pin(user.note_approval(&cluster.name)),
-    ..USUAL
+    act: |user, cluster, _| Box::pin(user.save_approval(&cluster.name)),
+    ..DEFAULT_ACTION
 };
 
-static APPROVE_AS_NOTED: Row = Row {
+static APPLY_SAVED_APPROVAL: ActionDefinition = ActionDefinition {
     words: "give the word that was noted",
     meaning: "the user runs the saved approval command, even if the status no longer asks for it",
     tell: |story, _| {
-        story.exists()?;
+        story.require_cluster()?;
         let first = "add `note the word that the status asks for` first";
         let why = || format!("no approval was saved before this point: {first}");
         story.noted.then_some(()).ok_or_else(why)
     },
-    act: |user, cluster, _| Box::pin(user.approve_as_noted(&cluster.name)),
-    ..USUAL
+    act: |user, cluster, _| Box::pin(user.apply_saved_approval(&cluster.name)),
+    ..DEFAULT_ACTION
 };
 
-pub static FILL: Row = Row {
+pub static FILL_DATABASE: ActionDefinition = ActionDefinition {
     words: "fill the database with <mebibytes> MiB",
     meaning: "clients write this much data, which a new or lagging member must then copy",
-    act: |user, cluster, it| Box::pin(user.fill(&cluster.name, it.number())),
-    ..USUAL
+    act: |user, cluster, it| Box::pin(user.fill_database(&cluster.name, it.number())),
+    ..DEFAULT_ACTION
 };
 
-pub static EMPTY: Row = Row {
+pub static DELETE_FILLER_DATA: ActionDefinition = ActionDefinition {
     words: "delete what fills the database",
     meaning: "clients delete and compact the filler data; the database file keeps its size",
-    act: |user, cluster, _| Box::pin(user.empty(&cluster.name)),
-    ..USUAL
+    act: |user, cluster, _| Box::pin(user.delete_filler_data(&cluster.name)),
+    ..DEFAULT_ACTION
 };

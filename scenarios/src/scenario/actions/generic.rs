@@ -3,105 +3,110 @@
 
 use serde_json::Value;
 
-use super::{Data, Deed, Row, USUAL};
+use super::{ActionDefinition, DEFAULT_ACTION, DataEffect, UserAction};
 use crate::{
     inputs::document,
-    oracles::advice::Policy,
-    scenario::{MAX_SIZE, story::Story},
+    oracles::advice::AdvicePolicy,
+    scenario::{MAX_CLUSTER_SIZE, story::ScenarioState},
 };
 
-pub(super) static ROWS: &[&Row] = &[
-    &CREATE_WITH,
-    &PATCH,
+pub(super) static ACTIONS: &[&ActionDefinition] = &[
+    &CREATE_WITH_SPEC,
+    &PATCH_SPEC,
     &ANNOTATE,
     &ANNOTATE_POD,
     &REMOVE_ANNOTATION,
-    &APPLY,
+    &APPLY_MANIFEST,
     &FOLLOW_ADVICE,
     &FOLLOW_URGENT_ADVICE,
     &IGNORE_ADVICE,
     &REPEAT_ADVICE,
 ];
 
-pub(crate) static CREATE_WITH: Row = Row {
+pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
     words: "create the cluster with <yaml>",
     meaning: "the user creates the cluster in the scenario header, with this YAML merged into its spec",
     tell: |story, it| {
-        story.create()?;
+        story.create_cluster()?;
         story.guest |= document::get(it.yaml().value(), "bootstrap.join").is_some();
         check_patch(story, it)
     },
-    data: Data::Begins,
-    act: |user, cluster, it| Box::pin(user.create_with(cluster, it.yaml())),
-    ..USUAL
+    data: DataEffect::Begins,
+    act: |user, cluster, it| Box::pin(user.create_patched_cluster(cluster, it.yaml())),
+    ..DEFAULT_ACTION
 };
 
-pub(crate) static PATCH: Row = Row {
+pub(crate) static PATCH_SPEC: ActionDefinition = ActionDefinition {
     words: "patch the spec with <yaml>",
     meaning: "the user sends a merge patch for the spec, in which `null` removes a field",
     tell: check_patch,
-    data: Data::Moves,
+    data: DataEffect::Moves,
     act: |user, cluster, it| Box::pin(user.patch_spec(&cluster.name, it.yaml())),
-    ..USUAL
+    ..DEFAULT_ACTION
 };
 
-fn check_patch(story: &mut Story, deed: &Deed) -> Result<(), String> {
-    story.exists()?;
+fn check_patch(story: &mut ScenarioState, deed: &UserAction) -> Result<(), String> {
+    story.require_cluster()?;
     if deed.yaml().value().get("spec").is_some() {
         return Err(
             "the YAML is applied to the spec itself: write `{size: 3}`, not `{spec: {size: 3}}`"
                 .to_owned(),
         );
     }
-    resize(story, deed.yaml().value());
+    track_size(story, deed.yaml().value());
     Ok(())
 }
 
 /// Tracks the size in `spec`, against which `expect N members` is validated.
-fn resize(story: &mut Story, spec: &Value) {
+fn track_size(story: &mut ScenarioState, spec: &Value) {
     let size = spec["size"].as_u64().and_then(|it| u32::try_from(it).ok());
-    if let Some(size) = size.filter(|it| *it <= MAX_SIZE) {
+    if let Some(size) = size.filter(|it| *it <= MAX_CLUSTER_SIZE) {
         story.resize(size);
     }
 }
 
-pub(crate) static ANNOTATE: Row = Row {
+pub(crate) static ANNOTATE: ActionDefinition = ActionDefinition {
     words: "set the annotation <key> to <value>",
     meaning: "the user annotates the EtcdCluster; the value may contain placeholders such as ${clusterID}",
     act: |user, cluster, it| {
         Box::pin(async move {
-            let value = user.expand(&cluster.name, it.quoted()).await?;
-            user.annotate(&cluster.name, it.key(), Some(value)).await
+            let value = user.expand_placeholders(&cluster.name, it.annotation_value()).await?;
+            user.annotate(&cluster.name, it.annotation_key(), Some(value)).await
         })
     },
-    ..USUAL
+    ..DEFAULT_ACTION
 };
 
-pub(crate) static ANNOTATE_POD: Row = Row {
+pub(crate) static ANNOTATE_POD: ActionDefinition = ActionDefinition {
     words: "set the annotation <key> to <value> on pod <ordinal>",
     meaning: "the user annotates the member's pod with this ordinal",
     act: |user, cluster, it| {
-        Box::pin(user.annotate_pod(&cluster.name, it.number(), it.key(), it.quoted()))
+        Box::pin(user.annotate_pod(
+            &cluster.name,
+            it.number(),
+            it.annotation_key(),
+            it.annotation_value(),
+        ))
     },
-    ..USUAL
+    ..DEFAULT_ACTION
 };
 
-pub(crate) static REMOVE_ANNOTATION: Row = Row {
+pub(crate) static REMOVE_ANNOTATION: ActionDefinition = ActionDefinition {
     words: "remove the annotation <key>",
     meaning: "the user removes this annotation from the EtcdCluster, if present",
-    act: |user, cluster, it| Box::pin(user.annotate(&cluster.name, it.key(), None)),
-    ..USUAL
+    act: |user, cluster, it| Box::pin(user.annotate(&cluster.name, it.annotation_key(), None)),
+    ..DEFAULT_ACTION
 };
 
-pub(crate) static APPLY: Row = Row {
+pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
     words: "apply <yaml>",
     meaning: "the user sends this manifest of any kind to the API server, as `kubectl apply --server-side --force-conflicts` does",
     tell: check_manifest,
-    act: |user, cluster, it| Box::pin(user.apply(&cluster.name, it.yaml())),
-    ..USUAL
+    act: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml())),
+    ..DEFAULT_ACTION
 };
 
-fn check_manifest(story: &mut Story, deed: &Deed) -> Result<(), String> {
+fn check_manifest(story: &mut ScenarioState, deed: &UserAction) -> Result<(), String> {
     let manifest = deed.yaml().value();
     let text = |path: &str| document::get(manifest, path).and_then(Value::as_str);
     if let Some(field) =
@@ -113,47 +118,50 @@ fn check_manifest(story: &mut Story, deed: &Deed) -> Result<(), String> {
     if let Some(name) = names.find(|it| it.is_empty() || it.contains(['/', '?', '#', '%', ' '])) {
         return Err(format!("`{name}` is not a valid Kubernetes object name"));
     }
-    if text("kind") == Some("EtcdCluster") && text("metadata.name") == Some(story.name()) {
-        story.exists()?;
-        resize(story, &manifest["spec"]);
+    if text("kind") == Some("EtcdCluster") && text("metadata.name") == Some(story.cluster_name()) {
+        story.require_cluster()?;
+        track_size(story, &manifest["spec"]);
     }
     Ok(())
 }
 
 /// Defaults for advice actions, which require an unscripted scenario: following advice can lose data at any time, and
 /// only the oracles can check that.
-const ABOUT_ADVICE: Row = Row { tell: |story, _| story.is_unscripted(), ..USUAL };
+const DEFAULT_ADVICE_ACTION: ActionDefinition =
+    ActionDefinition { tell: |story, _| story.require_unscripted(), ..DEFAULT_ACTION };
 
-pub(crate) static FOLLOW_ADVICE: Row = Row {
+pub(crate) static FOLLOW_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow all advice after <duration>",
     meaning: "from now on the user runs each command that a condition recommends, this long after reading it",
     act: |user, _, it| {
-        let policy = Policy { delay: it.span().duration(), approves_maintenance: true };
+        let policy =
+            AdvicePolicy { delay: it.duration_arg().duration(), approves_maintenance: true };
         Box::pin(user.react_to_advice(move |reader| reader.set_policy(Some(policy))))
     },
-    ..ABOUT_ADVICE
+    ..DEFAULT_ADVICE_ACTION
 };
 
-pub(crate) static FOLLOW_URGENT_ADVICE: Row = Row {
+pub(crate) static FOLLOW_URGENT_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow urgent advice after <duration>",
     meaning: "like `follow all advice`, but the user does not approve maintenance",
     act: |user, _, it| {
-        let policy = Policy { delay: it.span().duration(), approves_maintenance: false };
+        let policy =
+            AdvicePolicy { delay: it.duration_arg().duration(), approves_maintenance: false };
         Box::pin(user.react_to_advice(move |reader| reader.set_policy(Some(policy))))
     },
-    ..ABOUT_ADVICE
+    ..DEFAULT_ADVICE_ACTION
 };
 
-pub(crate) static IGNORE_ADVICE: Row = Row {
+pub(crate) static IGNORE_ADVICE: ActionDefinition = ActionDefinition {
     words: "ignore all advice",
     meaning: "from now on the user runs no recommended commands (the default)",
     act: |user, _, _| Box::pin(user.react_to_advice(|reader| reader.set_policy(None))),
-    ..ABOUT_ADVICE
+    ..DEFAULT_ADVICE_ACTION
 };
 
-pub(crate) static REPEAT_ADVICE: Row = Row {
+pub(crate) static REPEAT_ADVICE: ActionDefinition = ActionDefinition {
     words: "rerun the last advised command",
     meaning: "the user repeats the last recommended command, even if no condition recommends it any more",
     act: |user, _, _| Box::pin(user.react_to_advice(|reader| reader.repeat_last())),
-    ..ABOUT_ADVICE
+    ..DEFAULT_ADVICE_ACTION
 };

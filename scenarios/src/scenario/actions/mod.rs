@@ -21,16 +21,18 @@ use std::{fmt, sync::LazyLock};
 
 use futures::future::LocalBoxFuture;
 
-use super::{Action, EtcdVersion, Instruction, Own, Span, slot::Value, story::Story};
+use super::{
+    Action, EtcdVersion, Instruction, Span, UserObject, slot::Value, story::ScenarioState,
+};
 use crate::{
     inputs::Yaml,
     user::{Cluster, User},
-    world::Done,
+    world::WorldResult,
 };
 
 /// The syntax, validation and implementation of one kind of user action.
 #[derive(Debug)]
-pub struct Row {
+pub struct ActionDefinition {
     /// The sentence pattern, with a `<slot>` for each argument.
     pub words: &'static str,
     /// An alias pattern. The printer always uses `words`.
@@ -42,16 +44,16 @@ pub struct Row {
     /// # Errors
     ///
     /// When the action is invalid at this point. The message says why and how to fix it.
-    pub tell: fn(&mut Story, &Deed) -> Result<(), String>,
+    pub tell: fn(&mut ScenarioState, &UserAction) -> Result<(), String>,
     /// The action's effect on the cluster's data.
-    pub data: Data,
+    pub data: DataEffect,
     /// Performs the action.
-    pub act: for<'a> fn(&'a User, &'a Cluster, &'a Deed) -> LocalBoxFuture<'a, Done>,
+    pub act: for<'a> fn(&'a User, &'a Cluster, &'a UserAction) -> LocalBoxFuture<'a, WorldResult>,
 }
 
 /// The effect of an action on the cluster's data, which determines whether client traffic stops or restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Data {
+pub enum DataEffect {
     Stays,
     /// The data is kept, but the number of members may change.
     Moves,
@@ -66,29 +68,30 @@ pub enum Data {
 }
 
 /// Default field values for action definitions: requires an existing cluster and leaves its data unchanged.
-const USUAL: Row = Row {
+const DEFAULT_ACTION: ActionDefinition = ActionDefinition {
     words: "",
     also: None,
     meaning: "",
-    tell: |story, _| story.exists().map(drop),
-    data: Data::Stays,
+    tell: |story, _| story.require_cluster().map(drop),
+    data: DataEffect::Stays,
     act: |_, _, _| Box::pin(std::future::ready(Ok(()))),
 };
 
 /// Returns the definitions of all user actions.
-pub fn rows() -> impl Iterator<Item = &'static Row> {
-    let all = [cluster::ROWS, data::ROWS, others::ROWS, upkeep::ROWS, meddling::ROWS];
-    all.into_iter().chain([generic::ROWS]).flatten().copied()
+pub fn action_definitions() -> impl Iterator<Item = &'static ActionDefinition> {
+    let all =
+        [cluster::ACTIONS, data::ACTIONS, others::ACTIONS, upkeep::ACTIONS, meddling::ACTIONS];
+    all.into_iter().chain([generic::ACTIONS]).flatten().copied()
 }
 
 /// A user action with its arguments.
 #[derive(Clone, Debug)]
-pub struct Deed {
-    pub row: &'static Row,
+pub struct UserAction {
+    pub row: &'static ActionDefinition,
     values: Vec<Value>,
 }
 
-impl Row {
+impl ActionDefinition {
     /// Returns an instruction that performs this action without arguments.
     #[must_use]
     pub fn once(&'static self) -> Instruction {
@@ -98,79 +101,83 @@ impl Row {
     /// Returns an instruction that performs this action with one value per slot.
     #[must_use]
     pub fn with(&'static self, values: impl Into<Vec<Value>>) -> Instruction {
-        Instruction::Do(Action::User(self.deed(values)))
+        Instruction::Do(Action::User(self.to_user_action(values)))
     }
 
-    pub(crate) fn deed(&'static self, values: impl Into<Vec<Value>>) -> Deed {
-        Deed { row: self, values: values.into() }
+    pub(crate) fn to_user_action(&'static self, values: impl Into<Vec<Value>>) -> UserAction {
+        UserAction { row: self, values: values.into() }
     }
 }
 
-impl Deed {
+impl UserAction {
     /// Whether this action is an instance of the definition `row`.
     #[must_use]
-    pub fn is(&self, row: &Row) -> bool {
+    pub fn is_kind(&self, row: &ActionDefinition) -> bool {
         self.row.words == row.words
     }
 
     /// Returns the numeric argument. The parser guarantees that every slot has a value.
     #[must_use]
     pub fn number(&self) -> u32 {
-        self.find(|it| if let Value::Number(it) = it { Some(*it) } else { None }).unwrap_or(0)
+        self.find_argument(|it| if let Value::Number(it) = it { Some(*it) } else { None })
+            .unwrap_or(0)
     }
 
     #[must_use]
-    pub fn span(&self) -> Span {
-        let span = self.find(|it| if let Value::Span(it) = it { Some(*it) } else { None });
+    pub fn duration_arg(&self) -> Span {
+        let span = self.find_argument(|it| if let Value::Span(it) = it { Some(*it) } else { None });
         span.unwrap_or(Span::SECOND)
     }
 
     #[must_use]
     pub fn version(&self) -> Option<EtcdVersion> {
-        self.find(|it| if let Value::Version(it) = it { Some(*it) } else { None })
+        self.find_argument(|it| if let Value::Version(it) = it { Some(*it) } else { None })
     }
 
     /// Returns the annotation key argument.
-    pub(crate) fn key(&self) -> &str {
-        self.find(|it| if let Value::Text(it) = it { Some(it.as_str()) } else { None })
+    pub(crate) fn annotation_key(&self) -> &str {
+        self.find_argument(|it| if let Value::Text(it) = it { Some(it.as_str()) } else { None })
             .unwrap_or("")
     }
 
     /// Returns the annotation value argument.
-    pub(crate) fn quoted(&self) -> &str {
-        self.find(|it| if let Value::Quoted(it) = it { Some(it.as_str()) } else { None })
+    pub(crate) fn annotation_value(&self) -> &str {
+        self.find_argument(|it| if let Value::Quoted(it) = it { Some(it.as_str()) } else { None })
             .unwrap_or("")
     }
 
     /// Returns the YAML argument: a patch or a manifest.
     pub(crate) fn yaml(&self) -> &Yaml {
         static EMPTY: LazyLock<Yaml> = LazyLock::new(|| serde_json::json!({}).into());
-        self.find(|it| if let Value::Yaml(it) = it { Some(it) } else { None }).unwrap_or(&EMPTY)
+        self.find_argument(|it| if let Value::Yaml(it) = it { Some(it) } else { None })
+            .unwrap_or(&EMPTY)
     }
 
-    fn find<'a, T>(&'a self, is_it: impl Fn(&'a Value) -> Option<T>) -> Option<T> {
+    fn find_argument<'a, T>(&'a self, is_it: impl Fn(&'a Value) -> Option<T>) -> Option<T> {
         self.values.iter().find_map(is_it)
     }
 
     /// Returns the user-owned object that this action names, if any.
     #[must_use]
-    pub fn own(&self) -> Option<Own> {
+    pub fn user_object(&self) -> Option<UserObject> {
         match &self.values[..] {
-            [Value::Kind(kind), Value::Text(name)] => Some(Own { kind: *kind, name: name.clone() }),
+            [Value::Kind(kind), Value::Text(name)] => {
+                Some(UserObject { kind: *kind, name: name.clone() })
+            }
             _ => None,
         }
     }
 }
 
-impl PartialEq for Deed {
+impl PartialEq for UserAction {
     fn eq(&self, other: &Self) -> bool {
-        self.is(other.row) && self.values == other.values
+        self.is_kind(other.row) && self.values == other.values
     }
 }
 
-impl Eq for Deed {}
+impl Eq for UserAction {}
 
-impl fmt::Display for Deed {
+impl fmt::Display for UserAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut values = self.values.iter();
         let words = self.row.words.split(' ').map(|word| match word.starts_with('<') {

@@ -3,14 +3,14 @@
 
 use std::{borrow::Cow, sync::LazyLock};
 
-use chaos::fault::Trigger;
+use chaos::fault::FaultTrigger;
 
-use super::{Make, Place, Sentence, Statement, span};
+use super::{FileSection, Sentence, Statement, StatementBuilder, single_duration};
 use crate::{
     faults::ScheduledFault,
     scenario::{
         Action,
-        actions::{self, others::MAKE, rows},
+        actions::{self, action_definitions, others::CREATE_USER_OBJECT},
         slot::Value::{self, Text},
     },
 };
@@ -18,80 +18,89 @@ use crate::{
 static SENTENCES: &[Sentence] = &[
     Sentence::new(
         "step <title>",
-        &[Place::Heading, Place::Step],
+        &[FileSection::Heading, FileSection::Step],
         "starts a new step",
-        Make::Statement(step),
+        StatementBuilder::Statement(parse_step),
     ),
     Sentence::new(
         "wait <duration>",
-        &[Place::Step],
+        &[FileSection::Step],
         "waits for the duration",
-        Make::Action(|values| span(values).map(Action::Wait)),
+        StatementBuilder::Action(|values| single_duration(values).map(Action::Wait)),
     ),
     Sentence::new(
         "wait for <duration>",
-        &[Place::Step],
+        &[FileSection::Step],
         "same as `wait DURATION`",
-        Make::Action(|values| span(values).map(Action::Wait)),
+        StatementBuilder::Action(|values| single_duration(values).map(Action::Wait)),
     ),
     Sentence::new(
         "in <duration> : <fault>",
-        &[Place::Step],
+        &[FileSection::Step],
         "injects the fault after the delay; the step continues meanwhile",
-        Make::Action(later),
+        StatementBuilder::Action(parse_delayed_fault),
     ),
     Sentence::new(
         "every <duration> : <fault>",
-        &[Place::Step],
+        &[FileSection::Step],
         "injects the fault at this interval until `heal everything`; the step continues meanwhile",
-        Make::Action(again),
+        StatementBuilder::Action(parse_repeated_fault),
     ),
     Sentence::new(
         "every <duration> , <times> times : <fault>",
-        &[Place::Step],
+        &[FileSection::Step],
         "injects the fault at this interval, the given number of times",
-        Make::Action(again),
+        StatementBuilder::Action(parse_repeated_fault),
     ),
     Sentence::new(
         "heal everything",
-        &[Place::Step],
+        &[FileSection::Step],
         "ends all active faults and cancels all scheduled ones",
-        Make::Always(Statement::Do(Action::Heal)),
+        StatementBuilder::Always(Statement::Do(Action::Heal)),
     ),
 ];
 
-static DEEDS: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
-    let forms = rows().flat_map(|row| [Some(row.words), row.also].map(|form| (row, form)));
-    forms.filter_map(|(row, form)| Some(say(row, form?))).collect()
+static USER_ACTION_SENTENCES: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
+    let forms =
+        action_definitions().flat_map(|row| [Some(row.words), row.also].map(|form| (row, form)));
+    forms.filter_map(|(row, form)| Some(user_action_sentence(row, form?))).collect()
 });
 
 pub(super) fn sentences() -> impl Iterator<Item = &'static Sentence> {
-    SENTENCES.iter().chain(DEEDS.iter())
+    SENTENCES.iter().chain(USER_ACTION_SENTENCES.iter())
 }
 
-fn say(row: &'static actions::Row, form: &'static str) -> Sentence {
+fn user_action_sentence(row: &'static actions::ActionDefinition, form: &'static str) -> Sentence {
     // A user-owned object may exist before the cluster does, so the heading allows it too.
-    let places: &[Place] =
-        if row.words == MAKE.words { &[Place::Heading, Place::Step] } else { &[Place::Step] };
-    Sentence { form: Cow::Borrowed(form), places, meaning: row.meaning, make: Make::Deed(row) }
+    let places: &[FileSection] = if row.words == CREATE_USER_OBJECT.words {
+        &[FileSection::Heading, FileSection::Step]
+    } else {
+        &[FileSection::Step]
+    };
+    Sentence {
+        form: Cow::Borrowed(form),
+        places,
+        meaning: row.meaning,
+        make: StatementBuilder::Deed(row),
+    }
 }
 
-fn step(values: &[Value]) -> Option<Statement> {
+fn parse_step(values: &[Value]) -> Option<Statement> {
     match values {
         [Text(title)] => Some(Statement::Step(title.clone())),
         _ => None,
     }
 }
 
-fn later(values: &[Value]) -> Option<Action> {
+fn parse_delayed_fault(values: &[Value]) -> Option<Action> {
     let [Value::Span(span), Value::Fault(fault)] = values else {
         return None;
     };
-    let (trigger, fault) = (Trigger::In(*span), *fault);
+    let (trigger, fault) = (FaultTrigger::In(*span), *fault);
     Some(Action::Strike(ScheduledFault { trigger, fault }))
 }
 
-fn again(values: &[Value]) -> Option<Action> {
+fn parse_repeated_fault(values: &[Value]) -> Option<Action> {
     let (span, times, fault) = match values {
         [Value::Span(span), Value::Fault(fault)] => (span, None, fault),
         [Value::Span(span), Value::Number(times), Value::Fault(fault)] => {
@@ -99,5 +108,8 @@ fn again(values: &[Value]) -> Option<Action> {
         }
         _ => return None,
     };
-    Some(Action::Strike(ScheduledFault { trigger: Trigger::Every(*span, times), fault: *fault }))
+    Some(Action::Strike(ScheduledFault {
+        trigger: FaultTrigger::Every(*span, times),
+        fault: *fault,
+    }))
 }

@@ -2,140 +2,148 @@
 //!
 //! This module does not check that the sentences are consistent with each other.
 
-use simulator::kubernetes::control_plane::Reach;
+use simulator::kubernetes::control_plane::VolumeTopology;
 
-use super::{Make, Place, Sentence, Statement, span};
+use super::{FileSection, Sentence, Statement, StatementBuilder, single_duration};
 use crate::scenario::{
-    Cluster, Setting, Traffic, Volumes,
+    Cluster, Setting, Traffic, VolumeRetention,
     slot::Value::{self, Number, Seed, Text, Version},
     surroundings,
 };
 
 pub(super) static SENTENCES: &[Sentence] = &[
-    read(
+    sentence_with_slots(
         "cluster <name> : size <size> , version <version>",
         "declares the cluster; its volumes are kept when it is deleted",
-        |values| cluster(values, Volumes::Kept),
+        |values| parse_cluster(values, VolumeRetention::Kept),
     ),
-    read(
+    sentence_with_slots(
         "cluster <name> : size <size> , version <version> , volumes deleted with it",
         "declares the cluster; its volumes are deleted with it",
-        |values| cluster(values, Volumes::Deleted),
+        |values| parse_cluster(values, VolumeRetention::Deleted),
     ),
-    read(
+    sentence_with_slots(
         "traffic : <rate> puts and <rate> reads per second over <keys> keys",
         "client load that runs while the cluster exists",
-        traffic,
+        parse_traffic,
     ),
-    read("seed <seed>", "the seed to use if the command line gives none", |values| match values {
-        [Seed(seed)] => Some(Statement::Seed(*seed)),
-        _ => None,
-    }),
-    read(
+    sentence_with_slots(
+        "seed <seed>",
+        "the seed to use if the command line gives none",
+        |values| match values {
+            [Seed(seed)] => Some(Statement::Seed(*seed)),
+            _ => None,
+        },
+    ),
+    sentence_with_slots(
         "an operator with the bug <name>",
         "runs the operator with this planted bug; see `scenarios planted`",
-        |values| text(values).map(Statement::Planted),
+        |values| single_text(values).map(Statement::Planted),
     ),
-    read(
+    sentence_with_slots(
         "known to fail : <title>",
         "marks a known failure and says where it is tracked; a failure is reported but not \
          counted, and a pass counts as a failure",
-        |values| text(values).map(Statement::Known),
+        |values| single_text(values).map(Statement::Known),
     ),
-    always(
+    fixed_sentence(
         "unscripted",
         "actions may overlap in any way: impossible ones are skipped, and oracles check every lost write and rejected spec",
         Statement::Unscripted,
     ),
-    always(
+    fixed_sentence(
         "clients connect over TLS",
         "the cluster and its clients use TLS certificates from the start",
         Statement::Tls,
     ),
-    always(
+    fixed_sentence(
         "the quota follows the volumes",
         "the database quota follows the volume size, starting at 256 MiB; without this line it \
          is fixed at 2 GiB",
         Statement::QuotaFollows,
     ),
-    always(
+    fixed_sentence(
         "volumes on the nodes' own disks",
         "a pod can run only on the node that has its volume; losing the node loses the volume",
-        Statement::VolumesIn(Reach::Node),
+        Statement::VolumesIn(VolumeTopology::Node),
     ),
-    always(
+    fixed_sentence(
         "volumes in zones",
         "nodes are spread over three zones; a pod can run only in its volume's zone",
-        Statement::VolumesIn(Reach::Zone),
+        Statement::VolumesIn(VolumeTopology::Zone),
     ),
-    always(
-        surroundings::CONTROL_PLANE,
+    fixed_sentence(
+        surroundings::CONTROL_PLANE_SENTENCE,
         "adds a tainted control plane node",
         Statement::ControlPlane,
     ),
-    always(
-        surroundings::MESH,
+    fixed_sentence(
+        surroundings::MESH_SENTENCE,
         "the sidecar runs for the pod's whole lifetime, like the Istio and Linkerd proxies",
         Statement::Mesh,
     ),
-    always(
-        surroundings::OWNED_PODS_ONLY,
+    fixed_sentence(
+        surroundings::OWNED_PODS_ONLY_SENTENCE,
         "like Kyverno's policy against bare pods; StatefulSet pods have an owner and are admitted",
         Statement::OwnedPodsOnly,
     ),
-    read("there are <nodes> worker nodes", "from 2 to 9; 3 by default", |values| {
-        number(values).map(Setting::Nodes).map(Statement::Environment)
+    sentence_with_slots("there are <nodes> worker nodes", "from 2 to 9; 3 by default", |values| {
+        single_number(values).map(Setting::Nodes).map(Statement::Environment)
     }),
-    always(
+    fixed_sentence(
         "worker nodes have the taint dedicated=etcd : NoSchedule",
         "only pods with a toleration for it are scheduled",
         Statement::Environment(Setting::Tainted),
     ),
-    read(
+    sentence_with_slots(
         "node clocks are off by up to <duration>",
         "some clocks run ahead and some behind; kubelets use them for the timestamps in pod status",
-        |values| span(values).map(Setting::ClockSkew).map(Statement::Environment),
+        |values| single_duration(values).map(Setting::ClockSkew).map(Statement::Environment),
     ),
-    read(
+    sentence_with_slots(
         "Kubernetes is <factor> times slower",
         "controllers, the scheduler and kubelets react later; by default a pod starts in about a second",
-        |values| number(values).map(Setting::KubernetesSlowdown).map(Statement::Environment),
+        |values| single_number(values).map(Setting::KubernetesSlowdown).map(Statement::Environment),
     ),
-    read(
+    sentence_with_slots(
         "DNS answers are cached for <duration>",
         "negative answers are cached too; by default nothing is cached",
-        |values| span(values).map(Setting::DnsCache).map(Statement::Environment),
+        |values| single_duration(values).map(Setting::DnsCache).map(Statement::Environment),
     ),
-    read(
+    sentence_with_slots(
         "packets take up to <duration>",
         "maximum one-way latency; the minimum is a fifth of it; 1ms by default",
-        |values| span(values).map(Setting::Latency).map(Statement::Environment),
+        |values| single_duration(values).map(Setting::Latency).map(Statement::Environment),
     ),
-    read(
+    sentence_with_slots(
         "the store of backups takes <duration> per snapshot",
         "time to upload or download a snapshot; a manifest or log file takes a hundredth of that",
-        |values| span(values).map(Setting::SnapshotTransfer).map(Statement::Environment),
+        |values| single_duration(values).map(Setting::SnapshotTransfer).map(Statement::Environment),
     ),
-    always(
+    fixed_sentence(
         "two operators share a Lease",
         "one leads and one stands by; a fault that kills or pauses the operator hits the leader",
         Statement::Environment(Setting::TwoOperators),
     ),
 ];
 
-const fn always(form: &'static str, meaning: &'static str, statement: Statement) -> Sentence {
-    Sentence::new(form, &[Place::Heading], meaning, Make::Always(statement))
+const fn fixed_sentence(
+    form: &'static str,
+    meaning: &'static str,
+    statement: Statement,
+) -> Sentence {
+    Sentence::new(form, &[FileSection::Heading], meaning, StatementBuilder::Always(statement))
 }
 
-const fn read(
+const fn sentence_with_slots(
     form: &'static str,
     meaning: &'static str,
     make: fn(&[Value]) -> Option<Statement>,
 ) -> Sentence {
-    Sentence::new(form, &[Place::Heading], meaning, Make::Statement(make))
+    Sentence::new(form, &[FileSection::Heading], meaning, StatementBuilder::Statement(make))
 }
 
-fn cluster(values: &[Value], volumes: Volumes) -> Option<Statement> {
+fn parse_cluster(values: &[Value], volumes: VolumeRetention) -> Option<Statement> {
     let [Text(name), Number(size), Version(version)] = values else {
         return None;
     };
@@ -150,21 +158,21 @@ fn cluster(values: &[Value], volumes: Volumes) -> Option<Statement> {
     Some(Statement::Cluster(cluster))
 }
 
-fn number(values: &[Value]) -> Option<u32> {
+fn single_number(values: &[Value]) -> Option<u32> {
     match values {
         [Number(number)] => Some(*number),
         _ => None,
     }
 }
 
-fn text(values: &[Value]) -> Option<String> {
+fn single_text(values: &[Value]) -> Option<String> {
     match values {
         [Text(text)] => Some(text.clone()),
         _ => None,
     }
 }
 
-fn traffic(values: &[Value]) -> Option<Statement> {
+fn parse_traffic(values: &[Value]) -> Option<Statement> {
     let [Number(puts), Number(reads), Number(keys)] = values else {
         return None;
     };

@@ -9,14 +9,14 @@ mod heading;
 
 use std::borrow::Cow;
 
-use simulator::kubernetes::control_plane::Reach;
+use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{Action, Cluster, Expectation, Setting, Span, Traffic, actions, faults, slot::Value};
 use crate::faults::Fault;
 
 /// A section of a scenario file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum FileSection {
     /// Before the first step.
     Heading,
     Step,
@@ -38,7 +38,7 @@ pub enum Statement {
     /// The spec sets no database quota, so the quota follows the volume size.
     QuotaFollows,
     /// Volume topology: which nodes can mount a volume.
-    VolumesIn(Reach),
+    VolumesIn(VolumeTopology),
     /// The Kubernetes cluster has a dedicated control plane node.
     ControlPlane,
     /// A service mesh injects a sidecar container into pods.
@@ -61,15 +61,15 @@ pub struct Sentence {
     /// The pattern. `<slot>` stands for a value, `a|b` for either word.
     pub form: Cow<'static, str>,
     /// The file sections that allow this sentence.
-    pub places: &'static [Place],
+    pub places: &'static [FileSection],
     /// One-line description for the help output.
     pub meaning: &'static str,
     /// Builds the statement from the slot values.
-    pub(super) make: Make,
+    pub(super) make: StatementBuilder,
 }
 
 /// The way a matched sentence is converted to a [`Statement`].
-pub(super) enum Make {
+pub(super) enum StatementBuilder {
     /// A fixed statement that takes no values.
     Always(Statement),
     /// Builds a statement from the slot values.
@@ -77,56 +77,60 @@ pub(super) enum Make {
     /// Builds an action from the slot values.
     Action(fn(&[Value]) -> Option<Action>),
     /// Builds a user action from this definition and the slot values.
-    Deed(&'static actions::Row),
+    Deed(&'static actions::ActionDefinition),
     /// Builds an expectation from the slot values.
     Expectation(fn(&[Value]) -> Option<Expectation>),
     /// Builds a fault by filling this template with the slot values.
     Fault(Fault),
     /// Injects the fault that ends the sentence as soon as this situation is observed.
-    When(chaos::fault::Situation),
+    When(chaos::fault::TriggerSituation),
 }
 
 impl Sentence {
     const fn new(
         form: &'static str,
-        places: &'static [Place],
+        places: &'static [FileSection],
         meaning: &'static str,
-        make: Make,
+        make: StatementBuilder,
     ) -> Self {
         Self { form: Cow::Borrowed(form), places, meaning, make }
     }
 
     /// Builds the statement, or returns `None` if `values` do not match the sentence's slots.
-    pub(super) fn make(&self, values: &[Value]) -> Option<Statement> {
+    pub(super) fn build_statement(&self, values: &[Value]) -> Option<Statement> {
         match &self.make {
-            Make::Always(statement) => Some(statement.clone()),
-            Make::Statement(make) => make(values),
-            Make::Action(make) => make(values).map(Statement::Do),
-            Make::Deed(row) => Some(Statement::Do(Action::User(row.deed(values)))),
-            Make::Expectation(make) => make(values).map(Statement::Expect),
-            Make::Fault(fault) => faults::fault(*fault, values),
-            Make::When(situation) => faults::when(*situation, values),
+            StatementBuilder::Always(statement) => Some(statement.clone()),
+            StatementBuilder::Statement(make) => make(values),
+            StatementBuilder::Action(make) => make(values).map(Statement::Do),
+            StatementBuilder::Deed(row) => {
+                Some(Statement::Do(Action::User(row.to_user_action(values))))
+            }
+            StatementBuilder::Expectation(make) => make(values).map(Statement::Expect),
+            StatementBuilder::Fault(fault) => faults::immediate_fault_statement(*fault, values),
+            StatementBuilder::When(situation) => {
+                faults::conditional_fault_statement(*situation, values)
+            }
         }
     }
 }
 
 /// The `finally` keyword, which starts the last section of a scenario file.
-static FINALLY: Sentence = Sentence::new(
+static FINALLY_SENTENCE: Sentence = Sentence::new(
     "finally",
-    &[Place::Step],
+    &[FileSection::Step],
     "starts the checks that run after the last step",
-    Make::Always(Statement::Finally),
+    StatementBuilder::Always(Statement::Finally),
 );
 
 /// Returns all sentence patterns of the scenario language.
 pub fn sentences() -> impl Iterator<Item = &'static Sentence> {
     let written = heading::SENTENCES.iter().chain(deeds::sentences());
     let written = written.chain(expectations::SENTENCES);
-    written.chain(faults::sentences()).chain([&FINALLY])
+    written.chain(faults::sentences()).chain([&FINALLY_SENTENCE])
 }
 
 /// Returns the duration if it is the only value.
-fn span(values: &[Value]) -> Option<Span> {
+fn single_duration(values: &[Value]) -> Option<Span> {
     match values {
         [Value::Span(span)] => Some(*span),
         _ => None,
@@ -135,7 +139,7 @@ fn span(values: &[Value]) -> Option<Span> {
 
 /// Formats a sentence pattern for help output, such as `expect SIZE members within DURATION`.
 #[must_use]
-pub fn wording(form: &str) -> String {
+pub fn format_pattern(form: &str) -> String {
     let words = form.split(' ').map(|part| match part.strip_prefix('<') {
         Some(slot) => slot.trim_end_matches('>').to_uppercase(),
         None => part.split('|').next().unwrap_or(part).to_owned(),
@@ -159,7 +163,10 @@ mod tests {
 
     #[test]
     fn a_colon_is_followed_by_a_space_except_in_a_taint() {
-        assert_eq!(wording("cluster <name> : size <size> , a|b"), "cluster NAME: size SIZE, a");
-        assert_eq!(wording("the taint a=b : NoSchedule"), "the taint a=b:NoSchedule");
+        assert_eq!(
+            format_pattern("cluster <name> : size <size> , a|b"),
+            "cluster NAME: size SIZE, a"
+        );
+        assert_eq!(format_pattern("the taint a=b : NoSchedule"), "the taint a=b:NoSchedule");
     }
 }

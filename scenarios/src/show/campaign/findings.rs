@@ -1,18 +1,18 @@
 //! Failures, coverage and problems of a campaign, shared by all report formats.
 
-use super::{Campaign, NOTHING_TESTED};
+use super::{CampaignResult, NOTHING_TESTED_MESSAGE};
 use crate::fuzz::{
-    found::Found,
-    group::{Group, KnownCause, by_cause},
+    found::FuzzFailure,
+    group::{FailureGroup, KnownCause, by_cause},
     shard::FailedScenario,
-    tally::Tally,
+    tally::CampaignStats,
 };
 
 /// The maximum number of seeds listed on one line. The JSON report has all of them.
 const MAX_SEEDS: usize = 50;
 
 /// A report entry for one failure cause or one failed scenario file.
-pub(in crate::show) struct Failure {
+pub(in crate::show) struct FailureEntry {
     pub name: String,
     pub verdict: String,
     pub reason: String,
@@ -22,8 +22,8 @@ pub(in crate::show) struct Failure {
     pub seed: Option<u64>,
 }
 
-impl Failure {
-    pub(super) fn of_run(found: &Found) -> Self {
+impl FailureEntry {
+    pub(super) fn from_run(found: &FuzzFailure) -> Self {
         let attempt = &found.attempt;
         let mut details = attempt.explanation.clone();
         if found.tried > 0 {
@@ -48,13 +48,13 @@ impl Failure {
         }
     }
 
-    fn of_group(group: &Group<'_>) -> Self {
-        let mut failure = Self::of_run(group.example);
-        failure.details.extend([format!("cause: {}", group.cause), seeds(&group.seeds)]);
+    fn from_group(group: &FailureGroup<'_>) -> Self {
+        let mut failure = Self::from_run(group.example);
+        failure.details.extend([format!("cause: {}", group.cause), format_seeds(&group.seeds)]);
         failure
     }
 
-    fn of_scenario(failed: &FailedScenario) -> Self {
+    fn from_scenario(failed: &FailedScenario) -> Self {
         Self {
             name: format!("{}, seed {}", failed.scenario, failed.seed),
             verdict: failed.verdict.to_string(),
@@ -75,12 +75,19 @@ impl Failure {
 }
 
 /// Returns one entry per failed scenario file, then one per failure cause.
-pub(in crate::show) fn failures(scenarios: &[FailedScenario], found: &[Found]) -> Vec<Failure> {
+pub(in crate::show) fn failure_entries(
+    scenarios: &[FailedScenario],
+    found: &[FuzzFailure],
+) -> Vec<FailureEntry> {
     let groups = by_cause(found);
-    scenarios.iter().map(Failure::of_scenario).chain(groups.iter().map(Failure::of_group)).collect()
+    scenarios
+        .iter()
+        .map(FailureEntry::from_scenario)
+        .chain(groups.iter().map(FailureEntry::from_group))
+        .collect()
 }
 
-fn seeds(seeds: &[u64]) -> String {
+fn format_seeds(seeds: &[u64]) -> String {
     let listed: Vec<String> = seeds.iter().take(MAX_SEEDS).map(u64::to_string).collect();
     let listed = listed.join(", ");
     match seeds.len() {
@@ -91,13 +98,17 @@ fn seeds(seeds: &[u64]) -> String {
     }
 }
 
-pub(in crate::show) fn known_cause(known: &KnownCause) -> String {
+pub(in crate::show) fn format_known_cause(known: &KnownCause) -> String {
     let KnownCause { cause, file, note, .. } = known;
-    format!("known to fail: {note} ({file}): {}: {cause}; {}", cause.verdict, seeds(&known.seeds))
+    format!(
+        "known to fail: {note} ({file}): {}: {cause}; {}",
+        cause.verdict,
+        format_seeds(&known.seeds)
+    )
 }
 
 /// Returns one coverage line each for planner rules, actions, waiting reasons and faults.
-pub(in crate::show) fn coverage(tally: &Tally) -> Vec<String> {
+pub(in crate::show) fn coverage_lines(tally: &CampaignStats) -> Vec<String> {
     let sections = tally.coverage.sections().map(|section| {
         let (reached, total) = (section.reached.len(), section.total);
         let mut line = format!("{reached} of {total} {} reached", section.title);
@@ -121,9 +132,9 @@ pub(in crate::show) fn coverage(tally: &Tally) -> Vec<String> {
     sections.into_iter().chain([line]).collect()
 }
 
-impl Campaign<'_> {
-    pub(in crate::show) fn failures(&self) -> Vec<Failure> {
-        failures(self.merged.map_or(&[], |merged| &merged.suite.failed), self.found)
+impl CampaignResult<'_> {
+    pub(in crate::show) fn failures(&self) -> Vec<FailureEntry> {
+        failure_entries(self.merged.map_or(&[], |merged| &merged.suite.failed), self.found)
     }
 
     /// The reasons, other than failed runs and missing situations, why the campaign does not pass.
@@ -131,7 +142,7 @@ impl Campaign<'_> {
         let shards = self.merged.iter().flat_map(|merged| &merged.problems);
         let mut problems: Vec<String> = shards.map(|it| format!("incomplete: {it}")).collect();
         if self.tally.runs == 0 && self.options.lasting.is_some() {
-            problems.push(NOTHING_TESTED.to_owned());
+            problems.push(NOTHING_TESTED_MESSAGE.to_owned());
         }
         let sections = self.tally.coverage.sections();
         let missing: usize = sections.iter().map(|section| section.never_reached.len()).sum();

@@ -5,11 +5,11 @@ use std::{fmt::Write, time::Duration};
 use super::escape;
 
 /// Margins in pixels: lane names on the left, the last axis label on the right.
-const LEFT: f64 = 200.0;
-const RIGHT: f64 = 24.0;
+const LEFT_MARGIN: f64 = 200.0;
+const RIGHT_MARGIN: f64 = 24.0;
 
 /// The minimum zoom factor in a narrow window. Smaller text would be unreadable.
-const SMALLEST: f64 = 0.8;
+const MIN_ZOOM: f64 = 0.8;
 
 /// An SVG drawing with a horizontal time axis. Lanes are added from top to bottom.
 pub(super) struct Canvas {
@@ -35,29 +35,29 @@ impl Canvas {
             names: Vec::new(),
             from,
             scale: drawn / seconds,
-            left: LEFT,
-            width: LEFT + drawn + RIGHT,
+            left: LEFT_MARGIN,
+            width: LEFT_MARGIN + drawn + RIGHT_MARGIN,
         }
     }
 
-    pub(super) fn x(&self, at: Duration) -> f64 {
+    pub(super) fn time_to_x(&self, at: Duration) -> f64 {
         self.left + at.saturating_sub(self.from).as_secs_f64() * self.scale
     }
 
     /// Returns the x coordinate of the end of the time axis.
-    pub(super) fn right(&self) -> f64 {
-        self.width - RIGHT
+    pub(super) fn right_edge(&self) -> f64 {
+        self.width - RIGHT_MARGIN
     }
 
-    pub(super) fn left(&self) -> f64 {
+    pub(super) fn left_edge(&self) -> f64 {
         self.left
     }
 
-    pub(super) fn scale(&self) -> f64 {
+    pub(super) fn pixels_per_second(&self) -> f64 {
         self.scale
     }
 
-    pub(super) fn area(
+    pub(super) fn draw_rect(
         &mut self,
         (x, y): (f64, f64),
         (width, height): (f64, f64),
@@ -68,11 +68,11 @@ impl Canvas {
             self.shapes,
             "<rect x=\"{x:.1}\" y=\"{y:.1}\" width=\"{:.1}\" height=\"{height:.1}\" fill=\"{fill}\">{}</rect>",
             width.max(1.0),
-            tip(hint)
+            tooltip(hint)
         );
     }
 
-    pub(super) fn line(&mut self, (x, y): (f64, f64), (to_x, to_y): (f64, f64), style: &str) {
+    pub(super) fn draw_line(&mut self, (x, y): (f64, f64), (to_x, to_y): (f64, f64), style: &str) {
         let _ = writeln!(
             self.shapes,
             "<line x1=\"{x:.1}\" y1=\"{y:.1}\" x2=\"{to_x:.1}\" y2=\"{to_y:.1}\" {style}/>"
@@ -80,7 +80,7 @@ impl Canvas {
     }
 
     /// Draws a step line through `points`.
-    pub(super) fn steps(&mut self, points: &[(f64, f64)], style: &str) {
+    pub(super) fn draw_step_line(&mut self, points: &[(f64, f64)], style: &str) {
         let mut path = String::new();
         for (index, (x, y)) in points.iter().enumerate() {
             let _ = match index {
@@ -91,16 +91,16 @@ impl Canvas {
         let _ = writeln!(self.shapes, "<path d=\"{path}\" fill=\"none\" {style}/>");
     }
 
-    pub(super) fn dot(&mut self, (x, y): (f64, f64), radius: f64, fill: &str, hint: &str) {
+    pub(super) fn draw_dot(&mut self, (x, y): (f64, f64), radius: f64, fill: &str, hint: &str) {
         let _ = writeln!(
             self.shapes,
             "<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"{radius:.1}\" fill=\"{fill}\">{}</circle>",
-            tip(hint)
+            tooltip(hint)
         );
     }
 
     /// Draws text, black and left-aligned unless `style` overrides that.
-    pub(super) fn text(&mut self, (x, y): (f64, f64), text: &str, style: &str) {
+    pub(super) fn draw_text(&mut self, (x, y): (f64, f64), text: &str, style: &str) {
         let _ = writeln!(
             self.shapes,
             "<text x=\"{x:.1}\" y=\"{y:.1}\" {style}>{}</text>",
@@ -109,22 +109,22 @@ impl Canvas {
     }
 
     /// Draws a lane's name on the left, and also on the right for narrow windows.
-    pub(super) fn name(&mut self, y: f64, text: &str) {
+    pub(super) fn draw_lane_name(&mut self, y: f64, text: &str) {
         let at = (self.left - 8.0, y);
-        self.text(at, text, "text-anchor=\"end\" fill=\"#445\"");
-        let end = (self.right() + 8.0, y);
+        self.draw_text(at, text, "text-anchor=\"end\" fill=\"#445\"");
+        let end = (self.right_edge() + 8.0, y);
         self.names.push((end, text.to_owned()));
     }
 
     /// Returns the finished SVG, `height` pixels high.
     pub(super) fn finish(mut self, height: f64) -> String {
         for (end, name) in std::mem::take(&mut self.names) {
-            self.text(end, &name, "class=\"narrow\"");
+            self.draw_text(end, &name, "class=\"narrow\"");
         }
         format!(
             "<div class=\"picture\"><svg xmlns=\"http://www.w3.org/2000/svg\" \
              style=\"width: max({:.0}px, min(100%, {:.0}px))\" viewBox=\"0 0 {:.0} {height:.0}\">\n{}</svg></div>\n",
-            self.width * SMALLEST,
+            self.width * MIN_ZOOM,
             self.width,
             self.width,
             self.shapes
@@ -132,7 +132,7 @@ impl Canvas {
     }
 }
 
-fn tip(hint: &str) -> String {
+fn tooltip(hint: &str) -> String {
     if hint.is_empty() {
         return String::new();
     }

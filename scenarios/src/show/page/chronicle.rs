@@ -3,18 +3,18 @@
 
 use std::time::Duration;
 
-use crate::run::{About, ClusterSnapshot, Event, Mark};
+use crate::run::{ClusterSnapshot, Marker, MarkerKind, RunEvent};
 
 #[derive(Clone, Debug, Default)]
-pub struct Chronicle {
+pub struct RunLog {
     snapshots: Vec<ClusterSnapshot>,
-    faults: Vec<Bar>,
-    marks: Vec<Mark>,
+    faults: Vec<FaultSpan>,
+    marks: Vec<Marker>,
 }
 
 /// The time range during which a fault was active.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Bar {
+pub struct FaultSpan {
     pub from: Duration,
     /// The end time, or `None` if the fault has not ended. It is then drawn to the end of the run.
     pub to: Option<Duration>,
@@ -23,36 +23,37 @@ pub struct Bar {
     pub whom: Option<String>,
 }
 
-impl Chronicle {
+impl RunLog {
     /// Records an event if the chart shows it.
-    pub fn hear(&mut self, event: &Event) {
+    pub fn record_event(&mut self, event: &RunEvent) {
         match event {
-            Event::Looked(snapshot) => self.snapshot(snapshot),
-            Event::Marked(mark) => self.mark(mark),
+            RunEvent::Looked(snapshot) => self.record_snapshot(snapshot),
+            RunEvent::Marked(mark) => self.record_mark(mark),
             _ => {}
         }
     }
 
-    fn snapshot(&mut self, snapshot: &ClusterSnapshot) {
+    fn record_snapshot(&mut self, snapshot: &ClusterSnapshot) {
         let known = self.snapshots.last();
-        let news = known.is_none_or(|known| !known.shows_the_same(snapshot));
+        let news = known.is_none_or(|known| !known.has_same_state(snapshot));
         if news || !snapshot.writes.is_empty() {
             self.snapshots.push(snapshot.clone());
         }
     }
 
-    fn mark(&mut self, mark: &Mark) {
-        let bar = |to| Bar { from: mark.at, to, what: mark.what.clone(), whom: mark.whom.clone() };
+    fn record_mark(&mut self, mark: &Marker) {
+        let bar =
+            |to| FaultSpan { from: mark.at, to, what: mark.what.clone(), whom: mark.whom.clone() };
         match mark.about {
-            About::FaultBegins => self.faults.push(bar(None)),
-            About::Fault => self.faults.push(bar(Some(mark.at))),
-            About::FaultEnds => {
+            MarkerKind::FaultBegins => self.faults.push(bar(None)),
+            MarkerKind::Fault => self.faults.push(bar(Some(mark.at))),
+            MarkerKind::FaultEnds => {
                 let mut open = self.faults.iter_mut().filter(|it| it.to.is_none());
                 if let Some(bar) = open.find(|it| it.what == mark.what && it.whom == mark.whom) {
                     bar.to = Some(mark.at);
                 }
             }
-            About::User | About::Violation => self.marks.push(mark.clone()),
+            MarkerKind::User | MarkerKind::Violation => self.marks.push(mark.clone()),
         }
     }
 
@@ -64,11 +65,11 @@ impl Chronicle {
         let first =
             before.map(|it| ClusterSnapshot { at: from, writes: Default::default(), ..it.clone() });
         let later = self.snapshots.iter().filter(|it| it.at > from).cloned();
-        let lasts = |bar: &&Bar| bar.to.is_none_or(|to| to >= from);
+        let lasts = |bar: &&FaultSpan| bar.to.is_none_or(|to| to >= from);
         let faults = self.faults.iter().filter(lasts).cloned();
         Self {
             snapshots: first.into_iter().chain(later).collect(),
-            faults: faults.map(|bar| Bar { from: bar.from.max(from), ..bar }).collect(),
+            faults: faults.map(|bar| FaultSpan { from: bar.from.max(from), ..bar }).collect(),
             marks: self.marks.iter().filter(|it| it.at >= from).cloned().collect(),
         }
     }
@@ -79,7 +80,9 @@ impl Chronicle {
         let faults = self.faults.iter().filter(|bar| bar.from <= end).cloned();
         Self {
             snapshots: self.snapshots.iter().filter(|it| it.at <= end).cloned().collect(),
-            faults: faults.map(|bar| Bar { to: bar.to.filter(|to| *to <= end), ..bar }).collect(),
+            faults: faults
+                .map(|bar| FaultSpan { to: bar.to.filter(|to| *to <= end), ..bar })
+                .collect(),
             marks: self.marks.iter().filter(|it| it.at <= end).cloned().collect(),
         }
     }
@@ -92,13 +95,13 @@ impl Chronicle {
 
     /// Returns the faults, ordered by start time.
     #[must_use]
-    pub fn faults(&self) -> &[Bar] {
+    pub fn faults(&self) -> &[FaultSpan] {
         &self.faults
     }
 
     /// Returns the user actions and invariant violations.
     #[must_use]
-    pub fn marks(&self) -> &[Mark] {
+    pub fn marks(&self) -> &[Marker] {
         &self.marks
     }
 }
@@ -108,18 +111,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_a_run_begins_as_things_were_then() {
-        let mut chronicle = Chronicle::default();
+    fn since_starts_with_the_state_at_that_time() {
+        let mut chronicle = RunLog::default();
         let at = Duration::from_secs;
         for (second, ready) in [(1, 1), (5, 3), (20, 2)] {
             let snapshot = ClusterSnapshot { at: at(second), ready, ..ClusterSnapshot::default() };
-            chronicle.hear(&Event::Looked(Box::new(snapshot)));
+            chronicle.record_event(&RunEvent::Looked(Box::new(snapshot)));
         }
-        for (second, about, what) in
-            [(2, About::FaultBegins, "a"), (3, About::Fault, "b"), (12, About::FaultEnds, "a")]
-        {
+        for (second, about, what) in [
+            (2, MarkerKind::FaultBegins, "a"),
+            (3, MarkerKind::Fault, "b"),
+            (12, MarkerKind::FaultEnds, "a"),
+        ] {
             let what = what.to_owned();
-            chronicle.hear(&Event::Marked(Mark { at: at(second), about, what, whom: None }));
+            chronicle.record_event(&RunEvent::Marked(Marker {
+                at: at(second),
+                about,
+                what,
+                whom: None,
+            }));
         }
         let end = chronicle.since(at(10));
         let seen: Vec<_> = end.snapshots().iter().map(|it| (it.at, it.ready)).collect();
@@ -129,20 +139,20 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_is_a_bar_from_its_begin_to_its_own_end() {
-        let mut chronicle = Chronicle::default();
+    fn fault_end_closes_the_matching_span() {
+        let mut chronicle = RunLog::default();
         let mark = |at, about, what: &str| {
-            Event::Marked(Mark {
+            RunEvent::Marked(Marker {
                 at: Duration::from_secs(at),
                 about,
                 what: what.to_owned(),
                 whom: None,
             })
         };
-        chronicle.hear(&mark(1, About::FaultBegins, "a"));
-        chronicle.hear(&mark(2, About::FaultBegins, "b"));
-        chronicle.hear(&mark(3, About::Fault, "c"));
-        chronicle.hear(&mark(4, About::FaultEnds, "b"));
+        chronicle.record_event(&mark(1, MarkerKind::FaultBegins, "a"));
+        chronicle.record_event(&mark(2, MarkerKind::FaultBegins, "b"));
+        chronicle.record_event(&mark(3, MarkerKind::Fault, "c"));
+        chronicle.record_event(&mark(4, MarkerKind::FaultEnds, "b"));
         let ends: Vec<_> = chronicle.faults().iter().map(|bar| bar.to).collect();
         let at = |seconds| Some(Duration::from_secs(seconds));
         assert_eq!(ends, [None, at(4), at(3)]);

@@ -13,19 +13,19 @@ mod writes;
 
 use std::{fmt::Write, time::Duration};
 
-use self::chronicle::Chronicle;
-use super::{markup::escape, seconds, took};
+use self::chronicle::RunLog;
+use super::{format_elapsed, format_seconds, markup::escape};
 use crate::{
-    report::{AFTERWARDS, Report, Verdict},
+    report::{POST_VIOLATION_PERIOD, Report, Verdict},
     scenario::Scenario,
 };
 
 /// The length of the detail chart at the end of a run. Two minutes fit on one screen.
-const THE_END: Duration = Duration::from_secs(120);
+const DETAIL_WINDOW: Duration = Duration::from_secs(120);
 
 /// Renders the HTML report of a run.
 #[must_use]
-pub fn page(report: &Report, scenario: &Scenario, chronicle: &Chronicle) -> String {
+pub fn render_html(report: &Report, scenario: &Scenario, chronicle: &RunLog) -> String {
     let subject = &report.subject;
     let mut html = String::new();
     let class = match report.verdict {
@@ -47,7 +47,7 @@ pub fn page(report: &Report, scenario: &Scenario, chronicle: &Chronicle) -> Stri
         escape(&subject.world),
         subject.seed,
         escape(&subject.etcd_version),
-        took(report.took),
+        format_elapsed(report.took),
     );
     if let Some(reason) = &report.reason {
         let _ = writeln!(html, "<p class=\"reason\">{}</p>", escape(reason));
@@ -56,20 +56,20 @@ pub fn page(report: &Report, scenario: &Scenario, chronicle: &Chronicle) -> Stri
         let _ = writeln!(html, "<p class=\"said\">{}</p>", escape(&line));
     }
     let _ = writeln!(html, "<p>reproduce: <code>{}</code></p>", escape(&subject.reproduce));
-    html.push_str(&events::just_before(report));
-    let early = up_to_the_violation(report);
-    html.push_str(&pictures(report, early.as_ref(), chronicle));
+    html.push_str(&events::render_before_violation(report));
+    let early = truncate_at_violation(report);
+    html.push_str(&render_charts(report, early.as_ref(), chronicle));
     let until_violation = early.as_ref().map(|early| chronicle.until(early.took));
-    html.push_str(&writes::table(until_violation.as_ref().unwrap_or(chronicle)));
+    html.push_str(&writes::render_table(until_violation.as_ref().unwrap_or(chronicle)));
     html.push_str("<div class=\"columns\">\n");
-    html.push_str(&events::list(early.as_ref().unwrap_or(report)));
+    html.push_str(&events::render_list(early.as_ref().unwrap_or(report)));
     let _ = writeln!(
         html,
         "<section>\n<h2>Scenario</h2>\n<pre>{}</pre>\n</section>\n</div>",
         escape(&scenario.to_string())
     );
     if early.is_some() {
-        let all = writes::table(chronicle) + &events::list(report);
+        let all = writes::render_table(chronicle) + &events::render_list(report);
         let _ = writeln!(
             html,
             "<details>\n<summary>Full run, including events after the \
@@ -80,8 +80,8 @@ pub fn page(report: &Report, scenario: &Scenario, chronicle: &Chronicle) -> Stri
 }
 
 /// Returns the report truncated shortly after the first invariant violation, if the run continued beyond that.
-fn up_to_the_violation(report: &Report) -> Option<Report> {
-    let took = report.violations.first()?.at + AFTERWARDS;
+fn truncate_at_violation(report: &Report) -> Option<Report> {
+    let took = report.violations.first()?.at + POST_VIOLATION_PERIOD;
     if report.took <= took {
         return None;
     }
@@ -95,26 +95,29 @@ fn up_to_the_violation(report: &Report) -> Option<Report> {
 }
 
 /// Renders a detail chart of the end of the run or its first violation, followed by a chart of the whole run.
-fn pictures(report: &Report, early: Option<&Report>, chronicle: &Chronicle) -> String {
-    let all = picture::draw(report, chronicle, Duration::ZERO);
+fn render_charts(report: &Report, early: Option<&Report>, chronicle: &RunLog) -> String {
+    let all = picture::render_chart(report, chronicle, Duration::ZERO);
     if let Some(early) = early {
-        let first =
-            picture::draw(early, &chronicle.until(early.took), early.took.saturating_sub(THE_END));
-        let whole = took(report.took);
+        let first = picture::render_chart(
+            early,
+            &chronicle.until(early.took),
+            early.took.saturating_sub(DETAIL_WINDOW),
+        );
+        let whole = format_elapsed(report.took);
         return format!(
             "<h2>Up to the first violation</h2>\n{first}<details>\n<summary>All \
              {whole}</summary>\n{all}</details>\n"
         );
     }
     // A run barely longer than the detail window needs only one chart.
-    if report.took < THE_END.mul_f64(1.25) {
+    if report.took < DETAIL_WINDOW.mul_f64(1.25) {
         return all;
     }
-    let end = picture::draw(report, chronicle, report.took - THE_END);
+    let end = picture::render_chart(report, chronicle, report.took - DETAIL_WINDOW);
     format!(
         "<h2>The last {}</h2>\n{end}<details>\n<summary>All {}</summary>\n{all}</details>\n",
-        took(THE_END),
-        took(report.took),
+        format_elapsed(DETAIL_WINDOW),
+        format_elapsed(report.took),
     )
 }
 
@@ -159,16 +162,17 @@ mod tests {
 
     use super::*;
     use crate::{
-        overheard::{Planned, Plans},
-        report::{Moment, StepReport, Subject},
-        run::{About, ClusterSnapshot, Event, Mark, Role},
+        overheard::{LoggedPlan, LoggedPlans},
+        report::{RunParameters, StepReport, TimelineEntry},
+        run::{ClusterSnapshot, Marker, MarkerKind, PodRole, RunEvent},
         scenario::parse,
     };
 
-    fn report() -> Report {
-        let moment = |at, what: &str| Moment { at: Duration::from_secs(at), what: what.to_owned() };
+    fn sample_report() -> Report {
+        let moment =
+            |at, what: &str| TimelineEntry { at: Duration::from_secs(at), what: what.to_owned() };
         Report {
-            subject: Subject {
+            subject: RunParameters {
                 scenario: "a <b>".to_owned(),
                 reproduce: "scenarios run x --seed 7".to_owned(),
                 ..Report::sample().subject
@@ -190,10 +194,10 @@ mod tests {
         }
     }
 
-    fn chronicle() -> Chronicle {
-        let mut chronicle = Chronicle::default();
-        for (at, role) in [(1, Role::Leader), (2, Role::Leader), (6, Role::Silent)] {
-            chronicle.hear(&Event::Looked(Box::new(ClusterSnapshot {
+    fn sample_run_log() -> RunLog {
+        let mut chronicle = RunLog::default();
+        for (at, role) in [(1, PodRole::Leader), (2, PodRole::Leader), (6, PodRole::Silent)] {
+            chronicle.record_event(&RunEvent::Looked(Box::new(ClusterSnapshot {
                 at: Duration::from_secs(at),
                 pods: [("demo-0".to_owned(), role)].into(),
                 margin: Some(0),
@@ -206,18 +210,20 @@ mod tests {
                     message: "it is <full>".to_owned(),
                 }],
                 writes: [("MemberAdd".to_owned(), 1), ("PATCH configmaps".to_owned(), 2)].into(),
-                plans: Plans {
+                plans: LoggedPlans {
                     previous: None,
                     new: vec![
-                        Planned::acting("add members", "AddLearner"),
-                        Planned::waiting("promote learners", "LearnerStarting"),
+                        LoggedPlan::with_action("add members", "AddLearner"),
+                        LoggedPlan::with_waiting_reason("promote learners", "LearnerStarting"),
                     ],
                 },
                 destructive_calls: Vec::new(),
             })));
         }
-        for (at, about) in [(1, About::User), (3, About::FaultBegins), (8, About::Violation)] {
-            chronicle.hear(&Event::Marked(Mark {
+        for (at, about) in
+            [(1, MarkerKind::User), (3, MarkerKind::FaultBegins), (8, MarkerKind::Violation)]
+        {
+            chronicle.record_event(&RunEvent::Marked(Marker {
                 at: Duration::from_secs(at),
                 about,
                 what: "a <thing>".to_owned(),
@@ -228,10 +234,10 @@ mod tests {
     }
 
     #[test]
-    fn the_page_has_everything_in_it_and_asks_for_nothing_else() {
+    fn page_is_complete_and_self_contained() {
         let text = "cluster demo: size 1, version 3.5.21\nstep \"a\"\n create the cluster\n";
         let scenario = parse(text).unwrap_or_else(|wrong| panic!("{wrong:?}"));
-        let html = page(&report(), &scenario, &chronicle());
+        let html = render_html(&sample_report(), &scenario, &sample_run_log());
         for part in [
             "a &lt;b&gt;",
             "SAFETY",
@@ -249,13 +255,13 @@ mod tests {
         ] {
             assert!(html.contains(part), "{part} is missing:\n{html}");
         }
-        let long = Report { took: Duration::from_secs(400), ..report() };
-        let html = page(&long, &scenario, &chronicle());
+        let long = Report { took: Duration::from_secs(400), ..sample_report() };
+        let html = render_html(&long, &scenario, &sample_run_log());
         assert!(html.contains("<h2>The last 120.00 s</h2>") && html.contains("All 400.00 s"));
         let at = Duration::from_secs(2);
         let violations =
             vec![chaos::Violation { invariant: "a rule", at, evidence: String::new() }];
-        let html = page(&Report { violations, ..long }, &scenario, &chronicle());
+        let html = render_html(&Report { violations, ..long }, &scenario, &sample_run_log());
         let (open, folded) = html.split_once("<details>").expect("later events are collapsed");
         assert!(
             open.contains("demo-0: leader") && !open.contains("demo-0: running, not responding")

@@ -28,23 +28,23 @@ use self::world::KubeWorld;
 use crate::{
     kubernetes::{
         KubeOptions,
-        commands::Commands,
+        commands::HostCommandTable,
         connection::Connection,
         namespace::RunNamespace,
         operator::Operator,
-        reach::{Reach, Way},
-        sampler::Sampler,
+        reach::{PodAccessMode, PodDialer},
+        sampler::StatusSampler,
         surroundings,
     },
-    report::{Moment, Verdict},
-    run::{Event, Ran, Request, Tell},
+    report::{TimelineEntry, Verdict},
+    run::{EventSink, RunEvent, RunRequest, RunResult},
     runner,
-    user::{User, WITH_CLAIMS},
-    world::{CannotBegin, OperatorWire},
+    user::{OBJECTS_WITH_PVCS, User},
+    world::{OperatorInterceptor, WorldSetupError},
 };
 
 /// The time that an interrupted run gets to finish. It may be stuck on a frozen API server.
-const ENDING: Duration = Duration::from_secs(10);
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Runs a scenario on a real Kubernetes cluster.
 ///
@@ -53,47 +53,51 @@ const ENDING: Duration = Duration::from_secs(10);
 /// Fails if no usable cluster is available.
 pub fn run(
     options: &KubeOptions,
-    commands: &Commands,
-    request: &Request,
-    tell: Tell<'_>,
-) -> Result<Ran, CannotBegin> {
+    commands: &HostCommandTable,
+    request: &RunRequest,
+    tell: EventSink<'_>,
+) -> Result<RunResult, WorldSetupError> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build()
-        .map_err(|error| CannotBegin(format!("failed to start the world: {error}")))?;
-    let ran = runtime.block_on(visit(options, commands, request, tell));
+        .map_err(|error| WorldSetupError(format!("failed to start the world: {error}")))?;
+    let ran = runtime.block_on(run_with_cleanup(options, commands, request, tell));
     // Do not wait for watches that are stuck on an unresponsive API server.
     runtime.shutdown_background();
     ran
 }
 
-async fn visit(
+async fn run_with_cleanup(
     options: &KubeOptions,
-    commands: &Commands,
-    request: &Request,
-    tell: Tell<'_>,
-) -> Result<Ran, CannotBegin> {
+    commands: &HostCommandTable,
+    request: &RunRequest,
+    tell: EventSink<'_>,
+) -> Result<RunResult, WorldSetupError> {
     let scenario = &request.scenario;
     // Listen before creating anything, so that a signal during setup is not lost.
-    let mut signals = Signals::listen()?;
+    let mut signals = SignalListener::listen()?;
     let connection = Connection::open(options).await?;
     surroundings::check(&connection.kube, &scenario.surroundings).await?;
-    let namespace = RunNamespace::enter(&connection.kube, options.namespace.as_deref()).await?;
-    namespace.has_room_for(&scenario.cluster.name, request.adapter.as_deref()).await?;
+    let namespace =
+        RunNamespace::use_or_create(&connection.kube, options.namespace.as_deref()).await?;
+    namespace
+        .check_cluster_name_is_free(&scenario.cluster.name, request.adapter.as_deref())
+        .await?;
     let settled = tokio::select! {
-        settled = settle(options, commands, &connection, &namespace, request) => settled,
-        () = signals.next() => Err(CannotBegin("the run was interrupted".to_owned())),
+        settled = set_up_world(options, commands, &connection, &namespace, request) => settled,
+        () = signals.next() => Err(WorldSetupError("the run was interrupted".to_owned())),
     };
     let (lived, unmended) = match settled {
         Ok((world, user)) => {
             let parts = (&*world, &user);
-            let living = AssertUnwindSafe(live(&connection, &namespace, parts, tell, request));
+            let living =
+                AssertUnwindSafe(run_scenario(&connection, &namespace, parts, tell, request));
             let lived = tokio::select! {
                 lived = living.catch_unwind() => lived,
-                () = interruption(&mut signals, &world.interrupted) => Ok(Ok(Ran::crashed("the run was interrupted".to_owned(), Duration::ZERO))),
+                () = wait_for_interrupt(&mut signals, &world.interrupted) => Ok(Ok(RunResult::crashed("the run was interrupted".to_owned(), Duration::ZERO))),
             };
-            (lived, user.mend_everything().await)
+            (lived, user.heal_all_faults().await)
         }
         Err(cannot) => (Ok(Err(cannot)), Vec::new()),
     };
@@ -105,7 +109,7 @@ async fn visit(
         eprintln!("kept namespace {} for inspection", namespace.name);
     } else {
         let left = tokio::select! {
-            left = namespace.leave(&scenario.cluster.name, &WITH_CLAIMS, request.adapter.as_deref()) => left,
+            left = namespace.clean_up(&scenario.cluster.name, &OBJECTS_WITH_PVCS, request.adapter.as_deref()) => left,
             () = signals.next() => Err(format!("cleanup was interrupted; namespace {} was left behind", namespace.name)),
         };
         if let Err(why) = left {
@@ -116,23 +120,24 @@ async fn visit(
 }
 
 /// Creates the world and the user for a run in its namespace.
-async fn settle(
+async fn set_up_world(
     options: &KubeOptions,
-    commands: &Commands,
+    commands: &HostCommandTable,
     connection: &Connection,
     namespace: &RunNamespace,
-    Request { scenario, adapter, .. }: &Request,
-) -> Result<(Arc<KubeWorld>, User), CannotBegin> {
+    RunRequest { scenario, adapter, .. }: &RunRequest,
+) -> Result<(Arc<KubeWorld>, User), WorldSetupError> {
     #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
     let clock = Clock::starting_at(Timestamp::now());
     let (kube, namespace) = (connection.kube.clone(), namespace.name.as_str());
-    let reach = Arc::new(Reach::start(connection, namespace, options.reach));
-    let wire = Arc::new(OperatorWire::default());
+    let reach = Arc::new(PodDialer::start(connection, namespace, options.reach));
+    let wire = Arc::new(OperatorInterceptor::default());
     let (choice, calls) = (&options.operator, wire.clone());
     let operator =
-        Operator::choose(choice, connection, namespace, &reach, calls, adapter.as_deref()).await?;
+        Operator::find_or_start(choice, connection, namespace, &reach, calls, adapter.as_deref())
+            .await?;
     let world = Arc::new(KubeWorld {
-        sampler: Sampler::start(
+        sampler: StatusSampler::start(
             kube.clone(),
             namespace,
             &scenario.cluster.name,
@@ -151,34 +156,34 @@ async fn settle(
         interrupted: Arc::default(),
     });
     let user = User::new(world.clone(), namespace).await;
-    let user = user.map_err(|failed| CannotBegin(failed.to_string()))?;
+    let user = user.map_err(|failed| WorldSetupError(failed.to_string()))?;
     Ok((world, user.with_image(options.image.clone())))
 }
 
-async fn live(
+async fn run_scenario(
     connection: &Connection,
     namespace: &RunNamespace,
     (world, user): (&KubeWorld, &User),
-    tell: Tell<'_>,
-    request: &Request,
-) -> Result<Ran, CannotBegin> {
-    let say = |tell: Tell<'_>, what: String| {
+    tell: EventSink<'_>,
+    request: &RunRequest,
+) -> Result<RunResult, WorldSetupError> {
+    let say = |tell: EventSink<'_>, what: String| {
         let at = world.clock.elapsed();
-        tell(Event::Happened(Moment { at, what }));
+        tell(RunEvent::Happened(TimelineEntry { at, what }));
     };
     let (server, operator) = (&connection.config.cluster_url, world.operator.describe());
     say(tell, format!("{server}, namespace {}; {operator}", namespace.name));
-    let outcome = runner::run_as(user, request, tell).await;
-    say(tell, seen(world));
-    Ok(Ran { outcome, trace_hash: None, trace: Vec::new(), effort: None })
+    let outcome = runner::run_request(user, request, tell).await;
+    say(tell, sampling_summary(world));
+    Ok(RunResult { outcome, trace_hash: None, trace: Vec::new(), effort: None })
 }
 
 /// Summarizes the status samples, and how the pods were reached.
-fn seen(world: &KubeWorld) -> String {
-    let found = world.sampler.found();
-    let way = match world.reach.way() {
-        Some(Way::Direct) => "directly by IP address",
-        Some(Way::Forward) => "through kubectl port-forward",
+fn sampling_summary(world: &KubeWorld) -> String {
+    let found = world.sampler.results();
+    let way = match world.reach.access_mode() {
+        Some(PodAccessMode::Direct) => "directly by IP address",
+        Some(PodAccessMode::Forward) => "through kubectl port-forward",
         None => "at no time",
     };
     format!(
@@ -191,25 +196,26 @@ fn seen(world: &KubeWorld) -> String {
 }
 
 /// Sets `flag` on the first signal. Completes after `SHUTDOWN_GRACE_PERIOD` or on a second signal.
-async fn interruption(signals: &mut Signals, flag: &AtomicBool) {
+async fn wait_for_interrupt(signals: &mut SignalListener, flag: &AtomicBool) {
     signals.next().await;
     flag.store(true, Ordering::Relaxed);
     tokio::select! {
-        () = sleep(ENDING) => {}
+        () = sleep(SHUTDOWN_GRACE_PERIOD) => {}
         () = signals.next() => {}
     }
 }
 
-struct Signals {
+struct SignalListener {
     interrupt: Signal,
     terminate: Signal,
 }
 
-impl Signals {
-    fn listen() -> Result<Self, CannotBegin> {
+impl SignalListener {
+    fn listen() -> Result<Self, WorldSetupError> {
         let listen = |kind| {
-            signal(kind)
-                .map_err(|error| CannotBegin(format!("failed to install signal handlers: {error}")))
+            signal(kind).map_err(|error| {
+                WorldSetupError(format!("failed to install signal handlers: {error}"))
+            })
         };
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,

@@ -4,10 +4,10 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 
 use k8s_openapi::api::core::v1::Pod;
 
-use crate::kubernetes::commands::Told;
+use crate::kubernetes::commands::CommandEnv;
 
 /// Returns the `POD`, `NODE`, `POD_IP` and `CONTAINER_ID` variables for a pod.
-pub(super) fn about(pod: &Pod) -> Told {
+pub(super) fn pod_variables(pod: &Pod) -> CommandEnv {
     let status = pod.status.clone().unwrap_or_default();
     let containers = status.container_statuses.unwrap_or_default();
     let container = containers.into_iter().find_map(|it| it.container_id);
@@ -23,7 +23,7 @@ pub(super) fn about(pod: &Pod) -> Told {
 }
 
 /// Returns the source address that this machine uses to reach `pod`. No packet is sent.
-pub(super) fn this_machine(pod: IpAddr) -> Option<IpAddr> {
+pub(super) fn local_source_address(pod: IpAddr) -> Option<IpAddr> {
     let any: IpAddr = if pod.is_ipv4() {
         std::net::Ipv4Addr::UNSPECIFIED.into()
     } else {
@@ -57,12 +57,12 @@ mod tests {
             ("POD_IP", "10.0.0.7"),
             ("CONTAINER_ID", "0123ab"),
         ];
-        assert_eq!(about(&pod), expected.map(|(name, value)| (name, value.to_owned())));
+        assert_eq!(pod_variables(&pod), expected.map(|(name, value)| (name, value.to_owned())));
     }
 
     #[test]
-    fn this_machine_has_an_address_towards_itself() {
-        let own = this_machine("127.0.0.1".parse().expect("an address"));
+    fn finds_source_address_for_loopback() {
+        let own = local_source_address("127.0.0.1".parse().expect("an address"));
         assert_eq!(own, "127.0.0.1".parse().ok());
     }
 }

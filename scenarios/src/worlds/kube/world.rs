@@ -22,33 +22,36 @@ use parking_lot::Mutex;
 use simulator::{clock::Clock, kubernetes::kubelet::Power, net::BoxFuture};
 use tokio::task::JoinSet;
 
-use super::told::{about, this_machine};
+use super::told::{local_source_address, pod_variables};
 use crate::{
     adapter::Adapter,
-    kubectl::{chain, failed},
+    kubectl::{format_error_chain, kubernetes_error},
     kubernetes::{
-        commands::{Commands, Offer, Told},
+        commands::{CommandEnv, HostCommand, HostCommandTable},
         operator::Operator,
-        reach::Reach,
-        sampler::Sampler,
+        reach::PodDialer,
+        sampler::StatusSampler,
     },
-    world::{Calls, Done, OperatorWire, Packets, Strike, World, WorldFailed, lacks},
+    world::{
+        ActiveFault, CallCounts, NetworkFault, OperatorInterceptor, World, WorldOperationError,
+        WorldResult, unsupported_error,
+    },
 };
 
 /// How long requests to the API server may keep failing before an observation fails.
-const PATIENCE: Duration = Duration::from_secs(120);
+const API_RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A real Kubernetes cluster, with this machine as the user's.
 pub(super) struct KubeWorld {
     pub(super) kube: kube::Client,
     pub(super) namespace: String,
-    pub(super) commands: Commands,
-    pub(super) reach: Arc<Reach>,
+    pub(super) commands: HostCommandTable,
+    pub(super) reach: Arc<PodDialer>,
     pub(super) operator: Arc<Operator>,
     /// Intercepts the operator's calls, if it runs in this process.
-    pub(super) wire: Arc<OperatorWire>,
+    pub(super) wire: Arc<OperatorInterceptor>,
     pub(super) adapter: Option<Arc<Adapter>>,
-    pub(super) sampler: Sampler,
+    pub(super) sampler: StatusSampler,
     pub(super) clock: Clock,
     /// The user's background tasks, which are aborted when the run ends.
     pub(super) tasks: Mutex<JoinSet<()>>,
@@ -58,16 +61,26 @@ pub(super) struct KubeWorld {
 
 impl KubeWorld {
     /// Runs the `begin` command, after registering `end` as its undo step.
-    async fn lasting(&self, it: &Strike, (begin, end): (Offer, Offer), told: Told) -> Done {
-        self.commands.need(begin)?;
-        self.will_run(it, end, told.clone())?;
+    async fn run_with_undo(
+        &self,
+        it: &ActiveFault,
+        (begin, end): (HostCommand, HostCommand),
+        told: CommandEnv,
+    ) -> WorldResult {
+        self.commands.check_defined(begin)?;
+        self.register_undo_command(it, end, told.clone())?;
         self.commands.run(begin, &told).await
     }
 
-    fn will_run(&self, it: &Strike, end: Offer, told: Told) -> Done {
-        self.commands.need(end)?;
+    fn register_undo_command(
+        &self,
+        it: &ActiveFault,
+        end: HostCommand,
+        told: CommandEnv,
+    ) -> WorldResult {
+        self.commands.check_defined(end)?;
         let commands = Arc::new(self.commands.clone());
-        it.ends_with(move || {
+        it.add_async_undo(move || {
             let (commands, told) = (Arc::clone(&commands), told.clone());
             async move { commands.run(end, &told).await }
         });
@@ -75,30 +88,33 @@ impl KubeWorld {
     }
 
     /// Returns the command variables, including those of the fault's target pod.
-    async fn told_of(&self, it: &Strike) -> Result<Told, WorldFailed> {
+    async fn victim_variables(&self, it: &ActiveFault) -> Result<CommandEnv, WorldOperationError> {
         let pods: Api<Pod> = Api::namespaced(self.kube.clone(), &self.namespace);
         let pod = pods.get(&it.victim.pod).await;
-        let pod = pod.map_err(|error| failed(&format!("read pod {}", it.victim.pod), error))?;
-        let mut told = self.told();
-        told.extend(about(&pod));
+        let pod =
+            pod.map_err(|error| kubernetes_error(&format!("read pod {}", it.victim.pod), error))?;
+        let mut told = self.common_variables();
+        told.extend(pod_variables(&pod));
         Ok(told)
     }
 
     /// Returns the variables that every host command receives.
-    fn told(&self) -> Told {
-        let mut told =
-            vec![("NAMESPACE", self.namespace.clone()), ("NODES", self.reach.nodes().join(" "))];
-        told.extend(self.reach.control_plane().map(|node| ("CONTROL_PLANE", node)));
+    fn common_variables(&self) -> CommandEnv {
+        let mut told = vec![
+            ("NAMESPACE", self.namespace.clone()),
+            ("NODES", self.reach.node_names().join(" ")),
+        ];
+        told.extend(self.reach.control_plane_node().map(|node| ("CONTROL_PLANE", node)));
         told
     }
 
     /// Returns the addresses that a partitioned member cannot reach: the other pods in the namespace, the operator and
     /// this machine.
-    fn others(&self, own: IpAddr) -> Vec<IpAddr> {
-        let addresses = self.reach.addresses();
+    fn partition_peers(&self, own: IpAddr) -> Vec<IpAddr> {
+        let addresses = self.reach.pod_ips();
         let mut others: Vec<IpAddr> = addresses.iter().map(|(_, address)| *address).collect();
-        others.extend(self.operator.addresses());
-        others.extend(this_machine(own));
+        others.extend(self.operator.pod_ips());
+        others.extend(local_source_address(own));
         others.retain(|other| *other != own);
         others.sort_unstable();
         others.dedup();
@@ -133,7 +149,7 @@ impl World for KubeWorld {
         let (reach, host, tls) = (Arc::clone(&self.reach), host.to_owned(), tls.cloned());
         Box::pin(async move {
             let dialled = reach.dial(&host, port, tls.as_ref()).await;
-            dialled.map_err(|error| chain(&error))
+            dialled.map_err(|error| format_error_chain(&error))
         })
     }
 
@@ -142,18 +158,18 @@ impl World for KubeWorld {
     }
 
     fn patience(&self) -> Duration {
-        PATIENCE
+        API_RETRY_TIMEOUT
     }
 
-    fn calls(&self) -> Option<Calls> {
-        self.operator.calls()
+    fn calls(&self) -> Option<CallCounts> {
+        self.operator.call_counts()
     }
 
     fn crashed(&self) -> Option<String> {
         if self.interrupted.load(Ordering::Relaxed) {
             return Some("the run was interrupted".to_owned());
         }
-        self.operator.crashed()
+        self.operator.crash_reason()
     }
 
     fn lacks_its_operator(&self) -> bool {
@@ -161,71 +177,86 @@ impl World for KubeWorld {
     }
 
     fn noticed(&self) -> Vec<Violation> {
-        self.sampler.found().violations
+        self.sampler.results().violations
     }
 
-    fn wire(&self) -> Result<&Arc<OperatorWire>, WorldFailed> {
+    fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
         let is_seen = self.operator.is_in_process();
         is_seen
             .then_some(&self.wire)
-            .ok_or_else(|| lacks(" (supported with --operator in-process)"))
+            .ok_or_else(|| unsupported_error(" (supported with --operator in-process)"))
     }
 
-    async fn kill_operator(&self) -> Done {
-        self.operator.kill_once().await
+    async fn kill_operator(&self) -> WorldResult {
+        self.operator.kill_and_restart().await
     }
 
-    async fn stop_operator(&self, it: &Strike) -> Done {
+    async fn stop_operator(&self, it: &ActiveFault) -> WorldResult {
         let operator = Arc::clone(&self.operator);
-        it.ends_with(move || {
+        it.add_async_undo(move || {
             let operator = Arc::clone(&operator);
             async move { operator.start().await }
         });
         self.operator.stop().await
     }
 
-    async fn pause_operator(&self, it: &Strike) -> Done {
+    async fn pause_operator(&self, it: &ActiveFault) -> WorldResult {
         let operator = Arc::clone(&self.operator);
-        it.ends_with(move || {
+        it.add_async_undo(move || {
             let operator = Arc::clone(&operator);
-            async move { operator.pause(false).await }
+            async move { operator.set_paused(false).await }
         });
-        self.operator.pause(true).await
+        self.operator.set_paused(true).await
     }
 
-    async fn stop_api_server(&self, it: &Strike) -> Done {
-        self.lasting(it, (Offer::ApiKill, Offer::ApiStart), self.told()).await
+    async fn stop_api_server(&self, it: &ActiveFault) -> WorldResult {
+        self.run_with_undo(
+            it,
+            (HostCommand::ApiKill, HostCommand::ApiStart),
+            self.common_variables(),
+        )
+        .await
     }
 
-    async fn freeze_api_server(&self, it: &Strike) -> Done {
-        self.lasting(it, (Offer::ApiFreeze, Offer::ApiThaw), self.told()).await
+    async fn freeze_api_server(&self, it: &ActiveFault) -> WorldResult {
+        self.run_with_undo(
+            it,
+            (HostCommand::ApiFreeze, HostCommand::ApiThaw),
+            self.common_variables(),
+        )
+        .await
     }
 
-    async fn kill(&self, it: &Strike) -> Done {
-        self.commands.need(Offer::Kill)?;
-        self.commands.run(Offer::Kill, &self.told_of(it).await?).await
+    async fn kill(&self, it: &ActiveFault) -> WorldResult {
+        self.commands.check_defined(HostCommand::Kill)?;
+        self.commands.run(HostCommand::Kill, &self.victim_variables(it).await?).await
     }
 
-    async fn freeze(&self, it: &Strike) -> Done {
-        self.lasting(it, (Offer::Pause, Offer::Resume), self.told_of(it).await?).await
+    async fn freeze(&self, it: &ActiveFault) -> WorldResult {
+        self.run_with_undo(
+            it,
+            (HostCommand::Pause, HostCommand::Resume),
+            self.victim_variables(it).await?,
+        )
+        .await
     }
 
     /// Partitions the member. Its own node still reaches it, so probes keep passing, as when an overlay network fails.
-    async fn disturb(&self, it: &Strike, packets: Packets) -> Done {
-        let Packets::Lost { to, from } = packets else {
-            return Err(lacks(""));
+    async fn disturb(&self, it: &ActiveFault, packets: NetworkFault) -> WorldResult {
+        let NetworkFault::Lost { to, from } = packets else {
+            return Err(unsupported_error(""));
         };
-        self.commands.need(Offer::Cut)?;
-        let addresses = self.reach.addresses();
+        self.commands.check_defined(HostCommand::Cut)?;
+        let addresses = self.reach.pod_ips();
         let own = addresses.iter().find(|(uid, _)| *uid == it.victim.uid);
         let own = own.map(|(_, address)| *address).ok_or_else(|| {
-            WorldFailed::Etcd(format!(
+            WorldOperationError::Etcd(format!(
                 "cannot partition pod {}: it has no IP address",
                 it.victim.pod
             ))
         })?;
-        self.will_run(it, Offer::Heal, self.told())?;
-        for other in self.others(own) {
+        self.register_undo_command(it, HostCommand::Heal, self.common_variables())?;
+        for other in self.partition_peers(own) {
             let is_at_it = |uid: &str| addresses.iter().any(|it| it.0 == uid && it.1 == other);
             if it.victim.peer.as_ref().is_some_and(|peer| !is_at_it(&peer.uid)) {
                 continue;
@@ -233,30 +264,30 @@ impl World for KubeWorld {
             for (_, from, to) in
                 [(to, other, own), (from, own, other)].into_iter().filter(|(wanted, ..)| *wanted)
             {
-                let mut told = self.told();
+                let mut told = self.common_variables();
                 told.extend([("FROM_IP", from.to_string()), ("TO_IP", to.to_string())]);
-                self.commands.run(Offer::Cut, &told).await?;
+                self.commands.run(HostCommand::Cut, &told).await?;
             }
         }
         Ok(())
     }
 
-    async fn power(&self, it: &Strike, power: Power) -> Done {
+    async fn power(&self, it: &ActiveFault, power: Power) -> WorldResult {
         let offers = match power {
-            Power::Off => (Offer::NodeOff, Offer::NodeOn),
-            Power::KubeletDown => (Offer::KubeletDown, Offer::KubeletUp),
-            Power::OldFiles | Power::On => return Err(lacks("")),
+            Power::Off => (HostCommand::NodeOff, HostCommand::NodeOn),
+            Power::KubeletDown => (HostCommand::KubeletDown, HostCommand::KubeletUp),
+            Power::OldFiles | Power::On => return Err(unsupported_error("")),
         };
-        self.lasting(it, offers, self.told_of(it).await?).await
+        self.run_with_undo(it, offers, self.victim_variables(it).await?).await
     }
 
     /// Powers off a node and deletes its Node object. The machine is powered on again at the end of the run, and its
     /// kubelet re-registers it.
-    async fn remove_node(&self, it: &Strike) -> Done {
+    async fn remove_node(&self, it: &ActiveFault) -> WorldResult {
         self.power(it, Power::Off).await?;
         let nodes: Api<Node> = Api::all(self.kube.clone());
         let deleted = nodes.delete(&it.victim.node, &DeleteParams::default()).await;
         let doing = format!("delete node {}", it.victim.node);
-        deleted.map(drop).map_err(|error| failed(&doing, error))
+        deleted.map(drop).map_err(|error| kubernetes_error(&doing, error))
     }
 }

@@ -21,12 +21,12 @@ use ranges::covers;
 const ROOT: &str = "root";
 
 /// Permission types, as in `authpb`. Higher values grant both read and write.
-const READ: i32 = 0;
-const WRITE: i32 = 1;
+const PERMISSION_READ: i32 = 0;
+const PERMISSION_WRITE: i32 = 1;
 
 /// The user who sent a request and the auth revision at which it was authenticated. Revision 0 means unauthenticated.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(super) struct Asker {
+pub(super) struct AuthInfo {
     #[prost(string, tag = "1")]
     pub(super) user: String,
     #[prost(uint64, tag = "2")]
@@ -35,7 +35,7 @@ pub(super) struct Asker {
 
 /// The users, roles and login tokens, and whether authentication is enabled.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Auth {
+pub(super) struct AuthStore {
     #[prost(bool, tag = "1")]
     pub(super) enabled: bool,
     #[prost(uint64, tag = "2")]
@@ -143,28 +143,28 @@ pub(super) struct Login {
     pub(super) token: String,
 }
 
-type Done = Result<(), AuthFailure>;
+type AuthResult = Result<(), AuthFailure>;
 
-impl Auth {
+impl AuthStore {
     /// Returns the auth revision, which increases with every change.
     pub(super) fn revision(&self) -> u64 {
         self.changes + 1
     }
 
     /// Returns the caller identified by the certificate common name `name`.
-    pub(super) fn by_certificate(&self, name: &str) -> Asker {
-        Asker { user: name.to_owned(), revision: self.revision() }
+    pub(super) fn authenticate_certificate(&self, name: &str) -> AuthInfo {
+        AuthInfo { user: name.to_owned(), revision: self.revision() }
     }
 
     /// Returns the caller that `token` was issued to.
-    pub(super) fn by_token(&self, token: &str) -> Result<Asker, AuthFailure> {
+    pub(super) fn authenticate_token(&self, token: &str) -> Result<AuthInfo, AuthFailure> {
         let token = token.trim_start_matches("Bearer ");
         let user = self.logins.get(token).ok_or(AuthFailure::BadToken)?;
-        Ok(self.by_certificate(user))
+        Ok(self.authenticate_certificate(user))
     }
 
     /// Checks that `password` is the password of `user`.
-    pub(super) fn check_password(&self, user: &str, password: &str) -> Done {
+    pub(super) fn check_password(&self, user: &str, password: &str) -> AuthResult {
         if !self.enabled {
             return Err(AuthFailure::NotEnabled);
         }
@@ -174,7 +174,7 @@ impl Auth {
     }
 
     /// Checks that the caller has the root role, if authentication is enabled.
-    pub(super) fn check_root(&self, asker: &Asker) -> Done {
+    pub(super) fn check_root(&self, asker: &AuthInfo) -> AuthResult {
         if !self.enabled {
             return Ok(());
         }
@@ -187,22 +187,28 @@ impl Auth {
     }
 
     /// Checks that the caller is authenticated, if authentication is enabled.
-    pub(super) fn check_known(&self, asker: &Asker) -> Done {
+    pub(super) fn check_authenticated(&self, asker: &AuthInfo) -> AuthResult {
         if self.enabled && asker.revision == 0 {
             return Err(AuthFailure::NoUser);
         }
         Ok(())
     }
 
-    pub(super) fn check_read(&self, asker: &Asker, key: &[u8], range_end: &[u8]) -> Done {
-        self.check(asker, key, range_end, READ)
+    pub(super) fn check_read(&self, asker: &AuthInfo, key: &[u8], range_end: &[u8]) -> AuthResult {
+        self.check_permission(asker, key, range_end, PERMISSION_READ)
     }
 
-    pub(super) fn check_write(&self, asker: &Asker, key: &[u8], range_end: &[u8]) -> Done {
-        self.check(asker, key, range_end, WRITE)
+    pub(super) fn check_write(&self, asker: &AuthInfo, key: &[u8], range_end: &[u8]) -> AuthResult {
+        self.check_permission(asker, key, range_end, PERMISSION_WRITE)
     }
 
-    fn check(&self, asker: &Asker, key: &[u8], range_end: &[u8], kind: i32) -> Done {
+    fn check_permission(
+        &self,
+        asker: &AuthInfo,
+        key: &[u8],
+        range_end: &[u8],
+        kind: i32,
+    ) -> AuthResult {
         if !self.enabled {
             return Ok(());
         }
@@ -218,20 +224,24 @@ impl Auth {
         }
         let roles = user.roles.iter().filter_map(|role| self.roles.get(role));
         let permissions = roles.flat_map(|role| &role.permissions);
-        let permissions = permissions.filter(|it| it.kind == kind || it.kind > WRITE);
+        let permissions = permissions.filter(|it| it.kind == kind || it.kind > PERMISSION_WRITE);
         covers(permissions, key, range_end).then_some(()).ok_or(AuthFailure::Denied)
     }
 
-    pub(super) fn users(&self) -> Vec<String> {
+    pub(super) fn user_names(&self) -> Vec<String> {
         self.users.keys().cloned().collect()
     }
 
-    pub(super) fn roles(&self) -> Vec<String> {
+    pub(super) fn role_names(&self) -> Vec<String> {
         self.roles.keys().cloned().collect()
     }
 
     /// Returns the roles of `user`. The caller must be that user or have the root role.
-    pub(super) fn roles_of(&self, asker: &Asker, user: &str) -> Result<Vec<String>, AuthFailure> {
+    pub(super) fn user_roles(
+        &self,
+        asker: &AuthInfo,
+        user: &str,
+    ) -> Result<Vec<String>, AuthFailure> {
         if asker.user != user {
             self.check_root(asker)?;
         }
@@ -240,9 +250,9 @@ impl Auth {
     }
 
     /// Returns the permissions of `role`. The caller must have that role or the root role.
-    pub(super) fn permissions(
+    pub(super) fn role_permissions(
         &self,
-        asker: &Asker,
+        asker: &AuthInfo,
         role: &str,
     ) -> Result<Vec<Permission>, AuthFailure> {
         let own = self.users.get(&asker.user);
@@ -254,7 +264,7 @@ impl Auth {
     }
 
     #[expect(clippy::too_many_lines, reason = "one arm for each change")]
-    pub(super) fn change(&mut self, change: &AuthChange) -> Done {
+    pub(super) fn apply_change(&mut self, change: &AuthChange) -> AuthResult {
         let Some(op) = &change.op else {
             return Ok(());
         };
@@ -273,7 +283,7 @@ impl Auth {
                 }
                 let gone = self.users.remove(&delete.name);
                 gone.ok_or(AuthFailure::NoSuchUser)?;
-                self.log_out(&delete.name);
+                self.revoke_tokens(&delete.name);
             }
             AuthOp::UserPassword(change) => {
                 let user = self.users.get_mut(&change.name);
@@ -281,7 +291,7 @@ impl Auth {
                 if user.password.is_some() {
                     user.password = Some(change.password.clone());
                 }
-                self.log_out(&change.name);
+                self.revoke_tokens(&change.name);
             }
             AuthOp::UserGrant(grant) => {
                 if grant.role != ROOT && !self.roles.contains_key(&grant.role) {
@@ -321,14 +331,14 @@ impl Auth {
                     user.roles.retain(|role| *role != delete.role);
                 }
             }
-            AuthOp::RoleGrant(grant) => self.grant(grant)?,
-            AuthOp::RoleRevoke(revoke) => self.revoke(revoke)?,
+            AuthOp::RoleGrant(grant) => self.grant_permission(grant)?,
+            AuthOp::RoleRevoke(revoke) => self.revoke_permission(revoke)?,
         }
         self.changes += 1;
         Ok(())
     }
 
-    fn revoke(&mut self, revoke: &PbAuthRoleRevokePermissionRequest) -> Done {
+    fn revoke_permission(&mut self, revoke: &PbAuthRoleRevokePermissionRequest) -> AuthResult {
         let role = self.roles.get_mut(&revoke.role);
         let role = role.ok_or(AuthFailure::NoSuchRole)?;
         let before = role.permissions.len();
@@ -340,7 +350,7 @@ impl Auth {
         Ok(())
     }
 
-    fn enable(&mut self) -> Done {
+    fn enable(&mut self) -> AuthResult {
         let root = self.users.get(ROOT).ok_or(AuthFailure::RootMissing)?;
         let has_role = root.roles.iter().any(|role| role == ROOT);
         has_role.then_some(()).ok_or(AuthFailure::RootWithoutRole)?;
@@ -348,7 +358,7 @@ impl Auth {
         Ok(())
     }
 
-    fn add_user(&mut self, add: &PbAuthUserAddRequest) -> Done {
+    fn add_user(&mut self, add: &PbAuthUserAddRequest) -> AuthResult {
         if add.name.is_empty() {
             return Err(AuthFailure::NoUser);
         }
@@ -361,7 +371,7 @@ impl Auth {
         Ok(())
     }
 
-    fn grant(&mut self, grant: &PbAuthRoleGrantPermissionRequest) -> Done {
+    fn grant_permission(&mut self, grant: &PbAuthRoleGrantPermissionRequest) -> AuthResult {
         let wanted = grant.perm.as_ref().ok_or(AuthFailure::NoPermission)?;
         let (key, range_end) = (&wanted.key, &wanted.range_end);
         let is_range = range_end.is_empty() || range_end == &[0] || key < range_end;
@@ -384,7 +394,7 @@ impl Auth {
         Ok(())
     }
 
-    fn log_out(&mut self, user: &str) {
+    fn revoke_tokens(&mut self, user: &str) {
         self.logins.retain(|_, it| it != user);
     }
 }

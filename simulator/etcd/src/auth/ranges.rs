@@ -5,7 +5,7 @@
 use super::Permission;
 
 /// Returns the exclusive end of a range, or `None` if it is unbounded.
-fn end_of(key: &[u8], range_end: &[u8]) -> Option<Vec<u8>> {
+fn exclusive_end(key: &[u8], range_end: &[u8]) -> Option<Vec<u8>> {
     match range_end {
         [] => Some([key, &[0]].concat()),
         [0] => None,
@@ -20,8 +20,8 @@ pub(super) fn covers<'a>(
     range_end: &[u8],
 ) -> bool {
     let permissions: Vec<_> =
-        permissions.map(|it| (it.key.as_slice(), end_of(&it.key, &it.range_end))).collect();
-    let (mut reached, wanted) = (key.to_vec(), end_of(key, range_end));
+        permissions.map(|it| (it.key.as_slice(), exclusive_end(&it.key, &it.range_end))).collect();
+    let (mut reached, wanted) = (key.to_vec(), exclusive_end(key, range_end));
     loop {
         if wanted.as_ref().is_some_and(|wanted| reached >= *wanted) {
             return true;
@@ -43,7 +43,7 @@ pub(super) fn covers<'a>(
 mod tests {
     use super::*;
 
-    fn covered(permissions: &[(&str, &str)], key: &str, end: &str) -> bool {
+    fn is_covered(permissions: &[(&str, &str)], key: &str, end: &str) -> bool {
         let permission = |&(key, end): &(&str, &str)| Permission {
             kind: 0,
             key: key.into(),
@@ -54,11 +54,11 @@ mod tests {
     }
 
     #[test]
-    fn permissions_count_together() {
+    fn adjacent_permissions_combine() {
         let both = [("a", "c"), ("c", "e")];
-        assert!(covered(&both, "b", "d") && covered(&both, "d", ""));
-        assert!(!covered(&both, "b", "f") && !covered(&both, "b", "\0"));
-        assert!(covered(&[("a", "")], "a", "") && !covered(&[("a", "")], "ab", ""));
-        assert!(covered(&[("\0", "\0")], "\0", "\0") && !covered(&[("b", "\0")], "a", "\0"));
+        assert!(is_covered(&both, "b", "d") && is_covered(&both, "d", ""));
+        assert!(!is_covered(&both, "b", "f") && !is_covered(&both, "b", "\0"));
+        assert!(is_covered(&[("a", "")], "a", "") && !is_covered(&[("a", "")], "ab", ""));
+        assert!(is_covered(&[("\0", "\0")], "\0", "\0") && !is_covered(&[("b", "\0")], "a", "\0"));
     }
 }

@@ -2,12 +2,12 @@
 //!
 //! Login tokens are not stored, so they do not survive a restore. Unlike in etcd, passwords are stored unhashed.
 
-use etcd_database::{AUTH_ENABLED, Row};
+use etcd_database::{AUTH_ENABLED_KEY, Row};
 use prost::Message as _;
 
-use super::{Auth, Permission, Role, User};
+use super::{AuthStore, Permission, Role, User};
 
-const REVISION: &str = "authRevision";
+const REVISION_KEY: &str = "authRevision";
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct StoredUser {
@@ -18,11 +18,11 @@ struct StoredUser {
     #[prost(string, repeated, tag = "3")]
     roles: Vec<String>,
     #[prost(message, optional, tag = "4")]
-    options: Option<Options>,
+    options: Option<UserOptions>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-struct Options {
+struct UserOptions {
     #[prost(bool, tag = "1")]
     no_password: bool,
 }
@@ -39,12 +39,12 @@ fn row(key: &str, value: Vec<u8>) -> Row {
     Row { key: key.to_owned().into(), value: value.into() }
 }
 
-impl Auth {
+impl AuthStore {
     /// Returns the rows of the `auth` bucket: the enabled flag and the auth revision.
-    pub(crate) fn rows(&self) -> [Row; 2] {
+    pub(crate) fn auth_rows(&self) -> [Row; 2] {
         [
-            row(AUTH_ENABLED, vec![self.enabled.into()]),
-            row(REVISION, self.revision().to_be_bytes().into()),
+            row(AUTH_ENABLED_KEY, vec![self.enabled.into()]),
+            row(REVISION_KEY, self.revision().to_be_bytes().into()),
         ]
     }
 
@@ -54,7 +54,7 @@ impl Auth {
                 name: name.clone(),
                 password: user.password.clone().unwrap_or_default(),
                 roles: user.roles.clone(),
-                options: Some(Options { no_password: user.password.is_none() }),
+                options: Some(UserOptions { no_password: user.password.is_none() }),
             };
             row(name, stored.encode_to_vec())
         })
@@ -68,12 +68,12 @@ impl Auth {
     }
 
     /// Decodes the rows of the `auth`, `authUsers` and `authRoles` buckets. Returns `None` if a row is malformed.
-    pub(crate) fn read(own: &[Row], users: &[Row], roles: &[Row]) -> Option<Self> {
+    pub(crate) fn from_rows(own: &[Row], users: &[Row], roles: &[Row]) -> Option<Self> {
         let mut auth = Self::default();
         for row in own {
-            if row.key == AUTH_ENABLED {
+            if row.key == AUTH_ENABLED_KEY {
                 auth.enabled = *row.value == [1];
-            } else if row.key == REVISION {
+            } else if row.key == REVISION_KEY {
                 let revision = u64::from_be_bytes(row.value.as_ref().try_into().ok()?);
                 auth.changes = revision.saturating_sub(1);
             }

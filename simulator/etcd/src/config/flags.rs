@@ -10,7 +10,7 @@ use super::Refused;
 
 /// Flags that both etcd 3.5 and 3.6 have, from their `--help`.
 #[rustfmt::skip]
-const EVERYWHERE: &[&str] = &[
+const COMMON_FLAGS: &[&str] = &[
     "advertise-client-urls", "auth-token", "auth-token-ttl", "auto-compaction-mode",
     "auto-compaction-retention", "auto-tls", "backend-batch-interval", "backend-batch-limit",
     "backend-bbolt-freelist-type", "bcrypt-cost", "cert-file", "cipher-suites",
@@ -48,14 +48,14 @@ const EVERYWHERE: &[&str] = &[
 
 /// Flags that etcd 3.6 removed.
 #[rustfmt::skip]
-const ONLY_IN_35: &[&str] = &[
+const FLAGS_REMOVED_IN_3_6: &[&str] = &[
     "enable-v2", "experimental-enable-v2v3", "proxy", "proxy-dial-timeout", "proxy-failure-wait",
     "proxy-read-timeout", "proxy-refresh-interval", "proxy-write-timeout"
 ];
 
 /// Flags that etcd 3.6 added.
 #[rustfmt::skip]
-const SINCE_36: &[&str] = &[
+const FLAGS_ADDED_IN_3_6: &[&str] = &[
     "bootstrap-defrag-threshold-megabytes", "compact-hash-check-time", "compaction-batch-limit",
     "compaction-sleep-interval", "corrupt-check-time", "discovery-cacert", "discovery-cert",
     "discovery-dial-timeout", "discovery-endpoints", "discovery-insecure-skip-tls-verify",
@@ -71,7 +71,7 @@ const SINCE_36: &[&str] = &[
 
 /// Boolean flags, which need no value.
 #[rustfmt::skip]
-const SWITCHES: &[&str] = &[
+const BOOLEAN_FLAGS: &[&str] = &[
     "auto-tls", "client-cert-auth", "discovery-insecure-skip-tls-verify",
     "discovery-insecure-transport", "enable-distributed-tracing", "enable-grpc-gateway",
     "enable-log-rotation", "enable-pprof", "enable-v2", "experimental-compact-hash-check-enabled",
@@ -87,7 +87,7 @@ const SWITCHES: &[&str] = &[
 
 /// Flags that take an integer.
 #[rustfmt::skip]
-const NUMBERS: &[&str] = &[
+const INTEGER_FLAGS: &[&str] = &[
     "election-timeout", "experimental-snapshot-catchup-entries", "heartbeat-interval",
     "max-concurrent-streams", "max-learners", "max-request-bytes", "max-snapshots", "max-txn-ops",
     "max-wals", "quota-backend-bytes", "snapshot-catchup-entries", "snapshot-count"
@@ -95,22 +95,23 @@ const NUMBERS: &[&str] = &[
 
 /// The value type of a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum FlagType {
     Switch,
     Number,
     Text,
 }
 
 /// Returns the value type of a flag, or `None` if this etcd version does not have it.
-pub(super) fn kind(name: &str, quirks: Quirks) -> Option<Kind> {
-    let of_version = if quirks.max_learners_flag { SINCE_36 } else { ONLY_IN_35 };
-    if !EVERYWHERE.contains(&name) && !of_version.contains(&name) {
+pub(super) fn flag_type(name: &str, quirks: Quirks) -> Option<FlagType> {
+    let of_version =
+        if quirks.max_learners_flag { FLAGS_ADDED_IN_3_6 } else { FLAGS_REMOVED_IN_3_6 };
+    if !COMMON_FLAGS.contains(&name) && !of_version.contains(&name) {
         return None;
     }
     Some(match () {
-        () if SWITCHES.contains(&name) => Kind::Switch,
-        () if NUMBERS.contains(&name) => Kind::Number,
-        () => Kind::Text,
+        () if BOOLEAN_FLAGS.contains(&name) => FlagType::Switch,
+        () if INTEGER_FLAGS.contains(&name) => FlagType::Number,
+        () => FlagType::Text,
     })
 }
 
@@ -124,7 +125,7 @@ pub(super) fn parse(
     while let Some(argument) = arguments.next() {
         let bare = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-'));
         let Some(bare) = bare.filter(|bare| !bare.is_empty()) else {
-            return Err(Refused::unverified(format!("'{argument}' is not a valid flag")));
+            return Err(Refused::invalid_flags(format!("'{argument}' is not a valid flag")));
         };
         let (name, mut value) = match bare.split_once('=') {
             Some((name, value)) => (name, Some(value.to_owned())),
@@ -133,18 +134,18 @@ pub(super) fn parse(
         if matches!(name, "h" | "help") {
             return Err(Refused { code: 0, words: vec!["Usage: etcd [flags]".to_owned()] });
         }
-        let Some(kind) = kind(name, quirks) else {
+        let Some(kind) = flag_type(name, quirks) else {
             return Err(Refused::usage(format!("flag provided but not defined: -{name}")));
         };
         if value.is_none() {
             value = match kind {
-                Kind::Switch => Some("true".to_owned()),
-                Kind::Number | Kind::Text => arguments.next().cloned(),
+                FlagType::Switch => Some("true".to_owned()),
+                FlagType::Number | FlagType::Text => arguments.next().cloned(),
             };
         }
         let value =
             value.ok_or_else(|| Refused::usage(format!("flag needs an argument: -{name}")))?;
-        check(name, kind, &value).map_err(Refused::usage)?;
+        validate_value(name, kind, &value).map_err(Refused::usage)?;
         values.insert(name.to_owned(), value);
     }
     Ok(values)
@@ -161,29 +162,31 @@ pub(super) fn add_environment(
             continue;
         };
         let name = name.to_lowercase().replace('_', "-");
-        let Some(kind) = kind(&name, quirks) else {
+        let Some(kind) = flag_type(&name, quirks) else {
             continue;
         };
         if value.is_empty() || values.contains_key(&name) {
             continue;
         }
-        check(&name, kind, value).map_err(|problem| {
-            Refused::unverified(format!("invalid value {value:?} for {variable}: {problem}"))
+        validate_value(&name, kind, value).map_err(|problem| {
+            Refused::invalid_flags(format!("invalid value {value:?} for {variable}: {problem}"))
         })?;
         values.insert(name, value.clone());
     }
     Ok(())
 }
 
-fn check(name: &str, kind: Kind, value: &str) -> Result<(), String> {
+fn validate_value(name: &str, kind: FlagType, value: &str) -> Result<(), String> {
     match kind {
-        Kind::Switch if !matches!(value, "true" | "false" | "1" | "0" | "t" | "f") => {
+        FlagType::Switch if !matches!(value, "true" | "false" | "1" | "0" | "t" | "f") => {
             Err(format!("invalid boolean value {value:?} for -{name}: parse error"))
         }
-        Kind::Number if value.parse::<i64>().is_err() => {
+        FlagType::Number if value.parse::<i64>().is_err() => {
             Err(format!("invalid value {value:?} for flag -{name}: parse error"))
         }
-        Kind::Text if name == "initial-cluster-state" && !matches!(value, "new" | "existing") => {
+        FlagType::Text
+            if name == "initial-cluster-state" && !matches!(value, "new" | "existing") =>
+        {
             Err(format!("invalid value {value:?} for flag -{name}: invalid value"))
         }
         _ => Ok(()),

@@ -16,23 +16,23 @@ use super::{
     urls::Url,
     version::{Quirks, Version},
 };
-use flags::Kind;
-pub(super) use retention::Compaction;
+use flags::FlagType;
+pub(super) use retention::AutoCompaction;
 pub(super) use tls::{PeerTls, ServerTls};
 
 const DEFAULT_NAME: &str = "default";
-const MAX_REQUEST_BYTES: u64 = 1536 * 1024;
+const DEFAULT_MAX_REQUEST_BYTES: u64 = 1536 * 1024;
 /// The default of `--max-txn-ops`.
-const MAX_TXN_OPS: u64 = 128;
+const DEFAULT_MAX_TXN_OPS: u64 = 128;
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
 const DEFAULT_QUOTA: i64 = 2 * 1024 * 1024 * 1024;
-const DEFAULT_CATCH_UP: u64 = 5_000;
+const DEFAULT_CATCH_UP_ENTRIES: u64 = 5_000;
 const DEFAULT_COMPACT_HASH_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const MAX_ELECTION_MS: u64 = 50_000;
 
 /// Flags that the simulator rejects, because they affect clients or peers and are not modelled.
-const NOT_MODELLED: &[&str] = &[
+const UNMODELLED_FLAGS: &[&str] = &[
     "auto-tls",
     "discovery",
     "discovery-srv",
@@ -68,7 +68,7 @@ pub(super) struct Config {
     pub(super) force_new_cluster: bool,
     pub(super) quota: i64,
     /// The auto-compaction policy, if enabled.
-    pub(super) compaction: Option<Compaction>,
+    pub(super) compaction: Option<AutoCompaction>,
     /// Whether members compare hashes after each compaction (`CompactHashCheck`).
     pub(super) compares_hashes: bool,
     /// `--compact-hash-check-time`: how often the leader looks for a new compaction to compare.
@@ -104,7 +104,7 @@ impl Refused {
         Self { code: 2, words: vec![problem, "Usage:".to_owned()] }
     }
 
-    fn unverified(problem: impl ToString) -> Self {
+    fn invalid_flags(problem: impl ToString) -> Self {
         let problem = Value::String(problem.to_string());
         let line =
             format!(r#"{{"level":"warn","msg":"failed to verify flags","error":{problem}}}"#);
@@ -130,19 +130,19 @@ impl Config {
         let file = values.get("config-file").or_else(|| environment.get("ETCD_CONFIG_FILE"));
         let from_file = file.filter(|file| !file.is_empty()).cloned();
         match &from_file {
-            Some(path) => values = read_file(path, files, quirks)?,
+            Some(path) => values = read_config_file(path, files, quirks)?,
             None => flags::add_environment(&mut values, environment, quirks)?,
         }
-        let values = Values { values, from_file: from_file.is_some() };
-        values.refuse_what_is_not_modelled()?;
-        let config = values.config(quirks)?;
-        config.check()?;
+        let values = FlagValues { values, from_file: from_file.is_some() };
+        values.reject_unmodelled_flags()?;
+        let config = values.to_config(quirks)?;
+        config.validate()?;
         Ok(config)
     }
 
     /// Validates `--auto-compaction-retention`. etcd does this only after opening its ports.
     pub(super) fn check_retention(&self) -> Result<(), String> {
-        retention::check(&self.retention)?;
+        retention::validate(&self.retention)?;
         if !self.has_compaction_mode && self.retention.parse::<i64>().is_err() {
             return Err("unsupported compaction mode ".to_owned());
         }
@@ -165,33 +165,33 @@ impl Config {
         Duration::from_secs(1) + self.election
     }
 
-    fn check(&self) -> Result<(), Refused> {
+    fn validate(&self) -> Result<(), Refused> {
         for url in self.listen_peer.iter().chain(&self.listen_client).chain(&self.listen_metrics) {
             if url.host() != "localhost" && url.host().parse::<std::net::IpAddr>().is_err() {
                 let problem = format!("expected IP in URL for binding ({url})");
-                return Err(Refused::unverified(problem));
+                return Err(Refused::invalid_flags(problem));
             }
         }
         let secure = self.listen_client.iter().find(|url| url.is_secure());
         if let Some(url) = secure.filter(|_| self.tls.is_none()) {
-            return Err(Refused::unverified(format!(
+            return Err(Refused::invalid_flags(format!(
                 "TLS key/cert (--cert-file, --key-file) must be provided for client url {url} with HTTPS scheme"
             )));
         }
         let (heartbeat, election) = (self.heartbeat.as_millis(), self.election.as_millis());
         for (flag, value) in [("heartbeat-interval", heartbeat), ("election-timeout", election)] {
             if value == 0 {
-                return Err(Refused::unverified(format!("--{flag} must be >0 (set to 0ms)")));
+                return Err(Refused::invalid_flags(format!("--{flag} must be >0 (set to 0ms)")));
             }
         }
         if 5 * heartbeat > election {
-            return Err(Refused::unverified(format!(
+            return Err(Refused::invalid_flags(format!(
                 "--election-timeout[{election}ms] should be at least as 5 times as \
                  --heartbeat-interval[{heartbeat}ms]"
             )));
         }
         if election > u128::from(MAX_ELECTION_MS) {
-            return Err(Refused::unverified(format!(
+            return Err(Refused::invalid_flags(format!(
                 "--election-timeout[{election}ms] is too long, and should be set less than \
                  {MAX_ELECTION_MS}ms"
             )));
@@ -201,34 +201,34 @@ impl Config {
 }
 
 /// Raw option values by flag name, from flags, the environment or a configuration file.
-struct Values {
+struct FlagValues {
     values: BTreeMap<String, String>,
     from_file: bool,
 }
 
-impl Values {
-    fn config(&self, quirks: Quirks) -> Result<Config, Refused> {
+impl FlagValues {
+    fn to_config(&self, quirks: Quirks) -> Result<Config, Refused> {
         // An empty `--name` is used as is, not replaced by the default.
         let name = self.values.get("name").map_or(DEFAULT_NAME, String::as_str);
         let name = name.to_owned();
-        let advertise_peer = self.urls("initial-advertise-peer-urls", DEFAULT_PEER_URL)?;
-        let listen_peer = self.urls("listen-peer-urls", DEFAULT_PEER_URL)?;
-        let listen_client = self.urls("listen-client-urls", DEFAULT_CLIENT_URL)?;
-        let listen_metrics = self.urls("listen-metrics-urls", "")?;
-        let advertise_client = self.urls("advertise-client-urls", DEFAULT_CLIENT_URL)?;
+        let advertise_peer = self.get_urls("initial-advertise-peer-urls", DEFAULT_PEER_URL)?;
+        let listen_peer = self.get_urls("listen-peer-urls", DEFAULT_PEER_URL)?;
+        let listen_client = self.get_urls("listen-client-urls", DEFAULT_CLIENT_URL)?;
+        let listen_metrics = self.get_urls("listen-metrics-urls", "")?;
+        let advertise_client = self.get_urls("advertise-client-urls", DEFAULT_CLIENT_URL)?;
         self.check_log_level()?;
         self.check_compaction()?;
         let listens_explicitly = self.values.contains_key("listen-client-urls");
         if listens_explicitly && !self.values.contains_key("advertise-client-urls") {
             let problem =
                 "--advertise-client-urls is required when --listen-client-urls is set explicitly";
-            return Err(Refused::unverified(problem));
+            return Err(Refused::invalid_flags(problem));
         }
         let own = advertise_peer.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>();
         let has_compaction_mode = self.values.contains_key("auto-compaction-mode")
             || !(self.from_file && quirks.files_have_no_compaction_mode);
         Ok(Config {
-            data_dir: self.text("data-dir", &format!("{name}.etcd")),
+            data_dir: self.get_string("data-dir", &format!("{name}.etcd")),
             listen_peer,
             listen_client,
             listen_metrics,
@@ -239,41 +239,41 @@ impl Values {
                 .get("initial-cluster")
                 .cloned()
                 .unwrap_or_else(|| own.join(",")),
-            token: self.text("initial-cluster-token", "etcd-cluster"),
-            existing: self.text("initial-cluster-state", "new") == "existing",
-            heartbeat: Duration::from_millis(self.number("heartbeat-interval", 100)),
-            election: Duration::from_millis(self.number("election-timeout", 1000)),
-            pre_vote: self.switch("pre-vote", true),
-            strict_reconfig: self.switch("strict-reconfig-check", true),
-            skip_initial_ticks: self.switch("initial-election-tick-advance", true),
-            force_new_cluster: self.switch("force-new-cluster", false),
+            token: self.get_string("initial-cluster-token", "etcd-cluster"),
+            existing: self.get_string("initial-cluster-state", "new") == "existing",
+            heartbeat: Duration::from_millis(self.get_number("heartbeat-interval", 100)),
+            election: Duration::from_millis(self.get_number("election-timeout", 1000)),
+            pre_vote: self.get_bool("pre-vote", true),
+            strict_reconfig: self.get_bool("strict-reconfig-check", true),
+            skip_initial_ticks: self.get_bool("initial-election-tick-advance", true),
+            force_new_cluster: self.get_bool("force-new-cluster", false),
             quota: self.quota(),
             compaction: self.compaction(has_compaction_mode),
-            compares_hashes: self.compares_hashes(),
-            compact_hash_check_interval: (self.interval("compact-hash-check-time"))
+            compares_hashes: self.is_compact_hash_check_enabled(),
+            compact_hash_check_interval: (self.get_duration("compact-hash-check-time"))
                 .unwrap_or(DEFAULT_COMPACT_HASH_CHECK_INTERVAL),
-            corrupt_check_interval: self.interval("corrupt-check-time"),
-            retention: self.text("auto-compaction-retention", "0"),
+            corrupt_check_interval: self.get_duration("corrupt-check-time"),
+            retention: self.get_string("auto-compaction-retention", "0"),
             has_compaction_mode,
-            max_request: self.most("max-request-bytes", MAX_REQUEST_BYTES),
-            max_txn_ops: self.most("max-txn-ops", MAX_TXN_OPS),
-            snapshot_count: self.number("snapshot-count", quirks.snapshot_count).max(1),
+            max_request: self.get_limit("max-request-bytes", DEFAULT_MAX_REQUEST_BYTES),
+            max_txn_ops: self.get_limit("max-txn-ops", DEFAULT_MAX_TXN_OPS),
+            snapshot_count: self.get_number("snapshot-count", quirks.snapshot_count).max(1),
             first_compaction: quirks.first_compaction,
-            catch_up: self.catch_up(),
-            max_learners: self.most("max-learners", 1),
-            tls: self.tls(""),
+            catch_up: self.catch_up_entries(),
+            max_learners: self.get_limit("max-learners", 1),
+            tls: self.server_tls(""),
             peer_tls: self.peer_tls(),
             name,
             advertise_peer,
         })
     }
 
-    fn most(&self, flag: &str, usual: u64) -> usize {
-        usize::try_from(self.number(flag, usual)).unwrap_or(usize::MAX)
+    fn get_limit(&self, flag: &str, usual: u64) -> usize {
+        usize::try_from(self.get_number(flag, usual)).unwrap_or(usize::MAX)
     }
 
     fn check_log_level(&self) -> Result<(), Refused> {
-        let level = self.text("log-level", "info");
+        let level = self.get_string("log-level", "info");
         if LOG_LEVELS.contains(&level.to_lowercase().as_str()) {
             return Ok(());
         }
@@ -287,62 +287,62 @@ impl Values {
     fn check_compaction(&self) -> Result<(), Refused> {
         match self.values.get("auto-compaction-mode").map(String::as_str) {
             None | Some("periodic" | "revision") => Ok(()),
-            Some("") => Err(Refused::unverified("undefined auto-compaction-mode")),
+            Some("") => Err(Refused::invalid_flags("undefined auto-compaction-mode")),
             Some(mode) => {
                 let problem = format!("unknown auto-compaction-mode {mode:?}");
-                Err(Refused::unverified(problem))
+                Err(Refused::invalid_flags(problem))
             }
         }
     }
 
-    fn refuse_what_is_not_modelled(&self) -> Result<(), Refused> {
+    fn reject_unmodelled_flags(&self) -> Result<(), Refused> {
         let set = |name: &&&str| {
             self.values
                 .get(**name)
                 .is_some_and(|value| !matches!(value.as_str(), "" | "false" | "off"))
         };
-        match NOT_MODELLED.iter().find(set) {
-            Some(name) => Err(Refused::unverified(format!("not modelled: --{name}"))),
+        match UNMODELLED_FLAGS.iter().find(set) {
+            Some(name) => Err(Refused::invalid_flags(format!("not modelled: --{name}"))),
             None => Ok(()),
         }
     }
 
-    fn text(&self, name: &str, default: &str) -> String {
+    fn get_string(&self, name: &str, default: &str) -> String {
         let value = self.values.get(name).filter(|value| !value.is_empty());
         value.map_or(default, String::as_str).to_owned()
     }
 
-    fn number(&self, name: &str, default: u64) -> u64 {
+    fn get_number(&self, name: &str, default: u64) -> u64 {
         self.values.get(name).and_then(|value| value.parse().ok()).unwrap_or(default)
     }
 
-    fn switch(&self, name: &str, default: bool) -> bool {
+    fn get_bool(&self, name: &str, default: bool) -> bool {
         self.values.get(name).map_or(default, |value| is_true(value))
     }
 
-    fn compaction(&self, has_mode: bool) -> Option<Compaction> {
-        let kept = self.text("auto-compaction-retention", "0");
-        if self.text("auto-compaction-mode", "periodic") == "revision" {
+    fn compaction(&self, has_mode: bool) -> Option<AutoCompaction> {
+        let kept = self.get_string("auto-compaction-retention", "0");
+        if self.get_string("auto-compaction-mode", "periodic") == "revision" {
             let revisions = kept.parse().ok().filter(|revisions| *revisions > 0);
-            return revisions.map(Compaction::Beyond);
+            return revisions.map(AutoCompaction::Beyond);
         }
-        let period = retention::duration(&kept).filter(|period| has_mode && !period.is_zero());
-        period.map(Compaction::After)
+        let period = retention::parse_period(&kept).filter(|period| has_mode && !period.is_zero());
+        period.map(AutoCompaction::After)
     }
 
-    fn compares_hashes(&self) -> bool {
-        let gates = self.text("feature-gates", "");
+    fn is_compact_hash_check_enabled(&self) -> bool {
+        let gates = self.get_string("feature-gates", "");
         gates.split(',').any(|gate| gate == "CompactHashCheck=true")
-            || self.switch("experimental-compact-hash-check-enabled", false)
+            || self.get_bool("experimental-compact-hash-check-enabled", false)
     }
 
     /// Returns a positive duration flag, under its stable or `experimental-` name. Configuration files give durations
     /// in nanoseconds.
-    fn interval(&self, name: &str) -> Option<Duration> {
+    fn get_duration(&self, name: &str) -> Option<Duration> {
         let experimental = || self.values.get(&format!("experimental-{name}"));
         let text = self.values.get(name).or_else(experimental)?;
         let interval = text.parse().map(Duration::from_nanos).ok();
-        interval.or_else(|| retention::duration(text)).filter(|interval| !interval.is_zero())
+        interval.or_else(|| retention::parse_period(text)).filter(|interval| !interval.is_zero())
     }
 
     /// Returns `--quota-backend-bytes`. 0 means the default, and a negative value means unlimited.
@@ -354,13 +354,13 @@ impl Values {
         }
     }
 
-    fn catch_up(&self) -> u64 {
+    fn catch_up_entries(&self) -> u64 {
         let names = ["snapshot-catchup-entries", "experimental-snapshot-catchup-entries"];
-        names.iter().fold(DEFAULT_CATCH_UP, |default, name| self.number(name, default))
+        names.iter().fold(DEFAULT_CATCH_UP_ENTRIES, |default, name| self.get_number(name, default))
     }
 
-    fn urls(&self, name: &str, default: &str) -> Result<Vec<Url>, Refused> {
-        let text = self.text(name, default);
+    fn get_urls(&self, name: &str, default: &str) -> Result<Vec<Url>, Refused> {
+        let text = self.get_string(name, default);
         if text.is_empty() {
             return Ok(Vec::new());
         }
@@ -375,38 +375,38 @@ impl Values {
 }
 
 /// Reads a YAML configuration file. Like etcd, it ignores unknown keys.
-fn read_file(
+fn read_config_file(
     path: &str,
     files: &BTreeMap<String, Vec<u8>>,
     quirks: Quirks,
 ) -> Result<BTreeMap<String, String>, Refused> {
     let content = files
         .get(path)
-        .ok_or_else(|| Refused::unverified(format!("open {path}: no such file or directory")))?;
+        .ok_or_else(|| Refused::invalid_flags(format!("open {path}: no such file or directory")))?;
     let text = String::from_utf8_lossy(content);
     let parsed: BTreeMap<String, Value> = serde_saphyr::from_str(&text).map_err(|problem| {
-        Refused::unverified(format!("error converting YAML to JSON: {problem}"))
+        Refused::invalid_flags(format!("error converting YAML to JSON: {problem}"))
     })?;
     let mut values = BTreeMap::new();
     for (name, value) in parsed {
         if let Some(whose) = name.strip_suffix("-transport-security") {
-            values.extend(tls::options(whose, &value)?);
+            values.extend(tls::section_to_flags(whose, &value)?);
             continue;
         }
-        let Some(kind) = flags::kind(&name, quirks) else {
+        let Some(kind) = flags::flag_type(&name, quirks) else {
             continue;
         };
         let text = match (kind, &value) {
             (_, Value::Null) => continue,
-            (Kind::Switch, Value::Bool(value)) => value.to_string(),
-            (Kind::Number, Value::Number(value)) => value.to_string(),
-            (Kind::Text, Value::String(value)) => value.clone(),
-            (Kind::Text, Value::Number(_) | Value::Bool(_) | Value::Array(_))
-                if !is_plain_text(&name) =>
+            (FlagType::Switch, Value::Bool(value)) => value.to_string(),
+            (FlagType::Number, Value::Number(value)) => value.to_string(),
+            (FlagType::Text, Value::String(value)) => value.clone(),
+            (FlagType::Text, Value::Number(_) | Value::Bool(_) | Value::Array(_))
+                if !requires_string(&name) =>
             {
                 value.to_string()
             }
-            (_, found) => return Err(wrong_type(&name, found)),
+            (_, found) => return Err(wrong_type_error(&name, found)),
         };
         values.insert(name, text);
     }
@@ -414,11 +414,11 @@ fn read_file(
 }
 
 /// Whether etcd requires this option to be a string in a configuration file.
-fn is_plain_text(name: &str) -> bool {
+fn requires_string(name: &str) -> bool {
     name.ends_with("-urls") || matches!(name, "name" | "data-dir" | "initial-cluster")
 }
 
-fn wrong_type(name: &str, found: &Value) -> Refused {
+fn wrong_type_error(name: &str, found: &Value) -> Refused {
     let found = match found {
         Value::String(_) => "string",
         Value::Number(_) => "number",
@@ -426,7 +426,7 @@ fn wrong_type(name: &str, found: &Value) -> Refused {
         Value::Array(_) => "array",
         Value::Object(_) | Value::Null => "object",
     };
-    Refused::unverified(format!(
+    Refused::invalid_flags(format!(
         "error unmarshaling JSON: while decoding JSON: json: cannot unmarshal {found} into Go \
          struct field configYAML.Config.{name}"
     ))

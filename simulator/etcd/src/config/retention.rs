@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Go's duration units and their length in seconds.
-const UNITS: &[(&str, f64)] = &[
+const DURATION_UNITS: &[(&str, f64)] = &[
     ("ns", 1e-9),
     ("us", 1e-6),
     ("µs", 1e-6),
@@ -16,7 +16,7 @@ const UNITS: &[(&str, f64)] = &[
 
 /// The retention policy of auto-compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Compaction {
+pub(crate) enum AutoCompaction {
     /// Periodic mode: compacts history older than this.
     After(Duration),
     /// Revision mode: keeps this many revisions.
@@ -24,26 +24,26 @@ pub(crate) enum Compaction {
 }
 
 /// Parses a retention period. A bare number means hours.
-pub(super) fn duration(text: &str) -> Option<Duration> {
+pub(super) fn parse_period(text: &str) -> Option<Duration> {
     if let Ok(hours) = text.parse::<u32>() {
         return Some(Duration::from_secs(3600) * hours);
     }
-    let seconds = seconds(text).ok()?;
+    let seconds = parse_go_duration(text).ok()?;
     Duration::try_from_secs_f64(seconds).ok()
 }
 
 /// Validates a retention value, and returns etcd's error message if it is invalid.
-pub(super) fn check(text: &str) -> Result<(), String> {
+pub(super) fn validate(text: &str) -> Result<(), String> {
     if text.parse::<i64>().is_ok_and(|number| number >= 0) {
         return Ok(());
     }
-    seconds(text)
+    parse_go_duration(text)
         .map(drop)
         .map_err(|why| format!("error parsing CompactionRetention: time: {why} duration {text:?}"))
 }
 
 /// Parses a Go duration into seconds. The error is a fragment of Go's error message.
-fn seconds(text: &str) -> Result<f64, String> {
+fn parse_go_duration(text: &str) -> Result<f64, String> {
     let (sign, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (-1.0, rest),
         None => (1.0, text.strip_prefix('+').unwrap_or(text)),
@@ -65,7 +65,7 @@ fn seconds(text: &str) -> Result<f64, String> {
         let (Ok(number), false) = (number.parse::<f64>(), unit.is_empty()) else {
             return Err("missing unit in".to_owned());
         };
-        let Some((_, worth)) = UNITS.iter().find(|(name, _)| *name == unit) else {
+        let Some((_, worth)) = DURATION_UNITS.iter().find(|(name, _)| *name == unit) else {
             return Err(format!("unknown unit {unit:?} in"));
         };
         seconds += number * worth;
@@ -81,7 +81,7 @@ mod tests {
     #[test]
     fn numbers_and_durations_are_read_as_go_reads_them() {
         for text in ["0", "1000", "+5", "1h30m", "-1.5s", ".5h", "-0"] {
-            assert_eq!(check(text), Ok(()), "{text}");
+            assert_eq!(validate(text), Ok(()), "{text}");
         }
         for (text, why) in [
             ("x", "invalid duration \"x\""),
@@ -91,7 +91,7 @@ mod tests {
             ("1h2d", "unknown unit \"d\" in duration \"1h2d\""),
         ] {
             let told = format!("error parsing CompactionRetention: time: {why}");
-            assert_eq!(check(text), Err(told));
+            assert_eq!(validate(text), Err(told));
         }
     }
 }

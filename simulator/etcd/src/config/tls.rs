@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{Refused, Values};
+use super::{FlagValues, Refused};
 
 /// The paths of the files for TLS between members.
 #[derive(Clone, Debug)]
@@ -24,16 +24,16 @@ pub(crate) struct ServerTls {
     pub(crate) authorities: Option<String>,
 }
 
-impl Values {
-    fn file(&self, name: &str) -> Option<String> {
-        Some(self.text(name, "")).filter(|path| !path.is_empty())
+impl FlagValues {
+    fn get_path(&self, name: &str) -> Option<String> {
+        Some(self.get_string(name, "")).filter(|path| !path.is_empty())
     }
 
     /// Returns the TLS files for the client port if the flag prefix `whose` is empty, or for the peer port if it is
     /// `peer-`.
-    pub(super) fn tls(&self, whose: &str) -> Option<ServerTls> {
-        let file = |name: &str| self.file(&format!("{whose}{name}"));
-        let asks = self.switch(&format!("{whose}client-cert-auth"), false);
+    pub(super) fn server_tls(&self, whose: &str) -> Option<ServerTls> {
+        let file = |name: &str| self.get_path(&format!("{whose}{name}"));
+        let asks = self.get_bool(&format!("{whose}client-cert-auth"), false);
         Some(ServerTls {
             certificate: file("cert-file")?,
             key: file("key-file")?,
@@ -42,11 +42,11 @@ impl Values {
     }
 
     pub(super) fn peer_tls(&self) -> Option<PeerTls> {
-        let server = self.tls("peer-")?;
+        let server = self.server_tls("peer-")?;
         let own = (server.certificate.clone(), server.key.clone());
-        let client = self.file("peer-client-cert-file");
+        let client = self.get_path("peer-client-cert-file");
         Some(PeerTls {
-            client: client.zip(self.file("peer-client-key-file")).unwrap_or(own),
+            client: client.zip(self.get_path("peer-client-key-file")).unwrap_or(own),
             server,
         })
     }
@@ -54,8 +54,11 @@ impl Values {
 
 /// Converts a `*-transport-security` section of the configuration file to flag values. Peer options get the prefix
 /// `peer-`.
-pub(super) fn options(whose: &str, section: &Value) -> Result<BTreeMap<String, String>, Refused> {
-    const MODELLED: [&str; 6] = [
+pub(super) fn section_to_flags(
+    whose: &str,
+    section: &Value,
+) -> Result<BTreeMap<String, String>, Refused> {
+    const MODELLED_OPTIONS: [&str; 6] = [
         "cert-file",
         "key-file",
         "client-cert-auth",
@@ -65,9 +68,9 @@ pub(super) fn options(whose: &str, section: &Value) -> Result<BTreeMap<String, S
     ];
     let options = section.as_object().into_iter().flatten();
     let (known, others): (Vec<_>, Vec<_>) =
-        options.partition(|(name, _)| MODELLED.contains(&name.as_str()));
+        options.partition(|(name, _)| MODELLED_OPTIONS.contains(&name.as_str()));
     let others = others.into_iter().map(|(k, v)| (k.clone(), v.clone()));
-    refuse_tls(whose, &Value::Object(others.collect()))?;
+    reject_unmodelled_options(whose, &Value::Object(others.collect()))?;
     let prefix = if whose == "peer" { "peer-" } else { "" };
     let text = |value: &Value| {
         let text = value.as_str().map(str::to_owned);
@@ -77,13 +80,13 @@ pub(super) fn options(whose: &str, section: &Value) -> Result<BTreeMap<String, S
     Ok(known.map(|(name, value)| (format!("{prefix}{name}"), text(value))).collect())
 }
 
-fn refuse_tls(section: &str, value: &Value) -> Result<(), Refused> {
+fn reject_unmodelled_options(section: &str, value: &Value) -> Result<(), Refused> {
     let is_set = |value: &Value| {
         !matches!(value, Value::Null | Value::Bool(false)) && value.as_str() != Some("")
     };
     match value.as_object() {
         Some(options) if options.values().any(is_set) => {
-            Err(Refused::unverified(format!("not modelled: {section}-transport-security")))
+            Err(Refused::invalid_flags(format!("not modelled: {section}-transport-security")))
         }
         _ => Ok(()),
     }

@@ -12,16 +12,16 @@ use raft::eraftpb::{ConfChange, ConfChangeType, Entry, EntryType};
 
 use super::{End, Member};
 use crate::{
-    command::{ChangeContext, Command, Op},
+    command::{Command, ConfChangeContext, Op},
     membership::Change,
-    state::{Applied, NO_SPACE},
+    state::{ALARM_NO_SPACE, Applied},
     version::Version,
 };
 
 impl Member {
-    pub(super) fn apply(&mut self, entry: &Entry, now: Duration) {
+    pub(super) fn apply_entry(&mut self, entry: &Entry, now: Duration) {
         match entry.get_entry_type() {
-            EntryType::EntryNormal if entry.data.is_empty() => self.first_commit_in_term(),
+            EntryType::EntryNormal if entry.data.is_empty() => self.on_first_commit_in_term(),
             EntryType::EntryNormal => self.apply_command(entry, now),
             EntryType::EntryConfChange => self.apply_change(entry),
             EntryType::EntryConfChangeV2 => {
@@ -33,7 +33,7 @@ impl Member {
     }
 
     /// Handles a new leader's empty entry, after which the leader may serve reads.
-    fn first_commit_in_term(&mut self) {
+    fn on_first_commit_in_term(&mut self) {
         if self.is_leader() {
             self.decide_cluster_version();
         }
@@ -46,7 +46,7 @@ impl Member {
         let result = self.state.apply(&command, self.quirks());
         if let Some(op) = &command.op {
             self.has_grown |= matches!(op, Op::Grow(_));
-            self.leases.applied(op, &result, now);
+            self.leases.on_op_applied(op, &result, now);
             if matches!(op, Op::UpdateMember(_) | Op::Publish(_)) {
                 self.effects.members_changed = true;
             }
@@ -56,7 +56,7 @@ impl Member {
         // Each member checks its own quota on writes (etcd's `quotaApplierV3`).
         let writes = matches!(command.op, Some(Op::Put(_) | Op::Txn(_) | Op::LeaseGrant(_)));
         let is_full = writes && self.allocated >= self.config.quota;
-        self.effects.full |= is_full && !self.state.has_alarm(NO_SPACE);
+        self.effects.full |= is_full && !self.state.has_alarm(ALARM_NO_SPACE);
         if let Some(asked) = self.waiting.remove(&command.request) {
             if let (Some(what), Ok(_)) = (command.op.as_ref().and_then(Op::describe), &result) {
                 self.effects.lines.push(what);
@@ -65,7 +65,7 @@ impl Member {
             let _ = asked.send(result);
         }
         // `mustDetectDowngrade` in etcd's `membership/cluster.go`.
-        let left_behind = |it: &Version| *it > self.version.of_cluster();
+        let left_behind = |it: &Version| *it > self.version.to_cluster_version();
         if let Some(determined) = self.version_of_cluster().filter(left_behind) {
             self.stop(End::LeftBehind(determined));
         }
@@ -75,9 +75,9 @@ impl Member {
         let (raw, change, request) = decode_change(entry);
         let result = self.state.members.validate(&change, self.max_learners());
         if result.is_ok() {
-            self.carry_out(&raw, change);
+            self.apply_valid_change(&raw, change);
         }
-        if self.stopped && self.coin(request) {
+        if self.stopped && self.coin_flip(request) {
             // A member that removes itself races between stopping and responding, so the client gets the member list or
             // "server stopped". Both were observed on leaders and followers.
             return;
@@ -89,8 +89,8 @@ impl Member {
         }
     }
 
-    fn carry_out(&mut self, raw: &ConfChange, change: Change) {
-        self.effects.lines.push(describe(&change));
+    fn apply_valid_change(&mut self, raw: &ConfChange, change: Change) {
+        self.effects.lines.push(describe_change(&change));
         let removes_self = change == Change::Remove(self.id);
         if let Change::Remove(id) = &change {
             self.links.remove(id);
@@ -117,7 +117,7 @@ pub(crate) fn decode_command(entry: &Entry) -> Command {
 pub(crate) fn decode_change(entry: &Entry) -> (ConfChange, Change, u64) {
     let mut raw = ConfChange::default();
     raw.merge_from_bytes(&entry.data).expect("members propose only changes they encoded");
-    let context = ChangeContext::decode(raw.context.as_slice())
+    let context = ConfChangeContext::decode(raw.context.as_slice())
         .expect("members propose only changes they encoded");
     let change = match (raw.get_change_type(), context.member) {
         (ConfChangeType::RemoveNode, _) => Change::Remove(raw.node_id),
@@ -142,11 +142,11 @@ pub(crate) fn encode_change(change: &Change, request: u64) -> ConfChange {
     let mut raw = ConfChange::default();
     raw.set_change_type(kind);
     raw.node_id = node_id;
-    raw.context = ChangeContext { request, member }.encode_to_vec();
+    raw.context = ConfChangeContext { request, member }.encode_to_vec();
     raw
 }
 
-fn describe(change: &Change) -> String {
+fn describe_change(change: &Change) -> String {
     match change {
         Change::Add(PbMember { id, peer_ur_ls, is_learner, .. }) => {
             let role = if *is_learner { "learner" } else { "voter" };

@@ -14,15 +14,15 @@ use super::Member;
 use crate::membership::quorum;
 
 /// The reduced heartbeat interval of a quiet cluster.
-const THIN: Duration = Duration::from_millis(500);
+const QUIET_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// A cluster counts as quiet after this long with only routine messages.
-const CALM_AFTER: Duration = Duration::from_secs(2);
+const QUIET_PERIOD: Duration = Duration::from_secs(2);
 /// The number of ticks between wake-ups of a member that has no timer pending.
-const LOOK_UP: u64 = 50;
+const IDLE_WAKE_TICKS: u64 = 50;
 
 /// The Raft tick schedule of one member.
 #[derive(Debug)]
-pub(super) struct Beats {
+pub(super) struct TickSchedule {
     heartbeat: Duration,
     /// The time of the last tick.
     last: Duration,
@@ -40,7 +40,7 @@ pub(super) struct Beats {
     rests: bool,
 }
 
-impl Beats {
+impl TickSchedule {
     pub(super) fn new(heartbeat: Duration, now: Duration) -> Self {
         Self {
             heartbeat,
@@ -55,40 +55,40 @@ impl Beats {
     }
 
     /// Skips all ticks that are due.
-    fn skip(&mut self, now: Duration) {
+    fn skip_due_ticks(&mut self, now: Duration) {
         let missed = now.saturating_sub(self.last).as_micros() / self.heartbeat.as_micros().max(1);
         self.last += self.heartbeat * u32::try_from(missed).unwrap_or(u32::MAX);
     }
 
-    pub(super) fn busy(&mut self, now: Duration) {
+    pub(super) fn mark_busy(&mut self, now: Duration) {
         self.busy_at = now;
     }
 
     /// Whether a periodic task with interval `every` is due at this tick.
     pub(super) fn is_due(&self, every: Duration) -> bool {
-        self.count.is_multiple_of(self.ticks(every))
+        self.count.is_multiple_of(self.duration_to_ticks(every))
     }
 
-    fn ticks(&self, time: Duration) -> u64 {
+    fn duration_to_ticks(&self, time: Duration) -> u64 {
         let ticks = time.as_micros() / self.heartbeat.as_micros().max(1);
         u64::try_from(ticks).unwrap_or(u64::MAX).max(1)
     }
 
     /// Returns the ticks until a periodic task with interval `every` is next due.
-    fn until_due(&self, every: Duration) -> u64 {
-        let every = self.ticks(every);
+    fn ticks_until_due(&self, every: Duration) -> u64 {
+        let every = self.duration_to_ticks(every);
         every - self.count % every
     }
 
     /// Consumes the next tick if it is due, and returns its time.
-    fn next(&mut self, now: Duration) -> Option<Duration> {
+    fn take_due_tick(&mut self, now: Duration) -> Option<Duration> {
         let at = self.last + self.heartbeat;
         if at > now {
             return None;
         }
         if self.planned == 0 {
             // The process was frozen. Go's tickers drop missed ticks.
-            self.skip(now);
+            self.skip_due_ticks(now);
             return None;
         }
         self.planned -= 1;
@@ -106,7 +106,7 @@ impl Member {
             self.beats.last = now;
         }
         while !self.stopped
-            && let Some(at) = self.beats.next(now)
+            && let Some(at) = self.beats.take_due_tick(now)
         {
             self.tick(at);
         }
@@ -114,10 +114,10 @@ impl Member {
 
     /// Sets whether the whole simulation is idle. When idling ends, the member acts as if it had just received a
     /// heartbeat.
-    pub(crate) fn heed_rest(&mut self, rests: bool, now: Duration) {
+    pub(crate) fn set_world_idle(&mut self, rests: bool, now: Duration) {
         if std::mem::replace(&mut self.beats.rests, rests) && !rests {
-            self.beats.skip(now);
-            self.beats.busy(now);
+            self.beats.skip_due_ticks(now);
+            self.beats.mark_busy(now);
             self.beats.heard_at = now;
             self.raft.restart_election_timer();
         }
@@ -125,9 +125,9 @@ impl Member {
 
     /// Whether heartbeats can be skipped: the simulation is idle, and this member is a quiet leader or is connected to
     /// the leader.
-    fn rests(&self, now: Duration) -> bool {
+    fn can_skip_heartbeats(&self, now: Duration) -> bool {
         let all_there = || match self.is_leader() {
-            true => self.is_calm(now),
+            true => self.is_quiet(now),
             false => self.links.contains_key(&self.leader()),
         };
         self.beats.rests && all_there()
@@ -135,50 +135,52 @@ impl Member {
 
     /// Returns the latest time at which the driver must call [`Self::run_due_ticks`].
     pub(crate) fn next_wake(&mut self) -> Duration {
-        let ticks = self.ticks_until_something();
+        let ticks = self.ticks_until_next_event();
         self.beats.planned = ticks;
         self.beats.last + self.beats.heartbeat * u32::try_from(ticks).unwrap_or(u32::MAX)
     }
 
-    fn ticks_until_something(&self) -> u64 {
+    fn ticks_until_next_event(&self) -> u64 {
         if self.stopped {
-            return LOOK_UP;
+            return IDLE_WAKE_TICKS;
         }
-        if self.has_reads() {
+        if self.has_pending_reads() {
             return 1;
         }
         if self.is_leader() {
             let alone = self.state.members.ids().count() == 1;
-            let asks_nobody = alone || self.rests(self.beats.last);
+            let asks_nobody = alone || self.can_skip_heartbeats(self.beats.last);
             return match () {
-                () if !alone && !self.is_calm(self.beats.last) => 1,
-                () if asks_nobody && self.state.leases.is_empty() => self.versions_due(),
-                () => self.beats.until_due(THIN),
+                () if !alone && !self.is_quiet(self.beats.last) => 1,
+                () if asks_nobody && self.state.leases.is_empty() => {
+                    self.ticks_until_version_check()
+                }
+                () => self.beats.ticks_until_due(QUIET_HEARTBEAT_INTERVAL),
             };
         }
         match self.raft.ticks_to_election() {
-            Some(_) if self.rests(self.beats.last) => LOOK_UP,
+            Some(_) if self.can_skip_heartbeats(self.beats.last) => IDLE_WAKE_TICKS,
             Some(ticks) => {
                 let grace = self.beats.grace_until.saturating_sub(self.beats.last);
                 ticks as u64 + (grace.as_micros() / self.beats.heartbeat.as_micros().max(1)) as u64
             }
-            None => LOOK_UP,
+            None => IDLE_WAKE_TICKS,
         }
     }
 
-    fn versions_due(&self) -> u64 {
-        self.beats.until_due(super::periodic::VERSIONS_EVERY)
+    fn ticks_until_version_check(&self) -> u64 {
+        self.beats.ticks_until_due(super::periodic::VERSION_CHECK_INTERVAL)
     }
 
     /// Whether a tick at `at` advances Raft's election or heartbeat timer.
-    pub(super) fn counts(&self, at: Duration) -> bool {
-        (at > self.beats.grace_until || self.is_leader()) && !self.rests(at)
+    pub(super) fn should_tick_raft(&self, at: Duration) -> bool {
+        (at > self.beats.grace_until || self.is_leader()) && !self.can_skip_heartbeats(at)
     }
 
     /// Whether a linearizable read would probably be confirmed immediately: this member is the leader and is connected
     /// to a quorum, or has recently heard from a connected leader.
     pub(crate) fn would_confirm_reads(&self, now: Duration) -> bool {
-        if self.stopped || self.has_reads() {
+        if self.stopped || self.has_pending_reads() {
             return false;
         }
         let linked = |id: u64| id == self.id || self.links.contains_key(&id);
@@ -192,44 +194,50 @@ impl Member {
             return there >= quorum(all);
         }
         let silent_for = now.saturating_sub(self.beats.heard_at);
-        let is_fresh = silent_for <= 2 * THIN || self.rests(now);
+        let is_fresh = silent_for <= 2 * QUIET_HEARTBEAT_INTERVAL || self.can_skip_heartbeats(now);
         self.leader() != 0 && linked(self.leader()) && is_fresh
     }
 
     /// Whether all members are connected and have recently exchanged only routine messages.
-    fn is_calm(&self, now: Duration) -> bool {
+    fn is_quiet(&self, now: Duration) -> bool {
         let all_linked =
             self.state.members.ids().all(|id| id == self.id || self.links.contains_key(&id));
-        all_linked && now.saturating_sub(self.beats.busy_at) >= CALM_AFTER
+        all_linked && now.saturating_sub(self.beats.busy_at) >= QUIET_PERIOD
     }
 
     /// Removes the heartbeats that a quiet leader skips from `messages`.
-    pub(super) fn thin_out(&mut self, messages: &mut Vec<Message>, now: Duration) {
+    pub(super) fn drop_skipped_heartbeats(&mut self, messages: &mut Vec<Message>, now: Duration) {
         if messages.iter().any(|message| !is_routine(message)) {
-            self.beats.busy(now);
-        } else if self.is_leader() && self.is_calm(now) && !self.beats.is_due(THIN) {
+            self.beats.mark_busy(now);
+        } else if self.is_leader()
+            && self.is_quiet(now)
+            && !self.beats.is_due(QUIET_HEARTBEAT_INTERVAL)
+        {
             messages.retain(|message| !is_bare_heartbeat(message));
         }
     }
 
     /// Updates the activity time and the election grace period for a received message.
-    pub(super) fn heard(&mut self, message: &Message, now: Duration) {
+    pub(super) fn record_received(&mut self, message: &Message, now: Duration) {
         if !is_routine(message) {
-            self.beats.busy(now);
+            self.beats.mark_busy(now);
         }
         if message.from != self.leader() {
             return;
         }
-        let thin = now.saturating_sub(self.beats.heard_at) > THIN / 2;
-        let grace =
-            if thin { (THIN.saturating_sub(self.beats.heartbeat)) / 2 } else { Duration::ZERO };
+        let thin = now.saturating_sub(self.beats.heard_at) > QUIET_HEARTBEAT_INTERVAL / 2;
+        let grace = if thin {
+            (QUIET_HEARTBEAT_INTERVAL.saturating_sub(self.beats.heartbeat)) / 2
+        } else {
+            Duration::ZERO
+        };
         self.beats.heard_at = now;
         self.beats.grace_until = now + grace;
     }
 
     /// Restarts the election timer when the leader disconnects. At the normal heartbeat rate, its last heartbeat would
     /// have just arrived.
-    pub(super) fn leader_fell_silent(&mut self, now: Duration) {
+    pub(super) fn on_leader_disconnected(&mut self, now: Duration) {
         if self.beats.grace_until > self.beats.heard_at {
             self.beats.grace_until = now;
             self.raft.restart_election_timer();

@@ -18,26 +18,26 @@ use raft::eraftpb::Message;
 use tokio::sync::oneshot;
 
 use super::{
-    auth::Asker,
+    auth::AuthInfo,
     command::{Command, Op},
     config::Config,
-    consensus::{Consensus, Output, Pace, Panic, mix},
+    consensus::{Consensus, RaftOutput, RaftPanic, RaftTiming, splitmix64},
     disk::{DataDir, Dir},
     failure::Failure,
-    raft_log::position,
-    state::{Applied, State},
+    raft_log::index_and_term,
+    state::{Applied, ReplicatedState},
     version::{Quirks, Version},
 };
-use beats::Beats;
-use periodic::Leases;
-use reads::Reads;
+use beats::TickSchedule;
+use periodic::LeaseDeadlines;
+use reads::PendingReads;
 
 pub(super) use apply::{decode_change, decode_command, encode_change};
-pub(super) use snapshots::{snapshot_of, state_of};
+pub(super) use snapshots::{decode_snapshot, encode_snapshot};
 
 /// Receives the response to a request.
 pub(super) type Answer<T> = oneshot::Receiver<Result<T, Failure>>;
-type Asked<T> = oneshot::Sender<Result<T, Failure>>;
+type ResponseSender<T> = oneshot::Sender<Result<T, Failure>>;
 
 /// The state machine of one etcd member: Raft, the applied state and pending requests.
 pub(super) struct Member {
@@ -46,7 +46,7 @@ pub(super) struct Member {
     config: Config,
     dir: Dir,
     raft: Consensus,
-    state: State,
+    state: ReplicatedState,
     applied: u64,
     /// The commit index replayed from disk at startup. Cleared when the next entry is applied.
     replayed: Option<u64>,
@@ -55,12 +55,12 @@ pub(super) struct Member {
     has_grown: bool,
     allocated: i64,
     format: Option<Version>,
-    links: BTreeMap<u64, Link>,
-    waiting: BTreeMap<u64, Asked<Applied>>,
+    links: BTreeMap<u64, PeerLink>,
+    waiting: BTreeMap<u64, ResponseSender<Applied>>,
     next_request: u64,
-    reads: Reads,
-    leases: Leases,
-    beats: Beats,
+    reads: PendingReads,
+    leases: LeaseDeadlines,
+    beats: TickSchedule,
     leadership: Leadership,
     effects: Effects,
     /// Whether a sync was requested through [`Effects::sync`] and has not completed.
@@ -70,7 +70,7 @@ pub(super) struct Member {
 
 /// An active stream from a peer: when it connected, and the peer's version.
 #[derive(Clone, Copy, Debug)]
-struct Link {
+struct PeerLink {
     since: Duration,
     version: Version,
 }
@@ -130,7 +130,7 @@ pub(super) struct Beginning {
     pub(super) data: DataDir,
     /// Whether this process created the data directory.
     pub(super) is_first: bool,
-    pub(super) state: State,
+    pub(super) state: ReplicatedState,
 }
 
 impl Member {
@@ -138,18 +138,21 @@ impl Member {
     pub(super) fn start(beginning: Beginning, now: Duration) -> Self {
         let Beginning { id, version, config, seed, unix_millis, dir, data, is_first, mut state } =
             beginning;
-        let pace =
-            Pace { election: config.election_ticks(), heartbeat: 1, pre_vote: config.pre_vote };
+        let pace = RaftTiming {
+            election: config.election_ticks(),
+            heartbeat: 1,
+            pre_vote: config.pre_vote,
+        };
         let applied = data.log.hard_state().commit;
-        let snapshot_at = position(data.log.snapshot_taken()).0;
+        let snapshot_at = index_and_term(data.log.latest_snapshot()).0;
         let members = state.members.conf_state();
         let mut raft = Consensus::start(id, data.log, members, applied, pace, seed, dir.clone());
         if is_first {
-            raft.has_written_log();
+            raft.mark_log_created();
         }
-        let (leases, heartbeat) = (Leases::new(&config), config.heartbeat);
+        let (leases, heartbeat) = (LeaseDeadlines::new(&config), config.heartbeat);
         if data.damaged {
-            state.store.damage();
+            state.store.mark_corrupt();
         }
         Self {
             id,
@@ -166,10 +169,10 @@ impl Member {
             state,
             links: BTreeMap::new(),
             waiting: BTreeMap::new(),
-            next_request: first_request(id, unix_millis),
-            reads: Reads::default(),
+            next_request: first_request_id(id, unix_millis),
+            reads: PendingReads::default(),
             leases,
-            beats: Beats::new(heartbeat, now),
+            beats: TickSchedule::new(heartbeat, now),
             leadership: Leadership::default(),
             effects: Effects::default(),
             syncing: false,
@@ -193,7 +196,7 @@ impl Member {
         &self.config
     }
 
-    pub(super) fn state(&self) -> &State {
+    pub(super) fn state(&self) -> &ReplicatedState {
         &self.state
     }
 
@@ -213,11 +216,11 @@ impl Member {
         self.raft.term()
     }
 
-    pub(super) fn committed(&self) -> u64 {
-        self.raft.committed()
+    pub(super) fn commit_index(&self) -> u64 {
+        self.raft.commit_index()
     }
 
-    pub(super) fn applied(&self) -> u64 {
+    pub(super) fn applied_index(&self) -> u64 {
         self.applied
     }
 
@@ -225,23 +228,23 @@ impl Member {
     ///
     /// A process that has not reached quorum reports 0 committed and its log's commit index as applied, which may be
     /// behind its database.
-    pub(super) fn proposals(&self) -> (u64, u64) {
+    pub(super) fn proposal_gauges(&self) -> (u64, u64) {
         let applied = self.replayed.unwrap_or(self.applied);
-        (self.raft.noted_commit(), applied)
+        (self.raft.written_commit_index(), applied)
     }
 
     /// Syncs the log on a clean shutdown.
     pub(super) fn close(&mut self) {
-        self.dir.update(DataDir::settle);
+        self.dir.update(DataDir::mark_synced);
     }
 
     /// Returns the storage version of the database, if this etcd release reports one.
-    pub(super) fn format(&self) -> Option<Version> {
+    pub(super) fn storage_version(&self) -> Option<Version> {
         self.format.filter(|_| self.quirks().tells_storage)
     }
 
     /// Returns the size of the database file in bytes.
-    pub(super) fn allocated(&self) -> i64 {
+    pub(super) fn db_size(&self) -> i64 {
         self.allocated
     }
 
@@ -259,8 +262,8 @@ impl Member {
     }
 
     /// Simulates a bit flip in the database, which only a hash check detects.
-    pub(super) fn damage(&mut self) {
-        self.state.store.damage();
+    pub(super) fn flip_bit(&mut self) {
+        self.state.store.mark_corrupt();
         self.dir.update(|dir| dir.damaged = true);
         self.effects.lines.push("a bit has flipped".to_owned());
     }
@@ -275,17 +278,21 @@ impl Member {
 
     /// Proposes an internal command. Returns `None` if there is no leader or the member has stopped.
     pub(super) fn propose(&mut self, op: Op) -> Option<Answer<Applied>> {
-        self.propose_for(op, None)
+        self.propose_as(op, None)
     }
 
     /// Proposes a command on behalf of `asker`, whose permissions are checked when it is applied.
-    pub(super) fn propose_for(&mut self, op: Op, asker: Option<Asker>) -> Option<Answer<Applied>> {
+    pub(super) fn propose_as(
+        &mut self,
+        op: Op,
+        asker: Option<AuthInfo>,
+    ) -> Option<Answer<Applied>> {
         let request = self.take_request_id();
         let command = Command { request, op: Some(op), asker };
         if self.stopped || !self.raft.propose(command.encode_to_vec()) {
             return None;
         }
-        Some(self.wait_for(request))
+        Some(self.register_waiter(request))
     }
 
     pub(super) fn transfer_leadership(&mut self, to: u64, now: Duration) {
@@ -299,12 +306,13 @@ impl Member {
         if self.stopped {
             return;
         }
-        self.heard(&message, now);
-        if self.raft.is_a_strangers_read_index(&message) && self.quirks().reads_need_a_listed_leader
+        self.record_received(&message, now);
+        if self.raft.is_read_index_from_non_member(&message)
+            && self.quirks().reads_need_a_listed_leader
         {
             return;
         }
-        if let Err(Panic::LogLost { commit, last }) = self.raft.step(message) {
+        if let Err(RaftPanic::LogLost { commit, last }) = self.raft.step(message) {
             self.stop(End::LogLost { commit, last });
             return;
         }
@@ -317,16 +325,16 @@ impl Member {
             return;
         }
         self.syncing = false;
-        let output = self.raft.synced();
-        self.perform(output, now);
+        let output = self.raft.finish_sync();
+        self.process_output(output, now);
         self.advance(now);
     }
 
     /// Records that the stream from `peer` is connected.
     pub(super) fn link_up(&mut self, peer: u64, version: Version, now: Duration) {
-        self.beats.busy(now);
+        self.beats.mark_busy(now);
         let since = self.links.get(&peer).map_or(now, |link| link.since);
-        self.links.insert(peer, Link { since, version });
+        self.links.insert(peer, PeerLink { since, version });
     }
 
     /// Records that the stream from `peer` is disconnected.
@@ -334,14 +342,14 @@ impl Member {
         if self.links.remove(&peer).is_none() {
             return;
         }
-        self.beats.busy(now);
+        self.beats.mark_busy(now);
         if peer == self.leader() {
-            self.leader_fell_silent(now);
+            self.on_leader_disconnected(now);
         }
     }
 
     /// Reports to Raft that a message to `peer` could not be sent.
-    pub(super) fn unreachable(&mut self, peer: u64, was_snapshot: bool) {
+    pub(super) fn report_unreachable(&mut self, peer: u64, was_snapshot: bool) {
         self.raft.report_unreachable(peer);
         if was_snapshot {
             self.raft.report_snapshot(peer, false);
@@ -349,13 +357,13 @@ impl Member {
     }
 
     /// Reports to Raft that a snapshot was sent to `peer`.
-    pub(super) fn snapshot_sent(&mut self, peer: u64, now: Duration) {
+    pub(super) fn report_snapshot_sent(&mut self, peer: u64, now: Duration) {
         self.raft.report_snapshot(peer, true);
         self.advance(now);
     }
 
     /// Stops the member after a peer reported that it was removed.
-    pub(super) fn told_removed(&mut self) {
+    pub(super) fn stop_as_removed(&mut self) {
         self.stop(End::Removed);
     }
 
@@ -378,8 +386,8 @@ impl Member {
         if self.stopped {
             return;
         }
-        while let Some(output) = self.raft.next() {
-            self.perform(output, now);
+        while let Some(output) = self.raft.next_output() {
+            self.process_output(output, now);
             if self.stopped {
                 return;
             }
@@ -390,15 +398,15 @@ impl Member {
         }
     }
 
-    fn perform(&mut self, mut output: Output, now: Duration) {
-        self.note_leadership(now);
-        self.thin_out(&mut output.messages, now);
+    fn process_output(&mut self, mut output: RaftOutput, now: Duration) {
+        self.track_leadership(now);
+        self.drop_skipped_heartbeats(&mut output.messages, now);
         self.effects.messages.extend(output.messages);
         if let Some(snapshot) = &output.snapshot {
-            self.install(snapshot, now);
+            self.install_snapshot(snapshot, now);
         }
         for entry in &output.committed {
-            self.apply(entry, now);
+            self.apply_entry(entry, now);
             if self.stopped {
                 return;
             }
@@ -406,13 +414,13 @@ impl Member {
         if !output.committed.is_empty() && self.dir.is_full() {
             return self.stop(End::DiskFull);
         }
-        self.raft.applied(self.applied);
-        self.reads.confirmed(&output.reads, self.applied);
-        self.reads.answer(self.applied);
+        self.raft.advance_applied(self.applied);
+        self.reads.record_read_indexes(&output.reads, self.applied);
+        self.reads.complete_ready(self.applied);
         self.snapshot_if_due();
     }
 
-    fn note_leadership(&mut self, now: Duration) {
+    fn track_leadership(&mut self, now: Duration) {
         let (leader, leads, term) = (self.raft.leader(), self.raft.is_leader(), self.raft.term());
         let before = self.leadership;
         if (leader, leads, term) == (before.leader, before.leads, before.term) {
@@ -427,7 +435,7 @@ impl Member {
             }
         }
         if leads != before.leads {
-            self.leases.role_changed(leads, &self.state.leases, now);
+            self.leases.on_role_change(leads, &self.state.leases, now);
             let role = if leads { "became leader" } else { "became follower" };
             self.effects.lines.push(format!("{role} at term {term}"));
         } else if leader != before.leader {
@@ -448,8 +456,8 @@ impl Member {
         let leader = self.leader();
         let cut_off = match leader {
             0 => false,
-            leader if leader == self.id => !self.reaches_quorum_since(started),
-            leader => !self.is_linked_since(leader, started),
+            leader if leader == self.id => !self.is_connected_to_quorum_since(started),
+            leader => !self.is_connected_since(leader, started),
         };
         if cut_off { Failure::TimedOutConnectionLost } else { Failure::TimedOut }
     }
@@ -462,8 +470,8 @@ impl Member {
     }
 
     /// Returns a deterministic coin flip, for outcomes that depend on a race between goroutines in etcd.
-    pub(super) fn coin(&self, what: u64) -> bool {
-        mix(self.next_request ^ what) & 1 == 0
+    pub(super) fn coin_flip(&self, what: u64) -> bool {
+        splitmix64(self.next_request ^ what) & 1 == 0
     }
 
     fn take_request_id(&mut self) -> u64 {
@@ -472,7 +480,7 @@ impl Member {
         request
     }
 
-    fn wait_for(&mut self, request: u64) -> Answer<Applied> {
+    fn register_waiter(&mut self, request: u64) -> Answer<Applied> {
         let (asked, answer) = oneshot::channel();
         self.waiting.insert(request, asked);
         answer
@@ -480,8 +488,8 @@ impl Member {
 }
 
 /// Returns the first request ID of a process. As in etcd, it combines the member ID, the time and a counter.
-fn first_request(member: u64, unix_millis: u64) -> u64 {
-    (mix(member) << 48) | ((unix_millis & 0xff_ffff_ffff) << 8)
+fn first_request_id(member: u64, unix_millis: u64) -> u64 {
+    (splitmix64(member) << 48) | ((unix_millis & 0xff_ffff_ffff) << 8)
 }
 
 #[cfg(test)]

@@ -11,60 +11,60 @@ use super::Member;
 use crate::{command::Op, config::Config, failure::Failure, state::Applied, version::Version};
 
 /// Interval between the leader's checks of the members' etcd versions.
-pub(super) const VERSIONS_EVERY: Duration = Duration::from_secs(4);
-const LEASES_EVERY: Duration = Duration::from_millis(500);
+pub(super) const VERSION_CHECK_INTERVAL: Duration = Duration::from_secs(4);
+const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Cluster version assumed until the versions of all members are known.
-const OLDEST: Version = Version::new(3, 0, 0);
+const MIN_CLUSTER_VERSION: Version = Version::new(3, 0, 0);
 /// The oldest storage version that a database can have.
-const OLDEST_FORMAT: Version = Version::new(3, 5, 0);
+const MIN_STORAGE_VERSION: Version = Version::new(3, 5, 0);
 
 impl Member {
     /// Advances Raft by one heartbeat interval and runs any periodic work that is due.
     pub(super) fn tick(&mut self, now: Duration) {
-        if self.counts(now) {
+        if self.should_tick_raft(now) {
             self.raft.tick();
         }
-        self.tend_reads(now);
+        self.retry_overdue_reads(now);
         self.waiting.retain(|_, asked| !asked.is_closed());
-        if self.beats.is_due(VERSIONS_EVERY) {
-            self.follow_format();
+        if self.beats.is_due(VERSION_CHECK_INTERVAL) {
+            self.update_storage_version();
         }
         if self.is_leader() {
-            if self.beats.is_due(VERSIONS_EVERY) {
+            if self.beats.is_due(VERSION_CHECK_INTERVAL) {
                 self.decide_cluster_version();
             }
-            if self.beats.is_due(LEASES_EVERY) {
-                self.revoke_expired(now);
+            if self.beats.is_due(LEASE_CHECK_INTERVAL) {
+                self.revoke_expired_leases(now);
             }
         }
         self.advance(now);
     }
 
     /// Fast-forwards the election timer until `keep_ticks` remain, as etcd does at startup when there is no leader.
-    pub(crate) fn hurry_election(&mut self, keep_ticks: usize) {
+    pub(crate) fn advance_election_timer(&mut self, keep_ticks: usize) {
         self.raft.skip_ticks(self.config.election_ticks().saturating_sub(keep_ticks));
     }
 
     /// Returns the number of peers with an active stream.
-    pub(crate) fn active_peers(&self) -> usize {
+    pub(crate) fn active_peer_count(&self) -> usize {
         self.links.len()
     }
 
     /// Returns a lease's remaining and granted TTL in seconds. Only the leader tracks expiry; other members return
     /// `None`.
-    pub(crate) fn lease_left(&self, id: i64, now: Duration) -> Option<(i64, i64)> {
+    pub(crate) fn lease_ttl(&self, id: i64, now: Duration) -> Option<(i64, i64)> {
         let granted = *self.state.leases.get(&id)?;
         let left = self.leases.deadlines.get(&id)?.saturating_sub(now);
         Some((i64::try_from(left.as_secs()).unwrap_or(i64::MAX), granted))
     }
 
     /// Generates a lease ID, for grant requests that do not specify one.
-    pub(crate) fn choose_lease_id(&mut self) -> i64 {
+    pub(crate) fn generate_lease_id(&mut self) -> i64 {
         (self.take_request_id() >> 1).cast_signed()
     }
 
     /// Returns the minimum lease TTL in seconds.
-    pub(crate) fn shortest_lease(&self) -> i64 {
+    pub(crate) fn min_lease_ttl(&self) -> i64 {
         self.leases.shortest
     }
 
@@ -74,7 +74,7 @@ impl Member {
             return Err(Failure::NotLeader);
         }
         let granted = *self.state.leases.get(&id).ok_or(Failure::LeaseNotFound)?;
-        self.leases.start(id, granted, now);
+        self.leases.reset_deadline(id, granted, now);
         Ok(granted)
     }
 
@@ -83,10 +83,10 @@ impl Member {
     }
 
     /// Updates the database's storage version to match the cluster version. Runs periodically, so it lags behind.
-    fn follow_format(&mut self) {
+    fn update_storage_version(&mut self) {
         let format = self.version_of_cluster();
         let format =
-            format.filter(|format| self.quirks().tells_storage && *format >= OLDEST_FORMAT);
+            format.filter(|format| self.quirks().tells_storage && *format >= MIN_STORAGE_VERSION);
         if format.is_some() && format != self.format {
             self.format = format;
             self.dir.update(|dir| dir.format = format);
@@ -107,8 +107,8 @@ impl Member {
             }
             return;
         }
-        let decided = match (current, self.oldest_member()) {
-            (None, oldest) => oldest.unwrap_or(OLDEST),
+        let decided = match (current, self.min_member_version()) {
+            (None, oldest) => oldest.unwrap_or(MIN_CLUSTER_VERSION),
             (Some(current), Some(oldest)) if oldest > current => oldest,
             (Some(_), _) => return,
         };
@@ -117,7 +117,7 @@ impl Member {
     }
 
     /// Returns the lowest etcd version among the members, or `None` if any version is unknown.
-    fn oldest_member(&self) -> Option<Version> {
+    fn min_member_version(&self) -> Option<Version> {
         self.members_versions()?.into_iter().min()
     }
 
@@ -126,11 +126,11 @@ impl Member {
         let versions = self.state.members.ids().map(|id| {
             if id == self.id { Some(self.version) } else { self.links.get(&id).map(|l| l.version) }
         });
-        versions.map(|version| version.map(Version::of_cluster)).collect()
+        versions.map(|version| version.map(Version::to_cluster_version)).collect()
     }
 
-    fn revoke_expired(&mut self, now: Duration) {
-        let expired = self.leases.expired(now);
+    fn revoke_expired_leases(&mut self, now: Duration) {
+        let expired = self.leases.expired_ids(now);
         for id in expired {
             // If this proposal is lost, the next expiry check repeats it.
             drop(self.propose(Op::LeaseRevoke(PbLeaseRevokeRequest { id })));
@@ -140,13 +140,13 @@ impl Member {
 
 /// Lease expiry deadlines. As in etcd, only the leader tracks them.
 #[derive(Debug)]
-pub(super) struct Leases {
+pub(super) struct LeaseDeadlines {
     shortest: i64,
     leads: bool,
     deadlines: BTreeMap<i64, Duration>,
 }
 
-impl Leases {
+impl LeaseDeadlines {
     pub(super) fn new(config: &Config) -> Self {
         let shortest = (config.election * 3 / 2).as_secs_f64().ceil();
         #[expect(clippy::cast_possible_truncation, reason = "an election takes at most 50 s")]
@@ -154,30 +154,42 @@ impl Leases {
     }
 
     /// Resets the deadlines after a leadership change. A new leader restarts every lease with its full TTL.
-    pub(super) fn role_changed(&mut self, leads: bool, leases: &BTreeMap<i64, i64>, now: Duration) {
+    pub(super) fn on_role_change(
+        &mut self,
+        leads: bool,
+        leases: &BTreeMap<i64, i64>,
+        now: Duration,
+    ) {
         self.leads = leads;
         self.deadlines.clear();
         if leads {
             for (id, granted) in leases {
-                self.start(*id, *granted, now);
+                self.reset_deadline(*id, *granted, now);
             }
         }
     }
 
-    pub(super) fn applied(&mut self, op: &Op, result: &Result<Applied, Failure>, now: Duration) {
+    pub(super) fn on_op_applied(
+        &mut self,
+        op: &Op,
+        result: &Result<Applied, Failure>,
+        now: Duration,
+    ) {
         match (op, result) {
-            (Op::LeaseGrant(grant), Ok(_)) if self.leads => self.start(grant.id, grant.ttl, now),
+            (Op::LeaseGrant(grant), Ok(_)) if self.leads => {
+                self.reset_deadline(grant.id, grant.ttl, now)
+            }
             (Op::LeaseRevoke(revoke), _) => drop(self.deadlines.remove(&revoke.id)),
             _ => {}
         }
     }
 
-    fn start(&mut self, id: i64, granted: i64, now: Duration) {
+    fn reset_deadline(&mut self, id: i64, granted: i64, now: Duration) {
         let seconds = u64::try_from(granted.max(self.shortest)).unwrap_or_default();
         self.deadlines.insert(id, now + Duration::from_secs(seconds));
     }
 
-    fn expired(&self, now: Duration) -> Vec<i64> {
+    fn expired_ids(&self, now: Duration) -> Vec<i64> {
         let expired = self.deadlines.iter().filter(|(_, deadline)| **deadline <= now);
         expired.map(|(id, _)| *id).collect()
     }

@@ -7,31 +7,31 @@ use std::{collections::BTreeMap, time::Duration};
 use raft::ReadState;
 use tokio::sync::oneshot;
 
-use super::{Answer, Asked, Member};
+use super::{Answer, Member, ResponseSender};
 use crate::failure::Failure;
 
 /// Delay before an unconfirmed ReadIndex request is resent.
-const RETRY: Duration = Duration::from_millis(500);
+const READ_INDEX_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Linearizable reads that are waiting for a read index, or for it to be applied.
 #[derive(Debug, Default)]
-pub(super) struct Reads {
-    waiting: BTreeMap<u64, Read>,
+pub(super) struct PendingReads {
+    waiting: BTreeMap<u64, PendingRead>,
 }
 
 #[derive(Debug)]
-struct Read {
-    asked: Asked<()>,
+struct PendingRead {
+    asked: ResponseSender<()>,
     retry_at: Duration,
     index: Option<u64>,
 }
 
-impl Reads {
+impl PendingReads {
     /// Records the read indexes that the leader confirmed. Raft confirms in order, so each one also covers all earlier
     /// reads.
-    pub(super) fn confirmed(&mut self, states: &[ReadState], applied: u64) {
+    pub(super) fn record_read_indexes(&mut self, states: &[ReadState], applied: u64) {
         for state in states {
-            let Some(id) = id_of(&state.request_ctx) else {
+            let Some(id) = read_id_from_context(&state.request_ctx) else {
                 continue;
             };
             for read in self.waiting.range_mut(..=id).map(|(_, read)| read) {
@@ -39,12 +39,12 @@ impl Reads {
             }
         }
         if !states.is_empty() {
-            self.answer(applied);
+            self.complete_ready(applied);
         }
     }
 
-    pub(super) fn answer(&mut self, applied: u64) {
-        let is_ready = |read: &Read| read.index.is_some_and(|index| index <= applied);
+    pub(super) fn complete_ready(&mut self, applied: u64) {
+        let is_ready = |read: &PendingRead| read.index.is_some_and(|index| index <= applied);
         let ready = self.waiting.iter().filter(|(_, read)| is_ready(read)).map(|(id, _)| *id);
         for id in ready.collect::<Vec<_>>() {
             if let Some(read) = self.waiting.remove(&id) {
@@ -72,28 +72,30 @@ impl Member {
             return answer;
         }
         let id = self.take_request_id();
-        self.reads.waiting.insert(id, Read { asked, retry_at: now + RETRY, index: None });
-        self.raft.read_index(context(self.id, id));
+        self.reads
+            .waiting
+            .insert(id, PendingRead { asked, retry_at: now + READ_INDEX_RETRY_DELAY, index: None });
+        self.raft.read_index(read_context(self.id, id));
         self.advance(now);
         answer
     }
 
-    pub(super) fn has_reads(&self) -> bool {
+    pub(super) fn has_pending_reads(&self) -> bool {
         !self.reads.waiting.is_empty()
     }
 
     /// Drops cancelled reads and resends ReadIndex requests that are overdue.
-    pub(super) fn tend_reads(&mut self, now: Duration) {
+    pub(super) fn retry_overdue_reads(&mut self, now: Duration) {
         self.reads.waiting.retain(|_, read| !read.asked.is_closed());
         let mut due = Vec::new();
         for (id, read) in &mut self.reads.waiting {
             if read.index.is_none() && read.retry_at <= now {
-                read.retry_at = now + RETRY;
+                read.retry_at = now + READ_INDEX_RETRY_DELAY;
                 due.push(*id);
             }
         }
         for id in due {
-            self.raft.read_index(context(self.id, id));
+            self.raft.read_index(read_context(self.id, id));
         }
     }
 
@@ -101,17 +103,17 @@ impl Member {
     pub(super) fn resend_reads(&mut self) {
         let unconfirmed = self.reads.waiting.iter().filter(|(_, read)| read.index.is_none());
         for id in unconfirmed.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.raft.read_index(context(self.id, id));
+            self.raft.read_index(read_context(self.id, id));
         }
     }
 }
 
 /// Encodes the ReadIndex request context, which identifies a read across the whole cluster.
-fn context(member: u64, id: u64) -> Vec<u8> {
+fn read_context(member: u64, id: u64) -> Vec<u8> {
     [member.to_be_bytes(), id.to_be_bytes()].concat()
 }
 
-fn id_of(context: &[u8]) -> Option<u64> {
+fn read_id_from_context(context: &[u8]) -> Option<u64> {
     let id: [u8; 8] = context.get(8..)?.try_into().ok()?;
     Some(u64::from_be_bytes(id))
 }

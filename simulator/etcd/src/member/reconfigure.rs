@@ -12,9 +12,9 @@ use crate::{
 };
 
 /// A peer counts as healthy once its stream has been up for this long.
-const HEALTHY_AFTER: Duration = Duration::from_secs(5);
+const HEALTH_INTERVAL: Duration = Duration::from_secs(5);
 /// Percentage of the leader's log that a learner must have before it can be promoted.
-const READY_PERCENT: u64 = 90;
+const LEARNER_READY_PERCENT: u64 = 90;
 
 impl Member {
     /// Checks that a voter or learner can be added now.
@@ -22,11 +22,11 @@ impl Member {
         if !self.config.strict_reconfig {
             return Ok(());
         }
-        if !learner && !self.state.members.may_add_voter() {
+        if !learner && !self.state.members.can_add_voter() {
             return Err(Failure::NotEnoughStarted);
         }
         let voters = self.state.members.voters().count();
-        let healthy = self.healthy_voters(now);
+        let healthy = self.healthy_voter_count(now);
         let enough = if self.quirks().add_needs_every_voter {
             healthy == voters
         } else {
@@ -40,7 +40,7 @@ impl Member {
         if !self.config.strict_reconfig || self.state.members.is_learner(id) {
             return Ok(());
         }
-        if !self.state.members.may_remove_voter(id) {
+        if !self.state.members.can_remove_voter(id) {
             return Err(Failure::NotEnoughStarted);
         }
         if id != self.id && !self.links.contains_key(&id) {
@@ -48,7 +48,7 @@ impl Member {
             return Ok(());
         }
         let voters = self.state.members.voters().count();
-        if self.healthy_voters(now).saturating_sub(1) < quorum(voters.saturating_sub(1)) {
+        if self.healthy_voter_count(now).saturating_sub(1) < quorum(voters.saturating_sub(1)) {
             return Err(Failure::Unhealthy);
         }
         Ok(())
@@ -56,12 +56,12 @@ impl Member {
 
     /// Checks that learner `id` can be promoted now. Fails unless this member is the leader.
     pub(crate) fn may_promote(&self, id: u64) -> Result<(), Failure> {
-        let own = self.raft.matched(self.id).ok_or(Failure::NotLeader)?;
-        let matched = self.raft.matched(id).ok_or(Failure::MemberNotFound)?;
-        if matched * 100 < own * READY_PERCENT {
+        let own = self.raft.match_index(self.id).ok_or(Failure::NotLeader)?;
+        let matched = self.raft.match_index(id).ok_or(Failure::MemberNotFound)?;
+        if matched * 100 < own * LEARNER_READY_PERCENT {
             return Err(Failure::LearnerNotReady);
         }
-        if self.config.strict_reconfig && !self.state.members.may_promote() {
+        if self.config.strict_reconfig && !self.state.members.can_promote_learner() {
             return Err(Failure::NotEnoughStarted);
         }
         Ok(())
@@ -73,7 +73,7 @@ impl Member {
         if self.stopped || !self.raft.propose_change(encode_change(change, request)) {
             return None;
         }
-        Some(self.wait_for(request))
+        Some(self.register_waiter(request))
     }
 
     /// Returns the voter to transfer leadership to: the one that has been connected longest.
@@ -83,21 +83,21 @@ impl Member {
         linked.min().map(|(_, id)| id)
     }
 
-    pub(super) fn is_linked_since(&self, peer: u64, since: Duration) -> bool {
+    pub(super) fn is_connected_since(&self, peer: u64, since: Duration) -> bool {
         self.links.get(&peer).is_some_and(|link| link.since < since)
     }
 
-    pub(super) fn reaches_quorum_since(&self, since: Duration) -> bool {
+    pub(super) fn is_connected_to_quorum_since(&self, since: Duration) -> bool {
         let members = self.state.members.ids().count();
         let reached = self.state.members.ids();
-        let reached = reached.filter(|id| *id == self.id || self.is_linked_since(*id, since));
+        let reached = reached.filter(|id| *id == self.id || self.is_connected_since(*id, since));
         reached.count() >= quorum(members)
     }
 
-    fn healthy_voters(&self, now: Duration) -> usize {
+    fn healthy_voter_count(&self, now: Duration) -> usize {
         let is_healthy = |id: u64| {
-            let since = now.checked_sub(HEALTHY_AFTER);
-            id == self.id || since.is_some_and(|since| self.is_linked_since(id, since))
+            let since = now.checked_sub(HEALTH_INTERVAL);
+            id == self.id || since.is_some_and(|since| self.is_connected_since(id, since))
         };
         self.state.members.voters().filter(|voter| is_healthy(voter.id)).count()
     }

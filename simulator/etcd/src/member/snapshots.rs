@@ -8,7 +8,7 @@ use prost::Message as _;
 use raft::eraftpb::Snapshot;
 
 use super::Member;
-use crate::{command::StateDump, raft_log::position, state::State};
+use crate::{command::StateDump, raft_log::index_and_term, state::ReplicatedState};
 
 impl Member {
     /// Takes a snapshot if enough entries were applied since the last one, and prepares one for followers that lag
@@ -17,25 +17,25 @@ impl Member {
         let since = self.applied.saturating_sub(self.snapshot_at);
         let first = self.snapshot_at == 0 && since > self.config.first_compaction;
         if std::mem::take(&mut self.has_grown) {
-            self.shorten_log(0);
+            self.compact_log(0);
         } else if self.state.went_back || first || since > self.config.snapshot_count {
-            self.shorten_log(self.config.catch_up);
+            self.compact_log(self.config.catch_up);
         }
         // As in etcd, send the latest state: it may contain a member's published client URLs.
-        let lacking = self.raft.somebody_lacks_entries();
-        if lacking && self.raft.offered() != Some(self.applied) {
+        let lacking = self.raft.follower_needs_snapshot();
+        if lacking && self.raft.outgoing_snapshot_index() != Some(self.applied) {
             let snapshot = self.snapshot();
-            self.raft.offer(Some(snapshot));
-        } else if !lacking && self.raft.offered().is_some() {
-            self.raft.offer(None);
+            self.raft.set_outgoing_snapshot(Some(snapshot));
+        } else if !lacking && self.raft.outgoing_snapshot_index().is_some() {
+            self.raft.set_outgoing_snapshot(None);
         }
     }
 
     fn snapshot(&self) -> Snapshot {
-        snapshot_of(&self.state, self.applied, self.raft.term_of(self.applied))
+        encode_snapshot(&self.state, self.applied, self.raft.term_of(self.applied))
     }
 
-    fn shorten_log(&mut self, catch_up: u64) {
+    fn compact_log(&mut self, catch_up: u64) {
         let snapshot = self.snapshot();
         self.raft.compact(&snapshot, catch_up);
         self.snapshot_at = self.applied;
@@ -44,16 +44,16 @@ impl Member {
     }
 
     /// Replaces the applied state with a snapshot received from the leader.
-    pub(super) fn install(&mut self, snapshot: &Snapshot, now: Duration) {
-        let index = position(snapshot).0;
-        self.state = state_of(snapshot);
+    pub(super) fn install_snapshot(&mut self, snapshot: &Snapshot, now: Duration) {
+        let index = index_and_term(snapshot).0;
+        self.state = decode_snapshot(snapshot);
         self.applied = index;
         self.replayed = None;
         self.snapshot_at = index;
         self.allocated = self.state.store.bytes();
-        let damaged = self.state.store.is_damaged();
+        let damaged = self.state.store.is_corrupt();
         self.dir.update(|dir| dir.damaged = damaged);
-        self.leases.role_changed(false, &self.state.leases, now);
+        self.leases.on_role_change(false, &self.state.leases, now);
         self.effects.members_changed = true;
         self.effects.revised = true;
         self.effects.lines.push(format!("installed a snapshot at index {index}"));
@@ -64,8 +64,8 @@ impl Member {
 }
 
 /// Encodes `state` as a Raft snapshot at the given index and term.
-pub(crate) fn snapshot_of(state: &State, index: u64, term: u64) -> Snapshot {
-    let mut snapshot = Snapshot { data: state.dump().encode_to_vec(), ..Snapshot::default() };
+pub(crate) fn encode_snapshot(state: &ReplicatedState, index: u64, term: u64) -> Snapshot {
+    let mut snapshot = Snapshot { data: state.to_dump().encode_to_vec(), ..Snapshot::default() };
     let metadata = snapshot.mut_metadata();
     metadata.index = index;
     metadata.term = term;
@@ -74,8 +74,8 @@ pub(crate) fn snapshot_of(state: &State, index: u64, term: u64) -> Snapshot {
 }
 
 /// Decodes the applied state from a Raft snapshot.
-pub(crate) fn state_of(snapshot: &Snapshot) -> State {
+pub(crate) fn decode_snapshot(snapshot: &Snapshot) -> ReplicatedState {
     let dump = StateDump::decode(snapshot.data.as_slice())
         .expect("a snapshot should decode: members only send complete snapshots that they encoded");
-    State::load(dump)
+    ReplicatedState::from_dump(dump)
 }

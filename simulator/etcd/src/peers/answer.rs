@@ -15,15 +15,18 @@ use tokio::{
 };
 
 use super::{
-    Letter, copy,
-    wire::{Ask, Question, Reply, Said, put_frame, read_frame, read_message, write_message},
+    OutgoingMessage, copy,
+    wire::{
+        PeerReply, PeerRequest, PeerResponse, RequestKind, append_frame, read_frame, read_message,
+        write_message,
+    },
 };
-use crate::{member::Member, process::Level, server::Server, state::Applied, tls};
+use crate::{member::Member, process::LogLevel, server::Server, state::Applied, tls};
 
 /// Time that a new connection has to send its request before it is closed.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between keepalive frames on an idle stream.
-const SHOW_LIFE: Duration = Duration::from_millis(1667);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(1667);
 
 /// Accepts connections on the peer port until the process exits.
 pub(crate) async fn serve(server: Arc<Server>, mut listener: Box<dyn Listener>, is_secure: bool) {
@@ -32,9 +35,9 @@ pub(crate) async fn serve(server: Arc<Server>, mut listener: Box<dyn Listener>, 
         server.process().spawn(async move {
             // The dialling peer handles a broken connection.
             let _ = match is_secure {
-                false => answer(&served, stream).await,
-                true => match greet(&served, stream).await {
-                    Ok(stream) => answer(&served, stream).await,
+                false => handle_connection(&served, stream).await,
+                true => match accept_tls(&served, stream).await {
+                    Ok(stream) => handle_connection(&served, stream).await,
                     Err(error) => Err(error),
                 },
             };
@@ -42,138 +45,153 @@ pub(crate) async fn serve(server: Arc<Server>, mut listener: Box<dyn Listener>, 
     }
 }
 
-async fn greet(server: &Arc<Server>, stream: Stream) -> io::Result<Stream> {
+async fn accept_tls(server: &Arc<Server>, stream: Stream) -> io::Result<Stream> {
     let process = server.process();
     let tls = process.peer_tls().map(|tls| &tls.server);
     let greeted = tls::accept(process, tls, stream).await;
     let greeted = greeted.inspect_err(|error| {
         let message = "rejected connection on peer endpoint";
-        process.log(Level::Warn, message, &[("error", &error.to_string())]);
+        process.log(LogLevel::Warn, message, &[("error", &error.to_string())]);
     });
     greeted.map(|(stream, _)| stream)
 }
 
 /// How a peer connection is used after the reply has been sent.
-enum Then {
+enum ConnectionMode {
     Nothing,
     /// Send this member's Raft messages to the peer.
-    Messages(mpsc::Receiver<Letter>),
+    Messages(mpsc::Receiver<OutgoingMessage>),
     /// Receive the peer's Raft messages.
     Posts,
     /// Receive a database snapshot from the peer.
     Copy,
 }
 
-async fn answer(server: &Arc<Server>, mut stream: Stream) -> io::Result<()> {
-    let asked = timeout(PATIENCE, read_message::<Question>(&mut stream)).await;
+async fn handle_connection(server: &Arc<Server>, mut stream: Stream) -> io::Result<()> {
+    let asked = timeout(REQUEST_READ_TIMEOUT, read_message::<PeerRequest>(&mut stream)).await;
     let question = asked.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-    let (said, then) = decide(server, &question).await;
-    let mut reply = Reply::new(said);
-    server.look(|member| {
+    let (said, then) = handle_request(server, &question).await;
+    let mut reply = PeerReply::new(said);
+    server.with_member(|member| {
         reply.cluster = member.state().cluster;
         reply.version = member.version().to_string();
         reply.cluster_version = member.state().cluster_version.clone().unwrap_or_default();
     });
     write_message(&mut stream, &reply).await?;
     match then {
-        Then::Messages(letters) => deliver(server, question.from, stream, letters).await,
-        Then::Posts => take(server, stream).await,
-        Then::Copy => copy::take(server, stream).await,
-        Then::Nothing => stream.shutdown().await,
+        ConnectionMode::Messages(letters) => {
+            send_messages(server, question.from, stream, letters).await
+        }
+        ConnectionMode::Posts => receive_messages(server, stream).await,
+        ConnectionMode::Copy => copy::receive_snapshot(server, stream).await,
+        ConnectionMode::Nothing => stream.shutdown().await,
     }
 }
 
-async fn decide(server: &Arc<Server>, question: &Question) -> (Said, Then) {
-    let Some(ask) = question.ask() else {
-        return (Said::NotMe, Then::Nothing);
+async fn handle_request(
+    server: &Arc<Server>,
+    question: &PeerRequest,
+) -> (PeerResponse, ConnectionMode) {
+    let Some(ask) = question.request_kind() else {
+        return (PeerResponse::NotMe, ConnectionMode::Nothing);
     };
     let said = match ask {
         // A joining member sends these before it knows the cluster ID.
-        Ask::Members => Said::Members(server.look(|member| member.state().members.list())),
-        Ask::Version => Said::Version,
-        _ => match refuse(server, question) {
+        RequestKind::Members => {
+            PeerResponse::Members(server.with_member(|member| member.state().members.list()))
+        }
+        RequestKind::Version => PeerResponse::Version,
+        _ => match rejection_for(server, question) {
             Some(refusal) => refusal,
-            None => return welcome(server, question, ask).await,
+            None => return handle_member_request(server, question, ask).await,
         },
     };
-    (said, Then::Nothing)
+    (said, ConnectionMode::Nothing)
 }
 
-fn refuse(server: &Arc<Server>, question: &Question) -> Option<Said> {
-    let (cluster, own, is_removed) = server.look(|member| {
+fn rejection_for(server: &Arc<Server>, question: &PeerRequest) -> Option<PeerResponse> {
+    let (cluster, own, is_removed) = server.with_member(|member| {
         let state = member.state();
         (state.cluster, member.id(), state.members.is_removed(question.from))
     });
     if question.cluster != cluster {
-        if !server.peers().turn_away(question.cluster) {
-            return Some(Said::OtherCluster);
+        if !server.peers().record_cluster_mismatch(question.cluster) {
+            return Some(PeerResponse::OtherCluster);
         }
         let (ours, theirs) = (format!("{cluster:x}"), format!("{:x}", question.cluster));
         let fields = [("local-member-cluster-id", &*ours), ("remote-peer-cluster-id", &theirs)];
-        server.process().log(Level::Warn, "request cluster ID mismatch", &fields);
-        return Some(Said::OtherCluster);
+        server.process().log(LogLevel::Warn, "request cluster ID mismatch", &fields);
+        return Some(PeerResponse::OtherCluster);
     }
     if is_removed {
-        return Some(Said::Gone);
+        return Some(PeerResponse::Gone);
     }
-    (question.to != own).then_some(Said::NotMe)
+    (question.to != own).then_some(PeerResponse::NotMe)
 }
 
-async fn welcome(server: &Arc<Server>, question: &Question, ask: Ask) -> (Said, Then) {
+async fn handle_member_request(
+    server: &Arc<Server>,
+    question: &PeerRequest,
+    ask: RequestKind,
+) -> (PeerResponse, ConnectionMode) {
     let said = match ask {
-        Ask::Stream => {
+        RequestKind::Stream => {
             let peers = server.peers();
             return match peers.open_outbox(question.from) {
-                Some(letters) => (Said::Streaming, Then::Messages(letters)),
+                Some(letters) => (PeerResponse::Streaming, ConnectionMode::Messages(letters)),
                 None => {
-                    peers.hear_of(server, question.from, &question.urls);
-                    (Said::Unknown, Then::Nothing)
+                    peers.add_remote(server, question.from, &question.urls);
+                    (PeerResponse::Unknown, ConnectionMode::Nothing)
                 }
             };
         }
-        Ask::Post => return (Said::Streaming, Then::Posts),
-        Ask::Copy => return (Said::Streaming, Then::Copy),
-        Ask::Promote(id) => match server.promote_here(id).await {
-            Ok(Applied::Members(members)) => Said::Members(members),
-            Ok(_) => Said::Members(server.look(|member| member.state().members.list())),
-            Err(failure) => Said::Refused(failure),
+        RequestKind::Post => return (PeerResponse::Streaming, ConnectionMode::Posts),
+        RequestKind::Copy => return (PeerResponse::Streaming, ConnectionMode::Copy),
+        RequestKind::Promote(id) => match server.promote_as_leader(id).await {
+            Ok(Applied::Members(members)) => PeerResponse::Members(members),
+            Ok(_) => {
+                PeerResponse::Members(server.with_member(|member| member.state().members.list()))
+            }
+            Err(failure) => PeerResponse::Refused(failure),
         },
-        Ask::RenewLease(id) => match server.act(|member, now| member.renew_lease(id, now)) {
-            Ok(seconds) => Said::Seconds(seconds),
-            Err(failure) => Said::Refused(failure),
-        },
-        Ask::LeaseLeft(id) if server.look(Member::is_leader) => {
-            Said::LeaseLeft(server.act(|member, now| member.lease_left(id, now)))
+        RequestKind::RenewLease(id) => {
+            match server.with_member_mut(|member, now| member.renew_lease(id, now)) {
+                Ok(seconds) => PeerResponse::Seconds(seconds),
+                Err(failure) => PeerResponse::Refused(failure),
+            }
         }
-        Ask::LeaseLeft(_) => Said::Refused(crate::failure::Failure::NotLeader),
-        Ask::Hash(revision) => {
-            Said::Hash(server.look(|member| member.hash_at_compaction(revision)))
+        RequestKind::LeaseLeft(id) if server.with_member(Member::is_leader) => {
+            PeerResponse::LeaseLeft(server.with_member_mut(|member, now| member.lease_ttl(id, now)))
         }
-        Ask::HashAtRevision(revision) => {
-            Said::HashAtRevision(server.look(|member| member.hash_at_revision(revision)))
+        RequestKind::LeaseLeft(_) => PeerResponse::Refused(crate::failure::Failure::NotLeader),
+        RequestKind::Hash(revision) => {
+            PeerResponse::Hash(server.with_member(|member| member.hash_at_compaction(revision)))
         }
-        Ask::Members | Ask::Version => Said::NotMe,
+        RequestKind::HashAtRevision(revision) => PeerResponse::HashAtRevision(
+            server.with_member(|member| member.hash_at_revision(revision)),
+        ),
+        RequestKind::Members | RequestKind::Version => PeerResponse::NotMe,
     };
-    (said, Then::Nothing)
+    (said, ConnectionMode::Nothing)
 }
 
 /// Receives Raft messages on a connection that the sending peer dialled (etcd's "pipeline").
-async fn take(server: &Arc<Server>, mut stream: Stream) -> io::Result<()> {
+async fn receive_messages(server: &Arc<Server>, mut stream: Stream) -> io::Result<()> {
     loop {
         let body = read_frame(&mut stream).await?;
         let mut message = Message::default();
         if !body.is_empty() && message.merge_from_bytes(&body).is_ok() {
-            server.act(|member, now| member.step(message, now));
+            server.with_member_mut(|member, now| member.step(message, now));
         }
     }
 }
 
 /// Streams queued Raft messages to a peer until the outbox or the connection closes.
-pub(super) async fn deliver(
+pub(super) async fn send_messages(
     server: &Arc<Server>,
     peer: u64,
     stream: Stream,
-    mut letters: mpsc::Receiver<Letter>,
+    mut letters: mpsc::Receiver<OutgoingMessage>,
 ) -> io::Result<()> {
     let (mut reading, mut writing) = tokio::io::split(stream);
     let sending = async {
@@ -181,18 +199,18 @@ pub(super) async fn deliver(
         loop {
             buffer.clear();
             let mut snapshot = false;
-            match timeout(SHOW_LIFE, letters.recv()).await {
-                Ok(Some(letter)) => snapshot |= pack(&mut buffer, &letter),
+            match timeout(KEEPALIVE_INTERVAL, letters.recv()).await {
+                Ok(Some(letter)) => snapshot |= append_message(&mut buffer, &letter),
                 Ok(None) => return writing.shutdown().await,
-                Err(_) => put_frame(&mut buffer, &[]),
+                Err(_) => append_frame(&mut buffer, &[]),
             }
             while let Ok(letter) = letters.try_recv() {
-                snapshot |= pack(&mut buffer, &letter);
+                snapshot |= append_message(&mut buffer, &letter);
             }
             writing.write_all(&buffer).await?;
             writing.flush().await?;
             if snapshot {
-                server.act(|member, now| member.snapshot_sent(peer, now));
+                server.with_member_mut(|member, now| member.report_snapshot_sent(peer, now));
             }
         }
     };
@@ -208,7 +226,7 @@ pub(super) async fn deliver(
     }
 }
 
-fn pack(buffer: &mut Vec<u8>, letter: &Letter) -> bool {
-    put_frame(buffer, &letter.body);
+fn append_message(buffer: &mut Vec<u8>, letter: &OutgoingMessage) -> bool {
+    append_frame(buffer, &letter.body);
     letter.is_snapshot
 }

@@ -14,28 +14,30 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-use super::answer::deliver;
-use super::wire::{Ask, Question, Reply, Said, read_frame, read_message, write_message};
+use super::answer::send_messages;
+use super::wire::{
+    PeerReply, PeerRequest, PeerResponse, RequestKind, read_frame, read_message, write_message,
+};
 use crate::{
-    process::{Level, Process},
+    process::{LogLevel, Process},
     server::Server,
     urls::Url,
     version::Version,
 };
 
 /// Time to wait for a peer to dial back before falling back to a pipeline connection.
-const CALLS_WITHIN: Duration = Duration::from_secs(1);
+const DIAL_BACK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Minimum interval between dial attempts.
-const AGAIN: Duration = Duration::from_millis(100);
+const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// Idle time after which TCP keepalive closes a connection: 30 s until the first probe, then nine probes 15 s apart
 /// (Go's `net.Dialer`, as configured by `NewTransport` in etcd's `client/pkg/transport`). rafthttp's 5 s timeout never
 /// applies: it is set in `Dial`, which `http.Transport` ignores when `DialContext` is set.
-const SILENCE: Duration = Duration::from_secs(165);
+const TCP_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(165);
 /// Idle time after which a stream counts as stalled. A healthy stream sends keepalives more often.
-const QUIET: Duration = Duration::from_secs(4);
+const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Redials the stream from a peer until the `urls` sender is dropped. A URL change only affects the next attempt.
-pub(super) async fn keep_stream(
+pub(super) async fn maintain_stream(
     server: Arc<Server>,
     peer: u64,
     mut urls: watch::Receiver<Vec<Url>>,
@@ -45,20 +47,20 @@ pub(super) async fn keep_stream(
     let known = urls.clone();
     let dialling = async {
         for attempt in 0.. {
-            let again_at = Instant::now() + AGAIN;
+            let again_at = Instant::now() + REDIAL_INTERVAL;
             let url = {
                 let urls = known.borrow();
                 urls.get(attempt % urls.len().max(1)).cloned()
             };
             let ended = match &url {
-                Some(url) => stream_once(&server, peer, url, &calls).await,
-                None => Ended::NotTaken,
+                Some(url) => run_stream_once(&server, peer, url, &calls).await,
+                None => StreamEnd::NotTaken,
             };
-            server.act(|member, now| member.link_down(peer, now));
-            server.peers().connected(peer, false);
-            complain(server.process(), peer, &ended, &mut complained);
-            if ended == Ended::Gone {
-                server.act(|member, _| member.told_removed());
+            server.with_member_mut(|member, now| member.link_down(peer, now));
+            server.peers().set_connected(peer, false);
+            log_stream_end(server.process(), peer, &ended, &mut complained);
+            if ended == StreamEnd::Gone {
+                server.with_member_mut(|member, _| member.stop_as_removed());
                 return;
             }
             sleep_until(again_at).await;
@@ -73,70 +75,72 @@ pub(super) async fn keep_stream(
 
 /// Why a stream ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Ended {
+enum StreamEnd {
     Lost(io::ErrorKind),
     OtherCluster,
     Gone,
     NotTaken,
 }
 
-async fn stream_once(server: &Arc<Server>, peer: u64, url: &Url, calls: &Notify) -> Ended {
-    let mut question = server.peers().question(Ask::Stream, peer);
-    let limit = server.look(|member| {
+async fn run_stream_once(server: &Arc<Server>, peer: u64, url: &Url, calls: &Notify) -> StreamEnd {
+    let mut question = server.peers().build_request(RequestKind::Stream, peer);
+    let limit = server.with_member(|member| {
         question.urls = member.config().advertise_peer.iter().map(ToString::to_string).collect();
         member.config().peer_dial_timeout()
     });
-    match open(server.process(), url, &question, limit).await {
-        Ok((stream, reply)) => match reply.said() {
-            Some(Said::Streaming) => {
+    match open_stream(server.process(), url, &question, limit).await {
+        Ok((stream, reply)) => match reply.response() {
+            Some(PeerResponse::Streaming) => {
                 let kind = tokio::select! {
                     biased;
-                    kind = receive(server, peer, &reply, stream, calls) => kind,
-                    () = post(server, peer, url, calls) => io::ErrorKind::Other,
+                    kind = receive_messages(server, peer, &reply, stream, calls) => kind,
+                    () = run_pipeline(server, peer, url, calls) => io::ErrorKind::Other,
                 };
                 let process = server.process();
                 process.trace(format_args!("lost the stream from peer {peer:x}: {kind}"));
-                Ended::Lost(kind)
+                StreamEnd::Lost(kind)
             }
-            Some(Said::OtherCluster) => Ended::OtherCluster,
-            Some(Said::Gone) => Ended::Gone,
-            _ => Ended::NotTaken,
+            Some(PeerResponse::OtherCluster) => StreamEnd::OtherCluster,
+            Some(PeerResponse::Gone) => StreamEnd::Gone,
+            _ => StreamEnd::NotTaken,
         },
-        Err(error) => Ended::Lost(error.kind()),
+        Err(error) => StreamEnd::Lost(error.kind()),
     }
 }
 
 /// Pushes Raft messages to a peer that does not dial this member, for example because it has a stale address (etcd's
 /// "pipeline"). Never returns.
-async fn post(server: &Arc<Server>, peer: u64, url: &Url, calls: &Notify) {
-    if !server.peers().is_called_by(peer) && timeout(CALLS_WITHIN, calls.notified()).await.is_err()
+async fn run_pipeline(server: &Arc<Server>, peer: u64, url: &Url, calls: &Notify) {
+    if !server.peers().has_outgoing_stream(peer)
+        && timeout(DIAL_BACK_TIMEOUT, calls.notified()).await.is_err()
     {
-        while !server.peers().is_called_by(peer) {
-            let question = server.peers().question(Ask::Post, peer);
-            if let Ok((stream, reply)) = open(server.process(), url, &question, CALLS_WITHIN).await
-                && reply.said() == Some(Said::Streaming)
+        while !server.peers().has_outgoing_stream(peer) {
+            let question = server.peers().build_request(RequestKind::Post, peer);
+            if let Ok((stream, reply)) =
+                open_stream(server.process(), url, &question, DIAL_BACK_TIMEOUT).await
+                && reply.response() == Some(PeerResponse::Streaming)
                 && let Some(letters) = server.peers().open_outbox(peer)
             {
                 // The loop reopens a broken connection.
-                let _ = deliver(server, peer, stream, letters).await;
+                let _ = send_messages(server, peer, stream, letters).await;
             }
-            sleep(AGAIN).await;
+            sleep(REDIAL_INTERVAL).await;
         }
     }
     std::future::pending().await
 }
 
 /// Receives a peer's Raft messages until the stream fails, and returns the error kind.
-async fn receive(
+async fn receive_messages(
     server: &Arc<Server>,
     peer: u64,
-    reply: &Reply,
+    reply: &PeerReply,
     stream: Stream,
     calls: &Notify,
 ) -> io::ErrorKind {
     let version = reply.version.parse().unwrap_or(Version::new(0, 0, 0));
-    server.act(|member, now| member.link_up(peer, version, now));
-    server.peers().connected(peer, true);
+    server.with_member_mut(|member, now| member.link_up(peer, version, now));
+    server.peers().set_connected(peer, true);
     server.process().trace(format_args!("connected to peer {peer:x}"));
     let mut stream = BufReader::new(stream);
     loop {
@@ -146,7 +150,7 @@ async fn receive(
                 Ok(body) => body,
                 Err(error) => return error.kind(),
             },
-            () = given_up(calls) => return io::ErrorKind::TimedOut,
+            () = wait_until_stale(calls) => return io::ErrorKind::TimedOut,
         };
         if body.is_empty() {
             continue;
@@ -155,48 +159,48 @@ async fn receive(
         if message.merge_from_bytes(&body).is_err() {
             return io::ErrorKind::InvalidData;
         }
-        server.act(|member, now| member.step(message, now));
+        server.with_member_mut(|member, now| member.step(message, now));
     }
 }
 
 /// Completes when a silent stream should be redialled: on TCP keepalive timeout, or when the peer dials this member.
 /// The latter stands in for etcd's "pipeline", which a restarted peer uses until its stream is redialled.
-async fn given_up(calls: &Notify) {
-    sleep(QUIET).await;
+async fn wait_until_stale(calls: &Notify) {
+    sleep(STREAM_STALL_TIMEOUT).await;
     // Both the timeout and the notification end the wait.
-    let _ = timeout(SILENCE - QUIET, calls.notified()).await;
+    let _ = timeout(TCP_KEEPALIVE_TIMEOUT - STREAM_STALL_TIMEOUT, calls.notified()).await;
 }
 
 /// Logs why a stream ended, unless the reason is the same as last time.
-fn complain(process: &Process, peer: u64, ended: &Ended, last: &mut Option<Ended>) {
+fn log_stream_end(process: &Process, peer: u64, ended: &StreamEnd, last: &mut Option<StreamEnd>) {
     if last.as_ref() == Some(ended) {
         return;
     }
     *last = Some(ended.clone());
     let peer = format!("{peer:x}");
     match ended {
-        Ended::OtherCluster => {
+        StreamEnd::OtherCluster => {
             let message = "request sent was ignored by remote peer due to cluster ID mismatch";
-            process.log(Level::Warn, message, &[("remote-peer-id", &peer)]);
+            process.log(LogLevel::Warn, message, &[("remote-peer-id", &peer)]);
             process.trace(format_args!("{message} ({peer})"));
         }
-        Ended::Lost(kind) => {
+        StreamEnd::Lost(kind) => {
             let message = "lost TCP streaming connection with remote peer";
             let error = kind.to_string();
-            process.log(Level::Warn, message, &[("remote-peer-id", &peer), ("error", &error)]);
+            process.log(LogLevel::Warn, message, &[("remote-peer-id", &peer), ("error", &error)]);
         }
-        Ended::Gone | Ended::NotTaken => {}
+        StreamEnd::Gone | StreamEnd::NotTaken => {}
     }
 }
 
 /// Sends one request to `url` and waits for the reply without a timeout. As in etcd (`rafthttp.NewRoundTripper`), only
 /// connecting is bounded, by `dial`, because packets to an unassigned address are silently dropped.
-pub(crate) async fn ask_url(
+pub(crate) async fn request_url(
     process: &Process,
     url: &Url,
-    question: &Question,
+    question: &PeerRequest,
     dial: Duration,
-) -> io::Result<Reply> {
+) -> io::Result<PeerReply> {
     let late = |_| io::Error::from(io::ErrorKind::TimedOut);
     let dialled = timeout(dial, process.connect_to_peer(url)).await;
     let mut stream = dialled.map_err(late)??;
@@ -205,12 +209,12 @@ pub(crate) async fn ask_url(
 }
 
 /// Connects to `url`, sends a request, and returns the open stream with the reply.
-pub(super) async fn open(
+pub(super) async fn open_stream(
     process: &Process,
     url: &Url,
-    question: &Question,
+    question: &PeerRequest,
     limit: Duration,
-) -> io::Result<(Stream, Reply)> {
+) -> io::Result<(Stream, PeerReply)> {
     let late = |_| io::Error::from(io::ErrorKind::TimedOut);
     let dialled = timeout(limit, process.connect_to_peer(url)).await;
     let mut stream = dialled.map_err(late)??;
@@ -218,6 +222,6 @@ pub(super) async fn open(
         write_message(&mut stream, question).await?;
         read_message(&mut stream).await
     };
-    let reply = timeout(SILENCE, asked).await.map_err(late)??;
+    let reply = timeout(TCP_KEEPALIVE_TIMEOUT, asked).await.map_err(late)??;
     Ok((stream, reply))
 }

@@ -19,14 +19,14 @@ use raft::eraftpb::{Message, MessageType};
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::{process::Process, server::Server, urls::Url};
-use wire::{Ask, Said};
+use wire::{PeerResponse, RequestKind};
 
 pub(super) use answer::serve;
-pub(super) use copy::begin as begin_copy;
-pub(super) use dial::ask_url;
+pub(super) use copy::start_if_large as begin_copy;
+pub(super) use dial::request_url;
 
 /// Maximum number of messages queued for a peer. Further messages are dropped, as in etcd.
-const OUTBOX: usize = 4096;
+const OUTBOX_CAPACITY: usize = 4096;
 
 /// A member's connections to its peers.
 pub(super) struct Peers {
@@ -44,9 +44,9 @@ pub(super) struct Peers {
 
 struct Peer {
     urls: Vec<String>,
-    outbox: Option<mpsc::Sender<Letter>>,
+    outbox: Option<mpsc::Sender<OutgoingMessage>>,
     /// Proposals queued until the peer opens its stream. etcd sends these on a separate "pipeline" connection instead.
-    early: Vec<Letter>,
+    early: Vec<OutgoingMessage>,
     /// The peer URLs to dial. Dropping the sender stops the dial task.
     dialled: watch::Sender<Vec<Url>>,
     /// Notified when the peer opens its stream to this member.
@@ -56,7 +56,7 @@ struct Peer {
 }
 
 /// An encoded Raft message queued for a peer.
-struct Letter {
+struct OutgoingMessage {
     body: Vec<u8>,
     is_snapshot: bool,
 }
@@ -86,8 +86,8 @@ impl Peers {
     }
 
     /// Syncs the peer table with the membership: starts dialling new members and stops dialling removed ones.
-    pub(super) fn follow(&self, server: &Arc<Server>) {
-        let wanted = server.look(|member| {
+    pub(super) fn sync_with_membership(&self, server: &Arc<Server>) {
+        let wanted = server.with_member(|member| {
             let members = &member.state().members;
             let told = self.told.lock();
             let told = told.iter().filter(|(id, _)| !members.is_removed(**id));
@@ -111,7 +111,7 @@ impl Peers {
             let (dialled, urls_to_dial) = watch::channel(targets);
             let calls = Arc::new(Notify::new());
             let dialling =
-                dial::keep_stream(Arc::clone(server), id, urls_to_dial, Arc::clone(&calls));
+                dial::maintain_stream(Arc::clone(server), id, urls_to_dial, Arc::clone(&calls));
             server.process().spawn(dialling);
             let peer =
                 Peer { urls, outbox: None, early: Vec::new(), dialled, calls, connected: None };
@@ -130,10 +130,10 @@ impl Peers {
             .write_to_bytes()
             .expect("encoding a Raft message should not fail: it has no required fields");
         let is_snapshot = kind == MessageType::MsgSnapshot;
-        let letter = Letter { body, is_snapshot };
+        let letter = OutgoingMessage { body, is_snapshot };
         match &peer.outbox {
             Some(outbox) => outbox.try_send(letter).is_ok(),
-            None if kind == MessageType::MsgPropose && peer.early.len() < OUTBOX => {
+            None if kind == MessageType::MsgPropose && peer.early.len() < OUTBOX_CAPACITY => {
                 peer.early.push(letter);
                 true
             }
@@ -142,11 +142,12 @@ impl Peers {
     }
 
     /// Sends one request to a peer on a new connection. Returns `None` if none of its URLs responds.
-    pub(super) async fn ask(&self, peer: u64, ask: Ask) -> Option<Said> {
-        let question = self.question(ask, peer);
+    pub(super) async fn send_request(&self, peer: u64, ask: RequestKind) -> Option<PeerResponse> {
+        let question = self.build_request(ask, peer);
         for url in self.urls_of(peer) {
-            if let Ok(reply) = ask_url(&self.process, &url, &question, self.dial_timeout).await {
-                return reply.said();
+            if let Ok(reply) = request_url(&self.process, &url, &question, self.dial_timeout).await
+            {
+                return reply.response();
             }
         }
         None
@@ -160,15 +161,15 @@ impl Peers {
     }
 
     /// Registers a peer that connected before its addition appeared in this member's log.
-    fn hear_of(&self, server: &Arc<Server>, id: u64, urls: &[String]) {
+    fn add_remote(&self, server: &Arc<Server>, id: u64, urls: &[String]) {
         self.told.lock().insert(id, urls.to_vec());
-        self.follow(server);
+        self.sync_with_membership(server);
     }
 
     /// Creates the outbox for a newly opened stream to `peer`. Returns `None` for an unknown peer.
-    fn open_outbox(&self, peer: u64) -> Option<mpsc::Receiver<Letter>> {
+    fn open_outbox(&self, peer: u64) -> Option<mpsc::Receiver<OutgoingMessage>> {
         let mut table = self.table.lock();
-        let (outbox, letters) = mpsc::channel(OUTBOX);
+        let (outbox, letters) = mpsc::channel(OUTBOX_CAPACITY);
         let peer = table.get_mut(&peer)?;
         for letter in peer.early.drain(..) {
             // Cannot overflow: `early` has the same limit as the outbox.
@@ -181,14 +182,14 @@ impl Peers {
     }
 
     /// Whether a stream is open for sending messages to `peer`.
-    fn is_called_by(&self, peer: u64) -> bool {
+    fn has_outgoing_stream(&self, peer: u64) -> bool {
         let table = self.table.lock();
         let outbox = table.get(&peer).and_then(|peer| peer.outbox.as_ref());
         outbox.is_some_and(|outbox| !outbox.is_closed())
     }
 
     /// Records whether a peer is connected. A disconnect is ignored if the peer was never connected.
-    fn connected(&self, peer: u64, is_it: bool) {
+    fn set_connected(&self, peer: u64, is_it: bool) {
         let mut table = self.table.lock();
         let known = table.get_mut(&peer).map(|peer| &mut peer.connected);
         if let Some(known) = known.filter(|known| is_it || known.is_some()) {
@@ -203,12 +204,12 @@ impl Peers {
     }
 
     /// Records a rejected cluster ID. Returns `true` if it differs from the previous one.
-    fn turn_away(&self, cluster: u64) -> bool {
+    fn record_cluster_mismatch(&self, cluster: u64) -> bool {
         let mut last = self.turned_away.lock();
         last.replace(cluster) != Some(cluster)
     }
 
-    fn question(&self, ask: Ask, to: u64) -> wire::Question {
-        wire::Question::new(ask, self.cluster, self.own, to)
+    fn build_request(&self, ask: RequestKind, to: u64) -> wire::PeerRequest {
+        wire::PeerRequest::new(ask, self.cluster, self.own, to)
     }
 }

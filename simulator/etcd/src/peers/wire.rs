@@ -10,11 +10,11 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use crate::failure::Failure;
 
 /// Maximum size of a frame body. Larger frames are rejected as malformed.
-const MAX_BODY: u32 = 1 << 30;
+const MAX_FRAME_BYTES: u32 = 1 << 30;
 
 /// The operation that a member requests when it connects to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ask {
+pub(crate) enum RequestKind {
     /// Asks the peer to stream its Raft messages on this connection.
     Stream,
     /// Asks the peer to receive the sender's Raft messages on this connection.
@@ -39,7 +39,7 @@ pub(crate) enum Ask {
 
 /// A peer's response to a [`RequestKind`].
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Said {
+pub(crate) enum PeerResponse {
     /// The connection was accepted and stays open for streaming.
     Streaming,
     Members(Vec<PbMember>),
@@ -62,7 +62,7 @@ pub(crate) enum Said {
 
 /// The encoded request that opens every peer connection.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Question {
+pub(crate) struct PeerRequest {
     #[prost(uint32, tag = "1")]
     kind: u32,
     #[prost(sint64, tag = "2")]
@@ -81,7 +81,7 @@ pub(crate) struct Question {
 
 /// The encoded reply to a [`PeerRequest`].
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Reply {
+pub(crate) struct PeerReply {
     #[prost(uint32, tag = "1")]
     kind: u32,
     #[prost(sint64, repeated, tag = "2")]
@@ -96,112 +96,114 @@ pub(crate) struct Reply {
     pub(crate) cluster_version: String,
 }
 
-impl Question {
-    pub(crate) fn new(ask: Ask, cluster: u64, from: u64, to: u64) -> Self {
+impl PeerRequest {
+    pub(crate) fn new(ask: RequestKind, cluster: u64, from: u64, to: u64) -> Self {
         let (kind, argument) = match ask {
-            Ask::Stream => (1, 0),
-            Ask::Members => (2, 0),
-            Ask::Version => (3, 0),
-            Ask::Promote(id) => (4, id.cast_signed()),
-            Ask::RenewLease(id) => (5, id),
-            Ask::LeaseLeft(id) => (6, id),
-            Ask::Copy => (7, 0),
-            Ask::Hash(revision) => (8, revision),
-            Ask::Post => (9, 0),
-            Ask::HashAtRevision(revision) => (10, revision),
+            RequestKind::Stream => (1, 0),
+            RequestKind::Members => (2, 0),
+            RequestKind::Version => (3, 0),
+            RequestKind::Promote(id) => (4, id.cast_signed()),
+            RequestKind::RenewLease(id) => (5, id),
+            RequestKind::LeaseLeft(id) => (6, id),
+            RequestKind::Copy => (7, 0),
+            RequestKind::Hash(revision) => (8, revision),
+            RequestKind::Post => (9, 0),
+            RequestKind::HashAtRevision(revision) => (10, revision),
         };
         Self { kind, argument, cluster, from, to, urls: Vec::new() }
     }
 
-    pub(crate) fn ask(&self) -> Option<Ask> {
+    pub(crate) fn request_kind(&self) -> Option<RequestKind> {
         Some(match self.kind {
-            1 => Ask::Stream,
-            2 => Ask::Members,
-            3 => Ask::Version,
-            4 => Ask::Promote(self.argument.cast_unsigned()),
-            5 => Ask::RenewLease(self.argument),
-            6 => Ask::LeaseLeft(self.argument),
-            7 => Ask::Copy,
-            8 => Ask::Hash(self.argument),
-            9 => Ask::Post,
-            10 => Ask::HashAtRevision(self.argument),
+            1 => RequestKind::Stream,
+            2 => RequestKind::Members,
+            3 => RequestKind::Version,
+            4 => RequestKind::Promote(self.argument.cast_unsigned()),
+            5 => RequestKind::RenewLease(self.argument),
+            6 => RequestKind::LeaseLeft(self.argument),
+            7 => RequestKind::Copy,
+            8 => RequestKind::Hash(self.argument),
+            9 => RequestKind::Post,
+            10 => RequestKind::HashAtRevision(self.argument),
             _ => return None,
         })
     }
 }
 
-impl Reply {
-    pub(crate) fn new(said: Said) -> Self {
+impl PeerReply {
+    pub(crate) fn new(said: PeerResponse) -> Self {
         let mut reply = Self::default();
         reply.kind = match said {
-            Said::Streaming => 1,
-            Said::Members(members) => {
+            PeerResponse::Streaming => 1,
+            PeerResponse::Members(members) => {
                 reply.members = members;
                 2
             }
-            Said::Version => 3,
-            Said::Seconds(seconds) => {
+            PeerResponse::Version => 3,
+            PeerResponse::Seconds(seconds) => {
                 reply.numbers = vec![seconds];
                 4
             }
-            Said::LeaseLeft(left) => {
+            PeerResponse::LeaseLeft(left) => {
                 reply.numbers = left.map_or(Vec::new(), |(left, granted)| vec![left, granted]);
                 5
             }
-            Said::Hash(hash) => {
+            PeerResponse::Hash(hash) => {
                 reply.numbers = hash.map(i64::from).into_iter().collect();
                 6
             }
-            Said::HashAtRevision(found) => {
+            PeerResponse::HashAtRevision(found) => {
                 reply.numbers =
                     found.map_or(Vec::new(), |(compacted, hash)| vec![compacted, hash.into()]);
                 7
             }
-            Said::Refused(Failure::LearnerNotReady) => 10,
-            Said::Refused(Failure::MemberNotFound) => 11,
-            Said::Refused(Failure::NotALearner) => 12,
-            Said::Refused(Failure::LeaseNotFound) => 13,
+            PeerResponse::Refused(Failure::LearnerNotReady) => 10,
+            PeerResponse::Refused(Failure::MemberNotFound) => 11,
+            PeerResponse::Refused(Failure::NotALearner) => 12,
+            PeerResponse::Refused(Failure::LeaseNotFound) => 13,
             // The requester retries on any other error, so the reason is not encoded.
-            Said::Refused(_) => 14,
-            Said::OtherCluster => 20,
-            Said::Gone => 21,
-            Said::Unknown => 22,
-            Said::NotMe => 23,
+            PeerResponse::Refused(_) => 14,
+            PeerResponse::OtherCluster => 20,
+            PeerResponse::Gone => 21,
+            PeerResponse::Unknown => 22,
+            PeerResponse::NotMe => 23,
         };
         reply
     }
 
-    pub(crate) fn said(&self) -> Option<Said> {
+    pub(crate) fn response(&self) -> Option<PeerResponse> {
         Some(match self.kind {
-            1 => Said::Streaming,
-            2 => Said::Members(self.members.clone()),
-            3 => Said::Version,
-            4 => Said::Seconds(*self.numbers.first()?),
-            5 => Said::LeaseLeft(self.numbers.first().copied().zip(self.numbers.get(1).copied())),
+            1 => PeerResponse::Streaming,
+            2 => PeerResponse::Members(self.members.clone()),
+            3 => PeerResponse::Version,
+            4 => PeerResponse::Seconds(*self.numbers.first()?),
+            5 => PeerResponse::LeaseLeft(
+                self.numbers.first().copied().zip(self.numbers.get(1).copied()),
+            ),
             6 => {
                 let hash = self.numbers.first().copied();
-                Said::Hash(hash.and_then(|hash| u32::try_from(hash).ok()))
+                PeerResponse::Hash(hash.and_then(|hash| u32::try_from(hash).ok()))
             }
             7 => {
                 let hash = self.numbers.get(1).and_then(|hash| u32::try_from(*hash).ok());
-                Said::HashAtRevision(self.numbers.first().copied().zip(hash))
+                PeerResponse::HashAtRevision(self.numbers.first().copied().zip(hash))
             }
-            10 => Said::Refused(Failure::LearnerNotReady),
-            11 => Said::Refused(Failure::MemberNotFound),
-            12 => Said::Refused(Failure::NotALearner),
-            13 => Said::Refused(Failure::LeaseNotFound),
-            14 => Said::Refused(Failure::Unhealthy),
-            20 => Said::OtherCluster,
-            21 => Said::Gone,
-            22 => Said::Unknown,
-            23 => Said::NotMe,
+            10 => PeerResponse::Refused(Failure::LearnerNotReady),
+            11 => PeerResponse::Refused(Failure::MemberNotFound),
+            12 => PeerResponse::Refused(Failure::NotALearner),
+            13 => PeerResponse::Refused(Failure::LeaseNotFound),
+            14 => PeerResponse::Refused(Failure::Unhealthy),
+            20 => PeerResponse::OtherCluster,
+            21 => PeerResponse::Gone,
+            22 => PeerResponse::Unknown,
+            23 => PeerResponse::NotMe,
             _ => return None,
         })
     }
 }
 
 /// Appends a frame to a buffer.
-pub(crate) fn put_frame(buffer: &mut Vec<u8>, body: &[u8]) {
+pub(crate) fn append_frame(buffer: &mut Vec<u8>, body: &[u8]) {
     let length = u32::try_from(body.len()).expect("a frame body should be smaller than 4 GiB");
     buffer.extend_from_slice(&length.to_be_bytes());
     buffer.extend_from_slice(body);
@@ -212,7 +214,7 @@ pub(crate) async fn write_frame(
     body: &[u8],
 ) -> io::Result<()> {
     let mut frame = Vec::with_capacity(body.len() + 4);
-    put_frame(&mut frame, body);
+    append_frame(&mut frame, body);
     stream.write_all(&frame).await?;
     stream.flush().await
 }
@@ -222,8 +224,8 @@ pub(crate) async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> io::Res
     let mut length = [0; 4];
     stream.read_exact(&mut length).await?;
     let length = u32::from_be_bytes(length);
-    if length > MAX_BODY {
-        return Err(malformed("a frame of more than 1 GiB"));
+    if length > MAX_FRAME_BYTES {
+        return Err(malformed_error("a frame of more than 1 GiB"));
     }
     let mut body = vec![0; usize::try_from(length).unwrap_or(usize::MAX)];
     stream.read_exact(&mut body).await?;
@@ -235,7 +237,8 @@ pub(crate) async fn read_message<M: prost::Message + Default>(
     stream: &mut (impl AsyncRead + Unpin),
 ) -> io::Result<M> {
     let body = read_frame(stream).await?;
-    M::decode(body.as_slice()).map_err(|_| malformed("a frame that is not a valid peer message"))
+    M::decode(body.as_slice())
+        .map_err(|_| malformed_error("a frame that is not a valid peer message"))
 }
 
 /// Writes a protobuf message as one frame.
@@ -246,7 +249,7 @@ pub(crate) async fn write_message(
     write_frame(stream, &message.encode_to_vec()).await
 }
 
-fn malformed(what: &str) -> io::Error {
+fn malformed_error(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("peer sent {what}"))
 }
 
@@ -255,21 +258,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn questions_and_answers_survive_the_wire() {
-        for ask in
-            [Ask::Stream, Ask::Promote(u64::MAX), Ask::RenewLease(-5), Ask::Members, Ask::Hash(7)]
-        {
-            assert_eq!(Question::new(ask, 1, 2, 3).ask(), Some(ask));
+    fn requests_and_responses_round_trip() {
+        for ask in [
+            RequestKind::Stream,
+            RequestKind::Promote(u64::MAX),
+            RequestKind::RenewLease(-5),
+            RequestKind::Members,
+            RequestKind::Hash(7),
+        ] {
+            assert_eq!(PeerRequest::new(ask, 1, 2, 3).request_kind(), Some(ask));
         }
         for said in [
-            Said::Streaming,
-            Said::Gone,
-            Said::LeaseLeft(None),
-            Said::LeaseLeft(Some((3, 10))),
-            Said::Hash(Some(u32::MAX)),
-            Said::Refused(Failure::LearnerNotReady),
+            PeerResponse::Streaming,
+            PeerResponse::Gone,
+            PeerResponse::LeaseLeft(None),
+            PeerResponse::LeaseLeft(Some((3, 10))),
+            PeerResponse::Hash(Some(u32::MAX)),
+            PeerResponse::Refused(Failure::LearnerNotReady),
         ] {
-            assert_eq!(Reply::new(said.clone()).said(), Some(said));
+            assert_eq!(PeerReply::new(said.clone()).response(), Some(said));
         }
     }
 }

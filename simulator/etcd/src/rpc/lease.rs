@@ -8,33 +8,35 @@ use etcd_client::proto::{
 use futures::StreamExt as _;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Answer, Answers, Api, OnLearner, access::Credentials, mismatch};
+use super::{
+    GrpcApi, LearnerPolicy, ResponseStream, RpcResult, access::Credentials, result_mismatch_error,
+};
 use crate::{auth::AuthFailure, command::Op, failure::Failure, state::Applied};
 
 /// Maximum lease TTL in seconds.
 const MAX_TTL: i64 = 9_000_000_000;
 
 #[tonic::async_trait]
-impl PbLeaseService for Api {
+impl PbLeaseService for GrpcApi {
     async fn lease_grant(
         &self,
         request: Request<PbLeaseGrantRequest>,
-    ) -> Answer<PbLeaseGrantResponse> {
-        self.admit("LeaseGrant", OnLearner::Refuses, &request)?;
+    ) -> RpcResult<PbLeaseGrantResponse> {
+        self.admit_request("LeaseGrant", LearnerPolicy::Refuses, &request)?;
         let mut request = request.into_inner();
         if request.ttl > MAX_TTL {
             return Err(Failure::LeaseTtlTooLarge.into());
         }
-        let chosen = self.server.act(|member, _| member.choose_lease_id());
+        let chosen = self.server.with_member_mut(|member, _| member.generate_lease_id());
         if request.id == 0 {
             request.id = chosen;
         }
-        request.ttl = self.server.look(|member| request.ttl.max(member.shortest_lease()));
-        self.within_quota(0).await?;
+        request.ttl = self.server.with_member(|member| request.ttl.max(member.min_lease_ttl()));
+        self.enforce_quota(0).await?;
         let Applied::LeaseGrant(mut response) =
             self.server.replicate(Op::LeaseGrant(request)).await?
         else {
-            return Err(mismatch());
+            return Err(result_mismatch_error());
         };
         response.header = self.header_with_revision();
         Ok(Response::new(response))
@@ -43,27 +45,27 @@ impl PbLeaseService for Api {
     async fn lease_revoke(
         &self,
         request: Request<PbLeaseRevokeRequest>,
-    ) -> Answer<PbLeaseRevokeResponse> {
-        let who = self.admit("LeaseRevoke", OnLearner::Refuses, &request)?;
+    ) -> RpcResult<PbLeaseRevokeResponse> {
+        let who = self.admit_request("LeaseRevoke", LearnerPolicy::Refuses, &request)?;
         let op = Op::LeaseRevoke(request.into_inner());
-        let Applied::LeaseRevoke(mut response) = self.change(&who, op).await? else {
-            return Err(mismatch());
+        let Applied::LeaseRevoke(mut response) = self.replicate_as_caller(&who, op).await? else {
+            return Err(result_mismatch_error());
         };
         response.header = self.header_with_revision();
         Ok(Response::new(response))
     }
 
-    type LeaseKeepAliveStream = Answers<PbLeaseKeepAliveResponse>;
+    type LeaseKeepAliveStream = ResponseStream<PbLeaseKeepAliveResponse>;
 
     async fn lease_keep_alive(
         &self,
         request: Request<Streaming<PbLeaseKeepAliveRequest>>,
-    ) -> Answer<Self::LeaseKeepAliveStream> {
-        let who = self.admit("LeaseKeepAlive", OnLearner::Refuses, &request)?;
+    ) -> RpcResult<Self::LeaseKeepAliveStream> {
+        let who = self.admit_request("LeaseKeepAlive", LearnerPolicy::Refuses, &request)?;
         let api = self.clone();
         let answers = request.into_inner().then(move |asked| {
             let (api, who) = (api.clone(), who.clone());
-            async move { api.keep_alive(&who, asked?.id).await }
+            async move { api.handle_keep_alive(&who, asked?.id).await }
         });
         Ok(Response::new(Box::pin(answers)))
     }
@@ -71,14 +73,14 @@ impl PbLeaseService for Api {
     async fn lease_time_to_live(
         &self,
         request: Request<PbLeaseTimeToLiveRequest>,
-    ) -> Answer<PbLeaseTimeToLiveResponse> {
-        let who = self.admit("LeaseTimeToLive", OnLearner::Refuses, &request)?;
-        let asker = self.asker(&who)?;
+    ) -> RpcResult<PbLeaseTimeToLiveResponse> {
+        let who = self.admit_request("LeaseTimeToLive", LearnerPolicy::Refuses, &request)?;
+        let asker = self.identify_caller(&who)?;
         let PbLeaseTimeToLiveRequest { id, keys } = request.into_inner();
-        self.server.look(|member| member.state().may_see_lease(&asker, id))?;
-        let left = self.server.lease_left(id).await?;
+        self.server.with_member(|member| member.state().authorize_lease_read(&asker, id))?;
+        let left = self.server.lease_ttl(id).await?;
         let keys = if keys && left.is_some() {
-            self.server.look(|member| member.state().lease_keys(id))
+            self.server.with_member(|member| member.state().lease_keys(id))
         } else {
             Vec::new()
         };
@@ -91,17 +93,17 @@ impl PbLeaseService for Api {
     async fn lease_leases(
         &self,
         request: Request<PbLeaseLeasesRequest>,
-    ) -> Answer<PbLeaseLeasesResponse> {
-        let who = self.admit("LeaseLeases", OnLearner::Refuses, &request)?;
-        let asker = self.asker(&who)?;
-        let leases = self.server.look(|member| {
+    ) -> RpcResult<PbLeaseLeasesResponse> {
+        let who = self.admit_request("LeaseLeases", LearnerPolicy::Refuses, &request)?;
+        let asker = self.identify_caller(&who)?;
+        let leases = self.server.with_member(|member| {
             let (state, asks) = (member.state(), member.quirks().asks_who_looks);
             if asks {
-                state.auth.check_known(&asker)?;
+                state.auth.check_authenticated(&asker)?;
             }
             let leases = state.leases.keys().map(|&id| {
                 if asks {
-                    state.may_see_lease(&asker, id)?;
+                    state.authorize_lease_read(&asker, id)?;
                 }
                 Ok(PbLeaseStatus { id })
             });
@@ -112,18 +114,18 @@ impl PbLeaseService for Api {
     }
 }
 
-impl Api {
-    async fn keep_alive(
+impl GrpcApi {
+    async fn handle_keep_alive(
         &self,
         who: &Credentials,
         id: i64,
     ) -> Result<PbLeaseKeepAliveResponse, Status> {
-        let asker = self.asker(who)?;
-        self.server.look(|member| {
-            member.state().auth.check_known(&asker)?;
-            member.state().may_end_lease(&asker, id)
+        let asker = self.identify_caller(who)?;
+        self.server.with_member(|member| {
+            member.state().auth.check_authenticated(&asker)?;
+            member.state().authorize_lease_write(&asker, id)
         })?;
-        let ttl = match self.server.renew(id).await {
+        let ttl = match self.server.renew_lease(id).await {
             Ok(seconds) => seconds,
             // etcd reports an expired lease with a TTL of 0 instead of an error.
             Err(Failure::LeaseNotFound) => 0,

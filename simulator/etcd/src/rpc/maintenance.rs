@@ -11,41 +11,43 @@ use etcd_client::proto::{
 use sha2::{Digest as _, Sha256};
 use tonic::{Request, Response};
 
-use super::{Answer, Answers, Api, OnLearner, header_of, mismatch};
+use super::{
+    GrpcApi, LearnerPolicy, ResponseStream, RpcResult, response_header, result_mismatch_error,
+};
 use crate::{
     command::Op,
     failure::Failure,
     file,
     member::Member,
-    state::{Applied, NO_SPACE},
+    state::{ALARM_NO_SPACE, Applied},
     version::Version,
 };
 
 /// Value of `DowngradeRequest.action` that only validates the target version. 1 enables the downgrade and 2 cancels it.
-const VALIDATE: i32 = 0;
-const CANCEL: i32 = 2;
+const DOWNGRADE_VALIDATE: i32 = 0;
+const DOWNGRADE_CANCEL: i32 = 2;
 
 /// Snapshot bytes sent per response message.
-const SNAPSHOT_PIECE: usize = 32 * 1024;
+const SNAPSHOT_CHUNK_BYTES: usize = 32 * 1024;
 
 #[tonic::async_trait]
-impl PbMaintenanceService for Api {
-    async fn status(&self, request: Request<PbStatusRequest>) -> Answer<PbStatusResponse> {
-        let who = self.admit("Status", OnLearner::Serves, &request)?;
-        self.in_maintenance(self.only_known(&who))?;
-        Ok(Response::new(self.server.look(status)))
+impl PbMaintenanceService for GrpcApi {
+    async fn status(&self, request: Request<PbStatusRequest>) -> RpcResult<PbStatusResponse> {
+        let who = self.admit_request("Status", LearnerPolicy::Serves, &request)?;
+        self.to_maintenance_status(self.require_authenticated(&who))?;
+        Ok(Response::new(self.server.with_member(status_response)))
     }
 
-    async fn alarm(&self, request: Request<PbAlarmRequest>) -> Answer<PbAlarmResponse> {
-        let who = self.admit("Alarm", OnLearner::Refuses, &request)?;
+    async fn alarm(&self, request: Request<PbAlarmRequest>) -> RpcResult<PbAlarmResponse> {
+        let who = self.admit_request("Alarm", LearnerPolicy::Refuses, &request)?;
         if request.get_ref().action == 0 {
-            self.in_maintenance(self.only_known(&who))?;
-        } else if self.server.look(|member| member.quirks().asks_who_looks) {
-            self.in_maintenance(self.only_root(&who))?;
+            self.to_maintenance_status(self.require_authenticated(&who))?;
+        } else if self.server.with_member(|member| member.quirks().asks_who_looks) {
+            self.to_maintenance_status(self.require_root(&who))?;
         }
         let op = Op::Alarm(request.into_inner());
         let Applied::Alarm(mut response) = self.server.replicate(op).await? else {
-            return Err(mismatch());
+            return Err(result_mismatch_error());
         };
         response.header = self.header_with_revision();
         Ok(Response::new(response))
@@ -54,32 +56,32 @@ impl PbMaintenanceService for Api {
     async fn defragment(
         &self,
         request: Request<PbDefragmentRequest>,
-    ) -> Answer<PbDefragmentResponse> {
-        let who = self.admit("Defragment", OnLearner::Refuses, &request)?;
-        self.in_maintenance(self.only_root(&who))?;
+    ) -> RpcResult<PbDefragmentResponse> {
+        let who = self.admit_request("Defragment", LearnerPolicy::Refuses, &request)?;
+        self.to_maintenance_status(self.require_root(&who))?;
         self.server.defragment().await;
         Ok(Response::new(PbDefragmentResponse::default()))
     }
 
-    async fn hash(&self, request: Request<PbHashRequest>) -> Answer<PbHashResponse> {
-        let who = self.admit("Hash", OnLearner::Refuses, &request)?;
-        self.in_maintenance(self.only_root(&who))?;
+    async fn hash(&self, request: Request<PbHashRequest>) -> RpcResult<PbHashResponse> {
+        let who = self.admit_request("Hash", LearnerPolicy::Refuses, &request)?;
+        self.to_maintenance_status(self.require_root(&who))?;
         let header = self.header_with_revision();
         let store_hash = |member: &Member| {
             let store = &member.state().store;
             store.hash(store.revision())
         };
-        Ok(Response::new(PbHashResponse { header, hash: self.server.look(store_hash) }))
+        Ok(Response::new(PbHashResponse { header, hash: self.server.with_member(store_hash) }))
     }
 
-    async fn hash_kv(&self, request: Request<PbHashKvRequest>) -> Answer<PbHashKvResponse> {
-        let who = self.admit("HashKV", OnLearner::Refuses, &request)?;
-        self.in_maintenance(self.only_root(&who))?;
+    async fn hash_kv(&self, request: Request<PbHashKvRequest>) -> RpcResult<PbHashKvResponse> {
+        let who = self.admit_request("HashKV", LearnerPolicy::Refuses, &request)?;
+        self.to_maintenance_status(self.require_root(&who))?;
         let wanted = request.into_inner().revision;
-        self.server.database().await;
+        self.server.wait_for_database().await;
         let header = self.header_with_revision();
-        let tells = self.server.look(|member| member.quirks().tells_storage);
-        let (revision, compacted, hash) = self.server.look(|member| {
+        let tells = self.server.with_member(|member| member.quirks().tells_storage);
+        let (revision, compacted, hash) = self.server.with_member(|member| {
             let store = &member.state().store;
             let revision = if wanted > 0 { wanted } else { store.revision() };
             if revision > store.revision() {
@@ -100,25 +102,28 @@ impl PbMaintenanceService for Api {
         }))
     }
 
-    type SnapshotStream = Answers<PbSnapshotResponse>;
+    type SnapshotStream = ResponseStream<PbSnapshotResponse>;
 
     /// Streams the state in etcd's database file format, followed by the SHA-256 checksum that clients verify.
-    async fn snapshot(&self, request: Request<PbSnapshotRequest>) -> Answer<Self::SnapshotStream> {
-        let who = self.admit("Snapshot", OnLearner::Serves, &request)?;
-        self.in_maintenance(self.only_root(&who))?;
-        self.server.database().await;
-        let (mut state, version) = self.server.look(|member| {
+    async fn snapshot(
+        &self,
+        request: Request<PbSnapshotRequest>,
+    ) -> RpcResult<Self::SnapshotStream> {
+        let who = self.admit_request("Snapshot", LearnerPolicy::Serves, &request)?;
+        self.to_maintenance_status(self.require_root(&who))?;
+        self.server.wait_for_database().await;
+        let (mut state, version) = self.server.with_member(|member| {
             let version = member.quirks().tells_storage.then(|| member.version());
             (
-                file::write(member.state(), version),
-                version.map_or_else(String::new, |it| it.of_cluster().to_string()),
+                file::encode_database(member.state(), version),
+                version.map_or_else(String::new, |it| it.to_cluster_version().to_string()),
             )
         });
         let checksum = Sha256::digest(&state);
         state.extend_from_slice(&checksum);
         let total = state.len();
-        let pieces = state.chunks(SNAPSHOT_PIECE).enumerate().map(|(index, piece)| {
-            let sent = (index * SNAPSHOT_PIECE + piece.len()).min(total);
+        let pieces = state.chunks(SNAPSHOT_CHUNK_BYTES).enumerate().map(|(index, piece)| {
+            let sent = (index * SNAPSHOT_CHUNK_BYTES + piece.len()).min(total);
             Ok(PbSnapshotResponse {
                 header: None,
                 remaining_bytes: (total - sent) as u64,
@@ -133,22 +138,25 @@ impl PbMaintenanceService for Api {
     async fn move_leader(
         &self,
         request: Request<PbMoveLeaderRequest>,
-    ) -> Answer<PbMoveLeaderResponse> {
-        let who = self.admit("MoveLeader", OnLearner::Refuses, &request)?;
-        self.in_maintenance(self.only_root(&who))?;
-        if !self.server.look(Member::is_leader) {
+    ) -> RpcResult<PbMoveLeaderResponse> {
+        let who = self.admit_request("MoveLeader", LearnerPolicy::Refuses, &request)?;
+        self.to_maintenance_status(self.require_root(&who))?;
+        if !self.server.with_member(Member::is_leader) {
             return Err(Failure::NotLeader.into());
         }
         self.server.move_leader(request.into_inner().target_id).await?;
         Ok(Response::new(PbMoveLeaderResponse::default()))
     }
 
-    async fn downgrade(&self, request: Request<PbDowngradeRequest>) -> Answer<PbDowngradeResponse> {
-        let who = self.admit("Downgrade", OnLearner::Refuses, &request)?;
-        self.in_maintenance(self.only_root(&who))?;
+    async fn downgrade(
+        &self,
+        request: Request<PbDowngradeRequest>,
+    ) -> RpcResult<PbDowngradeResponse> {
+        let who = self.admit_request("Downgrade", LearnerPolicy::Refuses, &request)?;
+        self.to_maintenance_status(self.require_root(&who))?;
         let request = request.into_inner();
-        self.server.read().await?;
-        let (cluster, enabled, knows) = self.server.look(|member| {
+        self.server.wait_for_read_index().await?;
+        let (cluster, enabled, knows) = self.server.with_member(|member| {
             let state = member.state();
             let version = state.cluster_version.clone().unwrap_or_default();
             (version, state.downgrade.is_some(), member.quirks().tells_storage)
@@ -156,8 +164,8 @@ impl PbMaintenanceService for Api {
         if !knows {
             return Err(Failure::NotModelled("Downgrade before 3.6").into());
         }
-        let current: Version = cluster.parse().map_err(|_| mismatch())?;
-        let op = if request.action == CANCEL {
+        let current: Version = cluster.parse().map_err(|_| result_mismatch_error())?;
+        let op = if request.action == DOWNGRADE_CANCEL {
             (enabled.then(String::new)).ok_or(Failure::NoDowngrade)?
         } else {
             let target = format!("{}.0", request.version.trim_end_matches(".0"));
@@ -170,7 +178,7 @@ impl PbMaintenanceService for Api {
             }
             target
         };
-        if request.action != VALIDATE {
+        if request.action != DOWNGRADE_VALIDATE {
             self.server.replicate(Op::Downgrade(op)).await?;
         }
         Ok(Response::new(PbDowngradeResponse {
@@ -180,32 +188,32 @@ impl PbMaintenanceService for Api {
     }
 }
 
-fn status(member: &Member) -> PbStatusResponse {
+fn status_response(member: &Member) -> PbStatusResponse {
     let (state, version) = (member.state(), member.version());
     let leader = member.leader();
     let blanks = member.quirks().blanks_around_alarms;
     let mut errors: Vec<String> =
-        state.alarms().iter().map(|alarm| describe(alarm, blanks)).collect();
+        state.alarms().iter().map(|alarm| format_alarm(alarm, blanks)).collect();
     if leader == 0 {
         errors.insert(0, Failure::NoLeader.to_string());
     }
-    let mut header = header_of(member);
+    let mut header = response_header(member);
     header.revision = state.store.revision();
     let mut response = PbStatusResponse {
         header: Some(header),
         version: version.to_string(),
-        db_size: member.allocated(),
+        db_size: member.db_size(),
         leader,
-        raft_index: member.committed(),
+        raft_index: member.commit_index(),
         raft_term: member.term(),
-        raft_applied_index: member.applied(),
+        raft_applied_index: member.applied_index(),
         errors,
         db_size_in_use: state.store.bytes(),
         is_learner: member.is_learner(),
         ..PbStatusResponse::default()
     };
     if member.quirks().tells_storage {
-        let format = member.format().unwrap_or_else(|| version.of_cluster());
+        let format = member.storage_version().unwrap_or_else(|| version.to_cluster_version());
         response.storage_version = format.to_string();
         response.db_size_quota = member.config().quota;
         response.downgrade_info = Some(PbDowngradeInfo {
@@ -217,8 +225,8 @@ fn status(member: &Member) -> PbStatusResponse {
 }
 
 /// Formats an alarm like Go's protobuf text output, which omits zero fields.
-fn describe(alarm: &PbAlarmMember, (between, after): (&str, &str)) -> String {
-    let kind = if alarm.alarm == NO_SPACE { "NOSPACE" } else { "CORRUPT" };
+fn format_alarm(alarm: &PbAlarmMember, (between, after): (&str, &str)) -> String {
+    let kind = if alarm.alarm == ALARM_NO_SPACE { "NOSPACE" } else { "CORRUPT" };
     match alarm.member_id {
         0 => format!("alarm:{kind}{after}"),
         id => format!("memberID:{id}{between}alarm:{kind}{after}"),

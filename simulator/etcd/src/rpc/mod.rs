@@ -21,17 +21,17 @@ use http::{Request, Response};
 use hyper::body::Incoming;
 use tonic::{Code, Status, body::Body, codegen::Service, server::NamedService};
 
-use access::{AUTH, Credentials};
+use access::{AUTH_PATH_PREFIX, Credentials};
 
 use super::{failure::Failure, member::Member, server::Server};
 
-type Answer<T> = Result<tonic::Response<T>, Status>;
+type RpcResult<T> = Result<tonic::Response<T>, Status>;
 /// A stream of gRPC responses.
-type Answers<T> = Pin<Box<dyn futures::Stream<Item = Result<T, Status>> + Send>>;
+type ResponseStream<T> = Pin<Box<dyn futures::Stream<Item = Result<T, Status>> + Send>>;
 
 /// Implements etcd's gRPC services for one member.
 #[derive(Clone)]
-pub(super) struct Api {
+pub(super) struct GrpcApi {
     server: Arc<Server>,
     /// The common name in the caller's client certificate.
     client: Option<String>,
@@ -39,18 +39,18 @@ pub(super) struct Api {
 
 /// Whether a learner serves a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum OnLearner {
+enum LearnerPolicy {
     Serves,
     Refuses,
 }
 
-impl Api {
+impl GrpcApi {
     pub(super) fn new(server: Arc<Server>) -> Self {
         Self { server, client: None }
     }
 
     /// Sets the common name from the caller's client certificate.
-    pub(super) fn of_client(self, client: Option<String>) -> Self {
+    pub(super) fn with_client_name(self, client: Option<String>) -> Self {
         Self { client, ..self }
     }
 
@@ -61,39 +61,40 @@ impl Api {
         let this = self.clone();
         match service {
             _ if service == PbKvServer::<Self>::NAME => {
-                let most = self.server.look(|member| member.config().max_request) + OVERHEAD;
+                let most = self.server.with_member(|member| member.config().max_request)
+                    + GRPC_OVERHEAD_BYTES;
                 let service = PbKvServer::new(this).max_decoding_message_size(most);
-                too_large(call(service, request).await)
+                translate_size_error(call_service(service, request).await)
             }
             _ if service == PbClusterServer::<Self>::NAME => {
-                call(PbClusterServer::new(this), request).await
+                call_service(PbClusterServer::new(this), request).await
             }
             _ if service == PbMaintenanceServer::<Self>::NAME => {
-                call(PbMaintenanceServer::new(this), request).await
+                call_service(PbMaintenanceServer::new(this), request).await
             }
             _ if service == PbLeaseServer::<Self>::NAME => {
-                call(PbLeaseServer::new(this), request).await
+                call_service(PbLeaseServer::new(this), request).await
             }
             _ if service == PbWatchServer::<Self>::NAME => {
-                call(PbWatchServer::new(this), request).await
+                call_service(PbWatchServer::new(this), request).await
             }
-            _ if path.starts_with(AUTH) => this.access(request).await,
+            _ if path.starts_with(AUTH_PATH_PREFIX) => this.route_auth(request).await,
             _ => Status::unimplemented(format!("not modelled: {path}")).into_http(),
         }
     }
 
     /// Counts a call and returns its credentials. Rejects it if this member is a learner that cannot serve it, or if
     /// the client requires a leader and there is none.
-    fn admit<T>(
+    fn admit_request<T>(
         &self,
         method: &'static str,
-        on_learner: OnLearner,
+        on_learner: LearnerPolicy,
         request: &tonic::Request<T>,
     ) -> Result<Credentials, Failure> {
         self.server.process().count_call(method);
-        let wants_leader = wants_leader(request);
-        self.server.look(|member| {
-            if on_learner == OnLearner::Refuses && member.is_learner() {
+        let wants_leader = requires_leader(request);
+        self.server.with_member(|member| {
+            if on_learner == LearnerPolicy::Refuses && member.is_learner() {
                 return Err(Failure::LearnerRefuses(member.quirks().learner_refusal));
             }
             if wants_leader && member.leader() == 0 {
@@ -108,32 +109,34 @@ impl Api {
 
     /// Returns a response header without a revision, as used by cluster and maintenance calls.
     fn header(&self) -> Option<PbResponseHeader> {
-        self.server.look(|member| Some(header_of(member)))
+        self.server.with_member(|member| Some(response_header(member)))
     }
 
     /// Returns a response header with the revision of the applied write, or the current revision for a read.
-    fn header_applied(&self, applied: Option<PbResponseHeader>) -> Option<PbResponseHeader> {
+    fn header_for_applied(&self, applied: Option<PbResponseHeader>) -> Option<PbResponseHeader> {
         let Some(PbResponseHeader { revision, .. }) = applied else {
             return self.header_with_revision();
         };
-        self.server.look(|member| Some(PbResponseHeader { revision, ..header_of(member) }))
+        self.server
+            .with_member(|member| Some(PbResponseHeader { revision, ..response_header(member) }))
     }
 
     /// Returns a response header with the current revision.
     fn header_with_revision(&self) -> Option<PbResponseHeader> {
         let revision = |member: &Member| member.state().store.revision();
-        self.server.look(|m| Some(PbResponseHeader { revision: revision(m), ..header_of(m) }))
+        self.server
+            .with_member(|m| Some(PbResponseHeader { revision: revision(m), ..response_header(m) }))
     }
 }
 
 /// Whether the client set `require-leader`, so that the call fails while there is no leader.
-fn wants_leader<T>(request: &tonic::Request<T>) -> bool {
+fn requires_leader<T>(request: &tonic::Request<T>) -> bool {
     let wanted = request.metadata().get("hasleader");
     wanted.is_some_and(|value| value == "true")
 }
 
 /// Rewrites tonic's "message too large" error as the one that grpc-go returns. Other responses pass through.
-fn too_large(response: Response<Body>) -> Response<Body> {
+fn translate_size_error(response: Response<Body>) -> Response<Body> {
     let status = Status::from_header_map(response.headers());
     let Some(status) = status.filter(|it| it.code() == Code::OutOfRange) else {
         return response;
@@ -151,9 +154,9 @@ fn too_large(response: Response<Body>) -> Response<Body> {
 }
 
 /// Bytes that gRPC accepts beyond etcd's maximum request size.
-const OVERHEAD: usize = 512 << 10;
+const GRPC_OVERHEAD_BYTES: usize = 512 << 10;
 
-fn header_of(member: &Member) -> PbResponseHeader {
+fn response_header(member: &Member) -> PbResponseHeader {
     PbResponseHeader {
         cluster_id: member.state().cluster,
         member_id: member.id(),
@@ -162,7 +165,7 @@ fn header_of(member: &Member) -> PbResponseHeader {
     }
 }
 
-async fn call<S>(mut service: S, request: Request<Incoming>) -> Response<Body>
+async fn call_service<S>(mut service: S, request: Request<Incoming>) -> Response<Body>
 where
     S: Service<Request<Incoming>, Response = Response<Body>, Error = std::convert::Infallible>,
 {
@@ -174,7 +177,7 @@ where
 }
 
 /// Returns the internal error for an apply result that does not match its request, which indicates a simulator bug.
-fn mismatch() -> Status {
+fn result_mismatch_error() -> Status {
     Status::internal(
         "simulator bug: the result of an applied command does not match the request type",
     )

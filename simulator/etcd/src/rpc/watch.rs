@@ -15,31 +15,33 @@ use tokio::{
 };
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Answer, Answers, Api, OnLearner, access::Credentials, wants_leader};
+use super::{
+    GrpcApi, LearnerPolicy, ResponseStream, RpcResult, access::Credentials, requires_leader,
+};
 use crate::{failure::Failure, member::Member, server::Server, store::Span};
 
 /// Maximum number of responses queued for a slow client.
-const BACKLOG: usize = 64;
+const RESPONSE_QUEUE_CAPACITY: usize = 64;
 /// Watch filter value that suppresses put events.
-const NO_PUT: i32 = 0;
-const NO_DELETE: i32 = 1;
+const FILTER_NO_PUT: i32 = 0;
+const FILTER_NO_DELETE: i32 = 1;
 /// Interval between progress notifications to idle watchers that request them (`--watch-progress-notify-interval`).
-const PROGRESS: Duration = Duration::from_secs(600);
+const PROGRESS_NOTIFY_INTERVAL: Duration = Duration::from_secs(600);
 /// Number of election timeouts without a leader after which `require-leader` streams are closed.
-const WITHOUT_LEADER: u32 = 3;
+const MAX_LEADERLESS_CHECKS: u32 = 3;
 
 #[tonic::async_trait]
-impl PbWatchService for Api {
-    type WatchStream = Answers<PbWatchResponse>;
+impl PbWatchService for GrpcApi {
+    type WatchStream = ResponseStream<PbWatchResponse>;
 
     async fn watch(
         &self,
         request: Request<Streaming<PbWatchRequest>>,
-    ) -> Answer<Self::WatchStream> {
-        let who = self.admit("Watch", OnLearner::Refuses, &request)?;
-        let wants_leader = wants_leader(&request);
-        let (answers, receiver) = mpsc::channel(BACKLOG);
-        let watching = Watching {
+    ) -> RpcResult<Self::WatchStream> {
+        let who = self.admit_request("Watch", LearnerPolicy::Refuses, &request)?;
+        let wants_leader = requires_leader(&request);
+        let (answers, receiver) = mpsc::channel(RESPONSE_QUEUE_CAPACITY);
+        let watching = WatchSession {
             api: self.clone(),
             who,
             answers,
@@ -58,8 +60,8 @@ impl PbWatchService for Api {
 }
 
 /// One client's Watch stream and the watchers created on it.
-struct Watching {
-    api: Api,
+struct WatchSession {
+    api: GrpcApi,
     who: Credentials,
     answers: mpsc::Sender<Result<PbWatchResponse, Status>>,
     watchers: BTreeMap<i64, Watcher>,
@@ -80,26 +82,27 @@ struct Watcher {
 }
 
 /// Signals that the watch stream has ended.
-struct Gone;
+struct StreamClosed;
 
-impl Watching {
+impl WatchSession {
     async fn run(mut self, mut requests: Streaming<PbWatchRequest>) {
-        let mut revisions = self.server().revisions();
-        let election = self.server().look(|member| member.config().election);
+        let mut revisions = self.server().subscribe_revisions();
+        let election = self.server().with_member(|member| member.config().election);
         let mut elections = interval_at(Instant::now() + election, election);
-        let mut reports = interval_at(Instant::now() + PROGRESS, PROGRESS);
+        let mut reports =
+            interval_at(Instant::now() + PROGRESS_NOTIFY_INTERVAL, PROGRESS_NOTIFY_INTERVAL);
         loop {
             let went = tokio::select! {
                 biased;
-                _ = elections.tick(), if self.wants_leader => self.look_for_leader().await,
+                _ = elections.tick(), if self.wants_leader => self.check_leader().await,
                 _ = reports.tick() => self.report_progress().await,
-                () = self.answers.closed() => Err(Gone),
+                () = self.answers.closed() => Err(StreamClosed),
                 request = requests.next() => match request {
-                    Some(Ok(request)) => self.take(request).await,
-                    Some(Err(_)) | None => Err(Gone),
+                    Some(Ok(request)) => self.handle_request(request).await,
+                    Some(Err(_)) | None => Err(StreamClosed),
                 },
                 // The sender lives as long as the server, which this stream holds.
-                _ = revisions.changed() => self.tell_all().await,
+                _ = revisions.changed() => self.send_events_to_all().await,
             };
             if went.is_err() {
                 return;
@@ -111,21 +114,23 @@ impl Watching {
         &self.api.server
     }
 
-    async fn take(&mut self, request: PbWatchRequest) -> Result<(), Gone> {
+    async fn handle_request(&mut self, request: PbWatchRequest) -> Result<(), StreamClosed> {
         match request.request_union {
             Some(PbWatchRequestUnion::CreateRequest(create)) => {
-                if let Err(failure) = self.may_watch(&create.key, &create.range_end) {
-                    return self.refuse(cancel_reason(&failure)).await;
+                if let Err(failure) = self.check_watch_permission(&create.key, &create.range_end) {
+                    return self.reject_watch(cancel_reason(&failure)).await;
                 }
                 let span = Span::new(&create.key, &create.range_end);
-                if let Some(reason) = self.refused(create.watch_id, &span, create.start_revision) {
-                    return self.refuse(reason).await;
+                if let Some(reason) =
+                    self.invalid_watch_reason(create.watch_id, &span, create.start_revision)
+                {
+                    return self.reject_watch(reason).await;
                 }
                 let id = match create.watch_id {
-                    0 => self.free_id(),
+                    0 => self.next_free_watch_id(),
                     id => id,
                 };
-                let now = self.server().look(|member| member.state().store.revision());
+                let now = self.server().with_member(|member| member.state().store.revision());
                 let next_revision =
                     if create.start_revision > 0 { create.start_revision } else { now + 1 };
                 let watcher = Watcher {
@@ -136,20 +141,20 @@ impl Watching {
                     progress: create.progress_notify.then_some(true),
                 };
                 self.watchers.insert(id, watcher);
-                self.answer(PbWatchResponse {
+                self.send_response(PbWatchResponse {
                     watch_id: id,
                     created: true,
                     ..PbWatchResponse::default()
                 })
                 .await?;
-                self.tell(id).await
+                self.send_events(id).await
             }
             Some(PbWatchRequestUnion::CancelRequest(cancel)) => {
                 let watch_id = cancel.watch_id;
                 if self.watchers.remove(&watch_id).is_none() {
                     return Ok(());
                 }
-                self.answer(PbWatchResponse {
+                self.send_response(PbWatchResponse {
                     watch_id,
                     canceled: true,
                     ..PbWatchResponse::default()
@@ -157,26 +162,28 @@ impl Watching {
                 .await
             }
             Some(PbWatchRequestUnion::ProgressRequest(_)) => {
-                self.answer(PbWatchResponse { watch_id: -1, ..PbWatchResponse::default() }).await
+                self.send_response(PbWatchResponse { watch_id: -1, ..PbWatchResponse::default() })
+                    .await
             }
             None => Ok(()),
         }
     }
 
     /// Returns etcd's cancel reason if a watch create request is invalid.
-    fn refused(&self, id: i64, span: &Span, from: i64) -> Option<String> {
+    fn invalid_watch_reason(&self, id: i64, span: &Span, from: i64) -> Option<String> {
         if id != 0 && self.watchers.contains_key(&id) {
             return Some("mvcc: duplicate watch ID provided on the WatchStream".to_owned());
         }
         if span.is_empty() {
             return Some("mvcc: watcher range is empty".to_owned());
         }
-        let refuses = self.server().look(|member| member.quirks().no_watch_before_the_beginning);
+        let refuses =
+            self.server().with_member(|member| member.quirks().no_watch_before_the_beginning);
         (from < 0 && refuses).then(|| Failure::Compacted.to_string())
     }
 
-    async fn refuse(&self, cancel_reason: String) -> Result<(), Gone> {
-        self.answer(PbWatchResponse {
+    async fn reject_watch(&self, cancel_reason: String) -> Result<(), StreamClosed> {
+        self.send_response(PbWatchResponse {
             watch_id: -1,
             created: true,
             canceled: true,
@@ -188,18 +195,18 @@ impl Watching {
 
     /// Closes the stream if there has been no leader for several election timeouts (`monitorLeader` in etcd's
     /// `interceptor.go`).
-    async fn look_for_leader(&mut self) -> Result<(), Gone> {
-        let has_leader = self.server().look(|member| member.leader() != 0);
+    async fn check_leader(&mut self) -> Result<(), StreamClosed> {
+        let has_leader = self.server().with_member(|member| member.leader() != 0);
         self.without_leader = if has_leader { 0 } else { self.without_leader + 1 };
-        if self.without_leader < WITHOUT_LEADER {
+        if self.without_leader < MAX_LEADERLESS_CHECKS {
             return Ok(());
         }
         let _ = self.answers.send(Err(Failure::NoLeader.into())).await;
-        Err(Gone)
+        Err(StreamClosed)
     }
 
     /// Sends a progress notification to each idle watcher that requested them.
-    async fn report_progress(&mut self) -> Result<(), Gone> {
+    async fn report_progress(&mut self) -> Result<(), StreamClosed> {
         let mut due = Vec::new();
         for (id, watcher) in &mut self.watchers {
             if let Some(is_idle) = &mut watcher.progress
@@ -210,37 +217,37 @@ impl Watching {
         }
         for watch_id in due {
             let told = PbWatchResponse { watch_id, ..PbWatchResponse::default() };
-            self.answer(told).await?;
+            self.send_response(told).await?;
         }
         Ok(())
     }
 
-    fn may_watch(&self, key: &[u8], range_end: &[u8]) -> Result<(), Failure> {
-        let asker = self.api.asker(&self.who)?;
+    fn check_watch_permission(&self, key: &[u8], range_end: &[u8]) -> Result<(), Failure> {
+        let asker = self.api.identify_caller(&self.who)?;
         let check = |member: &Member| member.state().auth.check_read(&asker, key, range_end);
-        Ok(self.server().look(check)?)
+        Ok(self.server().with_member(check)?)
     }
 
-    fn free_id(&mut self) -> i64 {
+    fn next_free_watch_id(&mut self) -> i64 {
         while self.watchers.contains_key(&self.next_id) {
             self.next_id += 1;
         }
         self.next_id
     }
 
-    async fn tell_all(&mut self) -> Result<(), Gone> {
+    async fn send_events_to_all(&mut self) -> Result<(), StreamClosed> {
         for id in self.watchers.keys().copied().collect::<Vec<_>>() {
-            self.tell(id).await?;
+            self.send_events(id).await?;
         }
         Ok(())
     }
 
     /// Sends watcher `id` its pending events, or cancels it if they were compacted.
-    async fn tell(&mut self, id: i64) -> Result<(), Gone> {
+    async fn send_events(&mut self, id: i64) -> Result<(), StreamClosed> {
         let Some(watcher) = self.watchers.get_mut(&id) else {
             return Ok(());
         };
-        let (events, now, compacted) = self.api.server.look(|member| {
+        let (events, now, compacted) = self.api.server.with_member(|member| {
             let store = &member.state().store;
             let events =
                 store.events_since(watcher.next_revision, &watcher.span, watcher.with_previous);
@@ -249,7 +256,7 @@ impl Watching {
         if watcher.next_revision < compacted {
             self.watchers.remove(&id);
             return self
-                .answer(PbWatchResponse {
+                .send_response(PbWatchResponse {
                     watch_id: id,
                     canceled: true,
                     compact_revision: compacted,
@@ -259,19 +266,20 @@ impl Watching {
         }
         watcher.next_revision = watcher.next_revision.max(now + 1);
         let events: Vec<PbEvent> =
-            events.into_iter().filter(|event| watcher.wants(event)).collect();
+            events.into_iter().filter(|event| watcher.passes_filters(event)).collect();
         if events.is_empty() {
             return Ok(());
         }
         if let Some(is_idle) = &mut watcher.progress {
             *is_idle = false;
         }
-        self.answer(PbWatchResponse { watch_id: id, events, ..PbWatchResponse::default() }).await
+        self.send_response(PbWatchResponse { watch_id: id, events, ..PbWatchResponse::default() })
+            .await
     }
 
-    async fn answer(&self, mut response: PbWatchResponse) -> Result<(), Gone> {
+    async fn send_response(&self, mut response: PbWatchResponse) -> Result<(), StreamClosed> {
         response.header = self.api.header_with_revision();
-        self.answers.send(Ok(response)).await.map_err(|_| Gone)
+        self.answers.send(Ok(response)).await.map_err(|_| StreamClosed)
     }
 }
 
@@ -281,8 +289,8 @@ fn cancel_reason(failure: &Failure) -> String {
 }
 
 impl Watcher {
-    fn wants(&self, event: &PbEvent) -> bool {
-        let unwanted = if event.r#type == 0 { NO_PUT } else { NO_DELETE };
+    fn passes_filters(&self, event: &PbEvent) -> bool {
+        let unwanted = if event.r#type == 0 { FILTER_NO_PUT } else { FILTER_NO_DELETE };
         !self.filters.contains(&unwanted)
     }
 }

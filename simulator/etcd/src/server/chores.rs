@@ -16,61 +16,61 @@ use tokio::time::{Instant, sleep};
 use super::Server;
 use crate::{
     command::Op,
-    config::Compaction,
+    config::AutoCompaction,
     failure::Failure,
     member::Member,
     membership::quorum,
-    peers::wire::{Ask, Said},
-    state::CORRUPT,
-    version::Names,
+    peers::wire::{PeerResponse, RequestKind},
+    state::ALARM_CORRUPT,
+    version::CorruptionAttribution,
 };
 
 const HOUR: Duration = Duration::from_secs(3600);
 /// Interval between runs of revision-based auto-compaction.
-const COUNTED_EVERY: Duration = Duration::from_secs(300);
+const REVISION_COMPACTION_INTERVAL: Duration = Duration::from_secs(300);
 /// Defragmentation speed, in bytes of live data per second.
-const DEFRAGMENTED_PER_SECOND: f64 = 100e6;
+const DEFRAG_BYTES_PER_SECOND: f64 = 100e6;
 
 impl Server {
     /// Spawns the auto-compaction and corruption check tasks that the configuration enables.
-    pub(super) fn keep_house(self: &Arc<Self>) {
-        let (compaction, compares) = self.look(|member| {
+    pub(super) fn spawn_maintenance_tasks(self: &Arc<Self>) {
+        let (compaction, compares) = self.with_member(|member| {
             let config = member.config();
             (config.compaction, config.compares_hashes)
         });
         match compaction {
-            Some(Compaction::After(period)) => {
-                self.process.spawn(Arc::clone(self).compact_by_time(period));
+            Some(AutoCompaction::After(period)) => {
+                self.process.spawn(Arc::clone(self).run_periodic_compaction(period));
             }
-            Some(Compaction::Beyond(revisions)) => {
-                let compacting = Arc::clone(self).compact_by_number(revisions);
+            Some(AutoCompaction::Beyond(revisions)) => {
+                let compacting = Arc::clone(self).run_revision_compaction(revisions);
                 self.process.spawn(compacting);
             }
             None => {}
         }
         if compares {
-            self.process.spawn(Arc::clone(self).compare_hashes());
+            self.process.spawn(Arc::clone(self).run_compact_hash_check());
         }
-        if let Some(interval) = self.look(|member| member.config().corrupt_check_interval) {
+        if let Some(interval) = self.with_member(|member| member.config().corrupt_check_interval) {
             self.process.spawn(Arc::clone(self).check_for_corruption(interval));
         }
     }
 
     /// Runs periodic auto-compaction: samples the revision ten times per `period` (at least every 6 minutes) and
     /// compacts to the oldest sample.
-    async fn compact_by_time(self: Arc<Self>, period: Duration) {
+    async fn run_periodic_compaction(self: Arc<Self>, period: Duration) {
         let interval = period.min(HOUR);
         let pause = interval / 10;
         let noted = period.as_nanos() / pause.as_nanos().max(1) + 1;
         let (mut revisions, mut due_after) = (VecDeque::new(), period);
         let mut last = Instant::now();
         loop {
-            revisions.push_back(self.look(|member| member.state().store.revision()));
+            revisions.push_back(self.with_member(|member| member.state().store.revision()));
             if revisions.len() as u128 > noted {
                 revisions.pop_front();
             }
             sleep(pause).await;
-            if !self.look(Member::is_leader) || last.elapsed() < due_after {
+            if !self.with_member(Member::is_leader) || last.elapsed() < due_after {
                 continue;
             }
             due_after = interval;
@@ -80,12 +80,12 @@ impl Server {
         }
     }
 
-    async fn compact_by_number(self: Arc<Self>, kept: i64) {
+    async fn run_revision_compaction(self: Arc<Self>, kept: i64) {
         let mut last = 0;
         loop {
-            sleep(COUNTED_EVERY).await;
-            let revision = self.look(|member| member.state().store.revision()) - kept;
-            let is_due = revision > 0 && revision != last && self.look(Member::is_leader);
+            sleep(REVISION_COMPACTION_INTERVAL).await;
+            let revision = self.with_member(|member| member.state().store.revision()) - kept;
+            let is_due = revision > 0 && revision != last && self.with_member(Member::is_leader);
             if is_due && self.compact(revision).await {
                 last = revision;
             }
@@ -102,14 +102,14 @@ impl Server {
     /// mismatch is attributed to depends on the release: see [`CorruptionAttribution`].
     ///
     /// Not modelled: before 3.5.10, a leader restarted during a compaction raises a false alarm (etcd issue 15919).
-    async fn compare_hashes(self: Arc<Self>) {
-        let interval = self.look(|member| member.config().compact_hash_check_interval);
+    async fn run_compact_hash_check(self: Arc<Self>) {
+        let interval = self.with_member(|member| member.config().compact_hash_check_interval);
         let mut compared = 0;
         loop {
             sleep(interval).await;
             let (leads, revision) =
-                self.look(|member| (member.is_leader(), member.state().store.compacted()));
-            if leads && revision > compared && self.compare_at(revision).await {
+                self.with_member(|member| (member.is_leader(), member.state().store.compacted()));
+            if leads && revision > compared && self.compare_hashes_at(revision).await {
                 compared = revision;
             }
         }
@@ -117,8 +117,8 @@ impl Server {
 
     /// Compares the members' hashes at a compact revision and raises CORRUPT alarms on a mismatch. Returns whether all
     /// peers responded.
-    async fn compare_at(self: &Arc<Self>, revision: i64) -> bool {
-        let (own, hash, others) = self.look(|member| {
+    async fn compare_hashes_at(self: &Arc<Self>, revision: i64) -> bool {
+        let (own, hash, others) = self.with_member(|member| {
             let others = member.state().members.ids();
             let others: Vec<u64> = others.filter(|id| *id != member.id()).collect();
             (member.id(), member.hash_at_compaction(revision), others)
@@ -127,15 +127,17 @@ impl Server {
         let (size, mut all_answered) = (others.len() + 1, true);
         let mut by_hash = BTreeMap::from([(hash, vec![own])]);
         for other in others {
-            match self.peers.ask(other, Ask::Hash(revision)).await {
-                Some(Said::Hash(Some(hash))) => by_hash.entry(hash).or_default().push(other),
+            match self.peers.send_request(other, RequestKind::Hash(revision)).await {
+                Some(PeerResponse::Hash(Some(hash))) => {
+                    by_hash.entry(hash).or_default().push(other)
+                }
                 _ => all_answered = false,
             }
         }
         if by_hash.len() > 1 {
-            let names = self.look(|member| member.quirks().names_the_corrupt);
-            for member_id in named(names, own, by_hash, size) {
-                let alarm = PbAlarmRequest { action: 1, member_id, alarm: CORRUPT };
+            let names = self.with_member(|member| member.quirks().names_the_corrupt);
+            for member_id in members_reported_corrupt(names, own, by_hash, size) {
+                let alarm = PbAlarmRequest { action: 1, member_id, alarm: ALARM_CORRUPT };
                 // If this fails, the next comparison raises the alarm.
                 let _ = self.replicate(Op::Alarm(alarm)).await;
             }
@@ -145,21 +147,21 @@ impl Server {
 
     /// Defragments the database to reclaim the space freed by compaction. Continues even if the caller cancels.
     pub(crate) async fn defragment(self: &Arc<Self>) {
-        let bytes = self.look(|member| member.state().store.bytes());
+        let bytes = self.with_member(|member| member.state().store.bytes());
         #[expect(clippy::cast_precision_loss, reason = "sizes are far below 2^52")]
-        let lasts = Duration::from_secs_f64(bytes as f64 / DEFRAGMENTED_PER_SECOND);
+        let lasts = Duration::from_secs_f64(bytes as f64 / DEFRAG_BYTES_PER_SECOND);
         self.is_rewritten.send_replace(true);
         let server = Arc::clone(self);
         self.process.spawn(async move {
             sleep(lasts).await;
-            server.act(|member, _| member.defragment());
+            server.with_member_mut(|member, _| member.defragment());
             server.is_rewritten.send_replace(false);
         });
-        self.database().await;
+        self.wait_for_database().await;
     }
 
     /// Waits until no defragmentation is blocking the database. Raft keeps running meanwhile.
-    pub(crate) async fn database(&self) {
+    pub(crate) async fn wait_for_database(&self) {
         if !*self.is_rewritten.borrow() {
             return;
         }
@@ -170,11 +172,16 @@ impl Server {
 }
 
 /// Returns the member IDs to raise CORRUPT alarms for, given the members grouped by hash. ID 0 means the whole cluster.
-fn named(names: Names, leader: u64, by_hash: BTreeMap<u32, Vec<u64>>, size: usize) -> Vec<u64> {
+fn members_reported_corrupt(
+    names: CorruptionAttribution,
+    leader: u64,
+    by_hash: BTreeMap<u32, Vec<u64>>,
+    size: usize,
+) -> Vec<u64> {
     let is_sound = |ids: &Vec<u64>| match names {
-        Names::WhoDiffersFromTheLeader => ids.contains(&leader),
-        Names::Nobody => false,
-        Names::WhoDiffersFromAMajority => ids.len() >= quorum(size),
+        CorruptionAttribution::WhoDiffersFromTheLeader => ids.contains(&leader),
+        CorruptionAttribution::Nobody => false,
+        CorruptionAttribution::WhoDiffersFromAMajority => ids.len() >= quorum(size),
     };
     if !by_hash.values().any(is_sound) {
         return vec![0];
@@ -182,7 +189,7 @@ fn named(names: Names, leader: u64, by_hash: BTreeMap<u32, Vec<u64>>, size: usiz
     let others = by_hash.into_values().filter(|ids| !is_sound(ids));
     let others = others.flatten();
     match names {
-        Names::WhoDiffersFromTheLeader => others.min().into_iter().collect(),
+        CorruptionAttribution::WhoDiffersFromTheLeader => others.min().into_iter().collect(),
         _ => others.collect(),
     }
 }

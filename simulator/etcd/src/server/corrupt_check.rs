@@ -13,8 +13,8 @@ use super::Server;
 use crate::{
     command::Op,
     member::Member,
-    peers::wire::{Ask, Said},
-    state::CORRUPT,
+    peers::wire::{PeerResponse, RequestKind},
+    state::ALARM_CORRUPT,
 };
 
 impl Server {
@@ -22,13 +22,13 @@ impl Server {
     pub(super) async fn check_for_corruption(self: Arc<Self>, interval: Duration) {
         loop {
             sleep(interval).await;
-            if !self.look(Member::is_leader) {
+            if !self.with_member(Member::is_leader) {
                 continue;
             }
             let Some(member_id) = self.first_differing_peer().await else { continue };
             // Only a leader that can still serve a linearizable read raises the alarm.
-            if self.read().await.is_ok() {
-                let alarm = PbAlarmRequest { action: 1, member_id, alarm: CORRUPT };
+            if self.wait_for_read_index().await.is_ok() {
+                let alarm = PbAlarmRequest { action: 1, member_id, alarm: ALARM_CORRUPT };
                 // If this fails, the next check raises the alarm.
                 let _ = self.replicate(Op::Alarm(alarm)).await;
             }
@@ -38,7 +38,7 @@ impl Server {
     /// The peer with the lowest ID whose hash at this member's revision differs. Peers that lag or
     /// have another compact revision cannot be compared.
     async fn first_differing_peer(&self) -> Option<u64> {
-        let (revision, own, mut peers) = self.look(|member| {
+        let (revision, own, mut peers) = self.with_member(|member| {
             let revision = member.state().store.revision();
             let peers = member.state().members.ids().filter(|id| *id != member.id());
             (revision, member.hash_at_revision(revision), peers.collect::<Vec<u64>>())
@@ -46,8 +46,8 @@ impl Server {
         let (own_compacted, own_hash) = own?;
         peers.sort_unstable();
         for peer in peers {
-            let answer = self.peers.ask(peer, Ask::HashAtRevision(revision)).await;
-            if let Some(Said::HashAtRevision(Some((compacted, hash)))) = answer
+            let answer = self.peers.send_request(peer, RequestKind::HashAtRevision(revision)).await;
+            if let Some(PeerResponse::HashAtRevision(Some((compacted, hash)))) = answer
                 && compacted == own_compacted
                 && hash != own_hash
             {

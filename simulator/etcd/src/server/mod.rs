@@ -28,15 +28,15 @@ use super::{
     crash::Crash,
     member::{Effects, End, Member},
     peers::{self, Peers},
-    process::{Level, Process},
-    state::NO_SPACE,
+    process::{LogLevel, Process},
+    state::ALARM_NO_SPACE,
 };
 
 /// Delay between failing in-flight requests and exiting, so that the responses can be sent.
-const FAREWELL: Duration = Duration::from_millis(3);
+const EXIT_DELAY: Duration = Duration::from_millis(3);
 /// Maximum time that etcd waits for active peers in order to fast-forward its first election.
-const PEERS_WITHIN: Duration = Duration::from_secs(5);
-const PEERS_LOOK: Duration = Duration::from_millis(50);
+const PEER_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+const PEER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A running etcd server: the [`Member`] state machine with its process, peers and timers.
 pub(super) struct Server {
@@ -64,7 +64,7 @@ struct Timer {
 }
 
 impl Timer {
-    fn next(&self) -> Duration {
+    fn next_deadline(&self) -> Duration {
         self.sync_at.map_or(self.tick_at, |at| at.min(self.tick_at))
     }
 }
@@ -87,16 +87,16 @@ impl Server {
 
     /// Spawns the background tasks: timers, peer streams, the first election and database maintenance.
     pub(super) fn start(self: &Arc<Self>) {
-        self.peers.follow(self);
-        self.process.spawn(Arc::clone(self).keep_time());
-        self.process.spawn(Arc::clone(self).hurry_first_election());
-        self.keep_house();
+        self.peers.sync_with_membership(self);
+        self.process.spawn(Arc::clone(self).run_timer_loop());
+        self.process.spawn(Arc::clone(self).fast_forward_first_election());
+        self.spawn_maintenance_tasks();
     }
 
     /// Marks the server as serving clients.
-    pub(super) fn begins_to_serve(self: &Arc<Self>) {
+    pub(super) fn mark_serving(self: &Arc<Self>) {
         self.serves.store(true, Ordering::Relaxed);
-        self.process.shows(self);
+        self.process.register_server(self);
     }
 
     pub(super) fn process(&self) -> &Arc<Process> {
@@ -108,34 +108,37 @@ impl Server {
     }
 
     /// Subscribes to changes of the store's revision.
-    pub(super) fn revisions(&self) -> watch::Receiver<i64> {
+    pub(super) fn subscribe_revisions(&self) -> watch::Receiver<i64> {
         self.revision.subscribe()
     }
 
     /// Waits until the server stops accepting new clients.
-    pub(super) async fn drained(&self) {
+    pub(super) async fn wait_for_drain(&self) {
         // The sender lives as long as this server.
         let _ = self.draining.subscribe().wait_for(|draining| *draining).await;
     }
 
     /// Runs a closure with read-only access to the member.
-    pub(super) fn look<T>(&self, look: impl FnOnce(&Member) -> T) -> T {
+    pub(super) fn with_member<T>(&self, look: impl FnOnce(&Member) -> T) -> T {
         look(&self.member.lock())
     }
 
     /// Runs a closure with mutable access to the member and the current time, then performs the resulting effects.
-    pub(super) fn act<T>(self: &Arc<Self>, act: impl FnOnce(&mut Member, Duration) -> T) -> T {
+    pub(super) fn with_member_mut<T>(
+        self: &Arc<Self>,
+        act: impl FnOnce(&mut Member, Duration) -> T,
+    ) -> T {
         let now = self.process.now();
         let (result, effects, wake) = {
             let mut member = self.member.lock();
-            member.heed_rest(self.process.is_at_rest(), now);
+            member.set_world_idle(self.process.is_network_fault_free(), now);
             member.pass_time(now);
             let result = act(&mut member, now);
             member.advance(now);
             (result, member.take_effects(), member.next_wake())
         };
         self.set_timer(wake, effects.sync.map(|time| now + time));
-        self.perform(effects);
+        self.perform_effects(effects);
         result
     }
 
@@ -144,56 +147,56 @@ impl Server {
         let mut timer = self.timer.lock();
         timer.tick_at = tick_at;
         timer.sync_at = sync_at.or(timer.sync_at);
-        if timer.armed_for.is_some_and(|armed_for| timer.next() < armed_for) {
+        if timer.armed_for.is_some_and(|armed_for| timer.next_deadline() < armed_for) {
             timer.armed_for = None;
             self.rearmed.notify_one();
         }
     }
 
-    fn perform(self: &Arc<Self>, effects: Effects) {
+    fn perform_effects(self: &Arc<Self>, effects: Effects) {
         for line in &effects.lines {
             self.process.trace(line);
-            self.process.log(Level::Info, line, &[]);
+            self.process.log(LogLevel::Info, line, &[]);
         }
         if effects.members_changed {
-            self.peers.follow(self);
+            self.peers.sync_with_membership(self);
         }
         if !effects.messages.is_empty() {
-            self.send(effects.messages);
+            self.send_raft_messages(effects.messages);
         }
         if effects.leader_changed {
-            self.leader.send_replace(self.look(Member::leader));
+            self.leader.send_replace(self.with_member(Member::leader));
         }
         if effects.revised {
-            self.revision.send_replace(self.look(|member| member.state().store.revision()));
+            self.revision.send_replace(self.with_member(|member| member.state().store.revision()));
         }
         if effects.full {
-            let (server, id) = (Arc::clone(self), self.look(Member::id));
-            let alarm = PbAlarmRequest { action: 1, member_id: id, alarm: NO_SPACE };
+            let (server, id) = (Arc::clone(self), self.with_member(Member::id));
+            let alarm = PbAlarmRequest { action: 1, member_id: id, alarm: ALARM_NO_SPACE };
             // If this fails, the next write raises the alarm again.
             self.process.spawn(async move { drop(server.replicate(Op::Alarm(alarm)).await) });
         }
         if let Some(end) = effects.end {
-            self.end(&end);
+            self.handle_member_stop(&end);
         }
     }
 
-    fn send(self: &Arc<Self>, messages: Vec<Message>) {
+    fn send_raft_messages(self: &Arc<Self>, messages: Vec<Message>) {
         for message in messages {
             let is_snapshot = message.get_msg_type() == MessageType::MsgSnapshot;
             if is_snapshot && peers::begin_copy(self, &message) {
                 continue;
             }
             if !self.peers.send(&message) {
-                self.member.lock().unreachable(message.to, is_snapshot);
+                self.member.lock().report_unreachable(message.to, is_snapshot);
             }
         }
     }
 
     /// Drives the member's ticks and disk sync completions until the process exits.
-    async fn keep_time(self: Arc<Self>) {
+    async fn run_timer_loop(self: Arc<Self>) {
         loop {
-            let (next, now) = self.arm();
+            let (next, now) = self.arm_timer();
             if next > now {
                 let sleeping = sleep_until(Instant::now() + (next - now));
                 tokio::select! {
@@ -203,24 +206,24 @@ impl Server {
                 }
                 continue;
             }
-            if self.take_sync(now) {
-                self.act(Member::synced);
+            if self.take_completed_sync(now) {
+                self.with_member_mut(Member::synced);
             } else {
-                self.act(|_, _| ());
+                self.with_member_mut(|_, _| ());
             }
         }
     }
 
     /// Records the deadline that the timer task will sleep until. Returns it with the current time.
-    fn arm(&self) -> (Duration, Duration) {
+    fn arm_timer(&self) -> (Duration, Duration) {
         let mut timer = self.timer.lock();
-        let next = timer.next();
+        let next = timer.next_deadline();
         timer.armed_for = Some(next);
         (next, self.process.now())
     }
 
     /// Returns whether the pending disk sync has completed, and clears it if so.
-    fn take_sync(&self, now: Duration) -> bool {
+    fn take_completed_sync(&self, now: Duration) -> bool {
         let mut timer = self.timer.lock();
         let ended = timer.sync_at.is_some_and(|at| at <= now);
         if ended {
@@ -231,66 +234,68 @@ impl Server {
 
     /// Fast-forwards the first election as etcd does: immediately for a single member, otherwise once peers are
     /// connected.
-    async fn hurry_first_election(self: Arc<Self>) {
-        let (wanted, size) = self.look(|member| {
+    async fn fast_forward_first_election(self: Arc<Self>) {
+        let (wanted, size) = self.with_member(|member| {
             let known = member.state().members.ids().count().max(self.peers.count() + 1);
             (member.config().skip_initial_ticks, known)
         });
         if size == 1 {
-            self.act(|member, _| member.hurry_election(1));
+            self.with_member_mut(|member, _| member.advance_election_timer(1));
             return;
         }
         let mut waited = Duration::ZERO;
-        while wanted && waited < PEERS_WITHIN {
-            sleep(PEERS_LOOK).await;
-            waited += PEERS_LOOK;
-            if self.look(Member::active_peers) > 1 {
-                self.act(|member, _| member.hurry_election(2));
+        while wanted && waited < PEER_WAIT_TIMEOUT {
+            sleep(PEER_POLL_INTERVAL).await;
+            waited += PEER_POLL_INTERVAL;
+            if self.with_member(Member::active_peer_count) > 1 {
+                self.with_member_mut(|member, _| member.advance_election_timer(2));
                 return;
             }
         }
     }
 
-    fn end(self: &Arc<Self>, end: &End) {
+    fn handle_member_stop(self: &Arc<Self>, end: &End) {
         match end {
             End::Removed => {
                 let error = "the member has been permanently removed from the cluster";
-                self.process.log(Level::Warn, "server error", &[("error", error)]);
+                self.process.log(LogLevel::Warn, "server error", &[("error", error)]);
                 let advice = "data-dir used by this member must be removed";
-                self.process.log(Level::Warn, advice, &[]);
+                self.process.log(LogLevel::Warn, advice, &[]);
                 self.process.trace(error);
-                if !self.serves.load(Ordering::Relaxed) && self.look(|member| member.coin(0)) {
+                if !self.serves.load(Ordering::Relaxed)
+                    && self.with_member(|member| member.coin_flip(0))
+                {
                     // etcd's `select` picks at random between two ready events: the server has stopped, or a listener
                     // has given up waiting for it to become ready.
                     let error = "server is stopping";
                     let fields = [("error", error)];
-                    self.process.log(Level::Fatal, "listener failed", &fields);
-                    return self.finish(1);
+                    self.process.log(LogLevel::Fatal, "listener failed", &fields);
+                    return self.drain_and_exit(1);
                 }
-                self.finish(0);
+                self.drain_and_exit(0);
             }
             End::LogLost { commit, last } => {
                 let (commit, last) = (*commit, *last);
-                let version = self.look(Member::version);
+                let version = self.with_member(Member::version);
                 self.process.crash(&Crash::LogLost { commit, last }, version);
             }
             End::LeftBehind(determined) => {
-                let version = self.look(Member::version);
-                self.process.leave_behind(version, *determined);
+                let version = self.with_member(Member::version);
+                self.process.exit_invalid_downgrade(version, *determined);
             }
             End::DiskFull => {
-                let data_dir = self.look(|member| member.config().data_dir.clone());
+                let data_dir = self.with_member(|member| member.config().data_dir.clone());
                 let error = format!("write {data_dir}/member/snap/db: no space left on device");
                 self.process.trace(&error);
                 let fields = [("error", &*error)];
-                self.process.log(Level::Fatal, "failed to commit tx", &fields);
+                self.process.log(LogLevel::Fatal, "failed to commit tx", &fields);
                 self.process.exit(1);
             }
         }
     }
 
     /// Fails in-flight requests, waits for the responses to be sent, and exits with `code`.
-    fn finish(self: &Arc<Self>, code: i32) {
+    fn drain_and_exit(self: &Arc<Self>, code: i32) {
         self.draining.send_replace(true);
         {
             let mut member = self.member.lock();
@@ -299,7 +304,7 @@ impl Server {
         }
         let server = Arc::clone(self);
         self.process.spawn(async move {
-            sleep(FAREWELL).await;
+            sleep(EXIT_DELAY).await;
             server.process.exit(code);
         });
     }
@@ -308,21 +313,22 @@ impl Server {
     pub(super) async fn shut_down(self: &Arc<Self>) {
         let process = &self.process;
         process.trace("SIGTERM");
-        process.log(Level::Info, "received signal; shutting down", &[("signal", "terminated")]);
+        process.log(LogLevel::Info, "received signal; shutting down", &[("signal", "terminated")]);
         self.draining.send_replace(true);
-        let to = self.look(|member| if member.is_leader() { member.transferee() } else { None });
+        let to =
+            self.with_member(|member| if member.is_leader() { member.transferee() } else { None });
         match to {
             Some(to) => {
-                let limit = self.look(|member| member.config().request_timeout());
+                let limit = self.with_member(|member| member.config().request_timeout());
                 let handed_over = tokio::time::timeout(limit, self.move_leader(to)).await;
                 let message = match handed_over {
                     Ok(Ok(())) => "leadership transfer finished",
                     _ => "leadership transfer failed",
                 };
-                process.log(Level::Info, message, &[]);
+                process.log(LogLevel::Info, message, &[]);
             }
-            None => process.log(Level::Info, "skipped leadership transfer", &[]),
+            None => process.log(LogLevel::Info, "skipped leadership transfer", &[]),
         }
-        self.finish(0);
+        self.drain_and_exit(0);
     }
 }

@@ -9,26 +9,26 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Server;
 use crate::{
-    auth::Asker,
+    auth::AuthInfo,
     command::Op,
     failure::Failure,
     member::{Answer, Member},
     membership::Change,
-    peers::wire::{Ask, Said},
+    peers::wire::{PeerResponse, RequestKind},
     state::Applied,
 };
 
 /// Delay before forwarding a request to the leader again.
-const FORWARD_AGAIN: Duration = Duration::from_millis(50);
+const FORWARD_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Bytes that replication adds to a request: its ID and two length prefixes.
-const REPLICATED: usize = 17;
+const REPLICATION_OVERHEAD_BYTES: usize = 17;
 
 impl Server {
     /// Checks that a request, including its replication overhead, fits within `--max-request-bytes`.
-    pub(crate) fn check_size(&self, request: &impl prost::Message) -> Result<(), Failure> {
-        let most = self.look(|member| member.config().max_request);
-        if request.encoded_len() + REPLICATED > most {
+    pub(crate) fn check_request_size(&self, request: &impl prost::Message) -> Result<(), Failure> {
+        let most = self.with_member(|member| member.config().max_request);
+        if request.encoded_len() + REPLICATION_OVERHEAD_BYTES > most {
             Err(Failure::RequestTooLarge)
         } else {
             Ok(())
@@ -37,48 +37,52 @@ impl Server {
 
     /// Replicates a command through Raft and returns the result of applying it.
     pub(crate) async fn replicate(self: &Arc<Self>, op: Op) -> Result<Applied, Failure> {
-        self.replicate_for(None, op).await
+        self.replicate_as(None, op).await
     }
 
     /// Replicates a command through Raft. If `asker` is set, that caller's permissions are checked when it is applied.
-    pub(crate) async fn replicate_for(
+    pub(crate) async fn replicate_as(
         self: &Arc<Self>,
-        asker: Option<Asker>,
+        asker: Option<AuthInfo>,
         op: Op,
     ) -> Result<Applied, Failure> {
-        let deadline = self.deadline();
+        let deadline = self.request_deadline();
         let started = self.process.now();
         // Without a leader, etcd's Raft accepts no proposals, so a timeout is a context deadline error. After the
         // proposal is accepted, it is a request timeout.
-        let proposal = self.proposed(|member| member.propose_for(op.clone(), asker.clone()));
+        let proposal =
+            self.propose_with_leader(|member| member.propose_as(op.clone(), asker.clone()));
         let answer =
             timeout_at(deadline, proposal).await.map_err(|_| Failure::DeadlineExceeded)??;
         let applied = async {
             let answer = answer.await;
-            self.database().await;
+            self.wait_for_database().await;
             answer
         };
         match timeout_at(deadline, applied).await {
             Ok(answer) => answer.unwrap_or(Err(Failure::Stopped)),
-            Err(_) => Err(self.look(|member| member.timeout_reason(started))),
+            Err(_) => Err(self.with_member(|member| member.timeout_reason(started))),
         }
     }
 
     /// Replicates a membership change, without a timeout.
-    pub(crate) async fn reconfigure(self: &Arc<Self>, change: Change) -> Result<Applied, Failure> {
-        let answer = self.proposed(|member| member.propose_change(&change)).await?;
+    pub(crate) async fn change_membership(
+        self: &Arc<Self>,
+        change: Change,
+    ) -> Result<Applied, Failure> {
+        let answer = self.propose_with_leader(|member| member.propose_change(&change)).await?;
         answer.await.unwrap_or(Err(Failure::Stopped))
     }
 
     /// Submits a proposal, first waiting for a leader if there is none.
-    async fn proposed(
+    async fn propose_with_leader(
         self: &Arc<Self>,
         propose: impl Fn(&mut Member) -> Option<Answer<Applied>>,
     ) -> Result<Answer<Applied>, Failure> {
         let mut leader = self.leader.subscribe();
         loop {
             leader.mark_unchanged();
-            let proposed = self.act(|member, _| (propose(member), member.leader()));
+            let proposed = self.with_member_mut(|member, _| (propose(member), member.leader()));
             match proposed {
                 (Some(answer), _) => return Ok(answer),
                 (None, 0) => {
@@ -91,85 +95,89 @@ impl Server {
     }
 
     /// Whether [`Self::wait_for_read_index`] would succeed immediately.
-    pub(crate) fn would_confirm_reads(&self) -> bool {
+    pub(crate) fn can_confirm_reads(&self) -> bool {
         let now = self.process.now();
-        self.look(|member| member.would_confirm_reads(now))
+        self.with_member(|member| member.would_confirm_reads(now))
     }
 
     /// Waits until this member has applied every write committed before the call, as a linearizable read requires.
-    pub(crate) async fn read(self: &Arc<Self>) -> Result<(), Failure> {
-        let answer = self.act(Member::read);
-        match timeout_at(self.deadline(), answer).await {
+    pub(crate) async fn wait_for_read_index(self: &Arc<Self>) -> Result<(), Failure> {
+        let answer = self.with_member_mut(Member::read);
+        match timeout_at(self.request_deadline(), answer).await {
             Ok(answer) => answer.unwrap_or(Err(Failure::Stopped))?,
             Err(_) => return Err(Failure::TimedOut),
         }
-        self.database().await;
+        self.wait_for_database().await;
         Ok(())
     }
 
     /// Promotes a learner, forwarding the request to the leader if necessary.
-    pub(crate) async fn promote(self: &Arc<Self>, id: u64) -> Result<Applied, Failure> {
-        match self.promote_here(id).await {
+    pub(crate) async fn promote_learner(self: &Arc<Self>, id: u64) -> Result<Applied, Failure> {
+        match self.promote_as_leader(id).await {
             Err(Failure::NotLeader) => {}
             decided => return decided,
         }
-        let deadline = self.deadline();
+        let deadline = self.request_deadline();
         loop {
-            let leader = self.known_leader(deadline).await?;
-            let asked = self.peers.ask(leader, Ask::Promote(id));
+            let leader = self.wait_for_leader(deadline).await?;
+            let asked = self.peers.send_request(leader, RequestKind::Promote(id));
             match timeout_at(deadline, asked).await {
-                Ok(Some(Said::Members(members))) => return Ok(Applied::Members(members)),
-                Ok(Some(Said::Refused(
+                Ok(Some(PeerResponse::Members(members))) => return Ok(Applied::Members(members)),
+                Ok(Some(PeerResponse::Refused(
                     failure @ (Failure::LearnerNotReady
                     | Failure::MemberNotFound
                     | Failure::NotALearner),
                 ))) => return Err(failure),
-                Ok(_) => self.pause_until(deadline).await?,
+                Ok(_) => self.wait_before_retry(deadline).await?,
                 Err(_) => return Err(Failure::TimedOut),
             }
         }
     }
 
     /// Promotes a learner. Fails unless this member is the leader.
-    pub(crate) async fn promote_here(self: &Arc<Self>, id: u64) -> Result<Applied, Failure> {
-        self.look(|member| member.may_promote(id))?;
-        self.reconfigure(Change::Promote(id)).await
+    pub(crate) async fn promote_as_leader(self: &Arc<Self>, id: u64) -> Result<Applied, Failure> {
+        self.with_member(|member| member.may_promote(id))?;
+        self.change_membership(Change::Promote(id)).await
     }
 
     /// Renews a lease, forwarding the request to the leader if necessary. Returns the TTL in seconds.
-    pub(crate) async fn renew(self: &Arc<Self>, id: i64) -> Result<i64, Failure> {
-        match self.act(|member, now| member.renew_lease(id, now)) {
+    pub(crate) async fn renew_lease(self: &Arc<Self>, id: i64) -> Result<i64, Failure> {
+        match self.with_member_mut(|member, now| member.renew_lease(id, now)) {
             Err(Failure::NotLeader) => {}
             decided => return decided,
         }
-        let deadline = self.deadline();
+        let deadline = self.request_deadline();
         loop {
-            let leader = self.known_leader(deadline).await?;
-            match timeout_at(deadline, self.peers.ask(leader, Ask::RenewLease(id))).await {
-                Ok(Some(Said::Seconds(seconds))) => return Ok(seconds),
-                Ok(Some(Said::Refused(Failure::LeaseNotFound))) => {
+            let leader = self.wait_for_leader(deadline).await?;
+            match timeout_at(deadline, self.peers.send_request(leader, RequestKind::RenewLease(id)))
+                .await
+            {
+                Ok(Some(PeerResponse::Seconds(seconds))) => return Ok(seconds),
+                Ok(Some(PeerResponse::Refused(Failure::LeaseNotFound))) => {
                     return Err(Failure::LeaseNotFound);
                 }
-                Ok(_) => self.pause_until(deadline).await?,
+                Ok(_) => self.wait_before_retry(deadline).await?,
                 Err(_) => return Err(Failure::TimedOut),
             }
         }
     }
 
     /// Returns a lease's remaining and granted TTL in seconds, as reported by the leader.
-    pub(crate) async fn lease_left(
+    pub(crate) async fn lease_ttl(
         self: &Arc<Self>,
         id: i64,
     ) -> Result<Option<(i64, i64)>, Failure> {
-        if self.look(Member::is_leader) {
-            return Ok(self.act(|member, now| member.lease_left(id, now)));
+        if self.with_member(Member::is_leader) {
+            return Ok(self.with_member_mut(|member, now| member.lease_ttl(id, now)));
         }
-        let deadline = self.deadline();
+        let deadline = self.request_deadline();
         loop {
-            let leader = self.known_leader(deadline).await?;
-            match timeout_at(deadline, self.peers.ask(leader, Ask::LeaseLeft(id))).await {
-                Ok(Some(Said::LeaseLeft(left))) => return Ok(left),
-                Ok(_) => self.pause_until(deadline).await?,
+            let leader = self.wait_for_leader(deadline).await?;
+            match timeout_at(deadline, self.peers.send_request(leader, RequestKind::LeaseLeft(id)))
+                .await
+            {
+                Ok(Some(PeerResponse::LeaseLeft(left))) => return Ok(left),
+                Ok(_) => self.wait_before_retry(deadline).await?,
                 Err(_) => return Err(Failure::TimedOut),
             }
         }
@@ -177,7 +185,7 @@ impl Server {
 
     /// Transfers leadership to voter `to` and waits for the transfer, without a timeout.
     pub(crate) async fn move_leader(self: &Arc<Self>, to: u64) -> Result<(), Failure> {
-        let (is_voter, interval) = self.look(|member| {
+        let (is_voter, interval) = self.with_member(|member| {
             let members = &member.state().members;
             let is_voter = members.get(to).is_some_and(|found| !found.is_learner);
             (is_voter, member.config().heartbeat)
@@ -185,28 +193,28 @@ impl Server {
         if !is_voter {
             return Err(Failure::BadTransferee);
         }
-        self.act(|member, now| member.transfer_leadership(to, now));
+        self.with_member_mut(|member, now| member.transfer_leadership(to, now));
         let mut leader = self.leader.subscribe();
-        while self.look(Member::leader) != to {
+        while self.with_member(Member::leader) != to {
             // etcd polls once per tick. Here a change is noticed immediately, which is close to etcd in practice.
             let _ = tokio::time::timeout(interval, leader.changed()).await;
         }
         Ok(())
     }
 
-    fn deadline(&self) -> Instant {
-        Instant::now() + self.look(|member| member.config().request_timeout())
+    fn request_deadline(&self) -> Instant {
+        Instant::now() + self.with_member(|member| member.config().request_timeout())
     }
 
-    async fn pause_until(&self, deadline: Instant) -> Result<(), Failure> {
-        timeout_at(deadline, sleep(FORWARD_AGAIN)).await.map_err(|_| Failure::TimedOut)
+    async fn wait_before_retry(&self, deadline: Instant) -> Result<(), Failure> {
+        timeout_at(deadline, sleep(FORWARD_RETRY_DELAY)).await.map_err(|_| Failure::TimedOut)
     }
 
     /// Waits until the leader is known and is in the member list, and returns its ID.
-    async fn known_leader(&self, deadline: Instant) -> Result<u64, Failure> {
-        let election = self.look(|member| member.config().election);
+    async fn wait_for_leader(&self, deadline: Instant) -> Result<u64, Failure> {
+        let election = self.with_member(|member| member.config().election);
         loop {
-            let leader = self.look(|member| {
+            let leader = self.with_member(|member| {
                 Some(member.leader()).filter(|id| member.state().members.get(*id).is_some())
             });
             match leader {

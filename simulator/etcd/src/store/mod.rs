@@ -15,33 +15,34 @@ use etcd_client::proto::{
 
 use super::failure::Failure;
 
-pub(super) use range::{Span, check as check_range};
-pub(super) use rows::read_version;
+pub(super) use range::{Span, check_range};
+pub(super) use rows::decode_row;
 pub(super) use txn::{
-    check as check_txn, check_put, leases as txn_leases, puts as txn_puts, writes as txn_writes,
+    check_put, check_txn, has_puts as txn_puts, has_writes as txn_writes,
+    referenced_leases as txn_leases,
 };
 
 /// Size of an empty database in bytes.
-const EMPTY_BYTES: i64 = 20_480;
-const OVERHEAD_BYTES: usize = 64;
+const EMPTY_DATABASE_BYTES: i64 = 20_480;
+const KEY_OVERHEAD_BYTES: usize = 64;
 
 /// Position of a change in history: its revision and its index within that transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct At {
+struct HistoryPosition {
     revision: i64,
     position: i64,
 }
 
 /// One version of a key.
 #[derive(Clone, Debug, PartialEq)]
-struct Version {
+struct KeyVersion {
     kv: PbKeyValue,
     deleted: bool,
 }
 
-impl Version {
+impl KeyVersion {
     fn bytes(&self) -> i64 {
-        let bytes = self.kv.key.len() + self.kv.value.len() + OVERHEAD_BYTES;
+        let bytes = self.kv.key.len() + self.kv.value.len() + KEY_OVERHEAD_BYTES;
         i64::try_from(bytes).unwrap_or(i64::MAX)
     }
 }
@@ -52,9 +53,9 @@ pub(super) struct Store {
     revision: i64,
     /// The compact revision, or -1 before the first compaction.
     compacted: i64,
-    versions: BTreeMap<At, Version>,
+    versions: BTreeMap<HistoryPosition, KeyVersion>,
     /// Each key's versions, oldest first.
-    index: BTreeMap<Vec<u8>, Vec<At>>,
+    index: BTreeMap<Vec<u8>, Vec<HistoryPosition>>,
     bytes: i64,
     /// The part of `bytes` that is synthetic: counted in the size, but not stored.
     made_up: i64,
@@ -69,7 +70,7 @@ impl Default for Store {
             compacted: -1,
             versions: BTreeMap::new(),
             index: BTreeMap::new(),
-            bytes: EMPTY_BYTES,
+            bytes: EMPTY_DATABASE_BYTES,
             made_up: 0,
             is_damaged: false,
         }
@@ -77,22 +78,22 @@ impl Default for Store {
 }
 
 impl Store {
-    pub(super) fn is_damaged(&self) -> bool {
+    pub(super) fn is_corrupt(&self) -> bool {
         self.is_damaged
     }
 
     /// Returns the store with its corruption flag set to `is_damaged`.
-    pub(super) fn damaged(self, is_damaged: bool) -> Self {
+    pub(super) fn with_corruption(self, is_damaged: bool) -> Self {
         Self { is_damaged, ..self }
     }
 
     /// Marks the store as corrupt, which changes its hash but no read results.
-    pub(super) fn damage(&mut self) {
+    pub(super) fn mark_corrupt(&mut self) {
         self.is_damaged = true;
     }
 
     /// Removes the synthetic bytes from the store's size.
-    pub(super) fn shrink(&mut self) {
+    pub(super) fn clear_synthetic_bytes(&mut self) {
         self.bytes -= self.made_up;
         self.made_up = 0;
     }
@@ -111,21 +112,21 @@ impl Store {
     }
 
     /// Returns the number of bytes that count towards the size but are not stored.
-    pub(super) fn made_up(&self) -> i64 {
+    pub(super) fn synthetic_bytes(&self) -> i64 {
         self.made_up
     }
 
     /// Adds synthetic bytes until the size in use is at least `bytes`.
-    pub(super) fn grow(&mut self, bytes: i64) {
+    pub(super) fn grow_to(&mut self, bytes: i64) {
         let missing = (bytes - self.bytes).max(0);
         self.made_up += missing;
         self.bytes += missing;
     }
 
     /// Starts a transaction.
-    pub(super) fn write(&mut self) -> Writer<'_> {
-        let now = At { revision: self.revision + 1, position: 0 };
-        Writer { store: self, now }
+    pub(super) fn write(&mut self) -> WriteTxn<'_> {
+        let now = HistoryPosition { revision: self.revision + 1, position: 0 };
+        WriteTxn { store: self, now }
     }
 
     /// Discards key versions that are only visible before `revision`.
@@ -160,19 +161,24 @@ impl Store {
         with_previous: bool,
     ) -> Vec<PbEvent> {
         self.versions
-            .range(At { revision, position: 0 }..)
+            .range(HistoryPosition { revision, position: 0 }..)
             .filter(|(_, version)| span.contains(&version.kv.key))
             .map(|(at, version)| PbEvent {
                 r#type: i32::from(version.deleted),
                 kv: Some(version.kv.clone()),
-                prev_kv: if with_previous { self.before(*at, &version.kv.key) } else { None },
+                prev_kv: if with_previous {
+                    self.previous_version(*at, &version.kv.key)
+                } else {
+                    None
+                },
             })
             .collect()
     }
 
     /// Returns the live keys attached to a lease.
-    pub(super) fn attached_to(&self, lease: i64) -> Vec<Vec<u8>> {
-        let live = self.index.values().filter_map(|history| self.latest(history, self.revision));
+    pub(super) fn keys_with_lease(&self, lease: i64) -> Vec<Vec<u8>> {
+        let live =
+            self.index.values().filter_map(|history| self.live_version_at(history, self.revision));
         live.filter(|kv| kv.lease == lease).map(|kv| kv.key.clone()).collect()
     }
 
@@ -188,43 +194,51 @@ impl Store {
         made_up: i64,
         versions: impl IntoIterator<Item = (i64, bool, PbKeyValue)>,
     ) -> Self {
-        let mut store =
-            Self { revision, compacted, made_up, bytes: EMPTY_BYTES + made_up, ..Self::default() };
+        let mut store = Self {
+            revision,
+            compacted,
+            made_up,
+            bytes: EMPTY_DATABASE_BYTES + made_up,
+            ..Self::default()
+        };
         for (position, deleted, kv) in versions {
-            store.insert(At { revision: kv.mod_revision, position }, Version { kv, deleted });
+            store.insert(
+                HistoryPosition { revision: kv.mod_revision, position },
+                KeyVersion { kv, deleted },
+            );
         }
         store
     }
 
-    fn insert(&mut self, at: At, version: Version) {
+    fn insert(&mut self, at: HistoryPosition, version: KeyVersion) {
         self.bytes += version.bytes();
         self.index.entry(version.kv.key.clone()).or_default().push(at);
         self.versions.insert(at, version);
     }
 
     /// Returns a key's value at `revision`, or `None` if the key did not exist then.
-    fn at(&self, key: &[u8], revision: i64) -> Option<&PbKeyValue> {
-        self.latest(self.index.get(key)?, revision)
+    fn get_at_revision(&self, key: &[u8], revision: i64) -> Option<&PbKeyValue> {
+        self.live_version_at(self.index.get(key)?, revision)
     }
 
-    fn latest(&self, history: &[At], revision: i64) -> Option<&PbKeyValue> {
+    fn live_version_at(&self, history: &[HistoryPosition], revision: i64) -> Option<&PbKeyValue> {
         let at = history.iter().rev().find(|at| at.revision <= revision)?;
         self.versions.get(at).filter(|version| !version.deleted).map(|version| &version.kv)
     }
 
-    fn before(&self, at: At, key: &[u8]) -> Option<PbKeyValue> {
+    fn previous_version(&self, at: HistoryPosition, key: &[u8]) -> Option<PbKeyValue> {
         let earlier = self.index.get(key)?.iter().rev().find(|other| **other < at)?;
         self.versions.get(earlier).filter(|version| !version.deleted).map(|v| v.kv.clone())
     }
 }
 
 /// A write transaction in progress. It sees its own writes.
-pub(super) struct Writer<'a> {
+pub(super) struct WriteTxn<'a> {
     store: &'a mut Store,
-    now: At,
+    now: HistoryPosition,
 }
 
-impl Drop for Writer<'_> {
+impl Drop for WriteTxn<'_> {
     fn drop(&mut self) {
         if self.now.position > 0 {
             self.store.revision = self.now.revision;
@@ -232,14 +246,14 @@ impl Drop for Writer<'_> {
     }
 }
 
-impl Writer<'_> {
+impl WriteTxn<'_> {
     /// Returns the revision that reads in this transaction see.
     fn revision(&self) -> i64 {
         if self.now.position > 0 { self.now.revision } else { self.store.revision }
     }
 
     pub(super) fn put(&mut self, request: &PbPutRequest) -> Result<PbPutResponse, Failure> {
-        let previous = self.store.at(&request.key, self.now.revision).cloned();
+        let previous = self.store.get_at_revision(&request.key, self.now.revision).cloned();
         let (mut value, mut lease) = (request.value.clone(), request.lease);
         if request.ignore_value || request.ignore_lease {
             let previous = previous.as_ref().ok_or(Failure::KeyNotFound)?;
@@ -258,21 +272,21 @@ impl Writer<'_> {
             mod_revision: self.now.revision,
             version: previous.as_ref().map_or(0, |kv| kv.version) + 1,
         };
-        self.record(Version { kv, deleted: false });
+        self.record_version(KeyVersion { kv, deleted: false });
         Ok(PbPutResponse { header: None, prev_kv: previous.filter(|_| request.prev_kv) })
     }
 
     pub(super) fn delete(&mut self, request: &PbDeleteRequest) -> PbDeleteResponse {
         let span = Span::new(&request.key, &request.range_end);
         let doomed: Vec<PbKeyValue> =
-            self.store.select(&span, self.now.revision).into_iter().cloned().collect();
+            self.store.select_range(&span, self.now.revision).into_iter().cloned().collect();
         for old in &doomed {
             let kv = PbKeyValue {
                 key: old.key.clone(),
                 mod_revision: self.now.revision,
                 ..PbKeyValue::default()
             };
-            self.record(Version { kv, deleted: true });
+            self.record_version(KeyVersion { kv, deleted: true });
         }
         PbDeleteResponse {
             header: None,
@@ -281,7 +295,7 @@ impl Writer<'_> {
         }
     }
 
-    fn record(&mut self, version: Version) {
+    fn record_version(&mut self, version: KeyVersion) {
         self.store.insert(self.now, version);
         self.now.position += 1;
     }

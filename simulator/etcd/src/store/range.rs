@@ -6,7 +6,7 @@ use std::ops::Bound;
 
 use etcd_client::proto::{PbKeyValue, PbRangeRequest, PbRangeResponse};
 
-use super::{Failure, Store, Writer};
+use super::{Failure, Store, WriteTxn};
 
 /// A key range, as given by a request's `key` and `range_end`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ impl Span {
 }
 
 /// Validates a range request as etcd does before reading any data.
-pub(crate) fn check(request: &PbRangeRequest) -> Result<(), Failure> {
+pub(crate) fn check_range(request: &PbRangeRequest) -> Result<(), Failure> {
     if request.key.is_empty() {
         return Err(Failure::EmptyKey);
     }
@@ -65,7 +65,7 @@ impl Store {
         }
         let revision = if request.revision > 0 { request.revision } else { now };
         let span = Span::new(&request.key, &request.range_end);
-        let selected = self.select(&span, revision);
+        let selected = self.select_range(&span, revision);
         let mut response = PbRangeResponse {
             count: i64::try_from(selected.len()).unwrap_or(i64::MAX),
             ..PbRangeResponse::default()
@@ -73,9 +73,12 @@ impl Store {
         if request.count_only {
             return Ok(response);
         }
-        let mut kvs: Vec<PbKeyValue> =
-            selected.into_iter().filter(|kv| passes(request, kv)).cloned().collect();
-        sort(request, &mut kvs);
+        let mut kvs: Vec<PbKeyValue> = selected
+            .into_iter()
+            .filter(|kv| passes_revision_filters(request, kv))
+            .cloned()
+            .collect();
+        sort_results(request, &mut kvs);
         if let Some(limit) = usize::try_from(request.limit).ok().filter(|limit| *limit > 0) {
             response.more = kvs.len() > limit;
             kvs.truncate(limit);
@@ -88,24 +91,24 @@ impl Store {
     }
 
     /// Returns the live keys in a range at `revision`, in key order.
-    pub(super) fn select(&self, span: &Span, revision: i64) -> Vec<&PbKeyValue> {
+    pub(super) fn select_range(&self, span: &Span, revision: i64) -> Vec<&PbKeyValue> {
         if span.is_empty() {
             return Vec::new();
         }
         self.index
             .range((Bound::Included(span.from.clone()), span.to.clone()))
-            .filter_map(|(_, history)| self.latest(history, revision))
+            .filter_map(|(_, history)| self.live_version_at(history, revision))
             .collect()
     }
 }
 
-impl Writer<'_> {
+impl WriteTxn<'_> {
     pub(super) fn range(&self, request: &PbRangeRequest) -> Result<PbRangeResponse, Failure> {
         self.store.range_at(request, self.revision())
     }
 }
 
-fn passes(request: &PbRangeRequest, kv: &PbKeyValue) -> bool {
+fn passes_revision_filters(request: &PbRangeRequest, kv: &PbKeyValue) -> bool {
     let at_least = |bound: i64, value: i64| bound == 0 || value >= bound;
     let at_most = |bound: i64, value: i64| bound == 0 || value <= bound;
     at_least(request.min_mod_revision, kv.mod_revision)
@@ -114,7 +117,7 @@ fn passes(request: &PbRangeRequest, kv: &PbKeyValue) -> bool {
         && at_most(request.max_create_revision, kv.create_revision)
 }
 
-fn sort(request: &PbRangeRequest, kvs: &mut [PbKeyValue]) {
+fn sort_results(request: &PbRangeRequest, kvs: &mut [PbKeyValue]) {
     // Sort order NONE with a target other than the key means ascending, as in etcd.
     let (order, target) = (request.sort_order, request.sort_target);
     if order == 0 && target == 0 {

@@ -8,19 +8,19 @@ use etcd_client::proto::PbKeyValue;
 use etcd_database::{KeyHasher, Revision, Row};
 use prost::Message as _;
 
-use super::{At, Store, Version};
+use super::{HistoryPosition, KeyVersion, Store};
 
 /// An encoded protobuf field that etcd does not define. Appended to rows to simulate corruption.
-const DAMAGE: [u8; 2] = [0x78, 1];
+const CORRUPTION_MARKER: [u8; 2] = [0x78, 1];
 
 impl Store {
     /// Returns all key versions as database rows, in revision order.
     pub(crate) fn rows(&self) -> impl Iterator<Item = Row> {
         let versions = self.versions.iter();
-        versions.map(|(at, version)| self.row(*at, version))
+        versions.map(|(at, version)| self.encode_row(*at, version))
     }
 
-    fn row(&self, at: At, version: &Version) -> Row {
+    fn encode_row(&self, at: HistoryPosition, version: &KeyVersion) -> Row {
         let kv = &version.kv;
         let mut value = match version.deleted {
             true => PbKeyValue { key: kv.key.clone(), ..PbKeyValue::default() }.encode_to_vec(),
@@ -29,10 +29,10 @@ impl Store {
             false => kv.encode_to_vec(),
         };
         if self.is_damaged {
-            value.extend_from_slice(&DAMAGE);
+            value.extend_from_slice(&CORRUPTION_MARKER);
         }
         let key = Revision { main: at.revision, sub: at.position, is_deletion: version.deleted };
-        Row { key: key.write(), value: value.into() }
+        Row { key: key.to_bytes(), value: value.into() }
     }
 
     /// Computes etcd's `HashKV` up to `revision`. Versions at or below the compact revision count only if they are live
@@ -42,20 +42,20 @@ impl Store {
             let at = history.iter().rev().find(|at| at.revision <= revision)?;
             (!self.versions.get(at)?.deleted).then_some(*at)
         });
-        let shown: BTreeSet<At> = shown.collect();
+        let shown: BTreeSet<HistoryPosition> = shown.collect();
         let mut hasher = KeyHasher::default();
         for (at, version) in &self.versions {
             let is_old = at.revision <= self.compacted;
             if at.revision <= revision && (!is_old || shown.is_empty() || shown.contains(at)) {
-                hasher.add(&self.row(*at, version));
+                hasher.add(&self.encode_row(*at, version));
             }
         }
-        hasher.end()
+        hasher.finish()
     }
 }
 
 /// Decodes a database row into its key-value, and whether it contains the extra bytes that simulate corruption.
-pub(crate) fn read_version(at: Revision, row: &Row) -> Option<(PbKeyValue, bool)> {
+pub(crate) fn decode_row(at: Revision, row: &Row) -> Option<(PbKeyValue, bool)> {
     let mut kv = PbKeyValue::decode(row.value.clone()).ok()?;
     let is_damaged = kv.encoded_len() != row.value.len();
     kv.mod_revision = at.main;

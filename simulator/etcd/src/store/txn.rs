@@ -10,11 +10,11 @@ use etcd_client::proto::{
     PbTxnResponse,
 };
 
-use super::{Failure, Span, Store, Writer, range};
+use super::{Failure, Span, Store, WriteTxn, range};
 
 /// Validates a transaction as etcd does before reading any data. Nested transactions share the limit of `most`
 /// operations with their parent (`checkTxnRequest` in etcd's `key.go`).
-pub(crate) fn check(request: &PbTxnRequest, most: usize) -> Result<(), Failure> {
+pub(crate) fn check_txn(request: &PbTxnRequest, most: usize) -> Result<(), Failure> {
     let longest = request.success.len().max(request.failure.len()).max(request.compare.len());
     let Some(left) = most.checked_sub(longest) else {
         return Err(Failure::TooManyOps);
@@ -33,7 +33,7 @@ fn check_branch(branch: &[PbTxnRequestOp], most: usize) -> Result<(), Failure> {
     let mut deletes: Vec<Span> = Vec::new();
     for op in branch {
         match &op.request {
-            Some(Op::RequestRange(range)) => range::check(range)?,
+            Some(Op::RequestRange(range)) => range::check_range(range)?,
             Some(Op::RequestPut(put)) => {
                 check_put(put)?;
                 if puts.contains(&put.key.as_slice()) {
@@ -47,7 +47,7 @@ fn check_branch(branch: &[PbTxnRequestOp], most: usize) -> Result<(), Failure> {
             Some(Op::RequestDeleteRange(delete)) => {
                 deletes.push(Span::new(&delete.key, &delete.range_end));
             }
-            Some(Op::RequestTxn(txn)) => check(txn, most)?,
+            Some(Op::RequestTxn(txn)) => check_txn(txn, most)?,
             None => return Err(Failure::KeyNotFound),
         }
     }
@@ -72,29 +72,29 @@ pub(crate) fn check_put(put: &PbPutRequest) -> Result<(), Failure> {
 }
 
 /// Whether either branch of the transaction contains a put or a delete.
-pub(crate) fn writes(request: &PbTxnRequest) -> bool {
+pub(crate) fn has_writes(request: &PbTxnRequest) -> bool {
     request.success.iter().chain(&request.failure).any(|op| match &op.request {
         Some(Op::RequestRange(_)) | None => false,
-        Some(Op::RequestTxn(txn)) => writes(txn),
+        Some(Op::RequestTxn(txn)) => has_writes(txn),
         Some(Op::RequestPut(_) | Op::RequestDeleteRange(_)) => true,
     })
 }
 
 /// Whether either branch of the transaction contains a put, which needs space.
-pub(crate) fn puts(request: &PbTxnRequest) -> bool {
+pub(crate) fn has_puts(request: &PbTxnRequest) -> bool {
     request.success.iter().chain(&request.failure).any(|op| match &op.request {
         Some(Op::RequestPut(_)) => true,
-        Some(Op::RequestTxn(txn)) => puts(txn),
+        Some(Op::RequestTxn(txn)) => has_puts(txn),
         _ => false,
     })
 }
 
 /// Returns the lease IDs that the transaction's puts refer to.
-pub(crate) fn leases(request: &PbTxnRequest) -> Vec<i64> {
+pub(crate) fn referenced_leases(request: &PbTxnRequest) -> Vec<i64> {
     let ops = request.success.iter().chain(&request.failure);
     ops.flat_map(|op| match &op.request {
         Some(Op::RequestPut(put)) if put.lease != 0 => vec![put.lease],
-        Some(Op::RequestTxn(txn)) => leases(txn),
+        Some(Op::RequestTxn(txn)) => referenced_leases(txn),
         _ => Vec::new(),
     })
     .collect()
@@ -108,13 +108,14 @@ impl Store {
     }
 }
 
-impl Writer<'_> {
+impl WriteTxn<'_> {
     pub(crate) fn txn(&mut self, request: &PbTxnRequest) -> Result<PbTxnResponse, Failure> {
-        let succeeded = request.compare.iter().all(|compare| self.holds(compare));
+        let succeeded = request.compare.iter().all(|compare| self.evaluate_compare(compare));
         let branch = if succeeded { &request.success } else { &request.failure };
         // Check everything that can fail first, so that the transaction is atomic.
         self.check_reads(branch)?;
-        let responses = branch.iter().map(|op| self.perform(op)).collect::<Result<Vec<_>, _>>()?;
+        let responses =
+            branch.iter().map(|op| self.execute_op(op)).collect::<Result<Vec<_>, _>>()?;
         Ok(PbTxnResponse { header: None, succeeded, responses })
     }
 
@@ -123,7 +124,9 @@ impl Writer<'_> {
             match &op.request {
                 Some(Op::RequestRange(range)) => drop(self.range(range)?),
                 Some(Op::RequestPut(put)) if put.ignore_value || put.ignore_lease => {
-                    self.store.at(&put.key, self.now.revision).ok_or(Failure::KeyNotFound)?;
+                    self.store
+                        .get_at_revision(&put.key, self.now.revision)
+                        .ok_or(Failure::KeyNotFound)?;
                 }
                 _ => {}
             }
@@ -131,7 +134,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn perform(&mut self, op: &PbTxnRequestOp) -> Result<PbResponseOp, Failure> {
+    fn execute_op(&mut self, op: &PbTxnRequestOp) -> Result<PbResponseOp, Failure> {
         let response = match &op.request {
             Some(Op::RequestRange(range)) => {
                 let mut response = self.range(range)?;
@@ -162,19 +165,20 @@ impl Writer<'_> {
         Some(PbResponseHeader { revision: self.revision(), ..PbResponseHeader::default() })
     }
 
-    fn holds(&self, compare: &PbCompare) -> bool {
+    fn evaluate_compare(&self, compare: &PbCompare) -> bool {
         let span = Span::new(&compare.key, &compare.range_end);
-        let found = self.store.select(&span, self.now.revision);
+        let found = self.store.select_range(&span, self.now.revision);
         if found.is_empty() {
             // A missing key has version, revisions and lease 0, and fails every value comparison.
             let absent = PbKeyValue::default();
-            return compare.target != PbCompareTarget::Value as i32 && matches(compare, &absent);
+            return compare.target != PbCompareTarget::Value as i32
+                && matches_compare(compare, &absent);
         }
-        found.into_iter().all(|kv| matches(compare, kv))
+        found.into_iter().all(|kv| matches_compare(compare, kv))
     }
 }
 
-fn matches(compare: &PbCompare, kv: &PbKeyValue) -> bool {
+fn matches_compare(compare: &PbCompare, kv: &PbKeyValue) -> bool {
     let number = |actual: i64, wanted: i64| actual.cmp(&wanted);
     let ordering = match &compare.target_union {
         Some(PbTargetUnion::Version(wanted)) => number(kv.version, *wanted),

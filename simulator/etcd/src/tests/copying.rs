@@ -13,7 +13,7 @@ use super::{
 const MIB: u64 = 1 << 20;
 
 /// Starts a single-member cluster with a 1000 MiB database, then adds and starts a learner. Returns the learner's ID.
-async fn learner_of_a_large_cluster(world: &mut World) -> u64 {
+async fn start_large_cluster_with_learner(world: &mut World) -> u64 {
     world.sim.set_bandwidth(50 * MIB);
     world.cluster(&["m0"]).await;
     assert!(world.running("m0").grow_database(1000 * MIB));
@@ -27,7 +27,7 @@ async fn learner_of_a_large_cluster(world: &mut World) -> u64 {
 }
 
 /// Retries promoting the learner until it succeeds.
-async fn promote(world: &World, learner: u64) {
+async fn promote_with_retries(world: &World, learner: u64) {
     let mut client = world.client("m0").await;
     loop {
         let promoted = client.member_promote(learner).await;
@@ -40,13 +40,13 @@ async fn promote(world: &World, learner: u64) {
 }
 
 #[test]
-fn a_learner_is_behind_for_as_long_as_the_copy_takes() {
+fn learner_lags_until_snapshot_transfer_completes() {
     for version in BOTH {
         run(version, async |mut world| {
-            let learner = learner_of_a_large_cluster(&mut world).await;
+            let learner = start_large_cluster_with_learner(&mut world).await;
             let mut client = world.client("m0").await;
             client.put("k", "v", None).await.expect("writes go on");
-            let ((), took) = timed(promote(&world, learner)).await;
+            let ((), took) = timed(promote_with_retries(&world, learner)).await;
             assert!((20..22).contains(&took.as_secs()), "{took:?}");
             world.healthy("m1").await;
             let size = world.client("m1").await.status().await.expect("a status");
@@ -56,21 +56,21 @@ fn a_learner_is_behind_for_as_long_as_the_copy_takes() {
 }
 
 #[test]
-fn a_copy_that_is_cut_off_begins_anew() {
+fn snapshot_transfer_restarts_after_partition() {
     run(BOTH[0], async |mut world| {
-        let learner = learner_of_a_large_cluster(&mut world).await;
+        let learner = start_large_cluster_with_learner(&mut world).await;
         sleep(Duration::from_secs(15)).await;
         let (from, to) = (world.places["m0"].host, world.places["m1"].host);
         world.net.cut(from, to);
         sleep(Duration::from_secs(10)).await;
         world.net.heal(from, to);
-        let ((), took) = timed(promote(&world, learner)).await;
+        let ((), took) = timed(promote_with_retries(&world, learner)).await;
         assert!((20..30).contains(&took.as_secs()), "{took:?}");
     });
 }
 
 #[test]
-fn a_member_with_the_database_needs_no_copy_to_come_back() {
+fn restarted_member_needs_no_snapshot_transfer() {
     run(BOTH[1], async |mut world| {
         world.sim.set_bandwidth(MIB);
         world.cluster(&["m0", "m1", "m2"]).await;

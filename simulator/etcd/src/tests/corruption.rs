@@ -21,7 +21,7 @@ async fn corrupt_the_leader(mut world: World, flags: &str) -> (Vec<u64>, u64, u6
     let mut client = world.client(&leader).await;
     let written = client.put("key", "value", None).await.expect("a write");
     client.compact(written.header().expect("a header").revision(), None).await.expect("compacted");
-    assert!(world.running(&leader).damage_database());
+    assert!(world.running(&leader).corrupt_database());
     sleep(Duration::from_secs(10)).await;
     let alarms = client.alarm(AlarmAction::Get, AlarmType::None, None).await.expect("alarms");
     let named: Vec<u64> = alarms.alarms().iter().map(|alarm| alarm.member_id()).collect();

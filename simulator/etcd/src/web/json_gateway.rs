@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::member::Member;
 
-pub(super) fn answer(member: &Member, call: &str) -> (StatusCode, String) {
+pub(super) fn handle_gateway_call(member: &Member, call: &str) -> (StatusCode, String) {
     if call != "cluster/member/list" {
         return (StatusCode::NOT_IMPLEMENTED, format!("not modelled: POST /v3/{call}\n"));
     }

@@ -7,35 +7,35 @@ use std::{fmt::Write as _, sync::Arc};
 use crate::{member::Member, server::Server};
 
 /// Renders all modelled metrics in the Prometheus text format.
-pub(super) fn metrics(server: &Arc<Server>) -> String {
+pub(super) fn render_metrics(server: &Arc<Server>) -> String {
     let mut text = String::new();
-    for (name, value) in server.look(gauges) {
+    for (name, value) in server.with_member(gauge_values) {
         // Writing to a string cannot fail.
-        let _ = writeln!(text, "# TYPE {name} gauge\n{name} {}", numeral(value));
+        let _ = writeln!(text, "# TYPE {name} gauge\n{name} {}", format_metric_value(value));
     }
     // A lower bound: two syncs create the write-ahead log, and one more saves its first entries.
-    let syncs = 2 + u8::from(server.look(Member::applied) > 0);
+    let syncs = 2 + u8::from(server.with_member(Member::applied_index) > 0);
     let _ = writeln!(text, "etcd_disk_wal_fsync_duration_seconds_count {syncs}");
-    let local = server.look(Member::id);
+    let local = server.with_member(Member::id);
     let _ =
         writeln!(text, "# TYPE etcd_server_id gauge\netcd_server_id{{server_id=\"{local:x}\"}} 1");
     for (remote, is_connected) in server.peers().connections() {
         let (name, value) = ("etcd_network_active_peers", i64::from(is_connected));
         let _ = writeln!(text, "{name}{{Local=\"{local:x}\",Remote=\"{remote:x}\"}} {value}");
     }
-    let version = server.look(Member::version);
+    let version = server.with_member(Member::version);
     text + &format!(
         "# TYPE etcd_server_version gauge\netcd_server_version{{server_version=\"{version}\"}} 1\n"
     )
 }
 
-fn gauges(member: &Member) -> [(&'static str, i64); 9] {
+fn gauge_values(member: &Member) -> [(&'static str, i64); 9] {
     let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
-    let (committed, applied) = member.proposals();
+    let (committed, applied) = member.proposal_gauges();
     let store = &member.state().store;
     [
         ("etcd_debugging_mvcc_current_revision", store.revision()),
-        ("etcd_mvcc_db_total_size_in_bytes", member.allocated()),
+        ("etcd_mvcc_db_total_size_in_bytes", member.db_size()),
         ("etcd_mvcc_db_total_size_in_use_in_bytes", store.bytes()),
         ("etcd_server_has_leader", i64::from(member.leader() != 0)),
         ("etcd_server_is_leader", i64::from(member.is_leader())),
@@ -47,7 +47,7 @@ fn gauges(member: &Member) -> [(&'static str, i64); 9] {
 }
 
 /// Formats a number like Go's Prometheus client, which uses exponent notation from one million upwards.
-fn numeral(value: i64) -> String {
+fn format_metric_value(value: i64) -> String {
     if value.unsigned_abs() < 1_000_000 {
         return value.to_string();
     }
@@ -60,11 +60,12 @@ fn numeral(value: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::numeral;
+    use super::format_metric_value;
 
     #[test]
-    fn numbers_look_as_prometheus_gets_them_from_go() {
-        let printed = [0, 24_576, 999_999, 1_000_000, 1_234_567, 2_147_483_648].map(numeral);
+    fn numbers_are_formatted_like_the_go_client() {
+        let printed =
+            [0, 24_576, 999_999, 1_000_000, 1_234_567, 2_147_483_648].map(format_metric_value);
         let expected = ["0", "24576", "999999", "1e+06", "1.234567e+06", "2.147483648e+09"];
         assert_eq!(printed, expected);
     }

@@ -14,92 +14,101 @@ use hyper::{rt::Executor, server::conn, service::service_fn};
 use hyper_util::rt::TokioIo;
 
 use super::{
-    process::{Level, Process},
-    rpc::Api,
+    process::{LogLevel, Process},
+    rpc::GrpcApi,
     server::Server,
     tls,
 };
-use pages::Port;
+use pages::PortKind;
 use simulator_net::{Listener, Stream};
-use sniff::{Protocol, sniff};
+use sniff::{Protocol, detect_protocol};
 
-pub(super) use pages::status_at_once;
+pub(super) use pages::peek_http_status;
 
 /// Serves a metrics port until the process exits.
 pub(super) async fn serve_metrics(server: Arc<Server>, mut listener: Box<dyn Listener>) {
     while let Ok((stream, _)) = listener.accept().await {
-        let answering = plain(Arc::clone(&server), stream, Port::Metrics);
+        let answering = serve_http1(Arc::clone(&server), stream, PortKind::Metrics);
         server.process().spawn(answering);
     }
 }
 
 /// Serves a client port until the server starts draining.
 pub(super) async fn serve_clients(server: Arc<Server>, mut listener: Box<dyn Listener>) {
-    let api = Api::new(Arc::clone(&server));
+    let api = GrpcApi::new(Arc::clone(&server));
     let accepting = async {
         while let Ok((stream, _)) = listener.accept().await {
-            server.process().spawn(either(api.clone(), Arc::clone(&server), stream));
+            server.process().spawn(serve_client_connection(
+                api.clone(),
+                Arc::clone(&server),
+                stream,
+            ));
         }
     };
     tokio::select! {
         biased;
-        () = server.drained() => {}
+        () = server.wait_for_drain() => {}
         () = accepting => {}
     }
 }
 
-async fn either(api: Api, server: Arc<Server>, stream: Stream) {
+async fn serve_client_connection(api: GrpcApi, server: Arc<Server>, stream: Stream) {
     // The client may have disconnected without sending anything.
-    let Ok((protocol, stream)) = sniff(stream).await else {
+    let Ok((protocol, stream)) = detect_protocol(stream).await else {
         return;
     };
     let serves = |secure| {
-        server.look(|member| {
+        server.with_member(|member| {
             let urls = &member.config().listen_client;
             urls.iter().any(|url| url.is_secure() == secure)
         })
     };
     match protocol {
-        Protocol::Tls if serves(true) => match greet(&server, stream).await {
-            Ok((Protocol::Grpc, stream, name)) => grpc(api.of_client(name), server, stream).await,
-            Ok((_, stream, _)) => plain(server, stream, Port::Clients).await,
+        Protocol::Tls if serves(true) => match accept_tls(&server, stream).await {
+            Ok((Protocol::Grpc, stream, name)) => {
+                serve_grpc(api.with_client_name(name), server, stream).await
+            }
+            Ok((_, stream, _)) => serve_http1(server, stream, PortKind::Clients).await,
             Err(error) => {
                 let message = "rejected connection on client endpoint";
                 let error = error.to_string();
-                server.process().log(Level::Warn, message, &[("error", &error)]);
+                server.process().log(LogLevel::Warn, message, &[("error", &error)]);
             }
         },
-        Protocol::Grpc if serves(false) => grpc(api, server, stream).await,
-        Protocol::Http if serves(false) => plain(server, stream, Port::Clients).await,
+        Protocol::Grpc if serves(false) => serve_grpc(api, server, stream).await,
+        Protocol::Http if serves(false) => serve_http1(server, stream, PortKind::Clients).await,
         // The client used TLS on a plaintext port, or the reverse.
         _ => {}
     }
 }
 
 /// Performs the TLS handshake. Returns the inner protocol, the stream and the client certificate's common name.
-async fn greet(server: &Server, stream: Stream) -> io::Result<(Protocol, Stream, Option<String>)> {
-    let tls = server.look(|member| member.config().tls.clone());
+async fn accept_tls(
+    server: &Server,
+    stream: Stream,
+) -> io::Result<(Protocol, Stream, Option<String>)> {
+    let tls = server.with_member(|member| member.config().tls.clone());
     let (stream, name) = tls::accept(server.process(), tls.as_ref(), stream).await?;
-    let (protocol, stream) = sniff(stream).await?;
+    let (protocol, stream) = detect_protocol(stream).await?;
     Ok((protocol, stream, name))
 }
 
-async fn grpc(api: Api, server: Arc<Server>, stream: Stream) {
+async fn serve_grpc(api: GrpcApi, server: Arc<Server>, stream: Stream) {
     let service = service_fn(move |request| {
         let api = api.clone();
         async move { Ok::<_, Infallible>(api.route(request).await) }
     });
-    let executor = Tasks(Arc::clone(server.process()));
+    let executor = ProcessExecutor(Arc::clone(server.process()));
     let connection =
         conn::http2::Builder::new(executor).serve_connection(TokioIo::new(stream), service);
     // The client handles a broken connection.
     let _ = connection.await;
 }
 
-async fn plain(server: Arc<Server>, stream: Stream, port: Port) {
+async fn serve_http1(server: Arc<Server>, stream: Stream, port: PortKind) {
     let service = service_fn(move |request| {
         let server = Arc::clone(&server);
-        async move { Ok::<_, Infallible>(pages::answer(&server, &request, port).await) }
+        async move { Ok::<_, Infallible>(pages::handle_request(&server, &request, port).await) }
     });
     let connection = conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service);
     // The client handles a broken connection.
@@ -108,9 +117,9 @@ async fn plain(server: Arc<Server>, stream: Stream, port: Port) {
 
 /// A hyper executor that spawns tasks on the member's process.
 #[derive(Clone)]
-struct Tasks(Arc<Process>);
+struct ProcessExecutor(Arc<Process>);
 
-impl<F> Executor<F> for Tasks
+impl<F> Executor<F> for ProcessExecutor
 where
     F: Future + Send + 'static,
     F::Output: Send + 'static,

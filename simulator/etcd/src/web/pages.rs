@@ -8,79 +8,86 @@ use std::{fmt::Write as _, sync::Arc};
 use futures::FutureExt;
 use http::{Method, Request, Response, StatusCode, header};
 
-use super::{json_gateway, metrics::metrics};
-use crate::{failure::Failure, member::Member, server::Server, state::NO_SPACE};
+use super::{json_gateway, metrics::render_metrics};
+use crate::{failure::Failure, member::Member, server::Server, state::ALARM_NO_SPACE};
 
-type Page = Response<String>;
+type HttpResponse = Response<String>;
 
 /// The kind of port that a request arrived on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Port {
+pub(super) enum PortKind {
     Clients,
     Metrics,
 }
 
-pub(super) async fn answer<B>(server: &Arc<Server>, request: &Request<B>, port: Port) -> Page {
-    answer_with(server, request, port, Read::Asked).await
+pub(super) async fn handle_request<B>(
+    server: &Arc<Server>,
+    request: &Request<B>,
+    port: PortKind,
+) -> HttpResponse {
+    route_request(server, request, port, ReadMode::Asked).await
 }
 
 /// Routes an HTTP request. `read` selects how a linearizable read is done, if the endpoint needs one.
-async fn answer_with<B>(
+async fn route_request<B>(
     server: &Arc<Server>,
     request: &Request<B>,
-    port: Port,
-    read: Read,
-) -> Page {
+    port: PortKind,
+    read: ReadMode,
+) -> HttpResponse {
     if let Some(call) = request.uri().path().strip_prefix("/v3/")
-        && (request.method(), port) == (&Method::POST, Port::Clients)
+        && (request.method(), port) == (&Method::POST, PortKind::Clients)
     {
-        let (status, body) = server.look(|member| json_gateway::answer(member, call));
-        return page(status, body);
+        let (status, body) =
+            server.with_member(|member| json_gateway::handle_gateway_call(member, call));
+        return text_response(status, body);
     }
     if request.method() != Method::GET {
-        return page(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n".to_owned());
+        return text_response(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n".to_owned());
     }
     let query = Query(request.uri().query().unwrap_or_default());
-    let quirks = server.look(Member::quirks);
+    let quirks = server.with_member(Member::quirks);
     let path = request.uri().path();
     if ["/health", "/livez", "/readyz"].contains(&path) {
         // Each of these probes reads the database, so defragmentation blocks it.
-        server.database().await;
+        server.wait_for_database().await;
     }
     match path {
-        "/health" => health(server, &query, read).await,
-        "/livez" if quirks.livez_and_readyz => livez(&query),
-        "/readyz" if quirks.livez_and_readyz => readyz(server, &query, read).await,
-        "/metrics" => page(StatusCode::OK, metrics(server)),
-        "/version" if port == Port::Clients => page(StatusCode::OK, version(server)),
-        _ => page(StatusCode::NOT_FOUND, "404 page not found\n".to_owned()),
+        "/health" => handle_health(server, &query, read).await,
+        "/livez" if quirks.livez_and_readyz => handle_livez(&query),
+        "/readyz" if quirks.livez_and_readyz => handle_readyz(server, &query, read).await,
+        "/metrics" => text_response(StatusCode::OK, render_metrics(server)),
+        "/version" if port == PortKind::Clients => {
+            text_response(StatusCode::OK, version_json(server))
+        }
+        _ => text_response(StatusCode::NOT_FOUND, "404 page not found\n".to_owned()),
     }
 }
 
 /// Returns the HTTP status that a GET on the metrics port would get now, without sending one. Returns `None` if the
 /// response might have to wait, for example for a linearizable read.
-pub(crate) fn status_at_once(server: &Arc<Server>, path: &str) -> Option<StatusCode> {
-    if !server.would_confirm_reads() {
+pub(crate) fn peek_http_status(server: &Arc<Server>, path: &str) -> Option<StatusCode> {
+    if !server.can_confirm_reads() {
         return None;
     }
     let request = Request::get(path).body(()).ok()?;
-    let page = answer_with(server, &request, Port::Metrics, Read::Granted);
+    let page = route_request(server, &request, PortKind::Metrics, ReadMode::Granted);
     page.now_or_never().map(|page| page.status())
 }
 
 /// How a health check performs its linearizable read.
 #[derive(Clone, Copy)]
-enum Read {
+enum ReadMode {
     /// Send a ReadIndex request to the leader.
     Asked,
     /// Skip the read, because it is known to succeed immediately.
     Granted,
 }
 
-impl Read {
-    async fn confirm(self, server: &Arc<Server>) -> Result<(), Failure> {
+impl ReadMode {
+    async fn confirm_read(self, server: &Arc<Server>) -> Result<(), Failure> {
         match self {
-            Self::Asked => server.read().await,
+            Self::Asked => server.wait_for_read_index().await,
             Self::Granted => Ok(()),
         }
     }
@@ -90,19 +97,19 @@ impl Read {
 struct Query<'a>(&'a str);
 
 impl Query<'_> {
-    fn has(&self, name: &str, value: &str) -> bool {
+    fn has_value(&self, name: &str, value: &str) -> bool {
         let wanted = Some((name, value));
         self.0.split('&').any(|pair| pair.split_once('=') == wanted)
     }
 
-    fn names(&self, name: &str) -> bool {
+    fn has_param(&self, name: &str) -> bool {
         self.0.split('&').any(|pair| pair.split('=').next() == Some(name))
     }
 }
 
-async fn health(server: &Arc<Server>, query: &Query<'_>, read: Read) -> Page {
-    let reason = unhealthy(server, query, read).await;
-    let with_reason = server.look(|member| member.quirks().health_has_reason);
+async fn handle_health(server: &Arc<Server>, query: &Query<'_>, read: ReadMode) -> HttpResponse {
+    let reason = unhealthy_reason(server, query, read).await;
+    let with_reason = server.with_member(|member| member.quirks().health_has_reason);
     let healthy = reason.is_none();
     let body = match (with_reason, reason.unwrap_or_default()) {
         (true, reason) => {
@@ -111,62 +118,68 @@ async fn health(server: &Arc<Server>, query: &Query<'_>, read: Read) -> Page {
         (false, _) => format!(r#"{{"health":"{healthy}"}}"#),
     };
     if healthy {
-        return page(StatusCode::OK, body);
+        return text_response(StatusCode::OK, body);
     }
-    page(StatusCode::SERVICE_UNAVAILABLE, body + "\n")
+    text_response(StatusCode::SERVICE_UNAVAILABLE, body + "\n")
 }
 
-async fn unhealthy(server: &Arc<Server>, query: &Query<'_>, read: Read) -> Option<String> {
-    for alarm in server.look(|member| member.state().alarms()) {
-        let name = if alarm.alarm == NO_SPACE { "NOSPACE" } else { "CORRUPT" };
-        if !query.has("exclude", name) {
+async fn unhealthy_reason(
+    server: &Arc<Server>,
+    query: &Query<'_>,
+    read: ReadMode,
+) -> Option<String> {
+    for alarm in server.with_member(|member| member.state().alarms()) {
+        let name = if alarm.alarm == ALARM_NO_SPACE { "NOSPACE" } else { "CORRUPT" };
+        if !query.has_value("exclude", name) {
             return Some(format!("ALARM {name}"));
         }
     }
     // The `etcdctl` parameter emulates `etcdctl endpoint health`, whose read a learner rejects.
-    if query.names("etcdctl") && server.look(Member::is_learner) {
+    if query.has_param("etcdctl") && server.with_member(Member::is_learner) {
         return Some("rpc not supported for learner".to_owned());
     }
-    if query.has("serializable", "true") {
+    if query.has_value("serializable", "true") {
         return None;
     }
-    if server.look(Member::leader) == 0 {
+    if server.with_member(Member::leader) == 0 {
         return Some("RAFT NO LEADER".to_owned());
     }
-    let failed = read.confirm(server).await.err();
+    let failed = read.confirm_read(server).await.err();
     failed.map(|failure| format!("RANGE ERROR:{failure}"))
 }
 
-fn livez(query: &Query<'_>) -> Page {
-    report(vec![("serializable_read", Ok(()))], query)
+fn handle_livez(query: &Query<'_>) -> HttpResponse {
+    render_checks(vec![("serializable_read", Ok(()))], query)
 }
 
-async fn readyz(server: &Arc<Server>, query: &Query<'_>, read: Read) -> Page {
-    let mut checks = vec![("data_corruption", corruption(server)), ("serializable_read", Ok(()))];
-    if !query.has("exclude", "linearizable_read") {
-        let read = read.confirm(server).await;
+async fn handle_readyz(server: &Arc<Server>, query: &Query<'_>, read: ReadMode) -> HttpResponse {
+    let mut checks =
+        vec![("data_corruption", check_data_corruption(server)), ("serializable_read", Ok(()))];
+    if !query.has_value("exclude", "linearizable_read") {
+        let read = read.confirm_read(server).await;
         let read = read.map_err(|failure| failure.to_string());
         checks.push(("linearizable_read", read));
     }
-    if server.look(|member| member.quirks().learners_are_unready) {
-        let learner = if server.look(Member::is_learner) {
+    if server.with_member(|member| member.quirks().learners_are_unready) {
+        let learner = if server.with_member(Member::is_learner) {
             Err("not supported for learner".to_owned())
         } else {
             Ok(())
         };
         checks.push(("non_learner", learner));
     }
-    checks.retain(|(name, _)| !query.has("exclude", name));
-    report(checks, query)
+    checks.retain(|(name, _)| !query.has_value("exclude", name));
+    render_checks(checks, query)
 }
 
-fn corruption(server: &Arc<Server>) -> Result<(), String> {
-    let corrupt = server
-        .look(|member| member.state().alarms().into_iter().any(|alarm| alarm.alarm != NO_SPACE));
+fn check_data_corruption(server: &Arc<Server>) -> Result<(), String> {
+    let corrupt = server.with_member(|member| {
+        member.state().alarms().into_iter().any(|alarm| alarm.alarm != ALARM_NO_SPACE)
+    });
     if corrupt { Err("alarm activated: CORRUPT".to_owned()) } else { Ok(()) }
 }
 
-fn report(checks: Vec<(&str, Result<(), String>)>, query: &Query<'_>) -> Page {
+fn render_checks(checks: Vec<(&str, Result<(), String>)>, query: &Query<'_>) -> HttpResponse {
     let healthy = checks.iter().all(|(_, result)| result.is_ok());
     let mut reason = String::new();
     for (name, result) in checks {
@@ -177,14 +190,14 @@ fn report(checks: Vec<(&str, Result<(), String>)>, query: &Query<'_>) -> Page {
         };
     }
     if !healthy {
-        return page(StatusCode::SERVICE_UNAVAILABLE, reason + "\n");
+        return text_response(StatusCode::SERVICE_UNAVAILABLE, reason + "\n");
     }
-    let verbose = if query.names("verbose") { reason } else { String::new() };
-    page(StatusCode::OK, verbose + "ok\n")
+    let verbose = if query.has_param("verbose") { reason } else { String::new() };
+    text_response(StatusCode::OK, verbose + "ok\n")
 }
 
-fn version(server: &Arc<Server>) -> String {
-    server.look(|member| {
+fn version_json(server: &Arc<Server>) -> String {
+    server.with_member(|member| {
         let cluster = member.state().cluster_version.clone();
         let cluster = cluster.unwrap_or_else(|| "not_decided".to_owned());
         let server = member.version();
@@ -198,7 +211,7 @@ fn version(server: &Arc<Server>) -> String {
     })
 }
 
-fn page(status: StatusCode, body: String) -> Page {
+fn text_response(status: StatusCode, body: String) -> HttpResponse {
     let mut page = Response::new(body);
     *page.status_mut() = status;
     let kind = header::HeaderValue::from_static("text/plain; charset=utf-8");

@@ -10,10 +10,10 @@ use simulator_net::Stream;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 /// The start of the HTTP/2 connection preface. No HTTP/1 method starts this way.
-const PREFACE: [u8; 3] = *b"PRI";
+const HTTP2_PREFACE: [u8; 3] = *b"PRI";
 
 /// The first byte of a TLS handshake record (RFC 8446, 5.1).
-const HANDSHAKE: u8 = 0x16;
+const TLS_HANDSHAKE_BYTE: u8 = 0x16;
 
 /// The protocol detected on a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,24 +23,24 @@ pub(super) enum Protocol {
     Tls,
 }
 
-pub(super) async fn sniff(mut stream: Stream) -> io::Result<(Protocol, Stream)> {
-    let mut head = [0; PREFACE.len()];
+pub(super) async fn detect_protocol(mut stream: Stream) -> io::Result<(Protocol, Stream)> {
+    let mut head = [0; HTTP2_PREFACE.len()];
     stream.read_exact(&mut head).await?;
     let protocol = match head {
-        PREFACE => Protocol::Grpc,
-        [HANDSHAKE, ..] => Protocol::Tls,
+        HTTP2_PREFACE => Protocol::Grpc,
+        [TLS_HANDSHAKE_BYTE, ..] => Protocol::Tls,
         _ => Protocol::Http,
     };
-    Ok((protocol, Stream::new(Peeked { head: head.to_vec(), stream })))
+    Ok((protocol, Stream::new(PeekedStream { head: head.to_vec(), stream })))
 }
 
-struct Peeked {
+struct PeekedStream {
     /// Peeked bytes that have not yet been returned to the reader.
     head: Vec<u8>,
     stream: Stream,
 }
 
-impl AsyncRead for Peeked {
+impl AsyncRead for PeekedStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -56,7 +56,7 @@ impl AsyncRead for Peeked {
     }
 }
 
-impl AsyncWrite for Peeked {
+impl AsyncWrite for PeekedStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -11,14 +11,14 @@ pub(super) mod usage;
 
 use serde_json::Value;
 
-use super::{ApiError, ApiServer, Resource, storage::write::Writer};
-pub(crate) use usage::used_in;
+use super::{ApiError, ApiServer, Resource, storage::write::WriteContext};
+pub(crate) use usage::namespace_usage;
 
 impl ApiServer {
     /// Runs validating admission (LimitRanges, policies and quotas) and charges the object to its namespace's quotas.
-    pub(super) fn admit_by_rules(
+    pub(super) fn run_validating_admission(
         &mut self,
-        writer: &Writer,
+        writer: &WriteContext,
         r: &Resource,
         object: &Value,
         live: Option<&Value>,

@@ -26,7 +26,7 @@ pub fn set(conditions: &mut Vec<Value>, mut condition: Value, now: Timestamp) {
         .filter(|entry| entry["status"] == condition["status"])
         .map(|entry| entry["lastTransitionTime"].clone())
         .filter(Value::is_string);
-    condition["lastTransitionTime"] = since.unwrap_or_else(|| metadata::time(now).into());
+    condition["lastTransitionTime"] = since.unwrap_or_else(|| metadata::format_time(now).into());
     match known {
         Some(entry) => *entry = condition,
         None => conditions.push(condition),

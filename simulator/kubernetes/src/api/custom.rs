@@ -6,7 +6,7 @@ use std::{borrow::Cow, sync::Arc};
 
 use serde_json::Value;
 
-use super::{Resource, jsonpath::Path, kinds::Kind, names::version_priority};
+use super::{Resource, jsonpath::JsonPath, kinds::Kind, names::version_priority};
 use crate::schema::{SchemaError, StructuralSchema, TypeSchema};
 
 /// A custom resource kind with all its served versions.
@@ -27,7 +27,7 @@ pub(crate) struct CustomVersion {
     pub(crate) schema: StructuralSchema,
     /// The merge structure of lists and maps, for server-side apply.
     pub(crate) shape: TypeSchema,
-    pub(crate) columns: Vec<Column>,
+    pub(crate) columns: Vec<PrinterColumn>,
     pub(crate) scale: Option<ScalePaths>,
     /// Paths for field selectors, without the leading dot.
     pub(crate) selectable: Vec<String>,
@@ -37,13 +37,13 @@ pub(crate) struct CustomVersion {
 
 /// One of a CRD's `additionalPrinterColumns`.
 #[derive(Clone, Debug)]
-pub(crate) struct Column {
+pub(crate) struct PrinterColumn {
     pub(crate) name: String,
     pub(crate) kind: String,
     pub(crate) format: String,
     pub(crate) description: String,
     pub(crate) priority: i64,
-    pub(crate) path: Path,
+    pub(crate) path: JsonPath,
 }
 
 /// The field paths that back a custom kind's `scale` subresource.
@@ -68,25 +68,25 @@ impl CustomKind {
     }
 
     /// Whether `definition` has the same spec and accepted names as the CRD currently served.
-    pub(crate) fn is_described_by(&self, definition: &Value) -> bool {
+    pub(crate) fn matches_crd(&self, definition: &Value) -> bool {
         let names = |definition: &Value| definition["status"]["acceptedNames"].clone();
         self.definition["spec"] == definition["spec"]
             && names(&self.definition) == names(definition)
     }
 
     /// Returns a stored object pruned and defaulted according to the current CRD schema.
-    pub(crate) fn in_shape(&self, r: &Resource, stored: Arc<Value>) -> Arc<Value> {
+    pub(crate) fn prune_and_default(&self, r: &Resource, stored: Arc<Value>) -> Arc<Value> {
         let versions = self.versions.iter();
         let Some(version) = versions.into_iter().find(|it| it.resource.version == r.version) else {
             return stored;
         };
         let mut shaped = (*stored).clone();
         version.schema.prune(&mut shaped);
-        version.schema.default(&mut shaped);
+        version.schema.apply_defaults(&mut shaped);
         if shaped == *stored { stored } else { Arc::new(shaped) }
     }
 
-    pub(crate) fn storage(&self) -> Option<&CustomVersion> {
+    pub(crate) fn storage_version(&self) -> Option<&CustomVersion> {
         self.versions.iter().find(|version| version.is_storage).or(self.versions.first())
     }
 }
@@ -99,35 +99,40 @@ impl CustomVersion {
         let selectable = version["selectableFields"].as_array();
         let schema = &version["schema"]["openAPIV3Schema"];
         Ok(Self {
-            resource: Arc::new(resource(definition, version)),
+            resource: Arc::new(resource_from_crd(definition, version)),
             is_storage: version["storage"] == true,
             openapi: version["schema"]["openAPIV3Schema"].clone(),
             schema: StructuralSchema::from_crd(schema)?,
             shape: TypeSchema::from_crd(&version["schema"]["openAPIV3Schema"])
                 .with_status_subresource(subresources.get("status").is_some_and(Value::is_object)),
-            columns: columns.into_iter().flatten().filter_map(Column::from_definition).collect(),
+            columns: columns
+                .into_iter()
+                .flatten()
+                .filter_map(PrinterColumn::from_definition)
+                .collect(),
             scale: scale.map(ScalePaths::from_definition),
             selectable: selectable
                 .into_iter()
                 .flatten()
-                .map(|field| text(&field["jsonPath"]).trim_start_matches('.').to_owned())
+                .map(|field| string_or_empty(&field["jsonPath"]).trim_start_matches('.').to_owned())
                 .collect(),
-            deprecation: (version["deprecated"] == true).then(|| deprecation(definition, version)),
+            deprecation: (version["deprecated"] == true)
+                .then(|| deprecation_warning(definition, version)),
         })
     }
 }
 
 /// Returns the CRD's `deprecationWarning`, or a default that suggests the newest non-deprecated version
 /// (`defaultDeprecationWarning` in `customresource_handler.go`).
-fn deprecation(definition: &Value, version: &Value) -> String {
+fn deprecation_warning(definition: &Value, version: &Value) -> String {
     if let Some(own) = version["deprecationWarning"].as_str() {
         return own.to_owned();
     }
-    let (spec, old) = (&definition["spec"], text(&version["name"]));
-    let (group, kind) = (text(&spec["group"]), text(&spec["names"]["kind"]));
+    let (spec, old) = (&definition["spec"], string_or_empty(&version["name"]));
+    let (group, kind) = (string_or_empty(&spec["group"]), string_or_empty(&spec["names"]["kind"]));
     let versions = spec["versions"].as_array().into_iter().flatten();
     let in_use = versions.filter(|it| it["served"] == true && it["deprecated"] != true);
-    let newer = in_use.map(|it| text(&it["name"]));
+    let newer = in_use.map(|it| string_or_empty(&it["name"]));
     let newer = newer.filter(|it| version_priority(it) > version_priority(&old));
     let newest = newer.max_by_key(|it| version_priority(it));
     let instead = newest.map(|newest| format!("; use {group}/{newest} {kind}"));
@@ -135,28 +140,28 @@ fn deprecation(definition: &Value, version: &Value) -> String {
     format!("{group}/{old} {kind} is deprecated{instead}")
 }
 
-impl Column {
+impl PrinterColumn {
     fn from_definition(column: &Value) -> Option<Self> {
         Some(Self {
-            name: text(&column["name"]),
-            kind: text(&column["type"]),
-            format: text(&column["format"]),
+            name: string_or_empty(&column["name"]),
+            kind: string_or_empty(&column["type"]),
+            format: string_or_empty(&column["format"]),
             description: match column["description"].as_str().unwrap_or_default() {
                 "" => format!(
                     "Custom resource definition column (in JSONPath format): {}",
-                    text(&column["jsonPath"])
+                    string_or_empty(&column["jsonPath"])
                 ),
                 given => given.to_owned(),
             },
             priority: column["priority"].as_i64().unwrap_or(0),
-            path: Path::parse(column["jsonPath"].as_str()?)?,
+            path: JsonPath::parse(column["jsonPath"].as_str()?)?,
         })
     }
 }
 
 impl ScalePaths {
     fn from_definition(scale: &Value) -> Self {
-        let path = |name: &str| text(&scale[name]).trim_start_matches('.').to_owned();
+        let path = |name: &str| string_or_empty(&scale[name]).trim_start_matches('.').to_owned();
         Self {
             spec: path("specReplicasPath"),
             status: path("statusReplicasPath"),
@@ -165,21 +170,21 @@ impl ScalePaths {
     }
 }
 
-fn resource(definition: &Value, version: &Value) -> Resource {
+fn resource_from_crd(definition: &Value, version: &Value) -> Resource {
     let spec = &definition["spec"];
     let names = &definition["status"]["acceptedNames"];
-    let (group, plural) = (text(&spec["group"]), text(&names["plural"]));
+    let (group, plural) = (string_or_empty(&spec["group"]), string_or_empty(&names["plural"]));
     let list = |field: &str| {
         let listed = names[field].as_array().into_iter().flatten();
-        listed.map(|name| Cow::Owned(text(name))).collect::<Vec<_>>().into()
+        listed.map(|name| Cow::Owned(string_or_empty(name))).collect::<Vec<_>>().into()
     };
     let subresource = |name: &str| version["subresources"].get(name).is_some_and(Value::is_object);
     Resource {
         id: format!("{plural}.{group}").into(),
         group: group.into(),
-        version: text(&version["name"]).into(),
-        singular: text(&names["singular"]).into(),
-        kind: text(&names["kind"]).into(),
+        version: string_or_empty(&version["name"]).into(),
+        singular: string_or_empty(&names["singular"]).into(),
+        kind: string_or_empty(&names["kind"]).into(),
         short_names: list("shortNames"),
         categories: list("categories"),
         plural: plural.into(),
@@ -189,10 +194,10 @@ fn resource(definition: &Value, version: &Value) -> Resource {
         generation: true,
         unconditional_update: false,
         returns_deleted: false,
-        rules: &Kind::USUAL,
+        rules: &Kind::DEFAULTS,
     }
 }
 
-fn text(value: &Value) -> String {
+fn string_or_empty(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }

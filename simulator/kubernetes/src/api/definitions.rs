@@ -11,46 +11,54 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-pub(super) use self::conditions::{initial, stored_versions};
+pub(super) use self::conditions::{initial_status, stored_versions};
 use super::{
-    ApiError, ApiServer, Cause, Resource, condition, jsonpath, kinds::CLEANUP, metadata,
-    resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
+    ApiError, ApiServer, Resource, StatusCause, condition, jsonpath, kinds::CRD_CLEANUP_FINALIZER,
+    metadata, resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
 };
 use crate::object::Meta;
 
 /// Create requests that arrive within this time after a CRD is established are delayed by the same time.
-const FRESH: SignedDuration = SignedDuration::from_secs(2);
+const NEW_CRD_CREATE_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.
 pub(super) fn mark_terminating(now: Timestamp, definition: &mut Value) {
-    conditions::set(definition, "Terminating", conditions::PENDING, now);
+    conditions::set_condition(definition, "Terminating", conditions::DELETION_PENDING, now);
     let mut held: Vec<Value> = definition.finalizers().into_iter().map(Value::from).collect();
-    held.push(CLEANUP.into());
-    metadata::of(definition).insert("finalizers".into(), held.into());
+    held.push(CRD_CLEANUP_FINALIZER.into());
+    metadata::metadata_mut(definition).insert("finalizers".into(), held.into());
 }
 
 impl ApiServer {
     /// Serves a newly stored CRD's kind if its names are accepted, and queues the CRD for reconciliation.
-    pub(super) fn register(&mut self, now: Timestamp, definition: &Arc<Value>) {
+    pub(super) fn register_crd(&mut self, now: Timestamp, definition: &Arc<Value>) {
         if condition::is_true(definition, "NamesAccepted")
             || condition::is_true(definition, "Established")
         {
-            self.registry.serve(definition);
+            self.registry.register_crd(definition);
         }
-        self.agenda.add(now, definition.name());
+        self.agenda.enqueue(now, definition.name());
     }
 
     /// Returns the time until which a create request is delayed, if its CRD was only just established.
-    pub(super) fn waits_for_kind(&self, arrived: Timestamp, r: &Resource) -> Option<Timestamp> {
+    pub(super) fn create_delayed_until(
+        &self,
+        arrived: Timestamp,
+        r: &Resource,
+    ) -> Option<Timestamp> {
         let definition = self.store.get(&DEFINITIONS.id, "", &r.id)?;
         let established =
             condition::find(definition, "Established")?["lastTransitionTime"].as_str()?;
         let established: Timestamp = established.parse().ok()?;
-        (arrived < established + FRESH).then_some(arrived + FRESH)
+        (arrived < established + NEW_CRD_CREATE_DELAY).then_some(arrived + NEW_CRD_CREATE_DELAY)
     }
 
     /// Rejects creating an object whose CRD is terminating.
-    pub(super) fn check_kind(&self, r: &Resource, name: &str) -> Result<(), ApiError> {
+    pub(super) fn check_crd_not_terminating(
+        &self,
+        r: &Resource,
+        name: &str,
+    ) -> Result<(), ApiError> {
         let definition = self.store.get(&DEFINITIONS.id, "", &r.id);
         if definition.is_some_and(|definition| condition::is_true(definition, "Terminating")) {
             let why = "create not allowed while custom resource definition is terminating";
@@ -65,32 +73,32 @@ impl ApiServer {
         r: &Resource,
         object: &Value,
         live: Option<&Value>,
-    ) -> Vec<Cause> {
-        let Some(version) = self.registry.custom(r) else {
+    ) -> Vec<StatusCause> {
+        let Some(version) = self.registry.custom_version(r) else {
             return Vec::new();
         };
         let errors = version.schema.validate(object, live);
-        let mut causes: Vec<Cause> = errors
+        let mut causes: Vec<StatusCause> = errors
             .iter()
-            .map(|error| Cause::new(error.kind.reason(), &error.field, error.message()))
+            .map(|error| StatusCause::new(error.kind.reason(), &error.field, error.message()))
             .collect();
         let replicas = version.scale.as_ref().and_then(|scale| {
             let at = format!(".{}", scale.spec);
-            match jsonpath::field(object, &scale.spec)? {
+            match jsonpath::get_field(object, &scale.spec)? {
                 Value::Null => None,
                 value if value.as_i64().is_some_and(|number| number < 0) => {
-                    Some(Cause::invalid(at, value, "should be a non-negative integer"))
+                    Some(StatusCause::invalid(at, value, "should be a non-negative integer"))
                 }
                 value if value.is_i64() || value.is_u64() => None,
                 Value::String(text) => {
                     let why = format!(
                         "{at} accessor error: {text} is of the type string, expected int64"
                     );
-                    Some(Cause::invalid(at, 0, why))
+                    Some(StatusCause::invalid(at, 0, why))
                 }
                 other => {
                     let why = format!("{at} accessor error: {other} is not of the type int64");
-                    Some(Cause::invalid(at, 0, why))
+                    Some(StatusCause::invalid(at, 0, why))
                 }
             }
         });

@@ -23,7 +23,7 @@ pub struct ApiError {
 
 /// A validation error for one field, like Kubernetes' `StatusCause`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cause {
+pub struct StatusCause {
     /// Machine-readable reason, for example `FieldValueInvalid`.
     pub reason: &'static str,
     /// Path of the invalid field.
@@ -32,7 +32,7 @@ pub struct Cause {
     pub message: String,
 }
 
-impl Cause {
+impl StatusCause {
     /// Creates a cause for a required field that is missing.
     pub fn required(field: impl Into<String>, detail: impl Display) -> Self {
         Self::new("FieldValueRequired", field, with_detail("Required value", detail))
@@ -67,8 +67,8 @@ impl Cause {
     }
 }
 
-fn list_causes(causes: &[Cause]) -> Vec<Value> {
-    let list = |cause: &Cause| json!({"reason": cause.reason, "message": cause.message, "field": cause.field});
+fn causes_to_json(causes: &[StatusCause]) -> Vec<Value> {
+    let list = |cause: &StatusCause| json!({"reason": cause.reason, "message": cause.message, "field": cause.field});
     causes.iter().map(list).collect()
 }
 
@@ -81,7 +81,8 @@ impl ApiError {
     /// Creates a 404 `NotFound` error for a missing object.
     #[must_use]
     pub fn not_found(resource: &Resource, name: &str) -> Self {
-        Self::new(404, "NotFound", format!("{resource} \"{name}\" not found")).about(resource, name)
+        Self::new(404, "NotFound", format!("{resource} \"{name}\" not found"))
+            .with_object_details(resource, name)
     }
 
     /// Creates a 404 `NotFound` error for an unknown API path.
@@ -95,19 +96,19 @@ impl ApiError {
     #[must_use]
     pub fn already_exists(resource: &Resource, name: &str) -> Self {
         Self::new(409, "AlreadyExists", format!("{resource} \"{name}\" already exists"))
-            .about(resource, name)
+            .with_object_details(resource, name)
     }
 
     /// Creates a 409 `Conflict` error, for example for a failed precondition.
     #[must_use]
     pub fn conflict(resource: &Resource, name: &str, why: impl Display) -> Self {
         let message = format!("Operation cannot be fulfilled on {resource} \"{name}\": {why}");
-        Self::new(409, "Conflict", message).about(resource, name)
+        Self::new(409, "Conflict", message).with_object_details(resource, name)
     }
 
     /// Creates the 409 `Conflict` error for a stale `resourceVersion`.
     #[must_use]
-    pub fn modified(resource: &Resource, name: &str) -> Self {
+    pub fn stale_resource_version(resource: &Resource, name: &str) -> Self {
         let why = "the object has been modified; please apply your changes to the latest version and try again";
         Self::conflict(resource, name, why)
     }
@@ -116,12 +117,12 @@ impl ApiError {
     #[must_use]
     pub fn forbidden(resource: &Resource, name: &str, why: impl Display) -> Self {
         Self::new(403, "Forbidden", format!("{resource} \"{name}\" is forbidden: {why}"))
-            .about(resource, name)
+            .with_object_details(resource, name)
     }
 
     /// Creates a 422 `Invalid` error from field validation errors.
     #[must_use]
-    pub fn invalid(resource: &Resource, name: &str, causes: &[Cause]) -> Self {
+    pub fn invalid(resource: &Resource, name: &str, causes: &[StatusCause]) -> Self {
         let mut texts: Vec<String> = Vec::new();
         for cause in causes {
             let text = format!("{}: {}", cause.field, cause.message);
@@ -131,7 +132,7 @@ impl ApiError {
         }
         let all = if texts.len() == 1 { texts.concat() } else { format!("[{}]", texts.join(", ")) };
         let message = format!("{} \"{name}\" is invalid: {all}", resource.qualified_kind());
-        let causes = list_causes(causes);
+        let causes = causes_to_json(causes);
         let mut details = Map::new();
         if !name.is_empty() {
             details.insert("name".into(), name.into());
@@ -180,21 +181,22 @@ impl ApiError {
 
     /// Creates a 422 error for invalid or conflicting request options. `kind` is, for example, `ListOptions`.
     #[must_use]
-    pub fn invalid_options(kind: &str, causes: &[Cause]) -> Self {
+    pub fn invalid_options(kind: &str, causes: &[StatusCause]) -> Self {
         let texts: Vec<String> =
             causes.iter().map(|cause| format!("{}: {}", cause.field, cause.message)).collect();
         let all = if texts.len() == 1 { texts.concat() } else { format!("[{}]", texts.join(", ")) };
         let message = format!("{kind}.meta.k8s.io \"\" is invalid: {all}");
-        let details = json!({"group": "meta.k8s.io", "kind": kind, "causes": list_causes(causes)});
+        let details =
+            json!({"group": "meta.k8s.io", "kind": kind, "causes": causes_to_json(causes)});
         Self::new(422, "Invalid", message).with_details(details)
     }
 
     /// Creates a 422 error for a patch whose result is not a valid object of its kind.
     #[must_use]
     pub fn invalid_patch(shown: &str, why: &str) -> Self {
-        let cause = Cause::invalid("patch", format!("{shown:?}"), why);
+        let cause = StatusCause::invalid("patch", format!("{shown:?}"), why);
         let message = format!(" \"\" is invalid: patch: {}", cause.message);
-        Self::new(422, "Invalid", message).with_details(json!({"causes": list_causes(&[cause])}))
+        Self::new(422, "Invalid", message).with_details(json!({"causes": causes_to_json(&[cause])}))
     }
 
     /// Creates a 410 `Expired` error for a `resourceVersion` that is too old.
@@ -222,7 +224,7 @@ impl ApiError {
         self
     }
 
-    fn about(self, resource: &Resource, name: &str) -> Self {
+    fn with_object_details(self, resource: &Resource, name: &str) -> Self {
         let mut details = Map::new();
         details.insert("name".into(), name.into());
         if !resource.group.is_empty() {
@@ -262,7 +264,7 @@ impl ApiError {
 
     /// Returns the `Status` object to send to the client.
     #[must_use]
-    pub fn status(&self) -> Value {
+    pub fn to_status(&self) -> Value {
         let mut status = json!({
             "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
             "message": self.message, "code": self.code,

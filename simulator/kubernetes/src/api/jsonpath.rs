@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 #[derive(Clone, Debug, PartialEq)]
-enum Step {
+enum PathSegment {
     Field(String),
     Index(i64),
     All,
@@ -15,9 +15,9 @@ enum Step {
 
 /// A parsed JSONPath expression.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Path(Vec<Step>);
+pub(crate) struct JsonPath(Vec<PathSegment>);
 
-impl Path {
+impl JsonPath {
     /// Parses a JSONPath expression. Returns `None` for unsupported syntax.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
@@ -26,16 +26,16 @@ impl Path {
         let mut steps = Vec::new();
         while !rest.is_empty() {
             if let Some(bracket) = rest.strip_prefix('[') {
-                let end = closing(bracket)?;
-                steps.push(bracketed(&bracket[..end])?);
+                let end = closing_bracket_index(bracket)?;
+                steps.push(parse_bracket_segment(&bracket[..end])?);
                 rest = &bracket[end + 1..];
             } else {
                 let field = rest.strip_prefix('.').unwrap_or(rest);
                 let end = name_end(field);
                 match &field[..end] {
                     "" => {}
-                    "*" => steps.push(Step::All),
-                    name => steps.push(Step::Field(name.replace('\\', ""))),
+                    "*" => steps.push(PathSegment::All),
+                    name => steps.push(PathSegment::Field(name.replace('\\', ""))),
                 }
                 rest = &field[end..];
             }
@@ -47,14 +47,14 @@ impl Path {
     pub(crate) fn find<'a>(&self, root: &'a Value) -> Vec<&'a Value> {
         let mut found = vec![root];
         for step in &self.0 {
-            found = found.into_iter().flat_map(|value| step.follow(value)).collect();
+            found = found.into_iter().flat_map(|value| step.select(value)).collect();
         }
         found
     }
 }
 
-impl Step {
-    fn follow<'a>(&self, value: &'a Value) -> Vec<&'a Value> {
+impl PathSegment {
+    fn select<'a>(&self, value: &'a Value) -> Vec<&'a Value> {
         let items = || value.as_array().into_iter().flatten();
         match self {
             Self::Field(name) => value.get(name).into_iter().collect(),
@@ -90,7 +90,7 @@ fn name_end(text: &str) -> usize {
 }
 
 /// Returns the index of the `]` that closes the current bracket, ignoring quoted strings.
-fn closing(text: &str) -> Option<usize> {
+fn closing_bracket_index(text: &str) -> Option<usize> {
     let (mut quote, mut depth) = (None, 0);
     for (at, c) in text.char_indices() {
         match (quote, c) {
@@ -105,12 +105,12 @@ fn closing(text: &str) -> Option<usize> {
     None
 }
 
-fn bracketed(text: &str) -> Option<Step> {
+fn parse_bracket_segment(text: &str) -> Option<PathSegment> {
     if text == "*" {
-        return Some(Step::All);
+        return Some(PathSegment::All);
     }
     if let Some(name) = unquote(text) {
-        return Some(Step::Field(name.to_owned()));
+        return Some(PathSegment::Field(name.to_owned()));
     }
     if let Some(condition) = text.strip_prefix("?(").and_then(|text| text.strip_suffix(')')) {
         let (equal, (path, value)) = match condition.split_once("!=") {
@@ -120,9 +120,9 @@ fn bracketed(text: &str) -> Option<Step> {
         let path = path.trim().strip_prefix("@.")?.split('.').map(str::to_owned).collect();
         let value = value.trim();
         let value = unquote(value).unwrap_or(value).to_owned();
-        return Some(Step::Where { path, equal, value });
+        return Some(PathSegment::Where { path, equal, value });
     }
-    text.parse().ok().map(Step::Index)
+    text.parse().ok().map(PathSegment::Index)
 }
 
 fn unquote(text: &str) -> Option<&str> {
@@ -130,7 +130,7 @@ fn unquote(text: &str) -> Option<&str> {
 }
 
 /// Returns the value at a dotted path of field names.
-pub(crate) fn field<'a>(object: &'a Value, path: &str) -> Option<&'a Value> {
+pub(crate) fn get_field<'a>(object: &'a Value, path: &str) -> Option<&'a Value> {
     path.split('.')
         .filter(|name| !name.is_empty())
         .try_fold(object, |object, name| object.get(name))
@@ -140,7 +140,7 @@ pub(crate) fn field<'a>(object: &'a Value, path: &str) -> Option<&'a Value> {
 pub(crate) fn set_field(object: &mut Value, path: &str, value: Value) {
     let mut place = object;
     for name in path.split('.').filter(|name| !name.is_empty()) {
-        place = super::metadata::fields(place).entry(name).or_insert(Value::Null);
+        place = super::metadata::ensure_object(place).entry(name).or_insert(Value::Null);
     }
     *place = value;
 }
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_lead_where_they_should() {
+    fn paths_select_expected_values() {
         let object = json!({
             "metadata": {"labels": {"app.kubernetes.io/name": "etcd"}},
             "status": {"conditions": [
@@ -169,7 +169,7 @@ mod tests {
             (".metadata.labels.app\\.kubernetes\\.io/name", vec![json!("etcd")]),
             (".status.nothing", vec![]),
         ] {
-            let found = Path::parse(path).unwrap().find(&object).into_iter().cloned();
+            let found = JsonPath::parse(path).unwrap().find(&object).into_iter().cloned();
             assert_eq!(found.collect::<Vec<_>>(), expected, "{path}");
         }
     }

@@ -6,17 +6,17 @@ use jiff::Timestamp;
 use serde_json::{Map, Value};
 
 /// Formats a timestamp as Kubernetes does: RFC 3339, whole seconds, UTC.
-pub(super) fn time(at: Timestamp) -> String {
+pub(super) fn format_time(at: Timestamp) -> String {
     at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
 /// Returns the object's `metadata` map, and creates it if it is missing.
-pub(super) fn of(object: &mut Value) -> &mut Map<String, Value> {
-    fields(&mut object["metadata"])
+pub(super) fn metadata_mut(object: &mut Value) -> &mut Map<String, Value> {
+    ensure_object(&mut object["metadata"])
 }
 
 /// Returns `value` as a mutable JSON object. A value of another type is first replaced by an empty object.
-pub(super) fn fields(value: &mut Value) -> &mut Map<String, Value> {
+pub(super) fn ensure_object(value: &mut Value) -> &mut Map<String, Value> {
     if !value.is_object() {
         *value = Value::Object(Map::new());
     }
@@ -24,7 +24,7 @@ pub(super) fn fields(value: &mut Value) -> &mut Map<String, Value> {
 }
 
 /// Sets a field, or removes it if `value` is `None`.
-pub(super) fn set(fields: &mut Map<String, Value>, name: &str, value: Option<Value>) {
+pub(super) fn set_or_remove(fields: &mut Map<String, Value>, name: &str, value: Option<Value>) {
     match value {
         Some(value) => drop(fields.insert(name.to_owned(), value)),
         None => drop(fields.remove(name)),

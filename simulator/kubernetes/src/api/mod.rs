@@ -24,21 +24,21 @@ mod types;
 mod verbs;
 mod wire;
 
-pub use admission::installed::{Installed, MESH_CONTAINER, MESH_IMAGE};
+pub use admission::installed::{AdmissionAddOns, MESH_CONTAINER, MESH_IMAGE};
+pub(crate) use admission::namespace_usage;
 pub use admission::outage::Outage;
-pub(crate) use admission::used_in;
-pub use error::{ApiError, Cause};
-pub(crate) use kinds::bytes;
+pub use error::{ApiError, StatusCause};
+pub(crate) use kinds::decode_base64;
 pub use resource::Resource;
 pub use server::{ApiServer, LogRequest, LogSource};
 pub use storage::{
-    changes::Changed,
+    changes::ObjectChange,
     delete::{DeleteOptions, Propagation},
-    store::Lives,
+    store::ChurnCount,
 };
 pub use verbs::{
-    rest::Answer,
-    watch::{Step, Watch},
+    rest::ApiResponse,
+    watch::{Watch, WatchOutput},
 };
 pub use wire::{
     answer::{Reply, Request},

@@ -4,24 +4,24 @@
 
 use rand::{Rng, rngs::SmallRng};
 
-const SUBDOMAIN: &str = "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric character (e.g. 'example.com', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')";
-const LABEL: &str = "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')";
-const LABEL_1035: &str = "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, and end with an alphanumeric character (e.g. 'my-name',  or 'abc-123', regex used for validation is '[a-z]([-a-z0-9]*[a-z0-9])?')";
+const INVALID_SUBDOMAIN_MESSAGE: &str = "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric character (e.g. 'example.com', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')";
+const INVALID_LABEL_MESSAGE: &str = "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')";
+const INVALID_LABEL_1035_MESSAGE: &str = "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, and end with an alphanumeric character (e.g. 'my-name',  or 'abc-123', regex used for validation is '[a-z]([-a-z0-9]*[a-z0-9])?')";
 
 /// The characters of `generateName` suffixes. There are no vowels, so a suffix cannot spell a word.
-const SUFFIX: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
-const MAX_GENERATED: usize = 63 - 5;
+const SUFFIX_ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
+const MAX_PREFIX_LENGTH: usize = 63 - 5;
 
 /// Returns the validation error if `name` is not a DNS-1123 subdomain.
-pub(super) fn subdomain(name: &str) -> Option<String> {
+pub(super) fn check_dns_subdomain(name: &str) -> Option<String> {
     if name.len() > 253 {
         return Some("must be no more than 253 characters".to_owned());
     }
-    (!name.split('.').all(is_label)).then(|| SUBDOMAIN.to_owned())
+    (!name.split('.').all(is_label)).then(|| INVALID_SUBDOMAIN_MESSAGE.to_owned())
 }
 
 /// Returns the validation error if `name` is not a DNS-1123 label.
-pub(super) fn label(name: &str) -> Option<String> {
+pub(super) fn check_dns_label(name: &str) -> Option<String> {
     if name.len() > 63 {
         return Some("must be no more than 63 characters".to_owned());
     }
@@ -29,21 +29,21 @@ pub(super) fn label(name: &str) -> Option<String> {
         return None;
     }
     // A name that is valid except for its dots gets a more specific error.
-    let dots_only = subdomain(name).is_none();
-    Some(if dots_only { "must not contain dots" } else { LABEL }.to_owned())
+    let dots_only = check_dns_subdomain(name).is_none();
+    Some(if dots_only { "must not contain dots" } else { INVALID_LABEL_MESSAGE }.to_owned())
 }
 
 /// Returns the validation error if `name` is not a DNS-1035 label, which must start with a letter.
-pub(super) fn label_1035(name: &str) -> Option<String> {
+pub(super) fn check_dns_1035_label(name: &str) -> Option<String> {
     if name.len() > 63 {
         return Some("must be no more than 63 characters".to_owned());
     }
     let starts = name.starts_with(|c: char| c.is_ascii_lowercase());
-    (!starts || !is_label(name)).then(|| LABEL_1035.to_owned())
+    (!starts || !is_label(name)).then(|| INVALID_LABEL_1035_MESSAGE.to_owned())
 }
 
 /// Returns the validation error if `name` is not a valid URL path segment. Used for roles and role bindings.
-pub(super) fn path_segment(name: &str) -> Option<String> {
+pub(super) fn check_path_segment(name: &str) -> Option<String> {
     if name == "." || name == ".." {
         return Some(format!("may not be '{name}'"));
     }
@@ -69,16 +69,16 @@ pub(super) fn version_priority(version: &str) -> (u8, u64, u64) {
 }
 
 /// Returns the `generateName` prefix `base` followed by five random characters.
-pub(super) fn generated(base: &str, rng: &mut SmallRng) -> String {
-    let mut name: String = base.chars().take(MAX_GENERATED).collect();
+pub(super) fn generate_name(base: &str, rng: &mut SmallRng) -> String {
+    let mut name: String = base.chars().take(MAX_PREFIX_LENGTH).collect();
     for _ in 0..5 {
-        name.push(char::from(SUFFIX[rng.random_range(0..SUFFIX.len())]));
+        name.push(char::from(SUFFIX_ALPHABET[rng.random_range(0..SUFFIX_ALPHABET.len())]));
     }
     name
 }
 
 /// A random (version 4) UUID.
-pub(super) fn uid(rng: &mut SmallRng) -> String {
+pub(super) fn generate_uid(rng: &mut SmallRng) -> String {
     let bits: u128 = rng.random();
     let bits = (bits & !(0xf << 76) | (0x4 << 76)) & !(0x3 << 62) | (0x2 << 62);
     let hex = format!("{bits:032x}");
@@ -102,15 +102,15 @@ mod tests {
             ("-a", false, false, false),
             ("", false, false, false),
         ] {
-            assert_eq!(subdomain(name).is_none(), as_subdomain, "subdomain {name:?}");
-            assert_eq!(label(name).is_none(), as_label, "label {name:?}");
-            assert_eq!(label_1035(name).is_none(), as_1035, "1035 label {name:?}");
+            assert_eq!(check_dns_subdomain(name).is_none(), as_subdomain, "subdomain {name:?}");
+            assert_eq!(check_dns_label(name).is_none(), as_label, "label {name:?}");
+            assert_eq!(check_dns_1035_label(name).is_none(), as_1035, "1035 label {name:?}");
         }
     }
 
     #[test]
     fn uids_are_version_4_uuids_and_follow_the_seed() {
-        let uid = |seed| super::uid(&mut SmallRng::seed_from_u64(seed));
+        let uid = |seed| super::generate_uid(&mut SmallRng::seed_from_u64(seed));
         assert_eq!(uid(1), uid(1));
         assert_ne!(uid(1), uid(2));
         let (uid, lengths) = (uid(1), [8, 4, 4, 4, 12]);

@@ -6,7 +6,7 @@
 use std::{cmp::Ordering, fmt};
 
 /// Parses a quantity into billionths of a unit. Returns `None` if it is invalid.
-pub(crate) fn nanos(text: &str) -> Option<i128> {
+pub(crate) fn parse_nanos(text: &str) -> Option<i128> {
     let split = text.find(|c: char| !c.is_ascii_digit() && !"+-.".contains(c));
     let (number, suffix) = text.split_at(split.unwrap_or(text.len()));
     let (sign, digits) = match number.strip_prefix('-') {
@@ -21,33 +21,33 @@ pub(crate) fn nanos(text: &str) -> Option<i128> {
     let whole: i128 = if whole.is_empty() { 0 } else { whole.parse().ok()? };
     let fraction: i128 = format!("{fraction:0<9}").get(..9)?.parse().ok()?;
     let amount = whole.checked_mul(1_000_000_000)?.checked_add(fraction)?;
-    let (multiplier, divisor) = scale(suffix)?;
+    let (multiplier, divisor) = suffix_scale(suffix)?;
     Some(sign * (amount.checked_mul(multiplier)? / divisor))
 }
 
 /// Returns a quantity in canonical form: no fraction, and the largest possible suffix of the same family (Kubernetes
 /// API reference, `Quantity`). The amount is rounded up to a multiple of `finest` billionths. Returns `None` if `text`
 /// is not a quantity.
-pub(super) fn canonical(text: &str, finest: i128) -> Option<String> {
-    let exact = nanos(text)?;
+pub(super) fn canonicalize(text: &str, finest: i128) -> Option<String> {
+    let exact = parse_nanos(text)?;
     let amount = (exact + (finest - 1) * exact.signum()) / finest * finest;
-    let suffix = suffix(text);
+    let suffix = unit_suffix(text);
     let with_exponent = suffix.len() > 1 && suffix.starts_with(['e', 'E']);
-    Some(written(amount, BINARY.contains(&suffix), with_exponent))
+    Some(format_quantity(amount, BINARY_SUFFIXES.contains(&suffix), with_exponent))
 }
 
-fn suffix(text: &str) -> &str {
+fn unit_suffix(text: &str) -> &str {
     text.trim_start_matches(|c: char| c.is_ascii_digit() || "+-.".contains(c))
 }
 
-fn written(amount: i128, binary: bool, with_exponent: bool) -> String {
-    if binary && amount % ONE == 0 && (amount / ONE).abs() >= 1024 {
-        let (number, power) = without_factors(amount / ONE, 1024, BINARY.len());
-        let suffix = power.checked_sub(1).map_or("", |power| BINARY[power]);
+fn format_quantity(amount: i128, binary: bool, with_exponent: bool) -> String {
+    if binary && amount % NANOS_PER_UNIT == 0 && (amount / NANOS_PER_UNIT).abs() >= 1024 {
+        let (number, power) = remove_factors(amount / NANOS_PER_UNIT, 1024, BINARY_SUFFIXES.len());
+        let suffix = power.checked_sub(1).map_or("", |power| BINARY_SUFFIXES[power]);
         return format!("{number}{suffix}");
     }
-    let (number, power) = without_factors(amount, 1000, DECIMAL.len() - 1);
-    match DECIMAL[power] {
+    let (number, power) = remove_factors(amount, 1000, DECIMAL_SUFFIXES.len() - 1);
+    match DECIMAL_SUFFIXES[power] {
         ("", _) => number.to_string(),
         (_, exponent) if with_exponent => format!("{number}e{exponent}"),
         (suffix, _) => format!("{number}{suffix}"),
@@ -64,12 +64,15 @@ pub(crate) struct Amount {
 
 impl Amount {
     pub(super) fn parse(text: &str) -> Option<Self> {
-        Some(Self { nanos: nanos(text)?, binary: BINARY.contains(&suffix(text)) })
+        Some(Self {
+            nanos: parse_nanos(text)?,
+            binary: BINARY_SUFFIXES.contains(&unit_suffix(text)),
+        })
     }
 
-    pub(super) fn whole(number: usize) -> Self {
-        let number = i128::try_from(number).unwrap_or(i128::MAX / ONE);
-        Self { nanos: number * ONE, binary: false }
+    pub(super) fn from_count(number: usize) -> Self {
+        let number = i128::try_from(number).unwrap_or(i128::MAX / NANOS_PER_UNIT);
+        Self { nanos: number * NANOS_PER_UNIT, binary: false }
     }
 
     pub(super) fn plus(self, other: Self) -> Self {
@@ -105,15 +108,15 @@ impl Ord for Amount {
 
 impl fmt::Display for Amount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&written(self.nanos, self.binary, false))
+        f.write_str(&format_quantity(self.nanos, self.binary, false))
     }
 }
 
-const ONE: i128 = 1_000_000_000;
-pub(super) const THOUSANDTH: i128 = ONE / 1000;
-const BINARY: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
+const NANOS_PER_UNIT: i128 = 1_000_000_000;
+pub(super) const NANOS_PER_MILLI: i128 = NANOS_PER_UNIT / 1000;
+const BINARY_SUFFIXES: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 /// The decimal SI suffixes with their powers of ten, from nano upwards.
-const DECIMAL: [(&str, i32); 10] = [
+const DECIMAL_SUFFIXES: [(&str, i32); 10] = [
     ("n", -9),
     ("u", -6),
     ("m", -3),
@@ -128,7 +131,7 @@ const DECIMAL: [(&str, i32); 10] = [
 
 /// Divides `number` by `factor` while it is divisible, at most `most` times. Returns the quotient and the number of
 /// divisions. Zero gives `(0, 3)`, the index of the empty decimal suffix.
-fn without_factors(mut number: i128, factor: i128, most: usize) -> (i128, usize) {
+fn remove_factors(mut number: i128, factor: i128, most: usize) -> (i128, usize) {
     if number == 0 {
         return (0, 3);
     }
@@ -140,8 +143,8 @@ fn without_factors(mut number: i128, factor: i128, most: usize) -> (i128, usize)
     (number, times)
 }
 
-fn scale(suffix: &str) -> Option<(i128, i128)> {
-    if let Some(power) = BINARY.iter().position(|known| *known == suffix) {
+fn suffix_scale(suffix: &str) -> Option<(i128, i128)> {
+    if let Some(power) = BINARY_SUFFIXES.iter().position(|known| *known == suffix) {
         return Some((1 << (10 * (power + 1)), 1));
     }
     let exponent = match suffix {
@@ -166,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_writes_an_amount_in_one_way() {
+    fn quantities_are_canonicalized() {
         for (written, kept) in [
             ("1024Mi", "1Gi"),
             ("0.5Gi", "512Mi"),
@@ -183,10 +186,10 @@ mod tests {
             ("+5", "5"),
             ("-1024Ki", "-1Mi"),
         ] {
-            assert_eq!(canonical(written, 1).as_deref(), Some(kept), "{written}");
-            assert_eq!(canonical(kept, 1).as_deref(), Some(kept), "{kept}");
+            assert_eq!(canonicalize(written, 1).as_deref(), Some(kept), "{written}");
+            assert_eq!(canonicalize(kept, 1).as_deref(), Some(kept), "{kept}");
         }
-        assert_eq!(canonical("1.5u", THOUSANDTH).as_deref(), Some("1m"));
+        assert_eq!(canonicalize("1.5u", NANOS_PER_MILLI).as_deref(), Some("1m"));
     }
 
     #[test]
@@ -194,14 +197,14 @@ mod tests {
         for (one, other) in
             [("1Gi", "1024Mi"), ("1", "1000m"), ("0.5", "500m"), ("1e3", "1k"), ("2E", "2000P")]
         {
-            assert_eq!(nanos(one).unwrap(), nanos(other).unwrap(), "{one} {other}");
+            assert_eq!(parse_nanos(one).unwrap(), parse_nanos(other).unwrap(), "{one} {other}");
         }
-        assert!(nanos("2Gi") > nanos("1.5Gi"));
-        assert!(nanos("-1") < nanos("0"));
+        assert!(parse_nanos("2Gi") > parse_nanos("1.5Gi"));
+        assert!(parse_nanos("-1") < parse_nanos("0"));
     }
 
     #[test]
-    fn amounts_are_counted_together() {
+    fn amounts_add_and_subtract() {
         let amount = |text| Amount::parse(text).unwrap();
         let sum = Amount::default().plus(amount("1Gi")).plus(amount("512Mi"));
         assert_eq!(sum.to_string(), "1536Mi");
@@ -212,10 +215,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_quantity_is_not_taken_for_one() {
+    fn invalid_quantities_are_rejected() {
         let beyond = ["Gi", "1e", "e3", "1e3Mi", "1e99"];
         for text in ["", "lots", "1 Gi", "1GiB", "--1", "1.2.3", "."].into_iter().chain(beyond) {
-            assert_eq!(nanos(text), None, "{text:?}");
+            assert_eq!(parse_nanos(text), None, "{text:?}");
         }
     }
 }

@@ -43,8 +43,8 @@ impl Registry {
     }
 
     /// Returns one resource per stored collection, omitting other versions and views of the same objects.
-    pub(super) fn stored(&self) -> impl Iterator<Item = &Arc<Resource>> {
-        let custom = self.custom.values().filter_map(|kind| kind.storage());
+    pub(super) fn storage_resources(&self) -> impl Iterator<Item = &Arc<Resource>> {
+        let custom = self.custom.values().filter_map(|kind| kind.storage_version());
         let own = |known: &&Arc<Resource>| known.rules.view.is_none();
         built_ins().iter().filter(own).chain(custom.map(|version| &version.resource))
     }
@@ -52,28 +52,28 @@ impl Registry {
     /// The `apiVersion` in which the objects of a resource are stored.
     pub(super) fn storage_version(&self, r: &Resource) -> String {
         let stored = match self.custom.get(r.id.as_ref()) {
-            Some(kind) => kind.storage().map(|version| &version.resource),
+            Some(kind) => kind.storage_version().map(|version| &version.resource),
             None => built_ins().iter().find(|known| known.id == r.id),
         };
         stored.map_or_else(|| r.api_version(), |stored| stored.api_version())
     }
 
     /// Returns the CRD version that defines `r`, or `None` for a built-in resource.
-    pub(super) fn custom(&self, r: &Resource) -> Option<&CustomVersion> {
+    pub(super) fn custom_version(&self, r: &Resource) -> Option<&CustomVersion> {
         let kind = self.custom.get(r.id.as_ref())?;
         kind.versions.iter().find(|version| version.resource.version == r.version)
     }
 
     /// Returns the custom kind that the CRD `name` defines.
-    pub(super) fn definition(&self, name: &str) -> Option<&CustomKind> {
+    pub(super) fn custom_kind(&self, name: &str) -> Option<&CustomKind> {
         self.custom.get(name).map(Arc::as_ref)
     }
 
     /// Starts serving the kind that a CRD defines, or updates it if the CRD changed.
-    pub(super) fn serve(&mut self, definition: &Arc<Value>) {
+    pub(super) fn register_crd(&mut self, definition: &Arc<Value>) {
         let name = definition.name();
         let before = self.custom.get(name);
-        if before.is_some_and(|kind| kind.is_described_by(definition)) {
+        if before.is_some_and(|kind| kind.matches_crd(definition)) {
             return;
         }
         let kind = CustomKind::from_definition(definition, before.is_some())
@@ -91,10 +91,10 @@ impl Registry {
     }
 
     /// Converts a stored object to the version and current schema of `r`.
-    pub(super) fn outward(&self, r: &Resource, stored: &Arc<Value>) -> Arc<Value> {
-        let shown = views::outward(r, stored);
+    pub(super) fn to_served_version(&self, r: &Resource, stored: &Arc<Value>) -> Arc<Value> {
+        let shown = views::to_served_version(r, stored);
         match self.custom.get(r.id.as_ref()) {
-            Some(kind) if kind.changed => kind.in_shape(r, shown),
+            Some(kind) if kind.changed => kind.prune_and_default(r, shown),
             _ => shown,
         }
     }

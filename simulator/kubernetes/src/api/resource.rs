@@ -8,27 +8,27 @@ use std::{borrow::Cow, fmt};
 use super::kinds::Kind;
 pub use super::kinds::list::*;
 
-type Text = Cow<'static, str>;
+type StaticStr = Cow<'static, str>;
 
 /// An API resource in one group and version, such as `apps/v1` `statefulsets`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resource {
     /// The storage key, for example `statefulsets.apps`. Only the plural name in the core group.
-    pub id: Text,
+    pub id: StaticStr,
     /// API group; empty for the core group.
-    pub group: Text,
+    pub group: StaticStr,
     /// Version in the group, for example `v1`.
-    pub version: Text,
+    pub version: StaticStr,
     /// Plural name, as used in URL paths.
-    pub plural: Text,
+    pub plural: StaticStr,
     /// Singular name, as accepted by kubectl.
-    pub singular: Text,
+    pub singular: StaticStr,
     /// Kind of the objects.
-    pub kind: Text,
+    pub kind: StaticStr,
     /// Short names for kubectl, such as `sts`.
-    pub short_names: Cow<'static, [Text]>,
+    pub short_names: Cow<'static, [StaticStr]>,
     /// The kubectl categories that include this resource, for example `all`.
-    pub categories: Cow<'static, [Text]>,
+    pub categories: Cow<'static, [StaticStr]>,
     /// Whether its objects live in namespaces.
     pub namespaced: bool,
     /// Whether `status` is a subresource that is written separately.
@@ -79,19 +79,19 @@ impl Resource {
 
     /// `plural.group`, as error messages name a resource.
     #[must_use]
-    pub fn qualified(&self) -> String {
-        qualify(&self.plural, &self.group)
+    pub fn qualified_name(&self) -> String {
+        with_group_suffix(&self.plural, &self.group)
     }
 
     /// Returns `Kind.group`, as used in validation errors.
     #[must_use]
     pub fn qualified_kind(&self) -> String {
-        qualify(&self.kind, &self.group)
+        with_group_suffix(&self.kind, &self.group)
     }
 
     /// Returns the URL prefix of the group and version, such as `/apis/apps/v1`.
     #[must_use]
-    pub fn root(&self) -> String {
+    pub fn api_path(&self) -> String {
         if self.group.is_empty() {
             format!("/api/{}", self.version)
         } else {
@@ -102,11 +102,11 @@ impl Resource {
 
 impl fmt::Display for Resource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.qualified())
+        f.write_str(&self.qualified_name())
     }
 }
 
-fn qualify(name: &str, group: &str) -> String {
+fn with_group_suffix(name: &str, group: &str) -> String {
     if group.is_empty() { name.to_owned() } else { format!("{name}.{group}") }
 }
 

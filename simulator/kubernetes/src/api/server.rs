@@ -11,12 +11,12 @@ use tokio::sync::watch;
 
 use super::{
     ApiError, Resource,
-    admission::{installed::Installed, outage::Outage},
-    definitions::agenda::Agenda,
+    admission::{installed::AdmissionAddOns, outage::Outage},
+    definitions::agenda::CrdQueue,
     kinds::system_classes,
     registry::Registry,
     resource::{NAMESPACES, PRIORITY_CLASSES, SERVICES},
-    storage::store::{Lives, Store},
+    storage::store::{ChurnCount, Store},
 };
 
 /// Identifies the container whose log is requested.
@@ -41,8 +41,8 @@ pub struct ApiServer {
     pub(super) registry: Registry,
     pub(super) rng: SmallRng,
     pub(super) logs: Option<LogSource>,
-    pub(super) agenda: Agenda,
-    pub(super) installed: Installed,
+    pub(super) agenda: CrdQueue,
+    pub(super) installed: AdmissionAddOns,
     pub(super) outages: Vec<Outage>,
     calls: BTreeMap<(String, String), u64>,
 }
@@ -62,8 +62,8 @@ impl ApiServer {
             registry: Registry::default(),
             rng: SmallRng::seed_from_u64(seed),
             logs: None,
-            agenda: Agenda::default(),
-            installed: Installed::default(),
+            agenda: CrdQueue::default(),
+            installed: AdmissionAddOns::default(),
             outages: Vec::new(),
             calls: BTreeMap::new(),
         };
@@ -97,7 +97,7 @@ impl ApiServer {
             registry: self.registry.clone(),
             rng: self.rng.clone(),
             logs: None,
-            agenda: Agenda::default(),
+            agenda: CrdQueue::default(),
             installed: self.installed,
             outages: Vec::new(),
             calls: BTreeMap::new(),
@@ -107,26 +107,31 @@ impl ApiServer {
     /// Returns how often each object was created and deleted, keyed by `RESOURCE NAMESPACE/NAME`. Events are not
     /// counted.
     #[must_use]
-    pub fn lives(&self) -> &BTreeMap<String, Lives> {
-        self.store.lives()
+    pub fn churn_counts(&self) -> &BTreeMap<String, ChurnCount> {
+        self.store.churn_counts()
     }
 
     /// Returns the object with this namespace and name, if it exists.
     #[must_use]
     pub fn get(&self, r: &Resource, namespace: &str, name: &str) -> Option<Arc<Value>> {
-        self.store.get(&r.id, namespace, name).map(|stored| self.registry.outward(r, stored))
+        self.store
+            .get(&r.id, namespace, name)
+            .map(|stored| self.registry.to_served_version(r, stored))
     }
 
     /// The objects of one namespace or of all, ordered by namespace and name.
     #[must_use]
     pub fn list(&self, r: &Resource, namespace: Option<&str>) -> Vec<Arc<Value>> {
-        self.store.list(&r.id, namespace).map(|stored| self.registry.outward(r, stored)).collect()
+        self.store
+            .list(&r.id, namespace)
+            .map(|stored| self.registry.to_served_version(r, stored))
+            .collect()
     }
 
     /// Returns one resource per stored collection: built-in ones first, then custom ones.
     #[must_use]
     pub fn resources(&self) -> Vec<Arc<Resource>> {
-        self.registry.stored().cloned().collect()
+        self.registry.storage_resources().cloned().collect()
     }
 
     /// Returns the resource with this `apiVersion` and `kind`, for example to resolve an owner reference.
@@ -144,8 +149,8 @@ impl ApiServer {
 
     /// Returns a receiver that is notified of each new store revision.
     #[must_use]
-    pub fn changed(&self) -> watch::Receiver<u64> {
-        self.store.changed()
+    pub fn subscribe_revisions(&self) -> watch::Receiver<u64> {
+        self.store.subscribe_revisions()
     }
 
     /// Returns the request counts, keyed by user agent and `verb resource`.
@@ -154,7 +159,7 @@ impl ApiServer {
         &self.calls
     }
 
-    pub(super) fn count(&mut self, agent: &str, what: String) {
+    pub(super) fn count_request(&mut self, agent: &str, what: String) {
         *self.calls.entry((agent.to_owned(), what)).or_default() += 1;
     }
 

@@ -16,10 +16,10 @@ use crate::{
 };
 
 /// A container runtime shared between the control plane task and fault injection.
-pub type Shared = Arc<Mutex<dyn ContainerRuntime>>;
+pub type SharedRuntime = Arc<Mutex<dyn ContainerRuntime>>;
 
 /// The signals that wake or pause the control plane task, in addition to timers and API changes.
-pub struct Calls {
+pub struct DriverSignals {
     /// Notified by the container runtime when it has new events.
     pub wake: Arc<Notify>,
     /// True while controllers and kubelets are paused.
@@ -27,16 +27,16 @@ pub struct Calls {
 }
 
 /// Runs the control plane until the task is dropped.
-pub async fn drive(
+pub async fn run_control_plane(
     api: Arc<Mutex<ApiServer>>,
     plane: Arc<Mutex<ControlPlane>>,
-    runtime: Shared,
-    calls: Calls,
+    runtime: SharedRuntime,
+    calls: DriverSignals,
     clock: Clock,
     trace: Trace,
 ) {
-    let Calls { wake, mut standstill } = calls;
-    let mut changed = api.lock().changed();
+    let DriverSignals { wake, mut standstill } = calls;
+    let mut changed = api.lock().subscribe_revisions();
     loop {
         // If the sender is dropped, the pause ends.
         let _ = standstill.wait_for(|frozen| !*frozen).await;
@@ -72,9 +72,10 @@ pub async fn drive(
 
 /// Returns the callback through which the API server reads container logs.
 #[must_use]
-pub fn logs(plane: Arc<Mutex<ControlPlane>>, runtime: Shared) -> LogSource {
+pub fn log_source(plane: Arc<Mutex<ControlPlane>>, runtime: SharedRuntime) -> LogSource {
     Box::new(move |request: &LogRequest| {
-        let runs = plane.lock().runs(&request.namespace, &request.pod, &request.container);
+        let runs =
+            plane.lock().container_runs(&request.namespace, &request.pod, &request.container);
         let run = if request.previous { runs.previous } else { runs.latest };
         let Some(run) = run else {
             let what = if request.previous { "previous terminated container" } else { "container" };
@@ -82,7 +83,7 @@ pub fn logs(plane: Arc<Mutex<ControlPlane>>, runtime: Shared) -> LogSource {
             let why = format!("{what} {container:?} in pod {pod:?} not found");
             return Err(ApiError::bad_request(why));
         };
-        let kept = plane.lock().kept_log(run);
+        let kept = plane.lock().saved_log(run);
         Ok(kept.unwrap_or_else(|| runtime.lock().logs(run)))
     })
 }

@@ -10,12 +10,12 @@ use crate::{
         ApiServer, DeleteOptions,
         resource::{NODES, PERSISTENT_VOLUMES},
     },
-    controllers::{cluster::Note, object::Meta},
+    controllers::{cluster::TraceEntry, object::Meta},
     runtime::ContainerRuntime,
 };
 
 /// The component that deletes a Node once its cloud instance no longer exists.
-const CLOUD: &str = "cloud-controller-manager";
+const CLOUD_CONTROLLER_MANAGER: &str = "cloud-controller-manager";
 
 impl ControlPlane {
     /// Permanently removes a machine, its Node and the data on its local disks. Does nothing if the Node does not
@@ -30,20 +30,21 @@ impl ControlPlane {
         if api.get(&NODES, "", node).is_none() {
             return;
         }
-        self.kubelets.remove(api, runtime, &mut self.notes, now, node);
-        *self.silent.lock() = self.kubelets.silent();
+        self.kubelets.remove_node(api, runtime, &mut self.notes, now, node);
+        *self.silent.lock() = self.kubelets.missing_heartbeats();
         for volume in api.list(&PERSISTENT_VOLUMES, None) {
-            if places::is_on_disk_of(&volume, node) {
+            if places::is_local_to_node(&volume, node) {
                 runtime.delete_volume(volume.name());
             }
         }
-        let deleted = api.delete(now, CLOUD, &NODES, "", node, &DeleteOptions::default());
+        let deleted =
+            api.delete(now, CLOUD_CONTROLLER_MANAGER, &NODES, "", node, &DeleteOptions::default());
         let what = match deleted {
             Ok(_) => "removed permanently".to_owned(),
             Err(error) => format!("removed permanently, but failed to delete its Node: {error}"),
         };
         let who = node.to_owned();
-        self.notes.push(Note { who, what });
+        self.notes.push(TraceEntry { who, what });
     }
 
     /// Adds a new worker node in the same zone as the removed node `gone`.
@@ -52,13 +53,18 @@ impl ControlPlane {
         let zone = zone.and_then(|it| it.zone.clone());
         let workers = self.machines.iter().filter(|it| !it.control_plane);
         let machine = nodes::Machine { zone, ..nodes::Machine::worker(workers.count() + 1) };
-        self.join(api, now, machine);
+        self.add_machine(api, now, machine);
     }
 
-    pub(super) fn join(&mut self, api: &mut ApiServer, now: Timestamp, machine: nodes::Machine) {
+    pub(super) fn add_machine(
+        &mut self,
+        api: &mut ApiServer,
+        now: Timestamp,
+        machine: nodes::Machine,
+    ) {
         let workers = self.options.workers;
-        nodes::join(api, &mut self.notes, now, &machine, workers);
-        self.kubelets.add(&machine.name, &machine.ip);
+        nodes::register_node(api, &mut self.notes, now, &machine, workers);
+        self.kubelets.add_node(&machine.name, &machine.ip);
         self.kubelets.set_clock_offset(&machine.name, workers.clock_offset(self.machines.len()));
         self.machines.push(machine);
     }

@@ -21,40 +21,40 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 
 pub use self::{
-    drive::{Calls, Shared, drive, logs},
-    nodes::Workers,
-    places::{Places, Reach, node_affinity},
+    drive::{DriverSignals, SharedRuntime, log_source, run_control_plane},
+    nodes::WorkerOptions,
+    places::{ClusterTopology, VolumeTopology, node_affinity},
 };
 use super::{
-    api::{ApiServer, Changed},
+    api::{ApiServer, ObjectChange},
     controllers::{
-        accounts::Accounts,
-        cert_manager::{CertManager, Sign},
-        cluster::{Cluster, Note},
-        disruption::Disruption,
-        endpoints::Endpoints,
-        events::{Recorder, Style},
-        garbage::Garbage,
-        namespaces::Namespaces,
-        node_lifecycle::NodeLifecycle,
+        accounts::ServiceAccountController,
+        cert_manager::{CertManager, SignFn},
+        cluster::{ControllerClient, TraceEntry},
+        disruption::DisruptionController,
+        endpoints::EndpointsController,
+        events::{EventRecorder, EventStyle},
+        garbage::GarbageCollector,
+        namespaces::NamespaceController,
+        node_lifecycle::NodeLifecycleController,
         object::Key,
-        queue::{Controller, Queue},
-        quotas::Quotas,
+        queue::{Controller, WorkQueue},
+        quotas::ResourceQuotaController,
         scheduler::Scheduler,
         statefulset::StatefulSets,
-        timings::{Delay, Draw, Timings},
-        unmodelled::Unmodelled,
-        volumes::{Binder, Protection},
+        timings::{Delay, DelaySampler, Timings},
+        unmodelled::UnmodelledKindWarner,
+        volumes::{VolumeBinder, VolumeProtection},
     },
     dns::Zone,
     firewall::Firewall,
-    kubelet::{Kubelets, Power, Runs},
+    kubelet::{ContainerRuns, Kubelets, Power},
     proxy::Proxy,
     runtime::{ContainerId, ContainerRuntime},
 };
 
 /// The maximum number of rounds in one step. More means that controllers keep undoing each other's work.
-const ROUNDS: usize = 1_000;
+const MAX_ROUNDS_PER_STEP: usize = 1_000;
 
 /// The configuration of a simulated Kubernetes cluster.
 #[derive(Clone, Debug)]
@@ -66,11 +66,11 @@ pub struct Options {
     /// The delays and timeouts of controllers and kubelets.
     pub timings: Timings,
     /// The volume topology, and whether there is a control plane node.
-    pub places: Places,
+    pub places: ClusterTopology,
     /// Taints and clocks of the worker nodes.
-    pub workers: Workers,
+    pub workers: WorkerOptions,
     /// The function with which the simulated cert-manager, if installed, signs certificates.
-    pub sign: Sign,
+    pub sign: SignFn,
 }
 
 impl Default for Options {
@@ -79,18 +79,18 @@ impl Default for Options {
             seed: 0,
             nodes: 3,
             timings: Timings::default(),
-            places: Places::default(),
-            workers: Workers::default(),
+            places: ClusterTopology::default(),
+            workers: WorkerOptions::default(),
             sign: |_, _, _| Err("not modelled: cert-manager without a signing function".to_owned()),
         }
     }
 }
 
 /// A controller with its work queue and event recorder.
-struct Loop {
+struct ControlLoop {
     controller: Box<dyn Controller>,
-    queue: Queue,
-    recorder: Recorder,
+    queue: WorkQueue,
+    recorder: EventRecorder,
     manager: &'static str,
     delay: Delay,
 }
@@ -98,10 +98,10 @@ struct Loop {
 /// All controllers and kubelets of a cluster.
 pub struct ControlPlane {
     options: Options,
-    draw: Draw,
+    draw: DelaySampler,
     /// The last revision delivered to controllers and kubelets. `None` before the first step.
     seen: Option<u64>,
-    loops: Vec<Loop>,
+    loops: Vec<ControlLoop>,
     kubelets: Kubelets,
     silent: Arc<Mutex<BTreeMap<String, Timestamp>>>,
     zone: Arc<Mutex<Zone>>,
@@ -110,7 +110,7 @@ pub struct ControlPlane {
     binder_deletes: Arc<Mutex<Vec<String>>>,
     /// Every machine that has ever joined the cluster, in the order of joining.
     machines: Vec<nodes::Machine>,
-    notes: Vec<Note>,
+    notes: Vec<TraceEntry>,
 }
 
 impl ControlPlane {
@@ -120,9 +120,9 @@ impl ControlPlane {
         let silent = Arc::default();
         let deletes = Arc::default();
         let timings = &options.timings;
-        let loops = controllers(&options, &silent, &deletes);
+        let loops = build_control_loops(&options, &silent, &deletes);
         Self {
-            draw: Draw::new(options.seed),
+            draw: DelaySampler::new(options.seed),
             seen: None,
             loops,
             kubelets: Kubelets::new(timings.clone(), options.seed.wrapping_add(1)),
@@ -145,10 +145,10 @@ impl ControlPlane {
         now: Timestamp,
     ) -> Option<Timestamp> {
         if self.seen.is_none() {
-            self.begin(api, now);
+            self.create_initial_objects(api, now);
         }
         for round in 0.. {
-            self.feed(api, now);
+            self.dispatch_changes(api, now);
             let before = self.notes.len();
             let mut busy = self.run_controllers(api, now);
             busy |= self.kubelets.step(api, runtime, &mut self.notes, now);
@@ -158,20 +158,24 @@ impl ControlPlane {
             if !busy && self.seen == Some(api.revision()) {
                 break;
             }
-            assert!(round < ROUNDS, "{}", endless(&self.notes[before..], now));
+            assert!(
+                round < MAX_ROUNDS_PER_STEP,
+                "{}",
+                livelock_message(&self.notes[before..], now)
+            );
         }
-        self.next()
+        self.next_due_time()
     }
 
     /// Returns the earliest time at which a controller or kubelet has work to do.
     #[must_use]
-    pub fn next(&self) -> Option<Timestamp> {
-        let queues = self.loops.iter().filter_map(|entry| entry.queue.next());
-        queues.chain(self.kubelets.next()).min()
+    pub fn next_due_time(&self) -> Option<Timestamp> {
+        let queues = self.loops.iter().filter_map(|entry| entry.queue.next_due_time());
+        queues.chain(self.kubelets.next_deadline()).min()
     }
 
     /// Removes and returns the trace entries recorded since the last call, in order.
-    pub fn take_notes(&mut self) -> Vec<Note> {
+    pub fn take_notes(&mut self) -> Vec<TraceEntry> {
         std::mem::take(&mut self.notes)
     }
 
@@ -195,13 +199,13 @@ impl ControlPlane {
 
     /// Returns the latest and previous instance of a pod's container, for reading logs.
     #[must_use]
-    pub fn runs(&self, namespace: &str, pod: &str, container: &str) -> Runs {
-        self.kubelets.runs(namespace, pod, container)
+    pub fn container_runs(&self, namespace: &str, pod: &str, container: &str) -> ContainerRuns {
+        self.kubelets.container_runs(namespace, pod, container)
     }
 
     /// Returns the log that the kubelet saved for a container that the runtime has removed.
-    pub(super) fn kept_log(&self, run: ContainerId) -> Option<Vec<String>> {
-        self.kubelets.kept_log(run)
+    pub(super) fn saved_log(&self, run: ContainerId) -> Option<Vec<String>> {
+        self.kubelets.saved_log(run)
     }
 
     /// Switches a node, or only its kubelet, off or on.
@@ -213,9 +217,9 @@ impl ControlPlane {
         node: &str,
         power: Power,
     ) {
-        self.notes.push(Note { who: node.to_owned(), what: format!("power {power:?}") });
+        self.notes.push(TraceEntry { who: node.to_owned(), what: format!("power {power:?}") });
         self.kubelets.set_power(api, runtime, &mut self.notes, now, node, power);
-        *self.silent.lock() = self.kubelets.silent();
+        *self.silent.lock() = self.kubelets.missing_heartbeats();
         let node = Key::new("", node);
         for entry in &mut self.loops {
             if entry.controller.name() == "node-controller" {
@@ -224,17 +228,17 @@ impl ControlPlane {
         }
     }
 
-    fn begin(&mut self, api: &mut ApiServer, now: Timestamp) {
+    fn create_initial_objects(&mut self, api: &mut ApiServer, now: Timestamp) {
         let places = self.options.places;
-        nodes::create_class(api, now, places.volumes);
-        for machine in nodes::first(self.options.nodes, places) {
-            self.join(api, now, machine);
+        nodes::create_default_storage_class(api, now, places.volumes);
+        for machine in nodes::initial_machines(self.options.nodes, places) {
+            self.add_machine(api, now, machine);
         }
         self.seen = Some(0);
     }
 
     /// Delivers new API changes to the kubelets, controllers, firewall, DNS and proxy.
-    fn feed(&mut self, api: &ApiServer, now: Timestamp) {
+    fn dispatch_changes(&mut self, api: &ApiServer, now: Timestamp) {
         let revision = api.revision();
         if self.seen == Some(revision) {
             return;
@@ -242,13 +246,13 @@ impl ControlPlane {
         for change in api.changes_since(self.seen.unwrap_or(0)) {
             self.kubelets.observe_change(&change, now);
             self.firewall.lock().observe(&change);
-            self.announce(&change, api, now);
-            self.publish(&change, now);
+            self.enqueue_affected(&change, api, now);
+            self.update_dns_and_proxy(&change, now);
         }
         self.seen = Some(revision);
     }
 
-    fn announce(&mut self, change: &Changed, api: &ApiServer, now: Timestamp) {
+    fn enqueue_affected(&mut self, change: &ObjectChange, api: &ApiServer, now: Timestamp) {
         for entry in &mut self.loops {
             for key in entry.controller.affected(change, api) {
                 let at = now + self.draw.delay(entry.delay);
@@ -258,8 +262,8 @@ impl ControlPlane {
     }
 
     /// Passes a change to the DNS zone and the proxy, each with its own propagation delay.
-    fn publish(&mut self, change: &Changed, now: Timestamp) {
-        if !Zone::concerns(change) {
+    fn update_dns_and_proxy(&mut self, change: &ObjectChange, now: Timestamp) {
+        if !Zone::is_affected_by(change) {
             return;
         }
         let timings = &self.options.timings;
@@ -279,12 +283,13 @@ impl ControlPlane {
                 let name = entry.controller.name();
                 let recorder = &mut entry.recorder;
                 let notes = &mut self.notes;
-                let mut cluster = Cluster::new(api, recorder, notes, now, entry.manager, name);
+                let mut cluster =
+                    ControllerClient::new(api, recorder, notes, now, entry.manager, name);
                 let outcome = entry.controller.reconcile(&mut cluster, &key);
                 if let Err(error) = &outcome {
-                    cluster.note(format_args!("{key}: will try again: {error}"));
+                    cluster.trace(format_args!("{key}: will try again: {error}"));
                 }
-                entry.queue.done(key, &outcome, now);
+                entry.queue.record_outcome(key, &outcome, now);
             }
         }
         busy
@@ -294,48 +299,52 @@ impl ControlPlane {
 /// Returns the pod address to which a connection to this Service IP and port is routed at `now`.
 #[must_use]
 pub fn backend(proxy: &Mutex<Proxy>, ip: IpAddr, port: u16, now: Timestamp) -> Option<SocketAddr> {
-    proxy.lock().backend(ip, port, now)
+    proxy.lock().pick_endpoint(ip, port, now)
 }
 
-fn controllers(
+fn build_control_loops(
     options: &Options,
     silent: &Arc<Mutex<BTreeMap<String, Timestamp>>>,
     deletes: &Arc<Mutex<Vec<String>>>,
-) -> Vec<Loop> {
+) -> Vec<ControlLoop> {
     let manager = "kube-controller-manager";
     let timings = &options.timings;
-    let entry = |controller: Box<dyn Controller>, delay: Delay| Loop {
-        recorder: Recorder::new(controller.name(), "", Style::Counted),
+    let entry = |controller: Box<dyn Controller>, delay: Delay| ControlLoop {
+        recorder: EventRecorder::new(controller.name(), "", EventStyle::Counted),
         controller,
-        queue: Queue::default(),
+        queue: WorkQueue::default(),
         manager,
         delay,
     };
     let mut loops = vec![
-        entry(Box::new(Accounts), timings.controller),
+        entry(Box::new(ServiceAccountController), timings.controller),
         entry(Box::new(StatefulSets), timings.controller),
-        entry(Box::new(Binder::new(timings, deletes)), timings.controller),
-        entry(Box::new(Protection), timings.controller),
-        entry(Box::new(Endpoints), timings.endpoints),
-        entry(Box::new(Disruption), timings.controller),
-        entry(Box::new(NodeLifecycle::new(timings, silent)), timings.controller),
-        entry(Box::<Garbage>::default(), timings.garbage),
-        entry(Box::new(Namespaces), timings.controller),
-        entry(Box::new(Quotas), timings.controller),
-        entry(Box::new(Unmodelled), timings.controller),
+        entry(Box::new(VolumeBinder::new(timings, deletes)), timings.controller),
+        entry(Box::new(VolumeProtection), timings.controller),
+        entry(Box::new(EndpointsController), timings.endpoints),
+        entry(Box::new(DisruptionController), timings.controller),
+        entry(Box::new(NodeLifecycleController::new(timings, silent)), timings.controller),
+        entry(Box::<GarbageCollector>::default(), timings.garbage),
+        entry(Box::new(NamespaceController), timings.controller),
+        entry(Box::new(ResourceQuotaController), timings.controller),
+        entry(Box::new(UnmodelledKindWarner), timings.controller),
         entry(Box::new(CertManager(options.sign)), timings.signing),
     ];
-    loops.push(Loop {
+    loops.push(ControlLoop {
         controller: Box::new(Scheduler::default()),
-        queue: Queue::default(),
-        recorder: Recorder::new("default-scheduler", "default-scheduler-simulated", Style::Series),
+        queue: WorkQueue::default(),
+        recorder: EventRecorder::new(
+            "default-scheduler",
+            "default-scheduler-simulated",
+            EventStyle::Series,
+        ),
         manager: "kube-scheduler",
         delay: timings.scheduler,
     });
     loops
 }
 
-fn endless(notes: &[Note], now: Timestamp) -> String {
+fn livelock_message(notes: &[TraceEntry], now: Timestamp) -> String {
     let last: Vec<String> =
         notes.iter().rev().take(6).map(|note| format!("{}: {}", note.who, note.what)).collect();
     format!(

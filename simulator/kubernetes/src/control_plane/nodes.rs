@@ -5,36 +5,38 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::places::{HOSTNAME, Places, Reach, ZONE};
+use super::places::{ClusterTopology, HOSTNAME_LABEL, VolumeTopology, ZONE_LABEL};
 use crate::{
     api::{
         ApiServer,
         resource::{LEASES, NODES, STORAGE_CLASSES},
     },
-    controllers::{cluster::Note, node_lifecycle::WELL, object::stamp},
+    controllers::{
+        cluster::TraceEntry, node_lifecycle::HEALTHY_NODE_CONDITIONS, object::timestamp_to_json,
+    },
 };
 
 /// The zones that nodes are spread over in a cluster with zonal volumes.
 const ZONES: [&str; 3] = ["zone-a", "zone-b", "zone-c"];
 
 /// The label and taint key of control plane nodes.
-const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
+const CONTROL_PLANE_ROLE: &str = "node-role.kubernetes.io/control-plane";
 
 /// Settings of all worker nodes, including those that join later.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Workers {
+pub struct WorkerOptions {
     /// Whether worker nodes have the taint `dedicated=etcd:NoSchedule`.
     pub tainted: bool,
     /// The maximum clock offset of a worker node. It affects the timestamps that the kubelet writes into pod status.
     pub clock_skew: SignedDuration,
 }
 
-impl Workers {
+impl WorkerOptions {
     /// Returns the clock offset of the machine with this join index. Offsets cycle through 1, -1, 0, 1/2 and -1/2 times
     /// `clock_skew`.
     pub(super) fn clock_offset(self, index: usize) -> SignedDuration {
-        const HALVES: [i32; 5] = [2, -2, 0, 1, -1];
-        self.clock_skew * HALVES[index % HALVES.len()] / 2
+        const SKEW_IN_HALVES: [i32; 5] = [2, -2, 0, 1, -1];
+        self.clock_skew * SKEW_IN_HALVES[index % SKEW_IN_HALVES.len()] / 2
     }
 }
 
@@ -61,10 +63,10 @@ impl Machine {
 }
 
 /// Returns the machines of a new cluster: `count` workers and an optional control plane node.
-pub(super) fn first(count: usize, places: Places) -> Vec<Machine> {
+pub(super) fn initial_machines(count: usize, places: ClusterTopology) -> Vec<Machine> {
     let zone = |index: usize| ZONES[index % ZONES.len()].to_owned();
     let workers = (0..count).map(|index| Machine {
-        zone: (places.volumes == Reach::Zone).then(|| zone(index)),
+        zone: (places.volumes == VolumeTopology::Zone).then(|| zone(index)),
         ..Machine::worker(index + 1)
     });
     let control_plane = places.control_plane.then(|| Machine {
@@ -77,7 +79,11 @@ pub(super) fn first(count: usize, places: Places) -> Vec<Machine> {
 }
 
 /// Creates the default StorageClass, `standard`.
-pub(super) fn create_class(api: &mut ApiServer, now: Timestamp, reach: Reach) {
+pub(super) fn create_default_storage_class(
+    api: &mut ApiServer,
+    now: Timestamp,
+    reach: VolumeTopology,
+) {
     let class = json!({
         "metadata": {
             "name": "standard",
@@ -90,22 +96,22 @@ pub(super) fn create_class(api: &mut ApiServer, now: Timestamp, reach: Reach) {
 }
 
 /// Creates a machine's Node, with a ready status, and its Lease.
-pub(super) fn join(
+pub(super) fn register_node(
     api: &mut ApiServer,
-    notes: &mut Vec<Note>,
+    notes: &mut Vec<TraceEntry>,
     now: Timestamp,
     machine: &Machine,
-    workers: Workers,
+    workers: WorkerOptions,
 ) {
-    let created = api.create(now, "kubelet", &NODES, node(machine, workers));
+    let created = api.create(now, "kubelet", &NODES, node_object(machine, workers));
     if let Ok(created) = &created {
         let mut ready = (**created).clone();
-        ready["status"] = status(&machine.name, &machine.ip, now);
+        ready["status"] = node_status(&machine.name, &machine.ip, now);
         ignore_existing(api.update(now, "kubelet", &NODES, "status", ready));
-        ignore_existing(api.create(now, "kubelet", &LEASES, lease(&machine.name, now)));
+        ignore_existing(api.create(now, "kubelet", &LEASES, node_lease(&machine.name, now)));
     }
     ignore_existing(created);
-    notes.push(Note { who: machine.name.clone(), what: "joined".to_owned() });
+    notes.push(TraceEntry { who: machine.name.clone(), what: "joined".to_owned() });
 }
 
 /// Ignores `AlreadyExists`, so that a pre-populated API server keeps its objects. Panics on other errors.
@@ -118,22 +124,22 @@ fn ignore_existing<T>(result: Result<T, crate::api::ApiError>) {
     }
 }
 
-fn node(machine: &Machine, workers: Workers) -> Value {
+fn node_object(machine: &Machine, workers: WorkerOptions) -> Value {
     let name = &machine.name;
     let mut node = json!({
         "metadata": {"name": name, "labels": {
-            HOSTNAME: name, "kubernetes.io/os": "linux",
+            HOSTNAME_LABEL: name, "kubernetes.io/os": "linux",
             "kubernetes.io/arch": "amd64", "beta.kubernetes.io/os": "linux",
             "beta.kubernetes.io/arch": "amd64",
         }},
         "spec": {},
     });
     if let Some(zone) = &machine.zone {
-        node["metadata"]["labels"][ZONE] = json!(zone);
+        node["metadata"]["labels"][ZONE_LABEL] = json!(zone);
     }
     if machine.control_plane {
-        node["metadata"]["labels"][CONTROL_PLANE] = json!("");
-        node["spec"]["taints"] = json!([{"key": CONTROL_PLANE, "effect": "NoSchedule"}]);
+        node["metadata"]["labels"][CONTROL_PLANE_ROLE] = json!("");
+        node["spec"]["taints"] = json!([{"key": CONTROL_PLANE_ROLE, "effect": "NoSchedule"}]);
     } else if workers.tainted {
         node["spec"]["taints"] =
             json!([{"key": "dedicated", "value": "etcd", "effect": "NoSchedule"}]);
@@ -141,7 +147,7 @@ fn node(machine: &Machine, workers: Workers) -> Value {
     node
 }
 
-fn status(name: &str, ip: &str, now: Timestamp) -> Value {
+fn node_status(name: &str, ip: &str, now: Timestamp) -> Value {
     let resources =
         json!({"cpu": "8", "memory": "16Gi", "pods": "110", "ephemeral-storage": "100Gi"});
     json!({
@@ -149,7 +155,7 @@ fn status(name: &str, ip: &str, now: Timestamp) -> Value {
             {"type": "InternalIP", "address": ip}, {"type": "Hostname", "address": name},
         ],
         "capacity": resources, "allocatable": resources,
-        "conditions": conditions(now),
+        "conditions": healthy_conditions(now),
         "nodeInfo": {
             "architecture": "amd64", "bootID": "", "containerRuntimeVersion": "simulated://1",
             "kernelVersion": "6.1.0", "kubeProxyVersion": "", "kubeletVersion": "v1.34.4",
@@ -158,9 +164,10 @@ fn status(name: &str, ip: &str, now: Timestamp) -> Value {
     })
 }
 
-fn conditions(now: Timestamp) -> Vec<Value> {
-    let at = stamp(now);
-    WELL.into_iter()
+fn healthy_conditions(now: Timestamp) -> Vec<Value> {
+    let at = timestamp_to_json(now);
+    HEALTHY_NODE_CONDITIONS
+        .into_iter()
         .map(|(kind, status, reason, message)| {
             json!({
                 "type": kind, "status": status, "reason": reason, "message": message,
@@ -172,7 +179,7 @@ fn conditions(now: Timestamp) -> Vec<Value> {
 
 /// Returns a node's Lease. It is never renewed: the node controller learns of unreachable nodes directly, so an idle
 /// cluster makes no writes.
-fn lease(name: &str, now: Timestamp) -> Value {
+fn node_lease(name: &str, now: Timestamp) -> Value {
     let at = now.strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string();
     json!({
         "metadata": {"name": name, "namespace": "kube-node-lease"},

@@ -8,22 +8,22 @@ use serde_json::{Value, json};
 use crate::controllers::object::Meta;
 
 /// The node label that holds the node's hostname.
-pub const HOSTNAME: &str = "kubernetes.io/hostname";
+pub const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 /// The node label that holds the node's zone.
-pub const ZONE: &str = "topology.kubernetes.io/zone";
+pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 /// The volume and node topology of a simulated cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Places {
+pub struct ClusterTopology {
     /// The topology of the volumes that the default StorageClass provisions.
-    pub volumes: Reach,
+    pub volumes: VolumeTopology,
     /// Whether the cluster has an additional, tainted control plane node.
     pub control_plane: bool,
 }
 
 /// The set of nodes that can attach a volume.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Reach {
+pub enum VolumeTopology {
     /// Every node can attach the volume.
     #[default]
     Everywhere,
@@ -33,17 +33,17 @@ pub enum Reach {
     Zone,
 }
 
-impl Reach {
-    const ALL: [(Self, &'static str, &'static str); 3] = [
+impl VolumeTopology {
+    const PROVISIONERS: [(Self, &'static str, &'static str); 3] = [
         (Self::Everywhere, "simulated.kubernetes.io/volumes", ""),
-        (Self::Node, "simulated.kubernetes.io/disks", HOSTNAME),
-        (Self::Zone, "simulated.kubernetes.io/zonal-volumes", ZONE),
+        (Self::Node, "simulated.kubernetes.io/disks", HOSTNAME_LABEL),
+        (Self::Zone, "simulated.kubernetes.io/zonal-volumes", ZONE_LABEL),
     ];
 
     /// Returns the StorageClass provisioner for volumes with this topology.
     #[must_use]
     pub fn provisioner(self) -> &'static str {
-        let found = Self::ALL.iter().find(|(reach, ..)| *reach == self);
+        let found = Self::PROVISIONERS.iter().find(|(reach, ..)| *reach == self);
         found.map_or("", |(_, provisioner, _)| provisioner)
     }
 }
@@ -52,7 +52,7 @@ impl Reach {
 /// attach it.
 #[must_use]
 pub fn node_affinity(provisioner: &str, node: &Value) -> Option<Value> {
-    let found = Reach::ALL.iter().find(|(_, name, _)| *name == provisioner);
+    let found = VolumeTopology::PROVISIONERS.iter().find(|(_, name, _)| *name == provisioner);
     let (.., key) = found.filter(|(.., key)| !key.is_empty())?;
     let place = node.label(key)?;
     let here = json!({"key": key, "operator": "In", "values": [place]});
@@ -61,8 +61,8 @@ pub fn node_affinity(provisioner: &str, node: &Value) -> Option<Value> {
 
 /// Whether `volume` is on a local disk of `node`.
 #[must_use]
-pub fn is_on_disk_of(volume: &Value, node: &str) -> bool {
+pub fn is_local_to_node(volume: &Value, node: &str) -> bool {
     let terms = volume.items("/spec/nodeAffinity/required/nodeSelectorTerms");
     let mut expressions = terms.iter().flat_map(|term| term.items("/matchExpressions"));
-    expressions.any(|it| it["key"] == HOSTNAME && it["values"] == json!([node]))
+    expressions.any(|it| it["key"] == HOSTNAME_LABEL && it["values"] == json!([node]))
 }

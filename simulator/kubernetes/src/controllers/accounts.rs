@@ -5,62 +5,73 @@
 use serde_json::{Value, json};
 
 use super::{
-    cluster::Cluster,
+    cluster::ControllerClient,
     object::{Key, Meta},
-    queue::{Again, Controller},
+    queue::{Controller, Requeue},
 };
 use crate::api::{
-    ApiError, ApiServer, Changed, Resource,
+    ApiError, ApiServer, ObjectChange, Resource,
     resource::{CONFIG_MAPS, NAMESPACES, SERVICE_ACCOUNTS},
 };
 
-const ACCOUNT: &str = "default";
-const ROOT_CERTIFICATE: &str = "kube-root-ca.crt";
+const DEFAULT_SERVICE_ACCOUNT: &str = "default";
+const ROOT_CA_CONFIG_MAP: &str = "kube-root-ca.crt";
 
 /// The controller that creates each namespace's `default` ServiceAccount and root CA ConfigMap.
 #[derive(Debug, Default)]
-pub struct Accounts;
+pub struct ServiceAccountController;
 
-impl Controller for Accounts {
+impl Controller for ServiceAccountController {
     fn name(&self) -> &'static str {
         "service-account-controller"
     }
 
-    fn affected(&mut self, change: &Changed, _: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<Key> {
         let object = &change.object;
         let lost = |resource: &Resource, name: &str| {
-            change.deleted && change.is_of(resource) && object.name() == name
+            change.deleted && change.is_for_resource(resource) && object.name() == name
         };
-        if change.is_of(&NAMESPACES) && !change.deleted {
-            vec![Key::of(object)]
-        } else if lost(&SERVICE_ACCOUNTS, ACCOUNT) || lost(&CONFIG_MAPS, ROOT_CERTIFICATE) {
+        if change.is_for_resource(&NAMESPACES) && !change.deleted {
+            vec![Key::from_object(object)]
+        } else if lost(&SERVICE_ACCOUNTS, DEFAULT_SERVICE_ACCOUNT)
+            || lost(&CONFIG_MAPS, ROOT_CA_CONFIG_MAP)
+        {
             vec![Key::new("", object.namespace())]
         } else {
             Vec::new()
         }
     }
 
-    fn reconcile(&mut self, cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError> {
+    fn reconcile(
+        &mut self,
+        cluster: &mut ControllerClient,
+        key: &Key,
+    ) -> Result<Requeue, ApiError> {
         let namespace = &key.name;
         let active =
             cluster.get(&NAMESPACES, "", namespace).is_some_and(|found| !found.is_terminating());
         if active {
-            let account = json!({"metadata": {"name": ACCOUNT, "namespace": namespace}});
-            ensure(cluster, &SERVICE_ACCOUNTS, account)?;
+            let account =
+                json!({"metadata": {"name": DEFAULT_SERVICE_ACCOUNT, "namespace": namespace}});
+            create_if_missing(cluster, &SERVICE_ACCOUNTS, account)?;
             let certificate = json!({
-                "metadata": {"name": ROOT_CERTIFICATE, "namespace": namespace, "annotations": {
+                "metadata": {"name": ROOT_CA_CONFIG_MAP, "namespace": namespace, "annotations": {
                     "kubernetes.io/description": "Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints such as the internal service IP or kubernetes.default.svc. No other usage is guaranteed across distributions of Kubernetes clusters.",
                 }},
                 "data": {"ca.crt": ""},
             });
-            ensure(cluster, &CONFIG_MAPS, certificate)?;
+            create_if_missing(cluster, &CONFIG_MAPS, certificate)?;
         }
-        Ok(Again::No)
+        Ok(Requeue::No)
     }
 }
 
-fn ensure(cluster: &mut Cluster, resource: &Resource, object: Value) -> Result<(), ApiError> {
-    let key = Key::of(&object);
+fn create_if_missing(
+    cluster: &mut ControllerClient,
+    resource: &Resource,
+    object: Value,
+) -> Result<(), ApiError> {
+    let key = Key::from_object(&object);
     if cluster.get(resource, &key.namespace, &key.name).is_none() {
         cluster.create(resource, object)?;
     }

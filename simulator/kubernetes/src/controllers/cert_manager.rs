@@ -7,20 +7,20 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    cluster::Cluster,
+    cluster::ControllerClient,
     object::{Key, Meta},
-    queue::{Again, Controller},
+    queue::{Controller, Requeue},
 };
 use crate::api::{
-    ApiError, ApiServer, Changed, Resource, bytes,
+    ApiError, ApiServer, ObjectChange, Resource, decode_base64,
     resource::{CUSTOM_RESOURCE_DEFINITIONS, SECRETS},
 };
 
-const VERSION: &str = "cert-manager.io/v1";
+const API_VERSION: &str = "cert-manager.io/v1";
 
 /// Returns minimal CRDs for cert-manager's `Certificate` and `Issuer`.
 #[must_use]
-pub fn definitions() -> [Value; 2] {
+pub fn crds() -> [Value; 2] {
     [("Certificate", "certificates"), ("Issuer", "issuers")].map(|(kind, plural)| {
         let anything = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
         json!({
@@ -44,7 +44,7 @@ pub fn definitions() -> [Value; 2] {
 
 /// A PEM certificate and its private key.
 #[derive(Clone)]
-pub struct Pair {
+pub struct PemKeyPair {
     /// The certificate, in PEM.
     pub certificate: String,
     /// The private key, in PEM.
@@ -52,65 +52,73 @@ pub struct Pair {
 }
 
 /// A function that issues a server certificate for the given DNS names and IP addresses, signed by the given CA.
-pub type Sign = fn(Pair, &[String], Timestamp) -> Result<Pair, String>;
+pub type SignFn = fn(PemKeyPair, &[String], Timestamp) -> Result<PemKeyPair, String>;
 
 /// The controller that issues a TLS Secret for each `Certificate`.
 #[derive(Debug)]
-pub struct CertManager(pub Sign);
+pub struct CertManager(pub SignFn);
 
 impl Controller for CertManager {
     fn name(&self) -> &'static str {
         "cert-manager"
     }
 
-    fn affected(&mut self, change: &Changed, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
         if change.deleted {
             return Vec::new();
         }
         match change.resource_id() {
-            "certificates.cert-manager.io" => vec![Key::of(&change.object)],
+            "certificates.cert-manager.io" => vec![Key::from_object(&change.object)],
             "issuers.cert-manager.io" => {
-                let certificates = api.resource_of_kind(VERSION, "Certificate");
+                let certificates = api.resource_of_kind(API_VERSION, "Certificate");
                 let namespace = Some(change.object.namespace());
                 let all = certificates.map(|kind| api.list(&kind, namespace));
-                all.unwrap_or_default().iter().map(|it| Key::of(it)).collect()
+                all.unwrap_or_default().iter().map(|it| Key::from_object(it)).collect()
             }
             _ => Vec::new(),
         }
     }
 
-    fn reconcile(&mut self, cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError> {
-        let Some(kind) = cluster.api().resource_of_kind(VERSION, "Certificate") else {
-            return Ok(Again::No);
+    fn reconcile(
+        &mut self,
+        cluster: &mut ControllerClient,
+        key: &Key,
+    ) -> Result<Requeue, ApiError> {
+        let Some(kind) = cluster.api().resource_of_kind(API_VERSION, "Certificate") else {
+            return Ok(Requeue::No);
         };
         let Some(certificate) = cluster.get(&kind, &key.namespace, &key.name) else {
-            return Ok(Again::No);
+            return Ok(Requeue::No);
         };
         let secret = cluster.get(&SECRETS, &key.namespace, certificate.text("/spec/secretName"));
         let is_current = certificate["status"]["observedGeneration"]
             == certificate["metadata"]["generation"]
-            && condition(&certificate, "Issuing") != Some("True");
+            && condition_status(&certificate, "Issuing") != Some("True");
         if is_current && secret.is_some() {
-            return Ok(Again::No);
+            return Ok(Requeue::No);
         }
-        let signed = sign(cluster, &certificate, self.0);
+        let signed = issue_certificate(cluster, &certificate, self.0);
         if let Ok(pairs) = &signed {
-            write(cluster, &certificate, secret.as_deref(), pairs)?;
+            write_secret(cluster, &certificate, secret.as_deref(), pairs)?;
         }
-        report(cluster, &kind, &certificate, signed.map(drop))?;
-        Ok(Again::No)
+        update_ready_condition(cluster, &kind, &certificate, signed.map(drop))?;
+        Ok(Requeue::No)
     }
 }
 
-fn condition<'a>(certificate: &'a Value, kind: &str) -> Option<&'a str> {
+fn condition_status<'a>(certificate: &'a Value, kind: &str) -> Option<&'a str> {
     let mut all = certificate.items("/status/conditions").iter();
     all.find(|it| it["type"] == kind)?["status"].as_str()
 }
 
 /// Issues a certificate and returns it with the CA certificate. An error has cert-manager's wording.
-fn sign(cluster: &Cluster, certificate: &Value, sign: Sign) -> Result<(Pair, String), String> {
+fn issue_certificate(
+    cluster: &ControllerClient,
+    certificate: &Value,
+    sign: SignFn,
+) -> Result<(PemKeyPair, String), String> {
     let (namespace, name) = (certificate.namespace(), certificate.text("/spec/issuerRef/name"));
-    let issuers = cluster.api().resource_of_kind(VERSION, "Issuer");
+    let issuers = cluster.api().resource_of_kind(API_VERSION, "Issuer");
     let issuer = issuers.and_then(|kind| cluster.get(&kind, namespace, name));
     let issuer = issuer.ok_or_else(|| {
         format!("Referenced \"Issuer\" not found: issuer.cert-manager.io \"{name}\" not found")
@@ -118,23 +126,23 @@ fn sign(cluster: &Cluster, certificate: &Value, sign: Sign) -> Result<(Pair, Str
     let secret = cluster.get(&SECRETS, namespace, issuer.text("/spec/ca/secretName"));
     let text = |key: &str| {
         let data = &secret.as_ref()?["data"][key];
-        String::from_utf8(bytes(data)?).ok()
+        String::from_utf8(decode_base64(data)?).ok()
     };
     let authority = text("tls.crt").zip(text("tls.key"));
     let (certificate_of_authority, key) = authority
         .ok_or_else(|| "Referenced issuer does not have a Ready status condition".to_owned())?;
-    let authority = Pair { certificate: certificate_of_authority.clone(), key };
+    let authority = PemKeyPair { certificate: certificate_of_authority.clone(), key };
     let names = ["/spec/dnsNames", "/spec/ipAddresses"];
     let names = names.iter().flat_map(|it| certificate.items(it));
     let names: Vec<String> = names.filter_map(|it| it.as_str().map(str::to_owned)).collect();
     Ok((sign(authority, &names, cluster.now())?, certificate_of_authority))
 }
 
-fn write(
-    cluster: &mut Cluster,
+fn write_secret(
+    cluster: &mut ControllerClient,
     certificate: &Value,
     secret: Option<&Value>,
-    (pair, authority): &(Pair, String),
+    (pair, authority): &(PemKeyPair, String),
 ) -> Result<(), ApiError> {
     let data = json!({"tls.crt": pair.certificate, "tls.key": pair.key, "ca.crt": authority});
     if let Some(secret) = secret {
@@ -154,8 +162,8 @@ fn write(
     cluster.create(&SECRETS, secret).map(drop)
 }
 
-fn report(
-    cluster: &mut Cluster,
+fn update_ready_condition(
+    cluster: &mut ControllerClient,
     kind: &Resource,
     certificate: &Value,
     signed: Result<(), String>,

@@ -9,14 +9,14 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    events::Recorder,
+    events::EventRecorder,
     object::{Key, Meta, controller_reference},
 };
 use crate::api::{ApiError, ApiServer, DeleteOptions, Propagation, Resource};
 
 /// A trace entry that records an action of a control plane component.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Note {
+pub struct TraceEntry {
     /// The component that acted, such as `statefulset-controller` or `kubelet/node-1`.
     pub who: String,
     /// A description of the action.
@@ -24,21 +24,21 @@ pub struct Note {
 }
 
 /// A controller's access to the API server, event recorder and trace during one reconcile.
-pub struct Cluster<'a> {
+pub struct ControllerClient<'a> {
     api: &'a mut ApiServer,
-    recorder: &'a mut Recorder,
-    notes: &'a mut Vec<Note>,
+    recorder: &'a mut EventRecorder,
+    notes: &'a mut Vec<TraceEntry>,
     now: Timestamp,
     manager: &'static str,
     who: String,
 }
 
-impl<'a> Cluster<'a> {
+impl<'a> ControllerClient<'a> {
     /// Creates a client for the component `who`, which writes as the field manager `manager` at time `now`.
     pub fn new(
         api: &'a mut ApiServer,
-        recorder: &'a mut Recorder,
-        notes: &'a mut Vec<Note>,
+        recorder: &'a mut EventRecorder,
+        notes: &'a mut Vec<TraceEntry>,
         now: Timestamp,
         manager: &'static str,
         who: impl Into<String>,
@@ -76,10 +76,10 @@ impl<'a> Cluster<'a> {
     ///
     /// Returns the API server's error.
     pub fn create(&mut self, resource: &Resource, object: Value) -> Result<Arc<Value>, ApiError> {
-        let about = format!("create {} {}", resource.singular, Key::of(&object));
-        let api = self.api.admitting(self.manager);
+        let about = format!("create {} {}", resource.singular, Key::from_object(&object));
+        let api = self.api.check_outage(self.manager);
         let result = api.and_then(|api| api.create(self.now, self.manager, resource, object));
-        self.noted(&about, result)
+        self.trace_result(&about, result)
     }
 
     /// Replaces an object, except for its status.
@@ -88,7 +88,7 @@ impl<'a> Cluster<'a> {
     ///
     /// Returns the API server's error, such as a conflict if the object changed after it was read.
     pub fn update(&mut self, resource: &Resource, object: Value) -> Result<Arc<Value>, ApiError> {
-        self.update_part(resource, "", object)
+        self.update_subresource(resource, "", object)
     }
 
     /// Replaces the status of an object.
@@ -101,7 +101,7 @@ impl<'a> Cluster<'a> {
         resource: &Resource,
         object: Value,
     ) -> Result<Arc<Value>, ApiError> {
-        self.update_part(resource, "status", object)
+        self.update_subresource(resource, "status", object)
     }
 
     /// Updates an object through `subresource`, or directly if that is empty.
@@ -109,19 +109,19 @@ impl<'a> Cluster<'a> {
     /// # Errors
     ///
     /// Returns the API server's error, such as a conflict if the object changed after it was read.
-    pub fn update_part(
+    pub fn update_subresource(
         &mut self,
         resource: &Resource,
         subresource: &str,
         object: Value,
     ) -> Result<Arc<Value>, ApiError> {
         let part = if subresource.is_empty() { "" } else { "/" };
-        let key = Key::of(&object);
+        let key = Key::from_object(&object);
         let about = format!("update {}{part}{subresource} {key}", resource.singular);
-        let api = self.api.admitting(self.manager);
+        let api = self.api.check_outage(self.manager);
         let result =
             api.and_then(|api| api.update(self.now, self.manager, resource, subresource, object));
-        self.noted(&about, result)
+        self.trace_result(&about, result)
     }
 
     /// Deletes an object with a UID precondition and background propagation.
@@ -165,10 +165,10 @@ impl<'a> Cluster<'a> {
         options: &DeleteOptions,
     ) -> Result<Arc<Value>, ApiError> {
         let about = format!("delete {} {}", resource.singular, Key::new(namespace, name));
-        let api = self.api.admitting(self.manager);
+        let api = self.api.check_outage(self.manager);
         let result = api
             .and_then(|api| api.delete(self.now, self.manager, resource, namespace, name, options));
-        self.noted(&about, result)
+        self.trace_result(&about, result)
     }
 
     /// Adds a controller reference to `owner` to an object that has none.
@@ -211,17 +211,17 @@ impl<'a> Cluster<'a> {
     }
 
     /// Records a normal event about an object.
-    pub fn event(&mut self, about: &Value, reason: &str, message: &str) {
+    pub fn record_event(&mut self, about: &Value, reason: &str, message: &str) {
         self.recorder.record(self.api, self.now, about, ("Normal", reason), message);
     }
 
     /// Records a warning event about an object.
-    pub fn warning(&mut self, about: &Value, reason: &str, message: &str) {
+    pub fn record_warning(&mut self, about: &Value, reason: &str, message: &str) {
         self.recorder.record(self.api, self.now, about, ("Warning", reason), message);
     }
 
     /// Records an event about one container of a pod.
-    pub fn container_event(
+    pub fn record_container_event(
         &mut self,
         pod: &Value,
         container: &str,
@@ -229,18 +229,18 @@ impl<'a> Cluster<'a> {
         message: &str,
     ) {
         let field = format!("spec.containers{{{container}}}");
-        self.recorder.record_about(self.api, self.now, pod, &field, (kind, reason), message);
+        self.recorder.record_for_field(self.api, self.now, pod, &field, (kind, reason), message);
     }
 
     /// Adds a line to the trace.
-    pub fn note(&mut self, what: impl Display) {
-        self.notes.push(Note { who: self.who.clone(), what: what.to_string() });
+    pub fn trace(&mut self, what: impl Display) {
+        self.notes.push(TraceEntry { who: self.who.clone(), what: what.to_string() });
     }
 
-    fn noted<T>(&mut self, about: &str, result: Result<T, ApiError>) -> Result<T, ApiError> {
+    fn trace_result<T>(&mut self, about: &str, result: Result<T, ApiError>) -> Result<T, ApiError> {
         match &result {
-            Ok(_) => self.note(about),
-            Err(error) => self.note(format_args!("{about}: {error}")),
+            Ok(_) => self.trace(about),
+            Err(error) => self.trace(format_args!("{about}: {error}")),
         }
         result
     }

@@ -9,14 +9,14 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
 
 use super::{
-    cluster::Cluster,
-    object::{Key, Meta, set_condition, time_at},
+    cluster::ControllerClient,
+    object::{Key, Meta, set_condition, timestamp_from_json},
     pods,
-    queue::{Again, Controller},
+    queue::{Controller, Requeue},
     selector,
 };
 use crate::api::{
-    ApiError, ApiServer, Changed,
+    ApiError, ApiServer, ObjectChange,
     resource::{POD_DISRUPTION_BUDGETS, PODS, STATEFUL_SETS},
 };
 
@@ -25,46 +25,50 @@ const DELETION_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 /// The controller that updates the status of each PodDisruptionBudget.
 #[derive(Debug, Default)]
-pub struct Disruption;
+pub struct DisruptionController;
 
-impl Controller for Disruption {
+impl Controller for DisruptionController {
     fn name(&self) -> &'static str {
         "disruption-controller"
     }
 
-    fn affected(&mut self, change: &Changed, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
         let object = &change.object;
-        if change.is_of(&POD_DISRUPTION_BUDGETS) {
-            return vec![Key::of(object)];
+        if change.is_for_resource(&POD_DISRUPTION_BUDGETS) {
+            return vec![Key::from_object(object)];
         }
         // Like the real controller, this one does not watch StatefulSets: every relevant change also changes their
         // pods.
-        if !change.is_of(&PODS) {
+        if !change.is_for_resource(&PODS) {
             return Vec::new();
         }
         api.list(&POD_DISRUPTION_BUDGETS, Some(object.namespace()))
             .iter()
-            .filter(|budget| covers(budget, object))
-            .map(|budget| Key::of(budget))
+            .filter(|budget| budget_selects_pod(budget, object))
+            .map(|budget| Key::from_object(budget))
             .collect()
     }
 
-    fn reconcile(&mut self, cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError> {
+    fn reconcile(
+        &mut self,
+        cluster: &mut ControllerClient,
+        key: &Key,
+    ) -> Result<Requeue, ApiError> {
         let found = cluster.get(&POD_DISRUPTION_BUDGETS, &key.namespace, &key.name);
         let Some(budget) = found else {
-            return Ok(Again::No);
+            return Ok(Requeue::No);
         };
         let pods: Vec<Arc<Value>> = cluster
             .list(&PODS, Some(&key.namespace))
             .into_iter()
-            .filter(|pod| covers(&budget, pod))
+            .filter(|pod| budget_selects_pod(&budget, pod))
             .collect();
         if pods.is_empty() {
-            cluster.event(&budget, "NoPods", "No matching pods found");
+            cluster.record_event(&budget, "NoPods", "No matching pods found");
         }
         let now = cluster.now();
-        let expected = expected(cluster.api(), &budget, &pods);
-        let (disrupted, again) = still_disrupted(&budget, &pods, now);
+        let expected = expected_pod_counts(cluster.api(), &budget, &pods);
+        let (disrupted, again) = pending_disruptions(&budget, &pods, now);
         let healthy = pods
             .iter()
             .filter(|pod| pods::is_ready(pod) && !pod.is_terminating())
@@ -73,9 +77,9 @@ impl Controller for Disruption {
         let healthy = i64::try_from(healthy).unwrap_or(i64::MAX);
         if let Err(why) = &expected {
             let message = format!("Failed to calculate the number of expected pods: {why}");
-            cluster.warning(&budget, "CalculateExpectedPodCountFailed", &message);
+            cluster.record_warning(&budget, "CalculateExpectedPodCountFailed", &message);
         }
-        let status = status(&budget, expected, healthy, disrupted, now);
+        let status = budget_status(&budget, expected, healthy, disrupted, now);
         if status != budget["status"] {
             let mut updated = (*budget).clone();
             updated["status"] = status;
@@ -85,36 +89,43 @@ impl Controller for Disruption {
     }
 }
 
-fn covers(budget: &Value, pod: &Value) -> bool {
+fn budget_selects_pod(budget: &Value, pod: &Value) -> bool {
     selector::selects(&budget["spec"]["selector"], &pod["metadata"]["labels"])
 }
 
 /// Returns a budget's `expectedPods` and `desiredHealthy`.
-fn expected(api: &ApiServer, budget: &Value, pods: &[Arc<Value>]) -> Result<(i64, i64), String> {
+fn expected_pod_counts(
+    api: &ApiServer,
+    budget: &Value,
+    pods: &[Arc<Value>],
+) -> Result<(i64, i64), String> {
     let spec = &budget["spec"];
     if let Some(least) = spec["minAvailable"].as_i64() {
         let count = i64::try_from(pods.len()).unwrap_or(i64::MAX);
         return Ok((count, least));
     }
     if !spec["minAvailable"].is_null() {
-        let scale = scale(api, pods)?;
-        return Ok((scale, portion(&spec["minAvailable"], scale)));
+        let scale = expected_scale(api, pods)?;
+        return Ok((scale, resolve_int_or_percent(&spec["minAvailable"], scale)));
     }
     if !spec["maxUnavailable"].is_null() {
-        let scale = scale(api, pods)?;
-        return Ok((scale, (scale - portion(&spec["maxUnavailable"], scale)).max(0)));
+        let scale = expected_scale(api, pods)?;
+        return Ok((
+            scale,
+            (scale - resolve_int_or_percent(&spec["maxUnavailable"], scale)).max(0),
+        ));
     }
     Ok((0, 0))
 }
 
 /// Resolves an integer or a percentage of `total`, rounding up.
-fn portion(value: &Value, total: i64) -> i64 {
+fn resolve_int_or_percent(value: &Value, total: i64) -> i64 {
     let percent = || value.as_str()?.strip_suffix('%')?.parse::<i64>().ok();
     value.as_i64().or_else(|| percent().map(|percent| (percent * total + 99) / 100)).unwrap_or(0)
 }
 
 /// Returns the sum of the desired replicas of the StatefulSets that own these pods.
-fn scale(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, String> {
+fn expected_scale(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, String> {
     let mut scales = BTreeMap::new();
     for pod in pods {
         let owner = pod
@@ -133,29 +144,29 @@ fn scale(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, String> {
 }
 
 /// Returns the `disruptedPods` entries whose pods are not terminating yet, and when the first entry expires.
-fn still_disrupted(
+fn pending_disruptions(
     budget: &Value,
     pods: &[Arc<Value>],
     now: Timestamp,
-) -> (Map<String, Value>, Again) {
+) -> (Map<String, Value>, Requeue) {
     let mut disrupted = Map::new();
-    let mut again = Again::No;
+    let mut again = Requeue::No;
     let known = budget["status"]["disruptedPods"].as_object();
     for (name, at) in known.into_iter().flatten() {
         let pod = pods.iter().find(|pod| pod.name() == name);
-        let until = time_at(at).map(|at| at + DELETION_TIMEOUT);
+        let until = timestamp_from_json(at).map(|at| at + DELETION_TIMEOUT);
         if let (Some(pod), Some(until)) = (pod, until)
             && !pod.is_terminating()
             && until > now
         {
-            again = again.or(Again::At(until));
+            again = again.earliest(Requeue::At(until));
             disrupted.insert(name.clone(), at.clone());
         }
     }
     (disrupted, again)
 }
 
-fn status(
+fn budget_status(
     budget: &Value,
     expected: Result<(i64, i64), String>,
     healthy: i64,

@@ -8,17 +8,17 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::object::{Meta, stamp};
+use super::object::{Meta, timestamp_to_json};
 use crate::api::{ApiServer, resource::EVENTS};
 
-const BURST: f64 = 25.0;
+const MAX_EVENT_BURST: f64 = 25.0;
 const REFILL_PER_SECOND: f64 = 1.0 / 300.0;
 /// How long an Event is deduplicated after its last occurrence. A later one creates a new Event.
-const FORGET_AFTER: SignedDuration = SignedDuration::from_mins(10);
+const DEDUPLICATION_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
 /// The set of Event fields that a component uses for counts and timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Style {
+pub enum EventStyle {
     /// `source`, `count`, `firstTimestamp` and `lastTimestamp`: controllers and kubelets.
     Counted,
     /// `eventTime` and `series`: the scheduler.
@@ -27,32 +27,32 @@ pub enum Style {
 
 /// Records the events of one component.
 #[derive(Debug)]
-pub struct Recorder {
+pub struct EventRecorder {
     component: String,
     host: String,
-    style: Style,
-    known: BTreeMap<String, Known>,
-    budgets: BTreeMap<String, Budget>,
+    style: EventStyle,
+    known: BTreeMap<String, RecordedEvent>,
+    budgets: BTreeMap<String, TokenBucket>,
     written: u64,
 }
 
 #[derive(Debug)]
-struct Known {
+struct RecordedEvent {
     name: String,
     count: u64,
     last: Timestamp,
 }
 
 #[derive(Debug)]
-struct Budget {
+struct TokenBucket {
     tokens: f64,
     at: Timestamp,
 }
 
-impl Recorder {
+impl EventRecorder {
     /// Creates a recorder for `component`. `host` is its node, or empty.
     #[must_use]
-    pub fn new(component: &str, host: &str, style: Style) -> Self {
+    pub fn new(component: &str, host: &str, style: EventStyle) -> Self {
         Self {
             component: component.to_owned(),
             host: host.to_owned(),
@@ -72,11 +72,11 @@ impl Recorder {
         what: (&str, &str),
         message: &str,
     ) {
-        self.record_about(api, now, about, "", what, message);
+        self.record_for_field(api, now, about, "", what, message);
     }
 
     /// Records an Event about the part of an object at the field path `field`.
-    pub fn record_about(
+    pub fn record_for_field(
         &mut self,
         api: &mut ApiServer,
         now: Timestamp,
@@ -85,28 +85,30 @@ impl Recorder {
         (kind, reason): (&str, &str),
         message: &str,
     ) {
-        if !self.may_speak(about.uid(), now) {
+        if !self.try_take_token(about.uid(), now) {
             return;
         }
-        self.forget(now);
+        self.prune_expired(now);
         let key = [about.uid(), field, kind, reason, message].join("\n");
-        if self.repeat(api, now, about, &key) {
+        if self.increment_existing(api, now, about, &key) {
             return;
         }
-        let event = self.event(now, about, field, (kind, reason), message);
+        let event = self.build_event(now, about, field, (kind, reason), message);
         let name = event.name().to_owned();
         // Failures to write an Event are ignored, as in client-go.
         if api.create(now, &self.component, &EVENTS, event).is_ok() {
-            let known = Known { name, count: 1, last: now };
+            let known = RecordedEvent { name, count: 1, last: now };
             self.known.insert(key, known);
         }
     }
 
-    fn may_speak(&mut self, uid: &str, now: Timestamp) -> bool {
-        let budget =
-            self.budgets.entry(uid.to_owned()).or_insert(Budget { tokens: BURST, at: now });
+    fn try_take_token(&mut self, uid: &str, now: Timestamp) -> bool {
+        let budget = self
+            .budgets
+            .entry(uid.to_owned())
+            .or_insert(TokenBucket { tokens: MAX_EVENT_BURST, at: now });
         let refill = now.duration_since(budget.at).as_secs_f64() * REFILL_PER_SECOND;
-        budget.tokens = (budget.tokens + refill).min(BURST);
+        budget.tokens = (budget.tokens + refill).min(MAX_EVENT_BURST);
         budget.at = now;
         let may = budget.tokens >= 1.0;
         if may {
@@ -115,38 +117,44 @@ impl Recorder {
         may
     }
 
-    fn forget(&mut self, now: Timestamp) {
-        self.known.retain(|_, known| now.duration_since(known.last) <= FORGET_AFTER);
+    fn prune_expired(&mut self, now: Timestamp) {
+        self.known.retain(|_, known| now.duration_since(known.last) <= DEDUPLICATION_PERIOD);
         self.budgets.retain(|_, budget| {
             let refilled = now.duration_since(budget.at).as_secs_f64() * REFILL_PER_SECOND;
-            budget.tokens + refilled < BURST
+            budget.tokens + refilled < MAX_EVENT_BURST
         });
     }
 
-    fn repeat(&mut self, api: &mut ApiServer, now: Timestamp, about: &Value, key: &str) -> bool {
+    fn increment_existing(
+        &mut self,
+        api: &mut ApiServer,
+        now: Timestamp,
+        about: &Value,
+        key: &str,
+    ) -> bool {
         let Some(known) = self.known.get_mut(key) else {
             return false;
         };
-        let Some(event) = api.get(&EVENTS, namespace_of(about), &known.name) else {
+        let Some(event) = api.get(&EVENTS, event_namespace(about), &known.name) else {
             return false;
         };
         known.count += 1;
         known.last = now;
         let mut event = (*event).clone();
         match self.style {
-            Style::Counted => {
+            EventStyle::Counted => {
                 event["count"] = known.count.into();
-                event["lastTimestamp"] = stamp(now);
+                event["lastTimestamp"] = timestamp_to_json(now);
             }
-            Style::Series => {
-                let at = micros(now);
+            EventStyle::Series => {
+                let at = format_micro_time(now);
                 event["series"] = json!({"count": known.count, "lastObservedTime": at});
             }
         }
         api.update(now, &self.component, &EVENTS, "", event).is_ok()
     }
 
-    fn event(
+    fn build_event(
         &mut self,
         now: Timestamp,
         about: &Value,
@@ -170,25 +178,25 @@ impl Recorder {
         let mut event = json!({
             "apiVersion": "v1", "kind": "Event",
             "metadata": {
-                "name": format!("{}.{unique:x}", about.name()), "namespace": namespace_of(about),
+                "name": format!("{}.{unique:x}", about.name()), "namespace": event_namespace(about),
             },
             "involvedObject": involved, "type": kind, "reason": reason, "message": message,
             "reportingComponent": self.component, "reportingInstance": self.host,
         });
         match self.style {
-            Style::Counted => {
+            EventStyle::Counted => {
                 event["source"] = json!({"component": self.component});
                 if !self.host.is_empty() {
                     event["source"]["host"] = self.host.clone().into();
                 }
                 event["count"] = 1.into();
-                event["firstTimestamp"] = stamp(now);
-                event["lastTimestamp"] = stamp(now);
+                event["firstTimestamp"] = timestamp_to_json(now);
+                event["lastTimestamp"] = timestamp_to_json(now);
                 event["eventTime"] = Value::Null;
             }
-            Style::Series => {
-                event["eventTime"] = micros(now);
-                event["action"] = action(reason).into();
+            EventStyle::Series => {
+                event["eventTime"] = format_micro_time(now);
+                event["action"] = scheduler_action(reason).into();
                 event["firstTimestamp"] = Value::Null;
                 event["lastTimestamp"] = Value::Null;
                 event["source"] = json!({});
@@ -198,19 +206,19 @@ impl Recorder {
     }
 }
 
-fn action(reason: &str) -> &'static str {
+fn scheduler_action(reason: &str) -> &'static str {
     match reason {
         "Scheduled" => "Binding",
         _ => "Scheduling",
     }
 }
 
-fn micros(at: Timestamp) -> Value {
+fn format_micro_time(at: Timestamp) -> Value {
     at.strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string().into()
 }
 
 /// Returns the namespace for Events about an object, which is `default` if it is cluster-scoped.
-fn namespace_of(about: &Value) -> &str {
+fn event_namespace(about: &Value) -> &str {
     match about.namespace() {
         "" => "default",
         namespace => namespace,
@@ -234,7 +242,7 @@ mod tests {
         (*api.create(at(0), "test", &PODS, pod).unwrap()).clone()
     }
 
-    fn counts(api: &ApiServer) -> Vec<(String, u64)> {
+    fn event_counts(api: &ApiServer) -> Vec<(String, u64)> {
         let events = api.list(&EVENTS, Some("default"));
         let of = |event: &Value| {
             (event.text("/message").to_owned(), event["count"].as_u64().unwrap_or(0))
@@ -246,41 +254,41 @@ mod tests {
     fn a_repeated_event_is_counted_and_not_written_again() {
         let mut api = ApiServer::new(1);
         let pod = pod(&mut api);
-        let mut recorder = Recorder::new("kubelet", "node-1", Style::Counted);
+        let mut recorder = EventRecorder::new("kubelet", "node-1", EventStyle::Counted);
         for second in 0..3 {
             recorder.record(&mut api, at(second), &pod, ("Warning", "Unhealthy"), "503");
         }
         recorder.record(&mut api, at(3), &pod, ("Warning", "Unhealthy"), "refused");
-        assert_eq!(counts(&api), [("503".to_owned(), 3), ("refused".to_owned(), 1)]);
+        assert_eq!(event_counts(&api), [("503".to_owned(), 3), ("refused".to_owned(), 1)]);
         let event = &api.list(&EVENTS, Some("default"))[0];
-        assert_eq!(event["firstTimestamp"], stamp(at(0)));
-        assert_eq!(event["lastTimestamp"], stamp(at(2)));
+        assert_eq!(event["firstTimestamp"], timestamp_to_json(at(0)));
+        assert_eq!(event["lastTimestamp"], timestamp_to_json(at(2)));
         assert_eq!(event.text("/source/host"), "node-1");
     }
 
     #[test]
-    fn after_25_events_about_an_object_one_in_five_minutes_comes_through() {
+    fn events_are_rate_limited_after_a_burst_of_25() {
         let mut api = ApiServer::new(1);
         let pod = pod(&mut api);
-        let mut recorder = Recorder::new("kubelet", "node-1", Style::Counted);
+        let mut recorder = EventRecorder::new("kubelet", "node-1", EventStyle::Counted);
         for second in 0..60 {
             recorder.record(&mut api, at(second), &pod, ("Warning", "Unhealthy"), "503");
         }
-        assert_eq!(counts(&api), [("503".to_owned(), 25)]);
+        assert_eq!(event_counts(&api), [("503".to_owned(), 25)]);
         recorder.record(&mut api, at(301), &pod, ("Warning", "Unhealthy"), "503");
-        assert_eq!(counts(&api), [("503".to_owned(), 26)]);
+        assert_eq!(event_counts(&api), [("503".to_owned(), 26)]);
     }
 
     #[test]
-    fn an_event_comes_back_after_it_was_deleted() {
+    fn a_deleted_event_is_recreated() {
         let mut api = ApiServer::new(1);
         let pod = pod(&mut api);
-        let mut recorder = Recorder::new("kubelet", "node-1", Style::Counted);
+        let mut recorder = EventRecorder::new("kubelet", "node-1", EventStyle::Counted);
         recorder.record(&mut api, at(0), &pod, ("Normal", "Started"), "x");
         let name = api.list(&EVENTS, Some("default"))[0].name().to_owned();
         let options = crate::api::DeleteOptions::default();
         api.delete(at(1), "test", &EVENTS, "default", &name, &options).unwrap();
         recorder.record(&mut api, at(2), &pod, ("Normal", "Started"), "x");
-        assert_eq!(counts(&api), [("x".to_owned(), 1)]);
+        assert_eq!(event_counts(&api), [("x".to_owned(), 1)]);
     }
 }

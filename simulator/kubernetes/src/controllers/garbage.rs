@@ -10,64 +10,69 @@ use std::{
 use serde_json::Value;
 
 use super::{
-    cluster::Cluster,
+    cluster::ControllerClient,
     object::{Key, Meta, Owner, remove_finalizer},
-    queue::{Again, Controller},
+    queue::{Controller, Requeue},
 };
-use crate::api::{ApiError, ApiServer, Changed, DeleteOptions, Propagation, Resource};
+use crate::api::{ApiError, ApiServer, DeleteOptions, ObjectChange, Propagation, Resource};
 
-const FOREGROUND: &str = "foregroundDeletion";
-const ORPHAN: &str = "orphan";
+const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
+const ORPHAN_FINALIZER: &str = "orphan";
 
 /// The garbage collector controller. It builds an index from owner UID to dependents out of the changes it observes.
 #[derive(Debug, Default)]
-pub struct Garbage {
+pub struct GarbageCollector {
     dependents: BTreeMap<String, BTreeSet<Key>>,
 }
 
-impl Controller for Garbage {
+impl Controller for GarbageCollector {
     fn name(&self) -> &'static str {
         "garbage-collector"
     }
 
-    fn affected(&mut self, change: &Changed, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
         let object = &change.object;
-        let this = qualified(change.resource_id(), object);
+        let this = qualified_key(change.resource_id(), object);
         let owners = object.owners();
-        self.index(change, &this, &owners);
+        self.update_index(change, &this, &owners);
         if change.deleted {
             let mut keys: Vec<Key> =
                 self.dependents.remove(object.uid()).into_iter().flatten().collect();
             // An owner in foreground deletion may have been waiting for this dependent.
-            keys.extend(owners.iter().filter_map(|owner| waiting_owner(api, object, owner)));
+            keys.extend(owners.iter().filter_map(|owner| foreground_owner_key(api, object, owner)));
             return keys;
         }
-        let ends = object.has_finalizer(FOREGROUND) || object.has_finalizer(ORPHAN);
+        let ends =
+            object.has_finalizer(FOREGROUND_FINALIZER) || object.has_finalizer(ORPHAN_FINALIZER);
         if (object.is_terminating() && ends) || !owners.is_empty() {
             return vec![this];
         }
         Vec::new()
     }
 
-    fn reconcile(&mut self, cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError> {
-        let Some((resource, object)) = find(cluster.api(), key) else {
-            return Ok(Again::No);
+    fn reconcile(
+        &mut self,
+        cluster: &mut ControllerClient,
+        key: &Key,
+    ) -> Result<Requeue, ApiError> {
+        let Some((resource, object)) = find_by_key(cluster.api(), key) else {
+            return Ok(Requeue::No);
         };
         if object.is_terminating() {
-            if object.has_finalizer(FOREGROUND) {
+            if object.has_finalizer(FOREGROUND_FINALIZER) {
                 self.delete_dependents(cluster, &resource, &object)?;
-            } else if object.has_finalizer(ORPHAN) {
+            } else if object.has_finalizer(ORPHAN_FINALIZER) {
                 self.orphan_dependents(cluster, &resource, &object)?;
             }
-            return Ok(Again::No);
+            return Ok(Requeue::No);
         }
-        self.collect(cluster, &resource, &object)?;
-        Ok(Again::No)
+        self.delete_if_unowned(cluster, &resource, &object)?;
+        Ok(Requeue::No)
     }
 }
 
-impl Garbage {
-    fn index(&mut self, change: &Changed, this: &Key, owners: &[Owner]) {
+impl GarbageCollector {
+    fn update_index(&mut self, change: &ObjectChange, this: &Key, owners: &[Owner]) {
         let before = change.previous.as_ref().map(|previous| previous.owners());
         for owner in before.into_iter().flatten() {
             if let Some(keys) = self.dependents.get_mut(&owner.uid) {
@@ -83,23 +88,25 @@ impl Garbage {
 
     fn dependents_of(&self, api: &ApiServer, uid: &str) -> Vec<(Arc<Resource>, Arc<Value>)> {
         let keys = self.dependents.get(uid).into_iter().flatten();
-        keys.filter_map(|key| find(api, key)).collect()
+        keys.filter_map(|key| find_by_key(api, key)).collect()
     }
 
     /// Deletes an object if all its owners are gone or in foreground deletion. Otherwise removes only the references to
     /// such owners.
-    fn collect(
+    fn delete_if_unowned(
         &self,
-        cluster: &mut Cluster,
+        cluster: &mut ControllerClient,
         resource: &Resource,
         object: &Value,
     ) -> Result<(), ApiError> {
         let owners = object.owners();
         let (mut solid, mut lost, mut waiting) = (false, Vec::new(), Vec::new());
         for owner in &owners {
-            match owner_of(cluster.api(), object, owner)? {
+            match resolve_owner(cluster.api(), object, owner)? {
                 None => lost.push(owner.uid.as_str()),
-                Some(found) if found.is_terminating() && found.has_finalizer(FOREGROUND) => {
+                Some(found)
+                    if found.is_terminating() && found.has_finalizer(FOREGROUND_FINALIZER) =>
+                {
                     waiting.push(owner.uid.as_str());
                 }
                 Some(_) => solid = true,
@@ -119,10 +126,10 @@ impl Garbage {
         let has_dependents = !self.dependents_of(cluster.api(), object.uid()).is_empty();
         let foreground = !waiting.is_empty() && has_dependents;
         let options = DeleteOptions {
-            propagation: Some(match (foreground, object.has_finalizer(ORPHAN)) {
+            propagation: Some(match (foreground, object.has_finalizer(ORPHAN_FINALIZER)) {
                 (true, _) => Propagation::Foreground,
                 (_, true) => Propagation::Orphan,
-                _ if object.has_finalizer(FOREGROUND) => Propagation::Foreground,
+                _ if object.has_finalizer(FOREGROUND_FINALIZER) => Propagation::Foreground,
                 _ => Propagation::Background,
             }),
             uid: Some(object.uid().to_owned()),
@@ -138,14 +145,14 @@ impl Garbage {
     /// it.
     fn delete_dependents(
         &self,
-        cluster: &mut Cluster,
+        cluster: &mut ControllerClient,
         resource: &Resource,
         object: &Value,
     ) -> Result<(), ApiError> {
         let dependents = self.dependents_of(cluster.api(), object.uid());
         for (kind, dependent) in &dependents {
             if !dependent.is_terminating() {
-                self.collect(cluster, kind, dependent)?;
+                self.delete_if_unowned(cluster, kind, dependent)?;
             }
         }
         let left = self.dependents_of(cluster.api(), object.uid());
@@ -156,25 +163,25 @@ impl Garbage {
         if blocked {
             return Ok(());
         }
-        release(cluster, resource, object, FOREGROUND)
+        update_without_finalizer(cluster, resource, object, FOREGROUND_FINALIZER)
     }
 
     /// Removes the object's owner reference from its dependents, then removes its `orphan` finalizer.
     fn orphan_dependents(
         &self,
-        cluster: &mut Cluster,
+        cluster: &mut ControllerClient,
         resource: &Resource,
         object: &Value,
     ) -> Result<(), ApiError> {
         for (kind, dependent) in self.dependents_of(cluster.api(), object.uid()) {
             cluster.release(&kind, &dependent, object.uid())?;
         }
-        release(cluster, resource, object, ORPHAN)
+        update_without_finalizer(cluster, resource, object, ORPHAN_FINALIZER)
     }
 }
 
-fn release(
-    cluster: &mut Cluster,
+fn update_without_finalizer(
+    cluster: &mut ControllerClient,
     resource: &Resource,
     object: &Value,
     finalizer: &str,
@@ -185,11 +192,11 @@ fn release(
 }
 
 /// Returns a queue key that includes the resource, because owners and dependents can be of any kind.
-fn qualified(resource_id: &str, object: &Value) -> Key {
+fn qualified_key(resource_id: &str, object: &Value) -> Key {
     Key::new(object.namespace(), &format!("{resource_id} {}", object.name()))
 }
 
-fn find(api: &ApiServer, key: &Key) -> Option<(Arc<Resource>, Arc<Value>)> {
+fn find_by_key(api: &ApiServer, key: &Key) -> Option<(Arc<Resource>, Arc<Value>)> {
     let (id, name) = key.name.split_once(' ')?;
     let resource = api.resources().into_iter().find(|resource| resource.id == id)?;
     let object = api.get(&resource, &key.namespace, name)?;
@@ -197,7 +204,7 @@ fn find(api: &ApiServer, key: &Key) -> Option<(Arc<Resource>, Arc<Value>)> {
 }
 
 /// Returns the owner that a reference points to, or `None` if no object with that name and UID exists.
-fn owner_of(
+fn resolve_owner(
     api: &ApiServer,
     dependent: &Value,
     owner: &Owner,
@@ -214,9 +221,9 @@ fn owner_of(
     Ok(found.filter(|found| found.uid() == owner.uid))
 }
 
-fn waiting_owner(api: &ApiServer, dependent: &Value, owner: &Owner) -> Option<Key> {
-    let found = owner_of(api, dependent, owner).ok()??;
-    let waits = found.is_terminating() && found.has_finalizer(FOREGROUND);
+fn foreground_owner_key(api: &ApiServer, dependent: &Value, owner: &Owner) -> Option<Key> {
+    let found = resolve_owner(api, dependent, owner).ok()??;
+    let waits = found.is_terminating() && found.has_finalizer(FOREGROUND_FINALIZER);
     let resource = api.resource_of_kind(&owner.api_version, &owner.kind)?;
-    waits.then(|| qualified(&resource.id, &found))
+    waits.then(|| qualified_key(&resource.id, &found))
 }

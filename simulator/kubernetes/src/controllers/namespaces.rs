@@ -8,24 +8,26 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{
-    cluster::Cluster,
+    cluster::ControllerClient,
     object::{Key, Meta},
-    queue::{Again, Controller},
+    queue::{Controller, Requeue},
 };
-use crate::api::{ApiError, ApiServer, Changed, DeleteOptions, Propagation, resource::NAMESPACES};
+use crate::api::{
+    ApiError, ApiServer, DeleteOptions, ObjectChange, Propagation, resource::NAMESPACES,
+};
 
 /// The controller that empties and finalizes terminating namespaces.
 #[derive(Debug, Default)]
-pub struct Namespaces;
+pub struct NamespaceController;
 
-impl Controller for Namespaces {
+impl Controller for NamespaceController {
     fn name(&self) -> &'static str {
         "namespace-controller"
     }
 
-    fn affected(&mut self, change: &Changed, api: &ApiServer) -> Vec<Key> {
-        if change.is_of(&NAMESPACES) {
-            return vec![Key::of(&change.object)];
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
+        if change.is_for_resource(&NAMESPACES) {
+            return vec![Key::from_object(&change.object)];
         }
         let namespace = change.object.namespace();
         let emptying =
@@ -37,41 +39,45 @@ impl Controller for Namespaces {
         }
     }
 
-    fn reconcile(&mut self, cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError> {
+    fn reconcile(
+        &mut self,
+        cluster: &mut ControllerClient,
+        key: &Key,
+    ) -> Result<Requeue, ApiError> {
         let Some(namespace) = cluster.get(&NAMESPACES, "", &key.name) else {
-            return Ok(Again::No);
+            return Ok(Requeue::No);
         };
         if !namespace.is_terminating() {
-            return Ok(Again::No);
+            return Ok(Requeue::No);
         }
         if namespace.text("/status/phase") != "Terminating" {
             let mut marked = (*namespace).clone();
             marked["status"]["phase"] = "Terminating".into();
             cluster.update_status(&NAMESPACES, marked)?;
         }
-        let left = empty(cluster, &key.name)?;
-        tell(cluster, &key.name, &left)?;
-        if left.is_nothing() && !namespace.items("/spec/finalizers").is_empty() {
+        let left = delete_contents(cluster, &key.name)?;
+        update_conditions(cluster, &key.name, &left)?;
+        if left.is_empty() && !namespace.items("/spec/finalizers").is_empty() {
             let live = cluster.get(&NAMESPACES, "", &key.name);
             let mut released = live.map_or_else(|| (*namespace).clone(), |live| (*live).clone());
             released["spec"]["finalizers"] = serde_json::json!([]);
-            cluster.update_part(&NAMESPACES, "finalize", released)?;
+            cluster.update_subresource(&NAMESPACES, "finalize", released)?;
         }
-        Ok(Again::No)
+        Ok(Requeue::No)
     }
 }
 
 /// The objects and finalizers that remain in a terminating namespace.
 #[derive(Debug, Default)]
-struct Left {
+struct RemainingContent {
     /// The number of remaining objects, keyed by `RESOURCE.GROUP`.
     objects: BTreeMap<String, usize>,
     /// The number of remaining objects that have each finalizer.
     finalizers: BTreeMap<String, usize>,
 }
 
-impl Left {
-    fn is_nothing(&self) -> bool {
+impl RemainingContent {
+    fn is_empty(&self) -> bool {
         self.objects.is_empty()
     }
 
@@ -129,7 +135,11 @@ impl Left {
 }
 
 /// Writes the remaining content to the namespace's status conditions, if they have changed.
-fn tell(cluster: &mut Cluster, name: &str, left: &Left) -> Result<(), ApiError> {
+fn update_conditions(
+    cluster: &mut ControllerClient,
+    name: &str,
+    left: &RemainingContent,
+) -> Result<(), ApiError> {
     let Some(live) = cluster.get(&NAMESPACES, "", name) else {
         return Ok(());
     };
@@ -155,11 +165,14 @@ fn tell(cluster: &mut Cluster, name: &str, left: &Left) -> Result<(), ApiError> 
 }
 
 /// Deletes all objects in a namespace, and returns those that remain.
-fn empty(cluster: &mut Cluster, namespace: &str) -> Result<Left, ApiError> {
+fn delete_contents(
+    cluster: &mut ControllerClient,
+    namespace: &str,
+) -> Result<RemainingContent, ApiError> {
     let resources = cluster.api().resources();
     let options =
         DeleteOptions { propagation: Some(Propagation::Background), ..DeleteOptions::default() };
-    let mut left = Left::default();
+    let mut left = RemainingContent::default();
     for resource in resources.iter().filter(|resource| resource.namespaced) {
         for object in cluster.list(resource, Some(namespace)) {
             if !object.is_terminating() {

@@ -12,26 +12,26 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::{
-    cluster::Cluster,
-    object::{Key, Meta, set_condition, stamp, time_at},
+    cluster::ControllerClient,
+    object::{Key, Meta, set_condition, timestamp_from_json, timestamp_to_json},
     pods,
-    queue::{Again, Controller},
+    queue::{Controller, Requeue},
     scheduler::tolerations,
     timings::Timings,
 };
 use crate::api::{
-    ApiError, ApiServer, Changed, DeleteOptions,
+    ApiError, ApiServer, DeleteOptions, ObjectChange,
     resource::{NODES, PODS},
 };
 
-const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
-const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
-const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
+const UNREACHABLE_TAINT: &str = "node.kubernetes.io/unreachable";
+const UNSCHEDULABLE_TAINT: &str = "node.kubernetes.io/unschedulable";
+const OUT_OF_SERVICE_TAINT: &str = "node.kubernetes.io/out-of-service";
 /// How long pods remain after their Node is deleted.
-const QUARANTINE: SignedDuration = SignedDuration::from_secs(40);
+const ORPHANED_POD_DELAY: SignedDuration = SignedDuration::from_secs(40);
 
 /// The conditions that the kubelet of a healthy node reports, as (type, status, reason, message).
-pub(crate) const WELL: [(&str, &str, &str, &str); 4] = [
+pub(crate) const HEALTHY_NODE_CONDITIONS: [(&str, &str, &str, &str); 4] = [
     (
         "MemoryPressure",
         "False",
@@ -44,14 +44,14 @@ pub(crate) const WELL: [(&str, &str, &str, &str); 4] = [
 ];
 
 /// The controller that marks and taints unreachable nodes and evicts their pods.
-pub struct NodeLifecycle {
+pub struct NodeLifecycleController {
     grace: SignedDuration,
     period: SignedDuration,
     silent: Arc<Mutex<BTreeMap<String, Timestamp>>>,
     gone: BTreeMap<String, Timestamp>,
 }
 
-impl NodeLifecycle {
+impl NodeLifecycleController {
     /// Creates the controller. `silent` maps each unreachable node to the time its heartbeats stopped.
     pub fn new(timings: &Timings, silent: &Arc<Mutex<BTreeMap<String, Timestamp>>>) -> Self {
         Self {
@@ -63,47 +63,51 @@ impl NodeLifecycle {
     }
 }
 
-impl Controller for NodeLifecycle {
+impl Controller for NodeLifecycleController {
     fn name(&self) -> &'static str {
         "node-controller"
     }
 
-    fn affected(&mut self, change: &Changed, api: &ApiServer) -> Vec<Key> {
-        if change.is_of(&NODES) {
-            return vec![Key::of(&change.object)];
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
+        if change.is_for_resource(&NODES) {
+            return vec![Key::from_object(&change.object)];
         }
         // A pod is relevant only if its node has a `NoExecute` taint or no longer exists.
-        let node = change.is_of(&PODS).then(|| pods::node(&change.object)).flatten();
+        let node = change.is_for_resource(&PODS).then(|| pods::node_name(&change.object)).flatten();
         let evicts = |node: &str| {
             let found = api.get(&NODES, "", node);
-            found.is_none_or(|found| found.items("/spec/taints").iter().any(evicts))
+            found.is_none_or(|found| found.items("/spec/taints").iter().any(is_no_execute))
         };
         let key = node.filter(|node| !change.deleted && evicts(node));
         key.map(|node| Key::new("", node)).into_iter().collect()
     }
 
-    fn reconcile(&mut self, cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError> {
+    fn reconcile(
+        &mut self,
+        cluster: &mut ControllerClient,
+        key: &Key,
+    ) -> Result<Requeue, ApiError> {
         let Some(node) = cluster.get(&NODES, "", &key.name) else {
-            return self.clear(cluster, &key.name);
+            return self.delete_orphaned_pods(cluster, &key.name);
         };
         self.gone.remove(&key.name);
         let silent = self.silent.lock().get(&key.name).copied();
-        let judged_at = silent.map(|since| self.judgement(since));
-        let mut again = Again::No;
+        let judged_at = silent.map(|since| self.unreachable_at(since));
+        let mut again = Requeue::No;
         match judged_at {
-            Some(at) if at > cluster.now() => again = Again::At(at),
-            Some(_) => lose(cluster, &node)?,
-            None => regain(cluster, &node)?,
+            Some(at) if at > cluster.now() => again = Requeue::At(at),
+            Some(_) => mark_node_unreachable(cluster, &node)?,
+            None => mark_node_ready(cluster, &node)?,
         }
-        taint(cluster, &key.name)?;
-        Ok(again.or(evict(cluster, &key.name)?))
+        sync_taints(cluster, &key.name)?;
+        Ok(again.earliest(evict_intolerant_pods(cluster, &key.name)?))
     }
 }
 
-impl NodeLifecycle {
+impl NodeLifecycleController {
     /// Returns when a node whose heartbeats stopped at `since` is marked unreachable: at the first monitor tick after
     /// the grace period.
-    fn judgement(&self, since: Timestamp) -> Timestamp {
+    fn unreachable_at(&self, since: Timestamp) -> Timestamp {
         let deadline = since + self.grace;
         let period = self.period.as_nanos().max(1);
         let wait = (-deadline.as_nanosecond()).rem_euclid(period);
@@ -111,27 +115,31 @@ impl NodeLifecycle {
     }
 
     /// Force-deletes the pods of a deleted Node once `ORPHANED_POD_DELAY` has passed.
-    fn clear(&mut self, cluster: &mut Cluster, node: &str) -> Result<Again, ApiError> {
-        let left = on(cluster, node);
+    fn delete_orphaned_pods(
+        &mut self,
+        cluster: &mut ControllerClient,
+        node: &str,
+    ) -> Result<Requeue, ApiError> {
+        let left = pods_on_node(cluster, node);
         if left.is_empty() {
             self.gone.remove(node);
-            return Ok(Again::No);
+            return Ok(Requeue::No);
         }
-        let until = *self.gone.entry(node.to_owned()).or_insert(cluster.now()) + QUARANTINE;
+        let until = *self.gone.entry(node.to_owned()).or_insert(cluster.now()) + ORPHANED_POD_DELAY;
         if until > cluster.now() {
-            return Ok(Again::At(until));
+            return Ok(Requeue::At(until));
         }
-        left.iter().try_for_each(|pod| remove(cluster, pod))?;
-        Ok(Again::No)
+        left.iter().try_for_each(|pod| force_delete_pod(cluster, pod))?;
+        Ok(Requeue::No)
     }
 }
 
-fn on(cluster: &Cluster, node: &str) -> Vec<Arc<Value>> {
+fn pods_on_node(cluster: &ControllerClient, node: &str) -> Vec<Arc<Value>> {
     let all = cluster.list(&PODS, None);
-    all.into_iter().filter(|pod| pods::node(pod) == Some(node)).collect()
+    all.into_iter().filter(|pod| pods::node_name(pod) == Some(node)).collect()
 }
 
-fn remove(cluster: &mut Cluster, pod: &Value) -> Result<(), ApiError> {
+fn force_delete_pod(cluster: &mut ControllerClient, pod: &Value) -> Result<(), ApiError> {
     let options = DeleteOptions {
         grace_period_seconds: Some(0),
         uid: Some(pod.uid().to_owned()),
@@ -141,7 +149,7 @@ fn remove(cluster: &mut Cluster, pod: &Value) -> Result<(), ApiError> {
 }
 
 /// Sets the node's conditions to `Unknown` and marks its pods as not ready.
-fn lose(cluster: &mut Cluster, node: &Value) -> Result<(), ApiError> {
+fn mark_node_unreachable(cluster: &mut ControllerClient, node: &Value) -> Result<(), ApiError> {
     let ready = node.condition("Ready").map(|entry| entry.text("/status"));
     if ready == Some("Unknown") {
         return Ok(());
@@ -160,8 +168,8 @@ fn lose(cluster: &mut Cluster, node: &Value) -> Result<(), ApiError> {
     lost["status"]["conditions"] = conditions.into();
     let lost = cluster.update_status(&NODES, lost)?;
     let message = format!("Node {} status is now: NodeNotReady", node.name());
-    cluster.event(&lost, "NodeNotReady", &message);
-    for pod in on(cluster, node.name()) {
+    cluster.record_event(&lost, "NodeNotReady", &message);
+    for pod in pods_on_node(cluster, node.name()) {
         if !pods::is_ready(&pod) {
             continue;
         }
@@ -172,43 +180,43 @@ fn lose(cluster: &mut Cluster, node: &Value) -> Result<(), ApiError> {
         set_condition(&mut conditions, condition, now);
         unready["status"]["conditions"] = conditions.into();
         cluster.update_status(&PODS, unready)?;
-        cluster.warning(&pod, "NodeNotReady", "Node is not ready");
+        cluster.record_warning(&pod, "NodeNotReady", "Node is not ready");
     }
     Ok(())
 }
 
 /// Restores the node's healthy conditions. A real kubelet does this itself, but simulated kubelets send no heartbeats.
-fn regain(cluster: &mut Cluster, node: &Value) -> Result<(), ApiError> {
+fn mark_node_ready(cluster: &mut ControllerClient, node: &Value) -> Result<(), ApiError> {
     if node.condition_is_true("Ready") || node.condition("Ready").is_none() {
         return Ok(());
     }
     let now = cluster.now();
     let mut well = node.clone();
     let mut conditions = well.items("/status/conditions").to_vec();
-    for (kind, status, reason, message) in WELL {
+    for (kind, status, reason, message) in HEALTHY_NODE_CONDITIONS {
         let condition = json!({
             "type": kind, "status": status, "reason": reason, "message": message,
-            "lastHeartbeatTime": stamp(now),
+            "lastHeartbeatTime": timestamp_to_json(now),
         });
         set_condition(&mut conditions, condition, now);
     }
     well["status"]["conditions"] = conditions.into();
     let well = cluster.update_status(&NODES, well)?;
     let message = format!("Node {} status is now: NodeReady", node.name());
-    cluster.event(&well, "NodeReady", &message);
+    cluster.record_event(&well, "NodeReady", &message);
     Ok(())
 }
 
 /// Adds or removes the `unreachable` and `unschedulable` taints to match the node's state.
-fn taint(cluster: &mut Cluster, name: &str) -> Result<(), ApiError> {
+fn sync_taints(cluster: &mut ControllerClient, name: &str) -> Result<(), ApiError> {
     let Some(node) = cluster.get(&NODES, "", name) else {
         return Ok(());
     };
     let unreachable = node.condition("Ready").is_some_and(|entry| entry["status"] == "Unknown");
     let wanted = [
-        (UNREACHABLE, "NoSchedule", unreachable),
-        (UNREACHABLE, "NoExecute", unreachable),
-        (UNSCHEDULABLE, "NoSchedule", node["spec"]["unschedulable"] == true),
+        (UNREACHABLE_TAINT, "NoSchedule", unreachable),
+        (UNREACHABLE_TAINT, "NoExecute", unreachable),
+        (UNSCHEDULABLE_TAINT, "NoSchedule", node["spec"]["unschedulable"] == true),
     ];
     let mut taints = node.items("/spec/taints").to_vec();
     for (key, effect, wanted) in wanted {
@@ -216,7 +224,7 @@ fn taint(cluster: &mut Cluster, name: &str) -> Result<(), ApiError> {
         if !wanted {
             taints.retain(|taint| !is_it(taint));
         } else if !taints.iter().any(is_it) {
-            taints.push(json!({"key": key, "effect": effect, "timeAdded": stamp(cluster.now())}));
+            taints.push(json!({"key": key, "effect": effect, "timeAdded": timestamp_to_json(cluster.now())}));
         }
     }
     if taints == node.items("/spec/taints") {
@@ -224,48 +232,48 @@ fn taint(cluster: &mut Cluster, name: &str) -> Result<(), ApiError> {
     }
     let mut tainted = (*node).clone();
     if taints.is_empty() {
-        super::object::object_at(&mut tainted, &["spec"]).remove("taints");
+        super::object::ensure_object_at(&mut tainted, &["spec"]).remove("taints");
     } else {
         tainted["spec"]["taints"] = taints.into();
     }
     cluster.update(&NODES, tainted).map(drop)
 }
 
-fn evicts(taint: &Value) -> bool {
+fn is_no_execute(taint: &Value) -> bool {
     taint["effect"] == "NoExecute"
 }
 
 /// Evicts the pods that no longer tolerate the node's `NoExecute` taints. Returns when the next eviction is due.
-fn evict(cluster: &mut Cluster, name: &str) -> Result<Again, ApiError> {
+fn evict_intolerant_pods(cluster: &mut ControllerClient, name: &str) -> Result<Requeue, ApiError> {
     let Some(node) = cluster.get(&NODES, "", name) else {
-        return Ok(Again::No);
+        return Ok(Requeue::No);
     };
     let taints: Vec<&Value> =
-        node.items("/spec/taints").iter().filter(|taint| evicts(taint)).collect();
+        node.items("/spec/taints").iter().filter(|taint| is_no_execute(taint)).collect();
     if taints.is_empty() {
-        return Ok(Again::No);
+        return Ok(Requeue::No);
     }
-    let out_of_service = taints.iter().any(|taint| taint["key"] == OUT_OF_SERVICE);
-    let mut again = Again::No;
-    for pod in on(cluster, name) {
+    let out_of_service = taints.iter().any(|taint| taint["key"] == OUT_OF_SERVICE_TAINT);
+    let mut again = Requeue::No;
+    for pod in pods_on_node(cluster, name) {
         if pod.is_terminating() {
             if out_of_service && !node.condition_is_true("Ready") {
-                remove(cluster, &pod)?;
+                force_delete_pod(cluster, &pod)?;
             }
             continue;
         }
         match eviction_time(&pod, &taints, cluster.now()) {
             Some(at) if at <= cluster.now() => evict_pod(cluster, &pod)?,
-            Some(at) => again = again.or(Again::At(at)),
+            Some(at) => again = again.earliest(Requeue::At(at)),
             None => {}
         }
     }
     Ok(again)
 }
 
-fn evict_pod(cluster: &mut Cluster, pod: &Value) -> Result<(), ApiError> {
+fn evict_pod(cluster: &mut ControllerClient, pod: &Value) -> Result<(), ApiError> {
     let message = format!("Marking for deletion Pod {}/{}", pod.namespace(), pod.name());
-    cluster.event(pod, "TaintManagerEviction", &message);
+    cluster.record_event(pod, "TaintManagerEviction", &message);
     let mut marked = pod.clone();
     let mut conditions = marked.items("/status/conditions").to_vec();
     let condition = json!({
@@ -281,7 +289,7 @@ fn evict_pod(cluster: &mut Cluster, pod: &Value) -> Result<(), ApiError> {
 /// Returns when `taints` evict the pod, or `None` if it tolerates them indefinitely.
 fn eviction_time(pod: &Value, taints: &[&Value], now: Timestamp) -> Option<Timestamp> {
     let times = taints.iter().filter_map(|taint| {
-        let since = time_at(&taint["timeAdded"]).unwrap_or(now);
+        let since = timestamp_from_json(&taint["timeAdded"]).unwrap_or(now);
         match tolerations::tolerated_for(pod, taint) {
             tolerations::Tolerated::Forever => None,
             tolerations::Tolerated::Never => Some(since),

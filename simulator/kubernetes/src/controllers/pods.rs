@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-use super::object::{Meta, time_at};
+use super::object::{Meta, timestamp_from_json};
 
 /// `status.phase`; empty before the server or a kubelet has set one.
 #[must_use]
@@ -33,7 +33,7 @@ pub fn is_running_and_ready(pod: &Value) -> bool {
 #[must_use]
 pub fn available_at(pod: &Value, min_ready: i64) -> Option<Timestamp> {
     let ready = pod.condition("Ready").filter(|entry| entry["status"] == "True")?;
-    let since = time_at(&ready["lastTransitionTime"])?;
+    let since = timestamp_from_json(&ready["lastTransitionTime"])?;
     Some(since + SignedDuration::from_secs(min_ready))
 }
 
@@ -45,7 +45,7 @@ pub fn is_available(pod: &Value, min_ready: i64, now: Timestamp) -> bool {
 
 /// The node that the pod is bound to.
 #[must_use]
-pub fn node(pod: &Value) -> Option<&str> {
+pub fn node_name(pod: &Value) -> Option<&str> {
     pod["spec"]["nodeName"].as_str().filter(|name| !name.is_empty())
 }
 
@@ -56,7 +56,7 @@ pub fn ip(pod: &Value) -> Option<&str> {
 }
 
 /// Returns the names of the PVCs in the pod's volumes.
-pub fn claims(pod: &Value) -> impl Iterator<Item = &str> {
+pub fn claim_names(pod: &Value) -> impl Iterator<Item = &str> {
     pod.items("/spec/volumes")
         .iter()
         .filter_map(|volume| volume["persistentVolumeClaim"]["claimName"].as_str())

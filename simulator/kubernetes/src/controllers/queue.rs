@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{cluster::Cluster, object::Key};
-use crate::api::{ApiError, ApiServer, Changed};
+use super::{cluster::ControllerClient, object::Key};
+use crate::api::{ApiError, ApiServer, ObjectChange};
 
 /// A simulated Kubernetes controller, which maps changes to keys and reconciles them.
 pub trait Controller: Send {
@@ -16,29 +16,30 @@ pub trait Controller: Send {
     fn name(&self) -> &'static str;
 
     /// Returns the keys of the objects to reconcile after `change`.
-    fn affected(&mut self, change: &Changed, api: &ApiServer) -> Vec<Key>;
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key>;
 
     /// Moves one object towards its desired state.
     ///
     /// # Errors
     ///
     /// Returns the API server's error. The object is then retried with backoff.
-    fn reconcile(&mut self, cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError>;
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key)
+    -> Result<Requeue, ApiError>;
 }
 
 /// When to reconcile an object again if it does not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Again {
+pub enum Requeue {
     /// Only after the next change.
     No,
     /// No later than this time.
     At(Timestamp),
 }
 
-impl Again {
+impl Requeue {
     /// Returns the earlier of two requeue times.
     #[must_use]
-    pub fn or(self, other: Self) -> Self {
+    pub fn earliest(self, other: Self) -> Self {
         match (self, other) {
             (Self::At(one), Self::At(two)) => Self::At(one.min(two)),
             (Self::No, again) | (again, Self::No) => again,
@@ -48,22 +49,22 @@ impl Again {
 
 /// The work queue of one controller.
 #[derive(Debug, Default)]
-pub struct Queue {
+pub struct WorkQueue {
     /// Keys queued because of a change, due after the controller's reaction delay.
-    changed: Waiting,
+    changed: DelayQueue,
     /// Keys queued for a retry or requeue. A reconcile in between does not cancel the entry.
-    again: Waiting,
+    again: DelayQueue,
     failures: BTreeMap<Key, u32>,
 }
 
 /// A set of keys, ordered by the time at which each is due.
 #[derive(Debug, Default)]
-struct Waiting {
+struct DelayQueue {
     due: BTreeMap<Key, Timestamp>,
     order: BTreeSet<(Timestamp, Key)>,
 }
 
-impl Waiting {
+impl DelayQueue {
     /// Queues `key` for `at`. A key that is already queued keeps the earlier time.
     fn add(&mut self, key: Key, at: Timestamp) {
         if let Some(known) = self.due.get(&key) {
@@ -77,18 +78,18 @@ impl Waiting {
     }
 
     fn pop(&mut self, now: Timestamp) -> Option<Key> {
-        self.next().filter(|at| *at <= now)?;
+        self.next_due_time().filter(|at| *at <= now)?;
         let (_, key) = self.order.pop_first()?;
         self.due.remove(&key);
         Some(key)
     }
 
-    fn next(&self) -> Option<Timestamp> {
+    fn next_due_time(&self) -> Option<Timestamp> {
         self.order.first().map(|(at, _)| *at)
     }
 }
 
-impl Queue {
+impl WorkQueue {
     /// Queues a reconcile of `key` at `at`, unless one is already queued for an earlier time.
     pub fn add(&mut self, key: Key, at: Timestamp) {
         self.changed.add(key, at);
@@ -96,7 +97,7 @@ impl Queue {
 
     /// Removes and returns the next key that is due at `now`.
     pub fn pop(&mut self, now: Timestamp) -> Option<Key> {
-        let again_first = match (self.changed.next(), self.again.next()) {
+        let again_first = match (self.changed.next_due_time(), self.again.next_due_time()) {
             (Some(changed), Some(again)) => again < changed,
             (changed, _) => changed.is_none(),
         };
@@ -105,16 +106,21 @@ impl Queue {
 
     /// Returns the earliest time at which a key is due.
     #[must_use]
-    pub fn next(&self) -> Option<Timestamp> {
-        self.changed.next().into_iter().chain(self.again.next()).min()
+    pub fn next_due_time(&self) -> Option<Timestamp> {
+        self.changed.next_due_time().into_iter().chain(self.again.next_due_time()).min()
     }
 
     /// Records the outcome of a reconcile, and queues a requeue or a retry with backoff if needed.
-    pub fn done(&mut self, key: Key, outcome: &Result<Again, ApiError>, now: Timestamp) {
+    pub fn record_outcome(
+        &mut self,
+        key: Key,
+        outcome: &Result<Requeue, ApiError>,
+        now: Timestamp,
+    ) {
         match outcome {
             Ok(again) => {
                 self.failures.remove(&key);
-                if let Again::At(at) = again {
+                if let Requeue::At(at) = again {
                     self.again.add(key, *at);
                 }
             }
@@ -146,13 +152,13 @@ mod tests {
     }
 
     #[test]
-    fn an_object_waits_once_with_its_earliest_time() {
-        let mut queue = Queue::default();
+    fn a_key_is_queued_once_with_its_earliest_time() {
+        let mut queue = WorkQueue::default();
         queue.add(key("a"), at(10));
         queue.add(key("a"), at(20));
         queue.add(key("b"), at(5));
         queue.add(key("b"), at(3));
-        assert_eq!(queue.next(), Some(at(3)));
+        assert_eq!(queue.next_due_time(), Some(at(3)));
         assert_eq!(queue.pop(at(2)), None);
         assert_eq!(queue.pop(at(30)), Some(key("b")));
         assert_eq!(queue.pop(at(30)), Some(key("a")));
@@ -160,30 +166,30 @@ mod tests {
     }
 
     #[test]
-    fn failures_double_the_wait_up_to_1000_seconds_and_success_ends_them() {
-        let mut queue = Queue::default();
+    fn backoff_doubles_up_to_1000_seconds_and_resets_on_success() {
+        let mut queue = WorkQueue::default();
         let failed = Err(ApiError::bad_request("no"));
         let mut waits = Vec::new();
         for _ in 0..20 {
-            queue.done(key("a"), &failed, at(0));
-            waits.push(queue.next().unwrap().as_millisecond());
+            queue.record_outcome(key("a"), &failed, at(0));
+            waits.push(queue.next_due_time().unwrap().as_millisecond());
             queue.pop(at(10_000_000)).unwrap();
         }
         assert_eq!(waits[..4], [5, 10, 20, 40]);
         assert_eq!(waits[19], 1_000_000);
-        queue.done(key("a"), &Ok(Again::No), at(0));
-        queue.done(key("a"), &failed, at(0));
-        assert_eq!(queue.next(), Some(at(5)));
+        queue.record_outcome(key("a"), &Ok(Requeue::No), at(0));
+        queue.record_outcome(key("a"), &failed, at(0));
+        assert_eq!(queue.next_due_time(), Some(at(5)));
     }
 
     #[test]
-    fn a_look_for_a_change_does_not_put_off_the_next_try() {
-        let mut queue = Queue::default();
+    fn reconciling_a_change_does_not_postpone_a_pending_retry() {
+        let mut queue = WorkQueue::default();
         let failed = Err(ApiError::bad_request("no"));
-        queue.done(key("a"), &failed, at(0));
+        queue.record_outcome(key("a"), &failed, at(0));
         queue.add(key("a"), at(1));
         assert_eq!(queue.pop(at(1)), Some(key("a")));
-        queue.done(key("a"), &failed, at(1));
-        assert_eq!(queue.next(), Some(at(5)), "the first retry must stay due at 5 ms");
+        queue.record_outcome(key("a"), &failed, at(1));
+        assert_eq!(queue.next_due_time(), Some(at(5)), "the first retry must stay due at 5 ms");
     }
 }

@@ -5,52 +5,55 @@ use jiff::SignedDuration;
 use serde_json::{Map, Value, json};
 
 use super::{
-    cluster::Cluster,
+    cluster::ControllerClient,
     object::{Key, Meta},
-    queue::{Again, Controller},
+    queue::{Controller, Requeue},
 };
 use crate::api::{
-    ApiError, ApiServer, Changed,
+    ApiError, ApiServer, ObjectChange, namespace_usage,
     resource::{PODS, RESOURCE_QUOTAS},
-    used_in,
 };
 
 /// The interval between full recounts of quota usage (`--resource-quota-sync-period`).
-const RESYNC: SignedDuration = SignedDuration::from_mins(5);
+const RESYNC_PERIOD: SignedDuration = SignedDuration::from_mins(5);
 
 /// The controller that updates the usage in each ResourceQuota's status.
 #[derive(Debug, Default)]
-pub struct Quotas;
+pub struct ResourceQuotaController;
 
-impl Controller for Quotas {
+impl Controller for ResourceQuotaController {
     fn name(&self) -> &'static str {
         "resourcequota-controller"
     }
 
-    fn affected(&mut self, change: &Changed, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
         let object = &change.object;
         let before = change.previous.as_deref();
-        if change.is_of(&RESOURCE_QUOTAS) {
+        if change.is_for_resource(&RESOURCE_QUOTAS) {
             let same = before.is_some_and(|before| before["spec"] == object["spec"]);
-            return if same { Vec::new() } else { vec![Key::of(object)] };
+            return if same { Vec::new() } else { vec![Key::from_object(object)] };
         }
         let phase = |pod: &Value| pod["status"]["phase"].clone();
-        let ended = change.is_of(&PODS)
+        let ended = change.is_for_resource(&PODS)
             && matches!(phase(object).as_str(), Some("Succeeded" | "Failed"))
             && before.is_some_and(|before| phase(before) != phase(object));
         if !change.deleted && !ended {
             return Vec::new();
         }
         let quotas = api.list(&RESOURCE_QUOTAS, Some(object.namespace()));
-        quotas.iter().map(|quota| Key::of(quota)).collect()
+        quotas.iter().map(|quota| Key::from_object(quota)).collect()
     }
 
-    fn reconcile(&mut self, cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError> {
+    fn reconcile(
+        &mut self,
+        cluster: &mut ControllerClient,
+        key: &Key,
+    ) -> Result<Requeue, ApiError> {
         let Some(quota) = cluster.get(&RESOURCE_QUOTAS, &key.namespace, &key.name) else {
-            return Ok(Again::No);
+            return Ok(Requeue::No);
         };
         let hard = &quota["spec"]["hard"];
-        let total = used_in(cluster.api(), &key.namespace);
+        let total = namespace_usage(cluster.api(), &key.namespace);
         let used: Map<String, Value> = hard
             .as_object()
             .into_iter()
@@ -66,6 +69,6 @@ impl Controller for Quotas {
             counted["status"] = status;
             cluster.update_status(&RESOURCE_QUOTAS, counted)?;
         }
-        Ok(Again::At(cluster.now() + RESYNC))
+        Ok(Requeue::At(cluster.now() + RESYNC_PERIOD))
     }
 }

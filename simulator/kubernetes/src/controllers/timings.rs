@@ -129,11 +129,11 @@ impl Timings {
 
 /// Draws random delays from a seeded RNG.
 #[derive(Debug)]
-pub struct Draw {
+pub struct DelaySampler {
     rng: SmallRng,
 }
 
-impl Draw {
+impl DelaySampler {
     /// Creates a sampler whose output depends only on `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
@@ -159,12 +159,12 @@ mod tests {
     fn a_delay_stays_between_its_bounds_and_follows_its_seed() {
         let delay = Delay::millis(10, 20);
         let draw = |seed| {
-            let mut draw = Draw::new(seed);
+            let mut draw = DelaySampler::new(seed);
             (0..100).map(|_| draw.delay(delay)).collect::<Vec<_>>()
         };
         assert_eq!(draw(1), draw(1));
         assert_ne!(draw(1), draw(2));
         assert!(draw(1).iter().all(|drawn| (delay.least..=delay.most).contains(drawn)));
-        assert_eq!(Draw::new(1).delay(Delay::NONE), SignedDuration::ZERO);
+        assert_eq!(DelaySampler::new(1).delay(Delay::NONE), SignedDuration::ZERO);
     }
 }

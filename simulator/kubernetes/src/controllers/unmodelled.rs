@@ -2,45 +2,49 @@
 //! handles them, so the user would otherwise wait for pods in vain.
 
 use super::{
-    cluster::Cluster,
+    cluster::ControllerClient,
     object::Key,
-    queue::{Again, Controller},
+    queue::{Controller, Requeue},
 };
 use crate::api::{
-    ApiError, ApiServer, Changed, Resource,
+    ApiError, ApiServer, ObjectChange, Resource,
     resource::{DEPLOYMENTS, JOBS, REPLICA_SETS},
 };
 
-const KINDS: [&Resource; 3] = [&DEPLOYMENTS, &JOBS, &REPLICA_SETS];
+const UNMODELLED_KINDS: [&Resource; 3] = [&DEPLOYMENTS, &JOBS, &REPLICA_SETS];
 
 /// A controller that records a `NotModelled` warning on objects that have no simulated controller.
 #[derive(Debug, Default)]
-pub struct Unmodelled;
+pub struct UnmodelledKindWarner;
 
-impl Controller for Unmodelled {
+impl Controller for UnmodelledKindWarner {
     fn name(&self) -> &'static str {
         "simulator"
     }
 
-    fn affected(&mut self, change: &Changed, _: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<Key> {
         let new = change.previous.is_none() && !change.deleted;
-        if new && KINDS.iter().any(|kind| change.is_of(kind)) {
-            vec![Key::of(&change.object)]
+        if new && UNMODELLED_KINDS.iter().any(|kind| change.is_for_resource(kind)) {
+            vec![Key::from_object(&change.object)]
         } else {
             Vec::new()
         }
     }
 
-    fn reconcile(&mut self, cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError> {
-        for kind in KINDS {
+    fn reconcile(
+        &mut self,
+        cluster: &mut ControllerClient,
+        key: &Key,
+    ) -> Result<Requeue, ApiError> {
+        for kind in UNMODELLED_KINDS {
             if let Some(object) = cluster.get(kind, &key.namespace, &key.name) {
                 let message = format!(
                     "not modelled: this simulation has no controller for {}; use a StatefulSet or plain pods",
                     kind.plural
                 );
-                cluster.warning(&object, "NotModelled", &message);
+                cluster.record_warning(&object, "NotModelled", &message);
             }
         }
-        Ok(Again::No)
+        Ok(Requeue::No)
     }
 }

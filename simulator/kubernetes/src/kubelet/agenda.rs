@@ -8,27 +8,27 @@ use jiff::Timestamp;
 
 /// Identifies a pod by its node and UID.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Location {
+pub(super) struct PodLocation {
     pub(super) node: String,
     pub(super) pod_uid: String,
 }
 
 /// Pods waiting for a kubelet sync, ordered by due time.
 #[derive(Debug, Default)]
-pub(super) struct Agenda {
-    by_time: BTreeSet<(Timestamp, Location)>,
-    by_pod: BTreeMap<Location, Timestamp>,
+pub(super) struct PodSyncQueue {
+    by_time: BTreeSet<(Timestamp, PodLocation)>,
+    by_pod: BTreeMap<PodLocation, Timestamp>,
 }
 
-impl Agenda {
+impl PodSyncQueue {
     /// Returns the earliest scheduled sync time.
-    pub(super) fn next(&self) -> Option<Timestamp> {
+    pub(super) fn next_deadline(&self) -> Option<Timestamp> {
         self.by_time.first().map(|(at, _)| *at)
     }
 
     /// Removes and returns a pod whose sync is due.
-    pub(super) fn due(&mut self, now: Timestamp) -> Option<Location> {
-        if self.next()? > now {
+    pub(super) fn pop_due(&mut self, now: Timestamp) -> Option<PodLocation> {
+        if self.next_deadline()? > now {
             return None;
         }
         let (_, location) = self.by_time.pop_first()?;
@@ -37,18 +37,18 @@ impl Agenda {
     }
 
     /// Schedules a sync of a pod, unless an earlier one is already scheduled.
-    pub(super) fn plan(&mut self, location: Location, at: Timestamp) {
+    pub(super) fn schedule(&mut self, location: PodLocation, at: Timestamp) {
         let known = self.by_pod.get(&location).copied();
         if known.is_some_and(|known| known <= at) {
             return;
         }
-        self.forget(&location);
+        self.cancel(&location);
         self.by_time.insert((at, location.clone()));
         self.by_pod.insert(location, at);
     }
 
     /// Cancels the scheduled sync of a pod.
-    pub(super) fn forget(&mut self, location: &Location) {
+    pub(super) fn cancel(&mut self, location: &PodLocation) {
         if let Some(at) = self.by_pod.remove(location) {
             self.by_time.remove(&(at, location.clone()));
         }

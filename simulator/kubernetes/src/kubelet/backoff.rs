@@ -5,18 +5,18 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-const FIRST: SignedDuration = SignedDuration::from_secs(10);
-const MOST: SignedDuration = SignedDuration::from_secs(300);
-const FORGET_AFTER: SignedDuration = SignedDuration::from_secs(600);
+const INITIAL_DELAY: SignedDuration = SignedDuration::from_secs(10);
+const MAX_DELAY: SignedDuration = SignedDuration::from_secs(300);
+const RESET_PERIOD: SignedDuration = SignedDuration::from_secs(600);
 
 /// The back-off of one container or image.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Backoff {
-    entry: Option<Entry>,
+    entry: Option<BackoffEntry>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Entry {
+struct BackoffEntry {
     pause: SignedDuration,
     updated: Timestamp,
 }
@@ -24,19 +24,21 @@ struct Entry {
 impl Backoff {
     /// Returns the full back-off delay for a failure at time `failed`, or `None` once it has elapsed.
     #[must_use]
-    pub fn pause(&self, failed: Timestamp, now: Timestamp) -> Option<SignedDuration> {
-        let entry = self.fresh(failed)?;
+    pub fn active_delay(&self, failed: Timestamp, now: Timestamp) -> Option<SignedDuration> {
+        let entry = self.unexpired_entry(failed)?;
         (now.duration_since(failed) < entry.pause).then_some(entry.pause)
     }
 
     /// Records a retry of the failure at time `failed`, which increases the next delay.
-    pub fn lengthen(&mut self, failed: Timestamp, now: Timestamp) {
-        let pause = self.fresh(failed).map_or(FIRST, |entry| (entry.pause * 2).min(MOST));
-        self.entry = Some(Entry { pause, updated: now });
+    pub fn record_retry(&mut self, failed: Timestamp, now: Timestamp) {
+        let pause = self
+            .unexpired_entry(failed)
+            .map_or(INITIAL_DELAY, |entry| (entry.pause * 2).min(MAX_DELAY));
+        self.entry = Some(BackoffEntry { pause, updated: now });
     }
 
-    fn fresh(&self, failed: Timestamp) -> Option<&Entry> {
-        self.entry.as_ref().filter(|entry| failed.duration_since(entry.updated) <= FORGET_AFTER)
+    fn unexpired_entry(&self, failed: Timestamp) -> Option<&BackoffEntry> {
+        self.entry.as_ref().filter(|entry| failed.duration_since(entry.updated) <= RESET_PERIOD)
     }
 }
 
@@ -44,33 +46,33 @@ impl Backoff {
 mod tests {
     use super::*;
 
-    fn at(second: i64) -> Timestamp {
+    fn timestamp_at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()
     }
 
     #[test]
-    fn the_first_restart_is_at_once_and_later_ones_wait_twice_as_long_each_time() {
+    fn first_restart_is_immediate_and_later_delays_double() {
         let mut backoff = Backoff::default();
-        let mut now = at(0);
+        let mut now = timestamp_at(0);
         let mut pauses = Vec::new();
         for _ in 0..8 {
-            let pause = backoff.pause(now, now).unwrap_or(SignedDuration::ZERO);
+            let pause = backoff.active_delay(now, now).unwrap_or(SignedDuration::ZERO);
             pauses.push(pause.as_secs());
             let failed = now;
             now += pause;
-            assert_eq!(backoff.pause(failed, now), None);
-            backoff.lengthen(failed, now);
+            assert_eq!(backoff.active_delay(failed, now), None);
+            backoff.record_retry(failed, now);
         }
         assert_eq!(pauses, [0, 10, 20, 40, 80, 160, 300, 300]);
     }
 
     #[test]
-    fn ten_quiet_minutes_make_it_forget() {
+    fn backoff_resets_after_ten_minutes_without_failure() {
         let mut backoff = Backoff::default();
-        backoff.lengthen(at(0), at(0));
-        assert!(backoff.pause(at(600), at(600)).is_some());
-        assert!(backoff.pause(at(601), at(601)).is_none());
-        backoff.lengthen(at(601), at(601));
-        assert_eq!(backoff.pause(at(602), at(602)), Some(FIRST));
+        backoff.record_retry(timestamp_at(0), timestamp_at(0));
+        assert!(backoff.active_delay(timestamp_at(600), timestamp_at(600)).is_some());
+        assert!(backoff.active_delay(timestamp_at(601), timestamp_at(601)).is_none());
+        backoff.record_retry(timestamp_at(601), timestamp_at(601));
+        assert_eq!(backoff.active_delay(timestamp_at(602), timestamp_at(602)), Some(INITIAL_DELAY));
     }
 }

@@ -8,26 +8,26 @@ use serde_json::Value;
 
 use super::{
     backoff::Backoff,
-    container_status::{Cause, ContainerView, Ended, Shown},
-    probe::{Probe, Purpose, Settings, Target, Unusable},
+    container_status::{ContainerExit, ContainerView, ReportedState, TerminationCause},
+    probe::{Probe, ProbeKind, ProbeSettings, ProbeTarget, UnsupportedSpec},
 };
 use crate::{controllers::object::Meta, runtime::ContainerId};
 
 /// The actual state of a container, which the kubelet may not have observed yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum State {
+pub(super) enum RuntimeState {
     /// The container has never run.
     Fresh,
     Running {
         id: ContainerId,
         since: Timestamp,
     },
-    Exited(Ended),
+    Exited(ContainerExit),
 }
 
 /// The reason a container cannot start, reported in its `waiting` state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Blocked {
+pub(super) struct WaitingReason {
     pub(super) reason: String,
     pub(super) message: String,
 }
@@ -36,7 +36,7 @@ pub(super) struct Blocked {
 #[derive(Debug)]
 pub(super) struct ContainerWorker {
     pub(super) name: String,
-    pub(super) state: State,
+    pub(super) state: RuntimeState,
     pub(super) restarts: u32,
     /// The time at which the container is scheduled to start.
     pub(super) start_at: Option<Timestamp>,
@@ -44,7 +44,7 @@ pub(super) struct ContainerWorker {
     pub(super) kill_at: Option<Timestamp>,
     /// Whether the container has been sent SIGTERM.
     pub(super) stopping: bool,
-    pub(super) blocked: Option<Blocked>,
+    pub(super) blocked: Option<WaitingReason>,
     pub(super) crash: Backoff,
     pub(super) pull: Backoff,
     /// The image and time of the last failed pull. The pull back-off applies only to that image.
@@ -52,20 +52,20 @@ pub(super) struct ContainerWorker {
     /// The earliest time to retry a failed start. `None` for a container that can never run.
     pub(super) retry_at: Option<Timestamp>,
     pub(super) probes: Vec<Probe>,
-    last: Option<Ended>,
+    last: Option<ContainerExit>,
     shown: ContainerView,
 }
 
 impl ContainerWorker {
-    pub(super) fn new(container: &Value, now: Timestamp) -> Result<Self, Unusable> {
+    pub(super) fn new(container: &Value, now: Timestamp) -> Result<Self, UnsupportedSpec> {
         let mut probes = Vec::new();
-        for purpose in [Purpose::Startup, Purpose::Liveness, Purpose::Readiness] {
-            let settings = Settings::of(container, purpose)?;
+        for purpose in [ProbeKind::Startup, ProbeKind::Liveness, ProbeKind::Readiness] {
+            let settings = ProbeSettings::from_container(container, purpose)?;
             probes.extend(settings.map(|settings| Probe::new(purpose, settings, now)));
         }
         Ok(Self {
             name: container.text("/name").to_owned(),
-            state: State::Fresh,
+            state: RuntimeState::Fresh,
             restarts: 0,
             start_at: None,
             kill_at: None,
@@ -77,18 +77,20 @@ impl ContainerWorker {
             retry_at: None,
             probes,
             last: None,
-            shown: creating(),
+            shown: creating_view(),
         })
     }
 
     /// Creates a worker for a container that can never run because its probe is unusable.
-    pub(super) fn blocked(container: &Value, why: &Unusable) -> Self {
+    pub(super) fn new_blocked(container: &Value, why: &UnsupportedSpec) -> Self {
         let name = container.text("/name").to_owned();
-        let blocked =
-            Blocked { reason: "CreateContainerConfigError".to_owned(), message: why.to_string() };
+        let blocked = WaitingReason {
+            reason: "CreateContainerConfigError".to_owned(),
+            message: why.to_string(),
+        };
         Self {
             name,
-            state: State::Fresh,
+            state: RuntimeState::Fresh,
             restarts: 0,
             start_at: None,
             kill_at: None,
@@ -100,38 +102,38 @@ impl ContainerWorker {
             retry_at: None,
             probes: Vec::new(),
             last: None,
-            shown: creating(),
+            shown: creating_view(),
         }
     }
 
     /// Returns the container's ID if it is running.
-    pub(super) fn running(&self) -> Option<ContainerId> {
+    pub(super) fn running_id(&self) -> Option<ContainerId> {
         match &self.state {
-            State::Running { id, .. } => Some(*id),
+            RuntimeState::Running { id, .. } => Some(*id),
             _ => None,
         }
     }
 
     /// Returns the container ID of the current run, or of the last one if it has exited.
-    pub(super) fn latest(&self) -> Option<ContainerId> {
+    pub(super) fn latest_id(&self) -> Option<ContainerId> {
         match &self.state {
-            State::Fresh => None,
-            State::Running { id, .. } => Some(*id),
-            State::Exited(ended) => Some(ended.id),
+            RuntimeState::Fresh => None,
+            RuntimeState::Running { id, .. } => Some(*id),
+            RuntimeState::Exited(ended) => Some(ended.id),
         }
     }
 
     /// Returns the container ID of the run before the latest.
-    pub(super) fn previous(&self) -> Option<ContainerId> {
+    pub(super) fn previous_id(&self) -> Option<ContainerId> {
         self.last.as_ref().map(|ended| ended.id)
     }
 
-    pub(super) fn began(&mut self, id: ContainerId, now: Timestamp) {
-        if let State::Exited(ended) = &self.state {
+    pub(super) fn record_start(&mut self, id: ContainerId, now: Timestamp) {
+        if let RuntimeState::Exited(ended) = &self.state {
             self.last = Some(ended.clone());
             self.restarts += 1;
         }
-        self.state = State::Running { id, since: now };
+        self.state = RuntimeState::Running { id, since: now };
         self.start_at = None;
         self.kill_at = None;
         self.stopping = false;
@@ -139,35 +141,50 @@ impl ContainerWorker {
         self.pull_failed = None;
     }
 
-    pub(super) fn ended(&mut self, code: i32, cause: Cause, message: String, at: Timestamp) {
-        let State::Running { id, since } = self.state else {
+    pub(super) fn record_exit(
+        &mut self,
+        code: i32,
+        cause: TerminationCause,
+        message: String,
+        at: Timestamp,
+    ) {
+        let RuntimeState::Running { id, since } = self.state else {
             return;
         };
-        self.state =
-            State::Exited(Ended { id, code, cause, message, started: since, finished: at });
+        self.state = RuntimeState::Exited(ContainerExit {
+            id,
+            code,
+            cause,
+            message,
+            started: since,
+            finished: at,
+        });
         self.kill_at = None;
         self.stopping = false;
         self.blocked = None;
         for probe in &mut self.probes {
-            probe.abandon();
+            probe.abandon_attempt();
         }
     }
 
     /// Updates the reported state from the container's actual state.
-    pub(super) fn look(&mut self, now: Timestamp) {
+    pub(super) fn refresh_view(&mut self, now: Timestamp) {
         let state = match (&self.state, &self.blocked) {
-            (State::Running { id, since }, _) => Shown::Running { id: *id, since: *since },
-            (State::Exited(ended), None) => Shown::Terminated(ended.clone()),
-            (State::Fresh, None) => creating().state,
-            (_, Some(blocked)) => {
-                Shown::Waiting { reason: blocked.reason.clone(), message: blocked.message.clone() }
+            (RuntimeState::Running { id, since }, _) => {
+                ReportedState::Running { id: *id, since: *since }
             }
+            (RuntimeState::Exited(ended), None) => ReportedState::Terminated(ended.clone()),
+            (RuntimeState::Fresh, None) => creating_view().state,
+            (_, Some(blocked)) => ReportedState::Waiting {
+                reason: blocked.reason.clone(),
+                message: blocked.message.clone(),
+            },
         };
         let last = match (&self.state, &state) {
-            (State::Exited(ended), Shown::Waiting { .. }) => Some(ended.clone()),
+            (RuntimeState::Exited(ended), ReportedState::Waiting { .. }) => Some(ended.clone()),
             _ => self.last.clone(),
         };
-        if self.shown.state != state && matches!(state, Shown::Running { .. }) {
+        if self.shown.state != state && matches!(state, ReportedState::Running { .. }) {
             for probe in &mut self.probes {
                 probe.skip_missed(now);
             }
@@ -181,40 +198,43 @@ impl ContainerWorker {
     pub(super) fn view(&self) -> ContainerView {
         let mut view = self.shown.clone();
         let running = match view.state {
-            Shown::Running { id, .. } if self.running() == Some(id) => Some(id),
+            ReportedState::Running { id, .. } if self.running_id() == Some(id) => Some(id),
             _ => None,
         };
         view.started = running.is_some_and(|id| self.is_started(id));
-        view.ready = view.started && running.is_some_and(|id| self.passes(Purpose::Readiness, id));
+        view.ready = view.started
+            && running.is_some_and(|id| self.has_passed_probe(ProbeKind::Readiness, id));
         view
     }
 
     /// Returns the container's exit if the kubelet has observed it and not restarted the container yet.
-    pub(super) fn seen_end(&self) -> Option<&Ended> {
+    pub(super) fn observed_exit(&self) -> Option<&ContainerExit> {
         match (&self.state, &self.shown.state) {
-            (State::Exited(ended), Shown::Terminated(seen)) if ended == seen => Some(ended),
-            (State::Exited(ended), Shown::Waiting { .. }) => Some(ended),
+            (RuntimeState::Exited(ended), ReportedState::Terminated(seen)) if ended == seen => {
+                Some(ended)
+            }
+            (RuntimeState::Exited(ended), ReportedState::Waiting { .. }) => Some(ended),
             _ => None,
         }
     }
 
     pub(super) fn is_started(&self, id: ContainerId) -> bool {
-        self.passes(Purpose::Startup, id)
+        self.has_passed_probe(ProbeKind::Startup, id)
     }
 
-    fn passes(&self, purpose: Purpose, id: ContainerId) -> bool {
+    fn has_passed_probe(&self, purpose: ProbeKind, id: ContainerId) -> bool {
         self.probes
             .iter()
             .find(|probe| probe.purpose == purpose)
-            .is_none_or(|probe| probe.passed(id))
+            .is_none_or(|probe| probe.has_passed(id))
     }
 
     /// Returns the target for probes, once the kubelet has observed the container running.
-    pub(super) fn target(&self, terminating: bool) -> Option<Target> {
-        let Shown::Running { id, since } = self.shown.state else {
+    pub(super) fn probe_target(&self, terminating: bool) -> Option<ProbeTarget> {
+        let ReportedState::Running { id, since } = self.shown.state else {
             return None;
         };
-        (self.running() == Some(id)).then(|| Target {
+        (self.running_id() == Some(id)).then(|| ProbeTarget {
             container: id,
             running_since: since,
             started: self.is_started(id),
@@ -224,29 +244,31 @@ impl ContainerWorker {
 
     /// Triggers the readiness probe immediately, as the kubelet does whenever it writes the status of a started
     /// container that is not ready.
-    pub(super) fn hurry_readiness(&mut self, now: Timestamp) {
+    pub(super) fn trigger_readiness_probe(&mut self, now: Timestamp) {
         let view = self.view();
         if view.started && !view.ready {
             for probe in &mut self.probes {
-                if probe.purpose == Purpose::Readiness {
-                    probe.hurry(now);
+                if probe.purpose == ProbeKind::Readiness {
+                    probe.trigger_now(now);
                 }
             }
         }
     }
 
     /// Returns the time of the next due probe, start or kill.
-    pub(super) fn next(&self) -> Option<Timestamp> {
-        let seen =
-            matches!(self.shown.state, Shown::Running { id, .. } if self.running() == Some(id));
-        let probes = self.probes.iter().filter(|_| seen).filter_map(Probe::next);
+    pub(super) fn next_deadline(&self) -> Option<Timestamp> {
+        let seen = matches!(self.shown.state, ReportedState::Running { id, .. } if self.running_id() == Some(id));
+        let probes = self.probes.iter().filter(|_| seen).filter_map(Probe::next_attempt_time);
         probes.chain(self.start_at).chain(self.kill_at).min()
     }
 }
 
-fn creating() -> ContainerView {
+fn creating_view() -> ContainerView {
     ContainerView {
-        state: Shown::Waiting { reason: "ContainerCreating".to_owned(), message: String::new() },
+        state: ReportedState::Waiting {
+            reason: "ContainerCreating".to_owned(),
+            message: String::new(),
+        },
         last: None,
         restarts: 0,
         ready: false,

@@ -6,13 +6,13 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::{
-    controllers::object::{Meta, stamp},
+    controllers::object::{Meta, timestamp_to_json},
     runtime::ContainerId,
 };
 
 /// The reason a container terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
+pub enum TerminationCause {
     /// The process exited or was killed.
     Exited,
     /// The kernel killed the container at its memory limit.
@@ -23,11 +23,11 @@ pub enum Cause {
 
 /// The result of a terminated container run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ended {
+pub struct ContainerExit {
     pub id: ContainerId,
     /// Exit code; 128 + signal when killed.
     pub code: i32,
-    pub cause: Cause,
+    pub cause: TerminationCause,
     /// The termination message, as selected by `terminationMessagePolicy`.
     pub message: String,
     pub started: Timestamp,
@@ -36,7 +36,7 @@ pub struct Ended {
 
 /// The state of a container as reported in the pod status.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Shown {
+pub enum ReportedState {
     /// The container is waiting to be started or restarted.
     Waiting {
         /// The reason code, such as `ContainerCreating` or `CrashLoopBackOff`.
@@ -50,15 +50,15 @@ pub enum Shown {
         since: Timestamp,
     },
     /// The container has exited and has not been restarted yet.
-    Terminated(Ended),
+    Terminated(ContainerExit),
 }
 
 /// One container as its kubelet sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerView {
-    pub state: Shown,
+    pub state: ReportedState,
     /// The previous termination, reported as `lastState`.
-    pub last: Option<Ended>,
+    pub last: Option<ContainerExit>,
     pub restarts: u32,
     /// Whether the container passes its readiness probe.
     pub ready: bool,
@@ -74,7 +74,7 @@ pub(super) fn container_status(container: &Value, view: &ContainerView) -> Value
         "restartCount": view.restarts, "started": view.started, "state": {}, "lastState": {},
     });
     let id = match &view.state {
-        Shown::Waiting { reason, message } => {
+        ReportedState::Waiting { reason, message } => {
             let mut waiting = json!({"reason": reason});
             if !message.is_empty() {
                 waiting["message"] = message.clone().into();
@@ -82,17 +82,17 @@ pub(super) fn container_status(container: &Value, view: &ContainerView) -> Value
             status["state"] = json!({"waiting": waiting});
             view.last.as_ref().map(|ended| ended.id)
         }
-        Shown::Running { id, since } => {
-            status["state"] = json!({"running": {"startedAt": stamp(*since)}});
+        ReportedState::Running { id, since } => {
+            status["state"] = json!({"running": {"startedAt": timestamp_to_json(*since)}});
             Some(*id)
         }
-        Shown::Terminated(ended) => {
-            status["state"] = terminated(ended);
+        ReportedState::Terminated(ended) => {
+            status["state"] = terminated_state(ended);
             Some(ended.id)
         }
     };
     if let Some(last) = &view.last {
-        status["lastState"] = terminated(last);
+        status["lastState"] = terminated_state(last);
     }
     if let Some(id) = id {
         status["containerID"] = container_id(id).into();
@@ -114,16 +114,16 @@ fn mount_status(mount: &Value) -> Value {
     status
 }
 
-fn terminated(ended: &Ended) -> Value {
+fn terminated_state(ended: &ContainerExit) -> Value {
     let reason = match ended.cause {
-        Cause::Lost => "Unknown",
-        Cause::OutOfMemory => "OOMKilled",
-        Cause::Exited if ended.code == 0 => "Completed",
-        Cause::Exited => "Error",
+        TerminationCause::Lost => "Unknown",
+        TerminationCause::OutOfMemory => "OOMKilled",
+        TerminationCause::Exited if ended.code == 0 => "Completed",
+        TerminationCause::Exited => "Error",
     };
     let mut terminated = json!({
         "exitCode": ended.code, "reason": reason, "containerID": container_id(ended.id),
-        "startedAt": stamp(ended.started), "finishedAt": stamp(ended.finished),
+        "startedAt": timestamp_to_json(ended.started), "finishedAt": timestamp_to_json(ended.finished),
     });
     if !ended.message.is_empty() {
         terminated["message"] = ended.message.clone().into();
@@ -140,14 +140,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn containers_show_their_state_their_last_end_and_their_restarts() {
+    fn status_reports_state_last_termination_and_restart_count() {
         let at = |second| Timestamp::from_second(second).unwrap();
         let crashing = ContainerView {
-            state: Shown::Waiting { reason: "CrashLoopBackOff".to_owned(), message: String::new() },
-            last: Some(Ended {
+            state: ReportedState::Waiting {
+                reason: "CrashLoopBackOff".to_owned(),
+                message: String::new(),
+            },
+            last: Some(ContainerExit {
                 id: ContainerId(1),
                 code: 1,
-                cause: Cause::Exited,
+                cause: TerminationCause::Exited,
                 message: String::new(),
                 started: at(1),
                 finished: at(2),

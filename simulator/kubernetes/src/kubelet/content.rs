@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::api::bytes;
+use crate::api::decode_base64;
 
 /// Returns the decoded entries of a ConfigMap or Secret, by key.
 #[must_use]
-pub fn files(object: &Value) -> BTreeMap<String, Vec<u8>> {
+pub fn decode_entries(object: &Value) -> BTreeMap<String, Vec<u8>> {
     let plain = object["kind"] == "ConfigMap";
     let entries = |field: &str| object[field].as_object().into_iter().flatten();
     let data = entries("data").filter_map(|(name, value)| {
-        let bytes = if plain { value.as_str()?.as_bytes().to_vec() } else { bytes(value)? };
+        let bytes = if plain { value.as_str()?.as_bytes().to_vec() } else { decode_base64(value)? };
         Some((name.clone(), bytes))
     });
-    let binary =
-        entries("binaryData").filter_map(|(name, value)| Some((name.clone(), bytes(value)?)));
+    let binary = entries("binaryData")
+        .filter_map(|(name, value)| Some((name.clone(), decode_base64(value)?)));
     data.chain(binary).collect()
 }
 
@@ -29,9 +29,9 @@ mod tests {
     #[test]
     fn secrets_are_decoded_and_config_maps_taken_as_they_are() {
         let secret = json!({"kind": "Secret", "data": {"a": "aGVsbG8="}});
-        assert_eq!(files(&secret)["a"], b"hello");
+        assert_eq!(decode_entries(&secret)["a"], b"hello");
         let map = json!({"kind": "ConfigMap", "data": {"a": "aGVs"}, "binaryData": {"b": "AAE="}});
-        assert_eq!(files(&map)["a"], b"aGVs");
-        assert_eq!(files(&map)["b"], [0, 1]);
+        assert_eq!(decode_entries(&map)["a"], b"aGVs");
+        assert_eq!(decode_entries(&map)["b"], [0, 1]);
     }
 }

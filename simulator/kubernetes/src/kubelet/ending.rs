@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{
     container::ContainerWorker,
-    pod::{PodWorker, Stage},
+    pod::{PodStage, PodWorker},
     pod_context::PodContext,
 };
 use crate::{
@@ -18,51 +18,51 @@ use crate::{
 
 impl PodWorker {
     /// Sends SIGTERM to every running container, or starts the teardown if none runs.
-    pub(super) fn stop(&mut self, context: &mut PodContext) {
-        if matches!(self.stage, Stage::Leaving | Stage::Gone) {
+    pub(super) fn stop_containers(&mut self, context: &mut PodContext) {
+        if matches!(self.stage, PodStage::Leaving | PodStage::Gone) {
             return;
         }
-        let until = context.now() + self.grace();
+        let until = context.now() + self.grace_period();
         for container in &mut self.containers {
             container.start_at = None;
-            let Some(id) = container.running() else {
+            let Some(id) = container.running_id() else {
                 continue;
             };
             match container.kill_at {
                 Some(at) => container.kill_at = Some(at.min(until)),
                 None => {
                     let message = format!("Stopping container {}", container.name);
-                    end(context, &self.pod, (container, id), &message, until);
+                    terminate_container(context, &self.pod, (container, id), &message, until);
                 }
             }
         }
-        self.stage = Stage::Stopping;
+        self.stage = PodStage::Stopping;
         self.stage_at = None;
-        self.finish_stop(context);
+        self.schedule_teardown_if_stopped(context);
     }
 
     /// Schedules the pod's teardown once its last container has stopped.
-    pub(super) fn finish_stop(&mut self, context: &mut PodContext) {
-        let running = self.containers.iter().any(|container| container.running().is_some());
-        if self.stage != Stage::Stopping || running {
+    pub(super) fn schedule_teardown_if_stopped(&mut self, context: &mut PodContext) {
+        let running = self.containers.iter().any(|container| container.running_id().is_some());
+        if self.stage != PodStage::Stopping || running {
             return;
         }
-        self.look(context.now());
-        self.stage = Stage::Leaving;
-        self.stage_at = Some(context.after(context.timings.teardown));
+        self.relist_containers(context.now());
+        self.stage = PodStage::Leaving;
+        self.stage_at = Some(context.time_after(context.timings.teardown));
     }
 
     /// Returns the pod's termination grace period, which is at least two seconds.
-    pub(super) fn grace(&self) -> SignedDuration {
+    pub(super) fn grace_period(&self) -> SignedDuration {
         let given = self.pod["metadata"]["deletionGracePeriodSeconds"].as_i64();
         let own = self.pod["spec"]["terminationGracePeriodSeconds"].as_i64();
         SignedDuration::from_secs(given.or(own).unwrap_or(30).max(2))
     }
 
-    pub(super) fn leave(&mut self, context: &mut PodContext) {
+    pub(super) fn finalize_deletion(&mut self, context: &mut PodContext) {
         self.remove_sandbox(context);
-        self.stage = Stage::Gone;
-        self.fetch(context);
+        self.stage = PodStage::Gone;
+        self.refresh_pod(context);
         if self.removed {
             return;
         }
@@ -78,14 +78,14 @@ impl PodWorker {
     }
 
     /// Marks the pod as finished and removes its sandbox, after all containers exited on their own.
-    pub(super) fn finish(&mut self, context: &mut PodContext) {
-        self.stage = Stage::Finished;
+    pub(super) fn mark_finished(&mut self, context: &mut PodContext) {
+        self.stage = PodStage::Finished;
         self.remove_sandbox(context);
     }
 }
 
 /// Records a `Killing` event, sends SIGTERM to a container, and schedules a kill at `until`.
-pub(super) fn end(
+pub(super) fn terminate_container(
     context: &mut PodContext,
     pod: &Value,
     (container, id): (&mut ContainerWorker, ContainerId),
@@ -93,9 +93,9 @@ pub(super) fn end(
     until: Timestamp,
 ) {
     let event = ("Normal", "Killing");
-    context.cluster.container_event(pod, &container.name, event, why);
+    context.cluster.record_container_event(pod, &container.name, event, why);
     let key = (pod.namespace(), pod.name());
-    context.cluster.note(format_args!("stop {}/{} {}", key.0, key.1, container.name));
+    context.cluster.trace(format_args!("stop {}/{} {}", key.0, key.1, container.name));
     container.stopping = true;
     container.kill_at = Some(until);
     context.runtime.signal(id, Signal::Terminate);

@@ -18,7 +18,7 @@ use crate::{
 
 /// An error in a container's configuration, reported as `CreateContainerConfigError`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotConfigurable {
+pub enum ContainerConfigError {
     /// A referenced ConfigMap or Secret does not exist.
     #[error("{kind} \"{name}\" not found")]
     Missing {
@@ -42,7 +42,7 @@ pub enum NotConfigurable {
 
 /// The pod and host IPs that the downward API exposes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct PodAddresses {
     pub pod_ip: String,
     /// The IP address of the pod's node.
     pub host_ip: String,
@@ -53,19 +53,19 @@ pub struct Place {
 /// # Errors
 ///
 /// Fails if a required ConfigMap, Secret or key is missing, or a source is not modelled.
-pub fn variables(
+pub fn resolve_env(
     api: &ApiServer,
     pod: &Value,
     container: &Value,
-    place: &Place,
-) -> Result<BTreeMap<String, String>, NotConfigurable> {
+    place: &PodAddresses,
+) -> Result<BTreeMap<String, String>, ContainerConfigError> {
     let mut all = service_links(api, pod);
     for source in container.items("/envFrom") {
-        all.extend(whole_source(api, pod, source)?);
+        all.extend(resolve_env_from(api, pod, source)?);
     }
     let mut own = BTreeMap::new();
     for variable in container.items("/env") {
-        if let Some(value) = value(api, pod, variable, place, &own)? {
+        if let Some(value) = resolve_env_var(api, pod, variable, place, &own)? {
             own.insert(variable.text("/name").to_owned(), value);
         }
     }
@@ -75,14 +75,18 @@ pub fn variables(
 
 /// Returns a container's `command` or `args` with variable references expanded.
 #[must_use]
-pub fn words(container: &Value, field: &str, variables: &BTreeMap<String, String>) -> Vec<String> {
+pub fn expand_arguments(
+    container: &Value,
+    field: &str,
+    variables: &BTreeMap<String, String>,
+) -> Vec<String> {
     let listed = container[field].as_array().map_or(&[][..], Vec::as_slice);
-    listed.iter().filter_map(Value::as_str).map(|word| expand(word, variables)).collect()
+    listed.iter().filter_map(Value::as_str).map(|word| expand_variables(word, variables)).collect()
 }
 
 /// Replaces each `$(NAME)` with its value. `$$` escapes a dollar sign; unknown names are kept.
 #[must_use]
-pub fn expand(text: &str, variables: &BTreeMap<String, String>) -> String {
+pub fn expand_variables(text: &str, variables: &BTreeMap<String, String>) -> String {
     let mut expanded = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(dollar) = rest.find('$') {
@@ -91,7 +95,7 @@ pub fn expand(text: &str, variables: &BTreeMap<String, String>) -> String {
         if let Some(after) = rest.strip_prefix('$') {
             expanded.push('$');
             rest = after;
-        } else if let Some((name, after)) = reference(rest) {
+        } else if let Some((name, after)) = parse_reference(rest) {
             match variables.get(name) {
                 Some(value) => expanded.push_str(value),
                 None => expanded.push_str(&format!("$({name})")),
@@ -105,23 +109,23 @@ pub fn expand(text: &str, variables: &BTreeMap<String, String>) -> String {
     expanded
 }
 
-fn reference(text: &str) -> Option<(&str, &str)> {
+fn parse_reference(text: &str) -> Option<(&str, &str)> {
     text.strip_prefix('(')?.split_once(')')
 }
 
-fn value(
+fn resolve_env_var(
     api: &ApiServer,
     pod: &Value,
     variable: &Value,
-    place: &Place,
+    place: &PodAddresses,
     earlier: &BTreeMap<String, String>,
-) -> Result<Option<String>, NotConfigurable> {
+) -> Result<Option<String>, ContainerConfigError> {
     let from = &variable["valueFrom"];
     if from.is_null() {
-        return Ok(Some(expand(variable.text("/value"), earlier)));
+        return Ok(Some(expand_variables(variable.text("/value"), earlier)));
     }
     if let Some(path) = from["fieldRef"]["fieldPath"].as_str() {
-        return field(pod, path, place).map(Some);
+        return resolve_field_ref(pod, path, place).map(Some);
     }
     for (source, resource, kinds) in [
         ("configMapKeyRef", &CONFIG_MAPS, ("configmap", "ConfigMap")),
@@ -134,14 +138,14 @@ fn value(
         let (name, key) = (reference.text("/name"), reference.text("/key"));
         let optional = reference["optional"].as_bool().unwrap_or(false);
         let Some(object) = api.get(resource, pod.namespace(), name) else {
-            let missing = NotConfigurable::Missing { kind: kinds.0, name: name.to_owned() };
+            let missing = ContainerConfigError::Missing { kind: kinds.0, name: name.to_owned() };
             return if optional { Ok(None) } else { Err(missing) };
         };
-        let files = content::files(&object);
+        let files = content::decode_entries(&object);
         return match files.get(key) {
             Some(value) => Ok(Some(String::from_utf8_lossy(value).into_owned())),
             None if optional => Ok(None),
-            None => Err(NotConfigurable::NoKey {
+            None => Err(ContainerConfigError::NoKey {
                 kind: kinds.1,
                 key: key.to_owned(),
                 namespace: pod.namespace().to_owned(),
@@ -151,7 +155,7 @@ fn value(
     }
     let sources = from.as_object().into_iter().flatten();
     let named: Vec<&str> = sources.map(|(name, _)| name.as_str()).collect();
-    Err(NotConfigurable::NotModelled(format!("env valueFrom {}", named.join(", "))))
+    Err(ContainerConfigError::NotModelled(format!("env valueFrom {}", named.join(", "))))
 }
 
 /// Returns the downward API value of a pod field.
@@ -159,7 +163,11 @@ fn value(
 /// # Errors
 ///
 /// Fails if the field path is not modelled.
-pub fn field(pod: &Value, path: &str, place: &Place) -> Result<String, NotConfigurable> {
+pub fn resolve_field_ref(
+    pod: &Value,
+    path: &str,
+    place: &PodAddresses,
+) -> Result<String, ContainerConfigError> {
     let keyed = |prefix: &str| path.strip_prefix(prefix)?.strip_suffix("']");
     if let Some(key) = keyed("metadata.labels['") {
         return Ok(pod.label(key).unwrap_or_default().to_owned());
@@ -175,16 +183,16 @@ pub fn field(pod: &Value, path: &str, place: &Place) -> Result<String, NotConfig
         "spec.serviceAccountName" => pod.text("/spec/serviceAccountName"),
         "status.podIP" | "status.podIPs" => &place.pod_ip,
         "status.hostIP" | "status.hostIPs" => &place.host_ip,
-        _ => return Err(NotConfigurable::NotModelled(format!("fieldPath {path}"))),
+        _ => return Err(ContainerConfigError::NotModelled(format!("fieldPath {path}"))),
     };
     Ok(text.to_owned())
 }
 
-fn whole_source(
+fn resolve_env_from(
     api: &ApiServer,
     pod: &Value,
     source: &Value,
-) -> Result<BTreeMap<String, String>, NotConfigurable> {
+) -> Result<BTreeMap<String, String>, ContainerConfigError> {
     let (reference, resource, kind) = if source["configMapRef"].is_object() {
         (&source["configMapRef"], &CONFIG_MAPS, "configmap")
     } else {
@@ -195,10 +203,10 @@ fn whole_source(
         if reference["optional"] == true {
             return Ok(BTreeMap::new());
         }
-        return Err(NotConfigurable::Missing { kind, name: name.to_owned() });
+        return Err(ContainerConfigError::Missing { kind, name: name.to_owned() });
     };
     let prefix = source.text("/prefix");
-    Ok(content::files(&object)
+    Ok(content::decode_entries(&object)
         .into_iter()
         .map(|(key, value)| {
             let value = String::from_utf8_lossy(&value).into_owned();
@@ -211,17 +219,17 @@ fn whole_source(
 fn service_links(api: &ApiServer, pod: &Value) -> BTreeMap<String, String> {
     let mut links = BTreeMap::new();
     if let Some(api_service) = api.get(&SERVICES, "default", "kubernetes") {
-        link(&mut links, &api_service);
+        add_service_link(&mut links, &api_service);
     }
     if pod["spec"]["enableServiceLinks"] != false {
         for service in api.list(&SERVICES, Some(pod.namespace())) {
-            link(&mut links, &service);
+            add_service_link(&mut links, &service);
         }
     }
     links
 }
 
-fn link(links: &mut BTreeMap<String, String>, service: &Value) {
+fn add_service_link(links: &mut BTreeMap<String, String>, service: &Value) {
     let ip = service.text("/spec/clusterIP");
     let ports = service.items("/spec/ports");
     if matches!(ip, "" | "None") || ports.is_empty() {
@@ -258,8 +266,8 @@ mod tests {
 
     use super::*;
 
-    fn place() -> Place {
-        Place { pod_ip: "10.0.0.7".to_owned(), host_ip: "10.9.0.1".to_owned() }
+    fn pod_addresses() -> PodAddresses {
+        PodAddresses { pod_ip: "10.0.0.7".to_owned(), host_ip: "10.9.0.1".to_owned() }
     }
 
     fn pod() -> Value {
@@ -280,7 +288,7 @@ mod tests {
             ("$(POD", "$(POD"),
             ("$POD", "$POD"),
         ] {
-            assert_eq!(expand(text, &variables), expanded);
+            assert_eq!(expand_variables(text, &variables), expanded);
         }
     }
 
@@ -292,7 +300,7 @@ mod tests {
             {"name": "URL", "value": "http://$(POD):$(PORT)"},
             {"name": "PORT", "value": "2380"},
         ]});
-        let found = variables(&ApiServer::new(1), &pod(), &container, &place()).unwrap();
+        let found = resolve_env(&ApiServer::new(1), &pod(), &container, &pod_addresses()).unwrap();
         assert_eq!(found["URL"], "http://demo-0:$(PORT)");
         assert_eq!(found["IP"], "10.0.0.7");
     }
@@ -303,15 +311,15 @@ mod tests {
         let mut container = json!({"env": [{"name": "TOKEN", "valueFrom": {
             "configMapKeyRef": {"name": "settings", "key": "token"},
         }}]});
-        let refused = variables(&api, &pod(), &container, &place()).unwrap_err();
+        let refused = resolve_env(&api, &pod(), &container, &pod_addresses()).unwrap_err();
         assert_eq!(refused.to_string(), "configmap \"settings\" not found");
         container["env"][0]["valueFrom"]["configMapKeyRef"]["optional"] = true.into();
-        let found = variables(&api, &pod(), &container, &place()).unwrap();
+        let found = resolve_env(&api, &pod(), &container, &pod_addresses()).unwrap();
         assert!(!found.contains_key("TOKEN"));
     }
 
     #[test]
-    fn services_of_the_namespace_are_described_unless_the_pod_does_not_want_it() {
+    fn service_links_are_added_unless_disabled() {
         let mut api = ApiServer::new(1);
         let service = json!({
             "metadata": {"name": "etcd-client", "namespace": "default"},
@@ -320,11 +328,11 @@ mod tests {
         let now = Timestamp::UNIX_EPOCH;
         api.create(now, "test", &SERVICES, service).unwrap();
         let mut pod = pod();
-        let found = variables(&api, &pod, &json!({}), &place()).unwrap();
+        let found = resolve_env(&api, &pod, &json!({}), &pod_addresses()).unwrap();
         assert!(!found.contains_key("ETCD_CLIENT_PORT"));
         assert!(found.contains_key("KUBERNETES_SERVICE_HOST"));
         pod["spec"]["enableServiceLinks"] = true.into();
-        let found = variables(&api, &pod, &json!({}), &place()).unwrap();
+        let found = resolve_env(&api, &pod, &json!({}), &pod_addresses()).unwrap();
         assert_eq!(found["ETCD_CLIENT_PORT"], "tcp://10.96.0.9:2379");
         assert_eq!(found["ETCD_CLIENT_SERVICE_PORT_CLIENT"], "2379");
         assert_eq!(found["ETCD_CLIENT_PORT_2379_TCP_ADDR"], "10.96.0.9");

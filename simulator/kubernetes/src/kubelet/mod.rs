@@ -29,20 +29,20 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use self::{
-    agenda::{Agenda, Location},
+    agenda::{PodLocation, PodSyncQueue},
     container::ContainerWorker,
-    container_status::Cause,
-    pod::{PodWorker, Stage},
-    pod_context::{Node, PodContext},
+    container_status::TerminationCause,
+    pod::{PodStage, PodWorker},
+    pod_context::{NodeInfo, PodContext},
 };
 use super::{
-    api::{ApiServer, Changed, resource::PODS},
+    api::{ApiServer, ObjectChange, resource::PODS},
     controllers::{
-        cluster::{Cluster, Note},
-        events::{Recorder, Style},
+        cluster::{ControllerClient, TraceEntry},
+        events::{EventRecorder, EventStyle},
         object::Meta,
         pods,
-        timings::{Draw, Timings},
+        timings::{DelaySampler, Timings},
     },
     runtime::{ContainerId, ContainerRuntime, Observation, Signal},
 };
@@ -62,20 +62,20 @@ pub enum Power {
 
 impl Power {
     /// Whether the kubelet runs in this state.
-    fn works(self) -> bool {
+    fn is_kubelet_running(self) -> bool {
         matches!(self, Self::On | Self::OldFiles)
     }
 }
 
 /// One node's kubelet.
 struct Kubelet {
-    node: Node,
+    node: NodeInfo,
     power: Power,
     /// Whether the node has been powered off since the kubelet last ran.
     rebooted: bool,
     /// The time of the last heartbeat, if the kubelet is down.
     silent_since: Option<Timestamp>,
-    recorder: Recorder,
+    recorder: EventRecorder,
     pods: BTreeMap<String, PodWorker>,
     /// Container events that occurred while the kubelet was down.
     missed: Vec<Observation>,
@@ -84,16 +84,16 @@ struct Kubelet {
 /// All kubelets of a cluster.
 pub struct Kubelets {
     timings: Timings,
-    draw: Draw,
+    draw: DelaySampler,
     nodes: BTreeMap<String, Kubelet>,
-    agenda: Agenda,
-    running: BTreeMap<ContainerId, Location>,
+    agenda: PodSyncQueue,
+    running: BTreeMap<ContainerId, PodLocation>,
     token: u64,
 }
 
 /// The IDs of a container's two most recent runs, for `kubectl logs`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Runs {
+pub struct ContainerRuns {
     /// The current run, or the last one if the container has exited.
     pub latest: Option<ContainerId>,
     /// The run before `latest`.
@@ -106,22 +106,22 @@ impl Kubelets {
     pub fn new(timings: Timings, seed: u64) -> Self {
         Self {
             timings,
-            draw: Draw::new(seed),
+            draw: DelaySampler::new(seed),
             nodes: BTreeMap::new(),
-            agenda: Agenda::default(),
+            agenda: PodSyncQueue::default(),
             running: BTreeMap::new(),
             token: 1,
         }
     }
 
     /// Adds a node with a kubelet.
-    pub fn add(&mut self, name: &str, ip: &str) {
+    pub fn add_node(&mut self, name: &str, ip: &str) {
         let most = self.timings.relist.as_nanos();
         let relist = super::controllers::timings::Delay {
             least: SignedDuration::ZERO,
             most: SignedDuration::from_nanos(i64::try_from(most).unwrap_or(0)),
         };
-        let node = Node {
+        let node = NodeInfo {
             name: name.to_owned(),
             ip: ip.to_owned(),
             phase: self.draw.delay(relist),
@@ -132,7 +132,7 @@ impl Kubelets {
             power: Power::On,
             rebooted: false,
             silent_since: None,
-            recorder: Recorder::new("kubelet", name, Style::Counted),
+            recorder: EventRecorder::new("kubelet", name, EventStyle::Counted),
             pods: BTreeMap::new(),
             missed: Vec::new(),
         };
@@ -148,24 +148,25 @@ impl Kubelets {
 
     /// Returns the time of the last heartbeat of each node whose kubelet is down.
     #[must_use]
-    pub fn silent(&self) -> BTreeMap<String, Timestamp> {
+    pub fn missing_heartbeats(&self) -> BTreeMap<String, Timestamp> {
         let silent =
             |(name, kubelet): (&String, &Kubelet)| Some((name.clone(), kubelet.silent_since?));
         self.nodes.iter().filter_map(silent).collect()
     }
 
     /// Schedules a pod sync on the responsible kubelet if the changed object is a pod.
-    pub fn observe_change(&mut self, change: &Changed, now: Timestamp) {
-        if !change.is_of(&PODS) {
+    pub fn observe_change(&mut self, change: &ObjectChange, now: Timestamp) {
+        if !change.is_for_resource(&PODS) {
             return;
         }
-        let Some(node) = pods::node(&change.object) else {
+        let Some(node) = pods::node_name(&change.object) else {
             return;
         };
         if !self.nodes.contains_key(node) {
             return;
         }
-        let location = Location { node: node.to_owned(), pod_uid: change.object.uid().to_owned() };
+        let location =
+            PodLocation { node: node.to_owned(), pod_uid: change.object.uid().to_owned() };
         let at = now + self.draw.delay(self.timings.kubelet);
         let kubelet = self.nodes.get_mut(node).expect("looked up above");
         match kubelet.pods.get_mut(&location.pod_uid) {
@@ -175,18 +176,18 @@ impl Kubelets {
                     // The final version of the pod carries the remaining grace period.
                     worker.pod = Arc::clone(&change.object);
                 }
-                worker.changed(at);
+                worker.schedule_sync(at);
             }
             None if change.deleted => return,
             None => {}
         }
-        self.agenda.plan(location, at);
+        self.agenda.schedule(location, at);
     }
 
     /// Returns the earliest time at which any kubelet has work due.
     #[must_use]
-    pub fn next(&self) -> Option<Timestamp> {
-        self.agenda.next()
+    pub fn next_deadline(&self) -> Option<Timestamp> {
+        self.agenda.next_deadline()
     }
 
     /// Handles runtime events and runs all due pod syncs. Returns whether there was any work.
@@ -194,17 +195,17 @@ impl Kubelets {
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        notes: &mut Vec<Note>,
+        notes: &mut Vec<TraceEntry>,
         now: Timestamp,
     ) -> bool {
         let mut busy = false;
         for observation in runtime.observe() {
             busy = true;
-            self.observe(api, runtime, notes, now, observation);
+            self.handle_runtime_event(api, runtime, notes, now, observation);
         }
-        while let Some(location) = self.agenda.due(now) {
+        while let Some(location) = self.agenda.pop_due(now) {
             busy = true;
-            self.with(api, runtime, notes, now, &location, |worker, context| {
+            self.with_pod_worker(api, runtime, notes, now, &location, |worker, context| {
                 worker.step(context);
             });
         }
@@ -213,7 +214,7 @@ impl Kubelets {
 
     /// Returns the recent runs of a container in the current or most recent pod of this name.
     #[must_use]
-    pub fn runs(&self, namespace: &str, pod: &str, container: &str) -> Runs {
+    pub fn container_runs(&self, namespace: &str, pod: &str, container: &str) -> ContainerRuns {
         let named =
             |worker: &&PodWorker| worker.pod.namespace() == namespace && worker.pod.name() == pod;
         let workers = self.nodes.values().flat_map(|kubelet| kubelet.pods.values());
@@ -221,14 +222,14 @@ impl Kubelets {
             .filter(named)
             .max_by_key(|worker| !worker.removed)
             .and_then(|worker| worker.containers.iter().find(|run| run.name == container));
-        found.map_or(Runs::default(), |worker| Runs {
-            latest: worker.latest(),
-            previous: worker.previous(),
+        found.map_or(ContainerRuns::default(), |worker| ContainerRuns {
+            latest: worker.latest_id(),
+            previous: worker.previous_id(),
         })
     }
 
     /// Returns the saved log of a container that the runtime has already removed.
-    pub(super) fn kept_log(&self, run: ContainerId) -> Option<Vec<String>> {
+    pub(super) fn saved_log(&self, run: ContainerId) -> Option<Vec<String>> {
         let mut kubelets = self.nodes.values();
         kubelets
             .find_map(|kubelet| kubelet.pods.values().find_map(|pod| pod.logs.get(&run).cloned()))
@@ -239,7 +240,7 @@ impl Kubelets {
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        notes: &mut Vec<Note>,
+        notes: &mut Vec<TraceEntry>,
         now: Timestamp,
         node: &str,
         power: Power,
@@ -249,9 +250,9 @@ impl Kubelets {
         };
         let before = std::mem::replace(&mut kubelet.power, power);
         kubelet.rebooted |= power == Power::Off;
-        let rebooted = power.works() && std::mem::take(&mut kubelet.rebooted);
-        if !power.works() {
-            let since = last_beat(now, kubelet.node.phase, self.timings.heartbeat);
+        let rebooted = power.is_kubelet_running() && std::mem::take(&mut kubelet.rebooted);
+        if !power.is_kubelet_running() {
+            let since = last_heartbeat(now, kubelet.node.phase, self.timings.heartbeat);
             kubelet.silent_since.get_or_insert(since);
         } else {
             kubelet.silent_since = None;
@@ -259,49 +260,49 @@ impl Kubelets {
         let uids: Vec<String> = kubelet.pods.keys().cloned().collect();
         if power == Power::Off && before != Power::Off {
             for id in uids.iter().flat_map(|uid| kubelet.pods[uid].containers.iter()) {
-                if let Some(id) = id.running() {
+                if let Some(id) = id.running_id() {
                     runtime.signal(id, Signal::Kill);
                 }
             }
         }
         for pod_uid in uids {
-            let location = Location { node: node.to_owned(), pod_uid };
-            self.agenda.forget(&location);
-            if power.works() {
-                self.with(api, runtime, notes, now, &location, |worker, context| {
+            let location = PodLocation { node: node.to_owned(), pod_uid };
+            self.agenda.cancel(&location);
+            if power.is_kubelet_running() {
+                self.with_pod_worker(api, runtime, notes, now, &location, |worker, context| {
                     worker.abandon_probes();
                     if rebooted {
-                        worker.lose_everything(context);
+                        worker.handle_reboot(context);
                     }
                     worker.relist_at = Some(now);
                 });
             }
         }
-        if power.works() {
+        if power.is_kubelet_running() {
             let kubelet = self.nodes.get_mut(node).expect("looked up above");
             let missed = std::mem::take(&mut kubelet.missed);
             for observation in missed {
-                self.observe(api, runtime, notes, now, observation);
+                self.handle_runtime_event(api, runtime, notes, now, observation);
             }
-            self.take_on_missed(api, node, now);
+            self.resync_node_pods(api, node, now);
         }
     }
 
     /// Schedules a sync of every pod on a node, including pods bound while its kubelet was down.
-    fn take_on_missed(&mut self, api: &ApiServer, node: &str, now: Timestamp) {
+    fn resync_node_pods(&mut self, api: &ApiServer, node: &str, now: Timestamp) {
         for pod in api.list(&PODS, None) {
-            if pods::node(&pod) == Some(node) {
-                let location = Location { node: node.to_owned(), pod_uid: pod.uid().to_owned() };
-                self.agenda.plan(location, now);
+            if pods::node_name(&pod) == Some(node) {
+                let location = PodLocation { node: node.to_owned(), pod_uid: pod.uid().to_owned() };
+                self.agenda.schedule(location, now);
             }
         }
     }
 
-    fn observe(
+    fn handle_runtime_event(
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        notes: &mut Vec<Note>,
+        notes: &mut Vec<TraceEntry>,
         now: Timestamp,
         observation: Observation,
     ) {
@@ -316,35 +317,42 @@ impl Kubelets {
             kubelet.missed.push(observation);
             return;
         }
-        self.with(api, runtime, notes, now, &location, |worker, context| match &observation {
-            Observation::Exited { container, code, out_of_memory, at } => {
-                let cause = if *out_of_memory { Cause::OutOfMemory } else { Cause::Exited };
-                worker.exited(*container, *code, cause, *at, context);
-            }
-            Observation::Probed { container, token, result } => {
-                worker.probed(*container, *token, result, context);
+        self.with_pod_worker(api, runtime, notes, now, &location, |worker, context| {
+            match &observation {
+                Observation::Exited { container, code, out_of_memory, at } => {
+                    let cause = if *out_of_memory {
+                        TerminationCause::OutOfMemory
+                    } else {
+                        TerminationCause::Exited
+                    };
+                    worker.handle_exit(*container, *code, cause, *at, context);
+                }
+                Observation::Probed { container, token, result } => {
+                    worker.handle_probe_result(*container, *token, result, context);
+                }
             }
         });
     }
 
     /// Runs `work` on a pod's worker, creating the worker if needed, then schedules its next sync.
-    fn with(
+    fn with_pod_worker(
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        notes: &mut Vec<Note>,
+        notes: &mut Vec<TraceEntry>,
         now: Timestamp,
-        location: &Location,
+        location: &PodLocation,
         work: impl FnOnce(&mut PodWorker, &mut PodContext),
     ) {
         let Some(kubelet) = self.nodes.get_mut(&location.node) else {
             return;
         };
-        if !kubelet.power.works() {
+        if !kubelet.power.is_kubelet_running() {
             return;
         }
         let who = format!("kubelet/{}", location.node);
-        let mut cluster = Cluster::new(api, &mut kubelet.recorder, notes, now, "kubelet", who);
+        let mut cluster =
+            ControllerClient::new(api, &mut kubelet.recorder, notes, now, "kubelet", who);
         let mut context = PodContext {
             cluster: &mut cluster,
             runtime,
@@ -356,41 +364,42 @@ impl Kubelets {
         };
         let uid = &location.pod_uid;
         if !kubelet.pods.contains_key(uid) {
-            let Some(pod) = find(context.cluster.api(), uid, &location.node) else {
+            let Some(pod) = find_pod(context.cluster.api(), uid, &location.node) else {
                 return;
             };
             kubelet.pods.insert(uid.clone(), PodWorker::new(pod, &mut context));
         }
         let worker = kubelet.pods.get_mut(uid).expect("inserted above if it was missing");
         work(worker, &mut context);
-        let next = worker.next();
-        for container in worker.containers.iter().filter_map(ContainerWorker::running) {
+        let next = worker.next_deadline();
+        for container in worker.containers.iter().filter_map(ContainerWorker::running_id) {
             self.running.insert(container, location.clone());
         }
-        if worker.stage == Stage::Gone || (worker.stage == Stage::Finished && worker.removed) {
+        if worker.stage == PodStage::Gone || (worker.stage == PodStage::Finished && worker.removed)
+        {
             kubelet.pods.remove(uid);
             self.running.retain(|_, place| place != location);
         }
         match next {
-            Some(at) => self.agenda.plan(location.clone(), at),
-            None => self.agenda.forget(location),
+            Some(at) => self.agenda.schedule(location.clone(), at),
+            None => self.agenda.cancel(location),
         }
     }
 }
 
-fn find(api: &ApiServer, uid: &str, node: &str) -> Option<Arc<Value>> {
+fn find_pod(api: &ApiServer, uid: &str, node: &str) -> Option<Arc<Value>> {
     let pods = api.list(&PODS, None);
-    pods.into_iter().find(|pod| pod.uid() == uid && pods::node(pod) == Some(node))
+    pods.into_iter().find(|pod| pod.uid() == uid && pods::node_name(pod) == Some(node))
 }
 
 /// Whether a change is only the kubelet's own status update.
-fn is_own_write(worker: &PodWorker, change: &Changed) -> bool {
+fn is_own_write(worker: &PodWorker, change: &ObjectChange) -> bool {
     !change.deleted
         && worker.pod["metadata"]["resourceVersion"] == change.object["metadata"]["resourceVersion"]
 }
 
 /// Returns the time of a kubelet's last heartbeat at or before `now`.
-fn last_beat(now: Timestamp, phase: SignedDuration, period: SignedDuration) -> Timestamp {
+fn last_heartbeat(now: Timestamp, phase: SignedDuration, period: SignedDuration) -> Timestamp {
     let period = period.as_nanos().max(1);
     let since = (now.as_nanosecond() - phase.as_nanos()).rem_euclid(period);
     now - SignedDuration::from_nanos(i64::try_from(since).unwrap_or(0))

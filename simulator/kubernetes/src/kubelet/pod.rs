@@ -9,10 +9,10 @@ use serde_json::Value;
 
 use super::{
     container::ContainerWorker,
-    container_status::{Cause, ContainerView},
-    environment::Place,
+    container_status::{ContainerView, TerminationCause},
+    environment::PodAddresses,
     pod_context::PodContext,
-    probe::{Purpose, Unusable},
+    probe::{ProbeKind, UnsupportedSpec},
     status::{self, PodView},
     volumes,
 };
@@ -23,11 +23,11 @@ use crate::{
 };
 
 /// Delay before a failed pod sync is retried: 10 s plus up to 50 % jitter.
-pub(super) const RETRY: Delay = Delay::millis(10_000, 15_000);
+pub(super) const SYNC_RETRY_DELAY: Delay = Delay::millis(10_000, 15_000);
 
 /// The lifecycle stage of a pod on its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum PodStage {
     /// The pod's volumes are not mounted yet.
     Mounting { failures: u32 },
     /// The pod's sandbox has not been created yet.
@@ -48,7 +48,7 @@ pub(super) enum Stage {
 #[derive(Debug)]
 pub(super) struct PodWorker {
     pub(super) pod: Arc<Value>,
-    pub(super) stage: Stage,
+    pub(super) stage: PodStage,
     pub(super) stage_at: Option<Timestamp>,
     /// The workers of all containers, init containers first.
     pub(super) containers: Vec<ContainerWorker>,
@@ -70,11 +70,11 @@ impl PodWorker {
     /// Creates the worker for a pod that was bound to this node.
     pub(super) fn new(pod: Arc<Value>, context: &mut PodContext) -> Self {
         let now = context.now();
-        let stage_at = context.after(context.timings.mount);
+        let stage_at = context.time_after(context.timings.mount);
         let mut worker = Self {
-            stage: Stage::Mounting { failures: 0 },
+            stage: PodStage::Mounting { failures: 0 },
             stage_at: Some(stage_at),
-            containers: containers(&pod, now),
+            containers: new_container_workers(&pod, now),
             inits: pod.items("/spec/initContainers").len(),
             volumes: BTreeMap::new(),
             removed: false,
@@ -92,7 +92,7 @@ impl PodWorker {
             worker.relist_at = Some(context.next_relist());
         }
         if pods::is_finished(&worker.pod) {
-            worker.stage = Stage::Finished;
+            worker.stage = PodStage::Finished;
             worker.stage_at = None;
         }
         worker
@@ -101,14 +101,14 @@ impl PodWorker {
     /// Runs all work that is due and returns the time of the next.
     pub(super) fn step(&mut self, context: &mut PodContext) -> Option<Timestamp> {
         let now = context.now();
-        while self.stage != Stage::Gone {
+        while self.stage != PodStage::Gone {
             let due = |at: Option<Timestamp>| at.is_some_and(|at| at <= now);
             if due(self.stage_at) {
                 self.stage_at = None;
-                self.advance(context);
+                self.advance_stage(context);
             } else if due(self.relist_at) {
                 self.relist_at = None;
-                self.look(now);
+                self.relist_containers(now);
                 self.sync_at = Some(now);
             } else if due(self.sync_at) {
                 self.sync_at = None;
@@ -117,7 +117,7 @@ impl PodWorker {
                 break;
             }
         }
-        self.next()
+        self.next_deadline()
     }
 
     /// Whether the pod has a sandbox, and thus a network, on its node.
@@ -126,11 +126,11 @@ impl PodWorker {
     }
 
     /// Returns the earliest time at which the pod has work due.
-    pub(super) fn next(&self) -> Option<Timestamp> {
-        if self.stage == Stage::Gone {
+    pub(super) fn next_deadline(&self) -> Option<Timestamp> {
+        if self.stage == PodStage::Gone {
             return None;
         }
-        let containers = self.containers.iter().filter_map(ContainerWorker::next);
+        let containers = self.containers.iter().filter_map(ContainerWorker::next_deadline);
         containers.chain(self.stage_at).chain(self.sync_at).chain(self.relist_at).min()
     }
 
@@ -138,83 +138,83 @@ impl PodWorker {
     pub(super) fn abandon_probes(&mut self) {
         for container in &mut self.containers {
             for probe in &mut container.probes {
-                probe.abandon();
+                probe.abandon_attempt();
             }
         }
     }
 
     /// Schedules a sync of the pod no later than `at`.
-    pub(super) fn changed(&mut self, at: Timestamp) {
+    pub(super) fn schedule_sync(&mut self, at: Timestamp) {
         self.sync_at = Some(self.sync_at.map_or(at, |known| known.min(at)));
     }
 
     /// Whether the pod is terminating or deleted, so that no container may be started.
-    pub(super) fn is_ending(&self) -> bool {
+    pub(super) fn is_terminating(&self) -> bool {
         self.removed || self.pod.is_terminating()
     }
 
-    pub(super) fn look(&mut self, now: Timestamp) {
+    pub(super) fn relist_containers(&mut self, now: Timestamp) {
         for container in &mut self.containers {
-            container.look(now);
+            container.refresh_view(now);
         }
     }
 
-    fn advance(&mut self, context: &mut PodContext) {
+    fn advance_stage(&mut self, context: &mut PodContext) {
         match self.stage {
-            Stage::Mounting { failures } => self.mount(context, failures),
-            Stage::Networking => self.network(context),
-            Stage::Leaving => self.leave(context),
-            Stage::Running | Stage::Stopping | Stage::Finished | Stage::Gone => {}
+            PodStage::Mounting { failures } => self.mount_volumes(context, failures),
+            PodStage::Networking => self.create_sandbox(context),
+            PodStage::Leaving => self.finalize_deletion(context),
+            PodStage::Running | PodStage::Stopping | PodStage::Finished | PodStage::Gone => {}
         }
     }
 
-    fn mount(&mut self, context: &mut PodContext, failures: u32) {
-        match volumes::contents(context.cluster.api(), &self.pod, &self.place(context)) {
+    fn mount_volumes(&mut self, context: &mut PodContext, failures: u32) {
+        match volumes::resolve_volumes(context.cluster.api(), &self.pod, &self.addresses(context)) {
             Ok(volumes) => {
                 self.volumes = volumes;
-                self.stage = Stage::Networking;
-                self.stage_at = Some(context.after(context.timings.sandbox));
+                self.stage = PodStage::Networking;
+                self.stage_at = Some(context.time_after(context.timings.sandbox));
             }
             Err(why) => {
-                context.cluster.warning(&self.pod, "FailedMount", &why.to_string());
-                self.stage = Stage::Mounting { failures: failures + 1 };
-                self.stage_at = Some(context.now() + mount_pause(failures));
+                context.cluster.record_warning(&self.pod, "FailedMount", &why.to_string());
+                self.stage = PodStage::Mounting { failures: failures + 1 };
+                self.stage_at = Some(context.now() + mount_retry_delay(failures));
             }
         }
     }
 
-    fn network(&mut self, context: &mut PodContext) {
+    fn create_sandbox(&mut self, context: &mut PodContext) {
         let sandbox = Sandbox {
             namespace: self.pod.namespace().to_owned(),
             name: self.pod.name().to_owned(),
             uid: self.pod.uid().to_owned(),
             hostname: hostname(&self.pod).to_owned(),
-            full_name: full_name(&self.pod),
+            full_name: fqdn(&self.pod),
             node: context.node.name.clone(),
         };
         match context.runtime.create_sandbox(&sandbox) {
             Ok(ip) => {
                 self.ip = Some(ip);
                 self.sandbox = true;
-                self.stage = Stage::Running;
-                context.cluster.note(format_args!(
+                self.stage = PodStage::Running;
+                context.cluster.trace(format_args!(
                     "sandbox of {}/{} at {ip}",
                     sandbox.namespace, sandbox.name
                 ));
-                self.start_all(context);
+                self.schedule_container_starts(context);
                 self.relist_at = Some(context.next_relist());
             }
             Err(why) => {
                 let message = format!("Failed to create pod sandbox: {why}");
-                context.cluster.warning(&self.pod, "FailedCreatePodSandBox", &message);
-                self.stage_at = Some(context.after(RETRY));
+                context.cluster.record_warning(&self.pod, "FailedCreatePodSandBox", &message);
+                self.stage_at = Some(context.time_after(SYNC_RETRY_DELAY));
             }
         }
     }
 
     /// Schedules staggered starts for all containers that may run now.
-    pub(super) fn start_all(&mut self, context: &mut PodContext) {
-        let (mut at, turn) = (context.now(), self.turn());
+    pub(super) fn schedule_container_starts(&mut self, context: &mut PodContext) {
+        let (mut at, turn) = (context.now(), self.runnable_containers());
         for container in &mut self.containers[turn] {
             at += context.draw.delay(context.timings.container_start);
             container.start_at = Some(at);
@@ -223,27 +223,28 @@ impl PodWorker {
 
     /// Reconciles the pod's containers, mounted files and status with the pod object.
     fn sync(&mut self, context: &mut PodContext) {
-        self.fetch(context);
-        if self.is_ending() {
-            self.stop(context);
+        self.refresh_pod(context);
+        if self.is_terminating() {
+            self.stop_containers(context);
         }
-        if self.stage == Stage::Running {
+        if self.stage == PodStage::Running {
             if !context.old_files {
                 self.refresh_files(context);
             }
-            self.revive(context);
+            self.reconcile_containers(context);
         }
-        if self.stage == Stage::Gone {
+        if self.stage == PodStage::Gone {
             return;
         }
         self.write_status(context);
-        let again = if self.is_blocked() { RETRY } else { context.timings.sync };
-        if self.stage != Stage::Finished {
-            self.sync_at = Some(context.after(again));
+        let again =
+            if self.has_blocked_container() { SYNC_RETRY_DELAY } else { context.timings.sync };
+        if self.stage != PodStage::Finished {
+            self.sync_at = Some(context.time_after(again));
         }
     }
 
-    pub(super) fn fetch(&mut self, context: &PodContext) {
+    pub(super) fn refresh_pod(&mut self, context: &PodContext) {
         let key = (self.pod.namespace(), self.pod.name());
         match context.cluster.get(&PODS, key.0, key.1) {
             Some(pod) if pod.uid() == self.pod.uid() => self.pod = pod,
@@ -252,7 +253,7 @@ impl PodWorker {
     }
 
     /// Returns the spec of the container at `index`, counting init containers first.
-    pub(super) fn spec_of(&self, index: usize) -> &Value {
+    pub(super) fn container_spec(&self, index: usize) -> &Value {
         match index.checked_sub(self.inits) {
             Some(index) => &self.pod.items("/spec/containers")[index],
             None => &self.pod.items("/spec/initContainers")[index],
@@ -261,26 +262,27 @@ impl PodWorker {
 
     /// Returns the indices of the containers that may run now. Init containers run one at a time, each after the
     /// previous one succeeds; then all others run (Kubernetes documentation, "Init Containers").
-    pub(super) fn turn(&self) -> Range<usize> {
+    pub(super) fn runnable_containers(&self) -> Range<usize> {
         let mut inits = self.containers[..self.inits].iter();
-        match inits.position(|it| it.seen_end().is_none_or(|end| end.code != 0)) {
+        match inits.position(|it| it.observed_exit().is_none_or(|end| end.code != 0)) {
             Some(next) => next..next + 1,
             None => self.inits..self.containers.len(),
         }
     }
 
-    fn views(&self, range: Range<usize>) -> Vec<ContainerView> {
+    fn container_views(&self, range: Range<usize>) -> Vec<ContainerView> {
         self.containers[range].iter().map(ContainerWorker::view).collect()
     }
 
-    fn is_blocked(&self) -> bool {
+    fn has_blocked_container(&self) -> bool {
         self.containers.iter().any(|container| container.blocked.is_some())
     }
 
     /// Brings the files of mounted ConfigMaps and Secrets up to date.
     fn refresh_files(&mut self, context: &mut PodContext) {
         // If a source is missing, keep the old files; a real kubelet only reports an error.
-        let Ok(fresh) = volumes::contents(context.cluster.api(), &self.pod, &self.place(context))
+        let Ok(fresh) =
+            volumes::resolve_volumes(context.cluster.api(), &self.pod, &self.addresses(context))
         else {
             return;
         };
@@ -289,14 +291,15 @@ impl PodWorker {
         }
         self.volumes = fresh;
         for (index, worker) in self.containers.iter().enumerate() {
-            let spec = self.spec_of(index);
-            let (Some(id), Ok(mounts)) = (worker.running(), volumes::mounts(spec, &self.volumes))
+            let spec = self.container_spec(index);
+            let (Some(id), Ok(mounts)) =
+                (worker.running_id(), volumes::container_mounts(spec, &self.volumes))
             else {
                 continue;
             };
             for (path, volume) in mounts {
                 if let Volume::Files(files) = volume
-                    && volumes::follows(spec, &path)
+                    && volumes::receives_updates(spec, &path)
                 {
                     context.runtime.refresh_files(id, &path, &files);
                 }
@@ -311,53 +314,54 @@ impl PodWorker {
         }
         let now = context.now();
         let mut view = PodView {
-            inits: self.views(0..self.inits),
-            containers: self.views(self.inits..self.containers.len()),
+            inits: self.container_views(0..self.inits),
+            containers: self.container_views(self.inits..self.containers.len()),
             ip: self.ip.map(|ip| ip.to_string()),
             sandbox: self.sandbox,
             host_ip: context.node.ip.clone(),
             start: self.since,
-            terminal: matches!(self.stage, Stage::Leaving | Stage::Finished | Stage::Gone),
+            terminal: matches!(self.stage, PodStage::Leaving | PodStage::Finished | PodStage::Gone),
         };
         let offset = context.node.clock_offset;
         view.shift_times(offset);
-        let status = status::status(&self.pod, &view, now + offset);
+        let status = status::pod_status(&self.pod, &view, now + offset);
         if status != self.pod["status"] {
             let mut pod = (*self.pod).clone();
             pod["status"] = status;
             match context.cluster.update_status(&PODS, pod) {
                 Ok(pod) => self.pod = pod,
-                Err(_) => self.sync_at = Some(context.after(context.timings.kubelet)),
+                Err(_) => self.sync_at = Some(context.time_after(context.timings.kubelet)),
             }
         }
         for container in &mut self.containers {
-            container.hurry_readiness(now);
+            container.trigger_readiness_probe(now);
         }
     }
 
     /// Handles a node reboot: marks all containers as lost and schedules a new sandbox.
-    pub(super) fn lose_everything(&mut self, context: &mut PodContext) {
+    pub(super) fn handle_reboot(&mut self, context: &mut PodContext) {
         let now = context.now();
         for container in &mut self.containers {
-            container.ended(255, Cause::Lost, String::new(), now);
+            container.record_exit(255, TerminationCause::Lost, String::new(), now);
             container.start_at = None;
         }
-        self.look(now);
+        self.relist_containers(now);
         self.sync_at = Some(now);
-        if self.remove_sandbox(context) && !self.is_ending() && self.stage == Stage::Running {
+        if self.remove_sandbox(context) && !self.is_terminating() && self.stage == PodStage::Running
+        {
             let message = "Pod sandbox changed, it will be killed and re-created.";
-            context.cluster.event(&self.pod, "SandboxChanged", message);
-            self.stage = Stage::Networking;
-            self.stage_at = Some(context.after(context.timings.sandbox));
+            context.cluster.record_event(&self.pod, "SandboxChanged", message);
+            self.stage = PodStage::Networking;
+            self.stage_at = Some(context.time_after(context.timings.sandbox));
         }
-        self.finish_stop(context);
+        self.schedule_teardown_if_stopped(context);
     }
 
     /// Saves the container logs and removes the sandbox. Returns whether there was one.
     pub(super) fn remove_sandbox(&mut self, context: &mut PodContext) -> bool {
         let there = std::mem::take(&mut self.sandbox);
         if there {
-            let runs = self.containers.iter().flat_map(|it| [it.latest(), it.previous()]);
+            let runs = self.containers.iter().flat_map(|it| [it.latest_id(), it.previous_id()]);
             let ended = runs.flatten().map(|id| (id, context.runtime.logs(id)));
             self.logs.extend(ended.filter(|(_, lines)| !lines.is_empty()));
             context.runtime.remove_sandbox(self.pod.uid());
@@ -366,49 +370,49 @@ impl PodWorker {
     }
 
     /// Returns the index of the running container with this ID.
-    pub(super) fn container(&mut self, id: ContainerId) -> Option<usize> {
-        self.containers.iter().position(|container| container.running() == Some(id))
+    pub(super) fn container_index(&mut self, id: ContainerId) -> Option<usize> {
+        self.containers.iter().position(|container| container.running_id() == Some(id))
     }
 
-    pub(super) fn place(&self, context: &PodContext) -> Place {
-        Place {
+    pub(super) fn addresses(&self, context: &PodContext) -> PodAddresses {
+        PodAddresses {
             pod_ip: self.ip.map(|ip| ip.to_string()).unwrap_or_default(),
             host_ip: context.node.ip.clone(),
         }
     }
 }
 
-fn containers(pod: &Value, now: Timestamp) -> Vec<ContainerWorker> {
-    let unusable = unusable(pod);
+fn new_container_workers(pod: &Value, now: Timestamp) -> Vec<ContainerWorker> {
+    let unusable = find_unsupported_feature(pod);
     let inits = pod.items("/spec/initContainers").iter();
     inits
         .chain(pod.items("/spec/containers"))
         .map(|spec| match &unusable {
-            Some(why) => ContainerWorker::blocked(spec, why),
+            Some(why) => ContainerWorker::new_blocked(spec, why),
             None => ContainerWorker::new(spec, now)
-                .unwrap_or_else(|why| ContainerWorker::blocked(spec, &why)),
+                .unwrap_or_else(|why| ContainerWorker::new_blocked(spec, &why)),
         })
         .collect()
 }
 
 /// Returns the first feature in the pod's spec that the simulator does not model, if any.
-fn unusable(pod: &Value) -> Option<Unusable> {
+fn find_unsupported_feature(pod: &Value) -> Option<UnsupportedSpec> {
     let spec = &pod["spec"];
     if !pod.items("/spec/ephemeralContainers").is_empty() {
-        return Some(Unusable::NotModelled("ephemeralContainers"));
+        return Some(UnsupportedSpec::NotModelled("ephemeralContainers"));
     }
     let mut inits = pod.items("/spec/initContainers").iter();
     if inits.any(|container| !container["restartPolicy"].is_null()) {
-        return Some(Unusable::NotModelled("sidecar containers"));
+        return Some(UnsupportedSpec::NotModelled("sidecar containers"));
     }
     if spec["hostNetwork"] == true {
-        return Some(Unusable::NotModelled("hostNetwork"));
+        return Some(UnsupportedSpec::NotModelled("hostNetwork"));
     }
     let hooks = pod.items("/spec/containers").iter();
     hooks
         .map(|container| &container["lifecycle"])
         .any(|lifecycle| lifecycle.as_object().is_some_and(|hooks| !hooks.is_empty()))
-        .then_some(Unusable::NotModelled("lifecycle hooks"))
+        .then_some(UnsupportedSpec::NotModelled("lifecycle hooks"))
 }
 
 fn hostname(pod: &Value) -> &str {
@@ -418,19 +422,19 @@ fn hostname(pod: &Value) -> &str {
     }
 }
 
-fn full_name(pod: &Value) -> Option<String> {
+fn fqdn(pod: &Value) -> Option<String> {
     let subdomain = Some(pod.text("/spec/subdomain")).filter(|name| !name.is_empty())?;
     let (hostname, namespace) = (hostname(pod), pod.namespace());
     Some(format!("{hostname}.{subdomain}.{namespace}.svc.cluster.local"))
 }
 
 /// Returns the delay before a mount is retried: 500 ms, doubling up to about two minutes.
-fn mount_pause(failures: u32) -> SignedDuration {
+fn mount_retry_delay(failures: u32) -> SignedDuration {
     let millis = 500_i64.saturating_mul(1 << failures.min(20));
     SignedDuration::from_millis(millis.min(122_000))
 }
 
 /// Whether a failed probe of this kind kills the container.
-pub(super) fn kills(purpose: Purpose) -> bool {
-    purpose != Purpose::Readiness
+pub(super) fn is_fatal_on_failure(purpose: ProbeKind) -> bool {
+    purpose != ProbeKind::Readiness
 }

@@ -4,19 +4,19 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     controllers::{
-        cluster::Cluster,
-        timings::{Delay, Draw, Timings},
+        cluster::ControllerClient,
+        timings::{Delay, DelaySampler, Timings},
     },
     runtime::ContainerRuntime,
 };
 
 /// The dependencies that a pod worker borrows from its kubelet for one step.
 pub(super) struct PodContext<'a, 'b> {
-    pub(super) cluster: &'a mut Cluster<'b>,
+    pub(super) cluster: &'a mut ControllerClient<'b>,
     pub(super) runtime: &'a mut dyn ContainerRuntime,
     pub(super) timings: &'a Timings,
-    pub(super) draw: &'a mut Draw,
-    pub(super) node: &'a Node,
+    pub(super) draw: &'a mut DelaySampler,
+    pub(super) node: &'a NodeInfo,
     /// Whether refreshing of mounted ConfigMaps and Secrets is suspended.
     pub(super) old_files: bool,
     /// The ID of the next probe attempt.
@@ -25,7 +25,7 @@ pub(super) struct PodContext<'a, 'b> {
 
 /// The properties of the node that a kubelet runs on.
 #[derive(Clone, Debug)]
-pub(super) struct Node {
+pub(super) struct NodeInfo {
     pub(super) name: String,
     pub(super) ip: String,
     /// The offset of this kubelet's relists within the relist period.
@@ -39,7 +39,7 @@ impl PodContext<'_, '_> {
         self.cluster.now()
     }
 
-    pub(super) fn after(&mut self, delay: Delay) -> Timestamp {
+    pub(super) fn time_after(&mut self, delay: Delay) -> Timestamp {
         self.cluster.now() + self.draw.delay(delay)
     }
 

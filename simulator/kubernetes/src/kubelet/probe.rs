@@ -10,7 +10,7 @@ use crate::runtime::{ContainerId, HttpProbe};
 
 /// The kind of a container probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Purpose {
+pub enum ProbeKind {
     /// Checks that the container has started. The other probes wait for it.
     Startup,
     /// Checks whether the container should receive traffic.
@@ -19,10 +19,10 @@ pub enum Purpose {
     Liveness,
 }
 
-impl Purpose {
+impl ProbeKind {
     /// Returns the name of the probe's field in a container spec.
     #[must_use]
-    pub fn field(self) -> &'static str {
+    pub fn spec_field(self) -> &'static str {
         match self {
             Self::Startup => "startupProbe",
             Self::Readiness => "readinessProbe",
@@ -32,7 +32,7 @@ impl Purpose {
 
     /// Returns the name of the probe kind as it appears in events.
     #[must_use]
-    pub fn title(self) -> &'static str {
+    pub fn event_name(self) -> &'static str {
         match self {
             Self::Startup => "Startup",
             Self::Readiness => "Readiness",
@@ -41,9 +41,9 @@ impl Purpose {
     }
 }
 
-impl Purpose {
+impl ProbeKind {
     /// Returns the verdict assumed for a new container before any attempt.
-    fn first_verdict(self) -> Option<bool> {
+    fn initial_verdict(self) -> Option<bool> {
         match self {
             Self::Startup => None,
             Self::Readiness => Some(false),
@@ -54,7 +54,7 @@ impl Purpose {
 
 /// The settings of a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
+pub struct ProbeSettings {
     /// The request to make.
     pub http: HttpProbe,
     initial_delay: SignedDuration,
@@ -67,7 +67,7 @@ pub struct Settings {
 
 /// The reason the simulator cannot run a probe or pod as specified.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unusable {
+pub enum UnsupportedSpec {
     /// A pod feature other than a probe is not modelled.
     #[error("not modelled: {0}")]
     NotModelled(&'static str),
@@ -87,25 +87,28 @@ pub enum Unusable {
     Https(&'static str),
 }
 
-impl Settings {
+impl ProbeSettings {
     /// Parses the container's probe of the given kind, if it has one.
     ///
     /// # Errors
     ///
     /// Fails if the probe is not modelled or names an unknown port.
-    pub fn of(container: &Value, purpose: Purpose) -> Result<Option<Self>, Unusable> {
-        let field = purpose.field();
+    pub fn from_container(
+        container: &Value,
+        purpose: ProbeKind,
+    ) -> Result<Option<Self>, UnsupportedSpec> {
+        let field = purpose.spec_field();
         let spec = &container[field];
         if spec.is_null() {
             return Ok(None);
         }
-        let (asked, path) = request(spec, field)?;
+        let (asked, path) = port_and_path(spec, field)?;
         let number = |name: &str, default: i64| spec[name].as_i64().unwrap_or(default);
         let count =
             |name: &str, default: i64| u32::try_from(number(name, default)).unwrap_or(1).max(1);
         Ok(Some(Self {
             http: HttpProbe {
-                port: port(container, &asked, field)?,
+                port: resolve_port(container, &asked, field)?,
                 path: path.to_owned(),
                 timeout_seconds: count("timeoutSeconds", 1),
             },
@@ -119,10 +122,13 @@ impl Settings {
 }
 
 /// Returns the port and HTTP path that a probe requests.
-fn request<'a>(spec: &'a Value, field: &'static str) -> Result<(Value, &'a str), Unusable> {
+fn port_and_path<'a>(
+    spec: &'a Value,
+    field: &'static str,
+) -> Result<(Value, &'a str), UnsupportedSpec> {
     let (get, socket) = (&spec["httpGet"], &spec["tcpSocket"]);
     if get["scheme"] == "HTTPS" {
-        return Err(Unusable::Https(field));
+        return Err(UnsupportedSpec::Https(field));
     }
     if get.is_object() {
         let path = get["path"].as_str().filter(|path| !path.is_empty());
@@ -131,14 +137,15 @@ fn request<'a>(spec: &'a Value, field: &'static str) -> Result<(Value, &'a str),
     if socket.is_object() {
         return Ok((socket["port"].clone(), ""));
     }
-    let port = endpoint_health(&spec["exec"]["command"]).ok_or(Unusable::NotHttp(field))?;
+    let port =
+        etcdctl_health_port(&spec["exec"]["command"]).ok_or(UnsupportedSpec::NotHttp(field))?;
     Ok((port.into(), "/health?etcdctl"))
 }
 
 /// Returns the local port that an `etcdctl endpoint health` command queries. The command does a linearizable read and
 /// lists alarms, like `/health`, so it is simulated as a request to that path. The query string tells a simulated
 /// learner to reject it.
-fn endpoint_health(command: &Value) -> Option<u16> {
+fn etcdctl_health_port(command: &Value) -> Option<u16> {
     let words = command.as_array()?.iter().filter_map(Value::as_str);
     let (flags, words): (Vec<_>, Vec<_>) = words.partition(|word| word.starts_with('-'));
     let ["etcdctl" | "/usr/local/bin/etcdctl", "endpoint", "health"] = words[..] else {
@@ -153,13 +160,17 @@ fn endpoint_health(command: &Value) -> Option<u16> {
     port.parse().ok().filter(|_| ["localhost", "127.0.0.1"].contains(&host))
 }
 
-fn port(container: &Value, port: &Value, probe: &'static str) -> Result<u16, Unusable> {
+fn resolve_port(
+    container: &Value,
+    port: &Value,
+    probe: &'static str,
+) -> Result<u16, UnsupportedSpec> {
     let named = || {
         let ports = container["ports"].as_array()?;
         ports.iter().find(|entry| entry["name"] == *port)?["containerPort"].as_u64()
     };
     let number = port.as_u64().or_else(|| port.as_str()?.parse().ok()).or_else(named);
-    number.and_then(|number| u16::try_from(number).ok()).ok_or_else(|| Unusable::NoPort {
+    number.and_then(|number| u16::try_from(number).ok()).ok_or_else(|| UnsupportedSpec::NoPort {
         probe,
         port: port.as_str().unwrap_or_default().to_owned(),
     })
@@ -167,7 +178,7 @@ fn port(container: &Value, port: &Value, probe: &'static str) -> Result<u16, Unu
 
 /// The state of the probed container when a probe is due.
 #[derive(Clone, Copy, Debug)]
-pub struct Target {
+pub struct ProbeTarget {
     pub container: ContainerId,
     /// The time at which the container started.
     pub running_since: Timestamp,
@@ -181,8 +192,8 @@ pub struct Target {
 #[derive(Clone, Debug)]
 pub struct Probe {
     /// The kind of probe: startup, readiness or liveness.
-    pub purpose: Purpose,
-    pub settings: Settings,
+    pub purpose: ProbeKind,
+    pub settings: ProbeSettings,
     next: Timestamp,
     in_flight: Option<u64>,
     container: Option<ContainerId>,
@@ -195,7 +206,7 @@ pub struct Probe {
 impl Probe {
     /// Creates a probe whose first period starts at `now`.
     #[must_use]
-    pub fn new(purpose: Purpose, settings: Settings, now: Timestamp) -> Self {
+    pub fn new(purpose: ProbeKind, settings: ProbeSettings, now: Timestamp) -> Self {
         Self {
             purpose,
             settings,
@@ -211,12 +222,12 @@ impl Probe {
 
     /// Returns when to call [`Probe::start_attempt`] next, or `None` while an attempt is in flight.
     #[must_use]
-    pub fn next(&self) -> Option<Timestamp> {
+    pub fn next_attempt_time(&self) -> Option<Timestamp> {
         self.in_flight.is_none().then_some(self.next)
     }
 
     /// Makes the next attempt due immediately. Later periods count from `now`.
-    pub fn hurry(&mut self, now: Timestamp) {
+    pub fn trigger_now(&mut self, now: Timestamp) {
         self.next = now;
     }
 
@@ -228,7 +239,7 @@ impl Probe {
     }
 
     /// Starts an attempt with ID `token` if one is due and applies to `target`. Returns whether it did.
-    pub fn begin(&mut self, target: Target, token: u64, now: Timestamp) -> bool {
+    pub fn start_attempt(&mut self, target: ProbeTarget, token: u64, now: Timestamp) -> bool {
         if self.in_flight.is_some() || now < self.next {
             return false;
         }
@@ -237,13 +248,13 @@ impl Probe {
         }
         if self.container != Some(target.container) {
             self.container = Some(target.container);
-            self.verdict = self.purpose.first_verdict();
+            self.verdict = self.purpose.initial_verdict();
             self.on_hold = false;
         }
-        let ending = target.terminating && self.purpose != Purpose::Readiness;
+        let ending = target.terminating && self.purpose != ProbeKind::Readiness;
         let ran = now.duration_since(target.running_since).as_secs();
         let early = ran < self.settings.initial_delay.as_secs();
-        let turn = target.started != (self.purpose == Purpose::Startup);
+        let turn = target.started != (self.purpose == ProbeKind::Startup);
         if self.on_hold || ending || early || !turn {
             return false;
         }
@@ -252,7 +263,7 @@ impl Probe {
     }
 
     /// Records the result of the attempt with ID `token`. Returns the new verdict if it changed.
-    pub fn end(&mut self, token: u64, success: bool) -> Option<bool> {
+    pub fn finish_attempt(&mut self, token: u64, success: bool) -> Option<bool> {
         if self.in_flight != Some(token) {
             return None;
         }
@@ -267,7 +278,7 @@ impl Probe {
         if self.row < needed {
             return None;
         }
-        if self.purpose == Purpose::Startup || (self.purpose == Purpose::Liveness && !success) {
+        if self.purpose == ProbeKind::Startup || (self.purpose == ProbeKind::Liveness && !success) {
             self.on_hold = true;
             self.row = 0;
         }
@@ -283,13 +294,13 @@ impl Probe {
     }
 
     /// Discards the in-flight attempt, because its container is gone.
-    pub fn abandon(&mut self) {
+    pub fn abandon_attempt(&mut self) {
         self.in_flight = None;
     }
 
     /// Whether this container has passed the probe.
     #[must_use]
-    pub fn passed(&self, container: ContainerId) -> bool {
+    pub fn has_passed(&self, container: ContainerId) -> bool {
         self.container == Some(container) && self.verdict == Some(true)
     }
 }
@@ -300,27 +311,27 @@ mod tests {
 
     use super::*;
 
-    fn at(second: i64) -> Timestamp {
+    fn timestamp_at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()
     }
 
-    fn probe(purpose: Purpose, spec: Value) -> Probe {
+    fn probe(purpose: ProbeKind, spec: Value) -> Probe {
         let mut container = json!({"ports": [{"name": "metrics", "containerPort": 2381}]});
-        container[purpose.field()] = spec;
-        let settings = Settings::of(&container, purpose).unwrap().unwrap();
-        Probe::new(purpose, settings, at(0))
+        container[purpose.spec_field()] = spec;
+        let settings = ProbeSettings::from_container(&container, purpose).unwrap().unwrap();
+        Probe::new(purpose, settings, timestamp_at(0))
     }
 
-    fn target(container: u64, since: i64) -> Target {
-        Target {
+    fn target(container: u64, since: i64) -> ProbeTarget {
+        ProbeTarget {
             container: ContainerId(container),
-            running_since: at(since),
+            running_since: timestamp_at(since),
             started: true,
             terminating: false,
         }
     }
 
-    fn get(more: Value) -> Value {
+    fn http_get_spec(more: Value) -> Value {
         let mut spec = json!({"httpGet": {"port": "metrics", "path": "/readyz"}});
         for (field, value) in more.as_object().unwrap() {
             spec[field] = value.clone();
@@ -330,7 +341,7 @@ mod tests {
 
     #[test]
     fn a_probe_reads_its_settings_and_the_usual_defaults() {
-        let probe = probe(Purpose::Readiness, get(json!({})));
+        let probe = probe(ProbeKind::Readiness, http_get_spec(json!({})));
         assert_eq!(probe.settings.http.port, 2381);
         assert_eq!(probe.settings.http.timeout_seconds, 1);
         assert_eq!(probe.settings.period, SignedDuration::from_secs(10));
@@ -340,8 +351,11 @@ mod tests {
     #[test]
     fn sockets_and_etcdctl_are_probes_too() {
         let asks = |probe: Value| {
-            let read = Settings::of(&json!({"livenessProbe": probe}), Purpose::Liveness);
-            read.ok().flatten().map(|it| (it.http.port, it.http.only_connects()))
+            let read = ProbeSettings::from_container(
+                &json!({"livenessProbe": probe}),
+                ProbeKind::Liveness,
+            );
+            read.ok().flatten().map(|it| (it.http.port, it.http.is_tcp_only()))
         };
         let etcdctl = |flag| json!({"exec": {"command": ["etcdctl", flag, "endpoint", "health"]}});
         assert_eq!(asks(json!({"tcpSocket": {"port": 2380}})), Some((2380, true)));
@@ -351,40 +365,42 @@ mod tests {
     }
 
     #[test]
-    fn probes_that_cannot_be_made_say_so() {
+    fn unsupported_probes_are_rejected() {
         let container = json!({"livenessProbe": {"exec": {"command": ["true"]}}});
-        let refused = Settings::of(&container, Purpose::Liveness).unwrap_err();
+        let refused = ProbeSettings::from_container(&container, ProbeKind::Liveness).unwrap_err();
         assert_eq!(refused.to_string(), "not modelled: a livenessProbe that is not httpGet");
         let container = json!({"readinessProbe": {"httpGet": {"port": "nope"}}});
-        let refused = Settings::of(&container, Purpose::Readiness).unwrap_err();
+        let refused = ProbeSettings::from_container(&container, ProbeKind::Readiness).unwrap_err();
         assert!(refused.to_string().contains("\"nope\""));
     }
 
     #[test]
     fn attempts_keep_their_period_and_never_overlap() {
-        let mut probe = probe(Purpose::Readiness, get(json!({"periodSeconds": 2})));
-        assert!(probe.begin(target(1, 0), 7, at(0)));
-        assert_eq!(probe.next(), None);
-        assert!(!probe.begin(target(1, 0), 8, at(2)));
-        assert_eq!(probe.end(7, true), Some(true));
-        assert_eq!(probe.next(), Some(at(2)));
-        assert!(probe.begin(target(1, 0), 9, at(5)));
-        probe.end(9, true);
-        assert_eq!(probe.next(), Some(at(6)));
+        let mut probe = probe(ProbeKind::Readiness, http_get_spec(json!({"periodSeconds": 2})));
+        assert!(probe.start_attempt(target(1, 0), 7, timestamp_at(0)));
+        assert_eq!(probe.next_attempt_time(), None);
+        assert!(!probe.start_attempt(target(1, 0), 8, timestamp_at(2)));
+        assert_eq!(probe.finish_attempt(7, true), Some(true));
+        assert_eq!(probe.next_attempt_time(), Some(timestamp_at(2)));
+        assert!(probe.start_attempt(target(1, 0), 9, timestamp_at(5)));
+        probe.finish_attempt(9, true);
+        assert_eq!(probe.next_attempt_time(), Some(timestamp_at(6)));
     }
 
     #[test]
-    fn a_verdict_needs_a_full_row_of_results() {
-        let spec = get(json!({"failureThreshold": 3, "successThreshold": 2, "periodSeconds": 1}));
-        let mut probe = probe(Purpose::Readiness, spec);
+    fn a_verdict_needs_consecutive_results_up_to_the_threshold() {
+        let spec = http_get_spec(
+            json!({"failureThreshold": 3, "successThreshold": 2, "periodSeconds": 1}),
+        );
+        let mut probe = probe(ProbeKind::Readiness, spec);
         let mut verdicts = Vec::new();
         // A new container starts as not ready, so initial failures do not change the verdict.
         for (second, success) in
             [true, true, false, false, true, false, false, false].into_iter().enumerate()
         {
             let second = i64::try_from(second).unwrap();
-            assert!(probe.begin(target(1, 0), 1, at(second)));
-            verdicts.push(probe.end(1, success));
+            assert!(probe.start_attempt(target(1, 0), 1, timestamp_at(second)));
+            verdicts.push(probe.finish_attempt(1, success));
         }
         let wanted = [None, Some(true), None, None, None, None, None, Some(false)];
         assert_eq!(verdicts, wanted);
@@ -392,41 +408,41 @@ mod tests {
 
     #[test]
     fn the_initial_delay_counts_from_the_start_of_the_container() {
-        let spec = get(json!({"initialDelaySeconds": 5, "periodSeconds": 1}));
-        let mut probe = probe(Purpose::Liveness, spec);
-        assert!(!probe.begin(target(1, 3), 1, at(7)));
-        assert!(probe.begin(target(1, 3), 1, at(8)));
+        let spec = http_get_spec(json!({"initialDelaySeconds": 5, "periodSeconds": 1}));
+        let mut probe = probe(ProbeKind::Liveness, spec);
+        assert!(!probe.start_attempt(target(1, 3), 1, timestamp_at(7)));
+        assert!(probe.start_attempt(target(1, 3), 1, timestamp_at(8)));
     }
 
     #[test]
     fn readiness_and_liveness_wait_for_the_startup_probe() {
-        let mut startup = probe(Purpose::Startup, get(json!({"periodSeconds": 1})));
-        let mut readiness = probe(Purpose::Readiness, get(json!({"periodSeconds": 1})));
-        let starting = Target { started: false, ..target(1, 0) };
-        assert!(!readiness.begin(starting, 1, at(0)));
-        assert!(startup.begin(starting, 2, at(0)));
-        assert_eq!(startup.end(2, true), Some(true));
+        let mut startup = probe(ProbeKind::Startup, http_get_spec(json!({"periodSeconds": 1})));
+        let mut readiness = probe(ProbeKind::Readiness, http_get_spec(json!({"periodSeconds": 1})));
+        let starting = ProbeTarget { started: false, ..target(1, 0) };
+        assert!(!readiness.start_attempt(starting, 1, timestamp_at(0)));
+        assert!(startup.start_attempt(starting, 2, timestamp_at(0)));
+        assert_eq!(startup.finish_attempt(2, true), Some(true));
         // Once passed, the startup probe does not run again for this container.
-        assert!(!startup.begin(target(1, 0), 3, at(1)));
-        assert!(readiness.begin(target(1, 0), 4, at(1)));
+        assert!(!startup.start_attempt(target(1, 0), 3, timestamp_at(1)));
+        assert!(readiness.start_attempt(target(1, 0), 4, timestamp_at(1)));
     }
 
     #[test]
-    fn a_failed_liveness_probe_is_quiet_until_there_is_a_new_container() {
-        let spec = get(json!({"failureThreshold": 1, "periodSeconds": 1}));
-        let mut probe = probe(Purpose::Liveness, spec);
-        assert!(probe.begin(target(1, 0), 1, at(0)));
-        assert_eq!(probe.end(1, false), Some(false));
-        assert!(!probe.begin(target(1, 0), 2, at(1)));
-        assert!(probe.begin(target(2, 2), 3, at(2)));
+    fn a_failed_liveness_probe_pauses_until_the_container_restarts() {
+        let spec = http_get_spec(json!({"failureThreshold": 1, "periodSeconds": 1}));
+        let mut probe = probe(ProbeKind::Liveness, spec);
+        assert!(probe.start_attempt(target(1, 0), 1, timestamp_at(0)));
+        assert_eq!(probe.finish_attempt(1, false), Some(false));
+        assert!(!probe.start_attempt(target(1, 0), 2, timestamp_at(1)));
+        assert!(probe.start_attempt(target(2, 2), 3, timestamp_at(2)));
     }
 
     #[test]
-    fn a_pod_that_is_being_deleted_is_only_asked_for_readiness() {
-        let ending = Target { terminating: true, ..target(1, 0) };
-        let mut liveness = probe(Purpose::Liveness, get(json!({})));
-        let mut readiness = probe(Purpose::Readiness, get(json!({})));
-        assert!(!liveness.begin(ending, 1, at(0)));
-        assert!(readiness.begin(ending, 2, at(0)));
+    fn a_terminating_pod_is_only_probed_for_readiness() {
+        let ending = ProbeTarget { terminating: true, ..target(1, 0) };
+        let mut liveness = probe(ProbeKind::Liveness, http_get_spec(json!({})));
+        let mut readiness = probe(ProbeKind::Readiness, http_get_spec(json!({})));
+        assert!(!liveness.start_attempt(ending, 1, timestamp_at(0)));
+        assert!(readiness.start_attempt(ending, 2, timestamp_at(0)));
     }
 }

@@ -3,23 +3,23 @@
 
 use jiff::Timestamp;
 
-use super::{Kubelets, Location, Power};
-use crate::{api::ApiServer, controllers::cluster::Note, runtime::ContainerRuntime};
+use super::{Kubelets, PodLocation, Power};
+use crate::{api::ApiServer, controllers::cluster::TraceEntry, runtime::ContainerRuntime};
 
 impl Kubelets {
     /// Removes a node's kubelet and everything that ran on the node.
-    pub fn remove(
+    pub fn remove_node(
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        notes: &mut Vec<Note>,
+        notes: &mut Vec<TraceEntry>,
         now: Timestamp,
         node: &str,
     ) {
         self.set_power(api, runtime, notes, now, node, Power::Off);
         // Drain the runtime's events. Exits on this node are ignored, but those on others must be handled.
         for observation in runtime.observe() {
-            self.observe(api, runtime, notes, now, observation);
+            self.handle_runtime_event(api, runtime, notes, now, observation);
         }
         let Some(kubelet) = self.nodes.remove(node) else {
             return;
@@ -29,7 +29,7 @@ impl Kubelets {
                 runtime.remove_sandbox(&pod_uid);
             }
             let node = node.to_owned();
-            self.agenda.forget(&Location { node, pod_uid });
+            self.agenda.cancel(&PodLocation { node, pod_uid });
         }
         self.running.retain(|_, place| place.node != node);
     }

@@ -7,13 +7,13 @@ use serde_json::Value;
 
 use super::{
     backoff::Backoff,
-    container::{Blocked, State},
-    container_status::Cause,
-    ending::end,
+    container::{RuntimeState, WaitingReason},
+    container_status::TerminationCause,
+    ending::terminate_container,
     environment,
-    pod::{PodWorker, RETRY, Stage, kills},
+    pod::{PodStage, PodWorker, SYNC_RETRY_DELAY, is_fatal_on_failure},
     pod_context::PodContext,
-    probe::Purpose,
+    probe::ProbeKind,
     termination, volumes,
 };
 use crate::{
@@ -29,17 +29,17 @@ impl PodWorker {
             let container = &mut self.containers[index];
             if container.start_at.is_some_and(|at| at <= now) {
                 container.start_at = None;
-                self.start(index, context);
+                self.start_container(index, context);
                 return true;
             }
             if container.kill_at.is_some_and(|at| at <= now) {
                 container.kill_at = None;
-                if let Some(id) = container.running() {
+                if let Some(id) = container.running_id() {
                     context.runtime.signal(id, Signal::Kill);
                 }
                 return true;
             }
-            if self.probe(index, context) {
+            if self.run_due_probe(index, context) {
                 return true;
             }
         }
@@ -47,20 +47,20 @@ impl PodWorker {
     }
 
     /// Applies the restart policy to exited containers and retries those that failed to start.
-    pub(super) fn revive(&mut self, context: &mut PodContext) {
+    pub(super) fn reconcile_containers(&mut self, context: &mut PodContext) {
         let policy = self.pod["spec"]["restartPolicy"].as_str().unwrap_or("Always").to_owned();
-        let (mut ended, turn) = (0, self.turn());
+        let (mut ended, turn) = (0, self.runnable_containers());
         for index in turn.clone() {
             let container = &self.containers[index];
-            let stuck = container.blocked.is_some() && container.state == State::Fresh;
+            let stuck = container.blocked.is_some() && container.state == RuntimeState::Fresh;
             if stuck && container.start_at.is_none() {
-                self.retry(index, context);
+                self.retry_start(index, context);
                 continue;
             }
-            let Some(end) = container.seen_end() else {
+            let Some(end) = container.observed_exit() else {
                 // The preceding init container has just succeeded.
-                if container.state == State::Fresh && container.start_at.is_none() {
-                    let at = context.after(context.timings.container_start);
+                if container.state == RuntimeState::Fresh && container.start_at.is_none() {
+                    let at = context.time_after(context.timings.container_start);
                     self.containers[index].start_at = Some(at);
                 }
                 continue;
@@ -73,44 +73,44 @@ impl PodWorker {
             if !restart {
                 ended += 1;
             } else if container.start_at.is_none() {
-                self.restart(index, end.finished, context);
+                self.restart_with_backoff(index, end.finished, context);
             }
         }
         if ended > 0 && ended == turn.len() {
-            self.finish(context);
+            self.mark_finished(context);
         }
     }
 
-    fn restart(&mut self, index: usize, failed: Timestamp, context: &mut PodContext) {
+    fn restart_with_backoff(&mut self, index: usize, failed: Timestamp, context: &mut PodContext) {
         let now = context.now();
         let (namespace, name, uid) = (self.pod.namespace(), self.pod.name(), self.pod.uid());
         let full = format!("{name}_{namespace}({uid})");
         let container = &mut self.containers[index];
-        let Some(pause) = container.crash.pause(failed, now) else {
-            container.crash.lengthen(failed, now);
-            container.start_at = Some(context.after(context.timings.container_start));
+        let Some(pause) = container.crash.active_delay(failed, now) else {
+            container.crash.record_retry(failed, now);
+            container.start_at = Some(context.time_after(context.timings.container_start));
             return;
         };
         // The back-off appears in the status only at the next sync, as on a real node, where the status is written
         // before containers are started.
-        container.look(now);
+        container.refresh_view(now);
         let name = &container.name;
         let message = format!("Back-off restarting failed container {name} in pod {full}");
         let event = ("Warning", "BackOff");
-        context.cluster.container_event(&self.pod, name, event, &message);
-        let pause = spelled(pause);
-        container.blocked = Some(Blocked {
+        context.cluster.record_container_event(&self.pod, name, event, &message);
+        let pause = format_go_duration(pause);
+        container.blocked = Some(WaitingReason {
             reason: "CrashLoopBackOff".to_owned(),
             message: format!("back-off {pause} restarting failed container={name} pod={full}"),
         });
     }
 
     /// Retries a container that failed to start, subject to the image pull back-off.
-    fn retry(&mut self, index: usize, context: &mut PodContext) {
+    fn retry_start(&mut self, index: usize, context: &mut PodContext) {
         let now = context.now();
-        let image = self.spec_of(index).text("/image").to_owned();
+        let image = self.container_spec(index).text("/image").to_owned();
         let container = &mut self.containers[index];
-        container.look(now);
+        container.refresh_view(now);
         let Some((failed_image, failed)) = &container.pull_failed else {
             container.start_at = container.retry_at.filter(|at| *at <= now);
             return;
@@ -120,27 +120,34 @@ impl PodWorker {
             container.start_at = Some(now);
             return;
         }
-        if container.pull.pause(*failed, now).is_none() {
+        if container.pull.active_delay(*failed, now).is_none() {
             container.start_at = Some(now);
             return;
         }
         let message = format!("Back-off pulling image {image:?}");
         let name = &container.name;
         let warn = |reason| ("Warning", reason);
-        context.cluster.container_event(&self.pod, name, ("Normal", "BackOff"), &message);
-        context.cluster.container_event(&self.pod, name, warn("Failed"), "Error: ImagePullBackOff");
-        container.blocked = Some(Blocked { reason: "ImagePullBackOff".to_owned(), message });
+        context.cluster.record_container_event(&self.pod, name, ("Normal", "BackOff"), &message);
+        context.cluster.record_container_event(
+            &self.pod,
+            name,
+            warn("Failed"),
+            "Error: ImagePullBackOff",
+        );
+        container.blocked = Some(WaitingReason { reason: "ImagePullBackOff".to_owned(), message });
     }
 
-    fn start(&mut self, index: usize, context: &mut PodContext) {
-        if self.stage != Stage::Running || self.is_ending() {
+    fn start_container(&mut self, index: usize, context: &mut PodContext) {
+        if self.stage != PodStage::Running || self.is_terminating() {
             return;
         }
         let now = context.now();
-        let spec = self.spec_of(index).clone();
-        let container = match self.prepared(&spec, context) {
+        let spec = self.container_spec(index).clone();
+        let container = match self.build_container(&spec, context) {
             Ok(container) => container,
-            Err(why) => return self.blocked(index, "CreateContainerConfigError", why, context),
+            Err(why) => {
+                return self.mark_blocked(index, "CreateContainerConfigError", why, context);
+            }
         };
         match context.runtime.start(self.pod.uid(), &container) {
             Ok(id) => {
@@ -153,32 +160,32 @@ impl PodWorker {
                     ("Started", format!("Started container {name}")),
                 ] {
                     let event = ("Normal", reason);
-                    context.cluster.container_event(&self.pod, name, event, &message);
+                    context.cluster.record_container_event(&self.pod, name, event, &message);
                 }
                 let key = (self.pod.namespace(), self.pod.name());
-                context.cluster.note(format_args!("start {}/{} {name}", key.0, key.1));
-                self.containers[index].began(id, now);
+                context.cluster.trace(format_args!("start {}/{} {name}", key.0, key.1));
+                self.containers[index].record_start(id, now);
                 self.relist_at = Some(context.next_relist());
             }
-            Err(failed) => self.start_failed(index, &container.image, failed, context),
+            Err(failed) => self.handle_start_failure(index, &container.image, failed, context),
         }
     }
 
-    fn prepared(&self, spec: &Value, context: &PodContext) -> Result<Container, String> {
+    fn build_container(&self, spec: &Value, context: &PodContext) -> Result<Container, String> {
         let api = context.cluster.api();
-        let env = environment::variables(api, &self.pod, spec, &self.place(context))
+        let env = environment::resolve_env(api, &self.pod, spec, &self.addresses(context))
             .map_err(|why| why.to_string())?;
         Ok(Container {
             name: spec.text("/name").to_owned(),
             image: spec.text("/image").to_owned(),
-            command: environment::words(spec, "command", &env),
-            args: environment::words(spec, "args", &env),
-            mounts: volumes::mounts_with(spec, &self.volumes, &env)?,
+            command: environment::expand_arguments(spec, "command", &env),
+            args: environment::expand_arguments(spec, "args", &env),
+            mounts: volumes::container_mounts_with_env(spec, &self.volumes, &env)?,
             env,
         })
     }
 
-    fn start_failed(
+    fn handle_start_failure(
         &mut self,
         index: usize,
         image: &str,
@@ -186,54 +193,60 @@ impl PodWorker {
         context: &mut PodContext,
     ) {
         if failed.reason != "ErrImagePull" {
-            return self.blocked(index, &failed.reason, failed.message, context);
+            return self.mark_blocked(index, &failed.reason, failed.message, context);
         }
         let now = context.now();
         let container = &mut self.containers[index];
-        container.pull.lengthen(now, now);
+        container.pull.record_retry(now, now);
         container.pull_failed = Some((image.to_owned(), now));
         let name = container.name.clone();
         let pulling = format!("Pulling image {image:?}");
-        context.cluster.container_event(&self.pod, &name, ("Normal", "Pulling"), &pulling);
+        context.cluster.record_container_event(&self.pod, &name, ("Normal", "Pulling"), &pulling);
         let message = format!("Failed to pull image {image:?}: {}", failed.message);
-        context.cluster.container_event(&self.pod, &name, ("Warning", "Failed"), &message);
+        context.cluster.record_container_event(&self.pod, &name, ("Warning", "Failed"), &message);
         let error = "Error: ErrImagePull".to_owned();
-        context.cluster.container_event(&self.pod, &name, ("Warning", "Failed"), &error);
+        context.cluster.record_container_event(&self.pod, &name, ("Warning", "Failed"), &error);
         self.containers[index].blocked =
-            Some(Blocked { reason: failed.reason, message: failed.message });
-        self.retry_at(index, context);
+            Some(WaitingReason { reason: failed.reason, message: failed.message });
+        self.schedule_retry(index, context);
         self.relist_at = Some(context.next_relist());
     }
 
-    fn blocked(&mut self, index: usize, reason: &str, message: String, context: &mut PodContext) {
+    fn mark_blocked(
+        &mut self,
+        index: usize,
+        reason: &str,
+        message: String,
+        context: &mut PodContext,
+    ) {
         let container = &mut self.containers[index];
         let text = format!("Error: {message}");
         let event = ("Warning", "Failed");
-        context.cluster.container_event(&self.pod, &container.name, event, &text);
-        container.blocked = Some(Blocked { reason: reason.to_owned(), message });
-        self.retry_at(index, context);
+        context.cluster.record_container_event(&self.pod, &container.name, event, &text);
+        container.blocked = Some(WaitingReason { reason: reason.to_owned(), message });
+        self.schedule_retry(index, context);
         self.relist_at = Some(context.next_relist());
     }
 
     /// Schedules a later pod sync that retries the container's start.
-    fn retry_at(&mut self, index: usize, context: &mut PodContext) {
-        let at = context.after(RETRY);
+    fn schedule_retry(&mut self, index: usize, context: &mut PodContext) {
+        let at = context.time_after(SYNC_RETRY_DELAY);
         self.containers[index].retry_at = Some(at);
-        self.changed(at);
+        self.schedule_sync(at);
     }
 
-    fn probe(&mut self, index: usize, context: &mut PodContext) -> bool {
+    fn run_due_probe(&mut self, index: usize, context: &mut PodContext) -> bool {
         let now = context.now();
-        let ending = self.is_ending();
+        let ending = self.is_terminating();
         let container = &mut self.containers[index];
-        let Some(target) = container.target(ending) else {
+        let Some(target) = container.probe_target(ending) else {
             return false;
         };
         for probe in &mut container.probes {
-            if probe.next().is_none_or(|at| at > now) {
+            if probe.next_attempt_time().is_none_or(|at| at > now) {
                 continue;
             }
-            if probe.begin(target, *context.token, now) {
+            if probe.start_attempt(target, *context.token, now) {
                 context.runtime.probe(target.container, &probe.settings.http, *context.token);
                 *context.token += 1;
             }
@@ -243,47 +256,50 @@ impl PodWorker {
     }
 
     /// Handles the exit of a container's process.
-    pub(super) fn exited(
+    pub(super) fn handle_exit(
         &mut self,
         id: ContainerId,
         code: i32,
-        cause: Cause,
+        cause: TerminationCause,
         at: Timestamp,
         context: &mut PodContext,
     ) {
-        let Some(index) = self.container(id) else {
+        let Some(index) = self.container_index(id) else {
             return;
         };
         let key = (self.pod.namespace(), self.pod.name());
-        let (spec, written) = (self.spec_of(index), context.runtime.last_words(id));
-        let message = termination::message(spec, self.containers.len(), code, written, || {
-            context.runtime.logs(id)
-        });
+        let (spec, written) = (self.container_spec(index), context.runtime.last_words(id));
+        let message =
+            termination::termination_message(spec, self.containers.len(), code, written, || {
+                context.runtime.logs(id)
+            });
         let container = &mut self.containers[index];
-        context.cluster.note(format_args!("exit {code} of {}/{} {}", key.0, key.1, container.name));
+        context
+            .cluster
+            .trace(format_args!("exit {code} of {}/{} {}", key.0, key.1, container.name));
         let asked = container.stopping;
-        container.ended(code, cause, message, at);
+        container.record_exit(code, cause, message, at);
         if asked {
-            container.look(context.now());
+            container.refresh_view(context.now());
             self.sync_at = Some(context.now());
         } else {
             self.relist_at = Some(context.next_relist());
         }
-        self.finish_stop(context);
+        self.schedule_teardown_if_stopped(context);
     }
 
     /// Handles the result of a probe attempt.
-    pub(super) fn probed(
+    pub(super) fn handle_probe_result(
         &mut self,
         id: ContainerId,
         token: u64,
         result: &Result<u16, String>,
         context: &mut PodContext,
     ) {
-        let Some(index) = self.container(id) else {
+        let Some(index) = self.container_index(id) else {
             return;
         };
-        let place = self.place(context);
+        let place = self.addresses(context);
         let container = &mut self.containers[index];
         let Some(probe) = container.probes.iter_mut().find(|probe| probe.is_waiting_for(token))
         else {
@@ -291,7 +307,7 @@ impl PodWorker {
         };
         let purpose = probe.purpose;
         let success = matches!(result, Ok(200..400));
-        let verdict = probe.end(token, success);
+        let verdict = probe.finish_attempt(token, success);
         if !success {
             let http = &probe.settings.http;
             let url = format!("http://{}:{}{}", place.pod_ip, http.port, http.path);
@@ -299,44 +315,46 @@ impl PodWorker {
                 Ok(code) => format!("HTTP probe failed with statuscode: {code}"),
                 Err(why) => format!("Get {url:?}: {why}"),
             };
-            let message = format!("{} probe failed: {output}", purpose.title());
+            let message = format!("{} probe failed: {output}", purpose.event_name());
             let event = ("Warning", "Unhealthy");
-            context.cluster.container_event(&self.pod, &container.name, event, &message);
+            context.cluster.record_container_event(&self.pod, &container.name, event, &message);
         }
         let grace = probe.settings.grace;
         match verdict {
-            Some(false) if kills(purpose) => self.kill(index, id, purpose, grace, context),
+            Some(false) if is_fatal_on_failure(purpose) => {
+                self.kill_after_failed_probe(index, id, purpose, grace, context)
+            }
             Some(_) => self.sync_at = Some(context.now()),
             None => {}
         }
     }
 
-    fn kill(
+    fn kill_after_failed_probe(
         &mut self,
         index: usize,
         id: ContainerId,
-        purpose: Purpose,
+        purpose: ProbeKind,
         grace: Option<i64>,
         context: &mut PodContext,
     ) {
-        if self.is_ending() {
+        if self.is_terminating() {
             return;
         }
         let again = match self.pod["spec"]["restartPolicy"].as_str() {
             Some("Never") => "",
             _ => ", will be restarted",
         };
-        let grace = grace.map_or_else(|| self.grace(), SignedDuration::from_secs);
+        let grace = grace.map_or_else(|| self.grace_period(), SignedDuration::from_secs);
         let container = &mut self.containers[index];
-        let probe = purpose.title().to_lowercase();
+        let probe = purpose.event_name().to_lowercase();
         let message = format!("Container {} failed {probe} probe{again}", container.name);
         let until = context.now() + grace;
-        end(context, &self.pod, (container, id), &message, until);
+        terminate_container(context, &self.pod, (container, id), &message, until);
     }
 }
 
 /// Formats a duration as Go does: `10s`, `1m20s`, `5m0s`.
-fn spelled(pause: SignedDuration) -> String {
+fn format_go_duration(pause: SignedDuration) -> String {
     let seconds = pause.as_secs();
     if seconds < 60 { format!("{seconds}s") } else { format!("{}m{}s", seconds / 60, seconds % 60) }
 }

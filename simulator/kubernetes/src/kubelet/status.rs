@@ -6,8 +6,8 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::container_status::{ContainerView, Shown, container_status};
-use crate::controllers::object::{Meta, set_condition, stamp};
+use super::container_status::{ContainerView, ReportedState, container_status};
+use crate::controllers::object::{Meta, set_condition, timestamp_to_json};
 
 /// A pod as its kubelet sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,12 +34,12 @@ impl PodView {
         self.start += offset;
         for container in self.inits.iter_mut().chain(&mut self.containers) {
             let current = match &mut container.state {
-                Shown::Waiting { .. } => None,
-                Shown::Running { since, .. } => {
+                ReportedState::Waiting { .. } => None,
+                ReportedState::Running { since, .. } => {
                     *since += offset;
                     None
                 }
-                Shown::Terminated(ended) => Some(ended),
+                ReportedState::Terminated(ended) => Some(ended),
             };
             for ended in current.into_iter().chain(&mut container.last) {
                 ended.started += offset;
@@ -51,17 +51,17 @@ impl PodView {
 
 /// Computes a pod's `status` from the kubelet's view of it.
 #[must_use]
-pub fn status(pod: &Value, view: &PodView, now: Timestamp) -> Value {
+pub fn pod_status(pod: &Value, view: &PodView, now: Timestamp) -> Value {
     let before = pod.text("/status/phase");
     let phase = match before {
         "Succeeded" | "Failed" => before,
-        _ => phase(pod, view),
+        _ => pod_phase(pod, view),
     };
     let mut status = json!({
-        "phase": phase, "startTime": stamp(view.start), "hostIP": view.host_ip,
+        "phase": phase, "startTime": timestamp_to_json(view.start), "hostIP": view.host_ip,
         "hostIPs": [{"ip": view.host_ip}], "qosClass": qos_class(pod),
-        "conditions": conditions(pod, view, phase, now),
-        "containerStatuses": statuses_of(pod.items("/spec/containers"), &view.containers),
+        "conditions": pod_conditions(pod, view, phase, now),
+        "containerStatuses": container_statuses(pod.items("/spec/containers"), &view.containers),
     });
     if !view.inits.is_empty() {
         status["initContainerStatuses"] = init_statuses(pod, view);
@@ -87,7 +87,7 @@ pub fn status(pod: &Value, view: &PodView, now: Timestamp) -> Value {
 }
 
 fn has_succeeded(container: &ContainerView) -> bool {
-    matches!(&container.state, Shown::Terminated(ended) if ended.code == 0)
+    matches!(&container.state, ReportedState::Terminated(ended) if ended.code == 0)
 }
 
 fn are_initialized(view: &PodView) -> bool {
@@ -96,7 +96,7 @@ fn are_initialized(view: &PodView) -> bool {
 
 /// Builds `initContainerStatuses`. An init container is `ready` once it succeeds, and never `started`.
 fn init_statuses(pod: &Value, view: &PodView) -> Value {
-    let mut statuses = statuses_of(pod.items("/spec/initContainers"), &view.inits);
+    let mut statuses = container_statuses(pod.items("/spec/initContainers"), &view.inits);
     for (status, container) in statuses.iter_mut().zip(&view.inits) {
         status["ready"] = has_succeeded(container).into();
         status["started"] = false.into();
@@ -107,23 +107,22 @@ fn init_statuses(pod: &Value, view: &PodView) -> Value {
     statuses.into()
 }
 
-fn phase(pod: &Value, view: &PodView) -> &'static str {
+fn pod_phase(pod: &Value, view: &PodView) -> &'static str {
     if !are_initialized(view) {
-        let failed =
-            |it: &ContainerView| matches!(&it.state, Shown::Terminated(end) if end.code != 0);
+        let failed = |it: &ContainerView| matches!(&it.state, ReportedState::Terminated(end) if end.code != 0);
         let is_final = pod["spec"]["restartPolicy"] == "Never";
         return if is_final && view.inits.iter().any(failed) { "Failed" } else { "Pending" };
     }
     let (mut waiting, mut running, mut stopped, mut succeeded) = (0, 0, 0, 0);
     for container in &view.containers {
         match (&container.state, &container.last) {
-            (Shown::Running { .. }, _) => running += 1,
-            (Shown::Terminated(ended), _) => {
+            (ReportedState::Running { .. }, _) => running += 1,
+            (ReportedState::Terminated(ended), _) => {
                 stopped += 1;
                 succeeded += usize::from(ended.code == 0);
             }
-            (Shown::Waiting { .. }, Some(_)) => stopped += 1,
-            (Shown::Waiting { .. }, None) => waiting += 1,
+            (ReportedState::Waiting { .. }, Some(_)) => stopped += 1,
+            (ReportedState::Waiting { .. }, None) => waiting += 1,
         }
     }
     let all_well = stopped == succeeded;
@@ -146,7 +145,7 @@ fn phase(pod: &Value, view: &PodView) -> &'static str {
     }
 }
 
-fn conditions(pod: &Value, view: &PodView, phase: &str, now: Timestamp) -> Vec<Value> {
+fn pod_conditions(pod: &Value, view: &PodView, phase: &str, now: Timestamp) -> Vec<Value> {
     let generation = &pod["metadata"]["generation"];
     let mut conditions = pod.items("/status/conditions").to_vec();
     let mut put = |kind: &str, holds: bool, reason: &str, message: &str| {
@@ -174,7 +173,7 @@ fn conditions(pod: &Value, view: &PodView, phase: &str, now: Timestamp) -> Vec<V
         put("Initialized", false, "ContainersNotInitialized", &message);
     }
     let (ready, reason, message) = containers_ready(pod, view, phase);
-    let unmet = unmet_gates(pod);
+    let unmet = unmet_readiness_gates(pod);
     if ready && !unmet.is_empty() {
         put("Ready", false, "ReadinessGatesNotReady", &unmet);
     } else {
@@ -206,7 +205,7 @@ fn containers_ready(pod: &Value, view: &PodView, phase: &str) -> (bool, &'static
 }
 
 /// Returns a message that lists the pod's unmet readiness gates, or an empty string if all are met.
-fn unmet_gates(pod: &Value) -> String {
+fn unmet_readiness_gates(pod: &Value) -> String {
     let gates = pod.items("/spec/readinessGates").iter();
     let unmet = gates.filter_map(|gate| {
         let gate = gate.text("/conditionType");
@@ -223,7 +222,7 @@ fn unmet_gates(pod: &Value) -> String {
     unmet.collect::<Vec<_>>().join(", ")
 }
 
-fn statuses_of(containers: &[Value], views: &[ContainerView]) -> Vec<Value> {
+fn container_statuses(containers: &[Value], views: &[ContainerView]) -> Vec<Value> {
     containers
         .iter()
         .zip(views)
@@ -262,12 +261,12 @@ fn qos_class(pod: &Value) -> Value {
 #[cfg(test)]
 mod tests {
     use super::{
-        super::container_status::{Cause, Ended},
+        super::container_status::{ContainerExit, TerminationCause},
         *,
     };
     use crate::runtime::ContainerId;
 
-    fn at(second: i64) -> Timestamp {
+    fn timestamp_at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()
     }
 
@@ -281,44 +280,44 @@ mod tests {
         })
     }
 
-    fn ended(code: i32) -> Ended {
-        Ended {
+    fn exit_with_code(code: i32) -> ContainerExit {
+        ContainerExit {
             id: ContainerId(1),
             code,
-            cause: Cause::Exited,
+            cause: TerminationCause::Exited,
             message: String::new(),
-            started: at(1),
-            finished: at(2),
+            started: timestamp_at(1),
+            finished: timestamp_at(2),
         }
     }
 
-    fn view(state: Shown, last: Option<Ended>) -> PodView {
-        let ready = matches!(state, Shown::Running { .. });
+    fn view(state: ReportedState, last: Option<ContainerExit>) -> PodView {
+        let ready = matches!(state, ReportedState::Running { .. });
         PodView {
             inits: Vec::new(),
             containers: vec![ContainerView { state, last, restarts: 0, ready, started: ready }],
             ip: Some("10.0.0.7".to_owned()),
             sandbox: true,
             host_ip: "10.9.0.1".to_owned(),
-            start: at(0),
+            start: timestamp_at(0),
             terminal: false,
         }
     }
 
-    fn waiting(reason: &str) -> Shown {
-        Shown::Waiting { reason: reason.to_owned(), message: String::new() }
+    fn waiting(reason: &str) -> ReportedState {
+        ReportedState::Waiting { reason: reason.to_owned(), message: String::new() }
     }
 
     fn phase_of(policy: &str, view: &PodView) -> String {
-        status(&pod(policy), view, at(9)).text("/phase").to_owned()
+        pod_status(&pod(policy), view, timestamp_at(9)).text("/phase").to_owned()
     }
 
     #[test]
     fn the_phase_follows_containers_and_restart_policy() {
-        let running = Shown::Running { id: ContainerId(1), since: at(1) };
+        let running = ReportedState::Running { id: ContainerId(1), since: timestamp_at(1) };
         assert_eq!(phase_of("Always", &view(waiting("ContainerCreating"), None)), "Pending");
         assert_eq!(phase_of("Always", &view(running, None)), "Running");
-        let crashing = view(waiting("CrashLoopBackOff"), Some(ended(1)));
+        let crashing = view(waiting("CrashLoopBackOff"), Some(exit_with_code(1)));
         assert_eq!(phase_of("Always", &crashing), "Running");
         for (policy, code, phase) in [
             ("Always", 0, "Running"),
@@ -328,15 +327,15 @@ mod tests {
             ("Never", 0, "Succeeded"),
             ("Never", 1, "Failed"),
         ] {
-            let view = view(Shown::Terminated(ended(code)), None);
+            let view = view(ReportedState::Terminated(exit_with_code(code)), None);
             assert_eq!(phase_of(policy, &view), phase, "{policy} {code}");
         }
     }
 
     #[test]
-    fn a_pod_whose_end_was_asked_for_ends_well_or_not_by_its_exit_codes() {
+    fn exit_codes_determine_the_phase_of_a_stopped_pod() {
         for (code, phase) in [(0, "Succeeded"), (137, "Failed")] {
-            let mut view = view(Shown::Terminated(ended(code)), None);
+            let mut view = view(ReportedState::Terminated(exit_with_code(code)), None);
             view.terminal = true;
             assert_eq!(phase_of("Always", &view), phase);
         }
@@ -344,38 +343,38 @@ mod tests {
 
     #[test]
     fn a_pod_waits_for_its_init_containers_and_fails_with_them() {
-        let with = |policy: &str, state: Shown| {
+        let with = |policy: &str, state: ReportedState| {
             let mut pod = pod(policy);
             pod["spec"]["initContainers"] = json!([{"name": "fetch", "image": "x"}]);
             let mut view = view(waiting("ContainerCreating"), None);
             view.inits = vec![ContainerView { state, ..view.containers[0].clone() }];
-            status(&pod, &view, at(9))
+            pod_status(&pod, &view, timestamp_at(9))
         };
-        let failed = with("Never", Shown::Terminated(ended(1)));
+        let failed = with("Never", ReportedState::Terminated(exit_with_code(1)));
         assert_eq!(failed["phase"], "Failed");
-        let pending = with("Always", Shown::Terminated(ended(1)));
+        let pending = with("Always", ReportedState::Terminated(exit_with_code(1)));
         assert_eq!(pending["phase"], "Pending");
         let reason = &pending["containerStatuses"][0]["state"]["waiting"]["reason"];
         assert_eq!(reason, "PodInitializing");
-        let done = with("Never", Shown::Terminated(ended(0)));
+        let done = with("Never", ReportedState::Terminated(exit_with_code(0)));
         assert_eq!(done["initContainerStatuses"][0]["ready"], true);
     }
 
     #[test]
-    fn a_pod_that_has_ended_stays_ended() {
+    fn a_terminal_phase_never_changes() {
         let mut pod = pod("Always");
         pod["status"] = json!({"phase": "Failed", "reason": "Evicted", "message": "full"});
-        let running = Shown::Running { id: ContainerId(1), since: at(1) };
-        let status = status(&pod, &view(running, None), at(9));
+        let running = ReportedState::Running { id: ContainerId(1), since: timestamp_at(1) };
+        let status = pod_status(&pod, &view(running, None), timestamp_at(9));
         assert_eq!(status["phase"], "Failed");
         assert_eq!(status["reason"], "Evicted");
     }
 
     #[test]
-    fn conditions_say_which_container_is_not_ready_and_keep_those_of_others() {
+    fn conditions_name_unready_containers_and_preserve_custom_conditions() {
         let mut pod = pod("Always");
         pod["status"] = json!({"conditions": [{"type": "example.com/gate", "status": "True"}]});
-        let status = status(&pod, &view(waiting("ContainerCreating"), None), at(9));
+        let status = pod_status(&pod, &view(waiting("ContainerCreating"), None), timestamp_at(9));
         let of = |kind: &str| {
             let all = status.items("/conditions");
             all.iter().find(|entry| entry["type"] == kind).unwrap().clone()
@@ -388,12 +387,12 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_waits_for_the_conditions_that_others_set() {
+    fn a_pod_waits_for_its_readiness_gates() {
         let mut pod = pod("Always");
         pod["spec"]["readinessGates"] = json!([{"conditionType": "example.com/gate"}]);
         let ready = |pod: &Value| {
-            let running = Shown::Running { id: ContainerId(1), since: at(1) };
-            let status = status(pod, &view(running, None), at(9));
+            let running = ReportedState::Running { id: ContainerId(1), since: timestamp_at(1) };
+            let status = pod_status(pod, &view(running, None), timestamp_at(9));
             let all = status.items("/conditions");
             all.iter().find(|it| it["type"] == "Ready").unwrap().clone()
         };

@@ -9,17 +9,17 @@
 use serde_json::Value;
 
 /// The maximum number of bytes taken from the container log.
-const MOST_BYTES: usize = 2048;
+const MAX_LOG_BYTES: usize = 2048;
 /// The maximum number of bytes taken from `/dev/termination-log`.
-const MOST_WRITTEN: usize = 4096;
+const MAX_FILE_BYTES: usize = 4096;
 /// The maximum combined size of a pod's termination messages, in bytes.
-const MOST_OF_A_POD: usize = 12 * 1024;
+const MAX_POD_MESSAGE_BYTES: usize = 12 * 1024;
 /// The maximum number of lines taken from the container log.
-const MOST_LINES: usize = 80;
+const MAX_LOG_LINES: usize = 80;
 
 /// Returns a container's termination message, which may be empty. `of` is the number of containers in the pod, and
 /// `written` is the content of `/dev/termination-log`.
-pub(super) fn message(
+pub(super) fn termination_message(
     container: &Value,
     of: usize,
     code: i32,
@@ -33,15 +33,15 @@ pub(super) fn message(
         }
         let lines = log();
         let mut text = String::new();
-        for line in &lines[lines.len().saturating_sub(MOST_LINES)..] {
+        for line in &lines[lines.len().saturating_sub(MAX_LOG_LINES)..] {
             text.push_str(line);
             text.push('\n');
         }
-        last_bytes(text, MOST_BYTES)
+        last_bytes(text, MAX_LOG_BYTES)
     } else {
-        last_bytes(written, MOST_WRITTEN)
+        last_bytes(written, MAX_FILE_BYTES)
     };
-    first_bytes(message, MOST_OF_A_POD / of.max(1))
+    first_bytes(message, MAX_POD_MESSAGE_BYTES / of.max(1))
 }
 
 fn last_bytes(mut text: String, most: usize) -> String {
@@ -67,23 +67,29 @@ mod tests {
 
     use super::*;
 
-    fn of(policy: &str, code: i32, log: &[&str]) -> String {
+    fn message_from_log(policy: &str, code: i32, log: &[&str]) -> String {
         let log = log.iter().map(|line| (*line).to_owned()).collect();
-        message(&json!({"terminationMessagePolicy": policy}), 1, code, String::new(), || log)
+        termination_message(
+            &json!({"terminationMessagePolicy": policy}),
+            1,
+            code,
+            String::new(),
+            || log,
+        )
     }
 
     #[test]
-    fn only_a_failed_container_whose_pod_asks_for_its_log_leaves_a_message() {
-        assert_eq!(of("File", 1, &["why"]), "");
-        assert_eq!(of("FallbackToLogsOnError", 0, &["why"]), "");
-        assert_eq!(of("FallbackToLogsOnError", 1, &["so", "why"]), "so\nwhy\n");
+    fn log_is_used_only_on_failure_with_the_fallback_policy() {
+        assert_eq!(message_from_log("File", 1, &["why"]), "");
+        assert_eq!(message_from_log("FallbackToLogsOnError", 0, &["why"]), "");
+        assert_eq!(message_from_log("FallbackToLogsOnError", 1, &["so", "why"]), "so\nwhy\n");
     }
 
     #[test]
-    fn what_was_written_counts_for_more_than_the_log_whatever_the_policy() {
+    fn termination_file_takes_precedence_over_the_log() {
         let written = |text: &str| {
             let container = json!({"terminationMessagePolicy": "FallbackToLogsOnError"});
-            message(&container, 1, 1, text.to_owned(), || vec!["log".to_owned()])
+            termination_message(&container, 1, 1, text.to_owned(), || vec!["log".to_owned()])
         };
         assert_eq!(written("why"), "why");
         assert_eq!(written(""), "log\n");
@@ -91,10 +97,10 @@ mod tests {
     }
 
     #[test]
-    fn of_what_was_written_the_end_is_kept_and_of_that_the_beginning_where_many_share() {
+    fn file_tail_is_truncated_to_the_containers_share() {
         let (kept_of_many, end) = ("b".repeat(3072), "c".repeat(1024));
         let written = format!("{}{kept_of_many}{end}", "a".repeat(200));
-        let kept = |of| message(&json!({}), of, 0, written.clone(), Vec::new);
+        let kept = |of| termination_message(&json!({}), of, 0, written.clone(), Vec::new);
         assert_eq!(kept(1), format!("{kept_of_many}{end}"));
         assert_eq!(kept(4), kept_of_many);
     }
@@ -102,11 +108,11 @@ mod tests {
     #[test]
     fn a_message_is_the_end_of_the_log() {
         let long = "x".repeat(3000);
-        let kept = of("FallbackToLogsOnError", 2, &[&long, "last"]);
+        let kept = message_from_log("FallbackToLogsOnError", 2, &[&long, "last"]);
         assert_eq!(kept.len(), 2048);
         assert!(kept.ends_with("x\nlast\n"));
         let many: Vec<String> = (0..100).map(|line| line.to_string()).collect();
         let many: Vec<&str> = many.iter().map(String::as_str).collect();
-        assert!(of("FallbackToLogsOnError", 2, &many).starts_with("20\n"));
+        assert!(message_from_log("FallbackToLogsOnError", 2, &many).starts_with("20\n"));
     }
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{
     content,
-    environment::{Place, expand, field},
+    environment::{PodAddresses, expand_variables, resolve_field_ref},
 };
 use crate::{
     api::{
@@ -22,30 +22,30 @@ use crate::{
 /// A failure to mount a volume. Displays as the message of the kubelet's `FailedMount` event.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("MountVolume.SetUp failed for volume \"{volume}\" : {why}")]
-pub struct NotMounted {
+pub struct MountError {
     volume: String,
     why: String,
 }
 
-type Files = BTreeMap<String, Vec<u8>>;
+type FileContents = BTreeMap<String, Vec<u8>>;
 
 /// Returns the current contents of a pod's volumes, by volume name.
 ///
 /// # Errors
 ///
 /// Fails on the first volume that cannot be mounted.
-pub fn contents(
+pub fn resolve_volumes(
     api: &ApiServer,
     pod: &Value,
-    place: &Place,
-) -> Result<BTreeMap<String, Volume>, NotMounted> {
+    place: &PodAddresses,
+) -> Result<BTreeMap<String, Volume>, MountError> {
     pod.items("/spec/volumes")
         .iter()
         .map(|volume| {
             let name = volume.name_field();
-            content_of(api, pod, volume, place)
+            resolve_volume(api, pod, volume, place)
                 .map(|content| (name.to_owned(), content))
-                .map_err(|why| NotMounted { volume: name.to_owned(), why })
+                .map_err(|why| MountError { volume: name.to_owned(), why })
         })
         .collect()
 }
@@ -55,15 +55,15 @@ pub fn contents(
 /// # Errors
 ///
 /// Fails if a mount is invalid or not modelled.
-pub fn mounts(
+pub fn container_mounts(
     container: &Value,
     volumes: &BTreeMap<String, Volume>,
 ) -> Result<BTreeMap<String, Volume>, String> {
-    mounts_with(container, volumes, &BTreeMap::new())
+    container_mounts_with_env(container, volumes, &BTreeMap::new())
 }
 
 /// Like [`container_mounts`], but expands `subPathExpr` with the given environment variables.
-pub(super) fn mounts_with(
+pub(super) fn container_mounts_with_env(
     container: &Value,
     volumes: &BTreeMap<String, Volume>,
     variables: &BTreeMap<String, String>,
@@ -75,14 +75,14 @@ pub(super) fn mounts_with(
         };
         let path = mount.text("/mountPath").trim_end_matches('/');
         let sub_path = match mount["subPathExpr"].as_str() {
-            Some(expression) => expand(expression, variables),
+            Some(expression) => expand_variables(expression, variables),
             None => mount.text("/subPath").to_owned(),
         };
         match (sub_path.as_str(), volume) {
             ("", volume) => {
                 mounts.insert(path.to_owned(), volume.clone());
             }
-            (file, Volume::Files(files)) => single_file(&mut mounts, path, files.get(file)),
+            (file, Volume::Files(files)) => mount_single_file(&mut mounts, path, files.get(file)),
             (folder, Volume::Persistent { volume }) if !folder.split('/').any(|it| it == "..") => {
                 let volume = format!("{volume}/{}", folder.trim_matches('/'));
                 mounts.insert(path.to_owned(), Volume::Persistent { volume });
@@ -97,11 +97,12 @@ pub(super) fn mounts_with(
 }
 
 /// Mounts a single file by adding it to a file volume at its parent directory.
-fn single_file(mounts: &mut BTreeMap<String, Volume>, path: &str, content: Option<&Vec<u8>>) {
+fn mount_single_file(mounts: &mut BTreeMap<String, Volume>, path: &str, content: Option<&Vec<u8>>) {
     let Some((folder, name)) = path.rsplit_once('/') else {
         return;
     };
-    let around = mounts.entry(folder.to_owned()).or_insert_with(|| Volume::Files(Files::new()));
+    let around =
+        mounts.entry(folder.to_owned()).or_insert_with(|| Volume::Files(FileContents::new()));
     if let (Volume::Files(files), Some(content)) = (around, content) {
         files.insert(name.to_owned(), content.clone());
     }
@@ -109,7 +110,7 @@ fn single_file(mounts: &mut BTreeMap<String, Volume>, path: &str, content: Optio
 
 /// Whether the mount at `path` receives updates to its volume. A `subPath` mount never does.
 #[must_use]
-pub fn follows(container: &Value, path: &str) -> bool {
+pub fn receives_updates(container: &Value, path: &str) -> bool {
     container.items("/volumeMounts").iter().any(|mount| {
         mount.text("/mountPath").trim_end_matches('/') == path && mount.text("/subPath").is_empty()
     })
@@ -125,35 +126,35 @@ impl Named for Value {
     }
 }
 
-fn content_of(
+fn resolve_volume(
     api: &ApiServer,
     pod: &Value,
     volume: &Value,
-    place: &Place,
+    place: &PodAddresses,
 ) -> Result<Volume, String> {
     let optional = |source: &Value| source["optional"].as_bool().unwrap_or(false);
     let source = |kind: &str| Some(&volume[kind]).filter(|source| source.is_object());
     if let Some(source) = source("configMap") {
         let name = source.text("/name");
         let found = api.get(&CONFIG_MAPS, pod.namespace(), name);
-        return files(found.as_deref(), source, ("configmap", name), optional(source));
+        return config_volume(found.as_deref(), source, ("configmap", name), optional(source));
     }
     if let Some(source) = source("secret") {
         let name = source.text("/secretName");
         let found = api.get(&SECRETS, pod.namespace(), name);
-        return files(found.as_deref(), source, ("secret", name), optional(source));
+        return config_volume(found.as_deref(), source, ("secret", name), optional(source));
     }
     if let Some(source) = source("projected") {
-        return projected(api, pod, source, place);
+        return projected_volume(api, pod, source, place);
     }
     if let Some(source) = source("downwardAPI") {
-        return downward(pod, source, place).map(Volume::Files);
+        return downward_api_files(pod, source, place).map(Volume::Files);
     }
     if source("emptyDir").is_some() {
         return Ok(Volume::Scratch);
     }
     if let Some(source) = source("persistentVolumeClaim") {
-        return persistent(api, pod, source.text("/claimName"));
+        return persistent_volume(api, pod, source.text("/claimName"));
     }
     let kinds = volume.as_object().into_iter().flatten();
     let kinds: Vec<&str> =
@@ -161,7 +162,7 @@ fn content_of(
     Err(format!("not modelled: a volume of kind {}", kinds.join(", ")))
 }
 
-fn files(
+fn config_volume(
     object: Option<&Value>,
     source: &Value,
     (kind, name): (&str, &str),
@@ -169,16 +170,16 @@ fn files(
 ) -> Result<Volume, String> {
     let Some(object) = object else {
         if optional {
-            return Ok(Volume::Files(Files::new()));
+            return Ok(Volume::Files(FileContents::new()));
         }
         return Err(format!("{kind} \"{name}\" not found"));
     };
-    let all = content::files(object);
+    let all = content::decode_entries(object);
     let items = source.items("/items");
     if items.is_empty() {
         return Ok(Volume::Files(all));
     }
-    let mut chosen = Files::new();
+    let mut chosen = FileContents::new();
     for item in items {
         let key = item.text("/key");
         match all.get(key) {
@@ -192,13 +193,13 @@ fn files(
     Ok(Volume::Files(chosen))
 }
 
-fn projected(
+fn projected_volume(
     api: &ApiServer,
     pod: &Value,
     source: &Value,
-    place: &Place,
+    place: &PodAddresses,
 ) -> Result<Volume, String> {
-    let mut all = Files::new();
+    let mut all = FileContents::new();
     for part in source.items("/sources") {
         if part["serviceAccountToken"].is_object() {
             let path = part["serviceAccountToken"].text("/path");
@@ -210,7 +211,7 @@ fn projected(
         if part["secret"].is_object() {
             as_volume["secret"]["secretName"] = part["secret"]["name"].clone();
         }
-        match content_of(api, pod, &as_volume, place)? {
+        match resolve_volume(api, pod, &as_volume, place)? {
             Volume::Files(files) => all.extend(files),
             _ => return Err("not modelled: this source of a projected volume".to_owned()),
         }
@@ -218,17 +219,21 @@ fn projected(
     Ok(Volume::Files(all))
 }
 
-fn downward(pod: &Value, source: &Value, place: &Place) -> Result<Files, String> {
-    let mut files = Files::new();
+fn downward_api_files(
+    pod: &Value,
+    source: &Value,
+    place: &PodAddresses,
+) -> Result<FileContents, String> {
+    let mut files = FileContents::new();
     for item in source.items("/items") {
         let path = item.text("/fieldRef/fieldPath");
-        let value = field(pod, path, place).map_err(|error| error.to_string())?;
+        let value = resolve_field_ref(pod, path, place).map_err(|error| error.to_string())?;
         files.insert(item.text("/path").to_owned(), value.into_bytes());
     }
     Ok(files)
 }
 
-fn persistent(api: &ApiServer, pod: &Value, claim: &str) -> Result<Volume, String> {
+fn persistent_volume(api: &ApiServer, pod: &Value, claim: &str) -> Result<Volume, String> {
     let found = api
         .get(&PERSISTENT_VOLUME_CLAIMS, pod.namespace(), claim)
         .ok_or_else(|| format!("persistentvolumeclaims \"{claim}\" not found"))?;
@@ -246,8 +251,8 @@ mod tests {
 
     use super::*;
 
-    fn place() -> Place {
-        Place { pod_ip: String::new(), host_ip: String::new() }
+    fn pod_addresses() -> PodAddresses {
+        PodAddresses { pod_ip: String::new(), host_ip: String::new() }
     }
 
     fn pod(volume: Value) -> Value {
@@ -267,14 +272,14 @@ mod tests {
         api
     }
 
-    fn file(name: &str, content: &str) -> Volume {
-        Volume::Files(Files::from([(name.to_owned(), content.as_bytes().to_vec())]))
+    fn single_file_volume(name: &str, content: &str) -> Volume {
+        Volume::Files(FileContents::from([(name.to_owned(), content.as_bytes().to_vec())]))
     }
 
     #[test]
     fn a_missing_config_map_is_named_as_the_kubelet_does() {
         let pod = pod(json!({"name": "config", "configMap": {"name": "nope"}}));
-        let refused = contents(&server(), &pod, &place()).unwrap_err();
+        let refused = resolve_volumes(&server(), &pod, &pod_addresses()).unwrap_err();
         assert_eq!(
             refused.to_string(),
             "MountVolume.SetUp failed for volume \"config\" : configmap \"nope\" not found"
@@ -286,8 +291,8 @@ mod tests {
         let pod = pod(json!({"name": "config", "configMap": {
             "name": "config", "items": [{"key": "etcd.yaml", "path": "conf.yaml"}],
         }}));
-        let found = contents(&server(), &pod, &place()).unwrap();
-        assert_eq!(found["config"], file("conf.yaml", "name: demo-0"));
+        let found = resolve_volumes(&server(), &pod, &pod_addresses()).unwrap();
+        assert_eq!(found["config"], single_file_volume("conf.yaml", "name: demo-0"));
     }
 
     #[test]
@@ -299,7 +304,7 @@ mod tests {
             ]}},
             {"serviceAccountToken": {"path": "token"}},
         ]}}));
-        let found = contents(&server(), &pod, &place()).unwrap();
+        let found = resolve_volumes(&server(), &pod, &pod_addresses()).unwrap();
         let Volume::Files(files) = &found["all"] else { panic!("not files") };
         assert_eq!(files.keys().collect::<Vec<_>>(), ["app", "o", "token"]);
         assert_eq!(files["app"], b"demo");
@@ -308,20 +313,20 @@ mod tests {
     #[test]
     fn an_unbound_claim_and_an_unknown_kind_of_volume_are_refused() {
         let claim = pod(json!({"name": "data", "persistentVolumeClaim": {"claimName": "c"}}));
-        assert!(contents(&server(), &claim, &place()).is_err());
+        assert!(resolve_volumes(&server(), &claim, &pod_addresses()).is_err());
         let host = pod(json!({"name": "host", "hostPath": {"path": "/"}}));
-        let refused = contents(&server(), &host, &place()).unwrap_err();
+        let refused = resolve_volumes(&server(), &host, &pod_addresses()).unwrap_err();
         assert!(refused.to_string().ends_with("not modelled: a volume of kind hostPath"));
     }
 
     #[test]
-    fn a_folder_of_a_volume_is_named_by_a_variable() {
+    fn sub_path_expr_selects_a_directory_of_a_volume() {
         let mount = json!({"name": "data", "mountPath": "/data", "subPathExpr": "$(POD)"});
         let persistent = |name: &str| Volume::Persistent { volume: name.to_owned() };
         let volumes = BTreeMap::from([("data".to_owned(), persistent("pv"))]);
         let of_pod = |pod: &str| {
             let variables = BTreeMap::from([("POD".to_owned(), pod.to_owned())]);
-            mounts_with(&json!({"volumeMounts": [mount]}), &volumes, &variables)
+            container_mounts_with_env(&json!({"volumeMounts": [mount]}), &volumes, &variables)
         };
         assert_eq!(of_pod("demo-1").unwrap()["/data"], persistent("pv/demo-1"));
         assert!(of_pod("../other").is_err());
@@ -334,13 +339,13 @@ mod tests {
             {"name": "data", "mountPath": "/data/"},
         ]});
         let volumes = BTreeMap::from([
-            ("config".to_owned(), file("etcd.yaml", "a")),
+            ("config".to_owned(), single_file_volume("etcd.yaml", "a")),
             ("data".to_owned(), Volume::Scratch),
         ]);
-        let found = mounts(&container, &volumes).unwrap();
-        assert_eq!(found["/etc/etcd"], file("etcd.yaml", "a"));
+        let found = container_mounts(&container, &volumes).unwrap();
+        assert_eq!(found["/etc/etcd"], single_file_volume("etcd.yaml", "a"));
         assert_eq!(found["/data"], Volume::Scratch);
-        assert!(follows(&container, "/data"));
-        assert!(!follows(&container, "/etc/etcd"));
+        assert!(receives_updates(&container, "/data"));
+        assert!(!receives_updates(&container, "/etc/etcd"));
     }
 }

@@ -12,10 +12,10 @@ mod structural;
 mod types;
 
 pub use ownership::{
-    ApplyError, Conflict, Manager, ScaleOwners, TypeMismatch, apply, owns, restore_times,
-    track_update,
+    ApplyError, Conflict, Manager, ScaleOwners, TypeMismatch, apply, owns_field,
+    restore_times_if_unchanged, track_update,
 };
 pub use patch::{PatchError, json_patch, merge_patch, strategic_merge_patch};
 pub use structural::{ErrorKind, FieldError, SchemaError, StructuralSchema};
 pub use types::{Scalar, TypeSchema};
-pub(crate) use types::{record, reference};
+pub(crate) use types::{recorded_schemas, ref_name};

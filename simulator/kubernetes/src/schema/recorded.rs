@@ -7,14 +7,14 @@ use jiff::{Span, Timestamp};
 use serde_json::{Value, json};
 
 use super::{
-    Manager, StructuralSchema, TypeSchema, apply, json_patch, merge_patch, restore_times,
-    strategic_merge_patch, track_update,
+    Manager, StructuralSchema, TypeSchema, apply, json_patch, merge_patch,
+    restore_times_if_unchanged, strategic_merge_patch, track_update,
 };
 
 const CUSTOM_RESOURCES: &str = include_str!("recorded/custom_resources.json");
 const BUILT_INS: &str = include_str!("recorded/built_ins.json");
 const VALIDATION: &str = include_str!("recorded/validation.json");
-const REFUSED_SCHEMAS: &str = include_str!("recorded/refused_schemas.json");
+const REJECTED_SCHEMAS: &str = include_str!("recorded/refused_schemas.json");
 
 fn schema_of(scenario: &Value) -> TypeSchema {
     match &scenario["schema"] {
@@ -28,7 +28,7 @@ fn schema_of(scenario: &Value) -> TypeSchema {
 
 /// Builds a step's field manager. Its time is that of the recorded `managedFields` entry, or far in the future if
 /// nothing should change.
-fn manager(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
+fn step_manager(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
     let text = |name: &str| step[name].as_str().unwrap_or_default().to_owned();
     let operation = if step["op"] == "apply" { "Apply" } else { "Update" };
     let unchanged = before == Some(&step["result"]);
@@ -52,7 +52,7 @@ fn manager(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
 }
 
 /// Returns the object without server-set metadata, `managedFields` and empty metadata maps, which built-in types omit.
-fn content(object: &Value) -> Value {
+fn without_server_metadata(object: &Value) -> Value {
     let mut object = object.clone();
     let metadata = object["metadata"].as_object_mut().unwrap();
     let stored =
@@ -62,13 +62,13 @@ fn content(object: &Value) -> Value {
 }
 
 /// Appends a readable description of each difference between two values to `all`.
-fn differences(found: &Value, expected: &Value, path: &str, all: &mut Vec<String>) {
+fn collect_differences(found: &Value, expected: &Value, path: &str, all: &mut Vec<String>) {
     match (found, expected) {
         (Value::Object(a), Value::Object(b)) => {
             for name in a.keys().chain(b.keys().filter(|name| !a.contains_key(*name))) {
                 let path = format!("{path}/{name}");
                 match (a.get(name), b.get(name)) {
-                    (Some(a), Some(b)) => differences(a, b, &path, all),
+                    (Some(a), Some(b)) => collect_differences(a, b, &path, all),
                     (Some(a), None) => all.push(format!("{path}: unexpected {a}")),
                     (_, b) => all.push(format!("{path}: missing {}", b.unwrap())),
                 }
@@ -76,7 +76,7 @@ fn differences(found: &Value, expected: &Value, path: &str, all: &mut Vec<String
         }
         (Value::Array(a), Value::Array(b)) if a.len() == b.len() => {
             for (i, (a, b)) in a.iter().zip(b).enumerate() {
-                differences(a, b, &format!("{path}/{i}"), all);
+                collect_differences(a, b, &format!("{path}/{i}"), all);
             }
         }
         (Value::Array(a), Value::Array(b)) => {
@@ -94,7 +94,7 @@ fn differences(found: &Value, expected: &Value, path: &str, all: &mut Vec<String
 
 fn assert_same(found: &Value, expected: &Value, what: &str) {
     let mut all = Vec::new();
-    differences(found, expected, "", &mut all);
+    collect_differences(found, expected, "", &mut all);
     assert!(all.is_empty(), "{what}:\n{}", all.join("\n"));
 }
 
@@ -109,22 +109,26 @@ fn replay(scenario: &Value) {
         let expected = step.get("result");
         // The real cluster's controllers may have changed the object between steps.
         before = step.get("before").cloned().or(before);
-        let manager = manager(step, api_version, before.as_ref());
+        let manager = step_manager(step, api_version, before.as_ref());
         if step["op"] == "apply" {
             let force = step["force"] == true;
             let answer = apply(before.as_ref(), &step["body"], &manager, force, &schema);
             match (answer, expected) {
                 (Ok(found), Some(expected)) => {
-                    assert_managers(&settled(before.as_ref(), &found, expected), expected, &what);
+                    assert_managers(
+                        &finalize_apply(before.as_ref(), &found, expected),
+                        expected,
+                        &what,
+                    );
                     if let Some(structure) = &structure {
-                        let mut found = content(&found);
+                        let mut found = without_server_metadata(&found);
                         structure.prune(&mut found);
-                        structure.default(&mut found);
+                        structure.apply_defaults(&mut found);
                         if manager.subresource == "status" {
                             // The status endpoint ignores `spec`; the API server enforces that, not `apply`.
                             found["spec"] = expected["spec"].clone();
                         }
-                        assert_same(&found, &content(expected), &what);
+                        assert_same(&found, &without_server_metadata(expected), &what);
                     }
                 }
                 (Err(error), None) => {
@@ -138,9 +142,9 @@ fn replay(scenario: &Value) {
                 (answer, _) => panic!("{what}: {answer:?}"),
             }
         } else {
-            patches(before.as_ref(), step, &schema, &what);
+            assert_patch_result(before.as_ref(), step, &schema, &what);
             if let Some(expected) = expected {
-                track(before.as_ref(), expected, &manager, &schema, &what);
+                assert_tracked_update(before.as_ref(), expected, &manager, &schema, &what);
             }
         }
         before = expected.cloned().or(before);
@@ -149,11 +153,11 @@ fn replay(scenario: &Value) {
 
 /// Mimics the API server after an apply: takes the defaults from the recorded response, and restores the old timestamps
 /// if nothing else changed.
-fn settled(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
+fn finalize_apply(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
     let mut settled = expected.clone();
     settled["metadata"]["managedFields"] = found["metadata"]["managedFields"].clone();
     if let Some(before) = before {
-        restore_times(before, &mut settled);
+        restore_times_if_unchanged(before, &mut settled);
     }
     settled
 }
@@ -163,7 +167,7 @@ fn assert_managers(found: &Value, expected: &Value, what: &str) {
     assert_same(&entries(found), &entries(expected), what);
 }
 
-fn track(
+fn assert_tracked_update(
     before: Option<&Value>,
     after: &Value,
     manager: &Manager,
@@ -176,7 +180,7 @@ fn track(
         new["metadata"]["managedFields"] = json!([{}]);
     }
     if before.is_none() {
-        drop_late_additions(&mut new);
+        drop_admission_fields(&mut new);
     }
     let found = track_update(before, &new, manager, schema);
     assert_managers(&found, after, what);
@@ -184,7 +188,7 @@ fn track(
 
 /// Removes the fields that admission and IP allocation add on a create. They are added after ownership is computed, so
 /// no manager owns them.
-fn drop_late_additions(object: &mut Value) {
+fn drop_admission_fields(object: &mut Value) {
     let (parent, added): (&str, &[&str]) = match object["kind"].as_str().unwrap() {
         "PersistentVolumeClaim" => ("metadata", &["finalizers"]),
         "Pod" => {
@@ -197,7 +201,7 @@ fn drop_late_additions(object: &mut Value) {
     parent.retain(|name, _| !added.contains(&name.as_str()));
 }
 
-fn patches(before: Option<&Value>, step: &Value, schema: &TypeSchema, what: &str) {
+fn assert_patch_result(before: Option<&Value>, step: &Value, schema: &TypeSchema, what: &str) {
     let (Some(before), Some(patch)) = (before, step.get("body")) else {
         return;
     };
@@ -208,7 +212,8 @@ fn patches(before: Option<&Value>, step: &Value, schema: &TypeSchema, what: &str
     };
     match (answer, step.get("result")) {
         (Ok(found), Some(expected)) => {
-            let (found, expected) = (content(&found), content(expected));
+            let (found, expected) =
+                (without_server_metadata(&found), without_server_metadata(expected));
             // Ignore the defaults that the real server added; patching does not apply defaults.
             assert_same(&found, &intersect(&expected, &found), what);
         }
@@ -245,7 +250,7 @@ fn owners_and_patches_of_built_in_kinds_are_those_of_a_real_server() {
     scenarios.iter().for_each(replay);
 }
 
-fn object(case: &Value) -> Value {
+fn object_for_case(case: &Value) -> Value {
     let mut object = json!({
         "apiVersion": "schema-lab.example.com/v1",
         "kind": "Check",
@@ -265,10 +270,10 @@ fn validation_defaults_and_pruning_are_those_of_a_real_server() {
     let recorded: Value = serde_json::from_str(VALIDATION).unwrap();
     let schema = StructuralSchema::from_crd(&recorded["schema"]).unwrap();
     for case in recorded["cases"].as_array().unwrap() {
-        let mut new = object(case);
+        let mut new = object_for_case(case);
         let unknown = schema.prune(&mut new);
-        schema.default(&mut new);
-        let old = case.get("old").map(|spec| object(&json!({"spec": spec})));
+        schema.apply_defaults(&mut new);
+        let old = case.get("old").map(|spec| object_for_case(&json!({"spec": spec})));
         let mut found: Vec<String> =
             schema.validate(&new, old.as_ref()).iter().map(ToString::to_string).collect();
         let causes = case.get("causes").and_then(Value::as_array);
@@ -305,8 +310,8 @@ fn validation_defaults_and_pruning_are_those_of_a_real_server() {
 }
 
 #[test]
-fn schemas_are_refused_with_the_words_of_a_real_server() {
-    let cases: Vec<Value> = serde_json::from_str(REFUSED_SCHEMAS).unwrap();
+fn schema_errors_match_those_of_a_real_server() {
+    let cases: Vec<Value> = serde_json::from_str(REJECTED_SCHEMAS).unwrap();
     for case in cases {
         let answer = StructuralSchema::from_crd(&case["schema"]);
         let causes = case.get("causes").and_then(Value::as_array);

@@ -22,7 +22,7 @@ thread_local! {
 }
 
 /// Makes this thread derive its entropy from `seed`, and sets its clocks to `now`.
-pub(super) fn begin(seed: u64, now: Duration) {
+pub(super) fn enable_on_thread(seed: u64, now: Duration) {
     ENTROPY.set(Some(seed));
     NOW.set(Some(now));
 }
@@ -35,7 +35,7 @@ pub(super) fn set_now(now: Duration) {
 }
 
 /// Returns the number of `getrandom` calls on this thread since [`enable_on_thread`].
-pub(super) fn draws() -> u64 {
+pub(super) fn getrandom_calls() -> u64 {
     DRAWS.get()
 }
 
@@ -138,7 +138,7 @@ unsafe fn raw_syscall([number, a, b, c, d, e, f]: [c_long; 7]) -> c_long {
 }
 
 /// The largest errno. A raw system call signals an error with a result in `-MAX_ERRNO..0`.
-const LAST_ERROR: c_long = 4095;
+const MAX_ERRNO: c_long = 4095;
 
 /// Replaces libc's `syscall`: `SYS_getrandom` on a simulation thread gets seeded bytes, and every other call goes to
 /// the kernel.
@@ -163,7 +163,7 @@ pub(super) unsafe extern "C" fn syscall(
     }
     // SAFETY: the caller guarantees valid arguments for this system call.
     let answer = unsafe { raw_syscall([number, a, b, c, d, e, f]) };
-    if !(-LAST_ERROR..0).contains(&answer) {
+    if !(-MAX_ERRNO..0).contains(&answer) {
         return answer;
     }
     // SAFETY: `__errno_location` returns a valid pointer to this thread's errno.
@@ -197,7 +197,7 @@ pub(super) unsafe extern "C" fn clock_gettime(
 
 /// Prevents the linker from discarding the libc overrides as unused.
 #[used]
-static KEEP: (
+static RETAINED_OVERRIDES: (
     unsafe extern "C" fn(*mut libc::c_void, libc::size_t, libc::c_uint) -> libc::ssize_t,
     Syscall,
     unsafe extern "C" fn(libc::clockid_t, *mut libc::timespec) -> libc::c_int,

@@ -22,7 +22,7 @@ use std::{panic::resume_unwind, thread, time::Duration};
 use jiff::Timestamp;
 use tokio::runtime::{Builder, RngSeed, Runtime, UnhandledPanic};
 
-pub use process::apart;
+pub use process::run_with_fixed_entropy;
 pub use seed::Seed;
 
 use crate::{SimNet, SimNetOptions, clock::Clock, trace::Trace};
@@ -101,7 +101,7 @@ pub struct Simulation {
 /// # Errors
 /// [`NotDeterministic::Ahash`] if ahash was already used.
 pub fn prepare_process() -> Result<(), NotDeterministic> {
-    process::prepare()
+    process::seed_ahash()
 }
 
 /// Returns the kernel's monotonic time, even inside a simulation. Use it only to report how long a run took.
@@ -141,26 +141,26 @@ pub fn simulate_with<T: Send>(
         let thread = thread::Builder::new()
             .name(format!("simulation {}", options.seed))
             .stack_size(8 << 20)
-            .spawn_scoped(scope, || on_this_thread(options, body))
+            .spawn_scoped(scope, || run_on_current_thread(options, body))
             .map_err(NotDeterministic::Thread)?;
         thread.join().unwrap_or_else(|panic| resume_unwind(panic))
     })
 }
 
-fn on_this_thread<T>(
+fn run_on_current_thread<T>(
     options: SimulationOptions,
     body: impl AsyncFnOnce(Simulation) -> T,
 ) -> Result<T, NotDeterministic> {
-    process::begin_thread(options.seed, EPOCH)?;
+    process::init_simulation_thread(options.seed, EPOCH)?;
     let net = SimNet::new(options.net);
-    let runtime = runtime(options.seed, &net)?;
-    let result = runtime.block_on(inside(options, net.clone(), body));
+    let runtime = build_runtime(options.seed, &net)?;
+    let result = runtime.block_on(run_in_runtime(options, net.clone(), body));
     drop(runtime);
     net.uninstall();
     Ok(result)
 }
 
-async fn inside<T>(
+async fn run_in_runtime<T>(
     options: SimulationOptions,
     net: SimNet,
     body: impl AsyncFnOnce(Simulation) -> T,
@@ -172,7 +172,7 @@ async fn inside<T>(
 }
 
 #[cfg(tokio_unstable)]
-fn runtime(seed: Seed, net: &SimNet) -> Result<Runtime, NotDeterministic> {
+fn build_runtime(seed: Seed, net: &SimNet) -> Result<Runtime, NotDeterministic> {
     let mut builder = Builder::new_current_thread();
     builder
         .enable_time()
@@ -180,8 +180,8 @@ fn runtime(seed: Seed, net: &SimNet) -> Result<Runtime, NotDeterministic> {
         .rng_seed(RngSeed::from_bytes(&seed.derive("tokio").0.to_le_bytes()))
         // A panic in a spawned task would otherwise end only that task, and the run would go on.
         .unhandled_panic(UnhandledPanic::ShutdownRuntime);
-    let start = process::Started::now();
-    net.watch_tasks(&mut builder, move || start.follow_tokio(EPOCH));
+    let start = process::RuntimeStart::now();
+    net.add_task_hooks(&mut builder, move || start.sync_with_tokio(EPOCH));
     builder.build().map_err(NotDeterministic::Thread)
 }
 

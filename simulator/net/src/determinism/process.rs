@@ -21,9 +21,9 @@ thread_local! {
 }
 
 /// The random source for ahash: a counter on simulation threads, and std's random keys elsewhere.
-struct Source;
+struct AhashSource;
 
-impl ahash::random_state::RandomSource for Source {
+impl ahash::random_state::RandomSource for AhashSource {
     fn gen_hasher_seed(&self) -> usize {
         match AHASH_KEYS.get() {
             Some(drawn) => {
@@ -35,13 +35,13 @@ impl ahash::random_state::RandomSource for Source {
     }
 }
 
-pub(super) fn prepare() -> Result<(), NotDeterministic> {
+pub(super) fn seed_ahash() -> Result<(), NotDeterministic> {
     static IN_TIME: OnceLock<bool> = OnceLock::new();
     let in_time = IN_TIME.get_or_init(|| {
-        let set = ahash::random_state::set_random_source(Source).is_ok();
+        let set = ahash::random_state::set_random_source(AhashSource).is_ok();
         // The first `RandomState` initializes ahash's process-wide keys, so create it with fixed entropy.
         let sealed = thread::spawn(|| {
-            interpose::begin(0, Duration::ZERO);
+            interpose::enable_on_thread(0, Duration::ZERO);
             let _sealed = ahash::RandomState::new();
         });
         set && sealed.join().is_ok()
@@ -51,9 +51,9 @@ pub(super) fn prepare() -> Result<(), NotDeterministic> {
 
 /// Runs a once-per-process initializer on a separate thread with fixed entropy. Otherwise the first simulation would
 /// consume entropy for it and diverge from later runs of the same seed.
-pub fn apart<T: Send>(make: impl FnOnce() -> T + Send) -> T {
+pub fn run_with_fixed_entropy<T: Send>(make: impl FnOnce() -> T + Send) -> T {
     let alone = || {
-        interpose::begin(0, Duration::ZERO);
+        interpose::enable_on_thread(0, Duration::ZERO);
         AHASH_KEYS.set(Some(0));
         make()
     };
@@ -63,16 +63,16 @@ pub fn apart<T: Send>(make: impl FnOnce() -> T + Send) -> T {
 
 /// Switches this thread to simulated entropy and clocks. The thread must be new, so that no library has initialized a
 /// thread-local RNG on it.
-pub(super) fn begin_thread(seed: Seed, epoch: Duration) -> Result<(), NotDeterministic> {
+pub(super) fn init_simulation_thread(seed: Seed, epoch: Duration) -> Result<(), NotDeterministic> {
     if cfg!(not(tokio_unstable)) {
         return Err(NotDeterministic::TokioUnstable);
     }
-    interpose::begin(seed.derive("entropy").0, epoch);
+    interpose::enable_on_thread(seed.derive("entropy").0, epoch);
     AHASH_KEYS.set(Some(0));
     fastrand::seed(seed.derive("fastrand").0);
-    let before = interpose::draws();
+    let before = interpose::getrandom_calls();
     let _keys = RandomState::new();
-    if interpose::draws() == before {
+    if interpose::getrandom_calls() == before {
         return Err(NotDeterministic::Entropy);
     }
     #[expect(clippy::disallowed_methods, reason = "verifies that the system clock is simulated")]
@@ -86,16 +86,16 @@ pub(super) fn begin_thread(seed: Seed, epoch: Duration) -> Result<(), NotDetermi
 /// The tokio `Instant` at which the runtime was created.
 #[cfg(tokio_unstable)]
 #[derive(Clone, Copy)]
-pub(super) struct Started(tokio::time::Instant);
+pub(super) struct RuntimeStart(tokio::time::Instant);
 
 #[cfg(tokio_unstable)]
-impl Started {
+impl RuntimeStart {
     pub(super) fn now() -> Self {
         Self(tokio::time::Instant::now())
     }
 
     /// Sets this thread's simulated system clocks from tokio's clock. Call it inside the runtime.
-    pub(super) fn follow_tokio(self, epoch: Duration) {
+    pub(super) fn sync_with_tokio(self, epoch: Duration) {
         interpose::set_now(epoch + self.0.elapsed());
     }
 }

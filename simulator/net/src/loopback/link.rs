@@ -22,21 +22,21 @@ use tokio::{
 
 use super::Shared;
 use crate::{
-    Accepting, HostId, Listener, Stream,
-    hosts::{Boot, Gate},
+    AcceptFuture, HostId, Listener, Stream,
+    hosts::{Boot, RunState},
 };
 
 /// The registry of all open sockets of a loopback network.
 #[derive(Default)]
-pub(super) struct Links(Mutex<Registry>);
+pub(super) struct SocketRegistry(Mutex<RegistryState>);
 
 #[derive(Default)]
-struct Registry {
+struct RegistryState {
     next: u64,
     sockets: BTreeMap<u64, Weak<dyn Socket>>,
 }
 
-impl Links {
+impl SocketRegistry {
     fn add(&self, socket: Weak<dyn Socket>) {
         let mut registry = self.0.lock();
         let number = registry.next;
@@ -47,18 +47,21 @@ impl Links {
         }
     }
 
-    fn all(&self) -> Vec<Arc<dyn Socket>> {
+    fn open_sockets(&self) -> Vec<Arc<dyn Socket>> {
         self.0.lock().sockets.values().filter_map(Weak::upgrade).collect()
     }
 
     /// Closes all sockets of `host`. Peers see a connection reset.
-    pub(super) fn end(&self, host: HostId) {
-        self.all().iter().filter(|socket| socket.host() == host).for_each(|socket| socket.end());
+    pub(super) fn close_host_sockets(&self, host: HostId) {
+        self.open_sockets()
+            .iter()
+            .filter(|socket| socket.host() == host)
+            .for_each(|socket| socket.end());
     }
 
     /// Permanently stops reads on all existing connections to `peer`.
-    pub(super) fn mute(&self, peer: HostId) {
-        self.all()
+    pub(super) fn mute_peer(&self, peer: HostId) {
+        self.open_sockets()
             .iter()
             .filter(|socket| socket.peer() == Some(peer))
             .for_each(|socket| socket.mute());
@@ -66,7 +69,7 @@ impl Links {
 
     /// Wakes all tasks that are blocked on a socket.
     pub(super) fn wake_all(&self) {
-        self.all().iter().for_each(|socket| socket.wake());
+        self.open_sockets().iter().for_each(|socket| socket.wake());
     }
 }
 
@@ -95,7 +98,7 @@ impl Close for TcpListener {
     fn close(self) {}
 }
 
-struct Open<T> {
+struct TrackedSocket<T> {
     shared: Arc<Shared>,
     boot: Boot,
     peer: Option<HostId>,
@@ -105,7 +108,7 @@ struct Open<T> {
     waiting: Mutex<Vec<Waker>>,
 }
 
-impl<T: Close + 'static> Open<T> {
+impl<T: Close + 'static> TrackedSocket<T> {
     fn new(shared: Arc<Shared>, boot: Boot, peer: Option<HostId>, inner: T) -> Arc<Self> {
         let open = Arc::new(Self {
             shared: Arc::clone(&shared),
@@ -127,22 +130,22 @@ impl<T: Close + 'static> Open<T> {
         context: &mut Context<'_>,
         action: impl FnOnce(&mut T, &mut Context<'_>) -> Poll<io::Result<R>>,
     ) -> Poll<io::Result<R>> {
-        match self.shared.hosts.gate(self.boot, context) {
-            Gate::Open => {}
-            Gate::Frozen => return Poll::Pending,
-            Gate::Dead => return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
+        match self.shared.hosts.run_state(self.boot, context) {
+            RunState::Open => {}
+            RunState::Frozen => return Poll::Pending,
+            RunState::Dead => return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
         }
         let result = match self.inner.lock().as_mut() {
             Some(inner) => action(inner, context),
             None => Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
         };
         if result.is_pending() {
-            self.remember(context);
+            self.register_waker(context);
         }
         result
     }
 
-    fn remember(&self, context: &Context<'_>) {
+    fn register_waker(&self, context: &Context<'_>) {
         let mut waiting = self.waiting.lock();
         if !waiting.iter().any(|waker| waker.will_wake(context.waker())) {
             waiting.push(context.waker().clone());
@@ -150,13 +153,13 @@ impl<T: Close + 'static> Open<T> {
     }
 
     /// Whether data from the peer can currently be received.
-    fn hears(&self) -> bool {
-        let reached = self.peer.is_none_or(|peer| !self.shared.stops(peer, self.boot.host));
+    fn can_receive(&self) -> bool {
+        let reached = self.peer.is_none_or(|peer| !self.shared.is_blocked(peer, self.boot.host));
         reached && !self.muted.load(Ordering::Relaxed)
     }
 }
 
-impl<T: Close> Socket for Open<T> {
+impl<T: Close> Socket for TrackedSocket<T> {
     fn host(&self) -> HostId {
         self.boot.host
     }
@@ -182,22 +185,22 @@ impl<T: Close> Socket for Open<T> {
     }
 }
 
-pub(super) struct LoopbackStream(Arc<Open<TcpStream>>);
+pub(super) struct LoopbackStream(Arc<TrackedSocket<TcpStream>>);
 
 /// Wraps a TCP stream owned by `boot`. `peer` is `None` if the other end is not on this network.
-pub(super) fn link(
+pub(super) fn wrap_stream(
     shared: Arc<Shared>,
     boot: Boot,
     peer: Option<HostId>,
     stream: TcpStream,
 ) -> LoopbackStream {
-    LoopbackStream(Open::new(shared, boot, peer, stream))
+    LoopbackStream(TrackedSocket::new(shared, boot, peer, stream))
 }
 
 impl LoopbackStream {
     /// Returns the result of a write if the peer's node was lost, and `None` otherwise. Writes are discarded while the
     /// node is down, and reset the connection once it is back.
-    fn write_to_lost(&self, length: usize) -> Option<io::Result<usize>> {
+    fn write_to_lost_peer(&self, length: usize) -> Option<io::Result<usize>> {
         let peer = self.0.peer?;
         if !self.0.muted.load(Ordering::Relaxed) {
             return None;
@@ -216,7 +219,7 @@ impl AsyncRead for LoopbackStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let hears = self.0.hears();
+        let hears = self.0.can_receive();
         self.0.poll(context, |stream, context| {
             if hears { Pin::new(stream).poll_read(context, buffer) } else { Poll::Pending }
         })
@@ -229,7 +232,7 @@ impl AsyncWrite for LoopbackStream {
         context: &mut Context<'_>,
         buffer: &[u8],
     ) -> Poll<io::Result<usize>> {
-        match self.write_to_lost(buffer.len()) {
+        match self.write_to_lost_peer(buffer.len()) {
             Some(result) => Poll::Ready(result),
             None => {
                 self.0.poll(context, |stream, context| Pin::new(stream).poll_write(context, buffer))
@@ -246,16 +249,16 @@ impl AsyncWrite for LoopbackStream {
     }
 }
 
-pub(super) struct LoopbackListener(Arc<Open<TcpListener>>);
+pub(super) struct LoopbackListener(Arc<TrackedSocket<TcpListener>>);
 
 impl LoopbackListener {
     pub(super) fn new(shared: Arc<Shared>, boot: Boot, listener: TcpListener) -> Self {
-        Self(Open::new(shared, boot, None, listener))
+        Self(TrackedSocket::new(shared, boot, None, listener))
     }
 }
 
 impl Listener for LoopbackListener {
-    fn accept(&mut self) -> Accepting<'_> {
+    fn accept(&mut self) -> AcceptFuture<'_> {
         let open = &self.0;
         Box::pin(async move {
             let (stream, from) = poll_fn(|context| {
@@ -263,8 +266,8 @@ impl Listener for LoopbackListener {
             })
             .await?;
             stream.set_nodelay(true)?;
-            let peer = open.shared.owner(from.ip());
-            Ok((Stream::new(link(Arc::clone(&open.shared), open.boot, peer, stream)), from))
+            let peer = open.shared.host_by_ip(from.ip());
+            Ok((Stream::new(wrap_stream(Arc::clone(&open.shared), open.boot, peer, stream)), from))
         })
     }
 }

@@ -21,7 +21,7 @@ use tokio::{
     sync::watch,
 };
 
-use self::link::{Links, LoopbackListener};
+use self::link::{LoopbackListener, SocketRegistry};
 use super::{BoxFuture, Death, HostId, Listener, Net, Stream, hosts::Hosts};
 use crate::trace::Trace;
 
@@ -33,8 +33,8 @@ pub struct LoopbackNet {
 
 struct Shared {
     hosts: Hosts,
-    links: Links,
-    faults: watch::Sender<Faults>,
+    links: SocketRegistry,
+    faults: watch::Sender<NetworkFaults>,
     runtime: Handle,
     trace: Trace,
     /// A socket that reserves the address range for the lifetime of the network.
@@ -43,7 +43,7 @@ struct Shared {
 
 /// The active partitions and lost nodes.
 #[derive(Clone, Default)]
-struct Faults {
+struct NetworkFaults {
     cut: BTreeSet<(HostId, HostId)>,
     lost: BTreeSet<HostId>,
 }
@@ -56,7 +56,7 @@ impl LoopbackNet {
     ///
     /// # Panics
     /// If called outside a tokio runtime.
-    pub fn claim(trace: Trace) -> io::Result<Self> {
+    pub fn on_free_range(trace: Trace) -> io::Result<Self> {
         let claimed = (16..=250).find_map(|range| {
             let claim = UdpSocket::bind((Ipv4Addr::new(127, range, 255, 254), 20_379)).ok()?;
             Some((range, claim))
@@ -66,7 +66,7 @@ impl LoopbackNet {
                  addresses by default; other systems have only 127.0.0.1";
             return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
         };
-        Ok(Self::new(addresses(range), Some(claim), trace))
+        Ok(Self::new(host_addresses(range), Some(claim), trace))
     }
 
     /// Creates a network on `addresses`. The caller must have exclusive use of them, as in a private network namespace.
@@ -74,7 +74,7 @@ impl LoopbackNet {
     /// # Panics
     /// If called outside a tokio runtime.
     #[must_use]
-    pub fn on(addresses: impl IntoIterator<Item = Ipv4Addr>, trace: Trace) -> Self {
+    pub fn with_addresses(addresses: impl IntoIterator<Item = Ipv4Addr>, trace: Trace) -> Self {
         Self::new(addresses, None, trace)
     }
 
@@ -85,7 +85,7 @@ impl LoopbackNet {
     ) -> Self {
         let shared = Shared {
             hosts: Hosts::new(addresses),
-            links: Links::default(),
+            links: SocketRegistry::default(),
             faults: watch::Sender::default(),
             runtime: Handle::current(),
             trace,
@@ -94,11 +94,11 @@ impl LoopbackNet {
         Self { shared: Arc::new(shared) }
     }
 
-    fn record(&self, what: fmt::Arguments<'_>) {
+    fn record_trace(&self, what: fmt::Arguments<'_>) {
         self.shared.trace.record("net", what);
     }
 
-    fn pair(&self, from: HostId, to: HostId) -> String {
+    fn describe_link(&self, from: HostId, to: HostId) -> String {
         format!("{} -> {}", self.shared.hosts.name(from), self.shared.hosts.name(to))
     }
 }
@@ -106,7 +106,7 @@ impl LoopbackNet {
 impl Net for LoopbackNet {
     fn add_host(&self, name: &str) -> io::Result<HostId> {
         let host = self.shared.hosts.add(name)?;
-        self.record(format_args!("added host {name} with address {}", self.ip(host)));
+        self.record_trace(format_args!("added host {name} with address {}", self.ip(host)));
         Ok(host)
     }
 
@@ -115,9 +115,9 @@ impl Net for LoopbackNet {
             return;
         }
         self.kill(host, Death::Process);
-        self.shared.faults.send_modify(|faults| faults.forget(host));
+        self.shared.faults.send_modify(|faults| faults.clear_host(host));
         self.shared.hosts.remove(host);
-        self.record(format_args!(
+        self.record_trace(format_args!(
             "removed host {} and released address {}",
             self.shared.hosts.name(host),
             self.ip(host)
@@ -129,7 +129,7 @@ impl Net for LoopbackNet {
     }
 
     fn bind(&self, host: HostId, port: u16) -> BoxFuture<io::Result<Box<dyn Listener>>> {
-        let (shared, boot) = (Arc::clone(&self.shared), self.shared.hosts.boot(host));
+        let (shared, boot) = (Arc::clone(&self.shared), self.shared.hosts.current_boot(host));
         let address = SocketAddr::new(self.ip(host), port);
         Box::pin(async move {
             let listen = || {
@@ -147,15 +147,15 @@ impl Net for LoopbackNet {
     }
 
     fn connect(&self, from: HostId, to: SocketAddr) -> BoxFuture<io::Result<Stream>> {
-        let (shared, boot) = (Arc::clone(&self.shared), self.shared.hosts.boot(from));
+        let (shared, boot) = (Arc::clone(&self.shared), self.shared.hosts.current_boot(from));
         let own = self.ip(from);
         // Map 127.0.0.1 to the host's own address; the real 127.0.0.1 would be a different host.
         let ip = if to.ip() == Ipv4Addr::LOCALHOST { own } else { to.ip() };
         Box::pin(async move {
-            let peer = shared.owner(ip);
-            shared.passable(from, peer).await;
-            let stream = connect(own, SocketAddr::new(ip, to.port())).await?;
-            Ok(Stream::new(link::link(shared, boot, peer, stream)))
+            let peer = shared.host_by_ip(ip);
+            shared.wait_until_reachable(from, peer).await;
+            let stream = connect_from(own, SocketAddr::new(ip, to.port())).await?;
+            Ok(Stream::new(link::wrap_stream(shared, boot, peer, stream)))
         })
     }
 
@@ -164,8 +164,8 @@ impl Net for LoopbackNet {
             return;
         }
         self.shared.faults.send_if_modified(|faults| faults.lost.remove(&host));
-        let root = self.shared.hosts.root(self.shared.hosts.boot(host), task);
-        self.shared.hosts.keep(host, self.shared.runtime.spawn(root).abort_handle());
+        let root = self.shared.hosts.wrap_task(self.shared.hosts.current_boot(host), task);
+        self.shared.hosts.register_task(host, self.shared.runtime.spawn(root).abort_handle());
     }
 
     fn kill(&self, host: HostId, death: Death) {
@@ -174,32 +174,32 @@ impl Net for LoopbackNet {
         }
         if death == Death::Node {
             self.shared.faults.send_if_modified(|faults| faults.lost.insert(host));
-            self.shared.links.mute(host);
+            self.shared.links.mute_peer(host);
         }
         self.shared.hosts.end_boot(host);
-        self.shared.links.end(host);
-        self.record(format_args!("{death:?} of {} died", self.shared.hosts.name(host)));
+        self.shared.links.close_host_sockets(host);
+        self.record_trace(format_args!("{death:?} of {} died", self.shared.hosts.name(host)));
     }
 
     fn pause(&self, host: HostId) {
         self.shared.hosts.freeze(host);
-        self.record(format_args!("{} frozen", self.shared.hosts.name(host)));
+        self.record_trace(format_args!("{} frozen", self.shared.hosts.name(host)));
     }
 
     fn resume(&self, host: HostId) {
         self.shared.hosts.thaw(host);
-        self.record(format_args!("{} thawed", self.shared.hosts.name(host)));
+        self.record_trace(format_args!("{} thawed", self.shared.hosts.name(host)));
     }
 
     fn cut(&self, from: HostId, to: HostId) {
         self.shared.faults.send_if_modified(|faults| faults.cut.insert((from, to)));
-        self.record(format_args!("partitioned: {}", self.pair(from, to)));
+        self.record_trace(format_args!("partitioned: {}", self.describe_link(from, to)));
     }
 
     fn heal(&self, from: HostId, to: HostId) {
         self.shared.faults.send_if_modified(|faults| faults.cut.remove(&(from, to)));
         self.shared.links.wake_all();
-        self.record(format_args!("partition healed: {}", self.pair(from, to)));
+        self.record_trace(format_args!("partition healed: {}", self.describe_link(from, to)));
     }
 
     fn is_whole(&self) -> bool {
@@ -209,7 +209,7 @@ impl Net for LoopbackNet {
 }
 
 /// Connects from the source address `own`, so that the peer can identify the calling host.
-async fn connect(own: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
+async fn connect_from(own: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
     socket.bind(SocketAddr::new(own, 0))?;
     let stream = socket.connect(to).await?;
@@ -218,25 +218,26 @@ async fn connect(own: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
 }
 
 impl Shared {
-    fn owner(&self, ip: IpAddr) -> Option<HostId> {
+    fn host_by_ip(&self, ip: IpAddr) -> Option<HostId> {
         match ip {
-            IpAddr::V4(ip) => self.hosts.owner(ip),
+            IpAddr::V4(ip) => self.hosts.host_by_ip(ip),
             IpAddr::V6(_) => None,
         }
     }
 
     /// Waits until traffic passes in both directions between the hosts, as a TCP handshake requires.
-    async fn passable(&self, from: HostId, peer: Option<HostId>) {
+    async fn wait_until_reachable(&self, from: HostId, peer: Option<HostId>) {
         let Some(peer) = peer else { return };
         let mut faults = self.faults.subscribe();
         // Fails only when the sender is gone, and `self` holds it.
-        let _ =
-            faults.wait_for(|faults| !faults.stops(from, peer) && !faults.stops(peer, from)).await;
+        let _ = faults
+            .wait_for(|faults| !faults.is_blocked(from, peer) && !faults.is_blocked(peer, from))
+            .await;
     }
 
     /// Whether a partition or a lost node blocks traffic from `from` to `to`.
-    fn stops(&self, from: HostId, to: HostId) -> bool {
-        self.faults.borrow().stops(from, to)
+    fn is_blocked(&self, from: HostId, to: HostId) -> bool {
+        self.faults.borrow().is_blocked(from, to)
     }
 
     fn is_lost(&self, host: HostId) -> bool {
@@ -244,19 +245,19 @@ impl Shared {
     }
 }
 
-impl Faults {
-    fn stops(&self, from: HostId, to: HostId) -> bool {
+impl NetworkFaults {
+    fn is_blocked(&self, from: HostId, to: HostId) -> bool {
         self.cut.contains(&(from, to)) || self.lost.contains(&from) || self.lost.contains(&to)
     }
 
-    fn forget(&mut self, host: HostId) {
+    fn clear_host(&mut self, host: HostId) {
         self.cut.retain(|(from, to)| *from != host && *to != host);
         self.lost.remove(&host);
     }
 }
 
 /// Returns 10,000 host addresses from 127.`range`.0.10, which is more than one machine can use.
-fn addresses(range: u8) -> impl Iterator<Item = Ipv4Addr> {
+fn host_addresses(range: u8) -> impl Iterator<Item = Ipv4Addr> {
     let first = u32::from(Ipv4Addr::new(127, range, 0, 10));
     (0..10_000).map(move |index| Ipv4Addr::from(first + index))
 }

@@ -12,53 +12,53 @@ use std::{
 
 use turmoil_net::{Packet, TcpSegment, Transport};
 
-use super::repairs::{Connection, sender};
+use super::repairs::{Connection, sender_connection};
 
 /// The maximum unacknowledged bytes per connection. turmoil-net has no window scaling.
-const WINDOW: u32 = u16::MAX as u32;
+const MAX_WINDOW_BYTES: u32 = u16::MAX as u32;
 
 /// The acknowledged and next sequence numbers of one direction of a connection.
 #[derive(Clone, Copy)]
-struct Sent {
+struct SendSequence {
     acknowledged: u32,
     next: u32,
 }
 
 #[derive(Default)]
-pub(super) struct Flow(HashMap<Connection, Sent, ahash::RandomState>);
+pub(super) struct InFlightTracker(HashMap<Connection, SendSequence, ahash::RandomState>);
 
-impl Flow {
+impl InFlightTracker {
     /// Updates the sender's next sequence number from an outgoing packet.
-    pub(super) fn sent(&mut self, packet: &Packet) {
+    pub(super) fn on_send(&mut self, packet: &Packet) {
         let Transport::Tcp(segment) = &packet.payload else {
             return;
         };
         if segment.payload.is_empty() {
             return;
         }
-        let length = u32::try_from(segment.payload.len()).unwrap_or(WINDOW);
+        let length = u32::try_from(segment.payload.len()).unwrap_or(MAX_WINDOW_BYTES);
         let next = segment.seq.wrapping_add(length);
-        let fresh = Sent { acknowledged: segment.seq, next };
-        self.0.entry(sender(packet, segment)).or_insert(fresh).next = next;
+        let fresh = SendSequence { acknowledged: segment.seq, next };
+        self.0.entry(sender_connection(packet, segment)).or_insert(fresh).next = next;
     }
 
     /// Records a packet before delivery. Returns whether the receiving kernel may send something in response.
-    pub(super) fn arrived(&mut self, packet: &Packet) -> bool {
+    pub(super) fn on_arrival(&mut self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else {
             return true;
         };
-        let (peer, local) = sender(packet, segment);
+        let (peer, local) = sender_connection(packet, segment);
         let waited = segment.flags.ack
             && self.0.get_mut(&(local, peer)).is_some_and(|sent| {
-                let waited = sent.next.wrapping_sub(sent.acknowledged) >= WINDOW;
+                let waited = sent.next.wrapping_sub(sent.acknowledged) >= MAX_WINDOW_BYTES;
                 sent.acknowledged = segment.ack;
                 waited
             });
-        waited || !is_acknowledgement(segment)
+        waited || !is_pure_ack(segment)
     }
 
     /// Drops the state of all connections to or from `ip`.
-    pub(super) fn forget(&mut self, ip: IpAddr) {
+    pub(super) fn clear_host(&mut self, ip: IpAddr) {
         self.0.retain(|(local, peer), _| local.ip() != ip && peer.ip() != ip);
     }
 
@@ -69,7 +69,7 @@ impl Flow {
 }
 
 /// Whether the segment is a pure ACK, with no payload, SYN, FIN or RST.
-pub(super) fn is_acknowledgement(segment: &TcpSegment) -> bool {
+pub(super) fn is_pure_ack(segment: &TcpSegment) -> bool {
     let flags = segment.flags;
     segment.payload.is_empty() && flags.ack && !flags.syn && !flags.fin && !flags.rst
 }

@@ -13,12 +13,12 @@ use rand::{Rng, rngs::SmallRng};
 use tokio::time::Instant;
 use turmoil_net::{Packet, Transport};
 
-use super::{flow::is_acknowledgement, retransmission::Retransmission};
+use super::{flow::is_pure_ack, retransmission::RetransmitTimers};
 
 /// Whether the packet is a pure ACK, which has no latency. Half of all packets are ACKs and only the kernel sees them,
 /// so delaying them would be wasted work.
 fn is_instant(packet: &Packet) -> bool {
-    matches!(&packet.payload, Transport::Tcp(segment) if is_acknowledgement(segment))
+    matches!(&packet.payload, Transport::Tcp(segment) if is_pure_ack(segment))
 }
 
 /// A (source, destination) address pair.
@@ -48,7 +48,7 @@ pub(super) struct Links {
     latest: BTreeMap<Direction, Instant>,
     slower: BTreeMap<Direction, Duration>,
     cut: BTreeMap<Direction, Vec<(Instant, Packet)>>,
-    retransmission: Retransmission,
+    retransmission: RetransmitTimers,
     silent: BTreeSet<IpAddr>,
     /// The addresses in `silent` that belong to lost nodes, as opposed to unassigned ones.
     lost: BTreeSet<IpAddr>,
@@ -64,7 +64,7 @@ impl Links {
             latest: BTreeMap::new(),
             slower: BTreeMap::new(),
             cut: BTreeMap::new(),
-            retransmission: Retransmission::default(),
+            retransmission: RetransmitTimers::default(),
             silent: BTreeSet::new(),
             lost: BTreeSet::new(),
         }
@@ -80,28 +80,28 @@ impl Links {
             parked.push((now, packet));
             return;
         }
-        if let Some(at) = self.retransmission.waits(&packet) {
-            return self.put(at, packet);
+        if let Some(at) = self.retransmission.stalled_until(&packet) {
+            return self.schedule_arrival(at, packet);
         }
         if is_instant(&packet) {
-            return self.put(now, packet);
+            return self.schedule_arrival(now, packet);
         }
         let slower = self.slower.get(&direction).copied().unwrap_or_default();
-        let arrival = now + self.draw() + slower;
+        let arrival = now + self.sample_latency() + slower;
         let latest = self.latest.entry(direction).or_insert(arrival);
         *latest = arrival.max(*latest);
         let at = *latest;
-        self.put(at, packet);
+        self.schedule_arrival(at, packet);
     }
 
-    fn put(&mut self, arrival: Instant, packet: Packet) {
+    fn schedule_arrival(&mut self, arrival: Instant, packet: Packet) {
         self.travelling.insert((arrival, self.sent), packet);
         self.sent += 1;
     }
 
     /// Samples a latency in whole milliseconds. tokio's timers round up to 1 ms, so this rounds randomly to preserve
     /// the mean: 0.3 ms becomes 1 ms for 30 % of packets and 0 for the rest.
-    fn draw(&mut self) -> Duration {
+    fn sample_latency(&mut self) -> Duration {
         let drawn = self.random.random_range(self.latency.min..=self.latency.max);
         let whole = Duration::from_millis(u64::try_from(drawn.as_millis()).unwrap_or(u64::MAX));
         let rest = (drawn - whole).as_micros();
@@ -110,8 +110,8 @@ impl Links {
     }
 
     /// Removes and returns the next packet that is due by `now`.
-    pub(super) fn arrived(&mut self, now: Instant) -> Option<Packet> {
-        self.retransmission.passed(now);
+    pub(super) fn pop_arrived(&mut self, now: Instant) -> Option<Packet> {
+        self.retransmission.remove_expired(now);
         loop {
             let next = self.travelling.first_entry()?;
             if next.key().0 > now {
@@ -131,7 +131,7 @@ impl Links {
 
     /// Holds packets from `from` to `to` until [`Links::heal`]. Packets already in flight are held too, which preserves
     /// their order.
-    pub(super) fn cut(&mut self, from: IpAddr, to: IpAddr) {
+    pub(super) fn partition(&mut self, from: IpAddr, to: IpAddr) {
         let parked = self.cut.entry((from, to)).or_default();
         let is_hit = |packet: &Packet| (packet.src, packet.dst) == (from, to);
         let hit = self.travelling.iter().filter(|(_, packet)| is_hit(packet));
@@ -142,15 +142,15 @@ impl Links {
     /// Ends a partition. Held packets are sent at TCP's next retransmission time.
     pub(super) fn heal(&mut self, now: Instant, from: IpAddr, to: IpAddr) {
         for (lost, packet) in self.cut.remove(&(from, to)).unwrap_or_default() {
-            match self.retransmission.healed(now, lost, &packet) {
-                Some(at) => self.put(at, packet),
+            match self.retransmission.schedule_retransmit(now, lost, &packet) {
+                Some(at) => self.schedule_arrival(at, packet),
                 None => self.send(now, packet),
             }
         }
     }
 
     /// Adds `by` to the latency from `from` to `to`. Zero removes the extra latency.
-    pub(super) fn slow(&mut self, from: IpAddr, to: IpAddr, by: Duration) {
+    pub(super) fn set_extra_latency(&mut self, from: IpAddr, to: IpAddr, by: Duration) {
         if by.is_zero() {
             self.slower.remove(&(from, to));
         } else {
@@ -159,44 +159,44 @@ impl Links {
     }
 
     /// Drops all packets to and from `ip` until [`Links::bring_up`].
-    pub(super) fn silence(&mut self, ip: IpAddr) {
+    pub(super) fn take_down(&mut self, ip: IpAddr) {
         self.silent.insert(ip);
         self.lost.insert(ip);
     }
 
     /// Lets `ip` send and receive packets again.
-    pub(super) fn speak(&mut self, ip: IpAddr) {
+    pub(super) fn bring_up(&mut self, ip: IpAddr) {
         self.silent.remove(&ip);
         self.lost.remove(&ip);
     }
 
     /// Whether packets from `from` currently reach `to`.
-    pub(super) fn reaches(&self, from: IpAddr, to: IpAddr) -> bool {
+    pub(super) fn can_reach(&self, from: IpAddr, to: IpAddr) -> bool {
         !self.cut.contains_key(&(from, to))
             && !self.silent.contains(&from)
             && !self.silent.contains(&to)
     }
 
     /// Whether there is no partition, extra latency, lost node or pending retransmission.
-    pub(super) fn are_whole(&self) -> bool {
+    pub(super) fn is_fault_free(&self) -> bool {
         self.cut.is_empty()
             && self.slower.is_empty()
             && self.lost.is_empty()
-            && self.retransmission.is_over()
+            && self.retransmission.is_empty()
     }
 
     /// Clears the faults of a released address and makes it unreachable. Packets that it already sent still arrive.
-    pub(super) fn forget(&mut self, ip: IpAddr) {
+    pub(super) fn release_address(&mut self, ip: IpAddr) {
         let concerns = |(from, to): &Direction| *from == ip || *to == ip;
         self.cut.retain(|direction, _| !concerns(direction));
         self.slower.retain(|direction, _| !concerns(direction));
-        self.retransmission.forget(ip);
+        self.retransmission.clear_host(ip);
         self.silent.insert(ip);
         self.lost.remove(&ip);
     }
 
     /// Returns the number of packets sent so far.
-    pub(super) fn sent(&self) -> u64 {
+    pub(super) fn packets_sent(&self) -> u64 {
         self.sent
     }
 }
@@ -215,7 +215,7 @@ mod tests {
         Links::new(latency, SmallRng::seed_from_u64(1))
     }
 
-    fn millis(least: u64, most: u64) -> Latency {
+    fn latency_millis(least: u64, most: u64) -> Latency {
         Latency { min: Duration::from_millis(least), max: Duration::from_millis(most) }
     }
 
@@ -226,7 +226,7 @@ mod tests {
 
     /// Returns the numbers of the packets that arrive by `at`, in order.
     fn arrivals(links: &mut Links, at: Instant) -> Vec<u16> {
-        let arrived = std::iter::from_fn(|| links.arrived(at));
+        let arrived = std::iter::from_fn(|| links.pop_arrived(at));
         arrived
             .map(|packet| match packet.payload {
                 Transport::Udp(datagram) => datagram.src_port,
@@ -237,7 +237,7 @@ mod tests {
 
     #[test]
     fn packets_of_one_direction_stay_in_order() {
-        let (mut links, start) = (links(millis(0, 20)), Instant::now());
+        let (mut links, start) = (links(latency_millis(0, 20)), Instant::now());
         for number in 0..200 {
             links.send(start + Duration::from_millis(u64::from(number)), packet(A, B, number));
         }
@@ -249,16 +249,16 @@ mod tests {
     fn latency_below_the_timer_s_resolution_is_kept_on_average() {
         let latency = Latency { min: Duration::from_micros(200), max: Duration::from_micros(400) };
         let mut links = links(latency);
-        let total: Duration = (0..10_000).map(|_| links.draw()).sum();
+        let total: Duration = (0..10_000).map(|_| links.sample_latency()).sum();
         let mean = total / 10_000;
         assert!((280..320).contains(&mean.as_micros()), "{mean:?}");
     }
 
     #[test]
-    fn a_cut_stops_one_direction_also_for_what_is_on_its_way() {
-        let (mut links, start) = (links(millis(5, 5)), Instant::now());
+    fn a_partition_is_one_way_and_holds_packets_in_flight() {
+        let (mut links, start) = (links(latency_millis(5, 5)), Instant::now());
         links.send(start, packet(A, B, 1));
-        links.cut(A, B);
+        links.partition(A, B);
         links.send(start, packet(A, B, 2));
         links.send(start, packet(B, A, 3));
         let later = start + Duration::from_secs(1);
@@ -268,11 +268,11 @@ mod tests {
     }
 
     #[test]
-    fn what_was_on_its_way_for_long_stays_before_what_was_sent_during_a_cut() {
-        let (mut links, start) = (links(millis(1, 1)), Instant::now());
-        links.slow(A, B, Duration::from_millis(300));
+    fn a_partition_preserves_the_order_of_delayed_packets() {
+        let (mut links, start) = (links(latency_millis(1, 1)), Instant::now());
+        links.set_extra_latency(A, B, Duration::from_millis(300));
         links.send(start, packet(A, B, 1));
-        links.cut(A, B);
+        links.partition(A, B);
         links.send(start + Duration::from_millis(10), packet(A, B, 2));
         assert!(arrivals(&mut links, start + Duration::from_millis(400)).is_empty());
         links.heal(start + Duration::from_millis(400), A, B);
@@ -281,10 +281,10 @@ mod tests {
 
     #[test]
     fn a_silent_address_neither_sends_nor_receives() {
-        let (mut links, start) = (links(millis(1, 1)), Instant::now());
+        let (mut links, start) = (links(latency_millis(1, 1)), Instant::now());
         links.send(start, packet(A, B, 1));
         links.send(start, packet(B, A, 2));
-        links.silence(B);
+        links.take_down(B);
         links.send(start, packet(B, A, 3));
         assert_eq!(
             arrivals(&mut links, start + Duration::from_secs(1)),
@@ -295,8 +295,8 @@ mod tests {
 
     #[test]
     fn a_slow_direction_is_slow_and_the_other_is_not() {
-        let (mut links, start) = (links(millis(1, 1)), Instant::now());
-        links.slow(A, B, Duration::from_millis(200));
+        let (mut links, start) = (links(latency_millis(1, 1)), Instant::now());
+        links.set_extra_latency(A, B, Duration::from_millis(200));
         links.send(start, packet(A, B, 1));
         links.send(start, packet(B, A, 2));
         assert_eq!(arrivals(&mut links, start + Duration::from_millis(200)), [2]);
@@ -305,11 +305,11 @@ mod tests {
 
     #[test]
     fn faults_do_not_outlive_the_host_that_had_the_address() {
-        let (mut links, start) = (links(millis(1, 1)), Instant::now());
-        links.cut(A, B);
+        let (mut links, start) = (links(latency_millis(1, 1)), Instant::now());
+        links.partition(A, B);
         links.send(start, packet(A, B, 1));
-        links.forget(B);
-        links.speak(B);
+        links.release_address(B);
+        links.bring_up(B);
         links.send(start, packet(A, B, 2));
         assert_eq!(arrivals(&mut links, start + Duration::from_secs(1)), [2]);
     }

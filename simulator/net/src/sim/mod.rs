@@ -32,12 +32,12 @@ pub use links::Latency;
 
 use self::{
     links::Links,
-    pump::{Pump, Wake},
-    scope::Scope,
-    switch::{Kernel, Switch},
+    pump::{PacketPump, PumpWaker},
+    scope::TaskTracker,
+    switch::{KernelId, Switch},
 };
 use super::{
-    BoxFuture, Death, GIGABIT, Guard, HostId, Listener, Net, Stream,
+    BoxFuture, ConnectionFilter, Death, GIGABIT_BYTES_PER_SEC, HostId, Listener, Net, Stream,
     hosts::{Boot, Hosts},
 };
 use crate::trace::Trace;
@@ -66,26 +66,26 @@ pub struct SimNet {
 
 struct Shared {
     hosts: Hosts,
-    scope: Scope,
+    scope: TaskTracker,
     /// `None` before [`SimNet::install`] and after [`SimNet::uninstall`].
     switch: Mutex<Option<Switch>>,
-    wake: Wake,
+    wake: PumpWaker,
     trace: Mutex<Option<Trace>>,
     bandwidth: AtomicU64,
     rests: AtomicBool,
-    guard: Mutex<Option<Guard>>,
+    guard: Mutex<Option<ConnectionFilter>>,
 }
 
 /// The tasks that are still alive after their host was killed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Leftover {
+pub struct LeakedTasks {
     /// The name of the host.
     pub host: String,
     /// The number of leaked tasks.
     pub tasks: usize,
 }
 
-impl fmt::Display for Leftover {
+impl fmt::Display for LeakedTasks {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} tasks outlived host {}", self.tasks, self.host)
     }
@@ -96,12 +96,12 @@ impl SimNet {
     #[must_use]
     pub fn new(options: SimNetOptions) -> Self {
         let shared = Shared {
-            hosts: Hosts::new(addresses(options)),
-            scope: Scope::default(),
+            hosts: Hosts::new(host_addresses(options)),
+            scope: TaskTracker::default(),
             switch: Mutex::new(None),
-            wake: Wake::default(),
+            wake: PumpWaker::default(),
             trace: Mutex::new(None),
-            bandwidth: AtomicU64::new(GIGABIT),
+            bandwidth: AtomicU64::new(GIGABIT_BYTES_PER_SEC),
             rests: AtomicBool::new(false),
             guard: Mutex::default(),
         };
@@ -110,17 +110,17 @@ impl SimNet {
 
     /// Adds runtime hooks that track which host each task belongs to. `also` runs before every poll.
     #[cfg(tokio_unstable)]
-    pub fn watch_tasks(&self, builder: &mut Builder, also: impl Fn() + Send + Sync + 'static) {
+    pub fn add_task_hooks(&self, builder: &mut Builder, also: impl Fn() + Send + Sync + 'static) {
         let scope = || self.shared.scope.clone();
         let (spawned, enter, leave, ended) = (scope(), scope(), scope(), scope());
         builder
-            .on_task_spawn(move |task| spawned.spawned(task.id()))
+            .on_task_spawn(move |task| spawned.on_spawn(task.id()))
             .on_before_task_poll(move |task| {
                 also();
-                enter.enter(task.id());
+                enter.before_poll(task.id());
             })
-            .on_after_task_poll(move |_| leave.leave())
-            .on_task_terminate(move |task| ended.ended(task.id()));
+            .on_after_task_poll(move |_| leave.after_poll())
+            .on_task_terminate(move |task| ended.on_terminate(task.id()));
     }
 
     /// Starts the network on this thread. Call it inside the runtime that was built for it.
@@ -129,9 +129,9 @@ impl SimNet {
     /// If another simulated network is installed on this thread.
     pub fn install(&self, random: SmallRng, trace: Trace) {
         let links = Links::new(self.options.latency, random);
-        *self.shared.switch.lock() = Some(Switch::install(addresses(self.options), links));
+        *self.shared.switch.lock() = Some(Switch::install(host_addresses(self.options), links));
         *self.shared.trace.lock() = Some(trace);
-        tokio::spawn(Pump::new(Arc::clone(&self.shared)));
+        tokio::spawn(PacketPump::new(Arc::clone(&self.shared)));
     }
 
     /// Shuts the network down. Call it on the thread that installed it, after dropping the runtime.
@@ -142,33 +142,33 @@ impl SimNet {
     /// Returns the number of live tasks of `host`, across all its boots.
     #[must_use]
     pub fn live_tasks(&self, host: HostId) -> usize {
-        self.shared.scope.live_on(host)
+        self.shared.scope.live_task_count(host)
     }
 
     /// Returns the tasks that outlived their host. Aborted tasks are included until the runtime next runs and drops
     /// them.
     #[must_use]
-    pub fn leftovers(&self) -> Vec<Leftover> {
+    pub fn leftovers(&self) -> Vec<LeakedTasks> {
         let mut count = std::collections::BTreeMap::<HostId, usize>::new();
-        for boot in self.shared.scope.live() {
-            if self.shared.hosts.boot(boot.host) != boot {
+        for boot in self.shared.scope.live_task_boots() {
+            if self.shared.hosts.current_boot(boot.host) != boot {
                 *count.entry(boot.host).or_default() += 1;
             }
         }
-        let named = |(host, tasks)| Leftover { host: self.shared.hosts.name(host), tasks };
+        let named = |(host, tasks)| LeakedTasks { host: self.shared.hosts.name(host), tasks };
         count.into_iter().map(named).collect()
     }
 
     /// Returns the number of packets sent so far.
     #[must_use]
     pub fn packets(&self) -> u64 {
-        self.shared.switch(|switch| switch.links.sent())
+        self.shared.with_switch(|switch| switch.links.packets_sent())
     }
 
     /// Returns the total number of task polls, which is the best measure of a simulation's cost.
     #[must_use]
-    pub fn polls(&self) -> u64 {
-        self.shared.scope.polls()
+    pub fn poll_count(&self) -> u64 {
+        self.shared.scope.poll_count()
     }
 
     /// Returns the host's TCP connections as (local address, peer address).
@@ -179,40 +179,43 @@ impl SimNet {
 
     /// Whether packets pass in both directions between the hosts and `to` is not paused.
     #[must_use]
-    pub fn answers(&self, from: HostId, to: HostId) -> bool {
+    pub fn is_reachable(&self, from: HostId, to: HostId) -> bool {
         let (asking, asked) = (self.ip(from), self.ip(to));
-        let passes = self.shared.switch(|switch| {
-            switch.links.reaches(asking, asked) && switch.links.reaches(asked, asking)
+        let passes = self.shared.with_switch(|switch| {
+            switch.links.can_reach(asking, asked) && switch.links.can_reach(asked, asking)
         });
         passes && !self.shared.hosts.is_frozen(to)
     }
 
     /// Adds `by` to the latency from `from` to `to`. Zero removes the extra latency.
-    pub fn slow(&self, from: HostId, to: HostId, by: Duration) {
+    pub fn set_extra_latency(&self, from: HostId, to: HostId, by: Duration) {
         let (from_ip, to_ip) = (self.ip(from), self.ip(to));
-        self.shared.switch(|switch| switch.links.slow(from_ip, to_ip, by));
-        self.shared.record(format_args!("extra latency set to {by:?}: {}", self.pair(from, to)));
+        self.shared.with_switch(|switch| switch.links.set_extra_latency(from_ip, to_ip, by));
+        self.shared.record_trace(format_args!(
+            "extra latency set to {by:?}: {}",
+            self.describe_link(from, to)
+        ));
     }
 
     /// Sets the bandwidth of each connection, which determines how long copying a large database takes. Also applies to
     /// copies in progress.
     pub fn set_bandwidth(&self, bytes_per_second: u64) {
         self.shared.bandwidth.store(bytes_per_second, Ordering::Relaxed);
-        self.shared.record(format_args!("bandwidth set to {bytes_per_second} bytes/s"));
+        self.shared.record_trace(format_args!("bandwidth set to {bytes_per_second} bytes/s"));
     }
 
-    fn pair(&self, from: HostId, to: HostId) -> String {
+    fn describe_link(&self, from: HostId, to: HostId) -> String {
         format!("{} -> {}", self.shared.hosts.name(from), self.shared.hosts.name(to))
     }
 
     /// Returns the host's kernel, and the boot to which the caller's new sockets belong.
-    fn place(&self, host: HostId) -> (Kernel, Boot) {
-        let boot = match self.shared.scope.current() {
+    fn kernel_and_boot(&self, host: HostId) -> (KernelId, Boot) {
+        let boot = match self.shared.scope.current_boot() {
             Some(boot) if boot.host == host => boot,
-            _ => self.shared.hosts.boot(host),
+            _ => self.shared.hosts.current_boot(host),
         };
         let ip = self.shared.hosts.ip(host);
-        (self.shared.switch(|switch| switch.kernel(ip)), boot)
+        (self.shared.with_switch(|switch| switch.kernel(ip)), boot)
     }
 }
 
@@ -220,8 +223,8 @@ impl Net for SimNet {
     fn add_host(&self, name: &str) -> io::Result<HostId> {
         let host = self.shared.hosts.add(name)?;
         let ip = self.ip(host);
-        self.shared.switch(|switch| switch.links.speak(ip));
-        self.shared.record(format_args!("added host {name} with address {ip}"));
+        self.shared.with_switch(|switch| switch.links.bring_up(ip));
+        self.shared.record_trace(format_args!("added host {name} with address {ip}"));
         Ok(host)
     }
 
@@ -231,15 +234,15 @@ impl Net for SimNet {
         }
         self.kill(host, Death::Process);
         let ip = self.ip(host);
-        self.shared.switch(|switch| switch.links.forget(ip));
+        self.shared.with_switch(|switch| switch.links.release_address(ip));
         self.shared.hosts.remove(host);
-        self.shared.record(format_args!(
+        self.shared.record_trace(format_args!(
             "removed host {} and released address {ip}",
             self.shared.hosts.name(host)
         ));
     }
 
-    fn set_guard(&self, guard: Guard) {
+    fn set_guard(&self, guard: ConnectionFilter) {
         *self.shared.guard.lock() = Some(guard);
     }
 
@@ -248,12 +251,12 @@ impl Net for SimNet {
     }
 
     fn bind(&self, host: HostId, port: u16) -> BoxFuture<io::Result<Box<dyn Listener>>> {
-        let (kernel, boot) = self.place(host);
+        let (kernel, boot) = self.kernel_and_boot(host);
         Box::pin(socket::bind(Arc::clone(&self.shared), kernel, boot, port))
     }
 
     fn connect(&self, from: HostId, to: SocketAddr) -> BoxFuture<io::Result<Stream>> {
-        let (kernel, boot) = self.place(from);
+        let (kernel, boot) = self.kernel_and_boot(from);
         // Use the host's own address for loopback connections, so that killing the host finds both ends.
         let ip = if to.ip().is_loopback() { self.ip(from) } else { to.ip() };
         let guard = self.shared.guard.lock().clone();
@@ -273,11 +276,11 @@ impl Net for SimNet {
             return;
         }
         let ip = self.ip(host);
-        self.shared.switch(|switch| switch.links.speak(ip));
-        let boot = self.shared.hosts.boot(host);
-        let root = self.shared.hosts.root(boot, task);
-        let handle = self.shared.scope.within(boot, || tokio::spawn(root).abort_handle());
-        self.shared.hosts.keep(host, handle);
+        self.shared.with_switch(|switch| switch.links.bring_up(ip));
+        let boot = self.shared.hosts.current_boot(host);
+        let root = self.shared.hosts.wrap_task(boot, task);
+        let handle = self.shared.scope.with_boot(boot, || tokio::spawn(root).abort_handle());
+        self.shared.hosts.register_task(host, handle);
     }
 
     fn kill(&self, host: HostId, death: Death) {
@@ -285,33 +288,35 @@ impl Net for SimNet {
             return;
         }
         let ip = self.shared.hosts.ip(host);
-        self.shared.switch(|switch| switch.end(Instant::now(), ip, death));
+        self.shared.with_switch(|switch| switch.reset_connections(Instant::now(), ip, death));
         self.shared.hosts.end_boot(host);
-        self.shared.changed();
-        self.shared.record(format_args!("{death:?} of {} died", self.shared.hosts.name(host)));
+        self.shared.wake_pump();
+        self.shared
+            .record_trace(format_args!("{death:?} of {} died", self.shared.hosts.name(host)));
     }
 
     fn pause(&self, host: HostId) {
         self.shared.hosts.freeze(host);
-        self.shared.record(format_args!("{} frozen", self.shared.hosts.name(host)));
+        self.shared.record_trace(format_args!("{} frozen", self.shared.hosts.name(host)));
     }
 
     fn resume(&self, host: HostId) {
         self.shared.hosts.thaw(host);
-        self.shared.record(format_args!("{} thawed", self.shared.hosts.name(host)));
+        self.shared.record_trace(format_args!("{} thawed", self.shared.hosts.name(host)));
     }
 
     fn cut(&self, from: HostId, to: HostId) {
         let (from_ip, to_ip) = (self.ip(from), self.ip(to));
-        self.shared.switch(|switch| switch.links.cut(from_ip, to_ip));
-        self.shared.record(format_args!("partitioned: {}", self.pair(from, to)));
+        self.shared.with_switch(|switch| switch.links.partition(from_ip, to_ip));
+        self.shared.record_trace(format_args!("partitioned: {}", self.describe_link(from, to)));
     }
 
     fn heal(&self, from: HostId, to: HostId) {
         let (from_ip, to_ip) = (self.ip(from), self.ip(to));
-        self.shared.switch(|switch| switch.links.heal(Instant::now(), from_ip, to_ip));
-        self.shared.changed();
-        self.shared.record(format_args!("partition healed: {}", self.pair(from, to)));
+        self.shared.with_switch(|switch| switch.links.heal(Instant::now(), from_ip, to_ip));
+        self.shared.wake_pump();
+        self.shared
+            .record_trace(format_args!("partition healed: {}", self.describe_link(from, to)));
     }
 
     fn bandwidth(&self) -> u64 {
@@ -327,7 +332,8 @@ impl Net for SimNet {
     }
 
     fn is_whole(&self) -> bool {
-        self.shared.switch(|switch| switch.links.are_whole()) && !self.shared.hosts.any_frozen()
+        self.shared.with_switch(|switch| switch.links.is_fault_free())
+            && !self.shared.hosts.any_frozen()
     }
 }
 
@@ -337,15 +343,15 @@ impl Shared {
     }
 
     /// Wakes the packet pump because a socket changed.
-    fn changed(&self) {
-        self.wake.set();
+    fn wake_pump(&self) {
+        self.wake.notify();
     }
 
-    fn closed(&self, connection: (SocketAddr, SocketAddr)) {
-        self.switch(|switch| switch.closed(connection));
+    fn on_socket_closed(&self, connection: (SocketAddr, SocketAddr)) {
+        self.with_switch(|switch| switch.on_socket_closed(connection));
     }
 
-    fn switch<R>(&self, action: impl FnOnce(&mut Switch) -> R) -> R {
+    fn with_switch<R>(&self, action: impl FnOnce(&mut Switch) -> R) -> R {
         action(
             self.switch
                 .lock()
@@ -354,7 +360,7 @@ impl Shared {
         )
     }
 
-    fn record(&self, what: fmt::Arguments<'_>) {
+    fn record_trace(&self, what: fmt::Arguments<'_>) {
         if let Some(trace) = self.trace.lock().as_ref() {
             trace.record("net", what);
         }
@@ -362,7 +368,7 @@ impl Shared {
 }
 
 /// Returns the host addresses, starting at 10.244.0.10 as in a typical pod network.
-fn addresses(options: SimNetOptions) -> impl Iterator<Item = Ipv4Addr> {
+fn host_addresses(options: SimNetOptions) -> impl Iterator<Item = Ipv4Addr> {
     let first = u32::from(Ipv4Addr::new(10, 244, 0, 10));
     (0..u32::from(options.addresses)).map(move |index| Ipv4Addr::from(first + index))
 }

@@ -18,13 +18,13 @@ use super::Shared;
 
 /// Wakes the packet pump. The pump joins the back of the run queue, which batches socket writes.
 #[derive(Default)]
-pub(super) struct Wake {
+pub(super) struct PumpWaker {
     set: AtomicBool,
     pump: Mutex<Option<Waker>>,
 }
 
-impl Wake {
-    pub(super) fn set(&self) {
+impl PumpWaker {
+    pub(super) fn notify(&self) {
         if !self.set.swap(true, Ordering::Relaxed)
             && let Some(waker) = self.pump.lock().take()
         {
@@ -33,23 +33,23 @@ impl Wake {
     }
 }
 
-pub(super) struct Pump {
+pub(super) struct PacketPump {
     shared: Arc<Shared>,
     arrival: Pin<Box<Sleep>>,
     /// Whether the pump has yielded so that tasks can process the packets just delivered.
     waited: bool,
 }
 
-impl Pump {
+impl PacketPump {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
         Self { shared, arrival: Box::pin(sleep_until(Instant::now())), waited: false }
     }
 
     /// Delivers and forwards packets once, and returns when to wake next. `None` means yield to the other ready tasks
     /// first, so that their replies are sent together with the ACKs.
-    fn round(&mut self) -> Option<Next> {
+    fn move_packets(&mut self) -> Option<NextWakeup> {
         let (shared, now) = (Arc::clone(&self.shared), Instant::now());
-        shared.switch(|switch| {
+        shared.with_switch(|switch| {
             let delivered = switch.deliver_arrived(now);
             if delivered && !self.waited {
                 self.waited = true;
@@ -57,32 +57,32 @@ impl Pump {
             }
             let changed = shared.wake.set.swap(false, Ordering::Relaxed);
             if changed || delivered || std::mem::take(&mut self.waited) {
-                switch.forward(now);
+                switch.forward_outgoing(now);
             }
             match switch.links.next_arrival() {
                 Some(at) if at <= now => None,
-                Some(at) => Some(Next::At(at)),
-                None => Some(Next::Never),
+                Some(at) => Some(NextWakeup::At(at)),
+                None => Some(NextWakeup::Never),
             }
         })
     }
 }
 
 /// The time at which the pump must run next, unless a socket changes earlier.
-enum Next {
+enum NextWakeup {
     At(Instant),
     Never,
 }
 
-impl Future for Pump {
+impl Future for PacketPump {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         *self.shared.wake.pump.lock() = Some(context.waker().clone());
-        match self.round() {
+        match self.move_packets() {
             None => context.waker().wake_by_ref(),
-            Some(Next::Never) => {}
-            Some(Next::At(at)) => {
+            Some(NextWakeup::Never) => {}
+            Some(NextWakeup::At(at)) => {
                 if self.arrival.deadline() != at || self.arrival.is_elapsed() {
                     self.arrival.as_mut().reset(at);
                 }

@@ -9,25 +9,25 @@ use tokio::time::Instant;
 use turmoil_net::{Packet, Transport};
 
 use super::{
-    flow::is_acknowledgement,
-    repairs::{Connection, sender},
+    flow::is_pure_ack,
+    repairs::{Connection, sender_connection},
 };
 
 /// The initial retransmission timeout of an established connection (Linux's `TCP_RTO_MIN`).
-const FIRST: Duration = Duration::from_millis(200);
+const MIN_RTO: Duration = Duration::from_millis(200);
 /// The initial retransmission timeout of a SYN (RFC 6298, section 2.1).
-const FIRST_OPENING: Duration = Duration::from_secs(1);
+const INITIAL_SYN_RTO: Duration = Duration::from_secs(1);
 /// The maximum retransmission timeout (Linux's `TCP_RTO_MAX`).
-const LONGEST: Duration = Duration::from_secs(120);
+const MAX_RTO: Duration = Duration::from_secs(120);
 
 /// The next retransmission time of each stalled connection, keyed by the sending end.
 #[derive(Default)]
-pub(super) struct Retransmission(BTreeMap<Connection, Instant>);
+pub(super) struct RetransmitTimers(BTreeMap<Connection, Instant>);
 
-impl Retransmission {
+impl RetransmitTimers {
     /// Schedules the retransmission of a packet lost at `lost`, after a partition heals. Returns its time, or `None` if
     /// the packet can be sent immediately.
-    pub(super) fn healed(
+    pub(super) fn schedule_retransmit(
         &mut self,
         now: Instant,
         lost: Instant,
@@ -36,39 +36,39 @@ impl Retransmission {
         let Transport::Tcp(segment) = &packet.payload else {
             return None;
         };
-        if is_acknowledgement(segment) {
+        if is_pure_ack(segment) {
             return None;
         }
-        let first = if segment.flags.syn { FIRST_OPENING } else { FIRST };
-        let end = sender(packet, segment);
+        let first = if segment.flags.syn { INITIAL_SYN_RTO } else { MIN_RTO };
+        let end = sender_connection(packet, segment);
         Some(*self.0.entry(end).or_insert_with(|| next_attempt(lost, first, now)))
     }
 
     /// Returns the time until which `packet` must wait, if its connection is waiting to retransmit.
-    pub(super) fn waits(&self, packet: &Packet) -> Option<Instant> {
+    pub(super) fn stalled_until(&self, packet: &Packet) -> Option<Instant> {
         if self.0.is_empty() {
             return None;
         }
         match &packet.payload {
-            Transport::Tcp(segment) if !is_acknowledgement(segment) => {
-                self.0.get(&sender(packet, segment)).copied()
+            Transport::Tcp(segment) if !is_pure_ack(segment) => {
+                self.0.get(&sender_connection(packet, segment)).copied()
             }
             _ => None,
         }
     }
 
     /// Removes the timers that have expired by `now`.
-    pub(super) fn passed(&mut self, now: Instant) {
+    pub(super) fn remove_expired(&mut self, now: Instant) {
         self.0.retain(|_, at| *at > now);
     }
 
     /// Whether no connection is waiting to retransmit.
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Removes the timers of all connections to or from `ip`.
-    pub(super) fn forget(&mut self, ip: IpAddr) {
+    pub(super) fn clear_host(&mut self, ip: IpAddr) {
         let concerns = |(local, peer): &Connection| local.ip() == ip || peer.ip() == ip;
         self.0.retain(|end, _| !concerns(end));
     }
@@ -77,7 +77,7 @@ impl Retransmission {
 fn next_attempt(lost: Instant, first: Duration, now: Instant) -> Instant {
     let (mut at, mut pause) = (lost + first, first);
     while at < now {
-        pause = (pause * 2).min(LONGEST);
+        pause = (pause * 2).min(MAX_RTO);
         at += pause;
     }
     at
@@ -88,11 +88,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn after_a_cut_a_connection_waits_about_as_long_again() {
+    fn backoff_grows_with_the_partition_length() {
         let lost = Instant::now();
         let after = |cut| {
             let healed = lost + Duration::from_secs(cut);
-            (next_attempt(lost, FIRST, healed) - healed).as_secs()
+            (next_attempt(lost, MIN_RTO, healed) - healed).as_secs()
         };
         // Real etcd reconnected 14 s after the end of a 40 s partition.
         assert_eq!([5, 12, 40, 60, 900].map(after), [1, 0, 11, 42, 24]);

@@ -19,9 +19,9 @@ use crate::{HostId, hosts::Boot};
 
 /// An identity hasher for task IDs, which are already unique.
 #[derive(Default)]
-struct TaskNumber(u64);
+struct TaskIdHasher(u64);
 
-impl Hasher for TaskNumber {
+impl Hasher for TaskIdHasher {
     fn finish(&self) -> u64 {
         self.0
     }
@@ -36,24 +36,24 @@ impl Hasher for TaskNumber {
 }
 
 #[derive(Default)]
-struct State {
+struct TrackerState {
     current: Option<Boot>,
-    tasks: HashMap<Id, Boot, BuildHasherDefault<TaskNumber>>,
+    tasks: HashMap<Id, Boot, BuildHasherDefault<TaskIdHasher>>,
     polls: u64,
 }
 
 /// Maps the tasks of one runtime to their hosts. Clones share the same state.
 #[derive(Clone, Default)]
-pub(super) struct Scope(Arc<Mutex<State>>);
+pub(super) struct TaskTracker(Arc<Mutex<TrackerState>>);
 
-impl Scope {
+impl TaskTracker {
     /// Returns the boot of the running task, or `None` if the task is not on a host.
-    pub(super) fn current(&self) -> Option<Boot> {
+    pub(super) fn current_boot(&self) -> Option<Boot> {
         self.0.lock().current
     }
 
     /// Runs `action` with `boot` as the current boot, so that spawned tasks inherit it.
-    pub(super) fn within<R>(&self, boot: Boot, action: impl FnOnce() -> R) -> R {
+    pub(super) fn with_boot<R>(&self, boot: Boot, action: impl FnOnce() -> R) -> R {
         let outer = self.0.lock().current.replace(boot);
         let result = action();
         self.0.lock().current = outer;
@@ -61,38 +61,38 @@ impl Scope {
     }
 
     /// Returns the boot of each live task, in no particular order.
-    pub(super) fn live(&self) -> Vec<Boot> {
+    pub(super) fn live_task_boots(&self) -> Vec<Boot> {
         self.0.lock().tasks.values().copied().collect()
     }
 
     /// Returns the number of live tasks of `host`, across all its boots.
-    pub(super) fn live_on(&self, host: HostId) -> usize {
+    pub(super) fn live_task_count(&self, host: HostId) -> usize {
         self.0.lock().tasks.values().filter(|boot| boot.host == host).count()
     }
 
     /// Returns the total number of task polls, including tasks that are not on a host.
-    pub(super) fn polls(&self) -> u64 {
+    pub(super) fn poll_count(&self) -> u64 {
         self.0.lock().polls
     }
 
-    pub(super) fn spawned(&self, task: Id) {
+    pub(super) fn on_spawn(&self, task: Id) {
         let mut state = self.0.lock();
         if let Some(boot) = state.current {
             state.tasks.insert(task, boot);
         }
     }
 
-    pub(super) fn enter(&self, task: Id) {
+    pub(super) fn before_poll(&self, task: Id) {
         let mut state = self.0.lock();
         state.current = state.tasks.get(&task).copied();
         state.polls += 1;
     }
 
-    pub(super) fn leave(&self) {
+    pub(super) fn after_poll(&self) {
         self.0.lock().current = None;
     }
 
-    pub(super) fn ended(&self, task: Id) {
+    pub(super) fn on_terminate(&self, task: Id) {
         self.0.lock().tasks.remove(&task);
     }
 }

@@ -15,42 +15,42 @@ use std::{
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil_net::shim::tokio::net::{TcpListener, TcpStream};
 
-use super::{Shared, switch::Kernel};
+use super::{Shared, switch::KernelId};
 use crate::{
-    Accepting, Listener, Stream,
-    hosts::{Boot, Gate},
+    AcceptFuture, Listener, Stream,
+    hosts::{Boot, RunState},
 };
 
 /// A turmoil-net socket or connect future, bound to one host's kernel.
-pub(super) struct Pinned<S> {
+pub(super) struct KernelSocket<S> {
     shared: Arc<Shared>,
-    kernel: Kernel,
+    kernel: KernelId,
     boot: Boot,
     /// `None` only during `Drop`.
     inner: Option<S>,
 }
 
-impl<S> Pinned<S> {
-    pub(super) fn new(shared: Arc<Shared>, kernel: Kernel, boot: Boot, inner: S) -> Self {
+impl<S> KernelSocket<S> {
+    pub(super) fn new(shared: Arc<Shared>, kernel: KernelId, boot: Boot, inner: S) -> Self {
         Self { shared, kernel, boot, inner: Some(inner) }
     }
 
-    fn inner(&mut self) -> &mut S {
+    fn enter_kernel(&mut self) -> &mut S {
         turmoil_net::set_current(self.kernel);
         self.inner.as_mut().expect("`inner` is None only during Drop")
     }
 
     /// Returns `Pending` while the host is paused, and an error once it was killed.
-    fn gate(&self, context: &Context<'_>) -> Poll<io::Result<()>> {
-        match self.shared.hosts.gate(self.boot, context) {
-            Gate::Open => Poll::Ready(Ok(())),
-            Gate::Frozen => Poll::Pending,
-            Gate::Dead => Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
+    fn poll_runnable(&self, context: &Context<'_>) -> Poll<io::Result<()>> {
+        match self.shared.hosts.run_state(self.boot, context) {
+            RunState::Open => Poll::Ready(Ok(())),
+            RunState::Frozen => Poll::Pending,
+            RunState::Dead => Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
         }
     }
 }
 
-impl<S> Drop for Pinned<S> {
+impl<S> Drop for KernelSocket<S> {
     fn drop(&mut self) {
         let Some(inner) = self.inner.take() else {
             return;
@@ -58,7 +58,7 @@ impl<S> Drop for Pinned<S> {
         if self.shared.is_installed() {
             turmoil_net::set_current(self.kernel);
             drop(inner);
-            self.shared.changed();
+            self.shared.wake_pump();
         } else {
             // The kernel is gone, so `drop` cannot close the socket. Leaking is safe: it holds only a descriptor
             // number.
@@ -70,10 +70,10 @@ impl<S> Drop for Pinned<S> {
 impl Shared {
     /// Returns `Ready` if `boot` may connect or bind. Stays pending while the host is paused, and forever once it was
     /// killed, so that a leaked task does not retry in a loop.
-    fn may_start(&self, boot: Boot, context: &Context<'_>) -> Poll<()> {
-        match self.hosts.gate(boot, context) {
-            Gate::Open => Poll::Ready(()),
-            Gate::Frozen | Gate::Dead => Poll::Pending,
+    fn poll_can_open(&self, boot: Boot, context: &Context<'_>) -> Poll<()> {
+        match self.hosts.run_state(boot, context) {
+            RunState::Open => Poll::Ready(()),
+            RunState::Frozen | RunState::Dead => Poll::Pending,
         }
     }
 }
@@ -83,57 +83,57 @@ type DialFuture = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 /// Opens a TCP connection from the given host to `to`.
 pub(super) async fn dial(
     shared: Arc<Shared>,
-    kernel: Kernel,
+    kernel: KernelId,
     boot: Boot,
     to: SocketAddr,
 ) -> io::Result<Stream> {
     let future: DialFuture = Box::pin(TcpStream::connect(to));
-    let mut dial = Pinned::new(Arc::clone(&shared), kernel, boot, future);
+    let mut dial = KernelSocket::new(Arc::clone(&shared), kernel, boot, future);
     let stream = poll_fn(|context| {
-        ready!(shared.may_start(boot, context));
-        let result = dial.inner().as_mut().poll(context);
-        shared.changed();
+        ready!(shared.poll_can_open(boot, context));
+        let result = dial.enter_kernel().as_mut().poll(context);
+        shared.wake_pump();
         result
     })
     .await?;
-    Ok(Stream::new(SimStream(Pinned::new(shared, kernel, boot, stream))))
+    Ok(Stream::new(SimStream(KernelSocket::new(shared, kernel, boot, stream))))
 }
 
 /// Listens on `port` on all addresses of the host.
 pub(super) async fn bind(
     shared: Arc<Shared>,
-    kernel: Kernel,
+    kernel: KernelId,
     boot: Boot,
     port: u16,
 ) -> io::Result<Box<dyn Listener>> {
-    poll_fn(|context| shared.may_start(boot, context)).await;
+    poll_fn(|context| shared.poll_can_open(boot, context)).await;
     turmoil_net::set_current(kernel);
     // turmoil-net binds without yielding, so no other task can switch the current kernel in between.
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await.map_err(|error| {
         io::Error::new(error.kind(), format!("listen tcp 0.0.0.0:{port}: bind: {error}"))
     })?;
-    Ok(Box::new(SimListener(Pinned::new(shared, kernel, boot, listener))))
+    Ok(Box::new(SimListener(KernelSocket::new(shared, kernel, boot, listener))))
 }
 
-struct SimListener(Pinned<TcpListener>);
+struct SimListener(KernelSocket<TcpListener>);
 
 impl Listener for SimListener {
-    fn accept(&mut self) -> Accepting<'_> {
+    fn accept(&mut self) -> AcceptFuture<'_> {
         let socket = &mut self.0;
         Box::pin(async move {
             let (stream, peer) = poll_fn(|context| {
-                ready!(socket.gate(context))?;
-                socket.inner().poll_accept(context)
+                ready!(socket.poll_runnable(context))?;
+                socket.enter_kernel().poll_accept(context)
             })
             .await?;
             let pinned =
-                Pinned::new(Arc::clone(&socket.shared), socket.kernel, socket.boot, stream);
+                KernelSocket::new(Arc::clone(&socket.shared), socket.kernel, socket.boot, stream);
             Ok((Stream::new(SimStream(pinned)), peer))
         })
     }
 }
 
-struct SimStream(Pinned<TcpStream>);
+struct SimStream(KernelSocket<TcpStream>);
 
 impl AsyncRead for SimStream {
     fn poll_read(
@@ -141,12 +141,12 @@ impl AsyncRead for SimStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        ready!(self.0.gate(context))?;
+        ready!(self.0.poll_runnable(context))?;
         let before = buffer.filled().len();
-        let result = Pin::new(self.0.inner()).poll_read(context, buffer);
+        let result = Pin::new(self.0.enter_kernel()).poll_read(context, buffer);
         // Only a read this large can make the kernel announce a larger window.
         if buffer.filled().len() - before >= 32 << 10 {
-            self.0.shared.changed();
+            self.0.shared.wake_pump();
         }
         result
     }
@@ -158,9 +158,9 @@ impl AsyncWrite for SimStream {
         context: &mut Context<'_>,
         buffer: &[u8],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.0.gate(context))?;
-        let result = Pin::new(self.0.inner()).poll_write(context, buffer);
-        self.0.shared.changed();
+        ready!(self.0.poll_runnable(context))?;
+        let result = Pin::new(self.0.enter_kernel()).poll_write(context, buffer);
+        self.0.shared.wake_pump();
         result
     }
 
@@ -169,9 +169,9 @@ impl AsyncWrite for SimStream {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.0.gate(context))?;
-        let result = Pin::new(self.0.inner()).poll_shutdown(context);
-        self.0.shared.changed();
+        ready!(self.0.poll_runnable(context))?;
+        let result = Pin::new(self.0.enter_kernel()).poll_shutdown(context);
+        self.0.shared.wake_pump();
         result
     }
 }
@@ -181,9 +181,9 @@ impl Drop for SimStream {
         if !self.0.shared.is_installed() {
             return;
         }
-        let socket = self.0.inner();
+        let socket = self.0.enter_kernel();
         if let (Ok(local), Ok(peer)) = (socket.local_addr(), socket.peer_addr()) {
-            self.0.shared.closed((local, peer));
+            self.0.shared.on_socket_closed((local, peer));
         }
     }
 }

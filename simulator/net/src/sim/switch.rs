@@ -11,21 +11,21 @@ use tokio::time::Instant;
 use turmoil_net::{EnterGuard, KernelConfig, NetstatEntry, NetstatState, Packet, Proto};
 
 use super::{
-    flow::Flow,
+    flow::InFlightTracker,
     links::Links,
-    repairs::{Arrival, Connection, Repairs, reset},
+    repairs::{ArrivalAction, Connection, TcpWorkarounds, reset_packet},
 };
 use crate::Death;
 
 /// turmoil-net's ID for the simulated kernel of one address.
-pub(super) type Kernel = turmoil_net::HostId;
+pub(super) type KernelId = turmoil_net::HostId;
 
 pub(super) struct Switch {
     guard: EnterGuard,
-    kernels: BTreeMap<Ipv4Addr, Kernel>,
+    kernels: BTreeMap<Ipv4Addr, KernelId>,
     pub(super) links: Links,
-    repairs: Repairs,
-    flow: Flow,
+    repairs: TcpWorkarounds,
+    flow: InFlightTracker,
     outgoing: Vec<Packet>,
 }
 
@@ -50,42 +50,42 @@ impl Switch {
             guard: net.enter(),
             kernels,
             links,
-            repairs: Repairs::default(),
-            flow: Flow::default(),
+            repairs: TcpWorkarounds::default(),
+            flow: InFlightTracker::default(),
             outgoing: Vec::new(),
         }
     }
 
-    pub(super) fn kernel(&self, ip: Ipv4Addr) -> Kernel {
+    pub(super) fn kernel(&self, ip: Ipv4Addr) -> KernelId {
         *self.kernels.get(&ip).expect("every host address has a kernel")
     }
 
     /// Delivers the packets that are due by `now`. Returns whether any kernel may send something in response.
     pub(super) fn deliver_arrived(&mut self, now: Instant) -> bool {
         let mut answers = false;
-        while let Some(packet) = self.links.arrived(now) {
-            answers |= self.flow.arrived(&packet);
+        while let Some(packet) = self.links.pop_arrived(now) {
+            answers |= self.flow.on_arrival(&packet);
             self.deliver(now, packet);
         }
         answers
     }
 
     /// Collects the outgoing packets of all kernels and sends them.
-    pub(super) fn forward(&mut self, now: Instant) {
+    pub(super) fn forward_outgoing(&mut self, now: Instant) {
         self.guard.egress_all(&mut self.outgoing);
         for packet in self.outgoing.drain(..) {
-            self.repairs.sent(&packet);
-            self.flow.sent(&packet);
+            self.repairs.on_send(&packet);
+            self.flow.on_send(&packet);
             self.links.send(now, packet);
         }
-        self.repairs.all_sent();
+        self.repairs.on_flush();
     }
 
     /// Delivers and forwards packets until no more are due at `now`.
-    fn settle(&mut self, now: Instant) {
+    fn flush_packets(&mut self, now: Instant) {
         loop {
             self.deliver_arrived(now);
-            self.forward(now);
+            self.forward_outgoing(now);
             if self.links.next_arrival().is_none_or(|at| at > now) {
                 return;
             }
@@ -93,23 +93,23 @@ impl Switch {
     }
 
     fn deliver(&mut self, now: Instant, packet: Packet) {
-        if self.repairs.comes_too_soon(&packet) {
-            self.forward(now);
+        if self.repairs.is_early_reset(&packet) {
+            self.forward_outgoing(now);
         }
-        match self.repairs.arrived(&packet) {
-            Arrival::Deliver => {}
-            Arrival::CompleteFirst(acknowledgement) => self.guard.deliver(acknowledgement),
-            Arrival::ResetBoth((local, peer)) => {
-                self.links.send(now, reset(local, peer));
-                return self.guard.deliver(reset(peer, local));
+        match self.repairs.on_arrival(&packet) {
+            ArrivalAction::Deliver => {}
+            ArrivalAction::CompleteFirst(acknowledgement) => self.guard.deliver(acknowledgement),
+            ArrivalAction::ResetBoth((local, peer)) => {
+                self.links.send(now, reset_packet(local, peer));
+                return self.guard.deliver(reset_packet(peer, local));
             }
         }
         self.guard.deliver(packet);
     }
 
     /// Records that a process closed its end of `connection`.
-    pub(super) fn closed(&mut self, connection: Connection) {
-        if self.repairs.closed(connection) {
+    pub(super) fn on_socket_closed(&mut self, connection: Connection) {
+        if self.repairs.on_close(connection) {
             let live = self.kernels.keys().flat_map(|ip| connections(*ip)).collect();
             self.repairs.prune(&live);
             self.flow.prune(&live);
@@ -118,42 +118,42 @@ impl Switch {
 
     /// Resets all connections of the killed host at `ip`. Peers get a RST after the usual latency, unless the whole
     /// node was lost.
-    pub(super) fn end(&mut self, now: Instant, ip: Ipv4Addr, death: Death) {
-        self.settle(now);
+    pub(super) fn reset_connections(&mut self, now: Instant, ip: Ipv4Addr, death: Death) {
+        self.flush_packets(now);
         if death == Death::Node {
-            self.links.silence(IpAddr::V4(ip));
+            self.links.take_down(IpAddr::V4(ip));
         }
-        for entry in tcp(ip) {
+        for entry in tcp_sockets(ip) {
             let Some(peer) = entry.peer else { continue };
             // Half-open connections are closed with the listener, which notifies their peers.
-            if self.repairs.is_half_done(&(entry.local, peer)) {
+            if self.repairs.is_half_open(&(entry.local, peer)) {
                 continue;
             }
-            self.guard.deliver(reset(peer, entry.local));
+            self.guard.deliver(reset_packet(peer, entry.local));
             // Do not reset a connection that the process already closed: a RST would discard data that the peer has not
             // read yet.
-            if !has_said_goodbye(&entry) {
-                self.links.send(now, reset(entry.local, peer));
+            if !has_sent_fin(&entry) {
+                self.links.send(now, reset_packet(entry.local, peer));
             }
         }
-        self.repairs.forget(IpAddr::V4(ip));
-        self.flow.forget(IpAddr::V4(ip));
+        self.repairs.clear_host(IpAddr::V4(ip));
+        self.flow.clear_host(IpAddr::V4(ip));
         // Let the kernel release the connections that were already closed.
-        self.settle(now);
+        self.flush_packets(now);
     }
 }
 
 /// Returns the TCP connections of the kernel at `ip`, in order of creation.
 pub(super) fn connections(ip: Ipv4Addr) -> Vec<Connection> {
-    tcp(ip).filter_map(|entry| Some((entry.local, entry.peer?))).collect()
+    tcp_sockets(ip).filter_map(|entry| Some((entry.local, entry.peer?))).collect()
 }
 
-fn tcp(ip: Ipv4Addr) -> impl Iterator<Item = NetstatEntry> {
+fn tcp_sockets(ip: Ipv4Addr) -> impl Iterator<Item = NetstatEntry> {
     let entries = turmoil_net::netstat(IpAddr::V4(ip)).entries;
     entries.into_iter().filter(|entry| entry.proto == Proto::Tcp)
 }
 
-fn has_said_goodbye(entry: &NetstatEntry) -> bool {
+fn has_sent_fin(entry: &NetstatEntry) -> bool {
     use NetstatState::{Closing, FinWait1, FinWait2, LastAck};
     matches!(entry.state, Some(FinWait1 | FinWait2 | Closing | LastAck))
 }

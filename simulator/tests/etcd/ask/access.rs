@@ -27,8 +27,8 @@ pub(super) async fn ask<A: Arm>(play: &mut Play<'_, A>, words: &[&str], via: &st
     let channel = play.channel(via);
     let text = |word: &str| word.to_owned();
     match words {
-        ["user", ..] => about_users(play, words, via).await,
-        ["role", ..] => about_roles(play, words, via).await,
+        ["user", ..] => run_user_command(play, words, via).await,
+        ["role", ..] => run_role_command(play, words, via).await,
         ["auth", "enable"] => {
             let ask = PbAuthEnableRequest {};
             done!(channel, "AuthEnable", ask, PbAuthEnableResponse)
@@ -52,7 +52,7 @@ pub(super) async fn ask<A: Arm>(play: &mut Play<'_, A>, words: &[&str], via: &st
     }
 }
 
-async fn about_users<A: Arm>(play: &mut Play<'_, A>, words: &[&str], via: &str) -> String {
+async fn run_user_command<A: Arm>(play: &mut Play<'_, A>, words: &[&str], via: &str) -> String {
     let channel = play.channel(via);
     let text = |word: &str| word.to_owned();
     match words {
@@ -90,7 +90,7 @@ async fn about_users<A: Arm>(play: &mut Play<'_, A>, words: &[&str], via: &str) 
     }
 }
 
-async fn about_roles<A: Arm>(play: &mut Play<'_, A>, words: &[&str], via: &str) -> String {
+async fn run_role_command<A: Arm>(play: &mut Play<'_, A>, words: &[&str], via: &str) -> String {
     let channel = play.channel(via);
     let text = |word: &str| word.to_owned();
     match words {
@@ -127,14 +127,14 @@ async fn about_roles<A: Arm>(play: &mut Play<'_, A>, words: &[&str], via: &str) 
                     .position(|it| it == kind)
                     .expect("the permission is read, write or both")
                     as i32;
-                (permission.key, permission.range_end) = range(keys);
+                (permission.key, permission.range_end) = parse_key_range(keys);
             }
             let path = "/etcdserverpb.Auth/RoleGrantPermission";
             let answer = call(channel, path, ask).await;
             told(answer, |_: PbAuthRoleGrantPermissionResponse| text("done"))
         }
         ["role", "revoke", role, keys] => {
-            let (key, range_end) = range(keys);
+            let (key, range_end) = parse_key_range(keys);
             let ask = PbAuthRoleRevokePermissionRequest { role: text(role), key, range_end };
             let path = "/etcdserverpb.Auth/RoleRevokePermission";
             let answer = call(channel, path, ask).await;
@@ -145,7 +145,7 @@ async fn about_roles<A: Arm>(play: &mut Play<'_, A>, words: &[&str], via: &str) 
 }
 
 /// Converts `KEY`, `PREFIX*` or `*` (all keys) to etcd's `key` and `range_end`.
-fn range(keys: &str) -> (Vec<u8>, Vec<u8>) {
+fn parse_key_range(keys: &str) -> (Vec<u8>, Vec<u8>) {
     match keys.strip_suffix('*') {
         None => (keys.into(), Vec::new()),
         Some("") => (vec![0], vec![0]),

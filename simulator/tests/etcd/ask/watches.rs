@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The time without a response after which an action is considered complete.
-const QUIET: Duration = Duration::from_millis(500);
+const IDLE_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) async fn ask<A: Arm>(play: &mut Play<'_, A>, acts: &[&str], via: &str) -> String {
     let (asks, receiver) = mpsc::unbounded_channel();
@@ -52,7 +52,7 @@ pub(super) async fn ask<A: Arm>(play: &mut Play<'_, A>, acts: &[&str], via: &str
             (["cancel", id], Some(PbWatchRequestUnion::CancelRequest(ask))) => {
                 ask.watch_id = number(id);
             }
-            (["put", key], _) => put(play, key, via).await,
+            (["put", key], _) => put_key(play, key, via).await,
             (["kill", member], _) => play.arm.kill(member),
             (["progress" | "end"], _) => {}
             _ => panic!("unknown session action: {act}"),
@@ -68,26 +68,26 @@ pub(super) async fn ask<A: Arm>(play: &mut Play<'_, A>, acts: &[&str], via: &str
                 Err(refusal) => return told(Err(refusal), |(): ()| String::new()),
             }
         }
-        let patience = if *act == "end" { PATIENCE } else { QUIET };
+        let patience = if *act == "end" { PATIENCE } else { IDLE_TIMEOUT };
         if let Some(answers) = &mut answers {
-            text.push(format!("{act}: {}", heard(answers, patience).await));
+            text.push(format!("{act}: {}", collect_responses(answers, patience).await));
         }
     }
     text.join("; ")
 }
 
-async fn put<A: Arm>(play: &mut Play<'_, A>, key: &str, via: &str) {
+async fn put_key<A: Arm>(play: &mut Play<'_, A>, key: &str, via: &str) {
     let ask = PbPutRequest { key: key.into(), value: b"v".to_vec(), ..PbPutRequest::default() };
     let _: Result<PbPutResponse, Refused> =
         call(play.channel(via), "/etcdserverpb.KV/Put", ask).await;
 }
 
 /// Collects responses until none arrives for `patience`, or the stream ends.
-async fn heard(answers: &mut Streaming<PbWatchResponse>, patience: Duration) -> String {
+async fn collect_responses(answers: &mut Streaming<PbWatchResponse>, patience: Duration) -> String {
     let mut all = Vec::new();
     loop {
         all.push(match timeout(patience, answers.message()).await {
-            Ok(Ok(Some(answer))) => shown(&answer),
+            Ok(Ok(Some(answer))) => describe_response(&answer),
             Ok(Ok(None)) => return "end of stream".to_owned(),
             Ok(Err(status)) => return told(Err(refused(status)), |(): ()| String::new()),
             Err(_) if all.is_empty() => return "nothing".to_owned(),
@@ -100,7 +100,7 @@ async fn heard(answers: &mut Streaming<PbWatchResponse>, patience: Duration) -> 
     }
 }
 
-fn shown(answer: &PbWatchResponse) -> String {
+fn describe_response(answer: &PbWatchResponse) -> String {
     let mut text = format!("watcher {}", answer.watch_id);
     if answer.created {
         text.push_str(" created");

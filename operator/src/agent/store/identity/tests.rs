@@ -15,24 +15,24 @@ use serde_json::Value;
 
 use super::*;
 use crate::{
-    agent::{patience::retries, store::open},
+    agent::{patience::retry_config, store::open_store},
     api::Store,
     backend::{SystemClock, TcpDial},
-    causes::chain,
+    causes::error_chain,
 };
 
 /// The URL, `Authorization` header and body of each recorded request.
-type Heard = Vec<(String, String, String)>;
+type RecordedRequests = Vec<(String, String, String)>;
 
 /// A fake cloud API that returns its responses in order and then repeats the last one.
 #[derive(Debug)]
-struct Cloud {
+struct FakeCloud {
     answers: Lock<VecDeque<(StatusCode, &'static str)>>,
-    heard: Arc<Lock<Heard>>,
+    heard: Arc<Lock<RecordedRequests>>,
 }
 
 #[async_trait]
-impl HttpService for Cloud {
+impl HttpService for FakeCloud {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let authorization = request.headers().get("authorization");
         let authorization = authorization.and_then(|it| it.to_str().ok()).unwrap_or_default();
@@ -47,24 +47,24 @@ impl HttpService for Cloud {
     }
 }
 
-fn cloud(answers: &[(StatusCode, &'static str)]) -> (HttpClient, Arc<Lock<Heard>>) {
-    let heard = Arc::<Lock<Heard>>::default();
+fn fake_cloud(answers: &[(StatusCode, &'static str)]) -> (HttpClient, Arc<Lock<RecordedRequests>>) {
+    let heard = Arc::<Lock<RecordedRequests>>::default();
     let answers = Lock::new(answers.iter().copied().collect());
-    (HttpClient::new(Cloud { answers, heard: Arc::clone(&heard) }), heard)
+    (HttpClient::new(FakeCloud { answers, heard: Arc::clone(&heard) }), heard)
 }
 
 /// Opens `store` with these environment variables, and returns the result and the recorded requests. The value `TOKEN`
 /// is replaced with the path of a token file.
-async fn opened(
+async fn open_with_fake_cloud(
     store: Value,
     variables: &[(&str, &str)],
     answers: &[(StatusCode, &'static str)],
-) -> (Result<(), String>, Heard) {
+) -> (Result<(), String>, RecordedRequests) {
     let folder = tempfile::tempdir().expect("a folder");
     let token = folder.path().join("token");
     fs::write(&token, "of-kubernetes").expect("a file");
     let token = token.display().to_string();
-    let (http, heard) = cloud(answers);
+    let (http, heard) = fake_cloud(answers);
     let variables = variables.iter().map(|(name, value)| {
         ((*name).to_owned(), if *value == "TOKEN" { token.clone() } else { (*value).to_owned() })
     });
@@ -74,42 +74,43 @@ async fn opened(
         folder: Arc::new(|_| unreachable!("there is no volume")),
         variables: variables.collect::<BTreeMap<_, _>>(),
         clock: Arc::new(SystemClock),
-        serve: Arc::new(crate::agent::serve_page),
+        serve: Arc::new(crate::agent::start_http_server),
         stop: std::future::pending().boxed().shared(),
     };
     let store: Store = serde_json::from_value(store).expect("a store");
-    let outcome = open(&store, &Path::from("shop/demo/u1"), &context).await;
+    let outcome = open_store(&store, &Path::from("shop/demo/u1"), &context).await;
     let heard = std::mem::take(&mut *heard.lock().expect("a list"));
-    (outcome.map(drop).map_err(|failed| chain(&failed)), heard)
+    (outcome.map(drop).map_err(|failed| error_chain(&failed)), heard)
 }
 
-const OF_AMAZON: &str = "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
+const AWS_STS_RESPONSE: &str = "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
     <AccessKeyId>ASIA</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>\
     <Expiration>2099-01-01T00:00:00Z</Expiration>\
     </Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>";
-const OF_EKS: &str = r#"{"AccessKeyId": "ASIA", "SecretAccessKey": "s", "Token": "t",
+const EKS_CREDENTIALS_RESPONSE: &str = r#"{"AccessKeyId": "ASIA", "SecretAccessKey": "s", "Token": "t",
     "Expiration": "2099-01-01T00:00:00Z"}"#;
-const EMPTY: (StatusCode, &str) = (StatusCode::OK, "<ListBucketResult></ListBucketResult>");
-const ROLE: [(&str, &str); 2] =
+const EMPTY_LISTING: (StatusCode, &str) = (StatusCode::OK, "<ListBucketResult></ListBucketResult>");
+const IRSA_ENV_VARS: [(&str, &str); 2] =
     [("AWS_ROLE_ARN", "arn:aws:iam::1:role/backups"), ("AWS_WEB_IDENTITY_TOKEN_FILE", "TOKEN")];
 
-fn of_amazon(region: &str) -> Value {
+fn s3_store_spec(region: &str) -> Value {
     json!({"s3": {"bucket": "b", "region": region, "serviceAccountName": "backups"}})
 }
 
 #[tokio::test]
-async fn amazon_gives_keys_for_a_role_or_an_association() {
+async fn aws_credentials_come_from_irsa_or_pod_identity() {
     let pod = [
-        (CREDENTIALS_URI, "http://169.254.170.23/v1/credentials"),
+        (CREDENTIALS_URI_ENV_VAR, "http://169.254.170.23/v1/credentials"),
         ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "TOKEN"),
     ];
     for (region, variables, answer, asked) in [
-        ("eu-west-1", ROLE, OF_AMAZON, "https://sts.eu-west-1.amazonaws.com/"),
-        ("cn-north-1", ROLE, OF_AMAZON, "https://sts.cn-north-1.amazonaws.com.cn/"),
-        ("eu-west-1", pod, OF_EKS, "http://169.254.170.23/v1/credentials"),
+        ("eu-west-1", IRSA_ENV_VARS, AWS_STS_RESPONSE, "https://sts.eu-west-1.amazonaws.com/"),
+        ("cn-north-1", IRSA_ENV_VARS, AWS_STS_RESPONSE, "https://sts.cn-north-1.amazonaws.com.cn/"),
+        ("eu-west-1", pod, EKS_CREDENTIALS_RESPONSE, "http://169.254.170.23/v1/credentials"),
     ] {
-        let answers = [(StatusCode::OK, answer), EMPTY];
-        let (outcome, heard) = opened(of_amazon(region), &variables, &answers).await;
+        let answers = [(StatusCode::OK, answer), EMPTY_LISTING];
+        let (outcome, heard) =
+            open_with_fake_cloud(s3_store_spec(region), &variables, &answers).await;
         assert_eq!(outcome, Ok(()));
         assert!(heard[0].0.starts_with(asked), "{heard:?}");
         assert!(heard[1].1.contains("Credential=ASIA/"), "{heard:?}");
@@ -117,7 +118,7 @@ async fn amazon_gives_keys_for_a_role_or_an_association() {
 }
 
 #[tokio::test]
-async fn without_an_identity_of_the_pod_nobody_is_asked() {
+async fn no_request_is_sent_without_a_workload_identity() {
     let azure = |more: Value| {
         let mut azure = json!({"container": "c", "account": "a", "serviceAccountName": "backups"});
         azure.as_object_mut().expect("fields").extend(more.as_object().cloned().expect("fields"));
@@ -125,13 +126,13 @@ async fn without_an_identity_of_the_pod_nobody_is_asked() {
     };
     let google = json!({"gcs": {"bucket": "b", "serviceAccountName": "backups"}});
     for (store, variables, expected) in [
-        (of_amazon("eu-west-1"), vec![], "no workload identity for AWS"),
-        (of_amazon("eu-west-1"), vec![ROLE[0]], "no workload identity for AWS"),
+        (s3_store_spec("eu-west-1"), vec![], "no workload identity for AWS"),
+        (s3_store_spec("eu-west-1"), vec![IRSA_ENV_VARS[0]], "no workload identity for AWS"),
         (azure(json!({})), vec![], "no workload identity for Azure"),
         (azure(json!({"endpoint": "https://example.org/a"})), vec![], "remove endpoint"),
         (google, vec![(crate::api::STORE_TOKEN_FILE, "TOKEN")], "no workload identity for Google"),
     ] {
-        let (outcome, heard) = opened(store, &variables, &[EMPTY]).await;
+        let (outcome, heard) = open_with_fake_cloud(store, &variables, &[EMPTY_LISTING]).await;
         let told = outcome.expect_err("the pod has no identity");
         assert!(told.contains(expected), "{told}");
         assert_eq!(heard, []);
@@ -139,17 +140,18 @@ async fn without_an_identity_of_the_pod_nobody_is_asked() {
 }
 
 #[tokio::test]
-async fn a_cloud_that_gives_nothing_is_not_taken_for_a_store_that_refuses() {
+async fn sts_denial_is_not_reported_as_a_store_error() {
     let refused =
         "<Code>AccessDenied</Code> Not authorized to perform sts:AssumeRoleWithWebIdentity";
     let answers = [(StatusCode::FORBIDDEN, refused)];
-    let (outcome, _) = opened(of_amazon("eu-west-1"), &ROLE, &answers).await;
+    let (outcome, _) =
+        open_with_fake_cloud(s3_store_spec("eu-west-1"), &IRSA_ENV_VARS, &answers).await;
     let told = outcome.expect_err("STS denies access");
     assert!(told.starts_with("failed to get credentials for the store's ServiceAccount"), "{told}");
 }
 
 #[tokio::test]
-async fn azure_is_asked_as_its_webhook_says() {
+async fn azure_token_request_uses_the_injected_variables() {
     let store =
         json!({"azure": {"container": "c", "account": "a", "serviceAccountName": "backups"}});
     let variables = [
@@ -161,29 +163,29 @@ async fn azure_is_asked_as_its_webhook_says() {
     let token = r#"{"access_token": "of-azure", "expires_in": 3600, "token_type": "Bearer"}"#;
     let none = "<EnumerationResults><Blobs></Blobs></EnumerationResults>";
     let answers = [(StatusCode::OK, token), (StatusCode::OK, none)];
-    let (outcome, heard) = opened(store, &variables, &answers).await;
+    let (outcome, heard) = open_with_fake_cloud(store, &variables, &answers).await;
     assert_eq!(outcome, Ok(()));
     assert_eq!(heard[0].0, "https://login.microsoftonline.com/tenant/oauth2/v2.0/token");
     assert!(heard[1].0.starts_with("https://a.blob.core.windows.net/c"), "{heard:?}");
     assert_eq!(heard[1].1, "Bearer of-azure");
 }
 
-const OF_GOOGLE: [&str; 2] = [
+const GOOGLE_TOKEN_RESPONSES: [&str; 2] = [
     r#"{"access_token": "first", "expires_in": 3600, "token_type": "Bearer"}"#,
     r#"{"access_token": "second", "expires_in": 3600, "token_type": "Bearer"}"#,
 ];
 
 #[tokio::test]
-async fn google_exchanges_the_token_of_the_cluster() {
+async fn google_exchanges_the_service_account_token() {
     let cluster = "projects/shop/locations/europe-west1/clusters/prod";
     let store = json!({"gcs": {
         "bucket": "b", "serviceAccountName": "backups", "workloadIdentityProvider": cluster,
     }});
-    let answers = [(StatusCode::OK, OF_GOOGLE[0]), EMPTY];
+    let answers = [(StatusCode::OK, GOOGLE_TOKEN_RESPONSES[0]), EMPTY_LISTING];
     let variables = [(crate::api::STORE_TOKEN_FILE, "TOKEN")];
-    let (outcome, heard) = opened(store, &variables, &answers).await;
+    let (outcome, heard) = open_with_fake_cloud(store, &variables, &answers).await;
     assert_eq!(outcome, Ok(()));
-    assert_eq!(heard[0].0, EXCHANGE);
+    assert_eq!(heard[0].0, GOOGLE_STS_URL);
     let asked: Value = serde_json::from_str(&heard[0].2).expect("JSON");
     assert_eq!(asked["subjectToken"], "of-kubernetes");
     let audience = asked["audience"].as_str().unwrap_or_default();
@@ -192,15 +194,19 @@ async fn google_exchanges_the_token_of_the_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_token_is_exchanged_again_before_it_ends() {
+async fn token_is_refreshed_before_it_expires() {
     let folder = tempfile::tempdir().expect("a folder");
     let token = folder.path().join("token");
     fs::write(&token, "of-kubernetes").expect("a file");
     let failed = (StatusCode::SERVICE_UNAVAILABLE, "later");
-    let [first, second] = OF_GOOGLE.map(|it| (StatusCode::OK, it));
-    let (http, heard) = cloud(&[first, failed, second, failed]);
-    let exchanged =
-        Exchanged::new(http, "a".to_owned(), token.display().to_string(), retries(Duration::ZERO));
+    let [first, second] = GOOGLE_TOKEN_RESPONSES.map(|it| (StatusCode::OK, it));
+    let (http, heard) = fake_cloud(&[first, failed, second, failed]);
+    let exchanged = GoogleTokenProvider::new(
+        http,
+        "a".to_owned(),
+        token.display().to_string(),
+        retry_config(Duration::ZERO),
+    );
     let mut given = Vec::new();
     for minutes in [0, 54, 2, 1, 54, 6] {
         tokio::time::advance(Duration::from_secs(60 * minutes)).await;
@@ -220,11 +226,13 @@ async fn only_transient_failures_of_the_token_exchange_are_retried() {
     let variables = [(crate::api::STORE_TOKEN_FILE, "TOKEN")];
     let unavailable = (StatusCode::SERVICE_UNAVAILABLE, "later");
     let throttled = (StatusCode::TOO_MANY_REQUESTS, "later");
-    let answers = [unavailable, throttled, (StatusCode::OK, OF_GOOGLE[0]), EMPTY];
-    assert_eq!(opened(store.clone(), &variables, &answers).await.0, Ok(()));
-    let (outcome, _) = opened(store.clone(), &variables, &[unavailable]).await;
+    let answers =
+        [unavailable, throttled, (StatusCode::OK, GOOGLE_TOKEN_RESPONSES[0]), EMPTY_LISTING];
+    assert_eq!(open_with_fake_cloud(store.clone(), &variables, &answers).await.0, Ok(()));
+    let (outcome, _) = open_with_fake_cloud(store.clone(), &variables, &[unavailable]).await;
     assert!(outcome.is_err_and(|error| error.contains("503")));
-    let (outcome, requests) = opened(store, &variables, &[(StatusCode::BAD_REQUEST, "no")]).await;
+    let (outcome, requests) =
+        open_with_fake_cloud(store, &variables, &[(StatusCode::BAD_REQUEST, "no")]).await;
     assert!(outcome.is_err());
     assert_eq!(requests.len(), 1);
 }

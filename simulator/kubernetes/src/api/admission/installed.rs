@@ -17,11 +17,11 @@ pub const MESH_IMAGE: &str = "mesh-proxy:v1";
 pub const MESH_CONTAINER: &str = "mesh-proxy";
 
 /// Label or annotation with which a pod opts out of sidecar injection, as in Istio ("Installing the Sidecar").
-const INJECT: &str = "sidecar.istio.io/inject";
+const SIDECAR_INJECT_KEY: &str = "sidecar.istio.io/inject";
 
 /// The third-party admission add-ons that are enabled in the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Installed {
+pub struct AdmissionAddOns {
     /// Whether a service mesh injects a sidecar into each new pod.
     pub mesh: bool,
     /// Whether a policy rejects pods without an owner, like Kyverno's "Prevent Bare Pods".
@@ -30,14 +30,14 @@ pub struct Installed {
 
 impl ApiServer {
     /// Sets the admission add-ons that apply to subsequent requests.
-    pub fn set_installed(&mut self, installed: Installed) {
+    pub fn set_admission_add_ons(&mut self, installed: AdmissionAddOns) {
         self.installed = installed;
     }
 
     /// Injects the service mesh sidecar into a new pod. It becomes the first container, as in Linkerd, and in Istio
     /// when applications wait for the proxy.
-    pub(crate) fn inject(&self, pod: &mut Value) {
-        if !self.installed.mesh || does_without(pod) {
+    pub(crate) fn inject_sidecar(&self, pod: &mut Value) {
+        if !self.installed.mesh || opts_out_of_injection(pod) {
             return;
         }
         let proxy = json!({
@@ -66,8 +66,8 @@ impl ApiServer {
     }
 }
 
-fn does_without(pod: &Value) -> bool {
-    let said = ["labels", "annotations"].map(|part| &pod["metadata"][part][INJECT]);
+fn opts_out_of_injection(pod: &Value) -> bool {
+    let said = ["labels", "annotations"].map(|part| &pod["metadata"][part][SIDECAR_INJECT_KEY]);
     said.iter().any(|said| **said == "false")
 }
 
@@ -77,9 +77,9 @@ mod tests {
 
     use super::*;
 
-    fn create(installed: Installed, metadata: Value) -> Result<Value, ApiError> {
+    fn create_pod(installed: AdmissionAddOns, metadata: Value) -> Result<Value, ApiError> {
         let mut api = ApiServer::new(1);
-        api.set_installed(installed);
+        api.set_admission_add_ons(installed);
         let mut pod = json!({
             "metadata": {"namespace": "default", "name": "a"},
             "spec": {"containers": [{"name": "own", "image": "i"}]},
@@ -92,27 +92,27 @@ mod tests {
     }
 
     #[test]
-    fn a_mesh_adds_a_container_to_pods_that_do_not_say_no() {
-        let mesh = Installed { mesh: true, ..Installed::default() };
+    fn mesh_injects_sidecar_unless_pod_opts_out() {
+        let mesh = AdmissionAddOns { mesh: true, ..AdmissionAddOns::default() };
         let names = |metadata| {
-            let pod = create(mesh, metadata).expect("created");
+            let pod = create_pod(mesh, metadata).expect("created");
             let containers = pod["spec"]["containers"].as_array().cloned();
             let names = containers.into_iter().flatten().map(|it| it["name"].clone());
             names.collect::<Vec<_>>()
         };
         assert_eq!(names(json!({})), [MESH_CONTAINER, "own"]);
-        let without = json!({"annotations": {INJECT: "false"}});
+        let without = json!({"annotations": {SIDECAR_INJECT_KEY: "false"}});
         assert_eq!(names(without), ["own"]);
     }
 
     #[test]
-    fn a_policy_refuses_pods_without_an_owner_alone() {
-        let policy = Installed { owned_pods_only: true, ..Installed::default() };
-        let refusal = create(policy, json!({})).expect_err("refused");
+    fn policy_rejects_only_ownerless_pods() {
+        let policy = AdmissionAddOns { owned_pods_only: true, ..AdmissionAddOns::default() };
+        let refusal = create_pod(policy, json!({})).expect_err("refused");
         assert_eq!((refusal.code, refusal.reason), (422, "Invalid"));
         assert!(refusal.message.starts_with("pods \"a\" is forbidden: "));
         let owner =
             json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "s", "uid": "u"});
-        assert!(create(policy, json!({"ownerReferences": [owner]})).is_ok());
+        assert!(create_pod(policy, json!({"ownerReferences": [owner]})).is_ok());
     }
 }

@@ -9,21 +9,21 @@ use serde_json::{Map, Value};
 use crate::{
     api::{
         ApiError, ApiServer, Resource,
-        admission::usage::{Amounts, amounts, requests_of_pod},
-        metadata::fields,
+        admission::usage::{ResourceAmounts, effective_pod_resources, parse_resource_list},
+        metadata::ensure_object,
         quantity::Amount,
         resource::LIMIT_RANGES,
     },
     object::Meta,
 };
 
-const ANNOTATION: &str = "kubernetes.io/limit-ranger";
+const LIMIT_RANGER_ANNOTATION: &str = "kubernetes.io/limit-ranger";
 
 /// Applies the LimitRange defaults to a pod's containers and records them in an annotation.
-pub(crate) fn fill_in(api: &ApiServer, pod: &mut Value) {
+pub(crate) fn apply_limit_defaults(api: &ApiServer, pod: &mut Value) {
     let (mut limits, mut requests) = (Map::new(), Map::new());
     for range in api.store.list(&LIMIT_RANGES.id, Some(pod.namespace())) {
-        for limit in limits_of(range, "Container") {
+        for limit in limits_of_type(range, "Container") {
             let given = |field: &str| limit[field].as_object().cloned().unwrap_or_default();
             // The first LimitRange that sets a default wins.
             for (name, amount) in given("default") {
@@ -48,7 +48,7 @@ pub(crate) fn fill_in(api: &ApiServer, pod: &mut Value) {
                 if defaults.is_empty() {
                     continue;
                 }
-                let set = complete(&mut container["resources"][part], defaults);
+                let set = add_missing_defaults(&mut container["resources"][part], defaults);
                 if !set.is_empty() {
                     said.push(format!("{} {what} for {whom}", set.join(", ")));
                 }
@@ -57,21 +57,22 @@ pub(crate) fn fill_in(api: &ApiServer, pod: &mut Value) {
     }
     if !said.is_empty() {
         let text = format!("LimitRanger plugin set: {}", said.join("; "));
-        fields(&mut pod["metadata"]["annotations"]).insert(ANNOTATION.into(), text.into());
+        ensure_object(&mut pod["metadata"]["annotations"])
+            .insert(LIMIT_RANGER_ANNOTATION.into(), text.into());
     }
 }
 
 /// Adds the defaults that `given` lacks and returns their resource names.
-fn complete(given: &mut Value, defaults: &Map<String, Value>) -> Vec<String> {
+fn add_missing_defaults(given: &mut Value, defaults: &Map<String, Value>) -> Vec<String> {
     let missing = |name: &&String| given.get(name.as_str()).is_none();
     let missing: Vec<String> = defaults.keys().filter(missing).cloned().collect();
     for name in &missing {
-        fields(given).insert(name.clone(), defaults[name].clone());
+        ensure_object(given).insert(name.clone(), defaults[name].clone());
     }
     missing
 }
 
-fn limits_of<'a>(range: &'a Value, kind: &'a str) -> impl Iterator<Item = &'a Value> {
+fn limits_of_type<'a>(range: &'a Value, kind: &'a str) -> impl Iterator<Item = &'a Value> {
     let limits = range["spec"]["limits"].as_array().into_iter().flatten();
     limits.filter(move |limit| limit["type"] == kind)
 }
@@ -95,11 +96,11 @@ impl ApiServer {
     }
 }
 
-pub(crate) fn check_pod(range: &Value, spec: &Value) -> Vec<String> {
+pub(crate) fn pod_violations(range: &Value, spec: &Value) -> Vec<String> {
     let mut wrong = Vec::new();
     for limit in range["spec"]["limits"].as_array().into_iter().flatten() {
-        let mut check = |requests: &Amounts, limits: &Amounts| {
-            Check { limit, requests, limits }.add_to(&mut wrong);
+        let mut check = |requests: &ResourceAmounts, limits: &ResourceAmounts| {
+            LimitCheck { limit, requests, limits }.collect_violations(&mut wrong);
         };
         match limit["type"].as_str() {
             Some("Container") => {
@@ -107,12 +108,16 @@ pub(crate) fn check_pod(range: &Value, spec: &Value) -> Vec<String> {
                 for container in lists.flat_map(|list| spec[list].as_array().into_iter().flatten())
                 {
                     let resources = &container["resources"];
-                    check(&amounts(&resources["requests"]), &amounts(&resources["limits"]));
+                    check(
+                        &parse_resource_list(&resources["requests"]),
+                        &parse_resource_list(&resources["limits"]),
+                    );
                 }
             }
-            Some("Pod") => {
-                check(&requests_of_pod(spec, "requests"), &requests_of_pod(spec, "limits"))
-            }
+            Some("Pod") => check(
+                &effective_pod_resources(spec, "requests"),
+                &effective_pod_resources(spec, "limits"),
+            ),
             _ => {}
         }
     }
@@ -120,31 +125,31 @@ pub(crate) fn check_pod(range: &Value, spec: &Value) -> Vec<String> {
 }
 
 /// Returns a PVC's violations of a LimitRange. PVCs have only requests, no limits.
-pub(crate) fn check_claim(range: &Value, spec: &Value) -> Vec<String> {
-    let requests = amounts(&spec["resources"]["requests"]);
+pub(crate) fn claim_violations(range: &Value, spec: &Value) -> Vec<String> {
+    let requests = parse_resource_list(&spec["resources"]["requests"]);
     let mut wrong = Vec::new();
-    for limit in limits_of(range, "PersistentVolumeClaim") {
-        Check { limit, requests: &requests, limits: &requests }.add_to(&mut wrong);
+    for limit in limits_of_type(range, "PersistentVolumeClaim") {
+        LimitCheck { limit, requests: &requests, limits: &requests }.collect_violations(&mut wrong);
     }
     wrong
 }
 
 /// One LimitRange item, with the requests and limits to check against it.
-struct Check<'a> {
+struct LimitCheck<'a> {
     limit: &'a Value,
-    requests: &'a Amounts,
-    limits: &'a Amounts,
+    requests: &'a ResourceAmounts,
+    limits: &'a ResourceAmounts,
 }
 
-impl Check<'_> {
-    fn add_to(&self, wrong: &mut Vec<String>) {
-        for (name, least) in amounts(&self.limit["min"]) {
+impl LimitCheck<'_> {
+    fn collect_violations(&self, wrong: &mut Vec<String>) {
+        for (name, least) in parse_resource_list(&self.limit["min"]) {
             let too_little = |amount: &Amount| *amount < least;
-            wrong.extend(self.problem("minimum", &name, least, too_little, "request"));
+            wrong.extend(self.bound_violation("minimum", &name, least, too_little, "request"));
         }
-        for (name, most) in amounts(&self.limit["max"]) {
+        for (name, most) in parse_resource_list(&self.limit["max"]) {
             let too_much = |amount: &Amount| *amount > most;
-            wrong.extend(self.problem("maximum", &name, most, too_much, "limit"));
+            wrong.extend(self.bound_violation("maximum", &name, most, too_much, "limit"));
         }
         if self.limit["maxLimitRequestRatio"].is_object() {
             wrong.push("not modelled: maxLimitRequestRatio of a LimitRange".to_owned());
@@ -153,7 +158,7 @@ impl Check<'_> {
 
     /// Returns the violation message if resource `name` breaks a bound, or lacks the required request or limit
     /// (`must`).
-    fn problem(
+    fn bound_violation(
         &self,
         bound: &str,
         name: &str,

@@ -17,7 +17,7 @@ pub enum Outage {
 impl Outage {
     /// Returns the error that a write gets during this outage.
     #[must_use]
-    pub fn refusal(self) -> ApiError {
+    pub fn to_api_error(self) -> ApiError {
         match self {
             Self::Storage => {
                 ApiError::new(503, "ServiceUnavailable", "the server is currently unable to answer")
@@ -42,9 +42,9 @@ impl ApiServer {
     }
 
     /// Returns the server for a write by the control plane component `manager`, or the error of an active outage.
-    pub(crate) fn admitting(&mut self, manager: &str) -> Result<&mut Self, ApiError> {
+    pub(crate) fn check_outage(&mut self, manager: &str) -> Result<&mut Self, ApiError> {
         match self.outages.first().copied() {
-            Some(outage) if manager != "kubelet" => Err(outage.refusal()),
+            Some(outage) if manager != "kubelet" => Err(outage.to_api_error()),
             _ => Ok(self),
         }
     }

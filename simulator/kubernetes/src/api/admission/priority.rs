@@ -5,12 +5,16 @@
 use serde_json::Value;
 
 use crate::{
-    api::{ApiError, ApiServer, Resource, metadata::fields, resource::PRIORITY_CLASSES},
+    api::{ApiError, ApiServer, Resource, metadata::ensure_object, resource::PRIORITY_CLASSES},
     object::Meta,
 };
 
 /// Sets a new pod's priority and preemption policy from its PriorityClass.
-pub(crate) fn admit(api: &ApiServer, r: &Resource, pod: &mut Value) -> Result<(), ApiError> {
+pub(crate) fn resolve_pod_priority(
+    api: &ApiServer,
+    r: &Resource,
+    pod: &mut Value,
+) -> Result<(), ApiError> {
     let refuse = |pod: &Value, why: String| Err(ApiError::forbidden(r, pod.name(), why));
     let named = pod["spec"]["priorityClassName"].as_str().unwrap_or_default();
     let class = if named.is_empty() {
@@ -37,7 +41,7 @@ pub(crate) fn admit(api: &ApiServer, r: &Resource, pod: &mut Value) -> Result<()
     let policy = class.and_then(|class| class["preemptionPolicy"].as_str());
     let policy = policy.unwrap_or("PreemptLowerPriority").to_owned();
     let name = class.map(|class| class.name().to_owned());
-    let spec = fields(&mut pod["spec"]);
+    let spec = ensure_object(&mut pod["spec"]);
     if let Some(name) = name {
         spec.insert("priorityClassName".into(), name.into());
     }

@@ -7,26 +7,26 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use serde_json::{Value, json};
 
-use super::usage::{self, Amounts, amounts};
+use super::usage::{self, ResourceAmounts, parse_resource_list};
 use crate::{
     api::{
         ApiError, ApiServer, Resource,
         quantity::Amount,
         resource::{PODS, RESOURCE_QUOTAS},
-        storage::write::Writer,
+        storage::write::WriteContext,
     },
     object::Meta,
 };
 
 /// Resources that every container must specify if a quota covers them.
-const EXPLICIT: [&str; 6] =
+const REQUIRED_WITH_QUOTA: [&str; 6] =
     ["cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"];
 
 impl ApiServer {
     /// Charges a new or changed object to the quotas of its namespace.
     pub(super) fn charge_quotas(
         &mut self,
-        writer: &Writer,
+        writer: &WriteContext,
         r: &Resource,
         object: &Value,
         live: Option<&Value>,
@@ -37,8 +37,8 @@ impl ApiServer {
         if quotas.is_empty() {
             return Ok(());
         }
-        let mut more = usage::of(r, object);
-        for (name, amount) in live.map(|live| usage::of(r, live)).unwrap_or_default() {
+        let mut more = usage::object_usage(r, object);
+        for (name, amount) in live.map(|live| usage::object_usage(r, live)).unwrap_or_default() {
             let known = more.entry(name).or_default();
             *known = known.minus(amount);
         }
@@ -47,12 +47,16 @@ impl ApiServer {
         let mut charged = Vec::new();
         for quota in &quotas {
             if r.id == PODS.id && live.is_none() {
-                check_explicit(quota, &object["spec"]).map_err(refuse)?;
+                check_required_resources(quota, &object["spec"]).map_err(refuse)?;
             }
-            charged.extend(charge(quota, &more).map_err(refuse)?);
+            charged.extend(charge_quota(quota, &more).map_err(refuse)?);
         }
-        let server =
-            Writer { manager: "kube-apiserver", tracked: false, patches: false, ..writer.clone() };
+        let server = WriteContext {
+            manager: "kube-apiserver",
+            tracked: false,
+            patches: false,
+            ..writer.clone()
+        };
         for quota in charged {
             self.update_as(&server, &RESOURCE_QUOTAS, "status", quota)?;
         }
@@ -61,10 +65,10 @@ impl ApiServer {
 }
 
 /// Rejects a pod if any container omits a request or limit that the quota covers.
-fn check_explicit(quota: &Value, spec: &Value) -> Result<(), String> {
-    let limited = amounts(&quota["status"]["hard"]);
+fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
+    let limited = parse_resource_list(&quota["status"]["hard"]);
     let mut missing: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    let limits = EXPLICIT.into_iter();
+    let limits = REQUIRED_WITH_QUOTA.into_iter();
     for name in limits.filter(|name| limited.contains_key(*name)) {
         let (part, resource) = name.split_once('.').unwrap_or(("requests", name));
         let lists = ["containers", "initContainers"].into_iter();
@@ -91,9 +95,9 @@ fn check_explicit(quota: &Value, spec: &Value) -> Result<(), String> {
 
 /// Returns the quota with `more` added to its usage, or `None` if it tracks none of those resources. Fails if it would
 /// be exceeded.
-fn charge(quota: &Value, more: &Amounts) -> Result<Option<Value>, String> {
-    let hard = amounts(&quota["status"]["hard"]);
-    let used = amounts(&quota["status"]["used"]);
+fn charge_quota(quota: &Value, more: &ResourceAmounts) -> Result<Option<Value>, String> {
+    let hard = parse_resource_list(&quota["status"]["hard"]);
+    let used = parse_resource_list(&quota["status"]["used"]);
     let counted: Vec<(&String, &Amount)> =
         more.iter().filter(|(name, _)| hard.contains_key(*name)).collect();
     if counted.is_empty() {
@@ -108,7 +112,7 @@ fn charge(quota: &Value, more: &Amounts) -> Result<Option<Value>, String> {
         .map(|(name, _)| *name)
         .collect();
     if !exceeded.is_empty() {
-        let list = |amounts: &Amounts| {
+        let list = |amounts: &ResourceAmounts| {
             let amount = |name: &&String| amounts.get(*name).copied().unwrap_or_default();
             let said = exceeded.iter().map(|name| format!("{name}={}", amount(name)));
             said.collect::<Vec<_>>().join(",")

@@ -9,10 +9,10 @@ use serde_json::Value;
 use crate::api::{ApiServer, Resource, quantity::Amount};
 
 /// Quantities by resource name.
-pub(crate) type Amounts = BTreeMap<String, Amount>;
+pub(crate) type ResourceAmounts = BTreeMap<String, Amount>;
 
 /// Parses a `ResourceList`, skipping invalid quantities.
-pub(crate) fn amounts(list: &Value) -> Amounts {
+pub(crate) fn parse_resource_list(list: &Value) -> ResourceAmounts {
     let entries = list.as_object().into_iter().flatten();
     entries
         .filter_map(|(name, amount)| Some((name.clone(), Amount::parse(amount.as_str()?)?)))
@@ -21,12 +21,12 @@ pub(crate) fn amounts(list: &Value) -> Amounts {
 
 /// Returns a pod's effective requests or limits (`part`): the sum over its containers, or its largest init container if
 /// that is more.
-pub(crate) fn requests_of_pod(spec: &Value, part: &str) -> Amounts {
+pub(crate) fn effective_pod_resources(spec: &Value, part: &str) -> ResourceAmounts {
     let of = |list: &str| {
         let containers = spec[list].as_array().into_iter().flatten();
-        containers.map(move |container| amounts(&container["resources"][part]))
+        containers.map(move |container| parse_resource_list(&container["resources"][part]))
     };
-    let mut total = Amounts::new();
+    let mut total = ResourceAmounts::new();
     for (name, amount) in of("containers").flatten() {
         let known = total.entry(name).or_default();
         *known = known.plus(amount);
@@ -39,24 +39,24 @@ pub(crate) fn requests_of_pod(spec: &Value, part: &str) -> Amounts {
 }
 
 /// Returns the quota usage of one object, including its object count.
-pub(super) fn of(r: &Resource, object: &Value) -> Amounts {
+pub(super) fn object_usage(r: &Resource, object: &Value) -> ResourceAmounts {
     let mut used = (r.rules.uses)(object);
-    used.insert(format!("count/{r}"), Amount::whole(1));
+    used.insert(format!("count/{r}"), Amount::from_count(1));
     used
 }
 
 /// Returns a usage of 1 for the resource `name`.
-pub(crate) fn one(name: &str) -> Amounts {
-    Amounts::from([(name.to_owned(), Amount::whole(1))])
+pub(crate) fn unit_usage(name: &str) -> ResourceAmounts {
+    ResourceAmounts::from([(name.to_owned(), Amount::from_count(1))])
 }
 
 /// Returns the total quota usage of all objects in a namespace.
 #[must_use]
-pub(crate) fn used_in(api: &ApiServer, namespace: &str) -> BTreeMap<String, Amount> {
-    let mut total = Amounts::new();
+pub(crate) fn namespace_usage(api: &ApiServer, namespace: &str) -> BTreeMap<String, Amount> {
+    let mut total = ResourceAmounts::new();
     for r in api.resources().iter().filter(|r| r.namespaced) {
         for object in api.store.list(&r.id, Some(namespace)) {
-            for (name, amount) in of(r, object) {
+            for (name, amount) in object_usage(r, object) {
                 let known = total.entry(name).or_default();
                 *known = known.plus(amount);
             }

@@ -6,50 +6,50 @@ use jiff::{SignedDuration, Timestamp};
 use tokio::sync::watch;
 
 /// Delay before the API server's CRD controllers see a change.
-const LAG: SignedDuration = SignedDuration::from_millis(10);
+const CONTROLLER_DELAY: SignedDuration = SignedDuration::from_millis(10);
 
 /// CRDs waiting to be reconciled, each with its due time.
-pub(crate) struct Agenda {
-    tasks: BTreeMap<String, Task>,
+pub(crate) struct CrdQueue {
+    tasks: BTreeMap<String, QueuedCrd>,
     pub(super) next: watch::Sender<Option<Timestamp>>,
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Task {
+pub(super) struct QueuedCrd {
     pub(super) due: Timestamp,
     /// Deadline for the CRD's remaining objects to be deleted. Set once cleanup has started.
     pub(super) waits: Option<Timestamp>,
 }
 
-impl Default for Agenda {
+impl Default for CrdQueue {
     fn default() -> Self {
         Self { tasks: BTreeMap::new(), next: watch::channel(None).0 }
     }
 }
 
-impl Agenda {
+impl CrdQueue {
     /// Queues a CRD for reconciliation. An entry that is already queued keeps its due time.
-    pub(crate) fn add(&mut self, now: Timestamp, name: &str) {
-        let task = Task { due: now + LAG, waits: None };
+    pub(crate) fn enqueue(&mut self, now: Timestamp, name: &str) {
+        let task = QueuedCrd { due: now + CONTROLLER_DELAY, waits: None };
         self.tasks.entry(name.to_owned()).or_insert(task);
-        self.announce();
+        self.publish_next_due();
     }
 
-    pub(super) fn wait(&mut self, name: &str, due: Timestamp, until: Timestamp) {
+    pub(super) fn requeue_cleanup(&mut self, name: &str, due: Timestamp, until: Timestamp) {
         let waits = Some(until);
-        self.tasks.insert(name.to_owned(), Task { due, waits });
-        self.announce();
+        self.tasks.insert(name.to_owned(), QueuedCrd { due, waits });
+        self.publish_next_due();
     }
 
-    pub(super) fn take(&mut self, now: Timestamp) -> Option<(String, Task)> {
+    pub(super) fn pop_due(&mut self, now: Timestamp) -> Option<(String, QueuedCrd)> {
         let tasks = self.tasks.iter().filter(|(_, task)| task.due <= now);
         let name = tasks.min_by_key(|(_, task)| task.due)?.0.clone();
         let taken = self.tasks.remove_entry(&name);
-        self.announce();
+        self.publish_next_due();
         taken
     }
 
-    fn announce(&self) {
+    fn publish_next_due(&self) {
         let next = self.tasks.values().map(|task| task.due).min();
         self.next.send_if_modified(|known| {
             let changed = *known != next;

@@ -9,29 +9,29 @@ use serde_json::{Value, json};
 
 use crate::api::{
     condition,
-    metadata::{self, fields},
+    metadata::{self, ensure_object},
 };
 
 /// Status, reason and message of the `Terminating` condition before a CRD's objects start being deleted.
-pub(super) const PENDING: [&str; 3] = [
+pub(super) const DELETION_PENDING: [&str; 3] = [
     "True",
     "InstanceDeletionPending",
     "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon",
 ];
-pub(super) const IN_PROGRESS: [&str; 3] =
+pub(super) const DELETION_IN_PROGRESS: [&str; 3] =
     ["True", "InstanceDeletionInProgress", "CustomResource deletion is in progress"];
-pub(super) const UNCONFIRMED: [&str; 3] = [
+pub(super) const DELETION_UNCONFIRMED: [&str; 3] = [
     "True",
     "InstanceDeletionCheck",
     "could not confirm zero CustomResources remaining: context deadline exceeded",
 ];
-pub(super) const COMPLETED: [&str; 3] =
+pub(super) const DELETION_COMPLETED: [&str; 3] =
     ["False", "InstanceDeletionCompleted", "removed all instances"];
 pub(super) const NEVER_ESTABLISHED: [&str; 3] =
     ["False", "NeverEstablished", "resource was never established"];
 
 /// Returns the status of a newly created CRD.
-pub(crate) fn initial(definition: &Value) -> Value {
+pub(crate) fn initial_status(definition: &Value) -> Value {
     json!({
         "conditions": null, "acceptedNames": {"plural": "", "kind": ""},
         "storedVersions": stored_versions(definition),
@@ -52,7 +52,7 @@ pub(crate) fn stored_versions(definition: &Value) -> Value {
     stored.into()
 }
 
-pub(super) fn set(definition: &mut Value, kind: &str, said: [&str; 3], now: Timestamp) {
+pub(super) fn set_condition(definition: &mut Value, kind: &str, said: [&str; 3], now: Timestamp) {
     let [status, reason, message] = said;
     let new = json!({"type": kind, "status": status, "reason": reason, "message": message});
     let conditions = &mut definition["status"]["conditions"];
@@ -66,7 +66,7 @@ pub(super) fn set(definition: &mut Value, kind: &str, said: [&str; 3], now: Time
 
 /// Checks a CRD's names for conflicts within its API group. Returns the CRD with updated status, or `None` if it is
 /// unchanged.
-pub(super) fn judge_names<'a>(
+pub(super) fn reconcile_names<'a>(
     definition: &Value,
     group: impl Iterator<Item = &'a Value>,
     now: Timestamp,
@@ -76,34 +76,34 @@ pub(super) fn judge_names<'a>(
     if wanted == had {
         return None;
     }
-    let taken = Taken::by(group);
-    let (accepted, conflict) = taken.accept(wanted, had);
+    let taken = UsedNames::from_group(group);
+    let (accepted, conflict) = taken.accept_names(wanted, had);
     let mut judged = definition.clone();
     judged["status"]["acceptedNames"] = accepted;
     let names = match &conflict {
         None => ["True", "NoConflicts", "no conflicts found"],
         Some((reason, message)) => ["False", *reason, message.as_str()],
     };
-    set(&mut judged, "NamesAccepted", names, now);
+    set_condition(&mut judged, "NamesAccepted", names, now);
     if !condition::is_true(definition, "Established") {
         let established = match conflict {
             None => ["False", "Installing", "the initial names have been accepted"],
             Some(_) => ["False", "NotAccepted", "not all names are accepted"],
         };
-        set(&mut judged, "Established", established, now);
+        set_condition(&mut judged, "Established", established, now);
     }
     (judged["status"] != definition["status"]).then_some(judged)
 }
 
 /// The resource and kind names already accepted in an API group.
 #[derive(Default)]
-struct Taken {
+struct UsedNames {
     resources: BTreeSet<String>,
     kinds: BTreeSet<String>,
 }
 
-impl Taken {
-    fn by<'a>(group: impl Iterator<Item = &'a Value>) -> Self {
+impl UsedNames {
+    fn from_group<'a>(group: impl Iterator<Item = &'a Value>) -> Self {
         let mut taken = Self::default();
         for definition in group {
             let names = &definition["status"]["acceptedNames"];
@@ -118,7 +118,7 @@ impl Taken {
     }
 
     /// Returns a CRD's new accepted names, and the reason and message of its last name conflict, if any.
-    fn accept(&self, wanted: &Value, had: &Value) -> (Value, Option<(&'static str, String)>) {
+    fn accept_names(&self, wanted: &Value, had: &Value) -> (Value, Option<(&'static str, String)>) {
         let (mut accepted, mut conflict) = (had.clone(), None);
         for (field, reason, known) in [
             ("plural", "PluralConflict", &self.resources),
@@ -127,21 +127,25 @@ impl Taken {
             ("kind", "KindConflict", &self.kinds),
             ("listKind", "ListKindConflict", &self.kinds),
         ] {
-            let others = in_use(&wanted[field], &had[field], known);
+            let others = name_conflicts(&wanted[field], &had[field], known);
             match others.as_slice() {
-                [] => metadata::set(fields(&mut accepted), field, wanted.get(field).cloned()),
+                [] => metadata::set_or_remove(
+                    ensure_object(&mut accepted),
+                    field,
+                    wanted.get(field).cloned(),
+                ),
                 [one] => conflict = Some((reason, one.clone())),
                 many => conflict = Some((reason, format!("[{}]", many.join(", ")))),
             }
         }
         let categories = wanted.get("categories").cloned();
-        metadata::set(fields(&mut accepted), "categories", categories);
+        metadata::set_or_remove(ensure_object(&mut accepted), "categories", categories);
         (accepted, conflict)
     }
 }
 
 /// Returns a conflict message for each requested name that another CRD already uses.
-fn in_use(wanted: &Value, had: &Value, taken: &BTreeSet<String>) -> Vec<String> {
+fn name_conflicts(wanted: &Value, had: &Value, taken: &BTreeSet<String>) -> Vec<String> {
     let names = |value: &Value| -> Vec<String> {
         let list = value.as_array().into_iter().flatten();
         let all = list.chain([value]).filter_map(Value::as_str);

@@ -9,43 +9,45 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::{
-    agenda::Task,
-    conditions::{self, COMPLETED, IN_PROGRESS, NEVER_ESTABLISHED, UNCONFIRMED},
+    agenda::QueuedCrd,
+    conditions::{
+        self, DELETION_COMPLETED, DELETION_IN_PROGRESS, DELETION_UNCONFIRMED, NEVER_ESTABLISHED,
+    },
 };
 use crate::{
     api::{
         ApiError, ApiServer, condition,
         custom::CustomKind,
-        kinds::CLEANUP,
+        kinds::CRD_CLEANUP_FINALIZER,
         metadata,
         resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
-        storage::{delete::DeleteOptions, write::Writer},
+        storage::{delete::DeleteOptions, write::WriteContext},
     },
     object::Meta,
 };
 
 /// Interval between checks for remaining objects of a terminating CRD.
-const POLL: SignedDuration = SignedDuration::from_secs(5);
-const PATIENCE: SignedDuration = SignedDuration::from_mins(1);
+const CLEANUP_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
+const CLEANUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 /// How far [`ApiServer::install_crd`] backdates a CRD, so that requests for its kind are not delayed.
-const SETTLED: SignedDuration = SignedDuration::from_secs(10);
+const INSTALL_BACKDATE_PERIOD: SignedDuration = SignedDuration::from_secs(10);
 
 impl ApiServer {
     /// Creates a CRD and establishes it, so that its kind is served immediately.
     ///
     /// # Errors
     /// Fails if the CRD already exists or is invalid.
-    pub fn install(&mut self, now: Timestamp, definition: Value) -> Result<(), ApiError> {
-        self.create(now - SETTLED, "kubectl", &DEFINITIONS, definition)?;
+    pub fn install_crd(&mut self, now: Timestamp, definition: Value) -> Result<(), ApiError> {
+        self.create(now - INSTALL_BACKDATE_PERIOD, "kubectl", &DEFINITIONS, definition)?;
         self.step(now);
         Ok(())
     }
 
     /// Reconciles all CRDs that are due at `now`.
     pub fn step(&mut self, now: Timestamp) {
-        while let Some((name, task)) = self.agenda.take(now) {
-            let writer = Writer::new(task.due, "kube-apiserver");
-            self.look_at_definition(&writer, &name, task);
+        while let Some((name, task)) = self.agenda.pop_due(now) {
+            let writer = WriteContext::new(task.due, "kube-apiserver");
+            self.reconcile_crd(&writer, &name, task);
         }
     }
 
@@ -55,13 +57,13 @@ impl ApiServer {
         self.agenda.next.subscribe()
     }
 
-    fn look_at_definition(&mut self, writer: &Writer, name: &str, task: Task) {
+    fn reconcile_crd(&mut self, writer: &WriteContext, name: &str, task: QueuedCrd) {
         let Some(stored) = self.store.get(&DEFINITIONS.id, "", name).cloned() else {
-            return self.look_at_others(writer, name);
+            return self.requeue_crd_group(writer, name);
         };
         if stored.is_terminating() {
-            if stored.finalizers().contains(&CLEANUP) {
-                self.clean_up_kind(writer, name, &stored, task);
+            if stored.finalizers().contains(&CRD_CLEANUP_FINALIZER) {
+                self.finalize_crd(writer, name, &stored, task);
             }
             return;
         }
@@ -73,21 +75,21 @@ impl ApiServer {
             .cloned()
             .collect();
         let others = others.iter().map(AsRef::as_ref);
-        if let Some(judged) = conditions::judge_names(&stored, others, writer.now) {
-            self.write_status(writer, judged);
-            self.look_at_others(writer, name);
+        if let Some(judged) = conditions::reconcile_names(&stored, others, writer.now) {
+            self.write_crd_status(writer, judged);
+            self.requeue_crd_group(writer, name);
         } else if condition::is_true(&stored, "NamesAccepted")
             && !condition::is_true(&stored, "Established")
         {
             let mut established = (*stored).clone();
             let said = ["True", "InitialNamesAccepted", "the initial names have been accepted"];
-            conditions::set(&mut established, "Established", said, writer.now);
-            self.write_status(writer, established);
+            conditions::set_condition(&mut established, "Established", said, writer.now);
+            self.write_crd_status(writer, established);
         }
     }
 
     /// Queues the other CRDs of the same group, whose name conflicts may now be resolved.
-    fn look_at_others(&mut self, writer: &Writer, name: &str) {
+    fn requeue_crd_group(&mut self, writer: &WriteContext, name: &str) {
         let group = name.split_once('.').map_or("", |(_, group)| group);
         let others: Vec<String> = self
             .store
@@ -96,37 +98,37 @@ impl ApiServer {
             .map(|other| other.name().to_owned())
             .collect();
         for other in others {
-            self.agenda.add(writer.now, &other);
+            self.agenda.enqueue(writer.now, &other);
         }
     }
 
     /// Deletes a terminating CRD's objects, and removes its finalizer once none remain.
-    fn clean_up_kind(&mut self, writer: &Writer, name: &str, stored: &Value, task: Task) {
+    fn finalize_crd(&mut self, writer: &WriteContext, name: &str, stored: &Value, task: QueuedCrd) {
         let mut said = stored.clone();
         if !condition::is_true(stored, "Established") {
-            conditions::set(&mut said, "Terminating", NEVER_ESTABLISHED, writer.now);
-            return self.release(writer, said);
+            conditions::set_condition(&mut said, "Terminating", NEVER_ESTABLISHED, writer.now);
+            return self.remove_cleanup_finalizer(writer, said);
         }
         if task.waits.is_none() {
-            conditions::set(&mut said, "Terminating", IN_PROGRESS, writer.now);
-            self.write_status(writer, said.clone());
-            self.delete_objects(writer, name);
+            conditions::set_condition(&mut said, "Terminating", DELETION_IN_PROGRESS, writer.now);
+            self.write_crd_status(writer, said.clone());
+            self.delete_custom_resources(writer, name);
         }
-        let until = task.waits.unwrap_or(writer.now + PATIENCE);
+        let until = task.waits.unwrap_or(writer.now + CLEANUP_TIMEOUT);
         if self.store.list(name, None).next().is_none() {
-            conditions::set(&mut said, "Terminating", COMPLETED, writer.now);
-            self.release(writer, said);
+            conditions::set_condition(&mut said, "Terminating", DELETION_COMPLETED, writer.now);
+            self.remove_cleanup_finalizer(writer, said);
         } else if writer.now < until {
-            self.agenda.wait(name, writer.now + POLL, until);
+            self.agenda.requeue_cleanup(name, writer.now + CLEANUP_POLL_INTERVAL, until);
         } else {
-            conditions::set(&mut said, "Terminating", UNCONFIRMED, writer.now);
-            self.write_status(writer, said);
+            conditions::set_condition(&mut said, "Terminating", DELETION_UNCONFIRMED, writer.now);
+            self.write_crd_status(writer, said);
         }
     }
 
-    fn delete_objects(&mut self, writer: &Writer, definition: &str) {
-        let kind = self.registry.definition(definition);
-        let Some(kind) = kind.and_then(CustomKind::storage) else {
+    fn delete_custom_resources(&mut self, writer: &WriteContext, definition: &str) {
+        let kind = self.registry.custom_kind(definition);
+        let Some(kind) = kind.and_then(CustomKind::storage_version) else {
             return;
         };
         let r = Arc::clone(&kind.resource);
@@ -138,16 +140,16 @@ impl ApiServer {
     }
 
     /// Removes the cleanup finalizer, which deletes the CRD unless it has other finalizers.
-    fn release(&mut self, writer: &Writer, mut definition: Value) {
+    fn remove_cleanup_finalizer(&mut self, writer: &WriteContext, mut definition: Value) {
         let mut held: Vec<&str> = definition.finalizers();
-        held.retain(|finalizer| *finalizer != CLEANUP);
+        held.retain(|finalizer| *finalizer != CRD_CLEANUP_FINALIZER);
         let held = (!held.is_empty()).then(|| json!(held));
-        metadata::set(metadata::of(&mut definition), "finalizers", held);
-        self.write_status(writer, definition);
+        metadata::set_or_remove(metadata::metadata_mut(&mut definition), "finalizers", held);
+        self.write_crd_status(writer, definition);
     }
 
-    fn write_status(&mut self, writer: &Writer, mut definition: Value) {
-        metadata::of(&mut definition).remove("resourceVersion");
+    fn write_crd_status(&mut self, writer: &WriteContext, mut definition: Value) {
+        metadata::metadata_mut(&mut definition).remove("resourceVersion");
         self.update_as(writer, &DEFINITIONS, "status", definition)
             .expect("the API server's own status update of a stored CRD should succeed");
     }

@@ -7,15 +7,15 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Kind, fill, items, storage_class, volume, warnings};
+use super::{Kind, array_items, set_if_empty, storage_class, volume, warnings};
 use crate::{
     api::{
-        ApiError, ApiServer, Cause, Resource,
+        ApiError, ApiServer, Resource, StatusCause,
         admission::{
             limits,
-            usage::{Amounts, amounts},
+            usage::{ResourceAmounts, parse_resource_list},
         },
-        metadata::fields,
+        metadata::ensure_object,
         quantity::{self, Amount},
         resource::STORAGE_CLASSES,
         wire::table::{age, text_or},
@@ -30,14 +30,14 @@ pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::built_in(&Kind {
     short_names: &[Borrowed("pvc")],
     status: true,
     returns_deleted: true,
-    default: |claim| fill(fields(&mut claim["spec"]), "volumeMode", "Filesystem"),
+    default: |claim| set_if_empty(ensure_object(&mut claim["spec"]), "volumeMode", "Filesystem"),
     admit,
     begin: |claim| claim["status"] = json!({"phase": "Pending"}),
     validate,
     validate_update,
-    admit_update: admit_growth,
-    warn: |claim| warnings::of_claim(&claim["spec"], "spec"),
-    limits: Some(limits::check_claim),
+    admit_update: admit_expansion,
+    warn: |claim| warnings::for_claim(&claim["spec"], "spec"),
+    limits: Some(limits::claim_violations),
     grows: true,
     uses: quota_usage,
     columns: &[
@@ -52,14 +52,15 @@ pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::built_in(&Kind {
         ("VolumeMode", 1),
     ],
     cells,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 });
 
-const MODES: [&str; 4] = ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"];
+const ACCESS_MODES: [&str; 4] =
+    ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"];
 
 /// Assigns the default StorageClass to a PVC that names none, and adds the protection finalizer.
 fn admit(api: &mut ApiServer, claim: &mut Value) -> Result<(), ApiError> {
-    let spec = fields(&mut claim["spec"]);
+    let spec = ensure_object(&mut claim["spec"]);
     if !spec.contains_key("storageClassName") {
         let classes = api.store.list(&STORAGE_CLASSES.id, None);
         let default = classes
@@ -72,34 +73,34 @@ fn admit(api: &mut ApiServer, claim: &mut Value) -> Result<(), ApiError> {
             spec.insert("storageClassName".to_owned(), class.name().into());
         }
     }
-    volume::protect(claim, "kubernetes.io/pvc-protection");
+    volume::add_finalizer(claim, "kubernetes.io/pvc-protection");
     Ok(())
 }
 
-fn validate(claim: &Value) -> Vec<Cause> {
+fn validate(claim: &Value) -> Vec<StatusCause> {
     let spec = &claim["spec"];
     let mut causes = Vec::new();
-    if items(&spec["accessModes"]).next().is_none() {
+    if array_items(&spec["accessModes"]).next().is_none() {
         let why = "at least 1 access mode is required";
-        causes.push(Cause::required("spec.accessModes", why));
+        causes.push(StatusCause::required("spec.accessModes", why));
     }
-    for mode in items(&spec["accessModes"]).filter_map(Value::as_str) {
-        if !MODES.contains(&mode) {
-            causes.push(Cause::unsupported("spec.accessModes", mode, &MODES));
+    for mode in array_items(&spec["accessModes"]).filter_map(Value::as_str) {
+        if !ACCESS_MODES.contains(&mode) {
+            causes.push(StatusCause::unsupported("spec.accessModes", mode, &ACCESS_MODES));
         }
     }
     match spec["resources"]["requests"]["storage"].as_str() {
-        None => causes.push(Cause::required("spec.resources[storage]", "")),
-        Some(size) if quantity::nanos(size).is_none_or(|size| size <= 0) => {
+        None => causes.push(StatusCause::required("spec.resources[storage]", "")),
+        Some(size) if quantity::parse_nanos(size).is_none_or(|size| size <= 0) => {
             let why = "must be greater than zero";
-            causes.push(Cause::invalid("spec.resources[storage]", format!("{size:?}"), why));
+            causes.push(StatusCause::invalid("spec.resources[storage]", format!("{size:?}"), why));
         }
         Some(_) => {}
     }
     causes
 }
 
-fn validate_update(claim: &Value, live: &Value) -> Vec<Cause> {
+fn validate_update(claim: &Value, live: &Value) -> Vec<StatusCause> {
     let fixed = |object: &Value| {
         let mut spec = object["spec"].clone();
         if live["status"]["phase"] == "Bound" {
@@ -114,24 +115,24 @@ fn validate_update(claim: &Value, live: &Value) -> Vec<Cause> {
     };
     if fixed(claim) != fixed(live) {
         let why = "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims";
-        return vec![Cause::forbidden("spec", why)];
+        return vec![StatusCause::forbidden("spec", why)];
     }
-    let size = |value: &Value| value.as_str().and_then(quantity::nanos);
+    let size = |value: &Value| value.as_str().and_then(quantity::parse_nanos);
     let wanted = size(&claim["spec"]["resources"]["requests"]["storage"]);
     let had = size(&live["spec"]["resources"]["requests"]["storage"]);
     let capacity = size(&live["status"]["capacity"]["storage"]);
     if wanted < had && wanted < capacity.max(Some(0)) {
         let why = "field can not be less than status.capacity";
-        return vec![Cause::forbidden("spec.resources.requests.storage", why)];
+        return vec![StatusCause::forbidden("spec.resources.requests.storage", why)];
     }
     Vec::new()
 }
 
 /// Rejects expanding a PVC that is unbound or whose StorageClass does not allow expansion.
-fn admit_growth(api: &ApiServer, claim: &Value, live: &Value) -> Result<(), ApiError> {
+fn admit_expansion(api: &ApiServer, claim: &Value, live: &Value) -> Result<(), ApiError> {
     let size = |object: &Value| {
         let size = &object["spec"]["resources"]["requests"]["storage"];
-        size.as_str().and_then(quantity::nanos)
+        size.as_str().and_then(quantity::parse_nanos)
     };
     if size(claim) <= size(live) {
         return Ok(());
@@ -150,12 +151,12 @@ fn admit_growth(api: &ApiServer, claim: &Value, live: &Value) -> Result<(), ApiE
     Err(ApiError::forbidden(&PERSISTENT_VOLUME_CLAIMS, name, why))
 }
 
-fn quota_usage(claim: &Value) -> Amounts {
+fn quota_usage(claim: &Value) -> ResourceAmounts {
     let spec = &claim["spec"];
-    let size = amounts(&spec["resources"]["requests"]);
+    let size = parse_resource_list(&spec["resources"]["requests"]);
     let size = size.get("storage").copied().unwrap_or_default();
-    let one = Amount::whole(1);
-    let mut used = Amounts::from([
+    let one = Amount::from_count(1);
+    let mut used = ResourceAmounts::from([
         ("persistentvolumeclaims".to_owned(), one),
         ("requests.storage".to_owned(), size),
     ]);
@@ -173,17 +174,20 @@ fn cells(now: Timestamp, claim: &Value) -> Vec<Value> {
     let (capacity, access) = if bound.is_empty() {
         (String::new(), String::new())
     } else {
-        (volume::size(&status["capacity"]["storage"]), volume::modes(&status["accessModes"]))
+        (
+            volume::format_size(&status["capacity"]["storage"]),
+            volume::format_access_modes(&status["accessModes"]),
+        )
     };
     vec![
         claim.name().into(),
-        volume::phase(claim).into(),
+        volume::displayed_phase(claim).into(),
         bound.into(),
         capacity.into(),
         access.into(),
         text_or(&spec["storageClassName"], "").into(),
         text_or(&spec["volumeAttributesClassName"], "<unset>").into(),
-        age::of(now, claim),
+        age::age_cell(now, claim),
         text_or(&spec["volumeMode"], "<unset>").into(),
     ]
 }

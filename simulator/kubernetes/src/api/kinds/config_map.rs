@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{Kind, data};
 use crate::{
-    api::{Cause, Resource, admission::usage, wire::table::age},
+    api::{Resource, StatusCause, admission::usage, wire::table::age},
     object::Meta,
 };
 
@@ -17,26 +17,26 @@ pub static CONFIG_MAPS: Resource = Resource::built_in(&Kind {
     short_names: &[Borrowed("cm")],
     validate,
     validate_update: data::check_immutable,
-    uses: |_| usage::one("configmaps"),
+    uses: |_| usage::unit_usage("configmaps"),
     columns: &[("Name", 0), ("Data", 0), ("Age", 0)],
     cells: |now, map| {
-        let count = data::count(&map["data"]) + data::count(&map["binaryData"]);
-        vec![map.name().into(), count.into(), age::of(now, map)]
+        let count = data::entry_count(&map["data"]) + data::entry_count(&map["binaryData"]);
+        vec![map.name().into(), count.into(), age::age_cell(now, map)]
     },
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 });
 
-fn validate(map: &Value) -> Vec<Cause> {
+fn validate(map: &Value) -> Vec<StatusCause> {
     let mut causes = Vec::new();
     data::check_keys(map, "data", &mut causes);
     for (key, _) in map["data"].as_object().into_iter().flatten() {
         if map["binaryData"].get(key).is_some() {
             let why = "duplicate of key present in binaryData";
-            causes.push(Cause::invalid(format!("data[{key}]"), format!("{key:?}"), why));
+            causes.push(StatusCause::invalid(format!("data[{key}]"), format!("{key:?}"), why));
         }
     }
     data::check_keys(map, "binaryData", &mut causes);
-    let texts = data::values(&map["data"]).map(str::len).sum::<usize>();
+    let texts = data::string_values(&map["data"]).map(str::len).sum::<usize>();
     data::check_size(texts + data::decoded_size(&map["binaryData"]), "[]", &mut causes);
     causes
 }

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, items, workload};
+use super::{Kind, array_items, workload};
 use crate::{
     api::{
         Resource,
@@ -19,11 +19,11 @@ pub static CONTROLLER_REVISIONS: Resource = Resource::built_in(&Kind {
     names: ["controllerrevisions", "controllerrevision", "ControllerRevision"],
     columns: &[("Name", 0), ("Controller", 0), ("Revision", 0), ("Age", 0)],
     cells,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 });
 
 fn cells(now: Timestamp, revision: &Value) -> Vec<Value> {
-    let owner = items(&revision["metadata"]["ownerReferences"])
+    let owner = array_items(&revision["metadata"]["ownerReferences"])
         .find(|owner| owner["controller"] == true)
         .map_or("<none>".to_owned(), |owner| {
             let kind = text_or(&owner["kind"], "").to_lowercase();
@@ -33,7 +33,7 @@ fn cells(now: Timestamp, revision: &Value) -> Vec<Value> {
     vec![
         revision.name().into(),
         owner.into(),
-        workload::number(&revision["revision"]),
-        age::of(now, revision),
+        workload::count_cell(&revision["revision"]),
+        age::age_cell(now, revision),
     ]
 }

@@ -3,13 +3,14 @@
 use k8s_openapi::ByteString;
 use serde_json::{Map, Value};
 
-use crate::api::Cause;
+use crate::api::StatusCause;
 
-const MAX_SIZE: usize = 1024 * 1024;
-const KEY: &str = "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')";
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+const MAX_DATA_BYTES: usize = 1024 * 1024;
+const INVALID_KEY_MESSAGE: &str = "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')";
+const BASE64_ALPHABET: &[u8; 64] =
+    b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-pub(crate) fn base64(bytes: &[u8]) -> String {
+pub(crate) fn encode_base64(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
     for chunk in bytes.chunks(3) {
         let group = chunk.iter().fold(0_u32, |group, byte| group << 8 | u32::from(*byte))
@@ -17,29 +18,29 @@ pub(crate) fn base64(bytes: &[u8]) -> String {
         for place in 0..4 {
             let symbol = (group >> (18 - 6 * place)) & 0x3f;
             let padding = place > chunk.len();
-            text.push(if padding { '=' } else { char::from(ALPHABET[symbol as usize]) });
+            text.push(if padding { '=' } else { char::from(BASE64_ALPHABET[symbol as usize]) });
         }
     }
     text
 }
 
 /// Decodes a base64 JSON string. Returns `None` if it is invalid.
-pub(crate) fn bytes(value: &Value) -> Option<Vec<u8>> {
+pub(crate) fn decode_base64(value: &Value) -> Option<Vec<u8>> {
     let ByteString(bytes) = serde_json::from_value(value.clone()).ok()?;
     Some(bytes)
 }
 
-pub(super) fn check_keys(object: &Value, list: &str, causes: &mut Vec<Cause>) {
+pub(super) fn check_keys(object: &Value, list: &str, causes: &mut Vec<StatusCause>) {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
     for (key, _) in object[list].as_object().into_iter().flatten() {
         let mut wrong = |why: &str| {
-            causes.push(Cause::invalid(format!("{list}[{key}]"), format!("{key:?}"), why));
+            causes.push(StatusCause::invalid(format!("{list}[{key}]"), format!("{key:?}"), why));
         };
         if key.len() > 253 {
             wrong("must be no more than 253 characters");
         }
         if key.is_empty() || !key.chars().all(allowed) {
-            wrong(KEY);
+            wrong(INVALID_KEY_MESSAGE);
         }
         // These keys would refer to other directories when the object is mounted.
         match key.as_str() {
@@ -51,7 +52,7 @@ pub(super) fn check_keys(object: &Value, list: &str, causes: &mut Vec<Cause>) {
     }
 }
 
-pub(super) fn values(entries: &Value) -> impl Iterator<Item = &str> {
+pub(super) fn string_values(entries: &Value) -> impl Iterator<Item = &str> {
     let entries = entries.as_object().into_iter().flatten();
     entries.filter_map(|(_, value)| value.as_str())
 }
@@ -59,25 +60,25 @@ pub(super) fn values(entries: &Value) -> impl Iterator<Item = &str> {
 pub(super) fn decoded_size(entries: &Value) -> usize {
     let size =
         |text: &str| text.len() / 4 * 3 - text.bytes().rev().take(2).filter(|b| *b == b'=').count();
-    values(entries).filter(|text| !text.is_empty()).map(size).sum()
+    string_values(entries).filter(|text| !text.is_empty()).map(size).sum()
 }
 
-pub(super) fn check_size(size: usize, at: &str, causes: &mut Vec<Cause>) {
-    if size > MAX_SIZE {
-        let message = format!("Too long: may not be more than {MAX_SIZE} bytes");
-        causes.push(Cause::new("FieldValueTooLong", at, message));
+pub(super) fn check_size(size: usize, at: &str, causes: &mut Vec<StatusCause>) {
+    if size > MAX_DATA_BYTES {
+        let message = format!("Too long: may not be more than {MAX_DATA_BYTES} bytes");
+        causes.push(StatusCause::new("FieldValueTooLong", at, message));
     }
 }
 
-pub(super) fn check_immutable(object: &Value, live: &Value) -> Vec<Cause> {
+pub(super) fn check_immutable(object: &Value, live: &Value) -> Vec<StatusCause> {
     let fields = ["immutable", "data", "binaryData"].into_iter();
     let changed =
         fields.filter(|field| live["immutable"] == true && object[*field] != live[*field]);
     let why = "field is immutable when `immutable` is set";
-    changed.map(|field| Cause::forbidden(field, why)).collect()
+    changed.map(|field| StatusCause::forbidden(field, why)).collect()
 }
 
-pub(super) fn count(entries: &Value) -> usize {
+pub(super) fn entry_count(entries: &Value) -> usize {
     entries.as_object().map_or(0, Map::len)
 }
 
@@ -88,7 +89,7 @@ mod tests {
         for (text, expected) in
             [("", ""), ("b", "Yg=="), ("bc", "YmM="), ("bcd", "YmNk"), ("bcde", "YmNkZQ==")]
         {
-            assert_eq!(super::base64(text.as_bytes()), expected);
+            assert_eq!(super::encode_base64(text.as_bytes()), expected);
         }
     }
 }

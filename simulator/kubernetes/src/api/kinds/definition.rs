@@ -6,9 +6,9 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
-use super::{Kind, fill, items, role};
+use super::{Kind, array_items, role, set_if_empty};
 use crate::{
-    api::{Cause, Resource, definitions, metadata::fields, names},
+    api::{Resource, StatusCause, definitions, metadata::ensure_object, names},
     object::Meta,
     schema::{SchemaError, StructuralSchema},
 };
@@ -25,7 +25,7 @@ pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::built_in(&Kind {
     generation: true,
     unconditional_update: false,
     default,
-    begin: |definition| definition["status"] = definitions::initial(definition),
+    begin: |definition| definition["status"] = definitions::initial_status(definition),
     validate,
     validate_update,
     complete: |definition| {
@@ -33,24 +33,24 @@ pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::built_in(&Kind {
     },
     mark: Some(definitions::mark_terminating),
     columns: &[("Name", 0), ("Created At", 0)],
-    cells: role::cells,
-    ..Kind::USUAL
+    cells: role::table_cells,
+    ..Kind::DEFAULTS
 });
 
 /// The finalizer that keeps a CRD until its custom resources are deleted.
-pub(crate) const CLEANUP: &str = "customresourcecleanup.apiextensions.k8s.io";
+pub(crate) const CRD_CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
 
 fn default(definition: &mut Value) {
-    let spec = fields(&mut definition["spec"]);
-    let names = fields(spec.entry("names").or_insert(Value::Null));
+    let spec = ensure_object(&mut definition["spec"]);
+    let names = ensure_object(spec.entry("names").or_insert(Value::Null));
     if let Some(kind) = names.get("kind").and_then(Value::as_str).map(str::to_owned) {
-        fill(names, "singular", kind.to_lowercase());
-        fill(names, "listKind", format!("{kind}List"));
+        set_if_empty(names, "singular", kind.to_lowercase());
+        set_if_empty(names, "listKind", format!("{kind}List"));
     }
     spec.entry("conversion").or_insert_with(|| json!({"strategy": "None"}));
 }
 
-fn validate(definition: &Value) -> Vec<Cause> {
+fn validate(definition: &Value) -> Vec<StatusCause> {
     let spec = &definition["spec"];
     let mut causes = Vec::new();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -58,44 +58,48 @@ fn validate(definition: &Value) -> Vec<Cause> {
     let name = definition.name();
     if name != format!("{plural}.{group}") {
         let why = "must be spec.names.plural+\".\"+spec.group";
-        causes.push(Cause::invalid("metadata.name", format!("{name:?}"), why));
+        causes.push(StatusCause::invalid("metadata.name", format!("{name:?}"), why));
     }
     if group.is_empty() {
-        causes.push(Cause::required("spec.group", ""));
-    } else if let Some(wrong) = names::subdomain(&group) {
-        causes.push(Cause::invalid("spec.group", format!("{group:?}"), wrong));
+        causes.push(StatusCause::required("spec.group", ""));
+    } else if let Some(wrong) = names::check_dns_subdomain(&group) {
+        causes.push(StatusCause::invalid("spec.group", format!("{group:?}"), wrong));
     }
     let scope = text(&spec["scope"]);
     if !["Cluster", "Namespaced"].contains(&scope.as_str()) {
-        causes.push(Cause::unsupported("spec.scope", &scope, &["Cluster", "Namespaced"]));
+        causes.push(StatusCause::unsupported("spec.scope", &scope, &["Cluster", "Namespaced"]));
     }
     for field in ["plural", "kind"] {
         if text(&spec["names"][field]).is_empty() {
-            causes.push(Cause::required(format!("spec.names.{field}"), ""));
+            causes.push(StatusCause::required(format!("spec.names.{field}"), ""));
         }
     }
     check_names(&spec["names"], &mut causes);
     if spec["preserveUnknownFields"] == true {
         let why = "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead";
-        causes.push(Cause::invalid("spec.preserveUnknownFields", true, why));
+        causes.push(StatusCause::invalid("spec.preserveUnknownFields", true, why));
     }
     if spec["conversion"]["strategy"] != "None" {
         let message = "not modelled: a conversion strategy other than None";
-        causes.push(Cause::new("FieldValueNotSupported", "spec.conversion.strategy", message));
+        causes.push(StatusCause::new(
+            "FieldValueNotSupported",
+            "spec.conversion.strategy",
+            message,
+        ));
     }
     check_versions(spec, &mut causes);
     causes
 }
 
 /// Checks that a CRD's names are RFC 1035 labels, because they appear in URL paths. Kind names may have capitals.
-fn check_names(given: &Value, causes: &mut Vec<Cause>) {
+fn check_names(given: &Value, causes: &mut Vec<StatusCause>) {
     let mut check = |at: String, name: &Value, cased: bool| {
         let name = name.as_str().unwrap_or_default();
         let plain = if cased { name.to_lowercase() } else { name.to_owned() };
-        let wrong = names::label_1035(&plain).filter(|_| !name.is_empty());
+        let wrong = names::check_dns_1035_label(&plain).filter(|_| !name.is_empty());
         let hint = if cased { "may have mixed case, but should otherwise match: " } else { "" };
         causes.extend(wrong.map(|wrong| {
-            Cause::invalid(
+            StatusCause::invalid(
                 format!("spec.names.{at}"),
                 format!("{name:?}"),
                 format!("{hint}{wrong}"),
@@ -106,30 +110,30 @@ fn check_names(given: &Value, causes: &mut Vec<Cause>) {
     check("singular".to_owned(), &given["singular"], false);
     check("kind".to_owned(), &given["kind"], true);
     check("listKind".to_owned(), &given["listKind"], true);
-    for (index, name) in items(&given["shortNames"]).enumerate() {
+    for (index, name) in array_items(&given["shortNames"]).enumerate() {
         check(format!("shortNames[{index}]"), name, false);
     }
 }
 
-fn check_versions(spec: &Value, causes: &mut Vec<Cause>) {
-    let versions: Vec<&Value> = items(&spec["versions"]).collect();
+fn check_versions(spec: &Value, causes: &mut Vec<StatusCause>) {
+    let versions: Vec<&Value> = array_items(&spec["versions"]).collect();
     if versions.iter().filter(|version| version["storage"] == true).count() != 1 {
         let why = "must have exactly one version marked as storage version";
-        causes.push(Cause::invalid("spec.versions", &spec["versions"], why));
+        causes.push(StatusCause::invalid("spec.versions", &spec["versions"], why));
         let why = "must have at least one stored version";
-        causes.push(Cause::invalid("status.storedVersions", "null", why));
+        causes.push(StatusCause::invalid("status.storedVersions", "null", why));
     }
     for (index, version) in versions.iter().enumerate() {
         let at = format!("spec.versions[{index}].schema.openAPIV3Schema");
         let schema = &version["schema"]["openAPIV3Schema"];
         if !schema.is_object() {
-            causes.push(Cause::required(at, ""));
+            causes.push(StatusCause::required(at, ""));
         } else if let Err(wrong) = StructuralSchema::from_crd(schema) {
             let inside = match versions.len() {
                 1 => "spec.validation.".to_owned(),
                 _ => format!("spec.versions[{index}].schema."),
             };
-            causes.push(schema_cause(&inside, &wrong));
+            causes.push(schema_error_to_cause(&inside, &wrong));
         }
         let scale = &version["subresources"]["scale"];
         for (field, root) in [("specReplicasPath", ".spec."), ("statusReplicasPath", ".status.")] {
@@ -137,13 +141,17 @@ fn check_versions(spec: &Value, causes: &mut Vec<Cause>) {
             if scale.is_object() && !path.starts_with(root) {
                 let at = format!("spec.versions[{index}].subresources.scale.{field}");
                 let why = format!("should be a json path under {root}");
-                causes.push(Cause::invalid(at, format!("{path:?}"), why.trim_end_matches('.')));
+                causes.push(StatusCause::invalid(
+                    at,
+                    format!("{path:?}"),
+                    why.trim_end_matches('.'),
+                ));
             }
         }
     }
 }
 
-fn schema_cause(inside: &str, wrong: &SchemaError) -> Cause {
+fn schema_error_to_cause(inside: &str, wrong: &SchemaError) -> StatusCause {
     match wrong {
         SchemaError::Invalid { path, problem } => {
             let reason = match problem.split(':').next() {
@@ -152,9 +160,9 @@ fn schema_cause(inside: &str, wrong: &SchemaError) -> Cause {
                 Some("Unsupported value") => "FieldValueNotSupported",
                 _ => "FieldValueInvalid",
             };
-            Cause::new(reason, format!("{inside}{path}"), problem.as_str())
+            StatusCause::new(reason, format!("{inside}{path}"), problem.as_str())
         }
-        SchemaError::NotModelled { path, what } => Cause::new(
+        SchemaError::NotModelled { path, what } => StatusCause::new(
             "FieldValueInvalid",
             format!("{inside}{path}"),
             format!("not modelled: {what}"),
@@ -162,13 +170,13 @@ fn schema_cause(inside: &str, wrong: &SchemaError) -> Cause {
     }
 }
 
-fn validate_update(definition: &Value, live: &Value) -> Vec<Cause> {
+fn validate_update(definition: &Value, live: &Value) -> Vec<StatusCause> {
     ["group", "scope"]
         .iter()
         .filter(|field| definition["spec"][**field] != live["spec"][**field])
         .map(|field| {
             let value = &definition["spec"][*field];
-            Cause::invalid(format!("spec.{field}"), value, "field is immutable")
+            StatusCause::invalid(format!("spec.{field}"), value, "field is immutable")
         })
         .collect()
 }

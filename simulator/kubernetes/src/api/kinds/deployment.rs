@@ -5,12 +5,12 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Kind, fill, pod, workload};
+use super::{Kind, pod, set_if_empty, workload};
 use crate::{
     api::{
         Resource,
-        metadata::fields,
-        wire::table::{age, pairs},
+        metadata::ensure_object,
+        wire::table::{age, format_labels},
     },
     object::Meta,
 };
@@ -23,7 +23,7 @@ pub static DEPLOYMENTS: Resource = Resource::built_in(&Kind {
     default,
     begin: |deployment| deployment["status"] = json!({}),
     validate: workload::validate,
-    validate_update: workload::check_selector_stays,
+    validate_update: workload::check_selector_unchanged,
     columns: &[
         ("Name", 0),
         ("Ready", 0),
@@ -35,34 +35,34 @@ pub static DEPLOYMENTS: Resource = Resource::built_in(&Kind {
         ("Selector", 1),
     ],
     cells,
-    ..workload::USUAL
+    ..workload::KIND_DEFAULTS
 });
 
 fn default(deployment: &mut Value) {
-    let spec = fields(&mut deployment["spec"]);
-    fill(spec, "replicas", 1);
-    fill(spec, "revisionHistoryLimit", 10);
-    fill(spec, "progressDeadlineSeconds", 600);
-    let strategy = fields(spec.entry("strategy").or_insert(Value::Null));
-    fill(strategy, "type", "RollingUpdate");
+    let spec = ensure_object(&mut deployment["spec"]);
+    set_if_empty(spec, "replicas", 1);
+    set_if_empty(spec, "revisionHistoryLimit", 10);
+    set_if_empty(spec, "progressDeadlineSeconds", 600);
+    let strategy = ensure_object(spec.entry("strategy").or_insert(Value::Null));
+    set_if_empty(strategy, "type", "RollingUpdate");
     if strategy["type"] == "RollingUpdate" {
-        let rolling = fields(strategy.entry("rollingUpdate").or_insert(Value::Null));
-        fill(rolling, "maxUnavailable", "25%");
-        fill(rolling, "maxSurge", "25%");
+        let rolling = ensure_object(strategy.entry("rollingUpdate").or_insert(Value::Null));
+        set_if_empty(rolling, "maxUnavailable", "25%");
+        set_if_empty(rolling, "maxSurge", "25%");
     }
-    pod::defaults::template(spec.entry("template").or_insert(Value::Null));
+    pod::defaults::set_template_defaults(spec.entry("template").or_insert(Value::Null));
 }
 
 fn cells(now: Timestamp, deployment: &Value) -> Vec<Value> {
     let status = &deployment["status"];
     let mut cells = vec![
         deployment.name().into(),
-        workload::ready(deployment).into(),
-        workload::number(&status["updatedReplicas"]),
-        workload::number(&status["availableReplicas"]),
-        age::of(now, deployment),
+        workload::ready_cell(deployment).into(),
+        workload::count_cell(&status["updatedReplicas"]),
+        workload::count_cell(&status["availableReplicas"]),
+        age::age_cell(now, deployment),
     ];
-    cells.extend(workload::containers(deployment));
-    cells.push(pairs(&deployment["spec"]["selector"]["matchLabels"]).into());
+    cells.extend(workload::container_cells(deployment));
+    cells.push(format_labels(&deployment["spec"]["selector"]["matchLabels"]).into());
     cells
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{Kind, workload};
 use crate::{
-    api::{Cause, Resource, wire::table::age},
+    api::{Resource, StatusCause, wire::table::age},
     object::Meta,
 };
 
@@ -34,12 +34,12 @@ pub static POD_DISRUPTION_BUDGETS: Resource = Resource::built_in(&Kind {
         ("Age", 0),
     ],
     cells,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 });
 
-const PERCENT: &str = "a valid percent string must be a numeric string followed by an ending '%' (e.g. '1%',  or '93%', regex used for validation is '[0-9]+%')";
+const INVALID_PERCENT_MESSAGE: &str = "a valid percent string must be a numeric string followed by an ending '%' (e.g. '1%',  or '93%', regex used for validation is '[0-9]+%')";
 
-fn validate(budget: &Value) -> Vec<Cause> {
+fn validate(budget: &Value) -> Vec<StatusCause> {
     let spec = &budget["spec"];
     let mut causes = Vec::new();
     let limits = ["minAvailable", "maxUnavailable"];
@@ -52,20 +52,20 @@ fn validate(budget: &Value) -> Vec<Cause> {
             spec["unhealthyPodEvictionPolicy"],
         );
         let why = "minAvailable and maxUnavailable cannot be both set";
-        causes.push(Cause::invalid("spec", shown, why));
+        causes.push(StatusCause::invalid("spec", shown, why));
     }
     for limit in limits {
         let at = format!("spec.{limit}");
         match &spec[limit] {
             Value::Number(number) if number.as_i64().is_some_and(|number| number < 0) => {
-                causes.push(Cause::invalid(at, number, "must be greater than or equal to 0"));
+                causes.push(StatusCause::invalid(at, number, "must be greater than or equal to 0"));
             }
             Value::String(text) if !is_percent(text) => {
-                causes.push(Cause::invalid(at, format!("{text:?}"), PERCENT));
+                causes.push(StatusCause::invalid(at, format!("{text:?}"), INVALID_PERCENT_MESSAGE));
             }
-            Value::String(text) if percent(text).is_some_and(|percent| percent > 100) => {
+            Value::String(text) if parse_percent(text).is_some_and(|percent| percent > 100) => {
                 let why = "must not be greater than 100%";
-                causes.push(Cause::invalid(at, format!("{text:?}"), why));
+                causes.push(StatusCause::invalid(at, format!("{text:?}"), why));
             }
             _ => {}
         }
@@ -79,7 +79,7 @@ fn is_percent(text: &str) -> bool {
 }
 
 /// Parses a percentage such as `50%`. Returns `None` if it is malformed or overflows.
-fn percent(text: &str) -> Option<u64> {
+fn parse_percent(text: &str) -> Option<u64> {
     text.strip_suffix('%')?.parse().ok()
 }
 
@@ -93,7 +93,7 @@ fn cells(now: Timestamp, budget: &Value) -> Vec<Value> {
         budget.name().into(),
         limit("minAvailable"),
         limit("maxUnavailable"),
-        workload::number(&budget["status"]["disruptionsAllowed"]),
-        age::of(now, budget),
+        workload::count_cell(&budget["status"]["disruptionsAllowed"]),
+        age::age_cell(now, budget),
     ]
 }

@@ -3,11 +3,11 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, each, fill, items};
+use super::{Kind, array_items, list_objects_mut, set_if_empty};
 use crate::{
     api::{
         Resource,
-        metadata::fields,
+        metadata::ensure_object,
         wire::table::{age, text_or},
     },
     object::Meta,
@@ -20,33 +20,34 @@ pub static ENDPOINT_SLICES: Resource = Resource::built_in(&Kind {
     names: ["endpointslices", "endpointslice", "EndpointSlice"],
     generation: true,
     default: |slice| {
-        for port in each(fields(slice), "ports") {
-            fill(port, "protocol", "TCP");
+        for port in list_objects_mut(ensure_object(slice), "ports") {
+            set_if_empty(port, "protocol", "TCP");
             port.entry("name").or_insert_with(|| "".into());
         }
     },
     columns: &[("Name", 0), ("AddressType", 0), ("Ports", 0), ("Endpoints", 0), ("Age", 0)],
     cells,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 });
 
 fn cells(now: Timestamp, slice: &Value) -> Vec<Value> {
-    let ports: Vec<String> = items(&slice["ports"]).map(|port| port["port"].to_string()).collect();
-    let addresses: Vec<String> = items(&slice["endpoints"])
-        .flat_map(|endpoint| items(&endpoint["addresses"]))
+    let ports: Vec<String> =
+        array_items(&slice["ports"]).map(|port| port["port"].to_string()).collect();
+    let addresses: Vec<String> = array_items(&slice["endpoints"])
+        .flat_map(|endpoint| array_items(&endpoint["addresses"]))
         .map(|address| text_or(address, "").to_owned())
         .collect();
     vec![
         slice.name().into(),
         text_or(&slice["addressType"], "").into(),
-        few(&ports, "<unset>").into(),
-        few(&addresses, "<unset>").into(),
-        age::of(now, slice),
+        join_truncated(&ports, "<unset>").into(),
+        join_truncated(&addresses, "<unset>").into(),
+        age::age_cell(now, slice),
     ]
 }
 
 /// Joins the first three items and counts the rest. Returns `absent` for an empty list.
-pub(super) fn few(all: &[String], absent: &str) -> String {
+pub(super) fn join_truncated(all: &[String], absent: &str) -> String {
     match all.len() {
         0 => absent.to_owned(),
         1..=3 => all.join(","),

@@ -4,11 +4,11 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::Value;
 
-use super::{Kind, each, endpoint_slice, fill, items};
+use super::{Kind, array_items, endpoint_slice, list_objects_mut, set_if_empty};
 use crate::{
     api::{
         Resource,
-        metadata::fields,
+        metadata::ensure_object,
         wire::table::{age, text_or},
     },
     object::Meta,
@@ -27,25 +27,25 @@ pub static ENDPOINTS: Resource = Resource::built_in(&Kind {
     default,
     columns: &[("Name", 0), ("Endpoints", 0), ("Age", 0)],
     cells: |now, endpoints| {
-        let shown = addresses(endpoints);
-        vec![endpoints.name().into(), shown.into(), age::of(now, endpoints)]
+        let shown = format_addresses(endpoints);
+        vec![endpoints.name().into(), shown.into(), age::age_cell(now, endpoints)]
     },
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 });
 
 fn default(endpoints: &mut Value) {
-    for subset in each(fields(endpoints), "subsets") {
-        for port in each(subset, "ports") {
-            fill(port, "protocol", "TCP");
+    for subset in list_objects_mut(ensure_object(endpoints), "subsets") {
+        for port in list_objects_mut(subset, "ports") {
+            set_if_empty(port, "protocol", "TCP");
         }
     }
 }
 
-fn addresses(endpoints: &Value) -> String {
+fn format_addresses(endpoints: &Value) -> String {
     let mut all = Vec::new();
-    for subset in items(&endpoints["subsets"]) {
-        let ports: Vec<&Value> = items(&subset["ports"]).collect();
-        for address in items(&subset["addresses"]) {
+    for subset in array_items(&endpoints["subsets"]) {
+        let ports: Vec<&Value> = array_items(&subset["ports"]).collect();
+        for address in array_items(&subset["addresses"]) {
             let ip = text_or(&address["ip"], "");
             if ports.is_empty() {
                 all.push(ip.to_owned());
@@ -53,5 +53,5 @@ fn addresses(endpoints: &Value) -> String {
             all.extend(ports.iter().map(|port| format!("{ip}:{}", port["port"])));
         }
     }
-    endpoint_slice::few(&all, "<none>")
+    endpoint_slice::join_truncated(&all, "<none>")
 }

@@ -7,11 +7,11 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use super::{Kind, kind::View};
+use super::{Kind, kind::ApiConversion};
 use crate::{
     api::{
-        Cause, Resource,
-        metadata::fields,
+        Resource, StatusCause,
+        metadata::ensure_object,
         wire::table::{age, text_or},
     },
     object::Meta,
@@ -20,7 +20,7 @@ use crate::{
 /// The core/v1 Event resource.
 pub static EVENTS: Resource = Resource::built_in(&Kind {
     default: |event| {
-        show_empty(
+        add_empty_fields(
             event,
             &json!({
                 "source": {}, "firstTimestamp": null, "lastTimestamp": null, "eventTime": null,
@@ -42,18 +42,18 @@ pub static EVENTS: Resource = Resource::built_in(&Kind {
         "source",
         "type",
     ],
-    ..EITHER
+    ..EVENT_KIND_BASE
 });
 
 /// The events.k8s.io/v1 Event resource. It shares its storage with [`EVENTS`].
 pub static EVENTS_V1: Resource = Resource::built_in(&Kind {
     api: ("events.k8s.io", "v1"),
-    view: Some(View {
+    view: Some(ApiConversion {
         outward: convert_to_events_v1,
-        inward: |event| rename(event, FIELDS.map(|(core, own)| (own, core))),
+        inward: |event| rename_fields(event, RENAMED_FIELDS.map(|(core, own)| (own, core))),
     }),
     default: |event| {
-        show_empty(
+        add_empty_fields(
             event,
             &json!({
                 "deprecatedSource": {}, "deprecatedFirstTimestamp": null,
@@ -74,10 +74,10 @@ pub static EVENTS_V1: Resource = Resource::built_in(&Kind {
         "reportingController",
         "type",
     ],
-    ..EITHER
+    ..EVENT_KIND_BASE
 });
 
-const EITHER: Kind = Kind {
+const EVENT_KIND_BASE: Kind = Kind {
     id: "events",
     names: ["events", "event", "Event"],
     short_names: &[Borrowed("ev")],
@@ -95,11 +95,11 @@ const EITHER: Kind = Kind {
         ("Name", 1),
     ],
     cells,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 /// Event fields whose names differ between API groups, as (core, `events.k8s.io`).
-const FIELDS: [(&str, &str); 7] = [
+const RENAMED_FIELDS: [(&str, &str); 7] = [
     ("involvedObject", "regarding"),
     ("message", "note"),
     ("source", "deprecatedSource"),
@@ -110,16 +110,16 @@ const FIELDS: [(&str, &str); 7] = [
 ];
 
 fn convert_to_events_v1(event: &mut Value) {
-    rename(event, FIELDS);
+    rename_fields(event, RENAMED_FIELDS);
     // Only the core API includes these fields when they are empty.
     for name in ["reportingController", "reportingInstance"] {
         if event[name] == "" {
-            fields(event).remove(name);
+            ensure_object(event).remove(name);
         }
     }
 }
 
-fn rename(object: &mut Value, names: [(&str, &str); 7]) {
+fn rename_fields(object: &mut Value, names: [(&str, &str); 7]) {
     let Some(fields) = object.as_object_mut() else {
         return;
     };
@@ -134,14 +134,14 @@ fn rename(object: &mut Value, names: [(&str, &str); 7]) {
 }
 
 /// Adds the event fields that Go serializes even when they are empty.
-fn show_empty(event: &mut Value, shown: &Value) {
-    let event = fields(event);
+fn add_empty_fields(event: &mut Value, shown: &Value) {
+    let event = ensure_object(event);
     for (name, value) in shown.as_object().into_iter().flatten() {
         event.entry(name).or_insert_with(|| value.clone());
     }
 }
 
-fn validate(event: &Value, core: bool) -> Vec<Cause> {
+fn validate(event: &Value, core: bool) -> Vec<StatusCause> {
     let (about, at) = if core {
         (&event["involvedObject"], "involvedObject.namespace")
     } else {
@@ -149,12 +149,12 @@ fn validate(event: &Value, core: bool) -> Vec<Cause> {
     };
     let mut causes = Vec::new();
     if !core && event["eventTime"].is_null() {
-        return vec![Cause::required("eventTime", "")];
+        return vec![StatusCause::required("eventTime", "")];
     }
     let (own, its) = (event.namespace(), about["namespace"].as_str().unwrap_or_default());
     let fits = if its.is_empty() { own == "default" || core } else { own == its };
     if !fits {
-        causes.push(Cause::invalid(at, format!("{its:?}"), "does not match event.namespace"));
+        causes.push(StatusCause::invalid(at, format!("{its:?}"), "does not match event.namespace"));
     }
     if !core || !event["eventTime"].is_null() {
         let (controller, at) = match core {
@@ -169,12 +169,12 @@ fn validate(event: &Value, core: bool) -> Vec<Cause> {
         ];
         for (value, at) in required {
             if value.as_str().is_none_or(str::is_empty) {
-                causes.push(Cause::required(at, ""));
+                causes.push(StatusCause::required(at, ""));
             }
         }
         let kind = event["type"].as_str().unwrap_or_default();
         if !["Normal", "Warning"].contains(&kind) {
-            causes.push(Cause::invalid("type", format!("{kind:?}"), "has invalid value"));
+            causes.push(StatusCause::invalid("type", format!("{kind:?}"), "has invalid value"));
         }
     }
     causes
@@ -198,7 +198,8 @@ fn cells(now: Timestamp, event: &Value) -> Vec<Value> {
     };
     let count = series["count"].as_i64();
     let count = count.or(field("count", "deprecatedCount").as_i64()).unwrap_or(1);
-    let since = |time: Option<&str>| time.map_or("<unknown>".into(), |time| age::since(now, time));
+    let since =
+        |time: Option<&str>| time.map_or("<unknown>".into(), |time| age::format_since(now, time));
     let source = field("source", "deprecatedSource");
     let component = text_or(
         &source["component"],

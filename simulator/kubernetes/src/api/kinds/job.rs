@@ -9,5 +9,5 @@ pub static JOBS: Resource = Resource::built_in(&Kind {
     api: ("batch", "v1"),
     names: ["jobs", "job", "Job"],
     scale: false,
-    ..workload::USUAL
+    ..workload::KIND_DEFAULTS
 });

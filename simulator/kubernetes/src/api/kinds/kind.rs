@@ -9,7 +9,10 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::{
-    api::{ApiError, ApiServer, Cause, admission::usage::Amounts, names, wire::table::age},
+    api::{
+        ApiError, ApiServer, StatusCause, admission::usage::ResourceAmounts, names,
+        wire::table::age,
+    },
     object::Meta,
 };
 
@@ -46,7 +49,7 @@ pub(crate) struct Kind {
     /// The etcd key prefix that a real server uses, if it is not the plural name.
     pub folder: &'static str,
     /// Conversions for a kind that serves objects stored by another kind.
-    pub view: Option<View>,
+    pub view: Option<ApiConversion>,
 
     /// Validates an object name. Returns the error message if it is invalid.
     pub check_name: fn(&str) -> Option<String>,
@@ -61,22 +64,22 @@ pub(crate) struct Kind {
     /// Mutating admission for an updated object.
     pub complete: fn(&mut Value),
     /// Returns an object's validation errors, without considering its previous state.
-    pub validate: fn(&Value) -> Vec<Cause>,
+    pub validate: fn(&Value) -> Vec<StatusCause>,
     /// Returns the validation errors of an update, given the new and the live object.
-    pub validate_update: fn(&Value, &Value) -> Vec<Cause>,
+    pub validate_update: fn(&Value, &Value) -> Vec<StatusCause>,
     /// Returns the validation errors of an object's status.
-    pub validate_status: fn(&Value) -> Vec<Cause>,
+    pub validate_status: fn(&Value) -> Vec<StatusCause>,
     /// Validating admission for an update, given the new and the live object.
     pub admit_update: fn(&ApiServer, &Value, &Value) -> Result<(), ApiError>,
     /// Allocates values that must be unique across objects, such as a Service's cluster IP.
-    pub allocate: fn(&mut ApiServer, &mut Value) -> Vec<Cause>,
+    pub allocate: fn(&mut ApiServer, &mut Value) -> Vec<StatusCause>,
     /// Returns the warnings to send for an accepted object.
     pub warn: fn(&Value) -> Vec<String>,
 
     /// Returns the violations of a LimitRange, given the LimitRange and the object's spec.
     pub limits: Option<fn(&Value, &Value) -> Vec<String>>,
     /// Returns an object's ResourceQuota usage.
-    pub uses: fn(&Value) -> Amounts,
+    pub uses: fn(&Value) -> ResourceAmounts,
     /// Whether an update can increase an object's quota usage.
     pub grows: bool,
 
@@ -91,27 +94,27 @@ pub(crate) struct Kind {
     /// Fields supported by field selectors, in addition to name and namespace.
     pub selectable: &'static [&'static str],
     /// The table columns that `kubectl get` shows.
-    pub columns: &'static [Column],
+    pub columns: &'static [TableColumn],
     /// Returns an object's row in the `kubectl get` table.
     pub cells: fn(Timestamp, &Value) -> Vec<Value>,
 }
 
 /// A table column's name and priority. Columns with a priority above 0 appear only in wide output.
-pub(crate) type Column = (&'static str, i64);
+pub(crate) type TableColumn = (&'static str, i64);
 
 /// A subresource: its name, kind (group, version, kind; empty for that of the object) and verbs.
 pub(crate) type Subresource = (&'static str, [&'static str; 3], &'static [&'static str]);
 
 /// Conversions between an object's stored form and its form in another API group.
 #[derive(Debug)]
-pub(crate) struct View {
+pub(crate) struct ApiConversion {
     pub outward: fn(&mut Value),
     pub inward: fn(&mut Value),
 }
 
 impl Kind {
     /// Default properties and hooks for built-in kinds. All custom kinds use them unchanged.
-    pub const USUAL: Self = Self {
+    pub const DEFAULTS: Self = Self {
         id: "",
         api: ("", "v1"),
         names: ["", "", ""],
@@ -131,7 +134,7 @@ impl Kind {
         deprecation: None,
         folder: "",
         view: None,
-        check_name: names::subdomain,
+        check_name: names::check_dns_subdomain,
         default: |_| {},
         admit: |_, _| Ok(()),
         begin: |_| {},
@@ -144,14 +147,14 @@ impl Kind {
         allocate: |_, _| Vec::new(),
         warn: |_| Vec::new(),
         limits: None,
-        uses: |_| Amounts::new(),
+        uses: |_| ResourceAmounts::new(),
         grows: false,
         grace: None,
         mark: None,
         is_held: |_| false,
         selectable: &[],
         columns: &[("Name", 0), ("Age", 0)],
-        cells: |now, object| vec![object.name().into(), age::of(now, object)],
+        cells: |now, object| vec![object.name().into(), age::age_cell(now, object)],
     };
 }
 

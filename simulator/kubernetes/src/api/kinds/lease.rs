@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::Kind;
 use crate::{
     api::{
-        Cause, Resource,
+        Resource, StatusCause,
         wire::table::{age, text_or},
     },
     object::Meta,
@@ -22,12 +22,12 @@ pub static LEASES: Resource = Resource::built_in(&Kind {
     columns: &[("Name", 0), ("Holder", 0), ("Age", 0)],
     cells: |now, lease| {
         let holder = text_or(&lease["spec"]["holderIdentity"], "");
-        vec![lease.name().into(), holder.into(), age::of(now, lease)]
+        vec![lease.name().into(), holder.into(), age::age_cell(now, lease)]
     },
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 });
 
-fn validate(lease: &Value) -> Vec<Cause> {
+fn validate(lease: &Value) -> Vec<StatusCause> {
     let spec = &lease["spec"];
     let mut causes = Vec::new();
     for (field, least, why) in [
@@ -35,7 +35,7 @@ fn validate(lease: &Value) -> Vec<Cause> {
         ("leaseTransitions", 0, "must be greater than or equal to 0"),
     ] {
         if let Some(value) = spec[field].as_i64().filter(|value| *value < least) {
-            causes.push(Cause::invalid(format!("spec.{field}"), value, why));
+            causes.push(StatusCause::invalid(format!("spec.{field}"), value, why));
         }
     }
     causes

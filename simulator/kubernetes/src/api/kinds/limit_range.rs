@@ -5,7 +5,7 @@ use std::borrow::Cow::Borrowed;
 use serde_json::Value;
 
 use super::Kind;
-use crate::api::{Resource, metadata::fields};
+use crate::api::{Resource, metadata::ensure_object};
 
 /// The core/v1 LimitRange resource.
 pub static LIMIT_RANGES: Resource = Resource::built_in(&Kind {
@@ -14,7 +14,7 @@ pub static LIMIT_RANGES: Resource = Resource::built_in(&Kind {
     short_names: &[Borrowed("limits")],
     created_by_update: true,
     default,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 });
 
 /// Defaults a LimitRange's container limits: `default` from `max`, and `defaultRequest` from `default` or `min`.
@@ -29,7 +29,7 @@ fn default(range: &mut Value) {
         {
             let known = limit[from].clone();
             for (name, amount) in known.as_object().into_iter().flatten() {
-                let field = fields(&mut limit[field]);
+                let field = ensure_object(&mut limit[field]);
                 field.entry(name).or_insert_with(|| amount.clone());
             }
         }

@@ -4,18 +4,18 @@
 
 use serde_json::Value;
 
-use super::items;
+use super::array_items;
 use crate::{
-    api::{Cause, Resource, names},
+    api::{Resource, StatusCause, names},
     object::Meta,
 };
 
-const PART: &str = "name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')";
-const VALUE: &str = "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyValue',  or 'my_value',  or '12345', regex used for validation is '(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?')";
-const STANDARD: [&str; 3] = ["kubernetes", "foregroundDeletion", "orphan"];
-const MAX_ANNOTATIONS: usize = 256 * 1024;
+const INVALID_NAME_MESSAGE: &str = "name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')";
+const INVALID_LABEL_VALUE_MESSAGE: &str = "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyValue',  or 'my_value',  or '12345', regex used for validation is '(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?')";
+const STANDARD_FINALIZERS: [&str; 3] = ["kubernetes", "foregroundDeletion", "orphan"];
+const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
 
-pub(super) fn validate(r: &Resource, object: &Value) -> Vec<Cause> {
+pub(super) fn validate(r: &Resource, object: &Value) -> Vec<StatusCause> {
     let meta = &object["metadata"];
     let mut causes = Vec::new();
     check_labels(&meta["labels"], "metadata.labels", &mut causes);
@@ -25,34 +25,38 @@ pub(super) fn validate(r: &Resource, object: &Value) -> Vec<Cause> {
     causes
 }
 
-pub(super) fn check_labels(labels: &Value, at: &str, causes: &mut Vec<Cause>) {
+pub(super) fn check_labels(labels: &Value, at: &str, causes: &mut Vec<StatusCause>) {
     for (key, value) in labels.as_object().into_iter().flatten() {
-        check_key(key, at, causes);
+        check_qualified_name(key, at, causes);
         let value = value.as_str().unwrap_or_default();
         if value.len() > 63 {
             let why = "must be no more than 63 characters";
-            causes.push(Cause::invalid(at, format!("{value:?}"), why));
+            causes.push(StatusCause::invalid(at, format!("{value:?}"), why));
         } else if !value.is_empty() && !is_name_part(value) {
-            causes.push(Cause::invalid(at, format!("{value:?}"), VALUE));
+            causes.push(StatusCause::invalid(
+                at,
+                format!("{value:?}"),
+                INVALID_LABEL_VALUE_MESSAGE,
+            ));
         }
     }
 }
 
-pub(super) fn check_annotations(annotations: &Value, at: &str, causes: &mut Vec<Cause>) {
+pub(super) fn check_annotations(annotations: &Value, at: &str, causes: &mut Vec<StatusCause>) {
     let mut size = 0;
     for (key, value) in annotations.as_object().into_iter().flatten() {
-        check_key(&key.to_lowercase(), at, causes);
+        check_qualified_name(&key.to_lowercase(), at, causes);
         size += key.len() + value.as_str().map_or(0, str::len);
     }
-    if size > MAX_ANNOTATIONS {
-        let message = format!("Too long: may not be more than {MAX_ANNOTATIONS} bytes");
-        causes.push(Cause::new("FieldValueTooLong", at, message));
+    if size > MAX_ANNOTATION_BYTES {
+        let message = format!("Too long: may not be more than {MAX_ANNOTATION_BYTES} bytes");
+        causes.push(StatusCause::new("FieldValueTooLong", at, message));
     }
 }
 
-fn check_owners(meta: &Value, causes: &mut Vec<Cause>) {
+fn check_owners(meta: &Value, causes: &mut Vec<StatusCause>) {
     let at = "metadata.ownerReferences";
-    for owner in items(&meta["ownerReferences"]) {
+    for owner in array_items(&meta["ownerReferences"]) {
         for (field, why) in [
             ("apiVersion", "version must not be empty"),
             ("kind", "must not be empty"),
@@ -62,16 +66,16 @@ fn check_owners(meta: &Value, causes: &mut Vec<Cause>) {
             let given = owner[field].as_str().unwrap_or_default();
             if given.is_empty() || (field == "apiVersion" && !has_version(given)) {
                 let at = format!("{at}.{field}");
-                causes.push(Cause::invalid(at, format!("{given:?}"), why));
+                causes.push(StatusCause::invalid(at, format!("{given:?}"), why));
             }
         }
         if owner["apiVersion"] == "v1" && owner["kind"] == "Event" {
             let why = "/v1, Kind=Event is disallowed from being an owner";
-            causes.push(Cause::invalid(at, shown(owner), why));
+            causes.push(StatusCause::invalid(at, format_owner_reference(owner), why));
         }
     }
     let controllers: Vec<&Value> =
-        items(&meta["ownerReferences"]).filter(|owner| owner["controller"] == true).collect();
+        array_items(&meta["ownerReferences"]).filter(|owner| owner["controller"] == true).collect();
     if let [first, second, ..] = controllers.as_slice() {
         let text =
             |owner: &Value, field: &str| owner[field].as_str().unwrap_or_default().to_owned();
@@ -81,9 +85,10 @@ fn check_owners(meta: &Value, causes: &mut Vec<Cause>) {
             name(first),
             name(second)
         );
-        let shown: Vec<String> = items(&meta["ownerReferences"]).map(shown).collect();
+        let shown: Vec<String> =
+            array_items(&meta["ownerReferences"]).map(format_owner_reference).collect();
         let shown = format!("[{}]", shown.join(","));
-        causes.push(Cause::invalid(at, shown, why));
+        causes.push(StatusCause::invalid(at, shown, why));
     }
 }
 
@@ -94,7 +99,7 @@ fn has_version(api_version: &str) -> bool {
 }
 
 /// Formats an owner reference as JSON, with fields in the order of the Go struct.
-fn shown(owner: &Value) -> String {
+fn format_owner_reference(owner: &Value) -> String {
     let order = ["apiVersion", "kind", "name", "uid", "controller", "blockOwnerDeletion"];
     let fields = order.iter().filter_map(|field| {
         let value = owner.get(*field)?;
@@ -103,36 +108,36 @@ fn shown(owner: &Value) -> String {
     format!("{{{}}}", fields.collect::<Vec<_>>().join(","))
 }
 
-fn check_finalizers(r: &Resource, object: &Value, causes: &mut Vec<Cause>) {
+fn check_finalizers(r: &Resource, object: &Value, causes: &mut Vec<StatusCause>) {
     let finalizers = object.finalizers();
     for (index, finalizer) in finalizers.iter().enumerate() {
-        check_key(finalizer, "metadata.finalizers", causes);
+        check_qualified_name(finalizer, "metadata.finalizers", causes);
         // Only the core group rejects unqualified finalizer names.
         let strict = r.group.is_empty();
-        if strict && !finalizer.contains('/') && !STANDARD.contains(finalizer) {
+        if strict && !finalizer.contains('/') && !STANDARD_FINALIZERS.contains(finalizer) {
             let why = "name is neither a standard finalizer name nor is it fully qualified";
             let at = format!("metadata.finalizers[{index}]");
-            causes.push(Cause::invalid(at, format!("{finalizer:?}"), why));
+            causes.push(StatusCause::invalid(at, format!("{finalizer:?}"), why));
         }
     }
     if ["orphan", "foregroundDeletion"].iter().all(|policy| finalizers.contains(policy)) {
         let shown = &object["metadata"]["finalizers"];
         let why = "finalizer orphan and foregroundDeletion cannot be both set";
-        causes.push(Cause::invalid("metadata.finalizers", shown, why));
+        causes.push(StatusCause::invalid("metadata.finalizers", shown, why));
     }
 }
 
 /// Validates a qualified name: an optional DNS subdomain prefix and `/`, then a name.
-fn check_key(key: &str, at: &str, causes: &mut Vec<Cause>) {
+fn check_qualified_name(key: &str, at: &str, causes: &mut Vec<StatusCause>) {
     let (prefix, name) = match key.split_once('/') {
         Some((prefix, name)) => (Some(prefix), name),
         None => (None, key),
     };
-    let mut wrong = |why: String| causes.push(Cause::invalid(at, format!("{key:?}"), why));
+    let mut wrong = |why: String| causes.push(StatusCause::invalid(at, format!("{key:?}"), why));
     match prefix {
         Some("") => wrong("prefix part must be non-empty".to_owned()),
         Some(prefix) => {
-            if let Some(why) = names::subdomain(prefix) {
+            if let Some(why) = names::check_dns_subdomain(prefix) {
                 wrong(format!("prefix part {why}"));
             }
         }
@@ -144,7 +149,7 @@ fn check_key(key: &str, at: &str, causes: &mut Vec<Cause>) {
         wrong("name part must be no more than 63 characters".to_owned());
     }
     if !is_name_part(name) {
-        wrong(PART.to_owned());
+        wrong(INVALID_NAME_MESSAGE.to_owned());
     }
 }
 
@@ -164,7 +169,7 @@ mod tests {
     use crate::api::resource::CONFIG_MAPS;
 
     #[test]
-    fn what_is_wrong_is_told_in_the_words_and_order_of_a_real_server() {
+    fn errors_match_real_server_text_and_order() {
         let object = json!({"metadata": {
             "finalizers": ["foo"], "labels": {"a b": "c", "d": "e f"},
             "ownerReferences": [{"kind": "x"}],
@@ -176,8 +181,8 @@ mod tests {
         assert_eq!(
             told,
             [
-                format!("metadata.labels: Invalid value: \"a b\": {PART}"),
-                format!("metadata.labels: Invalid value: \"e f\": {VALUE}"),
+                format!("metadata.labels: Invalid value: \"a b\": {INVALID_NAME_MESSAGE}"),
+                format!("metadata.labels: Invalid value: \"e f\": {INVALID_LABEL_VALUE_MESSAGE}"),
                 "metadata.ownerReferences.apiVersion: Invalid value: \"\": version must not be empty".to_owned(),
                 "metadata.ownerReferences.name: Invalid value: \"\": must not be empty".to_owned(),
                 "metadata.ownerReferences.uid: Invalid value: \"\": must not be empty".to_owned(),

@@ -36,14 +36,14 @@ mod workload;
 use serde_json::{Map, Value};
 
 use super::{
-    ApiError, Cause, Resource,
-    metadata::{fields, set},
+    ApiError, Resource, StatusCause,
+    metadata::{ensure_object, set_or_remove},
 };
 
-pub(super) use data::base64;
-pub(crate) use data::bytes;
-pub(super) use definition::CLEANUP;
-pub(super) use kind::{Column, Kind, Subresource};
+pub(crate) use data::decode_base64;
+pub(super) use data::encode_base64;
+pub(super) use definition::CRD_CLEANUP_FINALIZER;
+pub(super) use kind::{Kind, Subresource, TableColumn};
 pub(super) use priority_class::system_classes;
 
 macro_rules! built_ins {
@@ -94,24 +94,24 @@ built_ins! {
 }
 
 /// Resets a new object's status and sets the fields that only the server may set.
-pub(super) fn begin(r: &Resource, object: &mut Value) {
+pub(super) fn prepare_for_create(r: &Resource, object: &mut Value) {
     if r.status {
-        fields(object).remove("status");
+        ensure_object(object).remove("status");
     }
     (r.rules.begin)(object);
 }
 
 /// Restores from `live` the fields that a write to `subresource` must not change.
-pub(super) fn keep(
+pub(super) fn prepare_for_update(
     r: &Resource,
     subresource: &str,
     object: &mut Value,
     live: &Value,
 ) -> Result<(), ApiError> {
     let keep = |fields: &mut Map<String, Value>, name: &str| {
-        set(fields, name, live.get(name).cloned());
+        set_or_remove(fields, name, live.get(name).cloned());
     };
-    let fields = fields(object);
+    let fields = ensure_object(object);
     match subresource {
         "" => {
             if r.status {
@@ -137,7 +137,7 @@ pub(super) fn keep(
 }
 
 /// Returns an object's validation errors, without considering its previous state.
-pub(super) fn validate(r: &Resource, object: &Value) -> Vec<Cause> {
+pub(super) fn validate(r: &Resource, object: &Value) -> Vec<StatusCause> {
     [metadata_rules::validate(r, object), (r.rules.validate)(object)].concat()
 }
 
@@ -156,7 +156,7 @@ pub(super) fn desired_state_changed(r: &Resource, object: &Value, live: &Value) 
 }
 
 /// Sets a field to `value` if it is absent, null or an empty string.
-fn fill(fields: &mut Map<String, Value>, name: &str, value: impl Into<Value>) {
+fn set_if_empty(fields: &mut Map<String, Value>, name: &str, value: impl Into<Value>) {
     let absent = match fields.get(name) {
         None | Some(Value::Null) => true,
         Some(Value::String(text)) => text.is_empty(),
@@ -168,7 +168,7 @@ fn fill(fields: &mut Map<String, Value>, name: &str, value: impl Into<Value>) {
 }
 
 /// Iterates mutably over the objects in the list field `name`.
-fn each<'a>(
+fn list_objects_mut<'a>(
     fields: &'a mut Map<String, Value>,
     name: &str,
 ) -> impl Iterator<Item = &'a mut Map<String, Value>> {
@@ -177,10 +177,13 @@ fn each<'a>(
 }
 
 /// Returns the field `name` mutably if it is an object.
-fn part<'a>(fields: &'a mut Map<String, Value>, name: &str) -> Option<&'a mut Map<String, Value>> {
+fn object_field_mut<'a>(
+    fields: &'a mut Map<String, Value>,
+    name: &str,
+) -> Option<&'a mut Map<String, Value>> {
     fields.get_mut(name).and_then(Value::as_object_mut)
 }
 
-fn items(value: &Value) -> impl Iterator<Item = &Value> {
+fn array_items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }

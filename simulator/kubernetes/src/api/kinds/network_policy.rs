@@ -4,11 +4,11 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
-use super::{Kind, fill};
+use super::{Kind, set_if_empty};
 use crate::{
     api::{
         Resource,
-        wire::table::{age, pairs},
+        wire::table::{age, format_labels},
     },
     object::Meta,
 };
@@ -25,11 +25,11 @@ pub static NETWORK_POLICIES: Resource = Resource::built_in(&Kind {
     cells: |now, policy| {
         vec![
             policy.name().into(),
-            pairs(&policy["spec"]["podSelector"]["matchLabels"]).into(),
-            age::of(now, policy),
+            format_labels(&policy["spec"]["podSelector"]["matchLabels"]).into(),
+            age::age_cell(now, policy),
         ]
     },
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 });
 
 fn default(policy: &mut Value) {
@@ -44,7 +44,7 @@ fn default(policy: &mut Value) {
         let rules = rules.into_iter().flatten();
         let ports = rules.filter_map(|rule| rule.get_mut("ports")?.as_array_mut());
         for port in ports.flatten().filter_map(Value::as_object_mut) {
-            fill(port, "protocol", "TCP");
+            set_if_empty(port, "protocol", "TCP");
         }
     }
 }

@@ -5,11 +5,11 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, items};
+use super::{Kind, array_items};
 use crate::{
     api::{
         Resource,
-        wire::table::{age, joined, text_or},
+        wire::table::{age, join_or, text_or},
     },
     object::Meta,
 };
@@ -36,15 +36,15 @@ pub static NODES: Resource = Resource::built_in(&Kind {
         ("Container-Runtime", 1),
     ],
     cells,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 });
 
-const ROLE_LABEL: &str = "node-role.kubernetes.io/";
+const ROLE_LABEL_PREFIX: &str = "node-role.kubernetes.io/";
 
 fn cells(now: Timestamp, node: &Value) -> Vec<Value> {
     let status = &node["status"];
     let info = &status["nodeInfo"];
-    let ready = items(&status["conditions"]).find(|condition| condition["type"] == "Ready");
+    let ready = array_items(&status["conditions"]).find(|condition| condition["type"] == "Ready");
     let mut state = match ready.map(|condition| condition["status"] == "True") {
         Some(true) => "Ready",
         Some(false) => "NotReady",
@@ -56,16 +56,16 @@ fn cells(now: Timestamp, node: &Value) -> Vec<Value> {
     }
     let labels = node["metadata"]["labels"].as_object();
     let roles =
-        labels.into_iter().flatten().filter_map(|(label, _)| label.strip_prefix(ROLE_LABEL));
+        labels.into_iter().flatten().filter_map(|(label, _)| label.strip_prefix(ROLE_LABEL_PREFIX));
     let address = |kind: &str| {
-        let found = items(&status["addresses"]).find(|address| address["type"] == kind);
+        let found = array_items(&status["addresses"]).find(|address| address["type"] == kind);
         Value::from(found.map_or("<none>", |address| text_or(&address["address"], "<none>")))
     };
     vec![
         node.name().into(),
         state.into(),
-        joined(roles, "<none>").into(),
-        age::of(now, node),
+        join_or(roles, "<none>").into(),
+        age::age_cell(now, node),
         text_or(&info["kubeletVersion"], "").into(),
         address("InternalIP"),
         address("ExternalIP"),

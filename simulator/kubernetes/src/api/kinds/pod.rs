@@ -11,15 +11,15 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Map, Value, json};
 
-use super::{Kind, fill, items, warnings};
+use super::{Kind, array_items, set_if_empty, warnings};
 use crate::{
     api::{
-        ApiError, ApiServer, Cause, Resource,
+        ApiError, ApiServer, Resource, StatusCause,
         admission::{
             limits, priority,
-            usage::{Amounts, requests_of_pod},
+            usage::{ResourceAmounts, effective_pod_resources},
         },
-        metadata::fields,
+        metadata::ensure_object,
         quantity::{self, Amount},
         resource::SERVICE_ACCOUNTS,
     },
@@ -42,19 +42,19 @@ pub static PODS: Resource = Resource::built_in(&Kind {
     ],
     unmodelled: &["exec", "attach", "portforward", "proxy", "ephemeralcontainers", "resize"],
     default: |pod| {
-        defaults::pod(pod);
-        agree_on_addresses(pod);
+        defaults::set_pod_defaults(pod);
+        sync_pod_ips(pod);
     },
     admit,
-    begin: |pod| pod["status"] = json!({"phase": "Pending", "qosClass": quality(&pod["spec"])}),
+    begin: |pod| pod["status"] = json!({"phase": "Pending", "qosClass": qos_class(&pod["spec"])}),
     validate: |pod| rules::validate(&pod["spec"], "spec"),
     validate_status,
     validate_update: rules::validate_update,
-    complete: |pod| tolerate_node_trouble(fields(&mut pod["spec"])),
-    warn: warnings::of_pod,
-    limits: Some(limits::check_pod),
+    complete: |pod| add_default_tolerations(ensure_object(&mut pod["spec"])),
+    warn: warnings::for_pod,
+    limits: Some(limits::pod_violations),
     uses: quota_usage,
-    grace: Some(grace),
+    grace: Some(grace_period_seconds),
     selectable: &[
         "spec.nodeName",
         "spec.restartPolicy",
@@ -67,22 +67,23 @@ pub static PODS: Resource = Resource::built_in(&Kind {
     ],
     columns: columns::COLUMNS,
     cells: columns::cells,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 });
 
 /// Taints of a not-ready or unreachable node, which pods tolerate for `DEFAULT_TOLERATION_SECONDS` by default.
-const NODE_TROUBLE: [&str; 2] = ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
-const STAY_SECONDS: i64 = 300;
+const NODE_FAILURE_TAINTS: [&str; 2] =
+    ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
+const DEFAULT_TOLERATION_SECONDS: i64 = 300;
 
 /// Runs mutating admission on a new pod: LimitRange defaults, ServiceAccount, priority, default tolerations and sidecar
 /// injection.
 fn admit(api: &mut ApiServer, pod: &mut Value) -> Result<(), ApiError> {
     let (namespace, name) = (pod.namespace().to_owned(), pod.name().to_owned());
-    limits::fill_in(api, pod);
-    let spec = fields(&mut pod["spec"]);
-    fill(spec, "serviceAccountName", "default");
+    limits::apply_limit_defaults(api, pod);
+    let spec = ensure_object(&mut pod["spec"]);
+    set_if_empty(spec, "serviceAccountName", "default");
     let account = spec["serviceAccountName"].clone();
-    fill(spec, "serviceAccount", account.clone());
+    set_if_empty(spec, "serviceAccount", account.clone());
     let account = account.as_str().unwrap_or_default();
     let Some(found) = api.get(&SERVICE_ACCOUNTS, &namespace, account) else {
         let why = format!(
@@ -94,41 +95,41 @@ fn admit(api: &mut ApiServer, pod: &mut Value) -> Result<(), ApiError> {
     let own = own.and_then(Value::as_bool);
     let of_account = || found["automountServiceAccountToken"].as_bool();
     if own.or_else(of_account).unwrap_or(true) {
-        token::mount(spec, &mut api.rng);
+        token::mount_token_volume(spec, &mut api.rng);
     }
-    priority::admit(api, &PODS, pod)?;
-    tolerate_node_trouble(fields(&mut pod["spec"]));
-    api.inject(pod);
+    priority::resolve_pod_priority(api, &PODS, pod)?;
+    add_default_tolerations(ensure_object(&mut pod["spec"]));
+    api.inject_sidecar(pod);
     Ok(())
 }
 
 /// Adds the default tolerations for not-ready and unreachable nodes, unless the pod has its own.
-fn tolerate_node_trouble(spec: &mut Map<String, Value>) {
+fn add_default_tolerations(spec: &mut Map<String, Value>) {
     let tolerations = spec.entry("tolerations").or_insert_with(|| json!([]));
     let Value::Array(tolerations) = tolerations else {
         return;
     };
-    for key in NODE_TROUBLE {
-        if !tolerations.iter().any(|toleration| tolerates(toleration, key)) {
+    for key in NODE_FAILURE_TAINTS {
+        if !tolerations.iter().any(|toleration| tolerates_taint(toleration, key)) {
             tolerations.push(json!({
                 "key": key, "operator": "Exists", "effect": "NoExecute",
-                "tolerationSeconds": STAY_SECONDS,
+                "tolerationSeconds": DEFAULT_TOLERATION_SECONDS,
             }));
         }
     }
 }
 
-fn tolerates(toleration: &Value, key: &str) -> bool {
+fn tolerates_taint(toleration: &Value, key: &str) -> bool {
     let text = |field: &str| toleration[field].as_str().unwrap_or_default();
     (text("key").is_empty() || text("key") == key) && matches!(text("effect"), "" | "NoExecute")
 }
 
 /// Makes `podIP` and `podIPs` consistent. `podIP` wins on a mismatch, as in `Convert_v1_PodStatus_To_core_PodStatus`.
-fn agree_on_addresses(pod: &mut Value) {
+fn sync_pod_ips(pod: &mut Value) {
     if !pod["status"].is_object() {
         return;
     }
-    let status = fields(&mut pod["status"]);
+    let status = ensure_object(&mut pod["status"]);
     let text = |value: Option<&Value>| value.and_then(Value::as_str).map(str::to_owned);
     let one = text(status.get("podIP")).filter(|it| !it.is_empty());
     let first = text(status.get("podIPs").map(|all| &all[0]["ip"]));
@@ -144,14 +145,14 @@ fn agree_on_addresses(pod: &mut Value) {
 }
 
 /// Returns a pod's QoS class, based on the requests and limits of all its containers.
-fn quality(spec: &Value) -> &'static str {
+fn qos_class(spec: &Value) -> &'static str {
     let mut any = false;
     let mut guaranteed = true;
-    for container in items(&spec["containers"]).chain(items(&spec["initContainers"])) {
+    for container in array_items(&spec["containers"]).chain(array_items(&spec["initContainers"])) {
         for name in ["cpu", "memory"] {
             let amount = |list: &str| {
                 let text = container["resources"][list][name].as_str();
-                text.and_then(quantity::nanos).filter(|amount| *amount > 0)
+                text.and_then(quantity::parse_nanos).filter(|amount| *amount > 0)
             };
             let (request, limit) = (amount("requests"), amount("limits"));
             any |= request.is_some() || limit.is_some();
@@ -166,20 +167,21 @@ fn quality(spec: &Value) -> &'static str {
 }
 
 /// Validates the IP addresses in `status.podIPs`.
-fn validate_status(pod: &Value) -> Vec<Cause> {
+fn validate_status(pod: &Value) -> Vec<StatusCause> {
     let addresses = pod["status"]["podIPs"].as_array().into_iter().flatten();
     let wrong = addresses.enumerate().filter_map(|(index, address)| {
         let text = address["ip"].as_str().unwrap_or_default();
         let why = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)";
         let is_wrong = text.parse::<std::net::IpAddr>().is_err();
-        is_wrong
-            .then(|| Cause::invalid(format!("status.podIPs[{index}]"), format!("{text:?}"), why))
+        is_wrong.then(|| {
+            StatusCause::invalid(format!("status.podIPs[{index}]"), format!("{text:?}"), why)
+        })
     });
     wrong.collect()
 }
 
 /// Returns a pod's deletion grace period in seconds, which is 0 if it is unscheduled or has terminated.
-fn grace(pod: &Value, asked: Option<i64>) -> i64 {
+fn grace_period_seconds(pod: &Value, asked: Option<i64>) -> i64 {
     let unbound = pod["spec"]["nodeName"].as_str().is_none_or(str::is_empty);
     let ended = matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed"));
     if unbound || ended {
@@ -190,18 +192,18 @@ fn grace(pod: &Value, asked: Option<i64>) -> i64 {
     if grace < 0 { 1 } else { grace }
 }
 
-fn quota_usage(pod: &Value) -> Amounts {
+fn quota_usage(pod: &Value) -> ResourceAmounts {
     if matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed")) {
-        return Amounts::new();
+        return ResourceAmounts::new();
     }
-    let mut used = Amounts::from([("pods".to_owned(), Amount::whole(1))]);
-    for (name, amount) in requests_of_pod(&pod["spec"], "requests") {
+    let mut used = ResourceAmounts::from([("pods".to_owned(), Amount::from_count(1))]);
+    for (name, amount) in effective_pod_resources(&pod["spec"], "requests") {
         used.insert(format!("requests.{name}"), amount);
         if matches!(name.as_str(), "cpu" | "memory" | "ephemeral-storage") {
             used.insert(name, amount);
         }
     }
-    for (name, amount) in requests_of_pod(&pod["spec"], "limits") {
+    for (name, amount) in effective_pod_resources(&pod["spec"], "limits") {
         used.insert(format!("limits.{name}"), amount);
     }
     used
@@ -212,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quality_follows_requests_and_limits() {
+    fn qos_class_follows_requests_and_limits() {
         let spec = |resources: Value| json!({"containers": [{"resources": resources}]});
         for (resources, expected) in [
             (json!({}), "BestEffort"),
@@ -227,7 +229,7 @@ mod tests {
                 "Burstable",
             ),
         ] {
-            assert_eq!(quality(&spec(resources.clone())), expected, "{resources}");
+            assert_eq!(qos_class(&spec(resources.clone())), expected, "{resources}");
         }
     }
 }

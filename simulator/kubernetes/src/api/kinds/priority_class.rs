@@ -4,8 +4,8 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
-use super::{Kind, fill};
-use crate::api::{Cause, Resource, metadata::fields};
+use super::{Kind, set_if_empty};
+use crate::api::{Resource, StatusCause, metadata::ensure_object};
 
 /// The built-in PriorityClass resource.
 pub static PRIORITY_CLASSES: Resource = Resource::built_in(&Kind {
@@ -15,17 +15,17 @@ pub static PRIORITY_CLASSES: Resource = Resource::built_in(&Kind {
     short_names: &[Borrowed("pc")],
     namespaced: false,
     generation: true,
-    default: |class| fill(fields(class), "preemptionPolicy", "PreemptLowerPriority"),
+    default: |class| set_if_empty(ensure_object(class), "preemptionPolicy", "PreemptLowerPriority"),
     validate_update,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 });
 
 /// Rejects a change of `value`, because existing pods have copied it as their priority.
-fn validate_update(class: &Value, live: &Value) -> Vec<Cause> {
+fn validate_update(class: &Value, live: &Value) -> Vec<StatusCause> {
     if class["value"] == live["value"] {
         return Vec::new();
     }
-    vec![Cause::forbidden("value", "may not be changed in an update.")]
+    vec![StatusCause::forbidden("value", "may not be changed in an update.")]
 }
 
 /// Returns the two system PriorityClasses that every cluster starts with.

@@ -5,12 +5,12 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Kind, fill, pod, workload};
+use super::{Kind, pod, set_if_empty, workload};
 use crate::{
     api::{
         Resource,
-        metadata::fields,
-        wire::table::{age, pairs},
+        metadata::ensure_object,
+        wire::table::{age, format_labels},
     },
     object::Meta,
 };
@@ -21,13 +21,13 @@ pub static REPLICA_SETS: Resource = Resource::built_in(&Kind {
     names: ["replicasets", "replicaset", "ReplicaSet"],
     short_names: &[Borrowed("rs")],
     default: |set| {
-        let spec = fields(&mut set["spec"]);
-        fill(spec, "replicas", 1);
-        pod::defaults::template(spec.entry("template").or_insert(Value::Null));
+        let spec = ensure_object(&mut set["spec"]);
+        set_if_empty(spec, "replicas", 1);
+        pod::defaults::set_template_defaults(spec.entry("template").or_insert(Value::Null));
     },
     begin: |set| set["status"] = json!({"replicas": 0}),
     validate: workload::validate,
-    validate_update: workload::check_selector_stays,
+    validate_update: workload::check_selector_unchanged,
     selectable: &["status.replicas"],
     columns: &[
         ("Name", 0),
@@ -39,19 +39,19 @@ pub static REPLICA_SETS: Resource = Resource::built_in(&Kind {
         ("Images", 1),
         ("Selector", 1),
     ],
-    cells,
-    ..workload::USUAL
+    cells: table_cells,
+    ..workload::KIND_DEFAULTS
 });
 
-fn cells(now: Timestamp, set: &Value) -> Vec<Value> {
+fn table_cells(now: Timestamp, set: &Value) -> Vec<Value> {
     let mut cells = vec![
         set.name().into(),
-        workload::number(&set["spec"]["replicas"]),
-        workload::number(&set["status"]["replicas"]),
-        workload::number(&set["status"]["readyReplicas"]),
-        age::of(now, set),
+        workload::count_cell(&set["spec"]["replicas"]),
+        workload::count_cell(&set["status"]["replicas"]),
+        workload::count_cell(&set["status"]["readyReplicas"]),
+        age::age_cell(now, set),
     ];
-    cells.extend(workload::containers(set));
-    cells.push(pairs(&set["spec"]["selector"]["matchLabels"]).into());
+    cells.extend(workload::container_cells(set));
+    cells.push(format_labels(&set["spec"]["selector"]["matchLabels"]).into());
     cells
 }

@@ -5,7 +5,7 @@ use std::borrow::Cow::Borrowed;
 use serde_json::{Value, json};
 
 use super::Kind;
-use crate::api::{Cause, Resource, admission::usage};
+use crate::api::{Resource, StatusCause, admission::usage};
 
 /// The built-in ResourceQuota resource.
 pub static RESOURCE_QUOTAS: Resource = Resource::built_in(&Kind {
@@ -16,18 +16,18 @@ pub static RESOURCE_QUOTAS: Resource = Resource::built_in(&Kind {
     returns_deleted: true,
     begin: |quota| quota["status"] = json!({}),
     validate,
-    uses: |_| usage::one("resourcequotas"),
-    ..Kind::USUAL
+    uses: |_| usage::unit_usage("resourcequotas"),
+    ..Kind::DEFAULTS
 });
 
 /// Rejects quotas with `scopes` or `scopeSelector`, which the simulator does not model.
-fn validate(quota: &Value) -> Vec<Cause> {
+fn validate(quota: &Value) -> Vec<StatusCause> {
     let scopes = ["scopes", "scopeSelector"].into_iter();
     scopes
         .filter(|field| !quota["spec"][*field].is_null())
         .map(|field| {
             let message = "not modelled: a quota with a scope";
-            Cause::new("FieldValueNotSupported", format!("spec.{field}"), message)
+            StatusCause::new("FieldValueNotSupported", format!("spec.{field}"), message)
         })
         .collect()
 }

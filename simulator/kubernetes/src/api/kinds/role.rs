@@ -13,7 +13,7 @@ use crate::{
 pub static ROLES: Resource = Resource::built_in(&Kind {
     id: "roles.rbac.authorization.k8s.io",
     names: ["roles", "role", "Role"],
-    ..EITHER
+    ..ROLE_KIND_DEFAULTS
 });
 
 /// The built-in ClusterRole resource.
@@ -21,19 +21,19 @@ pub static CLUSTER_ROLES: Resource = Resource::built_in(&Kind {
     id: "clusterroles.rbac.authorization.k8s.io",
     names: ["clusterroles", "clusterrole", "ClusterRole"],
     namespaced: false,
-    ..EITHER
+    ..ROLE_KIND_DEFAULTS
 });
 
-const EITHER: Kind = Kind {
+const ROLE_KIND_DEFAULTS: Kind = Kind {
     api: ("rbac.authorization.k8s.io", "v1"),
     created_by_update: true,
-    check_name: names::path_segment,
+    check_name: names::check_path_segment,
     columns: &[("Name", 0), ("Created At", 0)],
-    cells,
-    ..Kind::USUAL
+    cells: table_cells,
+    ..Kind::DEFAULTS
 };
 
-pub(super) fn cells(_: Timestamp, object: &Value) -> Vec<Value> {
+pub(super) fn table_cells(_: Timestamp, object: &Value) -> Vec<Value> {
     let created = object.text("/metadata/creationTimestamp");
     vec![object.name().into(), created.into()]
 }

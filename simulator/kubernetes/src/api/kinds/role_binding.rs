@@ -3,11 +3,11 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, each, fill, items, part};
+use super::{Kind, array_items, list_objects_mut, object_field_mut, set_if_empty};
 use crate::{
     api::{
         Resource,
-        metadata::fields,
+        metadata::ensure_object,
         names,
         wire::table::{age, text_or},
     },
@@ -18,7 +18,7 @@ use crate::{
 pub static ROLE_BINDINGS: Resource = Resource::built_in(&Kind {
     id: "rolebindings.rbac.authorization.k8s.io",
     names: ["rolebindings", "rolebinding", "RoleBinding"],
-    ..EITHER
+    ..BINDING_KIND_DEFAULTS
 });
 
 /// The built-in ClusterRoleBinding resource.
@@ -26,16 +26,16 @@ pub static CLUSTER_ROLE_BINDINGS: Resource = Resource::built_in(&Kind {
     id: "clusterrolebindings.rbac.authorization.k8s.io",
     names: ["clusterrolebindings", "clusterrolebinding", "ClusterRoleBinding"],
     namespaced: false,
-    ..EITHER
+    ..BINDING_KIND_DEFAULTS
 });
 
-const RBAC: &str = "rbac.authorization.k8s.io";
+const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
 
-const EITHER: Kind = Kind {
-    api: (RBAC, "v1"),
+const BINDING_KIND_DEFAULTS: Kind = Kind {
+    api: (RBAC_GROUP, "v1"),
     created_by_update: true,
-    check_name: names::path_segment,
-    default,
+    check_name: names::check_path_segment,
+    default: set_defaults,
     columns: &[
         ("Name", 0),
         ("Role", 0),
@@ -44,26 +44,26 @@ const EITHER: Kind = Kind {
         ("Groups", 1),
         ("ServiceAccounts", 1),
     ],
-    cells,
-    ..Kind::USUAL
+    cells: table_cells,
+    ..Kind::DEFAULTS
 };
 
-fn default(binding: &mut Value) {
-    let binding = fields(binding);
-    if let Some(role) = part(binding, "roleRef") {
-        fill(role, "apiGroup", RBAC);
+fn set_defaults(binding: &mut Value) {
+    let binding = ensure_object(binding);
+    if let Some(role) = object_field_mut(binding, "roleRef") {
+        set_if_empty(role, "apiGroup", RBAC_GROUP);
     }
-    for subject in each(binding, "subjects") {
+    for subject in list_objects_mut(binding, "subjects") {
         if subject.get("kind").is_some_and(|kind| kind != "ServiceAccount") {
-            fill(subject, "apiGroup", RBAC);
+            set_if_empty(subject, "apiGroup", RBAC_GROUP);
         }
     }
 }
 
-fn cells(now: Timestamp, binding: &Value) -> Vec<Value> {
+fn table_cells(now: Timestamp, binding: &Value) -> Vec<Value> {
     let role = &binding["roleRef"];
     let subjects = |kind: &str| {
-        let named: Vec<String> = items(&binding["subjects"])
+        let named: Vec<String> = array_items(&binding["subjects"])
             .filter(|subject| subject["kind"] == kind)
             .map(|subject| match (kind, subject["namespace"].as_str()) {
                 ("ServiceAccount", Some(space)) => {
@@ -77,7 +77,7 @@ fn cells(now: Timestamp, binding: &Value) -> Vec<Value> {
     vec![
         binding.name().into(),
         format!("{}/{}", text_or(&role["kind"], ""), text_or(&role["name"], "")).into(),
-        age::of(now, binding),
+        age::age_cell(now, binding),
         subjects("User"),
         subjects("Group"),
         subjects("ServiceAccount"),

@@ -4,12 +4,12 @@
 
 use serde_json::{Map, Value};
 
-use super::{Kind, data, fill};
+use super::{Kind, data, set_if_empty};
 use crate::{
     api::{
-        Cause, Resource,
+        Resource, StatusCause,
         admission::usage,
-        metadata::fields,
+        metadata::ensure_object,
         wire::table::{age, text_or},
     },
     object::Meta,
@@ -19,48 +19,48 @@ use crate::{
 pub static SECRETS: Resource = Resource::built_in(&Kind {
     id: "secrets",
     names: ["secrets", "secret", "Secret"],
-    default,
+    default: set_defaults,
     validate,
     validate_update,
-    uses: |_| usage::one("secrets"),
+    uses: |_| usage::unit_usage("secrets"),
     selectable: &["type"],
     columns: &[("Name", 0), ("Type", 0), ("Data", 0), ("Age", 0)],
     cells: |now, secret| {
         vec![
             secret.name().into(),
             text_or(&secret["type"], "").into(),
-            data::count(&secret["data"]).into(),
-            age::of(now, secret),
+            data::entry_count(&secret["data"]).into(),
+            age::age_cell(now, secret),
         ]
     },
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 });
 
-const ACCOUNT: &str = "kubernetes.io/service-account.name";
+const SERVICE_ACCOUNT_ANNOTATION: &str = "kubernetes.io/service-account.name";
 
-fn default(secret: &mut Value) {
-    let secret = fields(secret);
-    fill(secret, "type", "Opaque");
+fn set_defaults(secret: &mut Value) {
+    let secret = ensure_object(secret);
+    set_if_empty(secret, "type", "Opaque");
     if let Some(Value::Object(texts)) = secret.remove("stringData") {
         let data = secret.entry("data").or_insert_with(|| Map::new().into());
         for (key, text) in texts {
-            let encoded = data::base64(text.as_str().unwrap_or_default().as_bytes());
-            fields(data).insert(key, encoded.into());
+            let encoded = data::encode_base64(text.as_str().unwrap_or_default().as_bytes());
+            ensure_object(data).insert(key, encoded.into());
         }
     }
 }
 
-fn validate(secret: &Value) -> Vec<Cause> {
+fn validate(secret: &Value) -> Vec<StatusCause> {
     let mut causes = Vec::new();
     data::check_keys(secret, "data", &mut causes);
     data::check_size(data::decoded_size(&secret["data"]), "data", &mut causes);
-    causes.extend(check_type(secret));
+    causes.extend(check_required_keys(secret));
     causes
 }
 
-fn check_type(secret: &Value) -> Vec<Cause> {
+fn check_required_keys(secret: &Value) -> Vec<StatusCause> {
     let missing = |key: &&str| secret["data"].get(*key).is_none();
-    let required = |key: &str| Cause::required(format!("data[{key}]"), "");
+    let required = |key: &str| StatusCause::required(format!("data[{key}]"), "");
     let all =
         |keys: &[&str]| keys.iter().filter(|key| missing(key)).map(|key| required(key)).collect();
     match secret["type"].as_str().unwrap_or_default() {
@@ -70,32 +70,33 @@ fn check_type(secret: &Value) -> Vec<Cause> {
             let keys = ["username", "password"];
             if keys.iter().all(missing) { all(&keys) } else { Vec::new() }
         }
-        "kubernetes.io/dockercfg" => docker_config(secret, ".dockercfg"),
-        "kubernetes.io/dockerconfigjson" => docker_config(secret, ".dockerconfigjson"),
+        "kubernetes.io/dockercfg" => check_docker_config(secret, ".dockercfg"),
+        "kubernetes.io/dockerconfigjson" => check_docker_config(secret, ".dockerconfigjson"),
         "kubernetes.io/service-account-token" => {
-            let account = secret["metadata"]["annotations"][ACCOUNT].as_str();
-            let at = format!("metadata.annotations[{ACCOUNT}]");
+            let account = secret["metadata"]["annotations"][SERVICE_ACCOUNT_ANNOTATION].as_str();
+            let at = format!("metadata.annotations[{SERVICE_ACCOUNT_ANNOTATION}]");
             let named = account.is_some_and(|account| !account.is_empty());
-            (!named).then(|| Cause::required(at, "")).into_iter().collect()
+            (!named).then(|| StatusCause::required(at, "")).into_iter().collect()
         }
         _ => Vec::new(),
     }
 }
 
 /// Checks that the registry credentials under `key` exist and are a JSON object.
-fn docker_config(secret: &Value, key: &str) -> Vec<Cause> {
+fn check_docker_config(secret: &Value, key: &str) -> Vec<StatusCause> {
     let at = format!("data[{key}]");
     let Some(config) = secret["data"].get(key) else {
-        return vec![Cause::required(at, "")];
+        return vec![StatusCause::required(at, "")];
     };
     let config: Result<Option<Map<String, Value>>, _> =
-        serde_json::from_slice(&data::bytes(config).unwrap_or_default());
-    let cause = |why| Cause::invalid(at, "\"<secret contents redacted>\"", why);
+        serde_json::from_slice(&data::decode_base64(config).unwrap_or_default());
+    let cause = |why| StatusCause::invalid(at, "\"<secret contents redacted>\"", why);
     config.err().map(cause).into_iter().collect()
 }
 
-fn validate_update(secret: &Value, live: &Value) -> Vec<Cause> {
+fn validate_update(secret: &Value, live: &Value) -> Vec<StatusCause> {
     let same = secret["type"] == live["type"];
-    let other = (!same).then(|| Cause::invalid("type", &secret["type"], "field is immutable"));
+    let other =
+        (!same).then(|| StatusCause::invalid("type", &secret["type"], "field is immutable"));
     other.into_iter().chain(data::check_immutable(secret, live)).collect()
 }

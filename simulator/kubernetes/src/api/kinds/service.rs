@@ -8,15 +8,15 @@ use jiff::Timestamp;
 use rand::{Rng, rngs::SmallRng};
 use serde_json::{Value, json};
 
-use super::{Kind, each, fill, items};
+use super::{Kind, array_items, list_objects_mut, set_if_empty};
 use crate::{
     api::{
-        ApiServer, Cause, Resource,
-        admission::usage::Amounts,
-        metadata::fields,
+        ApiServer, Resource, StatusCause,
+        admission::usage::ResourceAmounts,
+        metadata::ensure_object,
         names,
         quantity::Amount,
-        wire::table::{age, joined, pairs, text_or},
+        wire::table::{age, format_labels, join_or, text_or},
     },
     object::Meta,
 };
@@ -32,14 +32,14 @@ pub static SERVICES: Resource = Resource::built_in(&Kind {
     created_by_update: true,
     unmodelled: &["proxy"],
     folder: "services/specs",
-    check_name: names::label_1035,
-    default,
+    check_name: names::check_dns_1035_label,
+    default: set_defaults,
     begin: |service| service["status"] = json!({"loadBalancer": {}}),
     keep: keep_allocated,
     validate,
     validate_update,
-    allocate: addresses,
-    uses,
+    allocate: allocate_addresses,
+    uses: quota_usage,
     selectable: &["spec.clusterIP", "spec.type"],
     columns: &[
         ("Name", 0),
@@ -50,30 +50,30 @@ pub static SERVICES: Resource = Resource::built_in(&Kind {
         ("Age", 0),
         ("Selector", 1),
     ],
-    cells,
-    ..Kind::USUAL
+    cells: table_cells,
+    ..Kind::DEFAULTS
 });
 
-const TYPES: [&str; 4] = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
+const SERVICE_TYPES: [&str; 4] = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
 const NODE_PORTS: std::ops::Range<i64> = 30000..32768;
-const RANGE: &str = "must be between 1 and 65535, inclusive";
+const PORT_RANGE_MESSAGE: &str = "must be between 1 and 65535, inclusive";
 
-fn default(service: &mut Value) {
-    let spec = fields(&mut service["spec"]);
-    fill(spec, "type", "ClusterIP");
-    fill(spec, "sessionAffinity", "None");
+fn set_defaults(service: &mut Value) {
+    let spec = ensure_object(&mut service["spec"]);
+    set_if_empty(spec, "type", "ClusterIP");
+    set_if_empty(spec, "sessionAffinity", "None");
     if spec["type"] != "ExternalName" {
-        fill(spec, "internalTrafficPolicy", "Cluster");
+        set_if_empty(spec, "internalTrafficPolicy", "Cluster");
     }
     let published = ["NodePort", "LoadBalancer"].iter().any(|kind| spec["type"] == *kind);
     if published {
-        fill(spec, "externalTrafficPolicy", "Cluster");
+        set_if_empty(spec, "externalTrafficPolicy", "Cluster");
     }
     if spec["type"] == "LoadBalancer" {
-        fill(spec, "allocateLoadBalancerNodePorts", true);
+        set_if_empty(spec, "allocateLoadBalancerNodePorts", true);
     }
-    for port in each(spec, "ports") {
-        fill(port, "protocol", "TCP");
+    for port in list_objects_mut(spec, "ports") {
+        set_if_empty(port, "protocol", "TCP");
         let number = port.get("port").cloned().unwrap_or_default();
         let unset = port.get("targetPort").is_none_or(|target| *target == 0 || *target == "");
         if unset && !number.is_null() {
@@ -86,21 +86,22 @@ fn default(service: &mut Value) {
 fn keep_allocated(service: &mut Value, live: &Value) {
     drop_type_dependent_fields(&mut service["spec"], &live["spec"]);
     let has_node_ports = has_node_ports(&service["spec"]);
-    let spec = fields(&mut service["spec"]);
+    let spec = ensure_object(&mut service["spec"]);
     if spec.get("type").is_some_and(|kind| *kind == "ExternalName") {
         return;
     }
     for field in ["clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"] {
         if let Some(value) = live["spec"].get(field) {
-            fill(spec, field, value.clone());
+            set_if_empty(spec, field, value.clone());
         }
     }
     if !has_node_ports {
         return;
     }
-    for port in each(spec, "ports") {
+    for port in list_objects_mut(spec, "ports") {
         let same = |old: &&Value| old.get("port") == port.get("port");
-        let before = items(&live["spec"]["ports"]).find(same).and_then(|old| old.get("nodePort"));
+        let before =
+            array_items(&live["spec"]["ports"]).find(same).and_then(|old| old.get("nodePort"));
         if let Some(number) = before.cloned() {
             port.entry("nodePort").or_insert(number);
         }
@@ -115,7 +116,7 @@ fn has_node_ports(spec: &Value) -> bool {
 fn drop_type_dependent_fields(spec: &mut Value, live: &Value) {
     let loses_balancer = live["type"] == "LoadBalancer" && spec["type"] != "LoadBalancer";
     let loses_node_ports = has_node_ports(live) && !has_node_ports(spec);
-    let spec = fields(spec);
+    let spec = ensure_object(spec);
     for (field, is_lost) in [
         ("allocateLoadBalancerNodePorts", loses_balancer),
         ("loadBalancerClass", loses_balancer),
@@ -125,19 +126,19 @@ fn drop_type_dependent_fields(spec: &mut Value, live: &Value) {
             spec.remove(field);
         }
     }
-    for port in each(spec, "ports").filter(|_| loses_node_ports) {
-        if items(&live["ports"]).any(|old| old.get("nodePort") == port.get("nodePort")) {
+    for port in list_objects_mut(spec, "ports").filter(|_| loses_node_ports) {
+        if array_items(&live["ports"]).any(|old| old.get("nodePort") == port.get("nodePort")) {
             port.remove("nodePort");
         }
     }
 }
 
 /// Allocates a cluster IP and node ports to a Service that has none. Returns the validation errors.
-fn addresses(api: &mut ApiServer, service: &mut Value) -> Vec<Cause> {
+fn allocate_addresses(api: &mut ApiServer, service: &mut Value) -> Vec<StatusCause> {
     let services: Vec<_> = api.list(&SERVICES, None);
     let own = service["metadata"]["uid"].clone();
     let others = || services.iter().filter(|other| other["metadata"]["uid"] != own);
-    let spec = fields(&mut service["spec"]);
+    let spec = ensure_object(&mut service["spec"]);
     if spec["type"] == "ExternalName" {
         for field in ["clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"] {
             spec.remove(field);
@@ -149,8 +150,8 @@ fn addresses(api: &mut ApiServer, service: &mut Value) -> Vec<Cause> {
     let wanted = spec.get("clusterIP").and_then(Value::as_str).unwrap_or_default().to_owned();
     let given = match wanted.as_str() {
         "None" => wanted,
-        "" => free_address(&mut api.rng, &taken),
-        wanted => match refuse_address(wanted, &taken) {
+        "" => pick_free_ip(&mut api.rng, &taken),
+        wanted => match check_requested_ip(wanted, &taken) {
             Some(cause) => return vec![cause],
             None => wanted.to_owned(),
         },
@@ -168,12 +169,12 @@ fn addresses(api: &mut ApiServer, service: &mut Value) -> Vec<Cause> {
     spec.entry("ipFamilyPolicy").or_insert_with(|| policy.into());
     if ["NodePort", "LoadBalancer"].iter().any(|kind| spec["type"] == *kind) {
         let mut taken: BTreeSet<i64> = others()
-            .flat_map(|other| items(&other["spec"]["ports"]))
+            .flat_map(|other| array_items(&other["spec"]["ports"]))
             .filter_map(|port| port["nodePort"].as_i64())
             .collect();
-        for port in each(spec, "ports") {
+        for port in list_objects_mut(spec, "ports") {
             if port.get("nodePort").is_none_or(|number| *number == 0) {
-                let number = free_port(&mut api.rng, &taken);
+                let number = pick_free_node_port(&mut api.rng, &taken);
                 taken.insert(number);
                 port.insert("nodePort".to_owned(), number.into());
             }
@@ -182,7 +183,7 @@ fn addresses(api: &mut ApiServer, service: &mut Value) -> Vec<Cause> {
     Vec::new()
 }
 
-fn free_address(rng: &mut SmallRng, taken: &BTreeSet<&str>) -> String {
+fn pick_free_ip(rng: &mut SmallRng, taken: &BTreeSet<&str>) -> String {
     loop {
         // 10.96.0.0/16. The lowest addresses are reserved for Services that request a specific IP.
         let host: u16 = rng.random_range(256..u16::MAX);
@@ -193,14 +194,14 @@ fn free_address(rng: &mut SmallRng, taken: &BTreeSet<&str>) -> String {
     }
 }
 
-fn refuse_address(wanted: &str, taken: &BTreeSet<&str>) -> Option<Cause> {
+fn check_requested_ip(wanted: &str, taken: &BTreeSet<&str>) -> Option<StatusCause> {
     let refuse = |why: &str| {
         let why = format!("failed to allocate IP {wanted}: {why}");
-        Some(Cause::invalid("spec.clusterIPs", json!([wanted]), why))
+        Some(StatusCause::invalid("spec.clusterIPs", json!([wanted]), why))
     };
     let Ok(ip) = wanted.parse::<std::net::Ipv4Addr>() else {
         let why = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)";
-        return Some(Cause::invalid("spec.clusterIPs[0]", format!("{wanted:?}"), why));
+        return Some(StatusCause::invalid("spec.clusterIPs[0]", format!("{wanted:?}"), why));
     };
     if ip.octets()[..2] != [10, 96] {
         return refuse("the provided network does not match the current range");
@@ -211,7 +212,7 @@ fn refuse_address(wanted: &str, taken: &BTreeSet<&str>) -> Option<Cause> {
     None
 }
 
-fn free_port(rng: &mut SmallRng, taken: &BTreeSet<i64>) -> i64 {
+fn pick_free_node_port(rng: &mut SmallRng, taken: &BTreeSet<i64>) -> i64 {
     loop {
         let port = rng.random_range(NODE_PORTS);
         if !taken.contains(&port) {
@@ -220,14 +221,14 @@ fn free_port(rng: &mut SmallRng, taken: &BTreeSet<i64>) -> i64 {
     }
 }
 
-fn validate(service: &Value) -> Vec<Cause> {
+fn validate(service: &Value) -> Vec<StatusCause> {
     let spec = &service["spec"];
     let kind = spec["type"].as_str().unwrap_or_default();
     let mut causes = Vec::new();
-    let ports: Vec<&Value> = items(&spec["ports"]).collect();
+    let ports: Vec<&Value> = array_items(&spec["ports"]).collect();
     let headless = spec["clusterIP"] == "None";
     if ports.is_empty() && !headless && kind != "ExternalName" {
-        causes.push(Cause::required("spec.ports", ""));
+        causes.push(StatusCause::required("spec.ports", ""));
     }
     let mut seen = BTreeSet::new();
     for (index, port) in ports.iter().enumerate() {
@@ -235,29 +236,31 @@ fn validate(service: &Value) -> Vec<Cause> {
         check_port(port, &at, ports.len() > 1, &mut causes);
         let name = port["name"].as_str().unwrap_or_default();
         if !name.is_empty() && !seen.insert(name) {
-            causes.push(Cause::duplicate(format!("{at}.name"), format!("{name:?}")));
+            causes.push(StatusCause::duplicate(format!("{at}.name"), format!("{name:?}")));
         }
     }
     let affinity = spec["sessionAffinity"].as_str().unwrap_or_default();
     if !["ClientIP", "None"].contains(&affinity) {
         let known = ["ClientIP", "None"];
-        causes.push(Cause::unsupported("spec.sessionAffinity", affinity, &known));
+        causes.push(StatusCause::unsupported("spec.sessionAffinity", affinity, &known));
     }
-    if !TYPES.contains(&kind) {
-        causes.push(Cause::unsupported("spec.type", kind, &TYPES));
+    if !SERVICE_TYPES.contains(&kind) {
+        causes.push(StatusCause::unsupported("spec.type", kind, &SERVICE_TYPES));
     }
     if kind == "ExternalName" && spec["externalName"].as_str().is_none_or(str::is_empty) {
-        causes.push(Cause::required("spec.externalName", ""));
+        causes.push(StatusCause::required("spec.externalName", ""));
     }
     causes
 }
 
-fn check_port(port: &Value, at: &str, named: bool, causes: &mut Vec<Cause>) {
+fn check_port(port: &Value, at: &str, named: bool, causes: &mut Vec<StatusCause>) {
     let name = port["name"].as_str().unwrap_or_default();
     if name.is_empty() && named {
-        causes.push(Cause::required(format!("{at}.name"), ""));
-    } else if let Some(wrong) = Some(name).filter(|name| !name.is_empty()).and_then(names::label) {
-        causes.push(Cause::invalid(format!("{at}.name"), format!("{name:?}"), wrong));
+        causes.push(StatusCause::required(format!("{at}.name"), ""));
+    } else if let Some(wrong) =
+        Some(name).filter(|name| !name.is_empty()).and_then(names::check_dns_label)
+    {
+        causes.push(StatusCause::invalid(format!("{at}.name"), format!("{name:?}"), wrong));
     }
     for field in ["port", "targetPort"] {
         let number = match &port[field] {
@@ -265,12 +268,12 @@ fn check_port(port: &Value, at: &str, named: bool, causes: &mut Vec<Cause>) {
             value => value.as_i64(),
         };
         if let Some(number) = number.filter(|number| !(1..=65535).contains(number)) {
-            causes.push(Cause::invalid(format!("{at}.{field}"), number, RANGE));
+            causes.push(StatusCause::invalid(format!("{at}.{field}"), number, PORT_RANGE_MESSAGE));
         }
     }
 }
 
-fn validate_update(service: &Value, live: &Value) -> Vec<Cause> {
+fn validate_update(service: &Value, live: &Value) -> Vec<StatusCause> {
     let address =
         |object: &Value| object["spec"]["clusterIP"].as_str().unwrap_or_default().to_owned();
     let (new, old) = (address(service), address(live));
@@ -278,27 +281,27 @@ fn validate_update(service: &Value, live: &Value) -> Vec<Cause> {
     if external || old.is_empty() || new == old {
         return Vec::new();
     }
-    vec![Cause::invalid("spec.clusterIPs[0]", json!([new]), "may not change once set")]
+    vec![StatusCause::invalid("spec.clusterIPs[0]", json!([new]), "may not change once set")]
 }
 
-fn uses(service: &Value) -> Amounts {
+fn quota_usage(service: &Value) -> ResourceAmounts {
     let spec = &service["spec"];
     let ports = spec["ports"].as_array().map_or(0, Vec::len);
-    let ports = Amount::whole(ports);
-    let mut used = Amounts::from([("services".to_owned(), Amount::whole(1))]);
+    let ports = Amount::from_count(ports);
+    let mut used = ResourceAmounts::from([("services".to_owned(), Amount::from_count(1))]);
     if matches!(spec["type"].as_str(), Some("NodePort" | "LoadBalancer")) {
         used.insert("services.nodeports".to_owned(), ports);
     }
     if spec["type"] == "LoadBalancer" {
-        used.insert("services.loadbalancers".to_owned(), Amount::whole(1));
+        used.insert("services.loadbalancers".to_owned(), Amount::from_count(1));
     }
     used
 }
 
-fn cells(now: Timestamp, service: &Value) -> Vec<Value> {
+fn table_cells(now: Timestamp, service: &Value) -> Vec<Value> {
     let spec = &service["spec"];
     let kind = text_or(&spec["type"], "ClusterIP");
-    let ports: Vec<String> = items(&spec["ports"])
+    let ports: Vec<String> = array_items(&spec["ports"])
         .map(|port| {
             let number = &port["port"];
             let protocol = text_or(&port["protocol"], "TCP");
@@ -308,11 +311,11 @@ fn cells(now: Timestamp, service: &Value) -> Vec<Value> {
             }
         })
         .collect();
-    let given = joined(items(&spec["externalIPs"]).filter_map(Value::as_str), "");
+    let given = join_or(array_items(&spec["externalIPs"]).filter_map(Value::as_str), "");
     let external = match (kind, given.as_str()) {
         ("ExternalName", _) => text_or(&spec["externalName"], "<none>").to_owned(),
-        ("LoadBalancer", "") => joined(
-            items(&service["status"]["loadBalancer"]["ingress"])
+        ("LoadBalancer", "") => join_or(
+            array_items(&service["status"]["loadBalancer"]["ingress"])
                 .filter_map(|ingress| ingress["ip"].as_str()),
             "<pending>",
         ),
@@ -324,9 +327,9 @@ fn cells(now: Timestamp, service: &Value) -> Vec<Value> {
         kind.into(),
         text_or(&spec["clusterIP"], "<none>").into(),
         external.into(),
-        joined(ports.iter().map(String::as_str), "<none>").into(),
-        age::of(now, service),
-        pairs(&spec["selector"]).into(),
+        join_or(ports.iter().map(String::as_str), "<none>").into(),
+        age::age_cell(now, service),
+        format_labels(&spec["selector"]).into(),
     ]
 }
 

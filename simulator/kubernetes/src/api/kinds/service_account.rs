@@ -2,7 +2,7 @@
 
 use std::borrow::Cow::Borrowed;
 
-use super::{Kind, items};
+use super::{Kind, array_items};
 use crate::{
     api::{Resource, wire::table::age},
     object::Meta,
@@ -17,8 +17,8 @@ pub static SERVICE_ACCOUNTS: Resource = Resource::built_in(&Kind {
     unmodelled: &["token"],
     columns: &[("Name", 0), ("Secrets", 0), ("Age", 0)],
     cells: |now, account| {
-        let secrets = items(&account["secrets"]).count();
-        vec![account.name().into(), secrets.into(), age::of(now, account)]
+        let secrets = array_items(&account["secrets"]).count();
+        vec![account.name().into(), secrets.into(), age::age_cell(now, account)]
     },
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 });

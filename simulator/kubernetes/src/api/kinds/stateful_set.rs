@@ -5,11 +5,11 @@ use std::borrow::Cow::Borrowed;
 use serde_json::{Value, json};
 
 use super::{
-    Kind, each, fill, items, part, pod, warnings,
-    workload::{self, NOT_NEGATIVE},
+    Kind, array_items, list_objects_mut, object_field_mut, pod, set_if_empty, warnings,
+    workload::{self, NON_NEGATIVE_MESSAGE},
 };
 use crate::{
-    api::{Cause, Resource, metadata::fields, names, wire::table::age},
+    api::{Resource, StatusCause, metadata::ensure_object, names, wire::table::age},
     object::Meta,
 };
 
@@ -18,25 +18,25 @@ pub static STATEFUL_SETS: Resource = Resource::built_in(&Kind {
     id: "statefulsets.apps",
     names: ["statefulsets", "statefulset", "StatefulSet"],
     short_names: &[Borrowed("sts")],
-    check_name: names::label,
-    default,
+    check_name: names::check_dns_label,
+    default: set_defaults,
     begin: |set| set["status"] = json!({"replicas": 0, "availableReplicas": 0}),
     validate,
     validate_status: |set| validate_status(&set["status"]),
     validate_update,
-    warn: warnings::of_stateful_set,
+    warn: warnings::for_stateful_set,
     columns: &[("Name", 0), ("Ready", 0), ("Age", 0), ("Containers", 1), ("Images", 1)],
     cells: |now, set| {
-        let ready = workload::ready(set);
-        let mut cells = vec![set.name().into(), ready.into(), age::of(now, set)];
-        cells.extend(workload::containers(set));
+        let ready = workload::ready_cell(set);
+        let mut cells = vec![set.name().into(), ready.into(), age::age_cell(now, set)];
+        cells.extend(workload::container_cells(set));
         cells
     },
-    ..workload::USUAL
+    ..workload::KIND_DEFAULTS
 });
 
 /// Fields of a StatefulSet's spec that may change.
-const CHANGEABLE: [&str; 7] = [
+const MUTABLE_SPEC_FIELDS: [&str; 7] = [
     "replicas",
     "ordinals",
     "template",
@@ -46,46 +46,46 @@ const CHANGEABLE: [&str; 7] = [
     "minReadySeconds",
 ];
 
-fn default(set: &mut Value) {
-    let spec = fields(&mut set["spec"]);
-    fill(spec, "replicas", 1);
-    fill(spec, "revisionHistoryLimit", 10);
-    fill(spec, "podManagementPolicy", "OrderedReady");
-    let strategy = fields(spec.entry("updateStrategy").or_insert(Value::Null));
-    fill(strategy, "type", "RollingUpdate");
+fn set_defaults(set: &mut Value) {
+    let spec = ensure_object(&mut set["spec"]);
+    set_if_empty(spec, "replicas", 1);
+    set_if_empty(spec, "revisionHistoryLimit", 10);
+    set_if_empty(spec, "podManagementPolicy", "OrderedReady");
+    let strategy = ensure_object(spec.entry("updateStrategy").or_insert(Value::Null));
+    set_if_empty(strategy, "type", "RollingUpdate");
     if strategy["type"] == "RollingUpdate" {
-        let rolling = fields(strategy.entry("rollingUpdate").or_insert(Value::Null));
-        fill(rolling, "partition", 0);
+        let rolling = ensure_object(strategy.entry("rollingUpdate").or_insert(Value::Null));
+        set_if_empty(rolling, "partition", 0);
     }
     let retention = spec.entry("persistentVolumeClaimRetentionPolicy").or_insert(Value::Null);
     for when in ["whenDeleted", "whenScaled"] {
-        fill(fields(retention), when, "Retain");
+        set_if_empty(ensure_object(retention), when, "Retain");
     }
-    pod::defaults::template(spec.entry("template").or_insert(Value::Null));
-    for claim in each(spec, "volumeClaimTemplates") {
-        fill(claim, "apiVersion", "v1");
-        fill(claim, "kind", "PersistentVolumeClaim");
+    pod::defaults::set_template_defaults(spec.entry("template").or_insert(Value::Null));
+    for claim in list_objects_mut(spec, "volumeClaimTemplates") {
+        set_if_empty(claim, "apiVersion", "v1");
+        set_if_empty(claim, "kind", "PersistentVolumeClaim");
         claim.insert("status".to_owned(), json!({"phase": "Pending"}));
-        if let Some(spec) = part(claim, "spec") {
-            fill(spec, "volumeMode", "Filesystem");
+        if let Some(spec) = object_field_mut(claim, "spec") {
+            set_if_empty(spec, "volumeMode", "Filesystem");
         }
     }
 }
 
-fn validate(set: &Value) -> Vec<Cause> {
+fn validate(set: &Value) -> Vec<StatusCause> {
     let spec = &set["spec"];
     let mut causes = Vec::new();
     let policy = spec["podManagementPolicy"].as_str().unwrap_or_default();
     if !["OrderedReady", "Parallel"].contains(&policy) {
         let why = "must be 'OrderedReady' or 'Parallel'";
-        causes.push(Cause::invalid("spec.podManagementPolicy", format!("{policy:?}"), why));
+        causes.push(StatusCause::invalid("spec.podManagementPolicy", format!("{policy:?}"), why));
     }
     let strategy = &spec["updateStrategy"];
     if !["RollingUpdate", "OnDelete"].contains(&strategy["type"].as_str().unwrap_or_default()) {
         let rolling = &strategy["rollingUpdate"];
         let shown = format!("{{\"Type\":{},\"RollingUpdate\":{rolling}}}", strategy["type"]);
         let why = "must be 'RollingUpdate' or 'OnDelete'";
-        causes.push(Cause::invalid("spec.updateStrategy", shown, why));
+        causes.push(StatusCause::invalid("spec.updateStrategy", shown, why));
     }
     check_rolling_update(strategy, &mut causes);
     for when in ["whenDeleted", "whenScaled"] {
@@ -93,30 +93,30 @@ fn validate(set: &Value) -> Vec<Cause> {
         let policy = policy.as_str().unwrap_or_default();
         if !["Retain", "Delete"].contains(&policy) {
             let at = format!("spec.persistentVolumeClaimRetentionPolicy.{when}");
-            causes.push(Cause::unsupported(at, policy, &["Delete", "Retain"]));
+            causes.push(StatusCause::unsupported(at, policy, &["Delete", "Retain"]));
         }
     }
     workload::check_not_negative(spec, "replicas", &mut causes);
     workload::check_not_negative(spec, "minReadySeconds", &mut causes);
     if let Some(start) = spec["ordinals"]["start"].as_i64().filter(|start| *start < 0) {
-        causes.push(Cause::invalid("spec.ordinals.start", start, NOT_NEGATIVE));
+        causes.push(StatusCause::invalid("spec.ordinals.start", start, NON_NEGATIVE_MESSAGE));
     }
     let service = spec["serviceName"].as_str().unwrap_or_default();
-    if let Some(wrong) = names::label(service).filter(|_| !service.is_empty()) {
-        causes.push(Cause::invalid("spec.serviceName", format!("{service:?}"), wrong));
+    if let Some(wrong) = names::check_dns_label(service).filter(|_| !service.is_empty()) {
+        causes.push(StatusCause::invalid("spec.serviceName", format!("{service:?}"), wrong));
     }
     workload::check_selector(spec, "empty selector is invalid for statefulset", &mut causes);
-    workload::check_template(&as_its_pods_will_be(spec), &mut causes);
-    for (index, claim) in items(&spec["volumeClaimTemplates"]).enumerate() {
+    workload::check_template(&spec_for_template_validation(spec), &mut causes);
+    for (index, claim) in array_items(&spec["volumeClaimTemplates"]).enumerate() {
         if claim["metadata"]["name"].as_str().is_none_or(str::is_empty) {
             let at = format!("spec.volumeClaimTemplates[{index}].metadata.name");
-            causes.push(Cause::required(at, ""));
+            causes.push(StatusCause::required(at, ""));
         }
     }
     causes
 }
 
-fn check_rolling_update(strategy: &Value, causes: &mut Vec<Cause>) {
+fn check_rolling_update(strategy: &Value, causes: &mut Vec<StatusCause>) {
     let at = "spec.updateStrategy.rollingUpdate";
     let rolling = &strategy["rollingUpdate"];
     if rolling.is_object() && strategy["type"] == "OnDelete" {
@@ -125,22 +125,30 @@ fn check_rolling_update(strategy: &Value, causes: &mut Vec<Cause>) {
             rolling["partition"], rolling["maxUnavailable"]
         );
         let why = "only allowed for updateStrategy 'RollingUpdate'";
-        causes.push(Cause::invalid(at, shown, why));
+        causes.push(StatusCause::invalid(at, shown, why));
     }
     if let Some(partition) = rolling["partition"].as_i64().filter(|it| *it < 0) {
-        causes.push(Cause::invalid(format!("{at}.partition"), partition, NOT_NEGATIVE));
+        causes.push(StatusCause::invalid(
+            format!("{at}.partition"),
+            partition,
+            NON_NEGATIVE_MESSAGE,
+        ));
     }
 }
 
 /// Checks that no replica count is negative or exceeds `replicas`, and that `availableReplicas` does not exceed
 /// `readyReplicas`.
-fn validate_status(status: &Value) -> Vec<Cause> {
+fn validate_status(status: &Value) -> Vec<StatusCause> {
     let number = |field: &str| status[field].as_i64().unwrap_or(0);
     let mut causes = Vec::new();
     let counts =
         ["replicas", "readyReplicas", "currentReplicas", "updatedReplicas", "availableReplicas"];
     for field in counts.into_iter().filter(|field| number(field) < 0) {
-        causes.push(Cause::invalid(format!("status.{field}"), number(field), NOT_NEGATIVE));
+        causes.push(StatusCause::invalid(
+            format!("status.{field}"),
+            number(field),
+            NON_NEGATIVE_MESSAGE,
+        ));
     }
     for (field, limit) in [
         ("readyReplicas", "replicas"),
@@ -151,7 +159,7 @@ fn validate_status(status: &Value) -> Vec<Cause> {
     ] {
         if number(field) > number(limit) {
             let why = format!("cannot be greater than status.{limit}");
-            causes.push(Cause::invalid(format!("status.{field}"), number(field), why));
+            causes.push(StatusCause::invalid(format!("status.{field}"), number(field), why));
         }
     }
     causes
@@ -159,12 +167,12 @@ fn validate_status(status: &Value) -> Vec<Cause> {
 
 /// Returns the spec as used to validate its pod template: with a volume for each PVC template, and without `hostname`
 /// and `subdomain`, which the controller sets.
-fn as_its_pods_will_be(spec: &Value) -> Value {
+fn spec_for_template_validation(spec: &Value) -> Value {
     let mut spec = spec.clone();
-    let claims: Vec<Value> = items(&spec["volumeClaimTemplates"])
+    let claims: Vec<Value> = array_items(&spec["volumeClaimTemplates"])
         .map(|claim| claim["metadata"]["name"].clone())
         .collect();
-    let template = fields(&mut spec["template"]["spec"]);
+    let template = ensure_object(&mut spec["template"]["spec"]);
     template.remove("hostname");
     template.remove("subdomain");
     let volumes = template.entry("volumes").or_insert(Value::Null);
@@ -175,22 +183,22 @@ fn as_its_pods_will_be(spec: &Value) -> Value {
     spec
 }
 
-fn validate_update(set: &Value, live: &Value) -> Vec<Cause> {
+fn validate_update(set: &Value, live: &Value) -> Vec<StatusCause> {
     let fixed = |object: &Value| {
         let mut spec = object["spec"].as_object().cloned().unwrap_or_default();
-        spec.retain(|field, _| !CHANGEABLE.contains(&field.as_str()));
+        spec.retain(|field, _| !MUTABLE_SPEC_FIELDS.contains(&field.as_str()));
         spec
     };
     if fixed(set) == fixed(live) {
         return Vec::new();
     }
-    let (last, others) = CHANGEABLE.split_last().expect("there are changeable fields");
+    let (last, others) = MUTABLE_SPEC_FIELDS.split_last().expect("there are changeable fields");
     let others: Vec<String> = others.iter().map(|field| format!("'{field}'")).collect();
     let why = format!(
         "updates to statefulset spec for fields other than {} and '{last}' are forbidden",
         others.join(", ")
     );
-    vec![Cause::forbidden("spec", why)]
+    vec![StatusCause::forbidden("spec", why)]
 }
 
 #[cfg(test)]
@@ -210,7 +218,7 @@ mod tests {
                 }]},
             },
         }});
-        default(&mut set);
+        set_defaults(&mut set);
         assert_eq!(validate(&set), []);
         set["spec"]["volumeClaimTemplates"] = json!([]);
         assert_eq!(validate(&set).len(), 1);

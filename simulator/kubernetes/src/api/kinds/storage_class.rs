@@ -5,11 +5,11 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, fill};
+use super::{Kind, set_if_empty};
 use crate::{
     api::{
         Resource,
-        metadata::fields,
+        metadata::ensure_object,
         wire::table::{age, text_or},
     },
     object::Meta,
@@ -24,9 +24,9 @@ pub static STORAGE_CLASSES: Resource = Resource::built_in(&Kind {
     namespaced: false,
     returns_deleted: true,
     default: |class| {
-        let class = fields(class);
-        fill(class, "reclaimPolicy", "Delete");
-        fill(class, "volumeBindingMode", "Immediate");
+        let class = ensure_object(class);
+        set_if_empty(class, "reclaimPolicy", "Delete");
+        set_if_empty(class, "volumeBindingMode", "Immediate");
     },
     columns: &[
         ("Name", 0),
@@ -36,8 +36,8 @@ pub static STORAGE_CLASSES: Resource = Resource::built_in(&Kind {
         ("AllowVolumeExpansion", 0),
         ("Age", 0),
     ],
-    cells,
-    ..Kind::USUAL
+    cells: table_cells,
+    ..Kind::DEFAULTS
 });
 
 /// Whether this is the default StorageClass, which PVCs without a `storageClassName` get.
@@ -45,7 +45,7 @@ pub(super) fn is_default(class: &Value) -> bool {
     class["metadata"]["annotations"]["storageclass.kubernetes.io/is-default-class"] == "true"
 }
 
-fn cells(now: Timestamp, class: &Value) -> Vec<Value> {
+fn table_cells(now: Timestamp, class: &Value) -> Vec<Value> {
     let mut name = class.name().to_owned();
     if is_default(class) {
         name.push_str(" (default)");
@@ -56,6 +56,6 @@ fn cells(now: Timestamp, class: &Value) -> Vec<Value> {
         text_or(&class["reclaimPolicy"], "Delete").into(),
         text_or(&class["volumeBindingMode"], "Immediate").into(),
         class["allowVolumeExpansion"].as_bool().unwrap_or(false).into(),
-        age::of(now, class),
+        age::age_cell(now, class),
     ]
 }

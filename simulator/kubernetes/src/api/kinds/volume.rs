@@ -7,12 +7,12 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Kind, fill, items};
+use super::{Kind, array_items, set_if_empty};
 use crate::{
     api::{
         Resource,
-        metadata::{self, fields},
-        wire::table::{age, joined, text_or},
+        metadata::{self, ensure_object},
+        wire::table::{age, join_or, text_or},
     },
     object::Meta,
 };
@@ -26,12 +26,12 @@ pub static PERSISTENT_VOLUMES: Resource = Resource::built_in(&Kind {
     status: true,
     returns_deleted: true,
     default: |volume| {
-        let spec = fields(&mut volume["spec"]);
-        fill(spec, "volumeMode", "Filesystem");
-        fill(spec, "persistentVolumeReclaimPolicy", "Retain");
+        let spec = ensure_object(&mut volume["spec"]);
+        set_if_empty(spec, "volumeMode", "Filesystem");
+        set_if_empty(spec, "persistentVolumeReclaimPolicy", "Retain");
     },
     admit: |_, volume| {
-        protect(volume, "kubernetes.io/pv-protection");
+        add_finalizer(volume, "kubernetes.io/pv-protection");
         Ok(())
     },
     begin: |volume| volume["status"] = json!({"phase": "Pending"}),
@@ -48,22 +48,22 @@ pub static PERSISTENT_VOLUMES: Resource = Resource::built_in(&Kind {
         ("Age", 0),
         ("VolumeMode", 1),
     ],
-    cells,
-    ..Kind::USUAL
+    cells: table_cells,
+    ..Kind::DEFAULTS
 });
 
 /// Adds `finalizer` to the object unless it is already present.
-pub(super) fn protect(object: &mut Value, finalizer: &str) {
+pub(super) fn add_finalizer(object: &mut Value, finalizer: &str) {
     if object.finalizers().contains(&finalizer) {
         return;
     }
-    let held = metadata::of(object).entry("finalizers").or_insert_with(|| json!([]));
+    let held = metadata::metadata_mut(object).entry("finalizers").or_insert_with(|| json!([]));
     if let Value::Array(held) = held {
         held.push(finalizer.into());
     }
 }
 
-fn cells(now: Timestamp, volume: &Value) -> Vec<Value> {
+fn table_cells(now: Timestamp, volume: &Value) -> Vec<Value> {
     let spec = &volume["spec"];
     let claim = &spec["claimRef"];
     let claim = match (text_or(&claim["namespace"], ""), text_or(&claim["name"], "")) {
@@ -72,25 +72,25 @@ fn cells(now: Timestamp, volume: &Value) -> Vec<Value> {
     };
     vec![
         volume.name().into(),
-        size(&spec["capacity"]["storage"]).into(),
-        modes(&spec["accessModes"]).into(),
+        format_size(&spec["capacity"]["storage"]).into(),
+        format_access_modes(&spec["accessModes"]).into(),
         text_or(&spec["persistentVolumeReclaimPolicy"], "").into(),
-        phase(volume).into(),
+        displayed_phase(volume).into(),
         claim.into(),
         text_or(&spec["storageClassName"], "").into(),
         text_or(&spec["volumeAttributesClassName"], "<unset>").into(),
         text_or(&volume["status"]["reason"], "").into(),
-        age::of(now, volume),
+        age::age_cell(now, volume),
         text_or(&spec["volumeMode"], "<unset>").into(),
     ]
 }
 
-pub(super) fn phase(object: &Value) -> &str {
+pub(super) fn displayed_phase(object: &Value) -> &str {
     let phase = text_or(&object["status"]["phase"], "");
     if object.is_terminating() { "Terminating" } else { phase }
 }
 
-pub(super) fn size(value: &Value) -> String {
+pub(super) fn format_size(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         Value::Null => String::new(),
@@ -99,7 +99,7 @@ pub(super) fn size(value: &Value) -> String {
 }
 
 /// Formats access modes as kubectl abbreviates them, such as `RWO`.
-pub(super) fn modes(value: &Value) -> String {
+pub(super) fn format_access_modes(value: &Value) -> String {
     let short = |mode| match mode {
         "ReadWriteOnce" => "RWO",
         "ReadOnlyMany" => "ROX",
@@ -107,5 +107,5 @@ pub(super) fn modes(value: &Value) -> String {
         "ReadWriteOncePod" => "RWOP",
         other => other,
     };
-    joined(items(value).filter_map(Value::as_str).map(short), "")
+    join_or(array_items(value).filter_map(Value::as_str).map(short), "")
 }

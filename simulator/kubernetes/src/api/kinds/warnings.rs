@@ -7,31 +7,31 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::items;
+use super::array_items;
 use crate::{
     api::{
         names,
-        quantity::{Amount, THOUSANDTH, nanos},
+        quantity::{Amount, NANOS_PER_MILLI, parse_nanos},
     },
     object::Meta,
 };
 
-pub(super) fn of_pod(pod: &Value) -> Vec<String> {
-    let wrong = names::label(pod.name()).map(|why| {
+pub(super) fn for_pod(pod: &Value) -> Vec<String> {
+    let wrong = names::check_dns_label(pod.name()).map(|why| {
         format!(
             "metadata.name: this is used in the Pod's hostname, which can result in surprising behavior; a DNS \
              label is recommended: [{why}]"
         )
     });
-    wrong.into_iter().chain(of_pod_spec(&pod["spec"], "spec")).collect()
+    wrong.into_iter().chain(for_pod_spec(&pod["spec"], "spec")).collect()
 }
 
-pub(super) fn of_stateful_set(set: &Value) -> Vec<String> {
+pub(super) fn for_stateful_set(set: &Value) -> Vec<String> {
     let spec = &set["spec"];
-    let mut warnings = of_pod_spec(&spec["template"]["spec"], "spec.template.spec");
-    for (index, claim) in items(&spec["volumeClaimTemplates"]).enumerate() {
+    let mut warnings = for_pod_spec(&spec["template"]["spec"], "spec.template.spec");
+    for (index, claim) in array_items(&spec["volumeClaimTemplates"]).enumerate() {
         let at = format!("spec.volumeClaimTemplates[{index}]");
-        warnings.extend(of_claim(&claim["spec"], &at));
+        warnings.extend(for_claim(&claim["spec"], &at));
     }
     if spec["revisionHistoryLimit"].as_i64().is_some_and(|it| it < 0) {
         let why = "a negative value retains all historical revisions; a value >= 0 is recommended";
@@ -40,56 +40,57 @@ pub(super) fn of_stateful_set(set: &Value) -> Vec<String> {
     warnings
 }
 
-pub(super) fn of_claim(spec: &Value, at: &str) -> Vec<String> {
+pub(super) fn for_claim(spec: &Value, at: &str) -> Vec<String> {
     let parts = ["requests", "limits"].into_iter();
     let broken = parts.filter_map(|part| {
         let at = format!("{at}.resources.{part}[storage]");
-        fractional(&spec["resources"][part]["storage"], &at)
+        fractional_bytes_warning(&spec["resources"][part]["storage"], &at)
     });
     broken.collect()
 }
 
-fn fractional(amount: &Value, at: &str) -> Option<String> {
+fn fractional_bytes_warning(amount: &Value, at: &str) -> Option<String> {
     let text = amount.as_str()?;
-    let is_broken = nanos(text)? % (THOUSANDTH * 1000) != 0;
+    let is_broken = parse_nanos(text)? % (NANOS_PER_MILLI * 1000) != 0;
     let shown = Amount::parse(text)?;
     is_broken
         .then(|| format!("{at}: fractional byte value \"{shown}\" is invalid, must be an integer"))
 }
 
 /// Returns the init containers and then the regular containers, each with its field path.
-fn containers<'a>(spec: &'a Value, at: &str) -> Vec<(String, &'a Value)> {
+fn containers_with_paths<'a>(spec: &'a Value, at: &str) -> Vec<(String, &'a Value)> {
     let lists = ["initContainers", "containers"].into_iter();
     let all = lists.flat_map(|list| {
-        let found = items(&spec[list]).enumerate();
+        let found = array_items(&spec[list]).enumerate();
         found.map(move |(index, container)| (format!("{at}.{list}[{index}]"), container))
     });
     all.collect()
 }
 
-fn of_pod_spec(spec: &Value, at: &str) -> Vec<String> {
-    let containers = containers(spec, at);
+fn for_pod_spec(spec: &Value, at: &str) -> Vec<String> {
+    let containers = containers_with_paths(spec, at);
     let mut warnings = Vec::new();
     for (at, container) in &containers {
         for resource in ["memory", "ephemeral-storage"] {
             for part in ["limits", "requests"] {
                 let at = format!("{at}.resources.{part}[{resource}]");
-                warnings.extend(fractional(&container["resources"][part][resource], &at));
+                warnings
+                    .extend(fractional_bytes_warning(&container["resources"][part][resource], &at));
             }
         }
-        warnings.extend(hidden_variables(container, at));
+        warnings.extend(duplicate_env_warnings(container, at));
     }
-    warnings.extend(ports(&containers));
-    warnings.extend(port_names(&containers));
+    warnings.extend(duplicate_port_warnings(&containers));
+    warnings.extend(duplicate_port_name_warnings(&containers));
     warnings
 }
 
 /// Warns about environment variables that are defined twice, unless the later value extends the earlier one through
 /// `$(NAME)`.
-fn hidden_variables(container: &Value, at: &str) -> Vec<String> {
+fn duplicate_env_warnings(container: &Value, at: &str) -> Vec<String> {
     let mut known = Vec::new();
     let mut warnings = Vec::new();
-    for (index, variable) in items(&container["env"]).enumerate() {
+    for (index, variable) in array_items(&container["env"]).enumerate() {
         let name = variable["name"].as_str().unwrap_or_default();
         if !known.contains(&name) {
             known.push(name);
@@ -107,11 +108,11 @@ fn hidden_variables(container: &Value, at: &str) -> Vec<String> {
     warnings
 }
 
-fn ports(containers: &[(String, &Value)]) -> Vec<String> {
+fn duplicate_port_warnings(containers: &[(String, &Value)]) -> Vec<String> {
     let mut known: BTreeMap<String, Vec<(String, &Value)>> = BTreeMap::new();
     let mut warnings = Vec::new();
     for (at, container) in containers {
-        for (index, port) in items(&container["ports"]).enumerate() {
+        for (index, port) in array_items(&container["ports"]).enumerate() {
             let at = format!("{at}.ports[{index}]");
             let protocol = port["protocol"].as_str().unwrap_or("TCP");
             let same = known.entry(format!("{}/{protocol}", port["containerPort"]));
@@ -137,11 +138,11 @@ fn ports(containers: &[(String, &Value)]) -> Vec<String> {
     warnings
 }
 
-fn port_names(containers: &[(String, &Value)]) -> Vec<String> {
+fn duplicate_port_name_warnings(containers: &[(String, &Value)]) -> Vec<String> {
     let mut known: BTreeMap<&str, String> = BTreeMap::new();
     let mut warnings = Vec::new();
     for (at, container) in containers {
-        for (index, port) in items(&container["ports"]).enumerate() {
+        for (index, port) in array_items(&container["ports"]).enumerate() {
             let name = port["name"].as_str().unwrap_or_default();
             let at = format!("{at}.ports[{index}]");
             match known.get(name) {

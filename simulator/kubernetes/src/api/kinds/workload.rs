@@ -6,24 +6,24 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Map, Value, json};
 
-use super::{Kind, items, metadata_rules, pod};
+use super::{Kind, array_items, metadata_rules, pod};
 use crate::{
-    api::{Cause, wire::table::joined},
+    api::{StatusCause, wire::table::join_or},
     selector::selects,
 };
 
-pub(super) const USUAL: Kind = Kind {
+pub(super) const KIND_DEFAULTS: Kind = Kind {
     api: ("apps", "v1"),
     categories: &[Borrowed("all")],
     status: true,
     scale: true,
     generation: true,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
-pub(super) const NOT_NEGATIVE: &str = "must be greater than or equal to 0";
+pub(super) const NON_NEGATIVE_MESSAGE: &str = "must be greater than or equal to 0";
 
-pub(super) fn validate(deployment: &Value) -> Vec<Cause> {
+pub(super) fn validate(deployment: &Value) -> Vec<StatusCause> {
     let spec = &deployment["spec"];
     let mut causes = Vec::new();
     check_not_negative(spec, "replicas", &mut causes);
@@ -32,29 +32,29 @@ pub(super) fn validate(deployment: &Value) -> Vec<Cause> {
     causes
 }
 
-pub(super) fn check_not_negative(spec: &Value, field: &str, causes: &mut Vec<Cause>) {
+pub(super) fn check_not_negative(spec: &Value, field: &str, causes: &mut Vec<StatusCause>) {
     if let Some(value) = spec[field].as_i64().filter(|value| *value < 0) {
-        causes.push(Cause::invalid(format!("spec.{field}"), value, NOT_NEGATIVE));
+        causes.push(StatusCause::invalid(format!("spec.{field}"), value, NON_NEGATIVE_MESSAGE));
     }
 }
 
-pub(super) fn check_selector(spec: &Value, empty: &str, causes: &mut Vec<Cause>) {
+pub(super) fn check_selector(spec: &Value, empty: &str, causes: &mut Vec<StatusCause>) {
     let selector = &spec["selector"];
     let missing = !selector.is_object();
     if missing {
-        causes.push(Cause::required("spec.selector", ""));
+        causes.push(StatusCause::required("spec.selector", ""));
     } else if selector.as_object().is_some_and(Map::is_empty) {
-        causes.push(Cause::invalid("spec.selector", "{}", empty));
+        causes.push(StatusCause::invalid("spec.selector", "{}", empty));
     }
     let labels = &spec["template"]["metadata"]["labels"];
     if missing || !selects(selector, labels) {
         let shown = if labels.is_null() && !missing { json!({}) } else { labels.clone() };
         let why = "`selector` does not match template `labels`";
-        causes.push(Cause::invalid("spec.template.metadata.labels", shown, why));
+        causes.push(StatusCause::invalid("spec.template.metadata.labels", shown, why));
     }
 }
 
-pub(super) fn check_template(spec: &Value, causes: &mut Vec<Cause>) {
+pub(super) fn check_template(spec: &Value, causes: &mut Vec<StatusCause>) {
     let meta = &spec["template"]["metadata"];
     metadata_rules::check_labels(&meta["labels"], "spec.template.labels", causes);
     metadata_rules::check_annotations(&meta["annotations"], "spec.template.annotations", causes);
@@ -63,32 +63,33 @@ pub(super) fn check_template(spec: &Value, causes: &mut Vec<Cause>) {
     let policy = template["restartPolicy"].as_str().unwrap_or_default();
     if ["OnFailure", "Never"].contains(&policy) {
         let at = "spec.template.spec.restartPolicy";
-        causes.push(Cause::unsupported(at, policy, &["Always"]));
+        causes.push(StatusCause::unsupported(at, policy, &["Always"]));
     }
 }
 
-pub(super) fn check_selector_stays(object: &Value, live: &Value) -> Vec<Cause> {
+pub(super) fn check_selector_unchanged(object: &Value, live: &Value) -> Vec<StatusCause> {
     let selector = &object["spec"]["selector"];
     if *selector == live["spec"]["selector"] {
         return Vec::new();
     }
-    vec![Cause::invalid("spec.selector", selector, "field is immutable")]
+    vec![StatusCause::invalid("spec.selector", selector, "field is immutable")]
 }
 
-pub(super) fn ready(object: &Value) -> String {
+pub(super) fn ready_cell(object: &Value) -> String {
     let ready = object["status"]["readyReplicas"].as_i64().unwrap_or(0);
     format!("{ready}/{}", object["spec"]["replicas"].as_i64().unwrap_or(0))
 }
 
 /// Returns the "Containers" and "Images" table cells of a workload.
-pub(super) fn containers(object: &Value) -> [Value; 2] {
+pub(super) fn container_cells(object: &Value) -> [Value; 2] {
     let containers = &object["spec"]["template"]["spec"]["containers"];
     ["name", "image"].map(|field| {
-        joined(items(containers).filter_map(|container| container[field].as_str()), "").into()
+        join_or(array_items(containers).filter_map(|container| container[field].as_str()), "")
+            .into()
     })
 }
 
 /// Returns a replica count as a table cell. A missing count is shown as 0.
-pub(super) fn number(value: &Value) -> Value {
+pub(super) fn count_cell(value: &Value) -> Value {
     value.as_i64().unwrap_or(0).into()
 }

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::store::Verb;
+use super::store::ChangeType;
 use crate::api::{ApiServer, Resource};
 
 /// The creation, update or deletion of one object.
 #[derive(Clone, Debug)]
-pub struct Changed {
+pub struct ObjectChange {
     resource: Arc<str>,
     /// The object after the change. For a deletion, its final state.
     pub object: Arc<Value>,
@@ -21,10 +21,10 @@ pub struct Changed {
     pub deleted: bool,
 }
 
-impl Changed {
+impl ObjectChange {
     /// Whether the changed object belongs to `resource`.
     #[must_use]
-    pub fn is_of(&self, resource: &Resource) -> bool {
+    pub fn is_for_resource(&self, resource: &Resource) -> bool {
         *self.resource == *resource.id
     }
 
@@ -39,14 +39,14 @@ impl ApiServer {
     /// Returns the changes after `revision`. If that revision is compacted, returns every existing object as if it had
     /// just been created.
     #[must_use]
-    pub fn changes_since(&self, revision: u64) -> Vec<Changed> {
-        if let Some(changes) = self.store.since(revision) {
+    pub fn changes_since(&self, revision: u64) -> Vec<ObjectChange> {
+        if let Some(changes) = self.store.changes_since(revision) {
             return changes
-                .map(|change| Changed {
+                .map(|change| ObjectChange {
                     resource: Arc::clone(&change.resource),
                     object: Arc::clone(&change.object),
                     previous: change.previous.clone(),
-                    deleted: change.verb == Verb::Deleted,
+                    deleted: change.verb == ChangeType::Deleted,
                 })
                 .collect();
         }
@@ -55,7 +55,7 @@ impl ApiServer {
             .flat_map(|resource| {
                 let id: Arc<str> = Arc::from(resource.id.as_ref());
                 let listed = self.store.list(&resource.id, None);
-                listed.map(move |object| Changed {
+                listed.map(move |object| ObjectChange {
                     resource: Arc::clone(&id),
                     object: Arc::clone(object),
                     previous: None,

@@ -10,18 +10,18 @@ use serde_json::{Value, json};
 
 use super::{
     owners,
-    write::{Writer, Written, check_size, check_type},
+    write::{WriteContext, WriteOutcome, check_size, check_type_meta},
 };
 use crate::{
     api::{
-        ApiError, ApiServer, Cause, Resource, kinds, metadata, names,
+        ApiError, ApiServer, Resource, StatusCause, kinds, metadata, names,
         resource::{NAMESPACES, SERVICE_ACCOUNTS},
     },
     object::Meta,
 };
 
 /// The maximum number of names to try when a name from `generateName` is already taken.
-const NAMING_ATTEMPTS: usize = 8;
+const MAX_NAMING_ATTEMPTS: usize = 8;
 
 impl ApiServer {
     /// Creates an object in its `metadata.namespace`.
@@ -36,46 +36,46 @@ impl ApiServer {
         r: &Resource,
         object: Value,
     ) -> Result<Arc<Value>, ApiError> {
-        self.create_as(&Writer::new(now, actor), r, object).map(|written| written.object)
+        self.create_as(&WriteContext::new(now, actor), r, object).map(|written| written.object)
     }
 
     pub(crate) fn create_as(
         &mut self,
-        writer: &Writer,
+        writer: &WriteContext,
         r: &Resource,
         mut object: Value,
-    ) -> Result<Written, ApiError> {
-        check_type(r, &mut object)?;
+    ) -> Result<WriteOutcome, ApiError> {
+        check_type_meta(r, &mut object)?;
         let mut warnings = self.decode(writer, r, &mut object)?;
-        warnings.extend(owners::keep_one_of_each(writer, &mut object));
+        warnings.extend(owners::dedup_owner_references(writer, &mut object));
         let result = self.create_decoded(writer, r, object);
         if let Ok(object) = &result {
             warnings.extend((r.rules.warn)(object));
         }
-        Written::or_refused(result, warnings)
+        WriteOutcome::from_result(result, warnings)
     }
 
     fn create_decoded(
         &mut self,
-        writer: &Writer,
+        writer: &WriteContext,
         r: &Resource,
         mut object: Value,
     ) -> Result<Arc<Value>, ApiError> {
-        self.name(r, &mut object);
+        self.assign_name(r, &mut object);
         (r.rules.default)(&mut object);
-        let (namespace, name) = place(&object);
+        let (namespace, name) = namespace_and_name(&object);
         self.check_namespace(r, &namespace, &name)?;
-        self.check_kind(r, &name)?;
-        metadata::of(&mut object).remove("deletionTimestamp");
+        self.check_crd_not_terminating(r, &name)?;
+        metadata::metadata_mut(&mut object).remove("deletionTimestamp");
         if !writer.tracked {
-            object = self.track(writer, r, "", None, &object);
+            object = self.update_managed_fields(writer, r, "", None, &object);
         }
         (r.rules.admit)(self, &mut object)?;
-        kinds::begin(r, &mut object);
+        kinds::prepare_for_create(r, &mut object);
         let revision = object.resource_version().to_owned();
-        self.stamp(writer.now, r, &mut object);
-        self.check_new(r, &mut object)?;
-        self.admit_by_rules(writer, r, &object, None)?;
+        self.set_server_metadata(writer.now, r, &mut object);
+        self.validate_and_allocate(r, &mut object)?;
+        self.run_validating_admission(writer, r, &object, None)?;
         if let Some(live) = self.store.get(&r.id, &namespace, &name) {
             let mut refusal = ApiError::already_exists(r, &name);
             if live.is_terminating() {
@@ -89,22 +89,22 @@ impl ApiServer {
         }
         check_size(writer, r, &object)?;
         let object = self.commit(writer, r, object);
-        self.accompany(writer, r, &name)?;
+        self.create_default_service_account(writer, r, &name)?;
         Ok(object)
     }
 
-    fn name(&mut self, r: &Resource, object: &mut Value) {
+    fn assign_name(&mut self, r: &Resource, object: &mut Value) {
         let base = object.text("/metadata/generateName").to_owned();
         let unnamed = object.name().is_empty();
         let namespace = object.namespace().to_owned();
-        let metadata = metadata::of(object);
+        let metadata = metadata::metadata_mut(object);
         if unnamed && !base.is_empty() {
-            let mut name = names::generated(&base, &mut self.rng);
-            for _ in 1..NAMING_ATTEMPTS {
+            let mut name = names::generate_name(&base, &mut self.rng);
+            for _ in 1..MAX_NAMING_ATTEMPTS {
                 if self.store.get(&r.id, &namespace, &name).is_none() {
                     break;
                 }
-                name = names::generated(&base, &mut self.rng);
+                name = names::generate_name(&base, &mut self.rng);
             }
             metadata.insert("name".into(), name.into());
         }
@@ -113,20 +113,20 @@ impl ApiServer {
         }
     }
 
-    fn stamp(&mut self, now: Timestamp, r: &Resource, object: &mut Value) {
-        let uid = names::uid(&mut self.rng);
-        let metadata = metadata::of(object);
+    fn set_server_metadata(&mut self, now: Timestamp, r: &Resource, object: &mut Value) {
+        let uid = names::generate_uid(&mut self.rng);
+        let metadata = metadata::metadata_mut(object);
         for field in ["deletionGracePeriodSeconds", "selfLink", "resourceVersion"] {
             metadata.remove(field);
         }
         metadata.insert("uid".into(), uid.into());
-        metadata.insert("creationTimestamp".into(), metadata::time(now).into());
+        metadata.insert("creationTimestamp".into(), metadata::format_time(now).into());
         if r.generation {
             metadata.insert("generation".into(), 1.into());
         }
     }
 
-    fn check_new(&mut self, r: &Resource, object: &mut Value) -> Result<(), ApiError> {
+    fn validate_and_allocate(&mut self, r: &Resource, object: &mut Value) -> Result<(), ApiError> {
         let mut causes = check_name(r, object);
         causes.extend(kinds::validate(r, object));
         causes.extend(self.validate_custom(r, object, None));
@@ -141,28 +141,33 @@ impl ApiServer {
 
     /// Creates the `default` ServiceAccount of a new namespace. A real controller does this within milliseconds, and
     /// pods cannot be created without it.
-    fn accompany(&mut self, writer: &Writer, r: &Resource, name: &str) -> Result<(), ApiError> {
+    fn create_default_service_account(
+        &mut self,
+        writer: &WriteContext,
+        r: &Resource,
+        name: &str,
+    ) -> Result<(), ApiError> {
         if r.id != NAMESPACES.id || writer.dry_run {
             return Ok(());
         }
         let account = json!({"metadata": {"namespace": name, "name": "default"}});
-        let controller = Writer::new(writer.now, "kube-controller-manager");
+        let controller = WriteContext::new(writer.now, "kube-controller-manager");
         self.create_as(&controller, &SERVICE_ACCOUNTS, account).map(drop)
     }
 }
 
-fn place(object: &Value) -> (String, String) {
+fn namespace_and_name(object: &Value) -> (String, String) {
     (object.namespace().to_owned(), object.name().to_owned())
 }
 
-fn check_name(r: &Resource, object: &Value) -> Vec<Cause> {
+fn check_name(r: &Resource, object: &Value) -> Vec<StatusCause> {
     let name = object.name();
     let mut causes = Vec::new();
     if name.is_empty() {
         let why = "name or generateName is required";
-        causes.push(Cause::required("metadata.name", why));
+        causes.push(StatusCause::required("metadata.name", why));
     } else if let Some(wrong) = (r.rules.check_name)(name) {
-        causes.push(Cause::invalid("metadata.name", format!("{name:?}"), wrong));
+        causes.push(StatusCause::invalid("metadata.name", format!("{name:?}"), wrong));
     }
     causes
 }

@@ -4,11 +4,11 @@
 
 use serde_json::Value;
 
-use super::write::Writer;
+use super::write::WriteContext;
 use crate::api::{
     ApiError, ApiServer, Resource, metadata,
     types::{
-        Types,
+        TypeTable,
         decode::{decode, decode_metadata},
     },
     wire::query::FieldValidation,
@@ -18,17 +18,20 @@ impl ApiServer {
     /// Decodes `object` in place and returns the warnings for the client.
     pub(crate) fn decode(
         &self,
-        writer: &Writer,
+        writer: &WriteContext,
         r: &Resource,
         object: &mut Value,
     ) -> Result<Vec<String>, ApiError> {
-        let types = Types::built_in();
-        let decoded = match (self.registry.custom(r), types.of_kind(&r.api_version(), &r.kind)) {
+        let types = TypeTable::built_in();
+        let decoded = match (
+            self.registry.custom_version(r),
+            types.type_of_kind(&r.api_version(), &r.kind),
+        ) {
             (Some(version), _) => {
-                metadata::of(object);
+                metadata::metadata_mut(object);
                 decode_metadata(object).map(|mut unknown| {
                     unknown.extend(version.schema.prune(object));
-                    version.schema.default(object);
+                    version.schema.apply_defaults(object);
                     unknown
                 })
             }
@@ -36,7 +39,7 @@ impl ApiServer {
             (None, None) => Ok(Vec::new()),
         };
         let unknown = decoded.map_err(|mismatch| {
-            ApiError::bad_request(cannot_be_handled(r, &mismatch.to_string()))
+            ApiError::bad_request(decode_error_message(r, &mismatch.to_string()))
         })?;
         let below_unknown = |path: &&String| {
             let within = |unknown: &String| {
@@ -58,12 +61,12 @@ impl ApiServer {
             FieldValidation::Strict if noticed.is_empty() => Ok(noticed),
             FieldValidation::Strict => {
                 let why = format!("strict decoding error: {}", noticed.join(", "));
-                Err(ApiError::bad_request(cannot_be_handled(r, &why)))
+                Err(ApiError::bad_request(decode_error_message(r, &why)))
             }
         }
     }
 }
 
-fn cannot_be_handled(r: &Resource, why: &str) -> String {
+fn decode_error_message(r: &Resource, why: &str) -> String {
     format!("{} in version {:?} cannot be handled as a {}: {why}", r.kind, r.version, r.kind)
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-use super::{update::is_finished, write::Writer};
+use super::{update::can_be_removed, write::WriteContext};
 use crate::{
     api::{ApiError, ApiServer, Resource, metadata},
     object::Meta,
@@ -38,11 +38,11 @@ pub struct DeleteOptions {
     pub resource_version: Option<String>,
 }
 
-const FOREGROUND: &str = "foregroundDeletion";
-const ORPHAN: &str = "orphan";
+const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
+const ORPHAN_FINALIZER: &str = "orphan";
 
 /// The result of a successful delete request.
-pub(crate) enum Deleted {
+pub(crate) enum DeleteOutcome {
     /// The object was removed from storage.
     Gone(Arc<Value>),
     /// The object has a `deletionTimestamp` but still exists.
@@ -64,18 +64,18 @@ impl ApiServer {
         name: &str,
         options: &DeleteOptions,
     ) -> Result<Arc<Value>, ApiError> {
-        match self.delete_as(&Writer::new(now, actor), r, (namespace, name), options)? {
-            Deleted::Gone(object) | Deleted::Marked(object) => Ok(object),
+        match self.delete_as(&WriteContext::new(now, actor), r, (namespace, name), options)? {
+            DeleteOutcome::Gone(object) | DeleteOutcome::Marked(object) => Ok(object),
         }
     }
 
     pub(crate) fn delete_as(
         &mut self,
-        writer: &Writer,
+        writer: &WriteContext,
         r: &Resource,
         (namespace, name): (&str, &str),
         options: &DeleteOptions,
-    ) -> Result<Deleted, ApiError> {
+    ) -> Result<DeleteOutcome, ApiError> {
         let live = self
             .store
             .get(&r.id, namespace, name)
@@ -86,9 +86,9 @@ impl ApiServer {
             return Err(ApiError::forbidden(r, name, "this namespace may not be deleted"));
         }
         let mut object = (*live).clone();
-        choose_finalizers(&mut object, options.propagation);
-        mark(writer.now, r, &mut object, &live, options);
-        let finished = is_finished(r, &object);
+        set_propagation_finalizer(&mut object, options.propagation);
+        mark_for_deletion(writer.now, r, &mut object, &live, options);
+        let finished = can_be_removed(r, &object);
         // An object that is removed immediately is not marked first. Pods are the exception: their grace period is
         // always written.
         let marked = if object == *live || (finished && r.rules.grace.is_none()) {
@@ -97,9 +97,9 @@ impl ApiServer {
             self.commit(writer, r, object)
         };
         if finished {
-            return Ok(Deleted::Gone(self.purge(writer, r, (*marked).clone())));
+            return Ok(DeleteOutcome::Gone(self.purge(writer, r, (*marked).clone())));
         }
-        Ok(Deleted::Marked(marked))
+        Ok(DeleteOutcome::Marked(marked))
     }
 }
 
@@ -131,36 +131,42 @@ pub(crate) fn check_preconditions(
 
 /// Replaces the object's `foregroundDeletion` or `orphan` finalizer according to the request's propagation policy, if
 /// it has one.
-fn choose_finalizers(object: &mut Value, propagation: Option<Propagation>) {
+fn set_propagation_finalizer(object: &mut Value, propagation: Option<Propagation>) {
     let Some(propagation) = propagation else {
         return;
     };
     let mut kept: Vec<Value> = object
         .finalizers()
         .into_iter()
-        .filter(|finalizer| ![FOREGROUND, ORPHAN].contains(finalizer))
+        .filter(|finalizer| ![FOREGROUND_FINALIZER, ORPHAN_FINALIZER].contains(finalizer))
         .map(Value::from)
         .collect();
     match propagation {
-        Propagation::Foreground => kept.push(FOREGROUND.into()),
-        Propagation::Orphan => kept.push(ORPHAN.into()),
+        Propagation::Foreground => kept.push(FOREGROUND_FINALIZER.into()),
+        Propagation::Orphan => kept.push(ORPHAN_FINALIZER.into()),
         Propagation::Background => {}
     }
     let kept = (!kept.is_empty()).then(|| kept.into());
-    metadata::set(metadata::of(object), "finalizers", kept);
+    metadata::set_or_remove(metadata::metadata_mut(object), "finalizers", kept);
 }
 
 /// Sets `deletionTimestamp` and the grace period, or shortens them if the object is already terminating.
-fn mark(now: Timestamp, r: &Resource, object: &mut Value, live: &Value, options: &DeleteOptions) {
+fn mark_for_deletion(
+    now: Timestamp,
+    r: &Resource,
+    object: &mut Value,
+    live: &Value,
+    options: &DeleteOptions,
+) {
     if live.is_terminating() {
-        hurry(now, object, options.grace_period_seconds);
+        shorten_grace_period(now, object, options.grace_period_seconds);
         return;
     }
     let grace = r.rules.grace.map_or(0, |grace| grace(live, options.grace_period_seconds));
     let generation = live.generation();
-    let metadata = metadata::of(object);
+    let metadata = metadata::metadata_mut(object);
     let end = now + SignedDuration::from_secs(grace);
-    metadata.insert("deletionTimestamp".into(), metadata::time(end).into());
+    metadata.insert("deletionTimestamp".into(), metadata::format_time(end).into());
     if let Some(mark) = r.rules.mark {
         mark(now, object);
         return;
@@ -173,7 +179,7 @@ fn mark(now: Timestamp, r: &Resource, object: &mut Value, live: &Value, options:
 
 /// Shortens the grace period of a terminating object. A request for an equal or longer period has no effect
 /// (`BeforeDelete` in the API server's registry).
-fn hurry(now: Timestamp, object: &mut Value, asked: Option<i64>) {
+fn shorten_grace_period(now: Timestamp, object: &mut Value, asked: Option<i64>) {
     let metadata = &object["metadata"];
     let given = metadata["deletionGracePeriodSeconds"].as_i64();
     let end = metadata["deletionTimestamp"].as_str();
@@ -190,7 +196,7 @@ fn hurry(now: Timestamp, object: &mut Value, asked: Option<i64>) {
         end = now;
         asked = asked.min(1);
     }
-    let metadata = metadata::of(object);
-    metadata.insert("deletionTimestamp".into(), metadata::time(end).into());
+    let metadata = metadata::metadata_mut(object);
+    metadata.insert("deletionTimestamp".into(), metadata::format_time(end).into());
     metadata.insert("deletionGracePeriodSeconds".into(), asked.into());
 }

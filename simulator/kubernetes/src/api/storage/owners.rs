@@ -2,10 +2,10 @@
 
 use serde_json::Value;
 
-use super::write::Writer;
+use super::write::WriteContext;
 
 /// Removes duplicate entries from `ownerReferences`, and returns a warning if there were any.
-pub(crate) fn keep_one_of_each(writer: &Writer, object: &mut Value) -> Option<String> {
+pub(crate) fn dedup_owner_references(writer: &WriteContext, object: &mut Value) -> Option<String> {
     let owners = object["metadata"].get_mut("ownerReferences")?;
     let Value::Array(owners) = owners else {
         return None;

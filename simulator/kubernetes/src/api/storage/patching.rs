@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::write::Writer;
+use super::write::WriteContext;
 use crate::{
     api::{ApiError, ApiServer, Resource, resource::is_built_in, wire::json::type_name},
     schema::{self, ApplyError, Conflict, Manager, PatchError, TypeSchema},
@@ -19,11 +19,11 @@ pub(crate) enum PatchKind {
     Apply,
 }
 
-const CUSTOM: &str =
+const CUSTOM_RESOURCE_PATCH_TYPES: &str =
     "application/json-patch+json, application/merge-patch+json, application/apply-patch+yaml";
 
 impl PatchKind {
-    pub(crate) fn of_media_type(r: &Resource, media_type: &str) -> Result<Self, ApiError> {
+    pub(crate) fn from_media_type(r: &Resource, media_type: &str) -> Result<Self, ApiError> {
         let built_in = is_built_in(r);
         match media_type {
             "application/json-patch+json" => Ok(Self::Json),
@@ -36,32 +36,32 @@ impl PatchKind {
                 let refusal = ApiError::new(415, "UnsupportedMediaType", message);
                 Err(refusal.with_details(json!({})))
             }
-            _ => Err(ApiError::unsupported_media_type(CUSTOM)),
+            _ => Err(ApiError::unsupported_media_type(CUSTOM_RESOURCE_PATCH_TYPES)),
         }
     }
 }
 
 impl ApiServer {
-    fn shape(&self, r: &Resource) -> TypeSchema {
-        match self.registry.custom(r) {
+    fn merge_schema(&self, r: &Resource) -> TypeSchema {
+        match self.registry.custom_version(r) {
             Some(version) => version.shape.clone(),
             None => TypeSchema::builtin(&r.group, &r.kind),
         }
     }
 
     /// Returns `object` with its `managedFields` updated for this write.
-    pub(crate) fn track(
+    pub(crate) fn update_managed_fields(
         &self,
-        writer: &Writer,
+        writer: &WriteContext,
         r: &Resource,
         subresource: &str,
         live: Option<&Value>,
         object: &Value,
     ) -> Value {
-        let manager = manager(writer, r, subresource);
-        let mut tracked = schema::track_update(live, object, &manager, &self.shape(r));
+        let manager = field_manager_for(writer, r, subresource);
+        let mut tracked = schema::track_update(live, object, &manager, &self.merge_schema(r));
         if let Some(live) = live {
-            schema::restore_times(live, &mut tracked);
+            schema::restore_times_if_unchanged(live, &mut tracked);
         }
         tracked
     }
@@ -69,19 +69,19 @@ impl ApiServer {
     /// Returns the result of a server-side apply of `applied` to `live`.
     pub(crate) fn merge_applied(
         &self,
-        writer: &Writer,
+        writer: &WriteContext,
         r: &Resource,
         subresource: &str,
         live: Option<&Value>,
         applied: &Value,
         force: bool,
     ) -> Result<Value, ApiError> {
-        let manager = manager(writer, r, subresource);
-        apply(live, applied, &manager, force, &self.shape(r))
+        let manager = field_manager_for(writer, r, subresource);
+        server_side_apply(live, applied, &manager, force, &self.merge_schema(r))
     }
 
     /// Returns the result of applying a JSON, merge or strategic merge patch to `live`.
-    pub(crate) fn patched(
+    pub(crate) fn apply_patch(
         &self,
         r: &Resource,
         kind: PatchKind,
@@ -96,7 +96,9 @@ impl ApiServer {
         }
         let patched = match kind {
             PatchKind::Json => schema::json_patch(live, patch),
-            PatchKind::Strategic => schema::strategic_merge_patch(live, patch, &self.shape(r)),
+            PatchKind::Strategic => {
+                schema::strategic_merge_patch(live, patch, &self.merge_schema(r))
+            }
             PatchKind::Merge | PatchKind::Apply => Ok(schema::merge_patch(live, patch)),
         };
         patched.map_err(|wrong| match wrong {
@@ -110,7 +112,7 @@ impl ApiServer {
 }
 
 /// Runs a server-side apply with the schema `shape`, and converts failures to API errors.
-pub(crate) fn apply(
+pub(crate) fn server_side_apply(
     live: Option<&Value>,
     applied: &Value,
     manager: &Manager,
@@ -118,13 +120,13 @@ pub(crate) fn apply(
     shape: &TypeSchema,
 ) -> Result<Value, ApiError> {
     schema::apply(live, applied, manager, force, shape).map_err(|wrong| match wrong {
-        ApplyError::Conflicts(ref conflicts) => conflict(wrong.to_string(), conflicts),
+        ApplyError::Conflicts(ref conflicts) => field_conflict_error(wrong.to_string(), conflicts),
         ApplyError::Type(_) => ApiError::new(500, "", wrong.to_string()),
         ApplyError::ManagedFields => ApiError::bad_request(wrong.to_string()),
     })
 }
 
-pub(crate) fn manager(writer: &Writer, r: &Resource, subresource: &str) -> Manager {
+pub(crate) fn field_manager_for(writer: &WriteContext, r: &Resource, subresource: &str) -> Manager {
     Manager {
         name: writer.manager.to_owned(),
         subresource: subresource.to_owned(),
@@ -133,7 +135,7 @@ pub(crate) fn manager(writer: &Writer, r: &Resource, subresource: &str) -> Manag
     }
 }
 
-fn conflict(message: String, conflicts: &[Conflict]) -> ApiError {
+fn field_conflict_error(message: String, conflicts: &[Conflict]) -> ApiError {
     let causes: Vec<Value> = conflicts
         .iter()
         .map(|conflict| {

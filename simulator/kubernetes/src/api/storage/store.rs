@@ -13,26 +13,26 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use tokio::sync::watch;
 
-use super::window::Window;
+use super::window::WatchCacheWindow;
 
-type Names = BTreeMap<String, Arc<Value>>;
-type Collection = BTreeMap<String, Names>;
+type ObjectsByName = BTreeMap<String, Arc<Value>>;
+type Collection = BTreeMap<String, ObjectsByName>;
 
 /// How long history is kept. Every five minutes, kube-apiserver compacts the history older than that.
-const HISTORY: SignedDuration = SignedDuration::from_mins(5);
+const HISTORY_RETENTION_PERIOD: SignedDuration = SignedDuration::from_mins(5);
 
 /// Events live for an hour after they were last written: `kube-apiserver --event-ttl`.
 const EVENT_TTL: SignedDuration = SignedDuration::from_hours(1);
 
 /// The watch event type of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verb {
+pub(crate) enum ChangeType {
     Added,
     Modified,
     Deleted,
 }
 
-impl Verb {
+impl ChangeType {
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Added => "ADDED",
@@ -50,7 +50,7 @@ pub(crate) struct Change {
     pub(crate) resource: Arc<str>,
     pub(crate) namespace: String,
     pub(crate) name: String,
-    pub(crate) verb: Verb,
+    pub(crate) verb: ChangeType,
     /// The object after the change. For a deletion, its final state with the revision of the deletion.
     pub(crate) object: Arc<Value>,
     pub(crate) previous: Option<Arc<Value>>,
@@ -60,7 +60,7 @@ pub(crate) struct Change {
 
 /// How often an object of one name was created and deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Lives {
+pub struct ChurnCount {
     /// The number of times the object was created.
     pub created: u64,
     /// The number of times the object was deleted.
@@ -68,7 +68,7 @@ pub struct Lives {
 }
 
 /// The Event resource, whose objects expire and are excluded from the watch cache and the churn counts.
-const SHORT_LIVED: &str = "events";
+const EVENTS_RESOURCE: &str = "events";
 
 /// All API objects at the current revision, and their recent history.
 pub(crate) struct Store {
@@ -79,9 +79,9 @@ pub(crate) struct Store {
     last_compaction: Option<Timestamp>,
     /// Writes of Event objects, oldest first, used to expire them.
     events: VecDeque<Arc<Change>>,
-    lives: BTreeMap<String, Lives>,
+    lives: BTreeMap<String, ChurnCount>,
     /// The watch cache window of each resource.
-    windows: BTreeMap<Arc<str>, Window>,
+    windows: BTreeMap<Arc<str>, WatchCacheWindow>,
     wake: watch::Sender<u64>,
 }
 
@@ -116,7 +116,7 @@ impl Store {
     }
 
     /// Returns how often each object was created and deleted, keyed by `RESOURCE NAMESPACE/NAME`.
-    pub(crate) fn lives(&self) -> &BTreeMap<String, Lives> {
+    pub(crate) fn churn_counts(&self) -> &BTreeMap<String, ChurnCount> {
         &self.lives
     }
 
@@ -125,11 +125,11 @@ impl Store {
     }
 
     /// The latest revision that the history no longer covers.
-    pub(crate) fn compacted(&self) -> u64 {
+    pub(crate) fn compacted_revision(&self) -> u64 {
         self.compacted
     }
 
-    pub(crate) fn changed(&self) -> watch::Receiver<u64> {
+    pub(crate) fn subscribe_revisions(&self) -> watch::Receiver<u64> {
         self.wake.subscribe()
     }
 
@@ -155,7 +155,7 @@ impl Store {
     pub(crate) fn put(&mut self, now: Timestamp, resource: &str, mut object: Value) -> Arc<Value> {
         self.revision += 1;
         object["metadata"]["resourceVersion"] = self.revision.to_string().into();
-        let (namespace, name) = key(&object);
+        let (namespace, name) = object_key(&object);
         let object = Arc::new(object);
         let resource = self.intern(resource);
         let previous = self
@@ -165,8 +165,8 @@ impl Store {
             .entry(namespace.clone())
             .or_default()
             .insert(name.clone(), Arc::clone(&object));
-        let verb = if previous.is_some() { Verb::Modified } else { Verb::Added };
-        self.record(Change {
+        let verb = if previous.is_some() { ChangeType::Modified } else { ChangeType::Added };
+        self.record_change(Change {
             revision: self.revision,
             at: now,
             resource,
@@ -177,15 +177,15 @@ impl Store {
             previous,
             encoded: OnceLock::new(),
         });
-        if self.history.back().is_some_and(|it| &*it.resource == SHORT_LIVED) {
+        if self.history.back().is_some_and(|it| &*it.resource == EVENTS_RESOURCE) {
             self.events.extend(self.history.back().cloned());
-            self.forget_events(now);
+            self.expire_events(now);
         }
         object
     }
 
     /// Removes Events older than `EVENT_TTL`. Runs whenever an Event is written, so that no timer is needed.
-    fn forget_events(&mut self, now: Timestamp) {
+    fn expire_events(&mut self, now: Timestamp) {
         let old = |change: &Arc<Change>| now.duration_since(change.at) >= EVENT_TTL;
         while self.events.front().is_some_and(old) {
             let Some(written) = self.events.pop_front() else {
@@ -209,20 +209,20 @@ impl Store {
         resource: &str,
         mut last: Value,
     ) -> Option<Arc<Value>> {
-        let (namespace, name) = key(&last);
+        let (namespace, name) = object_key(&last);
         let names = self.collections.get_mut(resource)?.get_mut(&namespace)?;
         let previous = names.remove(&name)?;
         self.revision += 1;
         last["metadata"]["resourceVersion"] = self.revision.to_string().into();
         let object = Arc::new(last);
         let resource = self.intern(resource);
-        self.record(Change {
+        self.record_change(Change {
             revision: self.revision,
             at: now,
             resource,
             namespace,
             name,
-            verb: Verb::Deleted,
+            verb: ChangeType::Deleted,
             object: Arc::clone(&object),
             previous: Some(previous),
             encoded: OnceLock::new(),
@@ -231,7 +231,10 @@ impl Store {
     }
 
     /// Returns the changes after `revision`, or `None` if some of them are compacted.
-    pub(crate) fn since(&self, revision: u64) -> Option<impl Iterator<Item = &Arc<Change>>> {
+    pub(crate) fn changes_since(
+        &self,
+        revision: u64,
+    ) -> Option<impl Iterator<Item = &Arc<Change>>> {
         let first = self.compacted + 1;
         let skip = (revision + 1).checked_sub(first)?;
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
@@ -240,7 +243,7 @@ impl Store {
 
     /// Returns the oldest revision from which a watch of `resource` can start.
     pub(crate) fn watchable_since(&self, resource: &str) -> u64 {
-        self.windows.get(resource).map_or(0, Window::since)
+        self.windows.get(resource).map_or(0, WatchCacheWindow::oldest_watchable_revision)
     }
 
     /// Returns the objects of a resource as of `revision`, or `None` if that revision is compacted.
@@ -252,9 +255,9 @@ impl Store {
     ) -> Option<Vec<Arc<Value>>> {
         let mut objects: BTreeMap<(String, String), Arc<Value>> = self
             .list(resource, namespace)
-            .map(|object| (key(object), Arc::clone(object)))
+            .map(|object| (object_key(object), Arc::clone(object)))
             .collect();
-        let undone: Vec<&Arc<Change>> = self.since(revision)?.collect();
+        let undone: Vec<&Arc<Change>> = self.changes_since(revision)?.collect();
         for change in undone.into_iter().rev() {
             let elsewhere = namespace.is_some_and(|wanted| wanted != change.namespace);
             if &*change.resource != resource || elsewhere {
@@ -277,19 +280,22 @@ impl Store {
         self.compacted = self.compacted.max(revision.min(self.revision));
     }
 
-    fn record(&mut self, change: Change) {
+    fn record_change(&mut self, change: Change) {
         let now = change.at;
-        self.count(&change);
+        self.count_churn(&change);
         // Events bypass the watch cache (`DefaultWatchCacheSizes` in kube-apiserver).
-        if &*change.resource != SHORT_LIVED {
+        if &*change.resource != EVENTS_RESOURCE {
             let window = self.windows.entry(Arc::clone(&change.resource));
             window.or_default().add(change.revision, now);
         }
         self.history.push_back(Arc::new(change));
-        let due = self.last_compaction.is_none_or(|at| now.duration_since(at) >= HISTORY);
+        let due = self
+            .last_compaction
+            .is_none_or(|at| now.duration_since(at) >= HISTORY_RETENTION_PERIOD);
         if due {
             self.last_compaction = Some(now);
-            let old = |change: &&Arc<Change>| now.duration_since(change.at) > HISTORY;
+            let old =
+                |change: &&Arc<Change>| now.duration_since(change.at) > HISTORY_RETENTION_PERIOD;
             if let Some(last) = self.history.iter().take_while(old).last() {
                 self.compact(last.revision);
             }
@@ -297,15 +303,15 @@ impl Store {
         self.wake.send_replace(self.revision);
     }
 
-    fn count(&mut self, change: &Change) {
-        if change.verb == Verb::Modified || &*change.resource == SHORT_LIVED {
+    fn count_churn(&mut self, change: &Change) {
+        if change.verb == ChangeType::Modified || &*change.resource == EVENTS_RESOURCE {
             return;
         }
         let name = format!("{} {}/{}", change.resource, change.namespace, change.name);
         let lives = self.lives.entry(name).or_default();
         match change.verb {
-            Verb::Deleted => lives.deleted += 1,
-            Verb::Added | Verb::Modified => lives.created += 1,
+            ChangeType::Deleted => lives.deleted += 1,
+            ChangeType::Added | ChangeType::Modified => lives.created += 1,
         }
     }
 
@@ -317,7 +323,7 @@ impl Store {
     }
 }
 
-fn key(object: &Value) -> (String, String) {
+fn object_key(object: &Value) -> (String, String) {
     let field = |name: &str| object["metadata"][name].as_str().unwrap_or_default().to_owned();
     (field("namespace"), field("name"))
 }
@@ -337,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_revision_lists_what_was_there_then() {
+    fn list_at_returns_the_objects_of_an_old_revision() {
         let mut store = Store::new();
         store.put(at(0), "things", object("a", 1));
         store.put(at(1), "things", object("b", 1));
@@ -356,16 +362,16 @@ mod tests {
     }
 
     #[test]
-    fn history_is_forgotten_after_five_minutes_and_says_so() {
+    fn history_is_compacted_after_five_minutes() {
         let mut store = Store::new();
         store.put(at(0), "things", object("a", 1));
         let first = store.revision();
         store.put(at(299), "things", object("a", 2));
-        assert_eq!(store.since(first).unwrap().count(), 1);
+        assert_eq!(store.changes_since(first).unwrap().count(), 1);
         store.put(at(900), "things", object("a", 3));
-        assert!(store.since(first).is_none());
+        assert!(store.changes_since(first).is_none());
         assert!(store.list_at("things", None, first).is_none());
-        assert_eq!(store.since(store.revision()).unwrap().count(), 0);
+        assert_eq!(store.changes_since(store.revision()).unwrap().count(), 0);
     }
 
     #[test]
@@ -390,8 +396,8 @@ mod tests {
         let last = store.remove(at(1), "things", (*created).clone()).unwrap();
         assert_eq!(last["metadata"]["resourceVersion"], "3");
         assert_eq!(store.revision(), 3);
-        let once = Lives { created: 1, deleted: 1 };
-        assert_eq!(store.lives()["things ns/a"], once);
+        let once = ChurnCount { created: 1, deleted: 1 };
+        assert_eq!(store.churn_counts()["things ns/a"], once);
         assert!(store.remove(at(2), "things", (*created).clone()).is_none());
     }
 }

@@ -10,19 +10,19 @@ use serde_json::Value;
 
 use super::{
     owners, views,
-    write::{Writer, Written, check_size, check_type},
+    write::{WriteContext, WriteOutcome, check_size, check_type_meta},
 };
 use crate::{
     api::{
-        ApiError, ApiServer, Cause, Resource, kinds,
-        metadata::{self, set},
+        ApiError, ApiServer, Resource, StatusCause, kinds,
+        metadata::{self, set_or_remove},
         resource::is_built_in,
     },
     object::Meta,
 };
 
 /// The `metadata` fields that the server sets. Values sent by a client are not stored.
-const KEPT: [&str; 7] = [
+const SERVER_OWNED_FIELDS: [&str; 7] = [
     "uid",
     "creationTimestamp",
     "deletionTimestamp",
@@ -47,33 +47,33 @@ impl ApiServer {
         subresource: &str,
         object: Value,
     ) -> Result<Arc<Value>, ApiError> {
-        let writer = Writer::new(now, actor);
+        let writer = WriteContext::new(now, actor);
         self.update_as(&writer, r, subresource, object).map(|written| written.object)
     }
 
     pub(crate) fn update_as(
         &mut self,
-        writer: &Writer,
+        writer: &WriteContext,
         r: &Resource,
         subresource: &str,
         mut object: Value,
-    ) -> Result<Written, ApiError> {
-        check_type(r, &mut object)?;
+    ) -> Result<WriteOutcome, ApiError> {
+        check_type_meta(r, &mut object)?;
         let name = object.name().to_owned();
         let live = self
             .store
             .get(&r.id, object.namespace(), &name)
             .ok_or_else(|| ApiError::not_found(r, &name))?;
-        let live = self.registry.outward(r, live);
+        let live = self.registry.to_served_version(r, live);
         let mut warnings = self.decode(writer, r, &mut object)?;
-        warnings.extend(owners::keep_one_of_each(writer, &mut object));
+        warnings.extend(owners::dedup_owner_references(writer, &mut object));
         let result = self.update_decoded(writer, r, subresource, object, &live);
-        Written::or_refused(result, warnings)
+        WriteOutcome::from_result(result, warnings)
     }
 
     fn update_decoded(
         &mut self,
-        writer: &Writer,
+        writer: &WriteContext,
         r: &Resource,
         subresource: &str,
         mut object: Value,
@@ -81,31 +81,32 @@ impl ApiServer {
     ) -> Result<Arc<Value>, ApiError> {
         (r.rules.default)(&mut object);
         check_preconditions(writer, r, live, &object)?;
-        kinds::keep(r, subresource, &mut object, live)?;
+        kinds::prepare_for_update(r, subresource, &mut object, live)?;
         // A status update of a custom resource ignores all metadata, including the UID.
         let is_custom_status = subresource == "status" && !is_built_in(r);
-        let fixed = if is_custom_status { Vec::new() } else { check_fixed(&object, live) };
-        keep_metadata(&mut object, live);
+        let fixed =
+            if is_custom_status { Vec::new() } else { check_immutable_metadata(&object, live) };
+        restore_server_metadata(&mut object, live);
         if !writer.tracked {
-            object = self.track(writer, r, subresource, Some(live), &object);
+            object = self.update_managed_fields(writer, r, subresource, Some(live), &object);
         }
         if is_custom_status {
-            keep_all_metadata(&mut object, live);
+            restore_all_metadata(&mut object, live);
         }
         if subresource.is_empty() {
             (r.rules.complete)(&mut object);
         }
-        let fixed = [check_finalizers(&object, live), fixed].concat();
-        self.check_change(r, subresource, fixed, &object, live)?;
+        let fixed = [check_no_new_finalizers(&object, live), fixed].concat();
+        self.validate_change(r, subresource, fixed, &object, live)?;
         (r.rules.admit_update)(self, &object, live)?;
         if subresource.is_empty() && r.rules.grows {
-            self.admit_by_rules(writer, r, &object, Some(live))?;
+            self.run_validating_admission(writer, r, &object, Some(live))?;
         }
         // Binding a pod to a node does not increment its generation.
         let wants = r.generation && subresource != "binding";
         if wants && kinds::desired_state_changed(r, &object, live) {
             let next = live.generation() + 1;
-            metadata::of(&mut object).insert("generation".into(), next.into());
+            metadata::metadata_mut(&mut object).insert("generation".into(), next.into());
         }
         if subresource.is_empty() {
             let causes = (r.rules.allocate)(self, &mut object);
@@ -114,14 +115,14 @@ impl ApiServer {
             }
         }
         check_size(writer, r, &object)?;
-        Ok(self.settle(writer, r, object, live))
+        Ok(self.commit_or_purge(writer, r, object, live))
     }
 
-    fn check_change(
+    fn validate_change(
         &mut self,
         r: &Resource,
         subresource: &str,
-        fixed: Vec<Cause>,
+        fixed: Vec<StatusCause>,
         object: &Value,
         live: &Value,
     ) -> Result<(), ApiError> {
@@ -142,19 +143,19 @@ impl ApiServer {
     }
 
     /// Stores the object if it changed, or removes it if it is terminating and nothing blocks its deletion any more.
-    fn settle(
+    fn commit_or_purge(
         &mut self,
-        writer: &Writer,
+        writer: &WriteContext,
         r: &Resource,
         object: Value,
         live: &Arc<Value>,
     ) -> Arc<Value> {
-        if is_finished(r, &object) {
+        if can_be_removed(r, &object) {
             // The delete event carries the last stored state.
             self.purge(writer, r, (**live).clone());
             return Arc::new(object);
         }
-        if object == **live && self.is_stored(r, live) {
+        if object == **live && self.matches_stored(r, live) {
             return Arc::clone(live);
         }
         self.commit(writer, r, object)
@@ -162,17 +163,19 @@ impl ApiServer {
 
     /// Whether `shown` equals the stored object. It may differ if the object was stored under an earlier version of its
     /// CRD.
-    fn is_stored(&self, r: &Resource, shown: &Arc<Value>) -> bool {
+    fn matches_stored(&self, r: &Resource, shown: &Arc<Value>) -> bool {
         let place = (shown.namespace(), shown.name());
         self.store.get(&r.id, place.0, place.1).is_some_and(|stored| {
-            let inward = || views::inward(r, &self.registry.storage_version(r), (**shown).clone());
+            let inward = || {
+                views::to_storage_version(r, &self.registry.storage_version(r), (**shown).clone())
+            };
             Arc::ptr_eq(stored, shown) || **stored == inward()
         })
     }
 }
 
 /// Whether a terminating object can be removed: it has no grace period, finalizers or kind-specific hold left.
-pub(crate) fn is_finished(r: &Resource, object: &Value) -> bool {
+pub(crate) fn can_be_removed(r: &Resource, object: &Value) -> bool {
     let grace = object["metadata"]["deletionGracePeriodSeconds"].as_i64().unwrap_or(0);
     object.is_terminating()
         && grace == 0
@@ -181,7 +184,7 @@ pub(crate) fn is_finished(r: &Resource, object: &Value) -> bool {
 }
 
 fn check_preconditions(
-    writer: &Writer,
+    writer: &WriteContext,
     r: &Resource,
     live: &Value,
     object: &Value,
@@ -190,13 +193,13 @@ fn check_preconditions(
     if !writer.patches {
         check_uid(r, object, live.uid())?;
     }
-    let seen = given_version(object);
+    let seen = requested_resource_version(object);
     if !seen.is_empty() && seen.parse::<u64>().is_err() {
         let why = format!("strconv.ParseUint: parsing {seen:?}: invalid syntax");
         return Err(ApiError::new(500, "", why));
     }
     if !seen.is_empty() && seen != live.resource_version() {
-        return Err(ApiError::modified(r, object.name()));
+        return Err(ApiError::stale_resource_version(r, object.name()));
     }
     Ok(())
 }
@@ -223,13 +226,13 @@ pub(crate) fn check_uid(r: &Resource, object: &Value, stored: &str) -> Result<()
 }
 
 /// Returns the `resourceVersion` that the client sent, treating "0" as unset.
-pub(crate) fn given_version(object: &Value) -> &str {
+pub(crate) fn requested_resource_version(object: &Value) -> &str {
     let version = object.resource_version();
     if version == "0" { "" } else { version }
 }
 
 /// Rejects changes to `uid`, `deletionTimestamp` and `deletionGracePeriodSeconds`.
-fn check_fixed(object: &Value, live: &Value) -> Vec<Cause> {
+fn check_immutable_metadata(object: &Value, live: &Value) -> Vec<StatusCause> {
     let meta = &object["metadata"];
     let differs = |field: &str| {
         let given = meta.get(field).filter(|given| !given.is_null() && **given != "");
@@ -241,27 +244,27 @@ fn check_fixed(object: &Value, live: &Value) -> Vec<Cause> {
     fields
         .filter_map(|field| Some((field, differs(field)?)))
         .map(|(field, given)| {
-            Cause::invalid(format!("metadata.{field}"), given, "field is immutable")
+            StatusCause::invalid(format!("metadata.{field}"), given, "field is immutable")
         })
         .collect()
 }
 
-fn keep_metadata(object: &mut Value, live: &Value) {
-    let metadata = metadata::of(object);
-    for field in KEPT {
-        set(metadata, field, live["metadata"].get(field).cloned());
+fn restore_server_metadata(object: &mut Value, live: &Value) {
+    let metadata = metadata::metadata_mut(object);
+    for field in SERVER_OWNED_FIELDS {
+        set_or_remove(metadata, field, live["metadata"].get(field).cloned());
     }
 }
 
 /// Restores all metadata from `live` except `managedFields`. A status update of a custom resource cannot change
 /// metadata, but its field ownership is recorded.
-fn keep_all_metadata(object: &mut Value, live: &Value) {
+fn restore_all_metadata(object: &mut Value, live: &Value) {
     let managed = object["metadata"].get("managedFields").cloned();
     object["metadata"] = live["metadata"].clone();
-    set(metadata::of(object), "managedFields", managed);
+    set_or_remove(metadata::metadata_mut(object), "managedFields", managed);
 }
 
-fn check_finalizers(object: &Value, live: &Value) -> Vec<Cause> {
+fn check_no_new_finalizers(object: &Value, live: &Value) -> Vec<StatusCause> {
     if !live.is_terminating() {
         return Vec::new();
     }
@@ -276,5 +279,5 @@ fn check_finalizers(object: &Value, live: &Value) -> Vec<Cause> {
         "no new finalizers can be added if the object is being deleted, found new finalizers []string{{{}}}",
         quoted.join(", ")
     );
-    vec![Cause::forbidden("metadata.finalizers", why)]
+    vec![StatusCause::forbidden("metadata.finalizers", why)]
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::api::Resource;
 
 /// Converts a stored object to the group and version of `r`.
-pub(crate) fn outward(r: &Resource, stored: &Arc<Value>) -> Arc<Value> {
+pub(crate) fn to_served_version(r: &Resource, stored: &Arc<Value>) -> Arc<Value> {
     let version = r.api_version();
     if stored["apiVersion"] == *version {
         return Arc::clone(stored);
@@ -24,7 +24,7 @@ pub(crate) fn outward(r: &Resource, stored: &Arc<Value>) -> Arc<Value> {
 }
 
 /// Converts an object of resource `r` to its storage version.
-pub(crate) fn inward(r: &Resource, storage_version: &str, mut object: Value) -> Value {
+pub(crate) fn to_storage_version(r: &Resource, storage_version: &str, mut object: Value) -> Value {
     if object["apiVersion"] == *storage_version {
         return object;
     }
@@ -43,15 +43,15 @@ mod tests {
     use crate::api::resource::EVENTS_V1;
 
     #[test]
-    fn an_event_has_two_faces_and_one_storage() {
+    fn an_event_round_trips_between_its_two_api_groups() {
         let new = json!({
             "apiVersion": "events.k8s.io/v1", "kind": "Event",
             "regarding": {"name": "a"}, "note": "n", "reportingController": "c", "reason": "R",
         });
-        let stored = inward(&EVENTS_V1, "v1", new.clone());
+        let stored = to_storage_version(&EVENTS_V1, "v1", new.clone());
         assert_eq!(stored["involvedObject"]["name"], "a");
         assert_eq!(stored["message"], "n");
         assert_eq!(stored["apiVersion"], "v1");
-        assert_eq!(*outward(&EVENTS_V1, &Arc::new(stored)), new);
+        assert_eq!(*to_served_version(&EVENTS_V1, &Arc::new(stored)), new);
     }
 }

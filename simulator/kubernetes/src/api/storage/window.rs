@@ -9,28 +9,28 @@ use std::collections::VecDeque;
 use jiff::{SignedDuration, Timestamp};
 
 /// The lower and upper bounds of the watch cache's capacity.
-const LEAST: usize = 100;
-const MOST: usize = 100 * 1024;
+const MIN_CAPACITY: usize = 100;
+const MAX_CAPACITY: usize = 100 * 1024;
 
 /// A full cache grows if its oldest change is younger than this.
-const FRESH: SignedDuration = SignedDuration::from_secs(75);
+const EVENT_FRESH_PERIOD: SignedDuration = SignedDuration::from_secs(75);
 
 /// The revisions in the watch cache of one resource, oldest first.
 #[derive(Clone, Debug)]
-pub(crate) struct Window {
+pub(crate) struct WatchCacheWindow {
     room: usize,
     changes: VecDeque<(u64, Timestamp)>,
     /// Whether any change has been evicted.
     forgets: bool,
 }
 
-impl Default for Window {
+impl Default for WatchCacheWindow {
     fn default() -> Self {
-        Self { room: LEAST, changes: VecDeque::new(), forgets: false }
+        Self { room: MIN_CAPACITY, changes: VecDeque::new(), forgets: false }
     }
 }
 
-impl Window {
+impl WatchCacheWindow {
     /// Records a change, and evicts the oldest ones if the cache is full.
     pub(crate) fn add(&mut self, revision: u64, at: Timestamp) {
         if self.changes.len() == self.room {
@@ -48,15 +48,15 @@ impl Window {
             let change = self.changes.get(index);
             change.map(|(_, at)| now.duration_since(*at))
         };
-        if age(0).is_some_and(|age| age < FRESH) {
-            self.room = (self.room * 2).min(MOST);
-        } else if age(self.room - self.room / 4).is_some_and(|age| age > FRESH) {
-            self.room = (self.room / 2).max(LEAST);
+        if age(0).is_some_and(|age| age < EVENT_FRESH_PERIOD) {
+            self.room = (self.room * 2).min(MAX_CAPACITY);
+        } else if age(self.room - self.room / 4).is_some_and(|age| age > EVENT_FRESH_PERIOD) {
+            self.room = (self.room / 2).max(MIN_CAPACITY);
         }
     }
 
     /// Returns the revision after which all changes are still cached.
-    pub(crate) fn since(&self) -> u64 {
+    pub(crate) fn oldest_watchable_revision(&self) -> u64 {
         let oldest = self.changes.front().filter(|_| self.forgets);
         oldest.map_or(0, |(revision, _)| revision - 1)
     }
@@ -66,21 +66,21 @@ impl Window {
 mod tests {
     use super::*;
 
-    fn after(changes: u64, every: SignedDuration) -> u64 {
-        let mut window = Window::default();
+    fn oldest_revision_after(changes: u64, every: SignedDuration) -> u64 {
+        let mut window = WatchCacheWindow::default();
         let mut now = Timestamp::UNIX_EPOCH;
         for revision in 1..=changes {
             window.add(revision, now);
             now += every;
         }
-        window.since()
+        window.oldest_watchable_revision()
     }
 
     #[test]
-    fn a_hundred_changes_are_known_and_more_only_while_they_come_fast() {
+    fn cache_grows_beyond_100_changes_only_under_a_high_write_rate() {
         let second = SignedDuration::from_secs(1);
-        assert_eq!(after(100, second), 0);
-        assert_eq!(after(130, second), 30);
-        assert_eq!(after(130, SignedDuration::from_millis(100)), 0);
+        assert_eq!(oldest_revision_after(100, second), 0);
+        assert_eq!(oldest_revision_after(130, second), 30);
+        assert_eq!(oldest_revision_after(130, SignedDuration::from_millis(100)), 0);
     }
 }

@@ -10,23 +10,23 @@ use serde_json::Value;
 use super::views;
 use crate::{
     api::{
-        ApiError, ApiServer, Cause, Resource,
-        metadata::fields,
+        ApiError, ApiServer, Resource, StatusCause,
+        metadata::ensure_object,
         resource::{
             BUILT_INS, CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS, NAMESPACES, is_built_in,
         },
-        wire::{answer::encode, query::FieldValidation},
+        wire::{answer::encode_json, query::FieldValidation},
     },
     object::Meta,
 };
 
 /// The maximum request size that etcd accepts (`--max-request-bytes`).
-const MAX_STORED: usize = 1536 * 1024;
-const SMALL: usize = 4 * 1024;
+const MAX_STORED_BYTES: usize = 1536 * 1024;
+const MIN_SIZE_CHECK_BYTES: usize = 4 * 1024;
 
 /// The time, field manager and options of one write request.
 #[derive(Clone, Debug)]
-pub(crate) struct Writer<'a> {
+pub(crate) struct WriteContext<'a> {
     pub(crate) now: Timestamp,
     /// The field manager name to record in `managedFields`.
     pub(crate) manager: &'a str,
@@ -42,7 +42,7 @@ pub(crate) struct Writer<'a> {
     pub(crate) patches: bool,
 }
 
-impl<'a> Writer<'a> {
+impl<'a> WriteContext<'a> {
     pub(crate) fn new(now: Timestamp, manager: &'a str) -> Self {
         Self {
             now,
@@ -58,10 +58,14 @@ impl<'a> Writer<'a> {
 }
 
 /// Rejects a custom resource that is too large for the API server's etcd. Built-in kinds have their own limits.
-pub(crate) fn check_size(writer: &Writer, r: &Resource, object: &Value) -> Result<(), ApiError> {
+pub(crate) fn check_size(
+    writer: &WriteContext,
+    r: &Resource,
+    object: &Value,
+) -> Result<(), ApiError> {
     // Small requests skip the check: it takes hundreds of them to reach the limit.
-    let measured = writer.size >= SMALL && !is_built_in(r);
-    if measured && encode(object).len() > MAX_STORED {
+    let measured = writer.size >= MIN_SIZE_CHECK_BYTES && !is_built_in(r);
+    if measured && encode_json(object).len() > MAX_STORED_BYTES {
         return Err(ApiError::new(500, "", "etcdserver: request is too large"));
     }
     Ok(())
@@ -69,14 +73,14 @@ pub(crate) fn check_size(writer: &Writer, r: &Resource, object: &Value) -> Resul
 
 /// The object and warnings that a successful write returns.
 #[derive(Clone, Debug)]
-pub(crate) struct Written {
+pub(crate) struct WriteOutcome {
     pub(crate) object: Arc<Value>,
     pub(crate) warnings: Vec<String>,
 }
 
-impl Written {
+impl WriteOutcome {
     /// Attaches `warnings` to the result of a write, whether it succeeded or failed.
-    pub(crate) fn or_refused(
+    pub(crate) fn from_result(
         result: Result<Arc<Value>, ApiError>,
         warnings: Vec<String>,
     ) -> Result<Self, ApiError> {
@@ -89,30 +93,35 @@ impl Written {
 
 impl ApiServer {
     /// Stores the object, unless this is a dry run.
-    pub(crate) fn commit(&mut self, writer: &Writer, r: &Resource, object: Value) -> Arc<Value> {
+    pub(crate) fn commit(
+        &mut self,
+        writer: &WriteContext,
+        r: &Resource,
+        object: Value,
+    ) -> Arc<Value> {
         if writer.dry_run {
             return Arc::new(object);
         }
-        let object = views::inward(r, &self.registry.storage_version(r), object);
+        let object = views::to_storage_version(r, &self.registry.storage_version(r), object);
         let stored = self.store.put(writer.now, &r.id, object);
         if r.id == DEFINITIONS.id {
-            self.register(writer.now, &stored);
+            self.register_crd(writer.now, &stored);
         }
         stored
     }
 
     /// Removes the object from storage, unless this is a dry run.
-    pub(crate) fn purge(&mut self, writer: &Writer, r: &Resource, last: Value) -> Arc<Value> {
+    pub(crate) fn purge(&mut self, writer: &WriteContext, r: &Resource, last: Value) -> Arc<Value> {
         if writer.dry_run {
             return Arc::new(last);
         }
         let name = last.name().to_owned();
-        let last = views::inward(r, &self.registry.storage_version(r), last);
+        let last = views::to_storage_version(r, &self.registry.storage_version(r), last);
         let fallback = Arc::new(last.clone());
         let removed = self.store.remove(writer.now, &r.id, last).unwrap_or(fallback);
         if r.id == DEFINITIONS.id {
             self.registry.remove(&name);
-            self.agenda.add(writer.now, &name);
+            self.agenda.enqueue(writer.now, &name);
         }
         removed
     }
@@ -139,7 +148,7 @@ impl ApiServer {
         );
         let refusal = ApiError::forbidden(r, name, why);
         let mut details = refusal.details().cloned().unwrap_or_default();
-        let cause = Cause::new(
+        let cause = StatusCause::new(
             "NamespaceTerminating",
             "metadata.namespace",
             format!("namespace {namespace} is being terminated"),
@@ -152,10 +161,10 @@ impl ApiServer {
 }
 
 /// Sets `apiVersion` and `kind` if they are missing, and rejects values that do not match `r`.
-pub(crate) fn check_type(r: &Resource, object: &mut Value) -> Result<(), ApiError> {
+pub(crate) fn check_type_meta(r: &Resource, object: &mut Value) -> Result<(), ApiError> {
     let built_in = is_built_in(r);
     let version = r.api_version();
-    let object = fields(object);
+    let object = ensure_object(object);
     let mut given = |name: &str, expected: &str| {
         let value = object.entry(name).or_insert(Value::Null);
         if value.as_str().is_none_or(str::is_empty) {
@@ -196,7 +205,7 @@ pub(crate) fn check_type(r: &Resource, object: &mut Value) -> Result<(), ApiErro
         return Err(ApiError::bad_request(why));
     }
     let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-    let cause = Cause::invalid("kind", format!("{kind:?}"), format!("must be {}", r.kind));
+    let cause = StatusCause::invalid("kind", format!("{kind:?}"), format!("must be {}", r.kind));
     let given = Resource { kind: kind.into(), ..r.clone() };
     Err(ApiError::invalid(&given, &name, &[cause]))
 }

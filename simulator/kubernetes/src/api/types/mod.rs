@@ -10,14 +10,14 @@ use std::{
 };
 
 use serde_json::{Map, Value};
-use simulator_net::determinism::apart;
+use simulator_net::determinism::run_with_fixed_entropy;
 
 use super::wire::protobuf;
-use crate::schema::{record, reference};
+use crate::schema::{recorded_schemas, ref_name};
 
 /// The Go type of a field in a built-in kind.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Type {
+pub(super) enum GoType {
     Text,
     Bool,
     Int32,
@@ -31,28 +31,28 @@ pub(super) enum Type {
     Quantity,
     /// Any JSON value.
     Any,
-    List(Box<Type>),
-    Map(Box<Type>),
+    List(Box<GoType>),
+    Map(Box<GoType>),
     /// A struct, by its name in the table.
     Struct(Arc<str>),
     /// A union of two types, used by some fields of CRD schemas.
-    Either(Box<Type>, Box<Type>),
+    Either(Box<GoType>, Box<GoType>),
 }
 
 /// The name and fields of a Go struct.
 #[derive(Debug)]
-pub(super) struct Struct {
+pub(super) struct GoStruct {
     /// The Go name, for example `PodSpec`.
     pub(super) name: String,
     /// The Go package's version, for example `v1`.
     package: String,
-    pub(super) fields: BTreeMap<String, Field>,
+    pub(super) fields: BTreeMap<String, GoField>,
 }
 
 /// The type and `omitempty` behaviour of a Go struct field.
 #[derive(Debug)]
-pub(super) struct Field {
-    pub(super) of: Type,
+pub(super) struct GoField {
+    pub(super) of: GoType,
     /// Whether the field is kept when it is an empty list or map.
     pub(super) required: bool,
     /// Whether the field is kept when it is `0`, `""` or `false`.
@@ -61,60 +61,61 @@ pub(super) struct Field {
 
 /// All types that the built-in kinds use.
 #[derive(Debug, Default)]
-pub(super) struct Types {
-    structs: BTreeMap<Arc<str>, Struct>,
-    roots: BTreeMap<(String, String), Type>,
+pub(super) struct TypeTable {
+    structs: BTreeMap<Arc<str>, GoStruct>,
+    roots: BTreeMap<(String, String), GoType>,
 }
 
-impl Types {
+impl TypeTable {
     /// Returns the shared type table of the built-in kinds.
     pub(super) fn built_in() -> &'static Self {
-        static SHARED: OnceLock<Types> = OnceLock::new();
-        SHARED.get_or_init(|| apart(Self::from_record))
+        static SHARED: OnceLock<TypeTable> = OnceLock::new();
+        SHARED.get_or_init(|| run_with_fixed_entropy(Self::from_openapi))
     }
 
     /// The type of a kind, given `apiVersion` and `kind`.
-    pub(super) fn of_kind(&self, api_version: &str, kind: &str) -> Option<&Type> {
+    pub(super) fn type_of_kind(&self, api_version: &str, kind: &str) -> Option<&GoType> {
         self.roots.get(&(api_version.to_owned(), kind.to_owned()))
     }
 
-    pub(super) fn get(&self, name: &str) -> Option<&Struct> {
+    pub(super) fn get(&self, name: &str) -> Option<&GoStruct> {
         self.structs.get(name)
     }
 
     /// The type of `metadata` in every kind.
-    pub(super) fn object_meta() -> Type {
-        Type::Struct("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta".into())
+    pub(super) fn object_meta() -> GoType {
+        GoType::Struct("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta".into())
     }
 
-    fn from_record() -> Self {
+    fn from_openapi() -> Self {
         let mut types = Self::default();
-        for (name, schema) in &record().definitions {
+        for (name, schema) in &recorded_schemas().definitions {
             if let Some(properties) = schema["properties"].as_object() {
                 types.structs.insert(name.as_str().into(), read_struct(name, schema, properties));
             }
         }
-        let kinds = record().kinds.iter();
-        types.roots =
-            kinds.map(|(kind, name)| (kind.clone(), Type::Struct(name.as_str().into()))).collect();
+        let kinds = recorded_schemas().kinds.iter();
+        types.roots = kinds
+            .map(|(kind, name)| (kind.clone(), GoType::Struct(name.as_str().into())))
+            .collect();
         types
     }
 }
 
-fn read_struct(name: &str, schema: &Value, properties: &Map<String, Value>) -> Struct {
+fn read_struct(name: &str, schema: &Value, properties: &Map<String, Value>) -> GoStruct {
     let mut parts = name.rsplitn(4, '.');
     let required: Vec<&str> =
         schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     let mut part = || parts.next().unwrap_or_default();
     let (name, package, group) = (part(), part(), part());
     let message = format!("{group}.{package}.{name}");
-    Struct {
+    GoStruct {
         name: name.to_owned(),
         package: package.to_owned(),
         fields: properties
             .iter()
             .map(|(name, schema)| {
-                let field = Field {
+                let field = GoField {
                     of: read_type(schema),
                     required: required.contains(&name.as_str()),
                     keeps_zero: schema.get("default").is_some()
@@ -126,50 +127,50 @@ fn read_struct(name: &str, schema: &Value, properties: &Map<String, Value>) -> S
     }
 }
 
-fn read_type(schema: &Value) -> Type {
-    if let Some(name) = reference(schema) {
+fn read_type(schema: &Value) -> GoType {
+    if let Some(name) = ref_name(schema) {
         return named_type(name);
     }
     match (schema["type"].as_str(), schema["format"].as_str()) {
-        (Some("string"), Some("date-time")) => Type::Time,
-        (Some("string"), Some("byte")) => Type::Base64,
-        (Some("string"), _) => Type::Text,
-        (Some("boolean"), _) => Type::Bool,
-        (Some("integer"), Some("int32")) => Type::Int32,
-        (Some("integer"), _) => Type::Int64,
-        (Some("number"), _) => Type::Float,
-        (Some("array"), _) => Type::List(Box::new(read_type(&schema["items"]))),
+        (Some("string"), Some("date-time")) => GoType::Time,
+        (Some("string"), Some("byte")) => GoType::Base64,
+        (Some("string"), _) => GoType::Text,
+        (Some("boolean"), _) => GoType::Bool,
+        (Some("integer"), Some("int32")) => GoType::Int32,
+        (Some("integer"), _) => GoType::Int64,
+        (Some("number"), _) => GoType::Float,
+        (Some("array"), _) => GoType::List(Box::new(read_type(&schema["items"]))),
         (Some("object"), _) if schema["additionalProperties"].is_object() => {
-            Type::Map(Box::new(read_type(&schema["additionalProperties"])))
+            GoType::Map(Box::new(read_type(&schema["additionalProperties"])))
         }
-        _ => Type::Any,
+        _ => GoType::Any,
     }
 }
 
-fn named_type(name: &str) -> Type {
+fn named_type(name: &str) -> GoType {
     let props = || {
-        Box::new(Type::Struct(
+        Box::new(GoType::Struct(
             "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps".into(),
         ))
     };
     match name.rsplit('.').next().unwrap_or_default() {
-        "IntOrString" => Type::IntOrText,
-        "Quantity" => Type::Quantity,
-        "Time" => Type::Time,
-        "MicroTime" => Type::MicroTime,
-        "JSON" | "RawExtension" | "FieldsV1" => Type::Any,
-        "JSONSchemaPropsOrArray" => Type::Either(props(), Box::new(Type::List(props()))),
-        "JSONSchemaPropsOrBool" => Type::Either(props(), Box::new(Type::Bool)),
+        "IntOrString" => GoType::IntOrText,
+        "Quantity" => GoType::Quantity,
+        "Time" => GoType::Time,
+        "MicroTime" => GoType::MicroTime,
+        "JSON" | "RawExtension" | "FieldsV1" => GoType::Any,
+        "JSONSchemaPropsOrArray" => GoType::Either(props(), Box::new(GoType::List(props()))),
+        "JSONSchemaPropsOrBool" => GoType::Either(props(), Box::new(GoType::Bool)),
         "JSONSchemaPropsOrStringArray" => {
-            Type::Either(props(), Box::new(Type::List(Box::new(Type::Text))))
+            GoType::Either(props(), Box::new(GoType::List(Box::new(GoType::Text))))
         }
-        _ => Type::Struct(name.into()),
+        _ => GoType::Struct(name.into()),
     }
 }
 
-impl Type {
+impl GoType {
     /// The name of the type in a Go error message.
-    fn go_name(&self, types: &Types) -> String {
+    fn go_name(&self, types: &TypeTable) -> String {
         match self {
             Self::Text | Self::Base64 => "string".to_owned(),
             Self::Bool => "bool".to_owned(),

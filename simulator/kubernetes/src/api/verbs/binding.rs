@@ -5,13 +5,13 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::rest::Answer;
+use super::rest::ApiResponse;
 use crate::{
     api::{
         ApiError, ApiServer, Resource, metadata,
         resource::PODS,
-        storage::write::Writer,
-        verbs::rest::{Call, Target},
+        storage::write::WriteContext,
+        verbs::rest::{RequestContext, RequestTarget},
         wire::answer::Reply,
     },
     object::Meta,
@@ -30,12 +30,12 @@ impl ApiServer {
         (namespace, name): (&str, &str),
         node: &str,
     ) -> Result<(), ApiError> {
-        self.bind_as(Writer::new(now, actor), (namespace, name), node, "")
+        self.bind_as(WriteContext::new(now, actor), (namespace, name), node, "")
     }
 
     fn bind_as(
         &mut self,
-        mut writer: Writer,
+        mut writer: WriteContext,
         (namespace, name): (&str, &str),
         node: &str,
         uid: &str,
@@ -51,19 +51,19 @@ impl ApiServer {
             );
             return Err(ApiError::conflict(&PODS, name, why));
         }
-        let bound = bound(pod, node, &metadata::time(writer.now))?;
+        let bound = pod_bound_to_node(pod, node, &metadata::format_time(writer.now))?;
         writer.tracked = true;
         self.update_as(&writer, &PODS, "binding", bound).map(drop)
     }
 
-    pub(crate) fn answer_binding(
+    pub(crate) fn handle_binding(
         &mut self,
-        call: &Call,
-        target: &Target,
-    ) -> Result<Answer, ApiError> {
-        let manager = call.manager();
-        let mut writer = call.writer(&manager)?;
-        let binding = self.body(call, &target.r, &mut writer)?;
+        call: &RequestContext,
+        target: &RequestTarget,
+    ) -> Result<ApiResponse, ApiError> {
+        let manager = call.field_manager();
+        let mut writer = call.write_context(&manager)?;
+        let binding = self.read_object(call, &target.r, &mut writer)?;
         if binding.name() != target.name() {
             let why = "name in URL does not match name in Binding object";
             return Err(ApiError::bad_request(why));
@@ -82,7 +82,7 @@ impl ApiServer {
     }
 }
 
-fn bound(pod: &Value, node: &str, now: &str) -> Result<Value, ApiError> {
+fn pod_bound_to_node(pod: &Value, node: &str, now: &str) -> Result<Value, ApiError> {
     let name = pod.name();
     let conflict = |why: String| {
         let r = Resource { plural: "pods/binding".into(), ..PODS.clone() };
@@ -99,7 +99,7 @@ fn bound(pod: &Value, node: &str, now: &str) -> Result<Value, ApiError> {
     let scheduled = json!({
         "type": "PodScheduled", "status": "True", "lastTransitionTime": now,
     });
-    let conditions = metadata::fields(&mut pod["status"])
+    let conditions = metadata::ensure_object(&mut pod["status"])
         .entry("conditions")
         .or_insert_with(|| Value::Array(Vec::new()));
     if let Value::Array(conditions) = conditions {

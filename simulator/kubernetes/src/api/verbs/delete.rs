@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::rest::{Answer, Call, Target};
+use super::rest::{ApiResponse, RequestContext, RequestTarget};
 use crate::{
     api::{
-        ApiError, ApiServer, Cause, Resource,
+        ApiError, ApiServer, Resource, StatusCause,
         resource::is_built_in,
         storage::{
-            delete::{DeleteOptions, Deleted, Propagation},
-            write::Writer,
+            delete::{DeleteOptions, DeleteOutcome, Propagation},
+            write::WriteContext,
         },
         wire::{answer::Reply, json, query::Query},
     },
@@ -21,42 +21,45 @@ use crate::{
 };
 
 impl ApiServer {
-    pub(crate) fn answer_delete(
+    pub(crate) fn handle_delete(
         &mut self,
-        call: &Call,
-        target: &Target,
-    ) -> Result<Answer, ApiError> {
-        let options = delete_options(call)?;
-        let manager = call.manager();
-        let writer = Writer { dry_run: options.dry_run, ..call.writer(&manager)? };
+        call: &RequestContext,
+        target: &RequestTarget,
+    ) -> Result<ApiResponse, ApiError> {
+        let options = parse_delete_options(call)?;
+        let manager = call.field_manager();
+        let writer = WriteContext { dry_run: options.dry_run, ..call.write_context(&manager)? };
         let place = (target.namespace(), target.name());
         match self.delete_as(&writer, &target.r, place, &options.options)? {
-            Deleted::Gone(object) if !target.r.returns_deleted => {
-                Ok(Reply::json(200, &success(&target.r, &object)).into())
+            DeleteOutcome::Gone(object) if !target.r.returns_deleted => {
+                Ok(Reply::json(200, &success_status(&target.r, &object)).into())
             }
-            Deleted::Gone(object) => self.show(call, &target.r, 200, &object),
-            Deleted::Marked(object) => {
-                self.show(call, &target.r, if options.accepted_only { 202 } else { 200 }, &object)
-            }
+            DeleteOutcome::Gone(object) => self.object_response(call, &target.r, 200, &object),
+            DeleteOutcome::Marked(object) => self.object_response(
+                call,
+                &target.r,
+                if options.accepted_only { 202 } else { 200 },
+                &object,
+            ),
         }
     }
 
     /// Returns the objects that a `DELETE` of this path and query would delete, or `None` if the path is not a
     /// collection.
     #[must_use]
-    pub fn collection(&self, path: &str) -> Option<Vec<Arc<Value>>> {
+    pub fn collection_delete_targets(&self, path: &str) -> Option<Vec<Arc<Value>>> {
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
-        let target = self.target(path).ok().filter(|target| target.name.is_none())?;
-        let selector = self.selector(&Query::parse(Some(query)), &target).ok()?;
+        let target = self.resolve_target(path).ok().filter(|target| target.name.is_none())?;
+        let selector = self.parse_selector(&Query::parse(Some(query)), &target).ok()?;
         let namespace = target.namespace.as_deref();
-        Some(self.list_as(&target.r, namespace, &selector, &Query::default()).ok()?.objects)
+        Some(self.list_page(&target.r, namespace, &selector, &Query::default()).ok()?.objects)
     }
 
-    pub(crate) fn answer_delete_collection(
+    pub(crate) fn handle_delete_collection(
         &mut self,
-        call: &Call,
-        target: &Target,
-    ) -> Result<Answer, ApiError> {
+        call: &RequestContext,
+        target: &RequestTarget,
+    ) -> Result<ApiResponse, ApiError> {
         // Only list and watch work across all namespaces.
         if target.namespace.is_none() && (target.r.namespaced || !target.r.rules.deleted_together) {
             let is_known = is_built_in(&target.r);
@@ -66,25 +69,26 @@ impl ApiServer {
                 ApiError::page_not_found()
             });
         }
-        let options = delete_options(call)?;
-        let manager = call.manager();
-        let writer = Writer { dry_run: options.dry_run, ..call.writer(&manager)? };
-        let selector = self.selector(&call.query, target)?;
+        let options = parse_delete_options(call)?;
+        let manager = call.field_manager();
+        let writer = WriteContext { dry_run: options.dry_run, ..call.write_context(&manager)? };
+        let selector = self.parse_selector(&call.query, target)?;
         let listed =
-            self.list_as(&target.r, target.namespace.as_deref(), &selector, &Query::default())?;
+            self.list_page(&target.r, target.namespace.as_deref(), &selector, &Query::default())?;
         // The response shows the objects as they were before the deletion.
         let mut deleted = Vec::new();
         for object in listed.objects {
             let place = (object.namespace(), object.name());
             match self.delete_as(&writer, &target.r, place, &options.options) {
-                Ok(_) => deleted.push(self.registry.outward(&target.r, &object)),
+                Ok(_) => deleted.push(self.registry.to_served_version(&target.r, &object)),
                 Err(refusal) if refusal.is_not_found() => {}
                 Err(refusal) => return Err(refusal),
             }
         }
         let objects = deleted.iter().map(AsRef::as_ref);
-        let body = self.renderer(call, &target.r)?.list(call.now, &target.r, &listed.meta, objects);
-        Ok(Reply::raw(200, "application/json", body).into())
+        let body =
+            self.renderer(call, &target.r)?.render_list(call.now, &target.r, &listed.meta, objects);
+        Ok(Reply::from_bytes(200, "application/json", body).into())
     }
 }
 
@@ -95,7 +99,7 @@ struct ParsedDeleteOptions {
     accepted_only: bool,
 }
 
-fn delete_options(call: &Call) -> Result<ParsedDeleteOptions, ApiError> {
+fn parse_delete_options(call: &RequestContext) -> Result<ParsedDeleteOptions, ApiError> {
     let body = call.request.body();
     let given =
         if body.is_empty() { Value::Null } else { json::parse_options(body, call.media_type())? };
@@ -104,13 +108,13 @@ fn delete_options(call: &Call) -> Result<ParsedDeleteOptions, ApiError> {
     let query = if body.is_empty() { &call.query } else { &no_query };
     let grace = match given["gracePeriodSeconds"].as_i64() {
         Some(seconds) => Some(seconds),
-        None => query.number("gracePeriodSeconds")?,
+        None => query.get_integer("gracePeriodSeconds")?,
     };
     let policy = given["propagationPolicy"].as_str().or(query.get("propagationPolicy"));
     let orphan = given["orphanDependents"].as_bool();
     if let (Some(policy), Some(_)) = (policy, orphan) {
         let why = "orphanDependents and deletionPropagation cannot be both set";
-        let cause = Cause::invalid("propagationPolicy", format!("{policy:?}"), why);
+        let cause = StatusCause::invalid("propagationPolicy", format!("{policy:?}"), why);
         return Err(ApiError::invalid_options("DeleteOptions", &[cause]));
     }
     let propagation = match (policy, orphan) {
@@ -121,7 +125,7 @@ fn delete_options(call: &Call) -> Result<ParsedDeleteOptions, ApiError> {
         (None, None) => None,
         (Some(other), _) => {
             let known = ["Foreground", "Background", "Orphan", "nil"];
-            let cause = Cause::unsupported("propagationPolicy", other, &known);
+            let cause = StatusCause::unsupported("propagationPolicy", other, &known);
             return Err(ApiError::invalid_options("DeleteOptions", &[cause]));
         }
     };
@@ -140,7 +144,7 @@ fn delete_options(call: &Call) -> Result<ParsedDeleteOptions, ApiError> {
     })
 }
 
-fn success(r: &Resource, object: &Value) -> Value {
+fn success_status(r: &Resource, object: &Value) -> Value {
     let mut details = json!({
         "name": object.name(), "kind": r.plural, "uid": object.uid(),
     });

@@ -8,16 +8,16 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use super::rest::Answer;
+use super::rest::ApiResponse;
 use crate::{
     api::{
         ApiError, ApiServer, metadata,
         resource::{POD_DISRUPTION_BUDGETS as BUDGETS, PODS},
         storage::{
             delete::{DeleteOptions, check_preconditions},
-            write::Writer,
+            write::WriteContext,
         },
-        verbs::rest::{Call, Target},
+        verbs::rest::{RequestContext, RequestTarget},
         wire::answer::Reply,
     },
     object::Meta,
@@ -37,12 +37,12 @@ impl ApiServer {
         (namespace, name): (&str, &str),
         options: &DeleteOptions,
     ) -> Result<(), ApiError> {
-        self.evict_as(&Writer::new(now, actor), (namespace, name), options)
+        self.evict_as(&WriteContext::new(now, actor), (namespace, name), options)
     }
 
     fn evict_as(
         &mut self,
-        writer: &Writer,
+        writer: &WriteContext,
         (namespace, name): (&str, &str),
         options: &DeleteOptions,
     ) -> Result<(), ApiError> {
@@ -51,7 +51,7 @@ impl ApiServer {
             .get(&PODS.id, namespace, name)
             .cloned()
             .ok_or_else(|| ApiError::not_found(&PODS, name))?;
-        self.spend(writer, &pod)?;
+        self.consume_disruption_budget(writer, &pod)?;
         // As in kube-apiserver, the budget is consumed even if a precondition then fails.
         check_preconditions(&PODS, &pod, options)?;
         self.mark_disrupted(writer, &pod)?;
@@ -60,14 +60,14 @@ impl ApiServer {
         self.delete_as(writer, &PODS, (namespace, name), &options).map(drop)
     }
 
-    pub(crate) fn answer_eviction(
+    pub(crate) fn handle_eviction(
         &mut self,
-        call: &Call,
-        target: &Target,
-    ) -> Result<Answer, ApiError> {
-        let manager = call.manager();
-        let mut writer = call.writer(&manager)?;
-        let eviction = self.body(call, &target.r, &mut writer)?;
+        call: &RequestContext,
+        target: &RequestTarget,
+    ) -> Result<ApiResponse, ApiError> {
+        let manager = call.field_manager();
+        let mut writer = call.write_context(&manager)?;
+        let eviction = self.read_object(call, &target.r, &mut writer)?;
         let named = eviction.name();
         if named != target.name() {
             let why = "name in URL does not match name in Eviction object";
@@ -89,29 +89,33 @@ impl ApiServer {
     }
 
     /// Adds the `DisruptionTarget` condition to the pod.
-    fn mark_disrupted(&mut self, writer: &Writer, pod: &Value) -> Result<(), ApiError> {
+    fn mark_disrupted(&mut self, writer: &WriteContext, pod: &Value) -> Result<(), ApiError> {
         if writer.dry_run {
             return Ok(());
         }
         let mut marked = pod.clone();
-        let conditions = metadata::fields(&mut marked["status"])
+        let conditions = metadata::ensure_object(&mut marked["status"])
             .entry("conditions")
             .or_insert_with(|| Value::Array(Vec::new()));
         if let Value::Array(conditions) = conditions {
             conditions.retain(|condition| condition["type"] != "DisruptionTarget");
             conditions.push(json!({
                 "type": "DisruptionTarget", "status": "True",
-                "lastTransitionTime": metadata::time(writer.now),
+                "lastTransitionTime": metadata::format_time(writer.now),
                 "reason": "EvictionByEvictionAPI", "message": "Eviction API: evicting",
             }));
         }
         // This write does not change `managedFields`.
-        let past = Writer { tracked: true, ..writer.clone() };
+        let past = WriteContext { tracked: true, ..writer.clone() };
         self.update_as(&past, &PODS, "status", marked).map(drop)
     }
 
     /// Consumes one disruption from the PodDisruptionBudget that covers the pod, if there is one.
-    fn spend(&mut self, writer: &Writer, pod: &Value) -> Result<(), ApiError> {
+    fn consume_disruption_budget(
+        &mut self,
+        writer: &WriteContext,
+        pod: &Value,
+    ) -> Result<(), ApiError> {
         let phase = pod["status"]["phase"].as_str().unwrap_or_default();
         if matches!(phase, "Pending" | "Succeeded" | "Failed") || pod.is_terminating() {
             return Ok(());
@@ -135,10 +139,10 @@ impl ApiServer {
                 .with_details(json!({"causes": [{"message": why}]})));
             }
         };
-        if !is_ready(pod) && may_go_unready(budget) {
+        if !is_ready(pod) && can_evict_unready_pod(budget) {
             return Ok(());
         }
-        let spent = take(budget, pod, &metadata::time(writer.now))?;
+        let spent = decrement_budget(budget, pod, &metadata::format_time(writer.now))?;
         self.update_as(writer, &BUDGETS, "status", spent).map(drop)
     }
 }
@@ -153,7 +157,7 @@ fn is_ready(pod: &Value) -> bool {
 
 /// Whether an unready pod can be evicted without consuming the budget: the policy is `AlwaysAllow`, or enough pods are
 /// healthy.
-fn may_go_unready(budget: &Value) -> bool {
+fn can_evict_unready_pod(budget: &Value) -> bool {
     let status = &budget["status"];
     let healthy = status["currentHealthy"].as_i64().unwrap_or(0);
     let desired = status["desiredHealthy"].as_i64().unwrap_or(0);
@@ -163,13 +167,13 @@ fn may_go_unready(budget: &Value) -> bool {
     }
 }
 
-fn take(budget: &Value, pod: &Value, now: &str) -> Result<Value, ApiError> {
+fn decrement_budget(budget: &Value, pod: &Value, now: &str) -> Result<Value, ApiError> {
     let name = budget.name();
     let status = &budget["status"];
     let number = |field: &str| status[field].as_i64().unwrap_or(0);
     if number("observedGeneration") < budget.generation() {
         let why = format!("The disruption budget {name} is still being processed by the server.");
-        return Err(refused(
+        return Err(budget_violation_error(
             "Cannot evict pod as it would violate the pod's disruption budget.",
             &why,
             Some(10),
@@ -182,21 +186,21 @@ fn take(budget: &Value, pod: &Value, now: &str) -> Result<Value, ApiError> {
             number("desiredHealthy"),
             number("currentHealthy")
         );
-        return Err(refused(
+        return Err(budget_violation_error(
             "Cannot evict pod as it would violate the pod's disruption budget.",
             &why,
             None,
         ));
     }
     let mut spent = budget.clone();
-    let status = metadata::fields(&mut spent["status"]);
+    let status = metadata::ensure_object(&mut spent["status"]);
     status.insert("disruptionsAllowed".into(), (allowed - 1).into());
     let disrupted = status.entry("disruptedPods").or_insert_with(|| Map::new().into());
-    metadata::fields(disrupted).insert(pod.name().to_owned(), now.into());
+    metadata::ensure_object(disrupted).insert(pod.name().to_owned(), now.into());
     Ok(spent)
 }
 
-fn refused(message: &str, why: &str, retry_after: Option<u64>) -> ApiError {
+fn budget_violation_error(message: &str, why: &str, retry_after: Option<u64>) -> ApiError {
     let mut details = json!({"causes": [{"reason": "DisruptionBudget", "message": why}]});
     if let Some(seconds) = retry_after {
         details["retryAfterSeconds"] = seconds.into();

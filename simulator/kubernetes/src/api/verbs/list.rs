@@ -17,18 +17,18 @@ use crate::{
 };
 
 /// One page of a list response.
-pub(crate) struct Listed {
+pub(crate) struct ListPage {
     pub(crate) objects: Vec<Arc<Value>>,
     pub(crate) meta: ListMeta,
 }
 
 /// A parsed `continue` token: the list's revision and the last object returned.
-struct Continue {
+struct ContinueToken {
     revision: u64,
     after: (String, String),
 }
 
-impl Continue {
+impl ContinueToken {
     fn parse(token: &str) -> Result<Self, ApiError> {
         let parse = || {
             let mut parts = token.splitn(3, '|');
@@ -42,13 +42,13 @@ impl Continue {
 }
 
 impl ApiServer {
-    pub(crate) fn list_as(
+    pub(crate) fn list_page(
         &self,
         r: &Resource,
         namespace: Option<&str>,
         selector: &Selector,
         query: &Query,
-    ) -> Result<Listed, ApiError> {
+    ) -> Result<ListPage, ApiError> {
         list_options::check_list(query)?;
         let from_cache = query.get("resourceVersion") == Some("0");
         let resume = query.get("continue");
@@ -56,22 +56,22 @@ impl ApiServer {
             let why = "specifying resource version is not allowed when using continue";
             return Err(ApiError::bad_request(why));
         }
-        let resume = resume.map(Continue::parse).transpose()?;
+        let resume = resume.map(ContinueToken::parse).transpose()?;
         let (revision, objects) = match &resume {
             Some(resume) => {
-                (resume.revision, self.objects_at(r, namespace, resume.revision, true)?)
+                (resume.revision, self.objects_at_revision(r, namespace, resume.revision, true)?)
             }
-            None => self.objects_for(r, namespace, query)?,
+            None => self.objects_for_query(r, namespace, query)?,
         };
         let passed = |object: &Arc<Value>| {
-            resume.as_ref().is_some_and(|resume| place(object) <= resume.after)
+            resume.as_ref().is_some_and(|resume| namespace_and_name(object) <= resume.after)
         };
         let left = objects.into_iter().filter(|object| !passed(object));
         let left: Vec<Arc<Value>> = left.collect();
         let chosen = left.iter().filter(|object| selector.matches(object));
         let mut objects: Vec<Arc<Value>> = chosen.cloned().collect();
         let limit = query
-            .number("limit")?
+            .get_integer("limit")?
             .and_then(|limit| usize::try_from(limit).ok())
             // A list served from the watch cache (`resourceVersion=0`) ignores `limit`.
             .filter(|_| !from_cache);
@@ -80,7 +80,7 @@ impl ApiServer {
         // A `continue` token is returned if any objects remain, even if none of them matches the selector.
         let goes_on = |limit: &usize| !Arc::ptr_eq(&objects[limit - 1], &left[left.len() - 1]);
         if let Some(limit) = limit.filter(goes_on) {
-            let (namespace, name) = place(&objects[limit - 1]);
+            let (namespace, name) = namespace_and_name(&objects[limit - 1]);
             meta.next = Some(format!("{revision}|{namespace}|{name}"));
             // With a selector, kube-apiserver omits `remainingItemCount`.
             meta.remaining = selector.is_empty().then(|| objects.len() - limit);
@@ -89,29 +89,29 @@ impl ApiServer {
             // The last page of a custom resource list has an empty `continue` field.
             meta.next = Some(String::new());
         }
-        Ok(Listed { objects, meta })
+        Ok(ListPage { objects, meta })
     }
 
-    fn objects_for(
+    fn objects_for_query(
         &self,
         r: &Resource,
         namespace: Option<&str>,
         query: &Query,
     ) -> Result<(u64, Vec<Arc<Value>>), ApiError> {
         let current = self.store.revision();
-        let asked = query.revision()?.unwrap_or(0);
+        let asked = query.resource_version()?.unwrap_or(0);
         match query.get("resourceVersionMatch") {
-            Some("Exact") => Ok((asked, self.objects_at(r, namespace, asked, false)?)),
+            Some("Exact") => Ok((asked, self.objects_at_revision(r, namespace, asked, false)?)),
             // Without `resourceVersionMatch`, a `limit` makes the requested revision exact.
-            None if asked > 0 && query.number("limit")?.is_some_and(|limit| limit > 0) => {
-                Ok((asked, self.objects_at(r, namespace, asked, false)?))
+            None if asked > 0 && query.get_integer("limit")?.is_some_and(|limit| limit > 0) => {
+                Ok((asked, self.objects_at_revision(r, namespace, asked, false)?))
             }
-            _ if asked > current => Err(too_large(asked, current)),
+            _ if asked > current => Err(revision_too_large_error(asked, current)),
             _ => Ok((current, self.store.list(&r.id, namespace).cloned().collect())),
         }
     }
 
-    fn objects_at(
+    fn objects_at_revision(
         &self,
         r: &Resource,
         namespace: Option<&str>,
@@ -120,7 +120,7 @@ impl ApiServer {
     ) -> Result<Vec<Arc<Value>>, ApiError> {
         let current = self.store.revision();
         if revision > current {
-            return Err(too_large(revision, current));
+            return Err(revision_too_large_error(revision, current));
         }
         self.store.list_at(&r.id, namespace, revision).ok_or_else(|| {
             let why = if resumed {
@@ -134,7 +134,7 @@ impl ApiServer {
 }
 
 /// Returns the error for a `resourceVersion` that is newer than the store's current revision.
-pub(crate) fn too_large(asked: u64, current: u64) -> ApiError {
+pub(crate) fn revision_too_large_error(asked: u64, current: u64) -> ApiError {
     let message = format!("Timeout: Too large resource version: {asked}, current: {current}");
     ApiError::new(504, "Timeout", message).with_details(serde_json::json!({
         "causes": [{"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}],
@@ -142,6 +142,6 @@ pub(crate) fn too_large(asked: u64, current: u64) -> ApiError {
     }))
 }
 
-fn place(object: &Value) -> (String, String) {
+fn namespace_and_name(object: &Value) -> (String, String) {
     (object.namespace().to_owned(), object.name().to_owned())
 }

@@ -1,9 +1,10 @@
 //! Validates combinations of list and watch options. All errors are reported together, in kube-apiserver's order.
 
-use crate::api::{ApiError, Cause, wire::query::Query};
+use crate::api::{ApiError, StatusCause, wire::query::Query};
 
-const MATCH: &str = "resourceVersionMatch";
-const WITH_CONTINUE: &str = "resourceVersionMatch is forbidden when continue is provided";
+const VERSION_MATCH_PARAM: &str = "resourceVersionMatch";
+const MATCH_WITH_CONTINUE_MESSAGE: &str =
+    "resourceVersionMatch is forbidden when continue is provided";
 
 /// Validates the options of a list request.
 ///
@@ -12,31 +13,31 @@ const WITH_CONTINUE: &str = "resourceVersionMatch is forbidden when continue is 
 /// Fails if the options contradict each other.
 pub(crate) fn check_list(query: &Query) -> Result<(), ApiError> {
     let mut causes = Vec::new();
-    if let Some(matching) = query.get(MATCH) {
+    if let Some(matching) = query.get(VERSION_MATCH_PARAM) {
         let version = query.get("resourceVersion");
         let forbidden = [
             (
                 version.is_none(),
                 "resourceVersionMatch is forbidden unless resourceVersion is provided",
             ),
-            (query.get("continue").is_some(), WITH_CONTINUE),
+            (query.get("continue").is_some(), MATCH_WITH_CONTINUE_MESSAGE),
         ];
         let forbidden = forbidden.into_iter().filter(|(applies, _)| *applies);
-        causes.extend(forbidden.map(|(_, why)| Cause::forbidden(MATCH, why)));
+        causes.extend(forbidden.map(|(_, why)| StatusCause::forbidden(VERSION_MATCH_PARAM, why)));
         if !["Exact", "NotOlderThan"].contains(&matching) {
             let known = ["Exact", "NotOlderThan", ""];
-            causes.push(Cause::unsupported(MATCH, matching, &known));
+            causes.push(StatusCause::unsupported(VERSION_MATCH_PARAM, matching, &known));
         }
         if matching == "Exact" && version == Some("0") {
             let why = "resourceVersionMatch \"exact\" is forbidden for resourceVersion \"0\"";
-            causes.push(Cause::forbidden(MATCH, why));
+            causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, why));
         }
     }
-    if query.given("sendInitialEvents") {
+    if query.contains("sendInitialEvents") {
         let why = "sendInitialEvents is forbidden for list";
-        causes.push(Cause::forbidden("sendInitialEvents", why));
+        causes.push(StatusCause::forbidden("sendInitialEvents", why));
     }
-    refuse(&causes)
+    causes_to_result(&causes)
 }
 
 /// Validates the options of a watch request.
@@ -45,30 +46,30 @@ pub(crate) fn check_list(query: &Query) -> Result<(), ApiError> {
 ///
 /// Fails if the options contradict each other.
 pub(crate) fn check_watch(query: &Query) -> Result<(), ApiError> {
-    let matching = query.get(MATCH);
-    let initial = query.given("sendInitialEvents");
+    let matching = query.get(VERSION_MATCH_PARAM);
+    let initial = query.contains("sendInitialEvents");
     let mut causes = Vec::new();
     if initial && matching != Some("NotOlderThan") {
         let why = "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan";
-        causes.push(Cause::forbidden(MATCH, why));
+        causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, why));
     }
     if let Some(matching) = matching {
         if !initial {
             let why =
                 "resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided";
-            causes.push(Cause::forbidden(MATCH, why));
+            causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, why));
         }
         if matching != "NotOlderThan" {
-            causes.push(Cause::unsupported(MATCH, matching, &["NotOlderThan"]));
+            causes.push(StatusCause::unsupported(VERSION_MATCH_PARAM, matching, &["NotOlderThan"]));
         }
     }
     if query.get("continue").is_some() {
-        causes.push(Cause::forbidden(MATCH, WITH_CONTINUE));
+        causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, MATCH_WITH_CONTINUE_MESSAGE));
     }
-    refuse(&causes)
+    causes_to_result(&causes)
 }
 
-fn refuse(causes: &[Cause]) -> Result<(), ApiError> {
+fn causes_to_result(causes: &[StatusCause]) -> Result<(), ApiError> {
     if causes.is_empty() {
         return Ok(());
     }

@@ -4,62 +4,73 @@ use jiff::SignedDuration;
 use rand::Rng;
 
 use super::{
-    list::too_large,
+    list::revision_too_large_error,
     list_options,
-    rest::{Answer, Call, Target},
+    rest::{ApiResponse, RequestContext, RequestTarget},
     selector::Selector,
-    watch::{Start, Watch},
+    watch::{Watch, WatchStart},
 };
 use crate::api::{
-    ApiError, ApiServer, Cause, Resource,
+    ApiError, ApiServer, Resource, StatusCause,
     resource::{PODS, is_built_in},
     server::{LogRequest, LogSource},
     wire::{answer::Reply, query::Query},
 };
 
 /// The range, in seconds, from which the timeout of a watch without `timeoutSeconds` is drawn.
-const DEFAULT_TIMEOUT: std::ops::Range<i64> = 1800..3600;
+const DEFAULT_WATCH_TIMEOUT_SECS: std::ops::Range<i64> = 1800..3600;
 
 impl ApiServer {
-    pub(crate) fn get_as(&self, call: &Call, target: &Target) -> Result<Answer, ApiError> {
-        let asked = call.query.revision().map_err(as_failure)?;
+    pub(crate) fn handle_get(
+        &self,
+        call: &RequestContext,
+        target: &RequestTarget,
+    ) -> Result<ApiResponse, ApiError> {
+        let asked = call.query.resource_version().map_err(into_internal_error)?;
         let stored = self
             .store
             .get(&target.r.id, target.namespace(), target.name())
             .ok_or_else(|| ApiError::not_found(&target.r, target.name()))?;
         let current = self.store.revision();
         if let Some(asked) = asked.filter(|asked| *asked > current) {
-            return Err(too_large(asked, current));
+            return Err(revision_too_large_error(asked, current));
         }
-        let shown = self.registry.outward(&target.r, stored);
-        let body = self.renderer(call, &target.r)?.object(call.now, &shown);
-        Ok(Reply::raw(200, "application/json", body).into())
+        let shown = self.registry.to_served_version(&target.r, stored);
+        let body = self.renderer(call, &target.r)?.render_object(call.now, &shown);
+        Ok(Reply::from_bytes(200, "application/json", body).into())
     }
 
-    pub(crate) fn answer_list(&self, call: &Call, target: &Target) -> Result<Answer, ApiError> {
+    pub(crate) fn handle_list(
+        &self,
+        call: &RequestContext,
+        target: &RequestTarget,
+    ) -> Result<ApiResponse, ApiError> {
         let renderer = self.renderer(call, &target.r)?;
-        let selector = self.selector(&call.query, target)?;
+        let selector = self.parse_selector(&call.query, target)?;
         let listed =
-            self.list_as(&target.r, target.namespace.as_deref(), &selector, &call.query)?;
-        let shown: Vec<_> =
-            listed.objects.iter().map(|stored| self.registry.outward(&target.r, stored)).collect();
+            self.list_page(&target.r, target.namespace.as_deref(), &selector, &call.query)?;
+        let shown: Vec<_> = listed
+            .objects
+            .iter()
+            .map(|stored| self.registry.to_served_version(&target.r, stored))
+            .collect();
         let objects = shown.iter().map(std::convert::AsRef::as_ref);
-        let body = renderer.list(call.now, &target.r, &listed.meta, objects);
-        Ok(Reply::raw(200, "application/json", body).into())
+        let body = renderer.render_list(call.now, &target.r, &listed.meta, objects);
+        Ok(Reply::from_bytes(200, "application/json", body).into())
     }
 
-    pub(crate) fn answer_watch(
+    pub(crate) fn handle_watch(
         &mut self,
-        call: &Call,
-        target: &Target,
-    ) -> Result<Answer, ApiError> {
+        call: &RequestContext,
+        target: &RequestTarget,
+    ) -> Result<ApiResponse, ApiError> {
         let renderer = self.renderer(call, &target.r)?;
-        let selector = self.selector(&call.query, target)?;
-        let (start, cursor) = self.start_of_watch(&call.query)?;
-        let asked = call.query.number("timeoutSeconds")?;
+        let selector = self.parse_selector(&call.query, target)?;
+        let (start, cursor) = self.watch_start_position(&call.query)?;
+        let asked = call.query.get_integer("timeoutSeconds")?;
         let timeout = match asked.filter(|seconds| *seconds > 0) {
             Some(seconds) => seconds,
-            None => self.rng.random_range(DEFAULT_TIMEOUT),
+            None => self.rng.random_range(DEFAULT_WATCH_TIMEOUT_SECS),
         };
         let watch = Watch {
             resource: std::sync::Arc::clone(&target.r),
@@ -67,7 +78,7 @@ impl ApiServer {
             namespace: target.namespace.clone(),
             selector,
             renderer,
-            bookmarks: call.query.flag("allowWatchBookmarks"),
+            bookmarks: call.query.is_enabled("allowWatchBookmarks"),
             start,
             cursor,
             known: cursor,
@@ -76,24 +87,29 @@ impl ApiServer {
             over: false,
         };
         let timeout = SignedDuration::from_secs(timeout.min(i64::from(u32::MAX)));
-        Ok(Answer::Watch(Box::new(Watch::begin(call.now, timeout, watch))))
+        Ok(ApiResponse::Watch(Box::new(Watch::with_timeout(call.now, timeout, watch))))
     }
 
-    fn start_of_watch(&self, query: &Query) -> Result<(Start, u64), ApiError> {
-        let asked = query.revision().map_err(as_failure)?;
+    fn watch_start_position(&self, query: &Query) -> Result<(WatchStart, u64), ApiError> {
+        let asked = query.resource_version().map_err(into_internal_error)?;
         list_options::check_watch(query)?;
         let asked = asked.unwrap_or(0);
         let current = self.store.revision();
-        Ok(match query.given("sendInitialEvents") {
-            true if query.flag("sendInitialEvents") => (Start::State, asked),
-            true if asked == 0 => (Start::Changes, current),
-            false if asked == 0 => (Start::State, current),
-            _ => (Start::Changes, asked),
+        Ok(match query.contains("sendInitialEvents") {
+            true if query.is_enabled("sendInitialEvents") => (WatchStart::State, asked),
+            true if asked == 0 => (WatchStart::Changes, current),
+            false if asked == 0 => (WatchStart::State, current),
+            _ => (WatchStart::Changes, asked),
         })
     }
 
-    pub(crate) fn selector(&self, query: &Query, target: &Target) -> Result<Selector, ApiError> {
-        let selectable = self.registry.custom(&target.r).map(|version| &version.selectable[..]);
+    pub(crate) fn parse_selector(
+        &self,
+        query: &Query,
+        target: &RequestTarget,
+    ) -> Result<Selector, ApiError> {
+        let selectable =
+            self.registry.custom_version(&target.r).map(|version| &version.selectable[..]);
         Selector::parse(
             &target.r,
             selectable.unwrap_or_default(),
@@ -107,7 +123,11 @@ impl ApiServer {
         self.logs = Some(source);
     }
 
-    pub(crate) fn answer_log(&self, call: &Call, target: &Target) -> Result<Answer, ApiError> {
+    pub(crate) fn handle_log(
+        &self,
+        call: &RequestContext,
+        target: &RequestTarget,
+    ) -> Result<ApiResponse, ApiError> {
         let pod = self
             .store
             .get(&PODS.id, target.namespace(), target.name())
@@ -133,10 +153,10 @@ impl ApiServer {
                 return Err(ApiError::bad_request(why));
             }
         };
-        let tail = call.query.number("tailLines")?;
+        let tail = call.query.get_integer("tailLines")?;
         if let Some(tail) = tail.filter(|tail| *tail < 0) {
             let why = "must be greater than or equal to 0";
-            let cause = Cause::invalid("tailLines", tail, why);
+            let cause = StatusCause::invalid("tailLines", tail, why);
             let named = Resource { kind: "PodLogOptions".into(), ..(*target.r).clone() };
             return Err(ApiError::invalid(&named, target.name(), &[cause]));
         }
@@ -147,26 +167,26 @@ impl ApiServer {
         let source = self.logs.as_ref().ok_or_else(|| {
             ApiError::not_modelled("pods/log: this simulation has no source of container logs")
         })?;
-        if call.query.flag("follow") {
+        if call.query.is_enabled("follow") {
             return Err(ApiError::not_modelled("following a log; retry without -f"));
         }
         let mut lines = source(&LogRequest {
             namespace: target.namespace().to_owned(),
             pod: target.name().to_owned(),
             container: container.to_owned(),
-            previous: call.query.flag("previous"),
+            previous: call.query.is_enabled("previous"),
         })?;
         if let Some(tail) = tail {
             let tail = usize::try_from(tail).unwrap_or(usize::MAX);
             lines.drain(..lines.len().saturating_sub(tail));
         }
         let text: String = lines.into_iter().map(|line| line + "\n").collect();
-        Ok(Reply::raw(200, "text/plain", text.into()).into())
+        Ok(Reply::from_bytes(200, "text/plain", text.into()).into())
     }
 }
 
 /// Converts an invalid `resourceVersion` error to a 500. Only a list reports it as a bad request.
-fn as_failure(refusal: ApiError) -> ApiError {
+fn into_internal_error(refusal: ApiError) -> ApiError {
     let why = refusal.message.trim_start_matches("invalid resource version: ");
     ApiError::new(500, "", why)
 }

@@ -8,34 +8,34 @@ use http::{HeaderValue, Method, header::CONTENT_TYPE};
 use jiff::Timestamp;
 
 use crate::api::{
-    ApiError, ApiServer, Cause, Resource,
+    ApiError, ApiServer, Resource, StatusCause,
     resource::{BUILT_INS, is_built_in},
-    storage::write::Writer,
+    storage::write::WriteContext,
     verbs::watch::Watch,
     wire::{
-        answer::{Form, Reply, Request, encode},
+        answer::{Reply, Request, ResponseFormat, encode_json},
         protobuf,
         query::{Query, percent_decode},
         render::Renderer,
-        table::Printer,
+        table::TablePrinter,
     },
 };
 
 /// The maximum size of a request body: 3 MiB, as in kube-apiserver.
-pub(crate) const MAX_BODY: usize = 3 * 1024 * 1024;
+pub(crate) const MAX_BODY_BYTES: usize = 3 * 1024 * 1024;
 
 /// The maximum length of a `fieldManager` name, in bytes.
-const MAX_MANAGER: usize = 128;
+const MAX_FIELD_MANAGER_LENGTH: usize = 128;
 
 /// The API server's response to a request: a complete reply or a watch stream.
-pub enum Answer {
+pub enum ApiResponse {
     /// A complete response.
     Reply(Reply),
     /// An open stream of watch events.
     Watch(Box<Watch>),
 }
 
-impl Answer {
+impl ApiResponse {
     /// The HTTP status code.
     #[must_use]
     pub fn code(&self) -> u16 {
@@ -48,7 +48,7 @@ impl Answer {
 
 /// The resource, namespace, name and subresource in a request path.
 #[derive(Clone, Debug)]
-pub(crate) struct Target {
+pub(crate) struct RequestTarget {
     pub(crate) r: Arc<Resource>,
     pub(crate) namespace: Option<String>,
     pub(crate) name: Option<String>,
@@ -56,13 +56,13 @@ pub(crate) struct Target {
 }
 
 /// An HTTP request with its parsed query string and the current time.
-pub(crate) struct Call<'a> {
+pub(crate) struct RequestContext<'a> {
     pub(crate) now: Timestamp,
     pub(crate) request: &'a Request,
     pub(crate) query: Query,
 }
 
-impl<'a> Call<'a> {
+impl<'a> RequestContext<'a> {
     pub(crate) fn header(&self, name: &str) -> &'a str {
         let value = self.request.headers().get(name);
         value.and_then(|value| value.to_str().ok()).unwrap_or_default()
@@ -75,50 +75,51 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the client's name: its `User-Agent` up to the first `/`.
-    pub(crate) fn agent(&self) -> &'a str {
-        agent(self.request)
+    pub(crate) fn client_name(&self) -> &'a str {
+        client_name(self.request)
     }
 
     /// Returns the field manager of this request: the `fieldManager` parameter, or else the client's name.
-    pub(crate) fn manager(&self) -> Cow<'_, str> {
-        self.query.get("fieldManager").unwrap_or_else(|| self.agent()).into()
+    pub(crate) fn field_manager(&self) -> Cow<'_, str> {
+        self.query.get("fieldManager").unwrap_or_else(|| self.client_name()).into()
     }
 
     /// Rejects a `fieldManager` that is too long or contains control characters.
-    fn check_manager(&self, options: &str) -> Result<(), ApiError> {
+    fn check_field_manager(&self, options: &str) -> Result<(), ApiError> {
         let name = self.query.get("fieldManager").unwrap_or_default();
-        let cause = if name.len() > MAX_MANAGER {
-            let message = format!("Too long: may not be more than {MAX_MANAGER} bytes");
-            Some(Cause::new("FieldValueTooLong", "fieldManager", message))
+        let cause = if name.len() > MAX_FIELD_MANAGER_LENGTH {
+            let message =
+                format!("Too long: may not be more than {MAX_FIELD_MANAGER_LENGTH} bytes");
+            Some(StatusCause::new("FieldValueTooLong", "fieldManager", message))
         } else {
             let unreadable = name.chars().enumerate().find(|(_, c)| c.is_control());
             unreadable.map(|(at, c)| {
                 let why = format!("invalid character U+{:04X} (at position {at})", u32::from(c));
-                Cause::invalid("fieldManager", format!("{name:?}"), why)
+                StatusCause::invalid("fieldManager", format!("{name:?}"), why)
             })
         };
         cause.map_or(Ok(()), |cause| Err(ApiError::invalid_options(options, &[cause])))
     }
 
-    pub(crate) fn writer<'w>(&self, manager: &'w str) -> Result<Writer<'w>, ApiError> {
+    pub(crate) fn write_context<'w>(&self, manager: &'w str) -> Result<WriteContext<'w>, ApiError> {
         let options = match *self.request.method() {
             Method::PUT => "UpdateOptions",
             Method::PATCH => "PatchOptions",
             Method::DELETE => "DeleteOptions",
             _ => "CreateOptions",
         };
-        self.check_manager(options)?;
-        Ok(Writer {
+        self.check_field_manager(options)?;
+        Ok(WriteContext {
             size: self.request.body().len(),
             dry_run: self.query.is_dry_run(options)?,
             validation: self.query.field_validation(options)?,
-            ..Writer::new(self.now, manager)
+            ..WriteContext::new(self.now, manager)
         })
     }
 }
 
 /// Returns the client's name: its `User-Agent` up to the first `/`, or "unknown".
-pub(crate) fn agent(request: &Request) -> &str {
+pub(crate) fn client_name(request: &Request) -> &str {
     let value = request.headers().get(http::header::USER_AGENT);
     let value = value.and_then(|value| value.to_str().ok()).unwrap_or_default();
     value.split('/').next().filter(|name| !name.is_empty()).unwrap_or("unknown")
@@ -126,69 +127,74 @@ pub(crate) fn agent(request: &Request) -> &str {
 
 impl ApiServer {
     /// Handles an HTTP request and returns the response.
-    pub fn handle(&mut self, now: Timestamp, request: &Request) -> Answer {
-        let in_json = in_json(request);
+    pub fn handle(&mut self, now: Timestamp, request: &Request) -> ApiResponse {
+        let in_json = protobuf_request_to_json(request);
         let request = in_json.as_ref().unwrap_or(request);
-        let call = Call { now, request, query: Query::parse(request.uri().query()) };
+        let call = RequestContext { now, request, query: Query::parse(request.uri().query()) };
         self.step(now);
         let answer = self.route(&call);
-        answer.unwrap_or_else(|refusal| Answer::Reply(refusal.into()))
+        answer.unwrap_or_else(|refusal| ApiResponse::Reply(refusal.into()))
     }
 
-    fn route(&mut self, call: &Call) -> Result<Answer, ApiError> {
+    fn route(&mut self, call: &RequestContext) -> Result<ApiResponse, ApiError> {
         let path = call.request.uri().path();
-        if call.request.body().len() > MAX_BODY {
-            return Err(ApiError::too_large(MAX_BODY));
+        if call.request.body().len() > MAX_BODY_BYTES {
+            return Err(ApiError::too_large(MAX_BODY_BYTES));
         }
-        if let Some(reply) = self.about_itself(call, path)? {
-            self.count(call.agent(), format!("get {}", first_segments(path)));
-            return Ok(Answer::Reply(reply));
+        if let Some(reply) = self.handle_non_resource_url(call, path)? {
+            self.count_request(call.client_name(), format!("get {}", path_prefix(path)));
+            return Ok(ApiResponse::Reply(reply));
         }
-        if let Some(reply) = self.answer_review(call, path)? {
-            self.count(call.agent(), format!("create {}", first_segments(path)));
-            return Ok(Answer::Reply(reply));
+        if let Some(reply) = self.handle_review(call, path)? {
+            self.count_request(call.client_name(), format!("create {}", path_prefix(path)));
+            return Ok(ApiResponse::Reply(reply));
         }
-        let target = self.target(path)?;
-        let verb = verb(call, &target);
+        let target = self.resolve_target(path)?;
+        let verb = request_verb(call, &target);
         let subresource = match target.subresource.as_str() {
             "" => String::new(),
             subresource => format!("/{subresource}"),
         };
-        self.count(call.agent(), format!("{verb} {}{subresource}", target.r));
-        let mut answer = self.perform(call, &target, verb);
-        let custom = self.registry.custom(&target.r);
+        self.count_request(call.client_name(), format!("{verb} {}{subresource}", target.r));
+        let mut answer = self.dispatch_verb(call, &target, verb);
+        let custom = self.registry.custom_version(&target.r);
         let old = custom.and_then(|version| version.deprecation.clone());
         let Some(old) = old.or(target.r.rules.deprecation.map(str::to_owned)) else {
             return answer;
         };
         match &mut answer {
-            Ok(Answer::Reply(reply)) => reply.warnings.insert(0, old),
-            Ok(Answer::Watch(_)) => {}
+            Ok(ApiResponse::Reply(reply)) => reply.warnings.insert(0, old),
+            Ok(ApiResponse::Watch(_)) => {}
             Err(refusal) => refusal.warnings.insert(0, old),
         }
         answer
     }
 
-    fn perform(&mut self, call: &Call, target: &Target, verb: &str) -> Result<Answer, ApiError> {
+    fn dispatch_verb(
+        &mut self,
+        call: &RequestContext,
+        target: &RequestTarget,
+        verb: &str,
+    ) -> Result<ApiResponse, ApiError> {
         match (verb, target.subresource.as_str()) {
-            ("get", "" | "status") => self.get_as(call, target),
-            ("list", "") => self.answer_list(call, target),
-            ("watch", "") => self.answer_watch(call, target),
-            ("create", "") => self.answer_create(call, target),
-            ("update", "" | "status" | "finalize") => self.answer_update(call, target),
-            ("patch", "" | "status") => self.answer_patch(call, target),
-            ("delete", "") => self.answer_delete(call, target),
-            ("deletecollection", "") => self.answer_delete_collection(call, target),
-            (_, "scale") => self.answer_scale(call, target, verb),
-            ("create", "eviction") => self.answer_eviction(call, target),
-            ("create", "binding") => self.answer_binding(call, target),
-            ("get", "log") => self.answer_log(call, target),
+            ("get", "" | "status") => self.handle_get(call, target),
+            ("list", "") => self.handle_list(call, target),
+            ("watch", "") => self.handle_watch(call, target),
+            ("create", "") => self.handle_create(call, target),
+            ("update", "" | "status" | "finalize") => self.handle_update(call, target),
+            ("patch", "" | "status") => self.handle_patch(call, target),
+            ("delete", "") => self.handle_delete(call, target),
+            ("deletecollection", "") => self.handle_delete_collection(call, target),
+            (_, "scale") => self.handle_scale(call, target, verb),
+            ("create", "eviction") => self.handle_eviction(call, target),
+            ("create", "binding") => self.handle_binding(call, target),
+            ("get", "log") => self.handle_log(call, target),
             _ => Err(ApiError::method_not_allowed()),
         }
     }
 
     /// Resolves a URL path to its resource, namespace, name and subresource.
-    pub(super) fn target(&self, path: &str) -> Result<Target, ApiError> {
+    pub(super) fn resolve_target(&self, path: &str) -> Result<RequestTarget, ApiError> {
         let segments: Vec<String> = path.trim_matches('/').split('/').map(percent_decode).collect();
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
         let (group, version, rest) = match segments.as_slice() {
@@ -231,15 +237,20 @@ impl ApiServer {
             });
         }
         let subresource = subresource.to_owned();
-        Ok(Target { r: Arc::clone(r), namespace, name, subresource })
+        Ok(RequestTarget { r: Arc::clone(r), namespace, name, subresource })
     }
 
     /// Returns the renderer for the response format that the `Accept` header requests.
-    pub(crate) fn renderer(&self, call: &Call, r: &Resource) -> Result<Renderer, ApiError> {
-        let form = Form::negotiate(call.header("accept"), call.query.get("includeObject"))?;
-        let printer = match self.registry.custom(r) {
-            Some(version) => Printer::custom(&version.columns),
-            None => Printer::built_in(r),
+    pub(crate) fn renderer(
+        &self,
+        call: &RequestContext,
+        r: &Resource,
+    ) -> Result<Renderer, ApiError> {
+        let form =
+            ResponseFormat::negotiate(call.header("accept"), call.query.get("includeObject"))?;
+        let printer = match self.registry.custom_version(r) {
+            Some(version) => TablePrinter::custom(&version.columns),
+            None => TablePrinter::built_in(r),
         };
         Ok(Renderer { form, printer })
     }
@@ -247,7 +258,7 @@ impl ApiServer {
 
 /// Converts a request with a protobuf body to JSON. Returns `None` for other requests and for kinds without a protobuf
 /// form, which are later rejected as an unsupported media type.
-fn in_json(request: &Request) -> Option<Request> {
+fn protobuf_request_to_json(request: &Request) -> Option<Request> {
     let content_type = request.headers().get(CONTENT_TYPE);
     let is_protobuf = content_type
         .and_then(|value| value.to_str().ok())
@@ -260,7 +271,7 @@ fn in_json(request: &Request) -> Option<Request> {
             let mut converted = request.clone();
             let json = HeaderValue::from_static("application/json");
             converted.headers_mut().insert(CONTENT_TYPE, json);
-            *converted.body_mut() = encode(&object);
+            *converted.body_mut() = encode_json(&object);
             Some(converted)
         }
         // The error is reported later, when the expected kind is known.
@@ -268,8 +279,8 @@ fn in_json(request: &Request) -> Option<Request> {
     }
 }
 
-fn verb(call: &Call, target: &Target) -> &'static str {
-    let watches = call.query.flag("watch");
+fn request_verb(call: &RequestContext, target: &RequestTarget) -> &'static str {
+    let watches = call.query.is_enabled("watch");
     match (call.request.method(), &target.name) {
         (&Method::GET, None) if watches => "watch",
         (&Method::GET, None) => "list",
@@ -296,12 +307,12 @@ fn has_subresource(r: &Resource, subresource: &str) -> Result<bool, ApiError> {
     })
 }
 
-fn first_segments(path: &str) -> String {
+fn path_prefix(path: &str) -> String {
     let segments: Vec<&str> = path.split('/').take(4).collect();
     segments.join("/")
 }
 
-impl Target {
+impl RequestTarget {
     /// Returns the namespace in the path, or an empty string if there is none.
     pub(crate) fn namespace(&self) -> &str {
         self.namespace.as_deref().unwrap_or_default()
@@ -312,7 +323,7 @@ impl Target {
     }
 }
 
-impl From<Reply> for Answer {
+impl From<Reply> for ApiResponse {
     fn from(reply: Reply) -> Self {
         Self::Reply(reply)
     }

@@ -5,7 +5,7 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use super::rest::Call;
+use super::rest::RequestContext;
 use crate::api::{
     ApiError, ApiServer,
     wire::{answer::Reply, json},
@@ -13,14 +13,18 @@ use crate::api::{
 
 impl ApiServer {
     /// Handles a review request. Returns `None` if `path` is not a review endpoint.
-    pub(crate) fn answer_review(&self, call: &Call, path: &str) -> Result<Option<Reply>, ApiError> {
+    pub(crate) fn handle_review(
+        &self,
+        call: &RequestContext,
+        path: &str,
+    ) -> Result<Option<Reply>, ApiError> {
         let (kind, status) = match path {
             "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews" => (
                 "SelfSubjectAccessReview",
                 json!({"allowed": true, "reason": "not modelled: authorization; every request is allowed"}),
             ),
             "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews" => {
-                ("SelfSubjectRulesReview", rules())
+                ("SelfSubjectRulesReview", allow_all_rules())
             }
             "/apis/authentication.k8s.io/v1/selfsubjectreviews" => (
                 "SelfSubjectReview",
@@ -45,7 +49,7 @@ impl ApiServer {
     }
 }
 
-fn rules() -> Value {
+fn allow_all_rules() -> Value {
     json!({
         "incomplete": false, "nonResourceRules": [{"nonResourceURLs": ["*"], "verbs": ["*"]}],
         "resourceRules": [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}],
@@ -57,10 +61,10 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
-    use crate::api::{Answer, Request};
+    use crate::api::{ApiResponse, Request};
 
     #[test]
-    fn everybody_may_do_everything_and_nothing_is_stored() {
+    fn access_review_is_allowed_and_not_stored() {
         let mut api = ApiServer::new(1);
         let before = api.revision();
         let question =
@@ -69,7 +73,7 @@ mod tests {
             http::Request::post("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews")
                 .body(question.to_string().into())
                 .expect("a valid request");
-        let Answer::Reply(reply) = api.handle(Timestamp::UNIX_EPOCH, &request) else {
+        let ApiResponse::Reply(reply) = api.handle(Timestamp::UNIX_EPOCH, &request) else {
             panic!("expected a complete reply, not a watch");
         };
         assert_eq!(reply.code, 201);

@@ -6,20 +6,23 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
 
-use super::rest::Answer;
+use super::rest::ApiResponse;
 use crate::{
     api::{
-        ApiError, ApiServer, Cause, Resource,
+        ApiError, ApiServer, Resource, StatusCause,
         custom::ScalePaths,
         jsonpath,
         resource::is_built_in,
         storage::{
             patching::{self, PatchKind},
-            write::Writer,
+            write::WriteContext,
         },
         verbs::{
-            rest::{Call, Target},
-            write::{check_is, check_says_type, in_place, in_place_or_not, patch_kind},
+            rest::{RequestContext, RequestTarget},
+            write::{
+                check_has_type_meta, check_kind_matches, match_apply_path, match_request_path,
+                patch_kind,
+            },
         },
         wire::{answer::Reply, json},
     },
@@ -28,74 +31,76 @@ use crate::{
 };
 
 impl ApiServer {
-    pub(crate) fn answer_scale(
+    pub(crate) fn handle_scale(
         &mut self,
-        call: &Call,
-        target: &Target,
+        call: &RequestContext,
+        target: &RequestTarget,
         verb: &str,
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<ApiResponse, ApiError> {
         let r = &target.r;
         let kind = match verb {
             "patch" => Some(patch_kind(call, r)?),
             "get" | "update" => None,
             _ => return Err(ApiError::method_not_allowed()),
         };
-        let manager = call.manager();
-        let mut writer = call.writer(&manager)?;
+        let manager = call.field_manager();
+        let mut writer = call.write_context(&manager)?;
         // An invalid body is reported before a missing object.
         let given = match kind {
             Some(PatchKind::Apply) => {
                 json::parse(call.request.body(), call.media_type(), "Scale")?.value
             }
             Some(_) => json::parse_patch(call.request.body())?.value,
-            None if verb == "update" => in_place(target, self.read_body(call, r, &mut writer)?)?,
+            None if verb == "update" => {
+                match_request_path(target, self.read_body(call, r, &mut writer)?)?
+            }
             None => Value::Null,
         };
         let live = self
             .store
             .get(&r.id, target.namespace(), target.name())
             .ok_or_else(|| ApiError::not_found(r, target.name()))?;
-        let live = self.registry.outward(r, live);
+        let live = self.registry.to_served_version(r, live);
         let paths = self.scale_paths(r);
-        let scale = read(&paths, &live);
+        let scale = scale_from_object(&paths, &live);
         if verb == "get" {
             return Ok(Reply::json(200, &scale).into());
         }
         let written = self.write_scale(call, target, (writer, kind), &live, given)?;
-        Ok(Reply::json(200, &read(&paths, &written)).into())
+        Ok(Reply::json(200, &scale_from_object(&paths, &written)).into())
     }
 
     /// Patches the `Scale`, or replaces it if `kind` is `None`, and returns the updated parent object.
     fn write_scale(
         &mut self,
-        call: &Call,
-        target: &Target,
-        (mut writer, kind): (Writer, Option<PatchKind>),
+        call: &RequestContext,
+        target: &RequestTarget,
+        (mut writer, kind): (WriteContext, Option<PatchKind>),
         live: &Value,
         given: Value,
     ) -> Result<Arc<Value>, ApiError> {
         let r = &target.r;
         let paths = self.scale_paths(r);
         let path: Vec<&str> = paths.spec.split('.').collect();
-        let owners = ScaleOwners::of(live, &path);
-        let scale = read(&paths, live);
-        let owned = owners.in_scale(scale.clone());
-        let tracked_as = patching::manager(&writer, &as_scale(r), "scale");
+        let owners = ScaleOwners::from_object(live, &path);
+        let scale = scale_from_object(&paths, live);
+        let owned = owners.copy_to_scale(scale.clone());
+        let tracked_as = patching::field_manager_for(&writer, &scale_resource(r), "scale");
         let shape = TypeSchema::builtin("autoscaling", "Scale");
         let written = if kind == Some(PatchKind::Apply) {
-            applied(call, target, &owned, &given, &tracked_as, &shape)?
+            apply_scale(call, target, &owned, &given, &tracked_as, &shape)?
         } else {
             let wanted = match kind {
-                Some(PatchKind::Json) => self.patched(r, PatchKind::Json, &scale, &given)?,
+                Some(PatchKind::Json) => self.apply_patch(r, PatchKind::Json, &scale, &given)?,
                 // A `Scale` has no lists, so a strategic merge patch equals a merge patch.
-                Some(_) => self.patched(r, PatchKind::Merge, &scale, &given)?,
+                Some(_) => self.apply_patch(r, PatchKind::Merge, &scale, &given)?,
                 None => given,
             };
-            let sent = decoded(&wanted, replicas(r, target.name(), &wanted)?);
+            let sent = normalize_scale(&wanted, validated_replicas(r, target.name(), &wanted)?);
             schema::track_update(Some(&owned), &sent, &tracked_as, &shape)
         };
         let mut object = live.clone();
-        let wanted = replicas(r, target.name(), &written)?;
+        let wanted = validated_replicas(r, target.name(), &written)?;
         jsonpath::set_field(&mut object, &paths.spec, wanted.into());
         for field in ["resourceVersion", "uid"] {
             let given = Some(written["metadata"][field].as_str().unwrap_or_default())
@@ -106,16 +111,16 @@ impl ApiServer {
         }
         // In kube-apiserver up to 1.34, an update (not a patch) of a custom resource's scale drops the field managers
         // of the replica count, unless the body has `kind` and `apiVersion`.
-        let forgotten = kind.is_none() && !is_built_in(r) && !says_what_it_is(call);
+        let forgotten = kind.is_none() && !is_built_in(r) && !body_has_type_meta(call);
         let tracked = if forgotten { &Value::Null } else { &written };
-        owners.into_object(tracked, &r.api_version(), &mut object);
-        schema::restore_times(live, &mut object);
+        owners.copy_to_object(tracked, &r.api_version(), &mut object);
+        schema::restore_times_if_unchanged(live, &mut object);
         writer.tracked = true;
         Ok(self.update_as(&writer, r, "", object)?.object)
     }
 
     pub(crate) fn scale_paths(&self, r: &Resource) -> ScalePaths {
-        let custom = self.registry.custom(r).and_then(|version| version.scale.clone());
+        let custom = self.registry.custom_version(r).and_then(|version| version.scale.clone());
         custom.unwrap_or_else(|| ScalePaths {
             spec: "spec.replicas".to_owned(),
             status: "status.replicas".to_owned(),
@@ -125,42 +130,42 @@ impl ApiServer {
 }
 
 /// Whether the request body has both `kind` and `apiVersion`.
-fn says_what_it_is(call: &Call) -> bool {
+fn body_has_type_meta(call: &RequestContext) -> bool {
     let body: Value = serde_json::from_slice(call.request.body()).unwrap_or_default();
     body["kind"].is_string() && body["apiVersion"].is_string()
 }
 
 /// Returns the `Scale`, including `managedFields`, after a server-side apply.
-fn applied(
-    call: &Call,
-    target: &Target,
+fn apply_scale(
+    call: &RequestContext,
+    target: &RequestTarget,
     owned: &Value,
     applied: &Value,
     manager: &Manager,
     shape: &TypeSchema,
 ) -> Result<Value, ApiError> {
-    check_says_type(applied)?;
-    let scale = as_scale(&target.r);
-    check_is(&scale, applied)?;
+    check_has_type_meta(applied)?;
+    let scale = scale_resource(&target.r);
+    check_kind_matches(&scale, applied)?;
     let writable = is_built_in(&target.r);
     if !writable && owned["metadata"].get("managedFields").is_none() {
         let what = "create manager for existing fields: failed to convert live object";
-        return Err(inconvertible(what, &scale, ("", "")));
+        return Err(conversion_error(what, &scale, ("", "")));
     }
-    let (placed, misplaced) = in_place_or_not(target, applied.clone())?;
-    let force = call.query.flag("force");
-    let written = patching::apply(Some(owned), &placed, manager, force, shape)?;
+    let (placed, misplaced) = match_apply_path(target, applied.clone())?;
+    let force = call.query.is_enabled("force");
+    let written = patching::server_side_apply(Some(owned), &placed, manager, force, shape)?;
     let same = misplaced.is_none() && written["spec"] == owned["spec"];
     if !writable && !same {
         let named = (applied.namespace(), applied.name());
-        return Err(inconvertible("convert new object", &scale, named));
+        return Err(conversion_error("convert new object", &scale, named));
     }
     misplaced.map_or(Ok(written), Err)
 }
 
 /// Returns the conversion error for a server-side apply to a custom resource's scale. In kube-apiserver up to 1.34,
 /// such an apply can only share ownership of the current value.
-fn inconvertible(what: &str, scale: &Resource, (namespace, name): (&str, &str)) -> ApiError {
+fn conversion_error(what: &str, scale: &Resource, (namespace, name): (&str, &str)) -> ApiError {
     let version = scale.api_version();
     let message = format!(
         "failed to {what} ({namespace}/{name}; {version}, Kind=Scale) to proper version: request to convert CR to an invalid group/version: {version}"
@@ -169,7 +174,7 @@ fn inconvertible(what: &str, scale: &Resource, (namespace, name): (&str, &str)) 
 }
 
 /// Returns `r` with the group, version and kind of `autoscaling/v1` `Scale`.
-fn as_scale(r: &Resource) -> Resource {
+fn scale_resource(r: &Resource) -> Resource {
     Resource {
         kind: "Scale".into(),
         group: "autoscaling".into(),
@@ -178,7 +183,7 @@ fn as_scale(r: &Resource) -> Resource {
     }
 }
 
-fn replicas(r: &Resource, name: &str, scale: &Value) -> Result<i64, ApiError> {
+fn validated_replicas(r: &Resource, name: &str, scale: &Value) -> Result<i64, ApiError> {
     let replicas = match &scale["spec"]["replicas"] {
         Value::Null => Some(0),
         given => given.as_i64().filter(|given| i32::try_from(*given).is_ok()),
@@ -190,14 +195,16 @@ fn replicas(r: &Resource, name: &str, scale: &Value) -> Result<i64, ApiError> {
         ))
     })?;
     if replicas < 0 && is_built_in(r) {
-        let cause = Cause::invalid("spec.replicas", replicas, "must be greater than or equal to 0");
-        return Err(ApiError::invalid(&as_scale(r), name, &[cause]));
+        let cause =
+            StatusCause::invalid("spec.replicas", replicas, "must be greater than or equal to 0");
+        return Err(ApiError::invalid(&scale_resource(r), name, &[cause]));
     }
     Ok(replicas)
 }
 
-fn read(paths: &ScalePaths, object: &Value) -> Value {
-    let number = |path: &str| jsonpath::field(object, path).and_then(Value::as_i64).unwrap_or(0);
+fn scale_from_object(paths: &ScalePaths, object: &Value) -> Value {
+    let number =
+        |path: &str| jsonpath::get_field(object, path).and_then(Value::as_i64).unwrap_or(0);
     let mut meta = Map::new();
     for field in ["name", "namespace", "uid", "resourceVersion", "creationTimestamp"] {
         if let Some(value) = object["metadata"].get(field) {
@@ -205,23 +212,23 @@ fn read(paths: &ScalePaths, object: &Value) -> Value {
         }
     }
     let selector = match &paths.selector {
-        Some(path) => jsonpath::field(object, path).and_then(Value::as_str).map(str::to_owned),
-        None => Some(selector_text(&object["spec"]["selector"])),
+        Some(path) => jsonpath::get_field(object, path).and_then(Value::as_str).map(str::to_owned),
+        None => Some(format_label_selector(&object["spec"]["selector"])),
     };
     let selector = selector.unwrap_or_default();
-    scale(&meta.into(), number(&paths.spec), number(&paths.status), &selector)
+    build_scale(&meta.into(), number(&paths.spec), number(&paths.status), &selector)
 }
 
 /// Normalizes a `Scale` request body as kube-apiserver's decoding does.
-fn decoded(body: &Value, replicas: i64) -> Value {
+fn normalize_scale(body: &Value, replicas: i64) -> Value {
     let status = &body["status"];
     let selector = status["selector"].as_str().unwrap_or_default();
     let running = status["replicas"].as_i64().unwrap_or(0);
-    scale(&body["metadata"], replicas, running, selector)
+    build_scale(&body["metadata"], replicas, running, selector)
 }
 
 /// Builds a `Scale` object. As in Go, empty fields are omitted, except `status.replicas`.
-fn scale(metadata: &Value, replicas: i64, running: i64, selector: &str) -> Value {
+fn build_scale(metadata: &Value, replicas: i64, running: i64, selector: &str) -> Value {
     let mut spec = Map::new();
     if replicas != 0 {
         spec.insert("replicas".into(), replicas.into());
@@ -236,7 +243,7 @@ fn scale(metadata: &Value, replicas: i64, running: i64, selector: &str) -> Value
     })
 }
 
-fn selector_text(selector: &Value) -> String {
+fn format_label_selector(selector: &Value) -> String {
     let exact = selector["matchLabels"].as_object().into_iter().flatten();
     let exact = exact.map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default()));
     let expressions = selector["matchExpressions"].as_array().into_iter().flatten();

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::{
     api::{ApiError, Resource, jsonpath, resource::is_built_in},
-    selector::expression_holds,
+    selector::matches_expression,
 };
 
 /// A parsed label selector and field selector.
@@ -59,7 +59,7 @@ impl Selector {
 
     pub(crate) fn matches(&self, object: &Value) -> bool {
         let labels = &object["metadata"]["labels"];
-        self.labels.iter().all(|expression| expression_holds(expression, labels))
+        self.labels.iter().all(|expression| matches_expression(expression, labels))
             && self
                 .fields
                 .iter()
@@ -76,13 +76,13 @@ fn parse_labels(text: &str) -> Result<Vec<Value>, ApiError> {
     let parts = parts.into_iter().enumerate();
     parts
         .map(|(index, part)| match part.trim() {
-            "" => Err(nothing_between_commas(index, last)),
+            "" => Err(empty_requirement_error(index, last)),
             part => parse_requirement(part),
         })
         .collect()
 }
 
-fn nothing_between_commas(index: usize, last: usize) -> ApiError {
+fn empty_requirement_error(index: usize, last: usize) -> ApiError {
     ApiError::bad_request(match index {
         0 => "found ',', expected: !, identifier, or 'end of string'",
         _ if index == last => "found '', expected: identifier after ','",
@@ -109,19 +109,21 @@ fn split_outside_parentheses(text: &str) -> Vec<&str> {
 
 fn parse_requirement(text: &str) -> Result<Value, ApiError> {
     let expression = |key: &str, operator: &str, values: &[&str]| {
-        Ok(json!({"key": key_of(key)?, "operator": operator, "values": values}))
+        Ok(json!({"key": parse_label_key(key)?, "operator": operator, "values": values}))
     };
     if let Some(key) = text.strip_prefix('!') {
         return expression(key, "DoesNotExist", &[]);
     }
     if let Some((key, set)) = text.split_once('(') {
-        let values = set.trim_end().strip_suffix(')').ok_or_else(|| unparsable(text))?;
+        let values =
+            set.trim_end().strip_suffix(')').ok_or_else(|| requirement_parse_error(text))?;
         let values: Vec<&str> = values.split(',').map(str::trim).collect();
-        let (key, operator) = key.trim().split_once(' ').ok_or_else(|| unparsable(text))?;
+        let (key, operator) =
+            key.trim().split_once(' ').ok_or_else(|| requirement_parse_error(text))?;
         return match operator.trim() {
             "in" => expression(key, "In", &values),
             "notin" => expression(key, "NotIn", &values),
-            other => Err(unparsable(other)),
+            other => Err(requirement_parse_error(other)),
         };
     }
     let signs = [("!=", "NotIn"), ("==", "In"), ("=", "In"), (">", "Gt"), ("<", "Lt")];
@@ -133,23 +135,23 @@ fn parse_requirement(text: &str) -> Result<Value, ApiError> {
             return Err(ApiError::bad_request(why));
         }
         if matches!(sign, ">" | "<") && value.parse::<i64>().is_err() {
-            return Err(unparsable(text));
+            return Err(requirement_parse_error(text));
         }
         return expression(key, operator, &[value]);
     }
     expression(text, "Exists", &[])
 }
 
-fn key_of(text: &str) -> Result<String, ApiError> {
+fn parse_label_key(text: &str) -> Result<String, ApiError> {
     let key = text.trim();
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-_./".contains(c);
     if key.is_empty() || !key.chars().all(allowed) {
-        return Err(unparsable(text));
+        return Err(requirement_parse_error(text));
     }
     Ok(key.to_owned())
 }
 
-fn unparsable(text: &str) -> ApiError {
+fn requirement_parse_error(text: &str) -> ApiError {
     ApiError::bad_request(format!(
         "unable to parse requirement: found '{text}', expected: in, notin, =, ==, !=, gt, lt"
     ))
@@ -190,7 +192,7 @@ fn field_value(object: &Value, path: &str) -> String {
         _ => (object, path),
     };
     let flag = matches!(path, "spec.unschedulable" | "spec.hostNetwork");
-    match jsonpath::field(object, path) {
+    match jsonpath::get_field(object, path) {
         Some(Value::String(text)) => text.clone(),
         Some(Value::Null) | None if flag => "false".to_owned(),
         Some(Value::Null) | None => String::new(),

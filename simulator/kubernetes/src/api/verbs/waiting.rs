@@ -12,7 +12,7 @@ use crate::api::{
 };
 
 /// How long a read waits for the store to reach its `resourceVersion`.
-const BEHIND: SignedDuration = SignedDuration::from_secs(3);
+const REVISION_WAIT_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
 impl ApiServer {
     /// Returns the time until which a request received at `arrived` must wait, or `None` if it can be handled now. A
@@ -25,28 +25,29 @@ impl ApiServer {
     ) -> Option<Timestamp> {
         self.step(now);
         let until = match *request.method() {
-            Method::GET => self.waits_for_version(arrived, request.uri().query()?),
+            Method::GET => self.revision_wait_deadline(arrived, request.uri().query()?),
             Method::POST => {
-                let r = self.custom_at(request.uri().path())?;
-                self.waits_for_kind(arrived, r)
+                let r = self.custom_resource_at(request.uri().path())?;
+                self.create_delayed_until(arrived, r)
             }
             _ => None,
         };
         until.filter(|until| now < *until)
     }
 
-    fn waits_for_version(&self, arrived: Timestamp, query: &str) -> Option<Timestamp> {
+    fn revision_wait_deadline(&self, arrived: Timestamp, query: &str) -> Option<Timestamp> {
         if !query.contains("resourceVersion=") {
             return None;
         }
         let query = Query::parse(Some(query));
-        let asked = query.revision().ok()??;
+        let asked = query.resource_version().ok()??;
         // A watch does not wait: it reports the error in its event stream.
-        (asked > self.store.revision() && !query.flag("watch")).then_some(arrived + BEHIND)
+        (asked > self.store.revision() && !query.is_enabled("watch"))
+            .then_some(arrived + REVISION_WAIT_TIMEOUT)
     }
 
     /// Returns the custom resource whose collection is served at `path`.
-    fn custom_at(&self, path: &str) -> Option<&Resource> {
+    fn custom_resource_at(&self, path: &str) -> Option<&Resource> {
         let mut parts = path.strip_prefix("/apis/")?.split('/');
         let (group, version) = (parts.next()?, parts.next()?);
         let r = self.registry.find(group, version, parts.next_back()?)?;

@@ -10,22 +10,22 @@ use bytes::Bytes;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::{list::too_large, selector::Selector};
+use super::{list::revision_too_large_error, selector::Selector};
 use crate::api::{
     ApiError, ApiServer, Resource,
-    storage::store::{Change, Verb},
+    storage::store::{Change, ChangeType},
     wire::{
-        answer::{Form, encode},
+        answer::{ResponseFormat, encode_json},
         render::Renderer,
     },
 };
 
 /// kube-apiserver sends a bookmark about once a minute, and one shortly before a watch times out.
-const BOOKMARK_EVERY: SignedDuration = SignedDuration::from_secs(60);
-const BEFORE_END: SignedDuration = SignedDuration::from_secs(2);
+const BOOKMARK_INTERVAL: SignedDuration = SignedDuration::from_secs(60);
+const FINAL_BOOKMARK_LEAD_TIME: SignedDuration = SignedDuration::from_secs(2);
 
 /// How long a watch stays open after its CRD is changed or deleted.
-const TEARDOWN: SignedDuration = SignedDuration::from_secs(1);
+const CRD_TEARDOWN_DELAY: SignedDuration = SignedDuration::from_secs(1);
 
 /// The server-side state of one open watch request.
 pub struct Watch {
@@ -36,7 +36,7 @@ pub struct Watch {
     pub(crate) selector: Selector,
     pub(crate) renderer: Renderer,
     pub(crate) bookmarks: bool,
-    pub(crate) start: Start,
+    pub(crate) start: WatchStart,
     pub(crate) cursor: u64,
     /// The revision that the client knows without a bookmark.
     pub(crate) known: u64,
@@ -47,7 +47,7 @@ pub struct Watch {
 
 /// The events that a watch sends first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Start {
+pub(crate) enum WatchStart {
     /// Only the changes after the cursor.
     Changes,
     /// An `ADDED` event for every existing object, then an `initial-events-end` bookmark.
@@ -58,7 +58,7 @@ pub(crate) enum Start {
 
 /// The events that one poll of a watch produced, and the time of the next poll.
 #[derive(Debug, Default)]
-pub struct Step {
+pub struct WatchOutput {
     /// The encoded events to send, in order.
     pub lines: Vec<Bytes>,
     /// The time to poll again even if nothing changes, or `None` if the watch has ended.
@@ -66,67 +66,67 @@ pub struct Step {
 }
 
 impl Watch {
-    pub(crate) fn begin(now: Timestamp, timeout: SignedDuration, with: Self) -> Self {
-        Self { ends: now + timeout, next_bookmark: next_bookmark(now, now + timeout), ..with }
+    pub(crate) fn with_timeout(now: Timestamp, timeout: SignedDuration, with: Self) -> Self {
+        Self { ends: now + timeout, next_bookmark: next_bookmark_time(now, now + timeout), ..with }
     }
 
     /// Returns the events since the previous call.
-    pub fn step(&mut self, api: &ApiServer, now: Timestamp) -> Step {
+    pub fn step(&mut self, api: &ApiServer, now: Timestamp) -> WatchOutput {
         let mut lines = Vec::new();
         if !self.over {
-            self.initial(api, now, &mut lines);
-            self.changes(api, now, &mut lines);
-            self.bookmark(now, &mut lines);
+            self.push_initial_events(api, now, &mut lines);
+            self.push_change_events(api, now, &mut lines);
+            self.push_bookmark_if_due(now, &mut lines);
             if self.custom && !api.registry.is_current(&self.resource) {
-                self.ends = self.ends.min(now + TEARDOWN);
+                self.ends = self.ends.min(now + CRD_TEARDOWN_DELAY);
             }
         }
         self.over |= now >= self.ends;
         let bookmark = self.next_bookmark.filter(|_| self.bookmarks);
         let wake = bookmark.map_or(self.ends, |at| at.min(self.ends));
-        Step { lines, next: (!self.over).then_some(wake) }
+        WatchOutput { lines, next: (!self.over).then_some(wake) }
     }
 
-    fn initial(&mut self, api: &ApiServer, now: Timestamp, lines: &mut Vec<Bytes>) {
-        match std::mem::replace(&mut self.start, Start::Done) {
-            Start::Done => return,
-            Start::Changes => {
+    fn push_initial_events(&mut self, api: &ApiServer, now: Timestamp, lines: &mut Vec<Bytes>) {
+        match std::mem::replace(&mut self.start, WatchStart::Done) {
+            WatchStart::Done => return,
+            WatchStart::Changes => {
                 let since = api.store.watchable_since(&self.resource.id);
                 if self.cursor < since {
                     self.expire(since, lines);
                 }
                 return;
             }
-            Start::State => {}
+            WatchStart::State => {}
         }
         let current = api.store.revision();
         if self.cursor > current {
-            lines.push(error_line(&too_large(self.cursor, current)));
+            lines.push(encode_error_event(&revision_too_large_error(self.cursor, current)));
             self.over = true;
             return;
         }
         let objects = api.store.list(&self.resource.id, self.namespace.as_deref());
         for object in objects.filter(|object| self.selector.matches(object)) {
-            let object = api.registry.outward(&self.resource, object);
-            lines.push(self.renderer.event(now, "ADDED", &object));
+            let object = api.registry.to_served_version(&self.resource, object);
+            lines.push(self.renderer.render_event(now, "ADDED", &object));
         }
         self.cursor = api.store.revision();
         self.known = self.cursor;
         if self.bookmarks {
-            lines.push(self.mark(now, json!({"k8s.io/initial-events-end": "true"})));
+            lines.push(self.encode_bookmark(now, json!({"k8s.io/initial-events-end": "true"})));
         }
     }
 
-    fn changes(&mut self, api: &ApiServer, now: Timestamp, lines: &mut Vec<Bytes>) {
+    fn push_change_events(&mut self, api: &ApiServer, now: Timestamp, lines: &mut Vec<Bytes>) {
         if self.over {
             return;
         }
-        let Some(changes) = api.store.since(self.cursor) else {
-            return self.expire(api.store.compacted(), lines);
+        let Some(changes) = api.store.changes_since(self.cursor) else {
+            return self.expire(api.store.compacted_revision(), lines);
         };
         for change in changes {
-            if self.concerns(change) {
-                lines.extend(self.line(api, now, change));
+            if self.is_in_scope(change) {
+                lines.extend(self.encode_change(api, now, change));
             }
         }
         self.cursor = self.cursor.max(api.store.revision());
@@ -135,55 +135,55 @@ impl Watch {
     /// Ends the watch with `410 Expired`, because the changes after its cursor are no longer available.
     fn expire(&mut self, since: u64, lines: &mut Vec<Bytes>) {
         let why = format!("too old resource version: {} ({since})", self.cursor);
-        lines.push(error_line(&ApiError::expired(why)));
+        lines.push(encode_error_event(&ApiError::expired(why)));
         self.over = true;
     }
 
-    fn concerns(&self, change: &Change) -> bool {
+    fn is_in_scope(&self, change: &Change) -> bool {
         *change.resource == *self.resource.id
             && self.namespace.as_ref().is_none_or(|wanted| *wanted == change.namespace)
     }
 
-    fn line(&self, api: &ApiServer, now: Timestamp, change: &Change) -> Option<Bytes> {
+    fn encode_change(&self, api: &ApiServer, now: Timestamp, change: &Change) -> Option<Bytes> {
         let matches = |object: &Arc<Value>| self.selector.matches(object);
         let before = change.previous.as_ref().is_some_and(matches);
-        let after = change.verb != Verb::Deleted && matches(&change.object);
+        let after = change.verb != ChangeType::Deleted && matches(&change.object);
         let verb = match (before, after) {
             (false, false) => return None,
-            (false, true) => Verb::Added,
-            (true, true) => Verb::Modified,
-            (true, false) => Verb::Deleted,
+            (false, true) => ChangeType::Added,
+            (true, true) => ChangeType::Modified,
+            (true, false) => ChangeType::Deleted,
         };
-        if verb != change.verb && verb == Verb::Deleted {
+        if verb != change.verb && verb == ChangeType::Deleted {
             // Send the last state that matched the selector, with the revision of this change.
             let mut last = change.previous.as_deref()?.clone();
             last["metadata"]["resourceVersion"] = change.revision.to_string().into();
-            let last = api.registry.outward(&self.resource, &Arc::new(last));
-            return Some(self.renderer.event(now, verb.as_str(), &last));
+            let last = api.registry.to_served_version(&self.resource, &Arc::new(last));
+            return Some(self.renderer.render_event(now, verb.as_str(), &last));
         }
-        let shown = api.registry.outward(&self.resource, &change.object);
+        let shown = api.registry.to_served_version(&self.resource, &change.object);
         let shared = verb == change.verb
-            && self.renderer.form == Form::Whole
+            && self.renderer.form == ResponseFormat::Whole
             && Arc::ptr_eq(&shown, &change.object);
         if !shared {
-            return Some(self.renderer.event(now, verb.as_str(), &shown));
+            return Some(self.renderer.render_event(now, verb.as_str(), &shown));
         }
-        let encode = || self.renderer.event(now, verb.as_str(), &shown);
+        let encode = || self.renderer.render_event(now, verb.as_str(), &shown);
         Some(change.encoded.get_or_init(encode).clone())
     }
 
-    fn bookmark(&mut self, now: Timestamp, lines: &mut Vec<Bytes>) {
+    fn push_bookmark_if_due(&mut self, now: Timestamp, lines: &mut Vec<Bytes>) {
         if self.over || self.next_bookmark.is_none_or(|at| now < at) {
             return;
         }
-        self.next_bookmark = next_bookmark(now, self.ends);
+        self.next_bookmark = next_bookmark_time(now, self.ends);
         // Skip the bookmark if the client already knows the current revision.
         if self.bookmarks && self.cursor > self.known {
-            lines.push(self.mark(now, Value::Null));
+            lines.push(self.encode_bookmark(now, Value::Null));
         }
     }
 
-    fn mark(&self, now: Timestamp, annotations: Value) -> Bytes {
+    fn encode_bookmark(&self, now: Timestamp, annotations: Value) -> Bytes {
         let mut object = json!({
             "kind": self.resource.kind, "apiVersion": self.resource.api_version(),
             "metadata": {"resourceVersion": self.cursor.to_string()},
@@ -191,7 +191,7 @@ impl Watch {
         if !annotations.is_null() {
             object["metadata"]["annotations"] = annotations;
         }
-        self.renderer.event(now, "BOOKMARK", &object)
+        self.renderer.render_event(now, "BOOKMARK", &object)
     }
 
     /// Returns the watched resource, for the simulation trace.
@@ -201,13 +201,13 @@ impl Watch {
     }
 }
 
-fn next_bookmark(now: Timestamp, ends: Timestamp) -> Option<Timestamp> {
-    let last = ends - BEFORE_END;
-    (now < last).then(|| last.min(now + BOOKMARK_EVERY))
+fn next_bookmark_time(now: Timestamp, ends: Timestamp) -> Option<Timestamp> {
+    let last = ends - FINAL_BOOKMARK_LEAD_TIME;
+    (now < last).then(|| last.min(now + BOOKMARK_INTERVAL))
 }
 
-fn error_line(refusal: &ApiError) -> Bytes {
-    let mut line = encode(&json!({"type": "ERROR", "object": refusal.status()})).to_vec();
+fn encode_error_event(refusal: &ApiError) -> Bytes {
+    let mut line = encode_json(&json!({"type": "ERROR", "object": refusal.to_status()})).to_vec();
     line.push(b'\n');
     line.into()
 }

@@ -6,19 +6,19 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::rest::{Answer, Call, Target};
+use super::rest::{ApiResponse, RequestContext, RequestTarget};
 use crate::{
     api::{
-        ApiError, ApiServer, Cause, Resource, metadata,
+        ApiError, ApiServer, Resource, StatusCause, metadata,
         resource::is_built_in,
         storage::{
             patching::PatchKind,
-            update::{check_uid, given_version},
-            write::{Writer, Written, check_type},
+            update::{check_uid, requested_resource_version},
+            write::{WriteContext, WriteOutcome, check_type_meta},
         },
-        types::{Types, decode::decode},
+        types::{TypeTable, decode::decode},
         wire::{
-            answer::{Form, Reply},
+            answer::{Reply, ResponseFormat},
             json::{self, type_name},
             protobuf,
         },
@@ -27,37 +27,38 @@ use crate::{
 };
 
 /// The Go type into which kube-apiserver first decodes every body, as printed in its errors.
-const TYPE_META: &str = r#"struct { APIVersion string "json:\"apiVersion,omitempty\""; Kind string "json:\"kind,omitempty\"" }"#;
+const GO_TYPE_META_STRUCT: &str = r#"struct { APIVersion string "json:\"apiVersion,omitempty\""; Kind string "json:\"kind,omitempty\"" }"#;
 
-const BODIES: &str = "application/json, application/yaml, application/vnd.kubernetes.protobuf";
+const SUPPORTED_MEDIA_TYPES: &str =
+    "application/json, application/yaml, application/vnd.kubernetes.protobuf";
 
 impl ApiServer {
-    pub(crate) fn answer_create(
+    pub(crate) fn handle_create(
         &mut self,
-        call: &Call,
-        target: &Target,
-    ) -> Result<Answer, ApiError> {
+        call: &RequestContext,
+        target: &RequestTarget,
+    ) -> Result<ApiResponse, ApiError> {
         if target.r.namespaced && target.namespace.is_none() {
             return Err(ApiError::method_not_allowed());
         }
-        let manager = call.manager();
-        let mut writer = call.writer(&manager)?;
-        let object = self.body(call, &target.r, &mut writer)?;
-        let object = in_place(target, object)?;
+        let manager = call.field_manager();
+        let mut writer = call.write_context(&manager)?;
+        let object = self.read_object(call, &target.r, &mut writer)?;
+        let object = match_request_path(target, object)?;
         let written = self.create_as(&writer, &target.r, object)?;
-        self.written(call, &target.r, 201, written)
+        self.write_response(call, &target.r, 201, written)
     }
 
-    pub(crate) fn answer_update(
+    pub(crate) fn handle_update(
         &mut self,
-        call: &Call,
-        target: &Target,
-    ) -> Result<Answer, ApiError> {
-        let manager = call.manager();
-        let mut writer = call.writer(&manager)?;
-        let object = self.body(call, &target.r, &mut writer)?;
+        call: &RequestContext,
+        target: &RequestTarget,
+    ) -> Result<ApiResponse, ApiError> {
+        let manager = call.field_manager();
+        let mut writer = call.write_context(&manager)?;
+        let object = self.read_object(call, &target.r, &mut writer)?;
         let name = target.name();
-        let mut object = in_place(target, object)?;
+        let mut object = match_request_path(target, object)?;
         let live = self.store.get(&target.r.id, target.namespace(), name);
         let there = live.is_some();
         if let Some(live) = live {
@@ -65,30 +66,34 @@ impl ApiServer {
         }
         if !there && target.r.rules.created_by_update && target.subresource.is_empty() {
             check_uid(&target.r, &object, "")?;
-            metadata::of(&mut object).remove("resourceVersion");
+            metadata::metadata_mut(&mut object).remove("resourceVersion");
             let written = self.create_as(&writer, &target.r, object)?;
-            return self.written(call, &target.r, 201, written);
+            return self.write_response(call, &target.r, 201, written);
         }
-        if there && !target.r.unconditional_update && given_version(&object).is_empty() {
-            let cause =
-                Cause::invalid("metadata.resourceVersion", "0", "must be specified for an update");
+        if there && !target.r.unconditional_update && requested_resource_version(&object).is_empty()
+        {
+            let cause = StatusCause::invalid(
+                "metadata.resourceVersion",
+                "0",
+                "must be specified for an update",
+            );
             // A real server names the resource here, not the kind.
             let named = Resource { kind: target.r.plural.clone(), ..(*target.r).clone() };
             return Err(ApiError::invalid(&named, name, &[cause]));
         }
 
         let written = self.update_as(&writer, &target.r, &target.subresource, object)?;
-        self.written(call, &target.r, 200, written)
+        self.write_response(call, &target.r, 200, written)
     }
 
-    pub(crate) fn answer_patch(
+    pub(crate) fn handle_patch(
         &mut self,
-        call: &Call,
-        target: &Target,
-    ) -> Result<Answer, ApiError> {
+        call: &RequestContext,
+        target: &RequestTarget,
+    ) -> Result<ApiResponse, ApiError> {
         let kind = patch_kind(call, &target.r)?;
-        let manager = call.manager();
-        let mut writer = call.writer(&manager)?;
+        let manager = call.field_manager();
+        let mut writer = call.write_context(&manager)?;
         let patch = match kind {
             PatchKind::Apply => {
                 json::parse(call.request.body(), call.media_type(), &target.r.kind)?
@@ -98,21 +103,21 @@ impl ApiServer {
         writer.duplicates = patch.duplicates;
         writer.patches = true;
         let live = self.store.get(&target.r.id, target.namespace(), target.name()).cloned();
-        let live = live.map(|live| self.registry.outward(&target.r, &live));
+        let live = live.map(|live| self.registry.to_served_version(&target.r, &live));
         if kind == PatchKind::Apply {
-            return self.answer_apply(call, target, &mut writer, live.as_deref(), patch.value);
+            return self.handle_apply(call, target, &mut writer, live.as_deref(), patch.value);
         }
         let live = live.ok_or_else(|| ApiError::not_found(&target.r, target.name()))?;
-        let patched = self.patched(&target.r, kind, &live, &patch.value)?;
-        let patched = in_place(target, patched)?;
+        let patched = self.apply_patch(&target.r, kind, &live, &patch.value)?;
+        let patched = match_request_path(target, patched)?;
         self.check_patched(&target.r, &patched)?;
         let written = self.update_as(&writer, &target.r, &target.subresource, patched)?;
-        self.written(call, &target.r, 200, written)
+        self.write_response(call, &target.r, 200, written)
     }
 
     /// Checks that a patched object still decodes as its kind. The error differs from that for an invalid request body.
     fn check_patched(&self, r: &Resource, patched: &Value) -> Result<(), ApiError> {
-        let Some(of) = Types::built_in().of_kind(&r.api_version(), &r.kind) else {
+        let Some(of) = TypeTable::built_in().type_of_kind(&r.api_version(), &r.kind) else {
             return Ok(());
         };
         match decode(&mut patched.clone(), of) {
@@ -121,42 +126,42 @@ impl ApiServer {
         }
     }
 
-    fn answer_apply(
+    fn handle_apply(
         &mut self,
-        call: &Call,
-        target: &Target,
-        writer: &mut Writer,
+        call: &RequestContext,
+        target: &RequestTarget,
+        writer: &mut WriteContext,
         live: Option<&Value>,
         applied: Value,
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<ApiResponse, ApiError> {
         let r = &target.r;
-        check_says_type(&applied)?;
+        check_has_type_meta(&applied)?;
         if live.is_none() && !target.subresource.is_empty() {
             return Err(ApiError::not_found(r, target.name()));
         }
         let given = (applied.namespace().to_owned(), applied.name().to_owned());
-        check_is(r, &applied)?;
+        check_kind_matches(r, &applied)?;
         let (mut applied, misplaced) = match live {
-            Some(_) => in_place_or_not(target, applied)?,
-            None => (in_place(target, applied)?, None),
+            Some(_) => match_apply_path(target, applied)?,
+            None => (match_request_path(target, applied)?, None),
         };
-        check_type(r, &mut applied)?;
+        check_type_meta(r, &mut applied)?;
         if live.is_none() {
             // There is no live object to compare the `resourceVersion` with.
-            metadata::of(&mut applied).remove("resourceVersion");
+            metadata::metadata_mut(&mut applied).remove("resourceVersion");
         }
-        keep_own_part(r, &target.subresource, &mut applied);
-        let force = call.query.flag("force");
+        retain_endpoint_fields(r, &target.subresource, &mut applied);
+        let force = call.query.is_enabled("force");
         let merged = self
             .merge_applied(writer, r, &target.subresource, live, &applied, force)
-            .map_err(|refusal| name_patch(r, (&given.0, &given.1), refusal))?;
+            .map_err(|refusal| add_object_to_error(r, (&given.0, &given.1), refusal))?;
         if let Some(refusal) = misplaced {
             return Err(refusal);
         }
         writer.tracked = true;
         if live.is_some() {
             let written = self.update_as(writer, r, &target.subresource, merged)?;
-            return self.written(call, r, 200, written);
+            return self.write_response(call, r, 200, written);
         }
         if !applied.uid().is_empty() {
             let why = format!(
@@ -166,15 +171,15 @@ impl ApiServer {
             return Err(ApiError::conflict(r, target.name(), why));
         }
         let written = self.create_as(writer, r, merged)?;
-        self.written(call, r, 201, written)
+        self.write_response(call, r, 201, written)
     }
 
     /// Parses the object in the request body. A custom resource must have `kind` and `apiVersion`.
-    pub(crate) fn body(
+    pub(crate) fn read_object(
         &self,
-        call: &Call,
+        call: &RequestContext,
         r: &Resource,
-        writer: &mut Writer,
+        writer: &mut WriteContext,
     ) -> Result<Value, ApiError> {
         let object = self.read_body(call, r, writer)?;
         for (field, name) in [("kind", "Kind"), ("apiVersion", "apiVersion")] {
@@ -182,7 +187,7 @@ impl ApiServer {
             if missing && !is_built_in(r) {
                 let text = String::from_utf8_lossy(call.request.body());
                 let why = format!("Object '{name}' is missing in '{text}'");
-                return Err(json::unrecognized(call.request.body(), &r.kind, why));
+                return Err(json::unrecognized_body_error(call.request.body(), &r.kind, why));
             }
         }
         Ok(object)
@@ -191,76 +196,76 @@ impl ApiServer {
     /// Parses the request body as a JSON object without checking its kind.
     pub(crate) fn read_body(
         &self,
-        call: &Call,
+        call: &RequestContext,
         r: &Resource,
-        writer: &mut Writer,
+        writer: &mut WriteContext,
     ) -> Result<Value, ApiError> {
         if call.media_type() == protobuf::MEDIA_TYPE
             && let Err(wrong) = protobuf::to_json(call.request.body())
-            && !matches!(wrong, protobuf::Unreadable::UnknownKind { .. })
+            && !matches!(wrong, protobuf::ProtobufError::UnknownKind { .. })
         {
-            return Err(json::unrecognized(call.request.body(), &r.kind, wrong));
+            return Err(json::unrecognized_body_error(call.request.body(), &r.kind, wrong));
         }
         if !matches!(call.media_type(), "application/json" | "application/yaml") {
-            return Err(ApiError::unsupported_media_type(BODIES));
+            return Err(ApiError::unsupported_media_type(SUPPORTED_MEDIA_TYPES));
         }
         let parsed = json::parse(call.request.body(), call.media_type(), &r.kind)?;
         writer.duplicates = parsed.duplicates;
         if !parsed.value.is_object() {
             let found = type_name(&parsed.value);
             let why = format!(
-                "couldn't get version/kind; json parse error: json: cannot unmarshal {found} into Go value of type {TYPE_META}"
+                "couldn't get version/kind; json parse error: json: cannot unmarshal {found} into Go value of type {GO_TYPE_META_STRUCT}"
             );
-            return Err(json::unrecognized(call.request.body(), &r.kind, why));
+            return Err(json::unrecognized_body_error(call.request.body(), &r.kind, why));
         }
         Ok(parsed.value)
     }
 
-    pub(crate) fn written(
+    pub(crate) fn write_response(
         &self,
-        call: &Call,
+        call: &RequestContext,
         r: &Resource,
         code: u16,
-        written: Written,
-    ) -> Result<Answer, ApiError> {
-        let answer = self.show(call, r, code, &written.object)?;
+        written: WriteOutcome,
+    ) -> Result<ApiResponse, ApiError> {
+        let answer = self.object_response(call, r, code, &written.object)?;
         Ok(match answer {
-            Answer::Reply(reply) => Reply { warnings: written.warnings, ..reply }.into(),
-            other @ Answer::Watch(_) => other,
+            ApiResponse::Reply(reply) => Reply { warnings: written.warnings, ..reply }.into(),
+            other @ ApiResponse::Watch(_) => other,
         })
     }
 
-    pub(crate) fn show(
+    pub(crate) fn object_response(
         &self,
-        call: &Call,
+        call: &RequestContext,
         r: &Resource,
         code: u16,
         object: &Arc<Value>,
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<ApiResponse, ApiError> {
         let mut renderer = self.renderer(call, r)?;
         if code == 202 {
-            renderer.form = Form::Whole;
+            renderer.form = ResponseFormat::Whole;
         }
-        let body = renderer.object(call.now, &self.registry.outward(r, object));
-        Ok(Reply::raw(code, "application/json", body).into())
+        let body = renderer.render_object(call.now, &self.registry.to_served_version(r, object));
+        Ok(Reply::from_bytes(code, "application/json", body).into())
     }
 }
 
 /// Returns the request's patch type, after checking that `fieldManager` and `force` are valid for it.
-pub(crate) fn patch_kind(call: &Call, r: &Resource) -> Result<PatchKind, ApiError> {
-    let kind = PatchKind::of_media_type(r, call.media_type())?;
+pub(crate) fn patch_kind(call: &RequestContext, r: &Resource) -> Result<PatchKind, ApiError> {
+    let kind = PatchKind::from_media_type(r, call.media_type())?;
     if kind == PatchKind::Apply && call.query.get("fieldManager").is_none() {
-        return Err(manager_required());
+        return Err(field_manager_required_error());
     }
     if kind != PatchKind::Apply && call.query.get("force").is_some() {
-        let cause = Cause::forbidden("force", "may not be specified for non-apply patch");
+        let cause = StatusCause::forbidden("force", "may not be specified for non-apply patch");
         return Err(ApiError::invalid_options("PatchOptions", &[cause]));
     }
     Ok(kind)
 }
 
 /// Checks that a server-side apply body has `apiVersion` and `kind`.
-pub(crate) fn check_says_type(applied: &Value) -> Result<(), ApiError> {
+pub(crate) fn check_has_type_meta(applied: &Value) -> Result<(), ApiError> {
     let says = |field: &str| applied[field].as_str().is_some_and(|text| !text.is_empty());
     if says("apiVersion") && says("kind") {
         Ok(())
@@ -270,7 +275,7 @@ pub(crate) fn check_says_type(applied: &Value) -> Result<(), ApiError> {
 }
 
 /// Checks that the `apiVersion` and `kind` of a server-side apply body match `r`.
-pub(crate) fn check_is(r: &Resource, applied: &Value) -> Result<(), ApiError> {
+pub(crate) fn check_kind_matches(r: &Resource, applied: &Value) -> Result<(), ApiError> {
     let text = |field: &str| applied[field].as_str().unwrap_or_default();
     let (version, kind) = (text("apiVersion"), text("kind"));
     if version == r.api_version() && kind == r.kind {
@@ -283,7 +288,10 @@ pub(crate) fn check_is(r: &Resource, applied: &Value) -> Result<(), ApiError> {
 
 /// Sets a missing namespace from the request path. Rejects an object whose name is missing, or whose name or namespace
 /// differs from the path.
-pub(crate) fn in_place(target: &Target, mut object: Value) -> Result<Value, ApiError> {
+pub(crate) fn match_request_path(
+    target: &RequestTarget,
+    mut object: Value,
+) -> Result<Value, ApiError> {
     if !matches!(object["metadata"], Value::Null | Value::Object(_)) {
         let found = type_name(&object["metadata"]);
         let kind = &target.r.kind;
@@ -292,7 +300,7 @@ pub(crate) fn in_place(target: &Target, mut object: Value) -> Result<Value, ApiE
             target.r.version
         )));
     }
-    let metadata = metadata::of(&mut object);
+    let metadata = metadata::metadata_mut(&mut object);
     for (field, wanted) in [("namespace", &target.namespace), ("name", &target.name)] {
         let Some(wanted) = wanted else { continue };
         let given = metadata.get(field).and_then(Value::as_str).unwrap_or_default();
@@ -319,14 +327,14 @@ pub(crate) fn in_place(target: &Target, mut object: Value) -> Result<Value, ApiE
 
 /// Like `match_request_path`, for a server-side apply to an existing object, where the name is optional. A mismatch is
 /// returned beside the object, because field conflicts are reported first.
-pub(crate) fn in_place_or_not(
-    target: &Target,
+pub(crate) fn match_apply_path(
+    target: &RequestTarget,
     mut applied: Value,
 ) -> Result<(Value, Option<ApiError>), ApiError> {
     if matches!(applied["metadata"], Value::Null | Value::Object(_)) && applied.name().is_empty() {
-        metadata::of(&mut applied).insert("name".into(), target.name().into());
+        metadata::metadata_mut(&mut applied).insert("name".into(), target.name().into());
     }
-    match in_place(target, applied.clone()) {
+    match match_request_path(target, applied.clone()) {
         Ok(placed) => Ok((placed, None)),
         Err(refusal) if applied["metadata"].is_object() => Ok((applied, Some(refusal))),
         Err(refusal) => Err(refusal),
@@ -334,7 +342,11 @@ pub(crate) fn in_place_or_not(
 }
 
 /// Prefixes a server-side apply type error with the namespace and name given in the request body.
-fn name_patch(r: &Resource, (namespace, name): (&str, &str), refusal: ApiError) -> ApiError {
+fn add_object_to_error(
+    r: &Resource,
+    (namespace, name): (&str, &str),
+    refusal: ApiError,
+) -> ApiError {
     if refusal.code != 500 {
         return refusal;
     }
@@ -346,8 +358,8 @@ fn name_patch(r: &Resource, (namespace, name): (&str, &str), refusal: ApiError) 
 }
 
 /// Removes the fields that this endpoint does not write: `status` for the main resource, and the spec for `status`.
-fn keep_own_part(r: &Resource, subresource: &str, applied: &mut Value) {
-    let fields = metadata::fields(applied);
+fn retain_endpoint_fields(r: &Resource, subresource: &str, applied: &mut Value) {
+    let fields = metadata::ensure_object(applied);
     match subresource {
         "status" => {
             fields.retain(|name, _| {
@@ -359,7 +371,7 @@ fn keep_own_part(r: &Resource, subresource: &str, applied: &mut Value) {
     }
 }
 
-fn manager_required() -> ApiError {
-    let cause = Cause::required("fieldManager", "is required for apply patch");
+fn field_manager_required_error() -> ApiError {
+    let cause = StatusCause::required("fieldManager", "is required for apply patch");
     ApiError::invalid_options("PatchOptions", &[cause])
 }

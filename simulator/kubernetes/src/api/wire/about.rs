@@ -5,25 +5,30 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use super::answer::{Reply, encode};
-use crate::api::{ApiError, ApiServer, verbs::rest::Call};
+use super::answer::{Reply, encode_json};
+use crate::api::{ApiError, ApiServer, verbs::rest::RequestContext};
 
-const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
+const AGGREGATED_DISCOVERY_MEDIA_TYPE: &str =
+    "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
 
 impl ApiServer {
     /// Handles a non-resource URL. Returns `None` if `path` refers to a resource.
-    pub(crate) fn about_itself(&self, call: &Call, path: &str) -> Result<Option<Reply>, ApiError> {
+    pub(crate) fn handle_non_resource_url(
+        &self,
+        call: &RequestContext,
+        path: &str,
+    ) -> Result<Option<Reply>, ApiError> {
         let segments: Vec<&str> = path.trim_matches('/').split('/').collect();
-        let aggregated = wants_aggregated(call.header("accept"));
+        let aggregated = accepts_aggregated_discovery(call.header("accept"));
         let answer = match segments.as_slice() {
-            ["version"] => Reply::json(200, &version()),
+            ["version"] => Reply::json(200, &version_info()),
             ["healthz" | "livez" | "readyz", ..] => Reply::text(200, "ok"),
             [""] => Reply::json(
                 200,
                 &json!({"paths": ["/api", "/apis", "/healthz", "/livez", "/openapi/v2", "/openapi/v3", "/readyz", "/version"]}),
             ),
-            ["api"] if aggregated => self.aggregated(true),
-            ["apis"] if aggregated => self.aggregated(false),
+            ["api"] if aggregated => self.aggregated_discovery_reply(true),
+            ["apis"] if aggregated => self.aggregated_discovery_reply(false),
             ["api"] => Reply::json(
                 200,
                 &json!({
@@ -31,12 +36,12 @@ impl ApiServer {
                     "serverAddressByClientCIDRs": [{"clientCIDR": "0.0.0.0/0", "serverAddress": "kubernetes"}],
                 }),
             ),
-            ["apis"] => Reply::json(200, &self.group_list()),
+            ["apis"] => Reply::json(200, &self.api_group_list()),
             ["apis", group] => {
-                Reply::json(200, &self.group(group).ok_or_else(ApiError::page_not_found)?)
+                Reply::json(200, &self.api_group(group).ok_or_else(ApiError::page_not_found)?)
             }
-            ["api", version] => Reply::json(200, &self.resource_list("", version)?),
-            ["apis", group, version] => Reply::json(200, &self.resource_list(group, version)?),
+            ["api", version] => Reply::json(200, &self.api_resource_list("", version)?),
+            ["apis", group, version] => Reply::json(200, &self.api_resource_list(group, version)?),
             ["openapi", "v2"] => self.openapi_v2(call.header("accept")),
             ["openapi", "v3"] => Reply::json(200, &self.openapi_index()),
             ["openapi", "v3", "api", version] => self.openapi_document("", version)?,
@@ -50,12 +55,16 @@ impl ApiServer {
         Ok(Some(answer))
     }
 
-    fn aggregated(&self, core: bool) -> Reply {
-        Reply::raw(200, AGGREGATED, encode(&self.aggregated_discovery(core)))
+    fn aggregated_discovery_reply(&self, core: bool) -> Reply {
+        Reply::from_bytes(
+            200,
+            AGGREGATED_DISCOVERY_MEDIA_TYPE,
+            encode_json(&self.aggregated_discovery(core)),
+        )
     }
 }
 
-fn wants_aggregated(accept: &str) -> bool {
+fn accepts_aggregated_discovery(accept: &str) -> bool {
     accept.split(',').any(|range| {
         let parts: Vec<&str> = range.split(';').map(str::trim).collect();
         ["g=apidiscovery.k8s.io", "v=v2", "as=APIGroupDiscoveryList"]
@@ -64,7 +73,7 @@ fn wants_aggregated(accept: &str) -> bool {
     })
 }
 
-fn version() -> Value {
+fn version_info() -> Value {
     json!({
         "major": "1", "minor": "34", "gitVersion": "v1.34.4", "gitCommit": "simulated",
         "gitTreeState": "clean", "buildDate": "2026-01-01T00:00:00Z", "goVersion": "none",

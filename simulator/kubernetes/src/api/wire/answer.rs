@@ -27,16 +27,16 @@ impl Reply {
     /// Creates a response with a JSON body.
     #[must_use]
     pub fn json(code: u16, body: &Value) -> Self {
-        Self::raw(code, "application/json", encode(body))
+        Self::from_bytes(code, "application/json", encode_json(body))
     }
 
     /// Creates a response with a plain text body.
     #[must_use]
     pub fn text(code: u16, body: impl Into<String>) -> Self {
-        Self::raw(code, "text/plain; charset=utf-8", Bytes::from(body.into()))
+        Self::from_bytes(code, "text/plain; charset=utf-8", Bytes::from(body.into()))
     }
 
-    pub(crate) fn raw(code: u16, content_type: &'static str, body: Bytes) -> Self {
+    pub(crate) fn from_bytes(code: u16, content_type: &'static str, body: Bytes) -> Self {
         Self { code, content_type, body, warnings: Vec::new(), retry_after: None }
     }
 
@@ -56,47 +56,47 @@ impl From<ApiError> for Reply {
         Self {
             retry_after: retry,
             warnings: refusal.warnings.clone(),
-            ..Self::json(refusal.code, &refusal.status())
+            ..Self::json(refusal.code, &refusal.to_status())
         }
     }
 }
 
 /// Serializes a value as JSON.
-pub(crate) fn encode(value: &Value) -> Bytes {
+pub(crate) fn encode_json(value: &Value) -> Bytes {
     serde_json::to_vec(value).expect("a JSON value can always be serialized").into()
 }
 
 /// The representation of objects that a client requests with `Accept`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum ResponseFormat {
     /// Complete objects.
     Whole,
     /// Metadata only, as `PartialObjectMetadata`.
     Metadata,
     /// A `Table`, whose rows include the given part of each object.
-    Table(Included),
+    Table(IncludeObject),
 }
 
 /// The `includeObject` option: how much of its object each table row contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Included {
+pub(crate) enum IncludeObject {
     Nothing,
     Metadata,
     Object,
 }
 
-impl Form {
+impl ResponseFormat {
     /// Returns the first supported format in an `Accept` header.
     pub(crate) fn negotiate(accept: &str, include: Option<&str>) -> Result<Self, ApiError> {
         let included = match include {
-            Some("None") => Included::Nothing,
-            Some("Object") => Included::Object,
-            _ => Included::Metadata,
+            Some("None") => IncludeObject::Nothing,
+            Some("Object") => IncludeObject::Object,
+            _ => IncludeObject::Metadata,
         };
         if accept.trim().is_empty() {
             return Ok(Self::Whole);
         }
-        let forms = accept.split(',').filter_map(|range| Self::of_range(range, included));
+        let forms = accept.split(',').filter_map(|range| Self::from_media_range(range, included));
         forms.into_iter().next().ok_or_else(|| {
             if accept.starts_with("application/json") {
                 let message = "only the following media types are accepted: application/json, application/yaml, application/vnd.kubernetes.protobuf";
@@ -107,7 +107,7 @@ impl Form {
         })
     }
 
-    fn of_range(range: &str, included: Included) -> Option<Self> {
+    fn from_media_range(range: &str, included: IncludeObject) -> Option<Self> {
         let mut parts = range.split(';').map(str::trim);
         if !matches!(parts.next()?, "application/json" | "*/*" | "application/*") {
             return None;
@@ -133,26 +133,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_form_that_the_server_has_is_taken() {
-        let table = Form::Table(Included::Metadata);
+    fn first_supported_format_is_chosen() {
+        let table = ResponseFormat::Table(IncludeObject::Metadata);
         for (accept, expected) in [
-            ("", Some(Form::Whole)),
-            ("*/*", Some(Form::Whole)),
-            ("application/json", Some(Form::Whole)),
-            ("application/vnd.kubernetes.protobuf,application/json", Some(Form::Whole)),
+            ("", Some(ResponseFormat::Whole)),
+            ("*/*", Some(ResponseFormat::Whole)),
+            ("application/json", Some(ResponseFormat::Whole)),
+            ("application/vnd.kubernetes.protobuf,application/json", Some(ResponseFormat::Whole)),
             ("application/json;as=Table;v=v1;g=meta.k8s.io,application/json", Some(table)),
             (
                 "application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json",
-                Some(Form::Whole),
+                Some(ResponseFormat::Whole),
             ),
             (
                 "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1",
-                Some(Form::Metadata),
+                Some(ResponseFormat::Metadata),
             ),
             ("application/vnd.kubernetes.protobuf", None),
             ("text/html", None),
         ] {
-            assert_eq!(Form::negotiate(accept, None).ok(), expected, "{accept}");
+            assert_eq!(ResponseFormat::negotiate(accept, None).ok(), expected, "{accept}");
         }
     }
 }

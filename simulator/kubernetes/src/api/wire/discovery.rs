@@ -8,11 +8,13 @@ use serde_json::{Map, Value, json};
 
 use crate::api::{ApiError, ApiServer, Resource, kinds::Subresource, names::version_priority};
 
-const CHANGE: &[&str] = &["get", "patch", "update"];
+const SUBRESOURCE_VERBS: &[&str] = &["get", "patch", "update"];
 
 impl ApiServer {
     /// Returns the served resources of each group and version, sorted by plural name.
-    pub(crate) fn served(&self) -> BTreeMap<(String, String), Vec<Arc<Resource>>> {
+    pub(crate) fn resources_by_group_version(
+        &self,
+    ) -> BTreeMap<(String, String), Vec<Arc<Resource>>> {
         let mut served: BTreeMap<(String, String), Vec<Arc<Resource>>> = BTreeMap::new();
         for r in self.registry.all() {
             let key = (r.group.to_string(), r.version.to_string());
@@ -24,9 +26,9 @@ impl ApiServer {
         served
     }
 
-    fn groups(&self) -> BTreeMap<String, Vec<String>> {
+    fn versions_by_group(&self) -> BTreeMap<String, Vec<String>> {
         let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for (group, version) in self.served().into_keys() {
+        for (group, version) in self.resources_by_group_version().into_keys() {
             groups.entry(group).or_default().push(version);
         }
         for versions in groups.values_mut() {
@@ -36,25 +38,25 @@ impl ApiServer {
         groups
     }
 
-    pub(crate) fn group_list(&self) -> Value {
-        let groups: Vec<Value> = self.groups().iter().map(describe_group).collect();
+    pub(crate) fn api_group_list(&self) -> Value {
+        let groups: Vec<Value> = self.versions_by_group().iter().map(describe_group).collect();
         json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": groups})
     }
 
-    pub(crate) fn group(&self, name: &str) -> Option<Value> {
-        let groups = self.groups();
+    pub(crate) fn api_group(&self, name: &str) -> Option<Value> {
+        let groups = self.versions_by_group();
         let mut group = describe_group(groups.get_key_value(name)?);
         group["kind"] = "APIGroup".into();
         group["apiVersion"] = "v1".into();
         Some(group)
     }
 
-    pub(crate) fn resource_list(&self, group: &str, version: &str) -> Result<Value, ApiError> {
-        let served = self.served();
+    pub(crate) fn api_resource_list(&self, group: &str, version: &str) -> Result<Value, ApiError> {
+        let served = self.resources_by_group_version();
         let resources = served
             .get(&(group.to_owned(), version.to_owned()))
             .ok_or_else(ApiError::page_not_found)?;
-        let listed: Vec<Value> = resources.iter().flat_map(describe).collect();
+        let listed: Vec<Value> = resources.iter().flat_map(describe_resource).collect();
         let group_version =
             if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") };
         Ok(json!({
@@ -64,11 +66,11 @@ impl ApiServer {
     }
 
     pub(crate) fn aggregated_discovery(&self, core: bool) -> Value {
-        let served = self.served();
+        let served = self.resources_by_group_version();
         let groups = if core {
             BTreeMap::from([(String::new(), vec!["v1".to_owned()])])
         } else {
-            self.groups()
+            self.versions_by_group()
         };
         let items: Vec<Value> = groups
             .into_iter()
@@ -101,7 +103,7 @@ fn describe_group((name, versions): (&String, &Vec<String>)) -> Value {
     json!({"name": name, "versions": versions, "preferredVersion": versions[0]})
 }
 
-fn verbs(r: &Resource) -> Vec<&'static str> {
+fn supported_verbs(r: &Resource) -> Vec<&'static str> {
     let mut verbs =
         vec!["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
     if !r.rules.deleted_together && !r.namespaced {
@@ -113,19 +115,19 @@ fn verbs(r: &Resource) -> Vec<&'static str> {
 fn subresources(r: &Resource) -> Vec<Subresource> {
     let mut all = r.rules.subresources.to_vec();
     if r.status {
-        all.push(("status", ["", "", ""], CHANGE));
+        all.push(("status", ["", "", ""], SUBRESOURCE_VERBS));
     }
     if r.scale {
-        all.push(("scale", ["autoscaling", "v1", "Scale"], CHANGE));
+        all.push(("scale", ["autoscaling", "v1", "Scale"], SUBRESOURCE_VERBS));
     }
     all.sort_by_key(|(name, ..)| *name);
     all
 }
 
-fn describe(r: &Arc<Resource>) -> Vec<Value> {
+fn describe_resource(r: &Arc<Resource>) -> Vec<Value> {
     let mut own = json!({
         "name": r.plural, "singularName": r.singular, "namespaced": r.namespaced,
-        "kind": r.kind, "verbs": verbs(r),
+        "kind": r.kind, "verbs": supported_verbs(r),
     });
     if !r.short_names.is_empty() {
         own["shortNames"] = json!(r.short_names);
@@ -153,9 +155,9 @@ fn describe_aggregated(r: &Arc<Resource>) -> Value {
     let scope = if r.namespaced { "Namespaced" } else { "Cluster" };
     let mut described = json!({
         "resource": r.plural, "responseKind": own_kind, "scope": scope,
-        "singularResource": r.singular, "verbs": verbs(r),
+        "singularResource": r.singular, "verbs": supported_verbs(r),
     });
-    let fields: &mut Map<String, Value> = crate::api::metadata::fields(&mut described);
+    let fields: &mut Map<String, Value> = crate::api::metadata::ensure_object(&mut described);
     if !r.short_names.is_empty() {
         fields.insert("shortNames".into(), json!(r.short_names));
     }

@@ -10,10 +10,10 @@ use serde_json::{Map, Number, Value};
 use crate::api::ApiError;
 
 /// The maximum number of bytes of an unparsable body that an error message quotes.
-const SHOWN: usize = 30;
+const MAX_QUOTED_BYTES: usize = 30;
 
 /// A parsed request body and its duplicate fields.
-pub(crate) struct Parsed {
+pub(crate) struct ParsedBody {
     pub(crate) value: Value,
     /// Paths of fields that are given more than once.
     pub(crate) duplicates: Vec<String>,
@@ -24,29 +24,31 @@ pub(crate) struct Parsed {
 /// # Errors
 ///
 /// Fails with 400 if the body cannot be parsed. The message names the `expected` kind.
-pub(crate) fn parse(body: &[u8], media_type: &str, expected: &str) -> Result<Parsed, ApiError> {
+pub(crate) fn parse(body: &[u8], media_type: &str, expected: &str) -> Result<ParsedBody, ApiError> {
     // A JSON body is also valid YAML, but is parsed as JSON to get the same diagnostics.
     let is_json = || serde_json::from_slice::<Map<String, Value>>(body).is_ok();
     if media_type.ends_with("yaml") && !is_json() {
         // Kubernetes reads YAML 1.1, in which a file mode such as 0400 is an octal number.
         let options = serde_saphyr::options! { legacy_octal_numbers: true };
-        let value = serde_saphyr::from_slice_with_options(body, options)
-            .map_err(|wrong| unrecognized(body, expected, format_args!("yaml: {wrong}")))?;
-        return Ok(Parsed { value, duplicates: Vec::new() });
+        let value = serde_saphyr::from_slice_with_options(body, options).map_err(|wrong| {
+            unrecognized_body_error(body, expected, format_args!("yaml: {wrong}"))
+        })?;
+        return Ok(ParsedBody { value, duplicates: Vec::new() });
     }
-    parse_json(body).map_err(|wrong| unrecognized(body, expected, unreadable(&wrong)))
+    parse_json(body)
+        .map_err(|wrong| unrecognized_body_error(body, expected, parse_error_message(&wrong)))
 }
 
-fn parse_json(body: &[u8]) -> Result<Parsed, serde_json::Error> {
+fn parse_json(body: &[u8]) -> Result<ParsedBody, serde_json::Error> {
     let duplicates = RefCell::new(Vec::new());
     let mut input = serde_json::Deserializer::from_slice(body);
-    let seed = Node { path: String::new(), duplicates: &duplicates };
+    let seed = DuplicateTrackingVisitor { path: String::new(), duplicates: &duplicates };
     let value = seed.deserialize(&mut input)?;
     input.end()?;
-    Ok(Parsed { value, duplicates: duplicates.into_inner() })
+    Ok(ParsedBody { value, duplicates: duplicates.into_inner() })
 }
 
-fn unreadable(wrong: &serde_json::Error) -> String {
+fn parse_error_message(wrong: &serde_json::Error) -> String {
     format!("couldn't get version/kind; json parse error: {wrong}")
 }
 
@@ -62,14 +64,18 @@ pub(crate) fn type_name(value: &Value) -> &'static str {
 }
 
 /// Returns the 400 error for a body that cannot be decoded as the `expected` kind.
-pub(crate) fn unrecognized(body: &[u8], expected: &str, why: impl fmt::Display) -> ApiError {
-    let start = &body[..body.len().min(SHOWN)];
+pub(crate) fn unrecognized_body_error(
+    body: &[u8],
+    expected: &str,
+    why: impl fmt::Display,
+) -> ApiError {
+    let start = &body[..body.len().min(MAX_QUOTED_BYTES)];
     let mut shown = match body.first() {
         None => "<empty>".to_owned(),
         Some(b'{') => String::from_utf8_lossy(start).into_owned(),
         Some(_) => start.iter().map(|b| format!("{b:02x}")).collect(),
     };
-    if body.len() > SHOWN {
+    if body.len() > MAX_QUOTED_BYTES {
         shown.push_str(" ...");
     }
     ApiError::bad_request(format!(
@@ -84,7 +90,7 @@ pub(crate) fn unrecognized(body: &[u8], expected: &str, why: impl fmt::Display) 
 /// Invalid JSON fails with 500 rather than 400, as in kube-apiserver.
 pub(crate) fn parse_options(body: &[u8], media_type: &str) -> Result<Value, ApiError> {
     let parsed = parse(body, media_type, "").map_err(|refusal| match parse_json(body) {
-        Err(wrong) => ApiError::new(500, "", unreadable(&wrong)),
+        Err(wrong) => ApiError::new(500, "", parse_error_message(&wrong)),
         Ok(_) => refusal,
     });
     parsed.map(|parsed| parsed.value)
@@ -95,17 +101,17 @@ pub(crate) fn parse_options(body: &[u8], media_type: &str) -> Result<Value, ApiE
 /// # Errors
 ///
 /// Fails with 400 "error decoding patch" if the body is not JSON.
-pub(crate) fn parse_patch(body: &[u8]) -> Result<Parsed, ApiError> {
+pub(crate) fn parse_patch(body: &[u8]) -> Result<ParsedBody, ApiError> {
     let wrong = |wrong| ApiError::bad_request(format!("error decoding patch: {wrong}"));
     parse_json(body).map_err(wrong)
 }
 
-struct Node<'a> {
+struct DuplicateTrackingVisitor<'a> {
     path: String,
     duplicates: &'a RefCell<Vec<String>>,
 }
 
-impl Node<'_> {
+impl DuplicateTrackingVisitor<'_> {
     fn child(&self, name: &str) -> Self {
         let path = match (self.path.is_empty(), name.starts_with('[')) {
             (true, _) => name.to_owned(),
@@ -116,7 +122,7 @@ impl Node<'_> {
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Node<'_> {
+impl<'de> DeserializeSeed<'de> for DuplicateTrackingVisitor<'_> {
     type Value = Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
@@ -124,7 +130,7 @@ impl<'de> DeserializeSeed<'de> for Node<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Node<'_> {
+impl<'de> Visitor<'de> for DuplicateTrackingVisitor<'_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -191,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_field_given_twice_is_noticed_and_the_last_value_counts() {
+    fn duplicate_fields_are_recorded_and_the_last_value_wins() {
         let parsed =
             parse(br#"{"a":{"b":1,"b":2},"l":[{"c":1,"c":3}]}"#, "application/json", "X").unwrap();
         assert_eq!(parsed.value, json!({"a": {"b": 2}, "l": [{"c": 3}]}));
@@ -214,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn yaml_is_read_when_it_is_announced() {
+    fn yaml_is_parsed_for_a_yaml_media_type() {
         let parsed = parse(b"a:\n- b: 1\n", "application/apply-patch+yaml", "X").unwrap();
         assert_eq!(parsed.value, json!({"a": [{"b": 1}]}));
     }

@@ -12,16 +12,16 @@ use serde_json::{Map, Value, json};
 use super::answer::Reply;
 use crate::{
     api::{ApiError, ApiServer, Resource, custom::CustomVersion},
-    schema::{record, reference},
+    schema::{recorded_schemas, ref_name},
 };
 
 impl ApiServer {
     pub(crate) fn openapi_index(&self) -> Value {
         let paths: Map<String, Value> = self
-            .served()
+            .resources_by_group_version()
             .iter()
             .map(|((group, version), resources)| {
-                let root = resources[0].root();
+                let root = resources[0].api_path();
                 let path = root.trim_start_matches('/').to_owned();
                 // Clients cache the document by this hash, so it must change when a CRD does.
                 let hash = self.schema_hash(group, version);
@@ -32,11 +32,11 @@ impl ApiServer {
     }
 
     pub(crate) fn openapi_document(&self, group: &str, version: &str) -> Result<Reply, ApiError> {
-        let served = self.served();
+        let served = self.resources_by_group_version();
         let resources = served
             .get(&(group.to_owned(), version.to_owned()))
             .ok_or_else(ApiError::page_not_found)?;
-        let schemas = self.schemas(resources);
+        let schemas = self.collect_schemas(resources);
         let paths: Map<String, Value> = resources.iter().flat_map(describe_paths).collect();
         let document = json!({
             "openapi": "3.0.0", "info": {"title": "Kubernetes", "version": "v1.34.4"},
@@ -46,20 +46,20 @@ impl ApiServer {
     }
 
     /// Returns the schemas of `resources` and every schema that they reference.
-    pub(crate) fn schemas<'a>(
+    pub(crate) fn collect_schemas<'a>(
         &self,
         resources: impl IntoIterator<Item = &'a Arc<Resource>>,
     ) -> Map<String, Value> {
         let mut schemas = Map::new();
         for r in resources {
-            match self.registry.custom(r) {
+            match self.registry.custom_version(r) {
                 Some(version) => {
-                    schemas.insert(custom_name(r), custom_schema(r, version));
-                    include("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta", &mut schemas);
+                    schemas.insert(custom_schema_name(r), custom_schema(r, version));
+                    include_schema("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta", &mut schemas);
                 }
                 None => {
-                    let name = record().kinds.get(&(r.api_version(), r.kind.to_string()));
-                    name.into_iter().for_each(|name| include(name, &mut schemas));
+                    let name = recorded_schemas().kinds.get(&(r.api_version(), r.kind.to_string()));
+                    name.into_iter().for_each(|name| include_schema(name, &mut schemas));
                 }
             }
         }
@@ -69,7 +69,7 @@ impl ApiServer {
     fn schema_hash(&self, group: &str, version: &str) -> u64 {
         let mut hash = 0xcbf2_9ce4_8422_2325_u64;
         let custom = self.registry.all().filter(|r| r.group == group && r.version == version);
-        for version in custom.filter_map(|r| self.registry.custom(r)) {
+        for version in custom.filter_map(|r| self.registry.custom_version(r)) {
             for byte in version.openapi.to_string().bytes() {
                 hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
             }
@@ -79,8 +79,9 @@ impl ApiServer {
 }
 
 /// Adds the named schema and every schema that it references.
-fn include(name: &str, schemas: &mut Map<String, Value>) {
-    let Some(schema) = record().definitions.get(name).filter(|_| !schemas.contains_key(name))
+fn include_schema(name: &str, schemas: &mut Map<String, Value>) {
+    let Some(schema) =
+        recorded_schemas().definitions.get(name).filter(|_| !schemas.contains_key(name))
     else {
         return;
     };
@@ -89,40 +90,41 @@ fn include(name: &str, schemas: &mut Map<String, Value>) {
 }
 
 fn include_references(schema: &Value, schemas: &mut Map<String, Value>) {
-    if let Some(name) = reference(schema) {
-        include(name, schemas);
+    if let Some(name) = ref_name(schema) {
+        include_schema(name, schemas);
     }
     let fields = schema.as_object().into_iter().flatten().map(|(_, value)| value);
     let items = schema.as_array().into_iter().flatten();
     fields.chain(items).for_each(|below| include_references(below, schemas));
 }
 
-fn custom_name(r: &Resource) -> String {
+fn custom_schema_name(r: &Resource) -> String {
     let reversed: Vec<&str> = r.group.split('.').rev().collect();
     format!("{}.{}.{}", reversed.join("."), r.version, r.kind)
 }
 
 fn custom_schema(r: &Resource, version: &CustomVersion) -> Value {
     let mut schema = version.openapi.clone();
-    crate::api::metadata::fields(&mut schema["properties"]).extend(record().object.clone());
-    schema["x-kubernetes-group-version-kind"] = json!([kind_of(r)]);
+    crate::api::metadata::ensure_object(&mut schema["properties"])
+        .extend(recorded_schemas().object.clone());
+    schema["x-kubernetes-group-version-kind"] = json!([group_version_kind(r)]);
     schema
 }
 
-fn kind_of(r: &Resource) -> Value {
+fn group_version_kind(r: &Resource) -> Value {
     json!({"group": r.group, "version": r.version, "kind": r.kind})
 }
 
 fn describe_paths(r: &Arc<Resource>) -> Vec<(String, Value)> {
     let scope = if r.namespaced { "/namespaces/{namespace}" } else { "" };
-    let collection = format!("{}{scope}/{}", r.root(), r.plural);
+    let collection = format!("{}{scope}/{}", r.api_path(), r.plural);
     let operation = |action: &str, parameters: &[&str]| {
         let parameters: Vec<Value> = parameters
             .iter()
             .map(|name| json!({"name": name, "in": "query", "schema": {"type": "string"}}))
             .collect();
         json!({
-            "x-kubernetes-action": action, "x-kubernetes-group-version-kind": kind_of(r),
+            "x-kubernetes-action": action, "x-kubernetes-group-version-kind": group_version_kind(r),
             "parameters": parameters, "responses": {"200": {"description": "OK"}},
         })
     };
@@ -143,7 +145,7 @@ fn describe_paths(r: &Arc<Resource>) -> Vec<(String, Value)> {
     let mut paths = vec![(format!("{collection}/{{name}}"), object), (collection, whole)];
     if r.namespaced {
         let everywhere = json!({"get": operation("list", &select)});
-        paths.push((format!("{}/{}", r.root(), r.plural), everywhere));
+        paths.push((format!("{}/{}", r.api_path(), r.plural), everywhere));
     }
     paths
 }

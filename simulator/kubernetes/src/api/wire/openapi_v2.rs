@@ -9,22 +9,23 @@ use serde_json::{Map, Value, json};
 use super::answer::Reply;
 use crate::api::ApiServer;
 
-const PROTOBUF: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
+const PROTOBUF_MEDIA_TYPE: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
 /// The deprecated media type that clients still request. The `@` makes it invalid, so responses use
 /// `PROTOBUF_MEDIA_TYPE`.
-const EARLIER: &str = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
+const DEPRECATED_PROTOBUF_MEDIA_TYPE: &str =
+    "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
 
 impl ApiServer {
     pub(crate) fn openapi_v2(&self, accept: &str) -> Reply {
-        let served = self.served();
-        let schemas = self.schemas(served.values().flatten());
-        let definitions = schemas.into_iter().map(|(name, schema)| (name, older(schema)));
+        let served = self.resources_by_group_version();
+        let schemas = self.collect_schemas(served.values().flatten());
+        let definitions = schemas.into_iter().map(|(name, schema)| (name, to_v2_schema(schema)));
         let document = json!({
             "swagger": "2.0", "info": {"title": "Kubernetes", "version": "v1.34.4"}, "paths": {},
             "definitions": definitions.collect::<Map<String, Value>>(),
         });
-        if accept.contains(PROTOBUF) || accept.contains(EARLIER) {
-            return Reply::raw(200, PROTOBUF, encode(&document));
+        if accept.contains(PROTOBUF_MEDIA_TYPE) || accept.contains(DEPRECATED_PROTOBUF_MEDIA_TYPE) {
+            return Reply::from_bytes(200, PROTOBUF_MEDIA_TYPE, encode_protobuf(&document));
         }
         Reply::json(200, &document)
     }
@@ -32,17 +33,17 @@ impl ApiServer {
 
 /// Converts an OpenAPI v3 schema to v2: inlines a single `allOf` reference, and drops `oneOf`, `anyOf`, `not` and
 /// `nullable`.
-fn older(schema: Value) -> Value {
+fn to_v2_schema(schema: Value) -> Value {
     let Value::Object(fields) = schema else {
         return match schema {
-            Value::Array(items) => items.into_iter().map(older).collect(),
+            Value::Array(items) => items.into_iter().map(to_v2_schema).collect(),
             Value::String(text) => text.replace("#/components/schemas/", "#/definitions/").into(),
             other => other,
         };
     };
     let mut told = Map::new();
     for (name, value) in fields {
-        match (name.as_str(), older(value)) {
+        match (name.as_str(), to_v2_schema(value)) {
             ("allOf", Value::Array(all)) if all.len() == 1 => {
                 let only = all.into_iter().next().and_then(|only| match only {
                     Value::Object(fields) => Some(fields),
@@ -62,77 +63,77 @@ fn older(schema: Value) -> Value {
 
 /// A builder for an encoded protobuf message.
 #[derive(Default)]
-struct Message(Vec<u8>);
+struct ProtobufBuilder(Vec<u8>);
 
-impl Message {
-    fn bytes(mut self, number: u32, content: &[u8]) -> Self {
+impl ProtobufBuilder {
+    fn with_bytes(mut self, number: u32, content: &[u8]) -> Self {
         encode_key(number, WireType::LengthDelimited, &mut self.0);
         encode_varint(content.len() as u64, &mut self.0);
         self.0.extend_from_slice(content);
         self
     }
 
-    fn message(self, number: u32, message: Self) -> Self {
-        self.bytes(number, &message.0)
+    fn with_message(self, number: u32, message: Self) -> Self {
+        self.with_bytes(number, &message.0)
     }
 
     /// Appends `value` as string field `number`. Appends nothing if it is not a string.
-    fn text(self, number: u32, value: &Value) -> Self {
+    fn with_string(self, number: u32, value: &Value) -> Self {
         match value.as_str() {
-            Some(text) => self.bytes(number, text.as_bytes()),
+            Some(text) => self.with_bytes(number, text.as_bytes()),
             None => self,
         }
     }
 
     /// Encodes a map of named schemas: `definitions`, or the `properties` of an object.
-    fn schemas(schemas: &Value) -> Self {
+    fn from_named_schemas(schemas: &Value) -> Self {
         let schemas = schemas.as_object().into_iter().flatten();
         schemas.fold(Self::default(), |all, (name, schema)| {
-            let named = Self::default().bytes(1, name.as_bytes());
-            all.message(1, named.message(2, Self::schema(schema)))
+            let named = Self::default().with_bytes(1, name.as_bytes());
+            all.with_message(1, named.with_message(2, Self::from_schema(schema)))
         })
     }
 
-    fn schema(schema: &Value) -> Self {
+    fn from_schema(schema: &Value) -> Self {
         let mut told = Self::default()
-            .text(1, &schema["$ref"])
-            .text(2, &schema["format"])
-            .text(4, &schema["description"]);
+            .with_string(1, &schema["$ref"])
+            .with_string(2, &schema["format"])
+            .with_string(4, &schema["description"]);
         for field in schema["required"].as_array().into_iter().flatten() {
-            told = told.text(19, field);
+            told = told.with_string(19, field);
         }
         if let more @ Value::Object(_) = &schema["additionalProperties"] {
-            told = told.message(21, Self::default().message(1, Self::schema(more)));
+            told = told.with_message(21, Self::default().with_message(1, Self::from_schema(more)));
         }
         if schema["type"].is_string() {
-            told = told.message(22, Self::default().text(1, &schema["type"]));
+            told = told.with_message(22, Self::default().with_string(1, &schema["type"]));
         }
         if let items @ Value::Object(_) = &schema["items"] {
-            told = told.message(23, Self::default().message(1, Self::schema(items)));
+            told = told.with_message(23, Self::default().with_message(1, Self::from_schema(items)));
         }
         if let properties @ Value::Object(_) = &schema["properties"] {
-            told = told.message(25, Self::schemas(properties));
+            told = told.with_message(25, Self::from_named_schemas(properties));
         }
         let extensions = schema.as_object().into_iter().flatten();
         for (name, value) in extensions.filter(|(name, _)| name.starts_with("x-")) {
             // Extension values are encoded as YAML, and JSON is valid YAML.
-            let yaml = Self::default().bytes(2, value.to_string().as_bytes());
-            let named = Self::default().bytes(1, name.as_bytes());
-            told = told.message(31, named.message(2, yaml));
+            let yaml = Self::default().with_bytes(2, value.to_string().as_bytes());
+            let named = Self::default().with_bytes(1, name.as_bytes());
+            told = told.with_message(31, named.with_message(2, yaml));
         }
         told
     }
 }
 
-fn encode(document: &Value) -> Bytes {
-    let info = Message::default()
-        .text(1, &document["info"]["title"])
-        .text(2, &document["info"]["version"]);
-    let whole = Message::default()
-        .text(1, &document["swagger"])
-        .message(2, info)
-        .message(8, Message::default())
-        .message(9, Message::schemas(&document["definitions"]));
+fn encode_protobuf(document: &Value) -> Bytes {
+    let info = ProtobufBuilder::default()
+        .with_string(1, &document["info"]["title"])
+        .with_string(2, &document["info"]["version"]);
+    let whole = ProtobufBuilder::default()
+        .with_string(1, &document["swagger"])
+        .with_message(2, info)
+        .with_message(8, ProtobufBuilder::default())
+        .with_message(9, ProtobufBuilder::from_named_schemas(&document["definitions"]));
     whole.0.into()
 }
 
@@ -141,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn newer_words_are_said_in_older_ones() {
+    fn v3_schema_is_converted_to_v2() {
         let schema = json!({"properties": {
             "metadata": {"description": "d", "allOf": [{"$ref": "#/components/schemas/Meta"}]},
             "port": {"oneOf": [{"type": "integer"}, {"type": "string"}], "format": "int-or-string"},
@@ -150,12 +151,12 @@ mod tests {
             "metadata": {"description": "d", "$ref": "#/definitions/Meta"},
             "port": {"type": "string", "format": "int-or-string"},
         }});
-        assert_eq!(older(schema), expected);
+        assert_eq!(to_v2_schema(schema), expected);
     }
 
     #[test]
     fn a_schema_is_written_as_a_message() {
-        let schema = Message::schema(&json!({"type": "string", "x-a": 1}));
+        let schema = ProtobufBuilder::from_schema(&json!({"type": "string", "x-a": 1}));
         let expected = [
             &[0xb2, 1, 8, 10, 6][..],
             b"string",

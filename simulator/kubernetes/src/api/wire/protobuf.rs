@@ -14,7 +14,7 @@ use std::{collections::BTreeMap, sync::LazyLock};
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
-use crate::api::kinds::base64;
+use crate::api::kinds::encode_base64;
 
 /// The media type of Kubernetes protobuf bodies.
 pub(crate) const MEDIA_TYPE: &str = "application/vnd.kubernetes.protobuf";
@@ -24,7 +24,7 @@ const MAGIC: &[u8] = b"k8s\0";
 
 /// An error in decoding a protobuf request body.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-pub(crate) enum Unreadable {
+pub(crate) enum ProtobufError {
     #[error(
         "provided data does not appear to be a protobuf message, expected prefix [107 56 115 0]"
     )]
@@ -40,17 +40,17 @@ pub(crate) enum Unreadable {
 }
 
 /// Decodes a Kubernetes protobuf body into JSON.
-pub(crate) fn to_json(body: &[u8]) -> Result<Value, Unreadable> {
-    let rest = body.strip_prefix(MAGIC).ok_or(Unreadable::NoPrefix)?;
+pub(crate) fn to_json(body: &[u8]) -> Result<Value, ProtobufError> {
+    let rest = body.strip_prefix(MAGIC).ok_or(ProtobufError::NoPrefix)?;
     if rest.is_empty() {
-        return Err(Unreadable::Empty);
+        return Err(ProtobufError::Empty);
     }
     let (mut version, mut kind, mut raw) = (String::new(), String::new(), Vec::new());
-    for (number, field) in fields(rest)? {
+    for (number, field) in split_fields(rest)? {
         match (number, field) {
-            (1, Wire::Bytes(meta)) => {
-                for (number, field) in fields(meta)? {
-                    let Wire::Bytes(text) = field else { continue };
+            (1, WireValue::Bytes(meta)) => {
+                for (number, field) in split_fields(meta)? {
+                    let WireValue::Bytes(text) = field else { continue };
                     let text = String::from_utf8_lossy(text).into_owned();
                     match number {
                         1 => version = text,
@@ -59,15 +59,15 @@ pub(crate) fn to_json(body: &[u8]) -> Result<Value, Unreadable> {
                     }
                 }
             }
-            (2, Wire::Bytes(object)) => raw = object.to_vec(),
+            (2, WireValue::Bytes(object)) => raw = object.to_vec(),
             _ => {}
         }
     }
-    let message = message_of(&version, &kind);
+    let message = message_for_kind(&version, &kind);
     let Some(message) = message else {
-        return Err(Unreadable::UnknownKind { kind, version });
+        return Err(ProtobufError::UnknownKind { kind, version });
     };
-    let mut object = read(message, &raw)?;
+    let mut object = decode_message(message, &raw)?;
     object.insert("apiVersion".to_owned(), version.into());
     object.insert("kind".to_owned(), kind.into());
     Ok(Value::Object(object))
@@ -81,15 +81,15 @@ pub fn json_of_protobuf(body: &[u8]) -> Option<Value> {
 
 /// The definition of one message field, from `messages.txt`.
 #[derive(Debug)]
-struct Field {
+struct FieldDefinition {
     name: &'static str,
-    shape: Shape,
-    of: Of,
+    shape: FieldShape,
+    of: FieldType,
     keeps_zero: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Shape {
+enum FieldShape {
     One,
     List,
     Map,
@@ -97,7 +97,7 @@ enum Shape {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Of {
+enum FieldType {
     Text,
     Bool,
     Integer,
@@ -112,49 +112,49 @@ enum Of {
     Message(&'static str),
 }
 
-type Message = BTreeMap<u64, Field>;
+type MessageDefinition = BTreeMap<u64, FieldDefinition>;
 
-static MESSAGES: LazyLock<BTreeMap<&'static str, Message>> = LazyLock::new(|| {
+static MESSAGES: LazyLock<BTreeMap<&'static str, MessageDefinition>> = LazyLock::new(|| {
     let lines = include_str!("protobuf/messages.txt").lines();
     lines
         .filter_map(|line| {
             let mut words = line.split(' ');
             let name = words.next()?;
-            Some((name, words.filter_map(field).collect()))
+            Some((name, words.filter_map(parse_field_definition).collect()))
         })
         .collect()
 });
 
-fn field(text: &'static str) -> Option<(u64, Field)> {
+fn parse_field_definition(text: &'static str) -> Option<(u64, FieldDefinition)> {
     let mut parts = text.splitn(3, ':');
     let (number, name, kind) = (parts.next()?, parts.next()?, parts.next()?);
     let (shape, kind) = match kind.as_bytes().first()? {
-        b'*' => (Shape::List, &kind[1..]),
-        b'%' => (Shape::Map, &kind[1..]),
-        b'^' => (Shape::Inline, &kind[1..]),
-        _ => (Shape::One, kind),
+        b'*' => (FieldShape::List, &kind[1..]),
+        b'%' => (FieldShape::Map, &kind[1..]),
+        b'^' => (FieldShape::Inline, &kind[1..]),
+        _ => (FieldShape::One, kind),
     };
     let of = match kind.as_bytes().first()? {
-        b's' => Of::Text,
-        b'b' => Of::Bool,
-        b'i' => Of::Integer,
-        b'y' => Of::Bytes,
-        b'd' => Of::Double,
-        b'T' => Of::Time,
-        b'U' => Of::MicroTime,
-        b'q' => Of::Quantity,
-        b'x' => Of::IntOrText,
-        b'j' => Of::Json,
-        b'e' => Of::Texts,
-        _ => Of::Message(kind.strip_prefix('=')?),
+        b's' => FieldType::Text,
+        b'b' => FieldType::Bool,
+        b'i' => FieldType::Integer,
+        b'y' => FieldType::Bytes,
+        b'd' => FieldType::Double,
+        b'T' => FieldType::Time,
+        b'U' => FieldType::MicroTime,
+        b'q' => FieldType::Quantity,
+        b'x' => FieldType::IntOrText,
+        b'j' => FieldType::Json,
+        b'e' => FieldType::Texts,
+        _ => FieldType::Message(kind.strip_prefix('=')?),
     };
     let keeps_zero = kind.ends_with('!');
-    let field = Field { name, shape, of, keeps_zero };
+    let field = FieldDefinition { name, shape, of, keeps_zero };
     Some((number.parse().ok()?, field))
 }
 
 /// Returns the message definition of a kind, such as `core.v1.ConfigMap` or `rbac.v1.Role`.
-fn message_of(version: &str, kind: &str) -> Option<&'static Message> {
+fn message_for_kind(version: &str, kind: &str) -> Option<&'static MessageDefinition> {
     let (group, number) = version.rsplit_once('/').unwrap_or(("core", version));
     let group = group.split('.').next().unwrap_or_default();
     let name = if kind == "DeleteOptions" {
@@ -165,35 +165,38 @@ fn message_of(version: &str, kind: &str) -> Option<&'static Message> {
     MESSAGES.get(name.as_str())
 }
 
-fn read(message: &Message, bytes: &[u8]) -> Result<Map<String, Value>, Unreadable> {
+fn decode_message(
+    message: &MessageDefinition,
+    bytes: &[u8],
+) -> Result<Map<String, Value>, ProtobufError> {
     let mut object = Map::new();
-    for (number, wire) in fields(bytes)? {
+    for (number, wire) in split_fields(bytes)? {
         let Some(field) = message.get(&number) else {
             continue;
         };
         let name = field.name.to_owned();
         match field.shape {
-            Shape::One => {
-                let value = value(field, wire)?;
+            FieldShape::One => {
+                let value = decode_value(field, wire)?;
                 if field.keeps_zero || !is_zero(&value) {
                     object.insert(name, value);
                 }
             }
-            Shape::List => {
+            FieldShape::List => {
                 let list = object.entry(name).or_insert_with(|| Value::Array(Vec::new()));
                 if let Value::Array(list) = list {
-                    list.push(value(field, wire)?);
+                    list.push(decode_value(field, wire)?);
                 }
             }
-            Shape::Map => {
-                let (key, value) = entry(field, wire)?;
+            FieldShape::Map => {
+                let (key, value) = decode_map_entry(field, wire)?;
                 let map = object.entry(name).or_insert_with(|| Value::Object(Map::new()));
                 if let Value::Object(map) = map {
                     map.insert(key, value);
                 }
             }
-            Shape::Inline => {
-                if let Value::Object(inner) = value(field, wire)? {
+            FieldShape::Inline => {
+                if let Value::Object(inner) = decode_value(field, wire)? {
                     object.extend(inner);
                 }
             }
@@ -204,12 +207,15 @@ fn read(message: &Message, bytes: &[u8]) -> Result<Map<String, Value>, Unreadabl
 
 /// Whether field `name` of a message such as `core.v1.Probe` is a Go pointer, so that zero differs from unset.
 pub(crate) fn keeps_zero(message: &str, name: &str) -> bool {
-    MESSAGES.get(message).and_then(|message| find(message, name)).is_none_or(|it| it.keeps_zero)
+    MESSAGES
+        .get(message)
+        .and_then(|message| find_field(message, name))
+        .is_none_or(|it| it.keeps_zero)
 }
 
-fn find(message: &'static Message, name: &str) -> Option<&'static Field> {
+fn find_field(message: &'static MessageDefinition, name: &str) -> Option<&'static FieldDefinition> {
     message.values().find_map(|field| match (field.shape, field.of) {
-        (Shape::Inline, Of::Message(inner)) => find(MESSAGES.get(inner)?, name),
+        (FieldShape::Inline, FieldType::Message(inner)) => find_field(MESSAGES.get(inner)?, name),
         _ => (field.name == name).then_some(field),
     })
 }
@@ -224,69 +230,72 @@ pub(crate) fn is_zero(value: &Value) -> bool {
     }
 }
 
-fn entry(field: &Field, wire: Wire) -> Result<(String, Value), Unreadable> {
-    let bytes = wire.bytes(field)?;
-    let (mut key, mut found) = (String::new(), value(field, Wire::Bytes(&[])).ok());
-    for (number, wire) in fields(bytes)? {
+fn decode_map_entry(
+    field: &FieldDefinition,
+    wire: WireValue,
+) -> Result<(String, Value), ProtobufError> {
+    let bytes = wire.expect_bytes(field)?;
+    let (mut key, mut found) = (String::new(), decode_value(field, WireValue::Bytes(&[])).ok());
+    for (number, wire) in split_fields(bytes)? {
         match number {
-            1 => key = text(wire.bytes(field)?),
-            2 => found = Some(value(field, wire)?),
+            1 => key = decode_string(wire.expect_bytes(field)?),
+            2 => found = Some(decode_value(field, wire)?),
             _ => {}
         }
     }
     Ok((key, found.unwrap_or(Value::Null)))
 }
 
-fn value(field: &Field, wire: Wire) -> Result<Value, Unreadable> {
+fn decode_value(field: &FieldDefinition, wire: WireValue) -> Result<Value, ProtobufError> {
     Ok(match field.of {
-        Of::Text => text(wire.bytes(field)?).into(),
-        Of::Bool => (wire.number(field)? != 0).into(),
-        Of::Integer => wire.number(field)?.cast_signed().into(),
-        Of::Double => f64::from_bits(wire.number(field)?).into(),
-        Of::Bytes => base64(wire.bytes(field)?).into(),
-        Of::Time => time(wire.bytes(field)?, "%Y-%m-%dT%H:%M:%SZ")?,
-        Of::MicroTime => time(wire.bytes(field)?, "%Y-%m-%dT%H:%M:%S%.6fZ")?,
-        Of::Quantity => first_text(wire.bytes(field)?)?,
-        Of::IntOrText => int_or_text(wire.bytes(field)?)?,
-        Of::Json => {
-            let inner = fields(wire.bytes(field)?)?;
+        FieldType::Text => decode_string(wire.expect_bytes(field)?).into(),
+        FieldType::Bool => (wire.expect_number(field)? != 0).into(),
+        FieldType::Integer => wire.expect_number(field)?.cast_signed().into(),
+        FieldType::Double => f64::from_bits(wire.expect_number(field)?).into(),
+        FieldType::Bytes => encode_base64(wire.expect_bytes(field)?).into(),
+        FieldType::Time => decode_time(wire.expect_bytes(field)?, "%Y-%m-%dT%H:%M:%SZ")?,
+        FieldType::MicroTime => decode_time(wire.expect_bytes(field)?, "%Y-%m-%dT%H:%M:%S%.6fZ")?,
+        FieldType::Quantity => decode_first_string(wire.expect_bytes(field)?)?,
+        FieldType::IntOrText => decode_int_or_string(wire.expect_bytes(field)?)?,
+        FieldType::Json => {
+            let inner = split_fields(wire.expect_bytes(field)?)?;
             let raw = inner.into_iter().find_map(|(_, wire)| match wire {
-                Wire::Bytes(bytes) => Some(bytes),
-                Wire::Number(_) => None,
+                WireValue::Bytes(bytes) => Some(bytes),
+                WireValue::Number(_) => None,
             });
             serde_json::from_slice(raw.unwrap_or_default()).unwrap_or(Value::Null)
         }
-        Of::Texts => {
-            let inner = fields(wire.bytes(field)?)?;
+        FieldType::Texts => {
+            let inner = split_fields(wire.expect_bytes(field)?)?;
             let texts = inner.into_iter().filter_map(|(_, wire)| match wire {
-                Wire::Bytes(bytes) => Some(Value::from(text(bytes))),
-                Wire::Number(_) => None,
+                WireValue::Bytes(bytes) => Some(Value::from(decode_string(bytes))),
+                WireValue::Number(_) => None,
             });
             texts.collect()
         }
-        Of::Message(name) => match MESSAGES.get(name) {
-            Some(message) => Value::Object(read(message, wire.bytes(field)?)?),
+        FieldType::Message(name) => match MESSAGES.get(name) {
+            Some(message) => Value::Object(decode_message(message, wire.expect_bytes(field)?)?),
             None => Value::Null,
         },
     })
 }
 
-fn text(bytes: &[u8]) -> String {
+fn decode_string(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-fn first_text(bytes: &[u8]) -> Result<Value, Unreadable> {
-    let found = fields(bytes)?.into_iter().find_map(|(_, wire)| match wire {
-        Wire::Bytes(bytes) => Some(text(bytes)),
-        Wire::Number(_) => None,
+fn decode_first_string(bytes: &[u8]) -> Result<Value, ProtobufError> {
+    let found = split_fields(bytes)?.into_iter().find_map(|(_, wire)| match wire {
+        WireValue::Bytes(bytes) => Some(decode_string(bytes)),
+        WireValue::Number(_) => None,
     });
     Ok(found.map_or(Value::Null, Value::from))
 }
 
-fn time(bytes: &[u8], form: &str) -> Result<Value, Unreadable> {
+fn decode_time(bytes: &[u8], form: &str) -> Result<Value, ProtobufError> {
     let (mut seconds, mut nanos, mut given) = (0, 0, false);
-    for (number, wire) in fields(bytes)? {
-        if let Wire::Number(value) = wire {
+    for (number, wire) in split_fields(bytes)? {
+        if let WireValue::Number(value) = wire {
             given = true;
             match number {
                 1 => seconds = value.cast_signed(),
@@ -299,13 +308,13 @@ fn time(bytes: &[u8], form: &str) -> Result<Value, Unreadable> {
     Ok(time.map_or(Value::Null, |time| time.strftime(form).to_string().into()))
 }
 
-fn int_or_text(bytes: &[u8]) -> Result<Value, Unreadable> {
+fn decode_int_or_string(bytes: &[u8]) -> Result<Value, ProtobufError> {
     let (mut is_text, mut number_value, mut text_value) = (false, 0, String::new());
-    for (number, wire) in fields(bytes)? {
+    for (number, wire) in split_fields(bytes)? {
         match (number, wire) {
-            (1, Wire::Number(kind)) => is_text = kind == 1,
-            (2, Wire::Number(value)) => number_value = value.cast_signed(),
-            (3, Wire::Bytes(bytes)) => text_value = text(bytes),
+            (1, WireValue::Number(kind)) => is_text = kind == 1,
+            (2, WireValue::Number(value)) => number_value = value.cast_signed(),
+            (3, WireValue::Bytes(bytes)) => text_value = decode_string(bytes),
             _ => {}
         }
     }
@@ -314,69 +323,69 @@ fn int_or_text(bytes: &[u8]) -> Result<Value, Unreadable> {
 
 /// The undecoded value of a protobuf field.
 #[derive(Clone, Copy, Debug)]
-enum Wire<'a> {
+enum WireValue<'a> {
     Number(u64),
     Bytes(&'a [u8]),
 }
 
-impl<'a> Wire<'a> {
-    fn bytes(self, field: &Field) -> Result<&'a [u8], Unreadable> {
+impl<'a> WireValue<'a> {
+    fn expect_bytes(self, field: &FieldDefinition) -> Result<&'a [u8], ProtobufError> {
         match self {
             Self::Bytes(bytes) => Ok(bytes),
-            Self::Number(_) => Err(Unreadable::WrongWireType(0, field.name.to_owned())),
+            Self::Number(_) => Err(ProtobufError::WrongWireType(0, field.name.to_owned())),
         }
     }
 
-    fn number(self, field: &Field) -> Result<u64, Unreadable> {
+    fn expect_number(self, field: &FieldDefinition) -> Result<u64, ProtobufError> {
         match self {
             Self::Number(number) => Ok(number),
             // A map entry that omits its value has the value 0.
             Self::Bytes([]) => Ok(0),
-            Self::Bytes(_) => Err(Unreadable::WrongWireType(2, field.name.to_owned())),
+            Self::Bytes(_) => Err(ProtobufError::WrongWireType(2, field.name.to_owned())),
         }
     }
 }
 
-fn fields(mut bytes: &[u8]) -> Result<Vec<(u64, Wire<'_>)>, Unreadable> {
+fn split_fields(mut bytes: &[u8]) -> Result<Vec<(u64, WireValue<'_>)>, ProtobufError> {
     let mut found = Vec::new();
     while !bytes.is_empty() {
-        let tag = varint(&mut bytes)?;
+        let tag = read_varint(&mut bytes)?;
         let wire = match tag & 7 {
-            0 => Wire::Number(varint(&mut bytes)?),
-            1 => {
-                Wire::Number(u64::from_le_bytes(take(&mut bytes, 8)?.try_into().unwrap_or([0; 8])))
-            }
+            0 => WireValue::Number(read_varint(&mut bytes)?),
+            1 => WireValue::Number(u64::from_le_bytes(
+                take_bytes(&mut bytes, 8)?.try_into().unwrap_or([0; 8]),
+            )),
             2 => {
-                let length =
-                    usize::try_from(varint(&mut bytes)?).map_err(|_| Unreadable::TooShort)?;
-                Wire::Bytes(take(&mut bytes, length)?)
+                let length = usize::try_from(read_varint(&mut bytes)?)
+                    .map_err(|_| ProtobufError::TooShort)?;
+                WireValue::Bytes(take_bytes(&mut bytes, length)?)
             }
             5 => {
-                let short = take(&mut bytes, 4)?.try_into().unwrap_or([0; 4]);
-                Wire::Number(u32::from_le_bytes(short).into())
+                let short = take_bytes(&mut bytes, 4)?.try_into().unwrap_or([0; 4]);
+                WireValue::Number(u32::from_le_bytes(short).into())
             }
-            other => return Err(Unreadable::WrongWireType(other, (tag >> 3).to_string())),
+            other => return Err(ProtobufError::WrongWireType(other, (tag >> 3).to_string())),
         };
         found.push((tag >> 3, wire));
     }
     Ok(found)
 }
 
-fn varint(bytes: &mut &[u8]) -> Result<u64, Unreadable> {
+fn read_varint(bytes: &mut &[u8]) -> Result<u64, ProtobufError> {
     let mut value = 0;
     for shift in (0..64).step_by(7) {
-        let (byte, rest) = bytes.split_first().ok_or(Unreadable::TooShort)?;
+        let (byte, rest) = bytes.split_first().ok_or(ProtobufError::TooShort)?;
         *bytes = rest;
         value |= u64::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
             return Ok(value);
         }
     }
-    Err(Unreadable::TooShort)
+    Err(ProtobufError::TooShort)
 }
 
-fn take<'a>(bytes: &mut &'a [u8], length: usize) -> Result<&'a [u8], Unreadable> {
-    let (taken, rest) = bytes.split_at_checked(length).ok_or(Unreadable::TooShort)?;
+fn take_bytes<'a>(bytes: &mut &'a [u8], length: usize) -> Result<&'a [u8], ProtobufError> {
+    let (taken, rest) = bytes.split_at_checked(length).ok_or(ProtobufError::TooShort)?;
     *bytes = rest;
     Ok(taken)
 }
@@ -387,7 +396,7 @@ mod tests {
 
     use super::*;
 
-    fn bytes(number: u8, content: &[u8]) -> Vec<u8> {
+    fn bytes_field(number: u8, content: &[u8]) -> Vec<u8> {
         let length = u8::try_from(content.len()).expect("short");
         let tag = u16::from(number) << 3 | 2;
         let mut field = vec![(tag & 0x7f) as u8];
@@ -399,35 +408,37 @@ mod tests {
         [&field, content].concat()
     }
 
-    fn body(version: &str, kind: &str, object: &[u8]) -> Vec<u8> {
-        let meta = [bytes(1, version.as_bytes()), bytes(2, kind.as_bytes())].concat();
-        [MAGIC, &bytes(1, &meta), &bytes(2, object)].concat()
+    fn protobuf_body(version: &str, kind: &str, object: &[u8]) -> Vec<u8> {
+        let meta = [bytes_field(1, version.as_bytes()), bytes_field(2, kind.as_bytes())].concat();
+        [MAGIC, &bytes_field(1, &meta), &bytes_field(2, object)].concat()
     }
 
     #[test]
-    fn a_config_map_is_read_without_what_go_cannot_leave_unset() {
-        let metadata = [bytes(1, b"settings"), bytes(2, b""), bytes(8, b"")].concat();
-        let pair = [bytes(1, b"k"), bytes(2, b"v")].concat();
-        let object = [bytes(1, &metadata), bytes(2, &pair)].concat();
+    fn zero_values_of_non_pointer_fields_are_omitted() {
+        let metadata =
+            [bytes_field(1, b"settings"), bytes_field(2, b""), bytes_field(8, b"")].concat();
+        let pair = [bytes_field(1, b"k"), bytes_field(2, b"v")].concat();
+        let object = [bytes_field(1, &metadata), bytes_field(2, &pair)].concat();
         let expected = json!({
             "apiVersion": "v1", "kind": "ConfigMap",
             "metadata": {"name": "settings"}, "data": {"k": "v"},
         });
-        assert_eq!(to_json(&body("v1", "ConfigMap", &object)), Ok(expected));
+        assert_eq!(to_json(&protobuf_body("v1", "ConfigMap", &object)), Ok(expected));
     }
 
     #[test]
     fn numbers_that_are_pointers_keep_their_zero() {
-        let options = to_json(&body("policy/v1", "DeleteOptions", &[8, 0])).expect("readable");
+        let options =
+            to_json(&protobuf_body("policy/v1", "DeleteOptions", &[8, 0])).expect("readable");
         assert_eq!(options["gracePeriodSeconds"], 0);
     }
 
     #[test]
-    fn the_fields_of_an_embedded_struct_belong_to_the_one_around_it() {
-        let reference = bytes(1, b"settings");
-        let source = bytes(1, &reference);
-        let volume = [bytes(1, b"files"), bytes(2, &bytes(19, &source))].concat();
-        let pod = body("v1", "Pod", &bytes(2, &bytes(1, &volume)));
+    fn embedded_struct_fields_are_inlined() {
+        let reference = bytes_field(1, b"settings");
+        let source = bytes_field(1, &reference);
+        let volume = [bytes_field(1, b"files"), bytes_field(2, &bytes_field(19, &source))].concat();
+        let pod = protobuf_body("v1", "Pod", &bytes_field(2, &bytes_field(1, &volume)));
         let pod = to_json(&pod).expect("readable");
         assert_eq!(
             pod["spec"]["volumes"],
@@ -436,11 +447,11 @@ mod tests {
     }
 
     #[test]
-    fn broken_bodies_are_told_apart() {
-        assert_eq!(to_json(b"{}"), Err(Unreadable::NoPrefix));
-        let cut = body("v1", "ConfigMap", &[10, 200]);
-        assert_eq!(to_json(&cut), Err(Unreadable::TooShort));
-        let unknown = to_json(&body("example.com/v1", "Toy", &[]));
-        assert!(matches!(unknown, Err(Unreadable::UnknownKind { .. })));
+    fn malformed_bodies_give_distinct_errors() {
+        assert_eq!(to_json(b"{}"), Err(ProtobufError::NoPrefix));
+        let cut = protobuf_body("v1", "ConfigMap", &[10, 200]);
+        assert_eq!(to_json(&cut), Err(ProtobufError::TooShort));
+        let unknown = to_json(&protobuf_body("example.com/v1", "Toy", &[]));
+        assert!(matches!(unknown, Err(ProtobufError::UnknownKind { .. })));
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Invariants: an empty parameter is treated as absent, as in kube-apiserver.
 
-use crate::api::{ApiError, Cause};
+use crate::api::{ApiError, StatusCause};
 
 /// The `fieldValidation` option: how the API server handles unknown and duplicate fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,19 +38,19 @@ impl Query {
     }
 
     /// Whether the parameter is present, even with an empty value.
-    pub(crate) fn given(&self, name: &str) -> bool {
+    pub(crate) fn contains(&self, name: &str) -> bool {
         self.0.iter().any(|(known, _)| known == name)
     }
 
     /// Whether a boolean parameter is true. It is if present, as in `?watch`, unless its value is `false`, `False` or
     /// `0`.
-    pub(crate) fn flag(&self, name: &str) -> bool {
+    pub(crate) fn is_enabled(&self, name: &str) -> bool {
         let found = self.0.iter().find(|(known, _)| known == name);
         found.is_some_and(|(_, value)| !matches!(value.as_str(), "false" | "0" | "False"))
     }
 
     /// Parses the parameter `name` as a signed integer.
-    pub(crate) fn number(&self, name: &str) -> Result<Option<i64>, ApiError> {
+    pub(crate) fn get_integer(&self, name: &str) -> Result<Option<i64>, ApiError> {
         let parse = |text: &str| {
             text.parse().map_err(|_| {
                 let why = format!("strconv.ParseInt: parsing {text:?}: invalid syntax");
@@ -61,7 +61,7 @@ impl Query {
     }
 
     /// Parses the `resourceVersion` parameter as a store revision.
-    pub(crate) fn revision(&self) -> Result<Option<u64>, ApiError> {
+    pub(crate) fn resource_version(&self) -> Result<Option<u64>, ApiError> {
         let parse = |text: &str| {
             text.parse().map_err(|_| {
                 ApiError::bad_request(format!(
@@ -79,7 +79,7 @@ impl Query {
             Some("All") => Ok(true),
             Some(other) => {
                 let message = format!("Unsupported value: [{other:?}]: supported values: \"All\"");
-                let cause = Cause::new("FieldValueNotSupported", "dryRun", message);
+                let cause = StatusCause::new("FieldValueNotSupported", "dryRun", message);
                 Err(ApiError::invalid_options(options, &[cause]))
             }
         }
@@ -92,7 +92,7 @@ impl Query {
             Some("Strict") => Ok(FieldValidation::Strict),
             Some(other) => {
                 let known = ["", "Ignore", "Strict", "Warn"];
-                let cause = Cause::unsupported("fieldValidation", other, &known);
+                let cause = StatusCause::unsupported("fieldValidation", other, &known);
                 Err(ApiError::invalid_options(options, &[cause]))
             }
         }
@@ -128,10 +128,10 @@ mod tests {
         let query =
             Query::parse(Some("labelSelector=a%3Db%2Cc+in+%28d%29&watch&limit=5&continue="));
         assert_eq!(query.get("labelSelector"), Some("a=b,c in (d)"));
-        assert!(query.flag("watch"));
-        assert_eq!(query.number("limit").unwrap(), Some(5));
+        assert!(query.is_enabled("watch"));
+        assert_eq!(query.get_integer("limit").unwrap(), Some(5));
         assert_eq!(query.get("continue"), None);
-        assert!(!Query::parse(Some("watch=false")).flag("watch"));
-        assert!(Query::parse(Some("limit=x")).number("limit").is_err());
+        assert!(!Query::parse(Some("watch=false")).is_enabled("watch"));
+        assert!(Query::parse(Some("limit=x")).get_integer("limit").is_err());
     }
 }

@@ -7,8 +7,8 @@ use serde::{Serialize, Serializer, ser::SerializeMap};
 use serde_json::{Map, Value, json};
 
 use super::{
-    answer::{Form, Included, encode},
-    table::Printer,
+    answer::{IncludeObject, ResponseFormat, encode_json},
+    table::TablePrinter,
 };
 use crate::{api::Resource, object::Meta};
 
@@ -21,7 +21,7 @@ pub(crate) struct ListMeta {
 }
 
 impl ListMeta {
-    fn value(&self) -> Value {
+    fn to_json(&self) -> Value {
         let mut meta = Map::new();
         meta.insert("resourceVersion".into(), self.revision.to_string().into());
         if let Some(next) = &self.next {
@@ -37,23 +37,23 @@ impl ListMeta {
 /// Serializes the objects of one resource in one response format.
 #[derive(Clone)]
 pub(crate) struct Renderer {
-    pub(crate) form: Form,
-    pub(crate) printer: Printer,
+    pub(crate) form: ResponseFormat,
+    pub(crate) printer: TablePrinter,
 }
 
 impl Renderer {
-    pub(crate) fn object(&self, now: Timestamp, object: &Value) -> Bytes {
+    pub(crate) fn render_object(&self, now: Timestamp, object: &Value) -> Bytes {
         match self.form {
-            Form::Whole => encode(object),
-            Form::Metadata => encode(&partial(object)),
-            Form::Table(included) => {
+            ResponseFormat::Whole => encode_json(object),
+            ResponseFormat::Metadata => encode_json(&partial_object_metadata(object)),
+            ResponseFormat::Table(included) => {
                 let meta = json!({"resourceVersion": object.resource_version()});
-                encode(&self.table(now, included, meta, [object].into_iter()))
+                encode_json(&self.render_table(now, included, meta, [object].into_iter()))
             }
         }
     }
 
-    pub(crate) fn list<'a>(
+    pub(crate) fn render_list<'a>(
         &self,
         now: Timestamp,
         r: &Resource,
@@ -61,18 +61,21 @@ impl Renderer {
         objects: impl Iterator<Item = &'a Value>,
     ) -> Bytes {
         match self.form {
-            Form::Table(included) => encode(&self.table(now, included, meta.value(), objects)),
-            Form::Metadata => encode(&json!({
+            ResponseFormat::Table(included) => {
+                encode_json(&self.render_table(now, included, meta.to_json(), objects))
+            }
+            ResponseFormat::Metadata => encode_json(&json!({
                 "kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1",
-                "metadata": meta.value(), "items": objects.map(partial).collect::<Vec<_>>(),
+                "metadata": meta.to_json(), "items": objects.map(partial_object_metadata).collect::<Vec<_>>(),
             })),
-            Form::Whole => {
+            ResponseFormat::Whole => {
                 let typed = crate::api::resource::is_built_in(r);
-                let items: Vec<Item> = objects.map(|object| Item { object, bare: typed }).collect();
-                let list = WholeList {
+                let items: Vec<ListItem> =
+                    objects.map(|object| ListItem { object, bare: typed }).collect();
+                let list = ObjectList {
                     kind: format!("{}List", r.kind),
                     api_version: r.api_version(),
-                    metadata: meta.value(),
+                    metadata: meta.to_json(),
                     items,
                 };
                 serde_json::to_vec(&list)
@@ -83,39 +86,39 @@ impl Renderer {
     }
 
     /// Serializes a watch event as one line of JSON.
-    pub(crate) fn event(&self, now: Timestamp, verb: &str, object: &Value) -> Bytes {
+    pub(crate) fn render_event(&self, now: Timestamp, verb: &str, object: &Value) -> Bytes {
         let mut line = format!("{{\"type\":\"{verb}\",\"object\":").into_bytes();
-        line.extend_from_slice(&self.object(now, object));
+        line.extend_from_slice(&self.render_object(now, object));
         line.extend_from_slice(b"}\n");
         line.into()
     }
 
-    fn table<'a>(
+    fn render_table<'a>(
         &self,
         now: Timestamp,
-        included: Included,
+        included: IncludeObject,
         meta: Value,
         objects: impl Iterator<Item = &'a Value>,
     ) -> Value {
         let rows: Vec<Value> = objects
             .map(|object| {
-                let mut row = json!({"cells": self.printer.cells(now, object)});
+                let mut row = json!({"cells": self.printer.row_cells(now, object)});
                 match included {
-                    Included::Nothing => {}
-                    Included::Metadata => row["object"] = partial(object),
-                    Included::Object => row["object"] = object.clone(),
+                    IncludeObject::Nothing => {}
+                    IncludeObject::Metadata => row["object"] = partial_object_metadata(object),
+                    IncludeObject::Object => row["object"] = object.clone(),
                 }
                 row
             })
             .collect();
         json!({
             "kind": "Table", "apiVersion": "meta.k8s.io/v1", "metadata": meta,
-            "columnDefinitions": self.printer.definitions(), "rows": rows,
+            "columnDefinitions": self.printer.column_definitions(), "rows": rows,
         })
     }
 }
 
-fn partial(object: &Value) -> Value {
+fn partial_object_metadata(object: &Value) -> Value {
     json!({
         "kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1",
         "metadata": object["metadata"],
@@ -124,20 +127,20 @@ fn partial(object: &Value) -> Value {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct WholeList<'a> {
+struct ObjectList<'a> {
     kind: String,
     api_version: String,
     metadata: Value,
-    items: Vec<Item<'a>>,
+    items: Vec<ListItem<'a>>,
 }
 
 /// An object in a list response. Lists of built-in kinds omit each item's `apiVersion` and `kind`.
-struct Item<'a> {
+struct ListItem<'a> {
     object: &'a Value,
     bare: bool,
 }
 
-impl Serialize for Item<'_> {
+impl Serialize for ListItem<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Some(fields) = self.object.as_object().filter(|_| self.bare) else {
             return self.object.serialize(serializer);

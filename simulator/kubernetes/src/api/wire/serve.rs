@@ -21,14 +21,14 @@ use simulator_net::{Listener, clock::Clock, trace::Trace};
 use super::answer::{Reply, Request};
 use crate::api::{
     ApiError, ApiServer, Watch,
-    verbs::rest::{Answer, MAX_BODY, agent},
+    verbs::rest::{ApiResponse, MAX_BODY_BYTES, client_name},
 };
 
-type Events = Pin<Box<dyn Stream<Item = Result<Frame<Bytes>, Infallible>> + Send>>;
-type Body = Either<Full<Bytes>, StreamBody<Events>>;
+type WatchEventStream = Pin<Box<dyn Stream<Item = Result<Frame<Bytes>, Infallible>> + Send>>;
+type ResponseBody = Either<Full<Bytes>, StreamBody<WatchEventStream>>;
 
 #[derive(Clone)]
-struct Shell {
+struct HttpServer {
     api: Arc<Mutex<ApiServer>>,
     clock: Clock,
     trace: Trace,
@@ -42,8 +42,8 @@ pub async fn serve(
     clock: Clock,
     trace: Trace,
 ) {
-    let shell = Shell { api, clock, trace };
-    let connections = accept(&shell, &mut *listener);
+    let shell = HttpServer { api, clock, trace };
+    let connections = accept_connections(&shell, &mut *listener);
     let controllers = async {
         shell.run_controllers().await;
         std::future::pending().await
@@ -55,7 +55,7 @@ pub async fn serve(
     }
 }
 
-async fn accept(shell: &Shell, listener: &mut dyn Listener) {
+async fn accept_connections(shell: &HttpServer, listener: &mut dyn Listener) {
     let mut connections = FuturesUnordered::new();
     loop {
         tokio::select! {
@@ -66,7 +66,7 @@ async fn accept(shell: &Shell, listener: &mut dyn Listener) {
                     connections.push(async move {
                         let service = service_fn(move |request| {
                             let shell = shell.clone();
-                            async move { shell.answer(request).await }
+                            async move { shell.handle_request(request).await }
                         });
                         // Connection errors affect only that client and are ignored.
                         let _ = http1::Builder::new()
@@ -86,41 +86,44 @@ async fn accept(shell: &Shell, listener: &mut dyn Listener) {
     while connections.next().await.is_some() {}
 }
 
-impl Shell {
+impl HttpServer {
     /// Reads the request body, passes the request to the API server and builds the response.
     ///
     /// # Errors
     ///
     /// Fails if the body is cut off. Like kube-apiserver, the server then closes the connection without a response.
-    async fn answer(&self, request: http::Request<Incoming>) -> io::Result<Response<Body>> {
+    async fn handle_request(
+        &self,
+        request: http::Request<Incoming>,
+    ) -> io::Result<Response<ResponseBody>> {
         let (head, body) = request.into_parts();
-        let answer = match Limited::new(body, MAX_BODY).collect().await {
+        let answer = match Limited::new(body, MAX_BODY_BYTES).collect().await {
             Ok(body) => {
                 let request = Request::from_parts(head, body.to_bytes());
-                self.wait(&request).await;
+                self.wait_until_ready(&request).await;
                 let answer = self.api.lock().handle(self.clock.now(), &request);
-                self.note(&request, answer.code());
+                self.trace_request(&request, answer.code());
                 answer
             }
             Err(wrong) if wrong.is::<http_body_util::LengthLimitError>() => {
-                Answer::Reply(ApiError::too_large(MAX_BODY).into())
+                ApiResponse::Reply(ApiError::too_large(MAX_BODY_BYTES).into())
             }
             Err(broken) => return Err(io::Error::other(broken)),
         };
         Ok(match answer {
-            Answer::Reply(reply) => whole(reply),
-            Answer::Watch(watch) => self.stream(watch),
+            ApiResponse::Reply(reply) => reply_to_response(reply),
+            ApiResponse::Watch(watch) => self.watch_response(watch),
         })
     }
 
     /// Sleeps until the API server is ready to handle `request`.
-    async fn wait(&self, request: &Request) {
+    async fn wait_until_ready(&self, request: &Request) {
         let arrived = self.clock.now();
         loop {
             let (until, mut changed) = {
                 let mut api = self.api.lock();
                 let until = api.waits(arrived, self.clock.now(), request);
-                (until, api.changed())
+                (until, api.subscribe_revisions())
             };
             let Some(until) = until else { return };
             tokio::select! {
@@ -152,21 +155,21 @@ impl Shell {
         }
     }
 
-    fn note(&self, request: &Request, code: u16) {
+    fn trace_request(&self, request: &Request, code: u16) {
         let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
-        let mut line = format!("{} {path} by {} → {code}", request.method(), agent(request));
+        let mut line = format!("{} {path} by {} → {code}", request.method(), client_name(request));
         let manager = request
             .uri()
             .query()
             .and_then(|query| query.split('&').find_map(|part| part.strip_prefix("fieldManager=")));
-        if let Some(manager) = manager.filter(|manager| *manager != agent(request)) {
+        if let Some(manager) = manager.filter(|manager| *manager != client_name(request)) {
             let _ = write!(line, " ({manager})");
         }
         self.trace.record("api", line);
     }
 
-    fn stream(&self, watch: Box<Watch>) -> Response<Body> {
-        let changed = self.api.lock().changed();
+    fn watch_response(&self, watch: Box<Watch>) -> Response<ResponseBody> {
+        let changed = self.api.lock().subscribe_revisions();
         let state = (self.clone(), watch, changed, None, false);
         let events = futures::stream::unfold(state, |state| async move {
             let (shell, mut watch, mut changed, mut wake, mut over) = state;
@@ -191,13 +194,13 @@ impl Shell {
                 }
             }
         });
-        let body: Events = Box::pin(events);
+        let body: WatchEventStream = Box::pin(events);
         let response = Response::builder().header("content-type", "application/json");
         response.body(Either::Right(StreamBody::new(body))).expect("a constant header is valid")
     }
 }
 
-fn whole(reply: Reply) -> Response<Body> {
+fn reply_to_response(reply: Reply) -> Response<ResponseBody> {
     let mut response = Response::builder()
         .status(reply.code)
         .header("content-type", reply.content_type)

@@ -10,30 +10,30 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::{
-    api::{Resource, custom::Column, kinds::Kind},
+    api::{Resource, custom::PrinterColumn, kinds::Kind},
     object::Meta,
 };
 
 /// Produces the table columns and rows for one resource.
 #[derive(Clone)]
-pub(crate) enum Printer {
+pub(crate) enum TablePrinter {
     /// Uses the columns of a built-in kind.
     BuiltIn(&'static Kind),
     /// Uses the name column followed by a CRD's `additionalPrinterColumns`.
-    Custom(Arc<[Column]>),
+    Custom(Arc<[PrinterColumn]>),
 }
 
-impl Printer {
+impl TablePrinter {
     pub(crate) fn built_in(r: &Resource) -> Self {
         Self::BuiltIn(r.rules)
     }
 
-    pub(crate) fn custom(columns: &[Column]) -> Self {
+    pub(crate) fn custom(columns: &[PrinterColumn]) -> Self {
         Self::Custom(columns.into())
     }
 
     /// Returns the table's `columnDefinitions`.
-    pub(crate) fn definitions(&self) -> Vec<Value> {
+    pub(crate) fn column_definitions(&self) -> Vec<Value> {
         let name = json!({
             "name": "Name", "type": "string", "format": "name", "priority": 0,
             "description": "Name must be unique within a namespace.",
@@ -68,14 +68,14 @@ impl Printer {
     }
 
     /// Returns the cells of the table row for `object`.
-    pub(crate) fn cells(&self, now: Timestamp, object: &Value) -> Vec<Value> {
+    pub(crate) fn row_cells(&self, now: Timestamp, object: &Value) -> Vec<Value> {
         // A watch bookmark has only a `resourceVersion`, so its cells are empty.
         if object.name().is_empty() {
-            return vec![Value::Null; self.definitions().len()];
+            return vec![Value::Null; self.column_definitions().len()];
         }
         match self {
             Self::BuiltIn(kind) => (kind.cells)(now, object),
-            Self::Custom(columns) if columns.is_empty() => (Kind::USUAL.cells)(now, object),
+            Self::Custom(columns) if columns.is_empty() => (Kind::DEFAULTS.cells)(now, object),
             Self::Custom(columns) => {
                 let own = columns.iter().map(|column| custom_cell(now, column, object));
                 std::iter::once(object.name().into()).chain(own).collect()
@@ -84,11 +84,11 @@ impl Printer {
     }
 }
 
-fn custom_cell(now: Timestamp, column: &Column, object: &Value) -> Value {
+fn custom_cell(now: Timestamp, column: &PrinterColumn, object: &Value) -> Value {
     let found = column.path.find(object);
     match (column.kind.as_str(), found.as_slice()) {
         (_, []) => Value::Null,
-        ("date", [Value::String(time), ..]) => age::since(now, time).into(),
+        ("date", [Value::String(time), ..]) => age::format_since(now, time).into(),
         ("integer", [Value::Number(number), ..]) => {
             number.as_i64().map_or_else(|| Value::Number(number.clone()), Value::from)
         }
@@ -110,13 +110,13 @@ pub(crate) fn text_or<'a>(value: &'a Value, absent: &'a str) -> &'a str {
     value.as_str().filter(|text| !text.is_empty()).unwrap_or(absent)
 }
 
-pub(crate) fn joined<'a>(texts: impl Iterator<Item = &'a str>, absent: &str) -> String {
+pub(crate) fn join_or<'a>(texts: impl Iterator<Item = &'a str>, absent: &str) -> String {
     let joined = texts.collect::<Vec<_>>().join(",");
     if joined.is_empty() { absent.to_owned() } else { joined }
 }
 
 /// Formats labels or a selector as `a=b,c=d`, or `<none>` if empty.
-pub(crate) fn pairs(map: &Value) -> String {
+pub(crate) fn format_labels(map: &Value) -> String {
     let pairs = map.as_object().into_iter().flatten();
     let pairs = pairs.map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default()));
     let shown = pairs.collect::<Vec<_>>().join(",");

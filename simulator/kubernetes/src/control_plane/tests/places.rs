@@ -8,15 +8,15 @@ use super::{
 };
 use crate::{
     api::resource::{NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS},
-    control_plane::{Options, Places, Reach},
+    control_plane::{ClusterTopology, Options, VolumeTopology},
     controllers::object::Meta,
 };
 
 /// Returns a cluster with a ready pod on `node-1` that uses a volume of the given topology.
-fn with_a_volume(volumes: Reach, control_plane: bool) -> World {
+fn cluster_with_volume(volumes: VolumeTopology, control_plane: bool) -> World {
     let mut world = World::with(Options {
         seed: 7,
-        places: Places { volumes, control_plane },
+        places: ClusterTopology { volumes, control_plane },
         ..Options::default()
     });
     world.create(&PERSISTENT_VOLUME_CLAIMS, claim("data"));
@@ -26,18 +26,18 @@ fn with_a_volume(volumes: Reach, control_plane: bool) -> World {
     world
 }
 
-fn remove(world: &mut World, node: &str) {
+fn remove_node(world: &mut World, node: &str) {
     world.plane.remove_node(&mut world.api, &mut world.runtime, world.now, node);
 }
 
 #[test]
-fn a_volume_on_a_machines_disk_goes_with_the_machine_and_rules_out_all_others() {
-    let mut world = with_a_volume(Reach::Node, true);
+fn local_volume_is_lost_with_its_node_and_blocks_scheduling() {
+    let mut world = cluster_with_volume(VolumeTopology::Node, true);
     let volume = world.get(&PERSISTENT_VOLUME_CLAIMS, "data").text("/spec/volumeName").to_owned();
     let terms = "/spec/nodeAffinity/required/nodeSelectorTerms/0/matchExpressions";
     let here = json!([{"key": "kubernetes.io/hostname", "operator": "In", "values": ["node-1"]}]);
     assert_eq!(world.get(&PERSISTENT_VOLUMES, &volume).pointer(terms), Some(&here));
-    remove(&mut world, "node-1");
+    remove_node(&mut world, "node-1");
     assert!(world.find(&NODES, "node-1").is_none());
     assert_eq!(world.runtime.deleted_volumes, [volume]);
     assert!(!world.runtime.runs("solo"));
@@ -54,9 +54,9 @@ fn a_volume_on_a_machines_disk_goes_with_the_machine_and_rules_out_all_others() 
 }
 
 #[test]
-fn a_volume_in_a_zone_waits_for_the_next_node_there() {
-    let mut world = with_a_volume(Reach::Zone, false);
-    remove(&mut world, "node-1");
+fn pod_with_zonal_volume_waits_for_a_node_in_its_zone() {
+    let mut world = cluster_with_volume(VolumeTopology::Zone, false);
+    remove_node(&mut world, "node-1");
     world.until("the pod is deleted", |world| world.find(&PODS, "solo").is_none());
     world.create(&PODS, user("solo", "data"));
     world.run_seconds(30);
@@ -68,9 +68,9 @@ fn a_volume_in_a_zone_waits_for_the_next_node_there() {
 }
 
 #[test]
-fn where_nothing_is_said_every_node_reaches_a_volume() {
-    let mut world = with_a_volume(Reach::Everywhere, false);
-    remove(&mut world, "node-1");
+fn any_node_can_attach_a_volume_by_default() {
+    let mut world = cluster_with_volume(VolumeTopology::Everywhere, false);
+    remove_node(&mut world, "node-1");
     world.until("the pod is deleted", |world| world.find(&PODS, "solo").is_none());
     world.create(&PODS, user("solo", "data"));
     world.until("the pod is ready", |world| world.ready("solo"));

@@ -9,7 +9,7 @@ use crate::{
 };
 
 #[test]
-fn a_set_says_why_it_gets_no_pod_and_goes_on_when_there_is_room() {
+fn stateful_set_reports_exceeded_quota_and_resumes_when_it_is_raised() {
     let mut world = World::new();
     let quota = json!({"metadata": {"name": "small"}, "spec": {"hard": {"pods": "1"}}});
     world.create(&RESOURCE_QUOTAS, quota);
@@ -30,7 +30,7 @@ fn a_set_says_why_it_gets_no_pod_and_goes_on_when_there_is_room() {
 }
 
 #[test]
-fn a_set_says_why_it_gets_no_volume() {
+fn stateful_set_reports_a_pvc_rejected_by_a_limit_range() {
     let mut world = World::new();
     let range = json!({"metadata": {"name": "large"}, "spec": {"limits": [
         {"type": "PersistentVolumeClaim", "min": {"storage": "1Ti"}},
@@ -43,7 +43,7 @@ fn a_set_says_why_it_gets_no_volume() {
 }
 
 #[test]
-fn a_volume_that_is_too_small_by_now_can_still_be_given_up() {
+fn pvc_below_a_new_limit_range_can_still_be_deleted() {
     let mut world = World::new();
     let claim = json!({
         "metadata": {"name": "small", "finalizers": ["example.com/hold"]},

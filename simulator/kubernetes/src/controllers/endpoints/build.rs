@@ -22,9 +22,9 @@ pub(super) fn slice_endpoints(service: &Value, pods: &[Arc<Value>]) -> Vec<Value
                     "ready": publish_all || (serving && !terminating),
                     "serving": serving, "terminating": terminating,
                 },
-                "targetRef": reference(pod),
+                "targetRef": target_ref(pod),
             });
-            if let Some(node) = pods::node(pod) {
+            if let Some(node) = pods::node_name(pod) {
                 endpoint["nodeName"] = node.into();
             }
             if let Some(hostname) = hostname(service, pod) {
@@ -36,13 +36,13 @@ pub(super) fn slice_endpoints(service: &Value, pods: &[Arc<Value>]) -> Vec<Value
 }
 
 /// Returns the `ports` of an EndpointSlice, with target ports resolved.
-pub(super) fn ports(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
+pub(super) fn slice_ports(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
     let first = pods.first().map(|pod| &**pod);
     service
         .items("/spec/ports")
         .iter()
         .filter_map(|port| {
-            let number = target(port, first)?;
+            let number = resolve_target_port(port, first)?;
             let protocol = port["protocol"].as_str().unwrap_or("TCP");
             Some(json!({"name": port.text("/name"), "port": number, "protocol": protocol}))
         })
@@ -50,7 +50,7 @@ pub(super) fn ports(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
 }
 
 /// Returns the `subsets` of a legacy Endpoints object: ready and unready addresses, and their ports.
-pub(super) fn subsets(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
+pub(super) fn endpoint_subsets(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
     let publish_all = service["spec"]["publishNotReadyAddresses"] == true;
     let (mut ready, mut unready) = (BTreeMap::new(), BTreeMap::new());
     for pod in pods {
@@ -60,8 +60,8 @@ pub(super) fn subsets(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
         if pod.is_terminating() && !publish_all {
             continue;
         }
-        let mut address = json!({"ip": ip, "targetRef": reference(pod)});
-        if let Some(node) = pods::node(pod) {
+        let mut address = json!({"ip": ip, "targetRef": target_ref(pod)});
+        if let Some(node) = pods::node_name(pod) {
             address["nodeName"] = node.into();
         }
         if let Some(hostname) = hostname(service, pod) {
@@ -79,7 +79,7 @@ pub(super) fn subsets(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
             subset[field] = addresses.into_values().collect();
         }
     }
-    let mut ports = ports(service, pods);
+    let mut ports = slice_ports(service, pods);
     for port in &mut ports {
         if port["name"] == ""
             && let Some(fields) = port.as_object_mut()
@@ -93,7 +93,7 @@ pub(super) fn subsets(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
     vec![subset]
 }
 
-fn reference(pod: &Value) -> Value {
+fn target_ref(pod: &Value) -> Value {
     json!({"kind": "Pod", "namespace": pod.namespace(), "name": pod.name(), "uid": pod.uid()})
 }
 
@@ -104,18 +104,18 @@ fn hostname<'a>(service: &Value, pod: &'a Value) -> Option<&'a str> {
     (ours && !hostname.is_empty()).then_some(hostname)
 }
 
-fn target(port: &Value, pod: Option<&Value>) -> Option<u64> {
+fn resolve_target_port(port: &Value, pod: Option<&Value>) -> Option<u64> {
     match &port["targetPort"] {
         Value::Number(number) if number.as_u64() != Some(0) => number.as_u64(),
         Value::String(name) => match name.parse() {
             Ok(number) => Some(number),
-            Err(_) => named(pod?, name),
+            Err(_) => named_container_port(pod?, name),
         },
         _ => port["port"].as_u64(),
     }
 }
 
-fn named(pod: &Value, name: &str) -> Option<u64> {
+fn named_container_port(pod: &Value, name: &str) -> Option<u64> {
     let containers = pod.items("/spec/containers").iter();
     let mut ports = containers.flat_map(|container| container.items("/ports"));
     ports.find(|port| port["name"] == name)?["containerPort"].as_u64()
@@ -157,14 +157,14 @@ mod tests {
     }
 
     #[test]
-    fn a_slice_lists_all_addresses_and_says_who_is_ready() {
+    fn slice_lists_all_addresses_with_their_readiness() {
         let pods = [pod("a", "10.0.0.1", true), pod("b", "10.0.0.2", false), pod("c", "", true)];
         let listed = slice_endpoints(&service("peers", false), &pods);
         assert_eq!(listed.len(), 2);
         assert_eq!(listed[0]["conditions"]["ready"], true);
         assert_eq!(listed[1]["conditions"]["ready"], false);
         assert_eq!(listed[0]["hostname"], "a");
-        assert_eq!(ports(&service("peers", false), &pods)[0]["port"], 2379);
+        assert_eq!(slice_ports(&service("peers", false), &pods)[0]["port"], 2379);
     }
 
     #[test]
@@ -174,11 +174,14 @@ mod tests {
     }
 
     #[test]
-    fn a_service_that_publishes_all_counts_unready_and_leaving_pods_as_ready() {
+    fn publish_not_ready_addresses_marks_all_pods_ready() {
         let pods = [pod("a", "10.0.0.1", false), terminating(&pod("b", "10.0.0.2", true))];
         let listed = slice_endpoints(&service("peers", true), &pods);
         assert!(listed.iter().all(|endpoint| endpoint["conditions"]["ready"] == true));
-        assert_eq!(subsets(&service("peers", true), &pods)[0]["addresses"][1]["ip"], "10.0.0.2");
+        assert_eq!(
+            endpoint_subsets(&service("peers", true), &pods)[0]["addresses"][1]["ip"],
+            "10.0.0.2"
+        );
         let listed = slice_endpoints(&service("peers", false), &pods);
         assert!(listed.iter().all(|endpoint| endpoint["conditions"]["ready"] == false));
         assert_eq!(listed[1]["conditions"]["serving"], true);

@@ -10,42 +10,42 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::{
-    cluster::Cluster,
+    cluster::ControllerClient,
     object::{Key, Meta, controller_reference},
-    queue::{Again, Controller},
+    queue::{Controller, Requeue},
     selector,
 };
 use crate::api::{
-    ApiError, ApiServer, Changed, Resource,
+    ApiError, ApiServer, ObjectChange, Resource,
     resource::{ENDPOINT_SLICES, ENDPOINTS, PODS, SERVICES},
 };
 
-const SERVICE_NAME: &str = "kubernetes.io/service-name";
-const SLICE_MANAGER: (&str, &str) =
+const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
+const SLICE_MANAGED_BY_LABEL: (&str, &str) =
     ("endpointslice.kubernetes.io/managed-by", "endpointslice-controller.k8s.io");
-const ENDPOINTS_MANAGER: (&str, &str) =
+const ENDPOINTS_MANAGED_BY_LABEL: (&str, &str) =
     ("endpoints.kubernetes.io/managed-by", "endpoint-controller");
-const HEADLESS: &str = "service.kubernetes.io/headless";
+const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
 
 /// The controller that keeps each Service's Endpoints and EndpointSlice up to date.
 #[derive(Debug, Default)]
-pub struct Endpoints;
+pub struct EndpointsController;
 
-impl Controller for Endpoints {
+impl Controller for EndpointsController {
     fn name(&self) -> &'static str {
         "endpoint-controller"
     }
 
-    fn affected(&mut self, change: &Changed, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
         let object = &change.object;
-        if change.is_of(&SERVICES) || change.is_of(&ENDPOINTS) {
-            return vec![Key::of(object)];
+        if change.is_for_resource(&SERVICES) || change.is_for_resource(&ENDPOINTS) {
+            return vec![Key::from_object(object)];
         }
-        if change.is_of(&ENDPOINT_SLICES) {
-            let service = object.label(SERVICE_NAME);
+        if change.is_for_resource(&ENDPOINT_SLICES) {
+            let service = object.label(SERVICE_NAME_LABEL);
             return service.map(|name| Key::new(object.namespace(), name)).into_iter().collect();
         }
-        if !change.is_of(&PODS) || !matters(change) {
+        if !change.is_for_resource(&PODS) || !affects_endpoints(change) {
             return Vec::new();
         }
         let states = [Some(object), change.previous.as_ref()];
@@ -53,27 +53,31 @@ impl Controller for Endpoints {
             .iter()
             .filter(|service| {
                 let mut states = states.iter().flatten();
-                states.any(|pod| selected(service, pod))
+                states.any(|pod| service_selects_pod(service, pod))
             })
-            .map(|service| Key::of(service))
+            .map(|service| Key::from_object(service))
             .collect()
     }
 
-    fn reconcile(&mut self, cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError> {
+    fn reconcile(
+        &mut self,
+        cluster: &mut ControllerClient,
+        key: &Key,
+    ) -> Result<Requeue, ApiError> {
         let Some(service) = cluster.get(&SERVICES, &key.namespace, &key.name) else {
-            return drop_endpoints(cluster, key);
+            return delete_endpoints(cluster, key);
         };
         if service.is_terminating() || !has_selector(&service) {
-            return Ok(Again::No);
+            return Ok(Requeue::No);
         }
         let pods: Vec<Arc<Value>> = cluster
             .list(&PODS, Some(&key.namespace))
             .into_iter()
-            .filter(|pod| selected(&service, pod))
+            .filter(|pod| service_selects_pod(&service, pod))
             .collect();
-        slices(cluster, &service, &pods)?;
-        endpoints(cluster, &service, &pods)?;
-        Ok(Again::No)
+        sync_endpoint_slice(cluster, &service, &pods)?;
+        sync_endpoints(cluster, &service, &pods)?;
+        Ok(Requeue::No)
     }
 }
 
@@ -81,13 +85,13 @@ fn has_selector(service: &Value) -> bool {
     service["spec"]["selector"].as_object().is_some_and(|pairs| !pairs.is_empty())
 }
 
-fn selected(service: &Value, pod: &Value) -> bool {
+fn service_selects_pod(service: &Value, pod: &Value) -> bool {
     has_selector(service)
         && selector::matches_all(&service["spec"]["selector"], &pod["metadata"]["labels"])
 }
 
 /// Whether a pod change affects endpoints: creation, deletion, readiness, IP, phase or labels.
-fn matters(change: &Changed) -> bool {
+fn affects_endpoints(change: &ObjectChange) -> bool {
     let Some(previous) = change.previous.as_ref().filter(|_| !change.deleted) else {
         return true;
     };
@@ -100,35 +104,41 @@ fn matters(change: &Changed) -> bool {
     seen(previous) != seen(&change.object)
 }
 
-fn drop_endpoints(cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError> {
+fn delete_endpoints(cluster: &mut ControllerClient, key: &Key) -> Result<Requeue, ApiError> {
     let left = cluster.get(&ENDPOINTS, &key.namespace, &key.name);
-    let ours = |left: &Value| left.label(ENDPOINTS_MANAGER.0) == Some(ENDPOINTS_MANAGER.1);
+    let ours = |left: &Value| {
+        left.label(ENDPOINTS_MANAGED_BY_LABEL.0) == Some(ENDPOINTS_MANAGED_BY_LABEL.1)
+    };
     if let Some(left) = left.filter(|left| ours(left)) {
         cluster.delete(&ENDPOINTS, &left)?;
     }
-    Ok(Again::No)
+    Ok(Requeue::No)
 }
 
-fn labels(service: &Value, manager: (&str, &str)) -> Value {
+fn endpoint_labels(service: &Value, manager: (&str, &str)) -> Value {
     let mut labels = match &service["metadata"]["labels"] {
         Value::Object(labels) => Value::Object(labels.clone()),
         _ => json!({}),
     };
     labels[manager.0] = manager.1.into();
     if service.text("/spec/clusterIP") == "None" {
-        labels[HEADLESS] = "".into();
+        labels[HEADLESS_LABEL] = "".into();
     }
     labels
 }
 
-fn slices(cluster: &mut Cluster, service: &Value, pods: &[Arc<Value>]) -> Result<(), ApiError> {
-    let mut labels = labels(service, SLICE_MANAGER);
-    labels[SERVICE_NAME] = service.name().into();
-    let wanted = json!({"labels": labels, "endpoints": build::slice_endpoints(service, pods), "ports": build::ports(service, pods)});
+fn sync_endpoint_slice(
+    cluster: &mut ControllerClient,
+    service: &Value,
+    pods: &[Arc<Value>],
+) -> Result<(), ApiError> {
+    let mut labels = endpoint_labels(service, SLICE_MANAGED_BY_LABEL);
+    labels[SERVICE_NAME_LABEL] = service.name().into();
+    let wanted = json!({"labels": labels, "endpoints": build::slice_endpoints(service, pods), "ports": build::slice_ports(service, pods)});
     let existing =
         cluster.list(&ENDPOINT_SLICES, Some(service.namespace())).into_iter().filter(|slice| {
-            slice.label(SERVICE_NAME) == Some(service.name())
-                && slice.label(SLICE_MANAGER.0) == Some(SLICE_MANAGER.1)
+            slice.label(SERVICE_NAME_LABEL) == Some(service.name())
+                && slice.label(SLICE_MANAGED_BY_LABEL.0) == Some(SLICE_MANAGED_BY_LABEL.1)
                 && !slice.is_terminating()
         });
     let mut existing: Vec<Arc<Value>> = existing.collect();
@@ -151,12 +161,16 @@ fn slices(cluster: &mut Cluster, service: &Value, pods: &[Arc<Value>]) -> Result
     updated["metadata"]["labels"] = wanted["labels"].clone();
     updated["endpoints"] = wanted["endpoints"].clone();
     updated["ports"] = wanted["ports"].clone();
-    write(cluster, &ENDPOINT_SLICES, &first, updated)
+    update_if_changed(cluster, &ENDPOINT_SLICES, &first, updated)
 }
 
-fn endpoints(cluster: &mut Cluster, service: &Value, pods: &[Arc<Value>]) -> Result<(), ApiError> {
-    let labels = labels(service, ENDPOINTS_MANAGER);
-    let subsets = build::subsets(service, pods);
+fn sync_endpoints(
+    cluster: &mut ControllerClient,
+    service: &Value,
+    pods: &[Arc<Value>],
+) -> Result<(), ApiError> {
+    let labels = endpoint_labels(service, ENDPOINTS_MANAGED_BY_LABEL);
+    let subsets = build::endpoint_subsets(service, pods);
     let Some(existing) = cluster.get(&ENDPOINTS, service.namespace(), service.name()) else {
         let mut fresh = json!({
             "metadata": {
@@ -177,11 +191,11 @@ fn endpoints(cluster: &mut Cluster, service: &Value, pods: &[Arc<Value>]) -> Res
     } else {
         updated["subsets"] = subsets.into();
     }
-    write(cluster, &ENDPOINTS, &existing, updated)
+    update_if_changed(cluster, &ENDPOINTS, &existing, updated)
 }
 
-fn write(
-    cluster: &mut Cluster,
+fn update_if_changed(
+    cluster: &mut ControllerClient,
     resource: &Resource,
     before: &Value,
     after: Value,

@@ -7,76 +7,80 @@ use serde_json::Value;
 
 use crate::controllers::{
     object::Meta,
-    selector::{expression_holds, matches_all, selects},
+    selector::{matches_all, matches_expression, selects},
 };
 
 /// A pod and the node that it is assigned to.
-pub(super) struct Placed {
+pub(super) struct PlacedPod {
     pub(super) pod: Arc<Value>,
     pub(super) node: Arc<Value>,
 }
 
 /// Whether the node satisfies the pod's `nodeSelector` and required node affinity.
-pub(super) fn suits(pod: &Value, node: &Value) -> bool {
+pub(super) fn matches_node_affinity(pod: &Value, node: &Value) -> bool {
     let labels = &node["metadata"]["labels"];
     let required =
         &pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
     matches_all(&pod["spec"]["nodeSelector"], labels)
-        && (required.is_null() || any_term(required, node))
+        && (required.is_null() || matches_any_term(required, node))
 }
 
 /// Whether the node matches all requirements of at least one of the selector's `nodeSelectorTerms`.
-pub(super) fn any_term(selector: &Value, node: &Value) -> bool {
-    selector.items("/nodeSelectorTerms").iter().any(|term| term_holds(term, node))
+pub(super) fn matches_any_term(selector: &Value, node: &Value) -> bool {
+    selector.items("/nodeSelectorTerms").iter().any(|term| matches_term(term, node))
 }
 
-fn term_holds(term: &Value, node: &Value) -> bool {
+fn matches_term(term: &Value, node: &Value) -> bool {
     let fields = serde_json::json!({"metadata.name": node.name()});
     let labels = &node["metadata"]["labels"];
     let (by_label, by_field) = (term.items("/matchExpressions"), term.items("/matchFields"));
     (!by_label.is_empty() || !by_field.is_empty())
-        && by_label.iter().all(|expression| expression_holds(expression, labels))
-        && by_field.iter().all(|expression| expression_holds(expression, &fields))
+        && by_label.iter().all(|expression| matches_expression(expression, labels))
+        && by_field.iter().all(|expression| matches_expression(expression, &fields))
 }
 
 /// Returns the required anti-affinity terms, in either direction, that match between `pod` and a placed pod. Each is
 /// paired with the node whose topology domain it excludes.
-pub(super) fn repelled<'a>(pod: &'a Value, placed: &'a [Placed]) -> Vec<(&'a Value, &'a Value)> {
-    let own = required(pod, "podAntiAffinity");
-    let by = |near: &'a Placed| {
-        let theirs = required(&near.pod, "podAntiAffinity").iter();
+pub(super) fn anti_affinity_conflicts<'a>(
+    pod: &'a Value,
+    placed: &'a [PlacedPod],
+) -> Vec<(&'a Value, &'a Value)> {
+    let own = required_terms(pod, "podAntiAffinity");
+    let by = |near: &'a PlacedPod| {
+        let theirs = required_terms(&near.pod, "podAntiAffinity").iter();
         own.iter()
-            .filter(|term| meant(term, pod, &near.pod))
-            .chain(theirs.filter(|term| meant(term, &near.pod, pod)))
+            .filter(|term| term_selects_pod(term, pod, &near.pod))
+            .chain(theirs.filter(|term| term_selects_pod(term, &near.pod, pod)))
             .map(|term| (term, &*near.node))
     };
     placed.iter().flat_map(by).collect()
 }
 
 /// Whether `node` is outside every topology domain that the anti-affinity terms exclude.
-pub(super) fn apart(node: &Value, repelled: &[(&Value, &Value)]) -> bool {
-    !repelled.iter().any(|(term, place)| same_domain(term, node, place))
+pub(super) fn satisfies_anti_affinity(node: &Value, repelled: &[(&Value, &Value)]) -> bool {
+    !repelled.iter().any(|(term, place)| in_same_topology_domain(term, node, place))
 }
 
 /// Whether `node` satisfies the pod's required pod affinity.
-pub(super) fn together(pod: &Value, node: &Value, placed: &[Placed]) -> bool {
-    required(pod, "podAffinity").iter().all(|term| {
-        let mut meant_pods = placed.iter().filter(|near| meant(term, pod, &near.pod)).peekable();
+pub(super) fn satisfies_pod_affinity(pod: &Value, node: &Value, placed: &[PlacedPod]) -> bool {
+    required_terms(pod, "podAffinity").iter().all(|term| {
+        let mut meant_pods =
+            placed.iter().filter(|near| term_selects_pod(term, pod, &near.pod)).peekable();
         // If no pod matches yet and the pod matches its own term, any node is allowed.
-        let first = meant_pods.peek().is_none() && meant(term, pod, pod);
-        first || meant_pods.any(|near| same_domain(term, node, &near.node))
+        let first = meant_pods.peek().is_none() && term_selects_pod(term, pod, pod);
+        first || meant_pods.any(|near| in_same_topology_domain(term, node, &near.node))
     })
 }
 
 /// Scores `node` by the weights of the pod's preferred affinity and anti-affinity terms.
-pub(super) fn preference(pod: &Value, node: &Value, placed: &[Placed]) -> i64 {
+pub(super) fn affinity_score(pod: &Value, node: &Value, placed: &[PlacedPod]) -> i64 {
     let affinity = &pod["spec"]["affinity"];
     let preferred = |kind: &str| {
         affinity[kind].items("/preferredDuringSchedulingIgnoredDuringExecution").iter()
     };
     let weight = |term: &Value| term["weight"].as_i64().unwrap_or(0);
     let by_node: i64 = preferred("nodeAffinity")
-        .filter(|term| term_holds(&term["preference"], node))
+        .filter(|term| matches_term(&term["preference"], node))
         .map(weight)
         .sum();
     let near = |kind: &str| -> i64 {
@@ -84,7 +88,8 @@ pub(super) fn preference(pod: &Value, node: &Value, placed: &[Placed]) -> i64 {
             .map(|entry| {
                 let term = &entry["podAffinityTerm"];
                 let here = placed.iter().filter(|near| {
-                    same_domain(term, node, &near.node) && meant(term, pod, &near.pod)
+                    in_same_topology_domain(term, node, &near.node)
+                        && term_selects_pod(term, pod, &near.pod)
                 });
                 weight(entry) * i64::try_from(here.count()).unwrap_or(0)
             })
@@ -93,12 +98,12 @@ pub(super) fn preference(pod: &Value, node: &Value, placed: &[Placed]) -> i64 {
     by_node + near("podAffinity") - near("podAntiAffinity")
 }
 
-fn required<'a>(pod: &'a Value, kind: &str) -> &'a [Value] {
+fn required_terms<'a>(pod: &'a Value, kind: &str) -> &'a [Value] {
     pod["spec"]["affinity"][kind].items("/requiredDuringSchedulingIgnoredDuringExecution")
 }
 
 /// Whether an affinity term of the pod `of` selects the pod `other`, by namespace and labels.
-fn meant(term: &Value, of: &Value, other: &Value) -> bool {
+fn term_selects_pod(term: &Value, of: &Value, other: &Value) -> bool {
     let listed = term.items("/namespaces");
     let all = term["namespaceSelector"].as_object().is_some_and(serde_json::Map::is_empty);
     let namespace = other.namespace();
@@ -107,7 +112,7 @@ fn meant(term: &Value, of: &Value, other: &Value) -> bool {
         && selects(&term["labelSelector"], &other["metadata"]["labels"])
 }
 
-fn same_domain(term: &Value, one: &Value, other: &Value) -> bool {
+fn in_same_topology_domain(term: &Value, one: &Value, other: &Value) -> bool {
     let key = term.text("/topologyKey");
     one.label(key).is_some() && one.label(key) == other.label(key)
 }

@@ -6,18 +6,18 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use serde_json::Value;
 
-use super::{SELECTED_NODE, affinity, affinity::Placed, tolerations};
+use super::{SELECTED_NODE_ANNOTATION, affinity, affinity::PlacedPod, tolerations};
 use crate::{
     api::{
         quantity,
         resource::{PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, STORAGE_CLASSES},
     },
-    controllers::{cluster::Cluster, object::Meta, pods},
+    controllers::{cluster::ControllerClient, object::Meta, pods},
 };
 
 /// The reason a node cannot run a pod. Displays as the message of the Kubernetes 1.34 scheduler.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Refusal {
+pub(super) enum FilterFailure {
     Unschedulable,
     Taint,
     NodeAffinity,
@@ -29,7 +29,7 @@ pub(super) enum Refusal {
     TooManyPods,
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for FilterFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unschedulable => f.write_str("node(s) were unschedulable"),
@@ -51,36 +51,36 @@ impl fmt::Display for Refusal {
 
 /// An index of the scheduled pods, used to filter nodes for one pending pod. It is built once rather than per node,
 /// because there may be thousands of pods and dozens of nodes.
-pub(super) struct Near<'a> {
-    pub(super) placed: &'a [Placed],
-    by_node: BTreeMap<&'a str, Vec<&'a Placed>>,
+pub(super) struct ScheduledPods<'a> {
+    pub(super) placed: &'a [PlacedPod],
+    by_node: BTreeMap<&'a str, Vec<&'a PlacedPod>>,
     repelled: Vec<(&'a Value, &'a Value)>,
 }
 
-impl<'a> Near<'a> {
-    pub(super) fn new(pod: &'a Value, placed: &'a [Placed]) -> Self {
-        let mut by_node: BTreeMap<&str, Vec<&Placed>> = BTreeMap::new();
+impl<'a> ScheduledPods<'a> {
+    pub(super) fn new(pod: &'a Value, placed: &'a [PlacedPod]) -> Self {
+        let mut by_node: BTreeMap<&str, Vec<&PlacedPod>> = BTreeMap::new();
         for near in placed {
             by_node.entry(near.node.name()).or_default().push(near);
         }
-        Self { placed, by_node, repelled: affinity::repelled(pod, placed) }
+        Self { placed, by_node, repelled: affinity::anti_affinity_conflicts(pod, placed) }
     }
 
-    pub(super) fn on(&self, node: &Value) -> &[&'a Placed] {
+    pub(super) fn on_node(&self, node: &Value) -> &[&'a PlacedPod] {
         self.by_node.get(node.name()).map_or(&[], Vec::as_slice)
     }
 }
 
 /// A pod's PVCs, split into bound and unbound.
-pub(super) struct Claims {
+pub(super) struct PodClaims {
     pub(super) unbound: Vec<Arc<Value>>,
     bound: Vec<Arc<Value>>,
 }
 
 /// Looks up the PVCs of a pod. An error says why the pod cannot be scheduled on any node.
-pub(super) fn claims(cluster: &Cluster, pod: &Value) -> Result<Claims, String> {
+pub(super) fn lookup_claims(cluster: &ControllerClient, pod: &Value) -> Result<PodClaims, String> {
     let (mut bound, mut unbound) = (Vec::new(), Vec::new());
-    for name in pods::claims(pod) {
+    for name in pods::claim_names(pod) {
         let claim = cluster
             .get(&PERSISTENT_VOLUME_CLAIMS, pod.namespace(), name)
             .ok_or_else(|| format!("persistentvolumeclaim {name:?} not found"))?;
@@ -103,10 +103,10 @@ pub(super) fn claims(cluster: &Cluster, pod: &Value) -> Result<Claims, String> {
             return Err("pod has unbound immediate PersistentVolumeClaims".to_owned());
         }
     }
-    Ok(Claims { unbound, bound })
+    Ok(PodClaims { unbound, bound })
 }
 
-fn waits_for_consumer(cluster: &Cluster, claim: &Value) -> bool {
+fn waits_for_consumer(cluster: &ControllerClient, claim: &Value) -> bool {
     let class = claim["spec"]["storageClassName"].as_str().unwrap_or("standard");
     cluster
         .get(&STORAGE_CLASSES, "", class)
@@ -114,81 +114,82 @@ fn waits_for_consumer(cluster: &Cluster, claim: &Value) -> bool {
 }
 
 /// Runs the scheduler's filters and returns the first failure, or `None` if the pod fits the node.
-pub(super) fn refusal(
-    cluster: &Cluster,
+pub(super) fn run_filters(
+    cluster: &ControllerClient,
     pod: &Value,
     node: &Value,
-    claims: &Claims,
-    near: &Near,
-) -> Option<Refusal> {
+    claims: &PodClaims,
+    near: &ScheduledPods,
+) -> Option<FilterFailure> {
     let unschedulable = serde_json::json!({
         "key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule",
     });
-    if node["spec"]["unschedulable"] == true && !tolerations::admits(pod, &unschedulable) {
-        return Some(Refusal::Unschedulable);
+    if node["spec"]["unschedulable"] == true && !tolerations::allows_scheduling(pod, &unschedulable)
+    {
+        return Some(FilterFailure::Unschedulable);
     }
     let mut taints = node.items("/spec/taints").iter();
-    if taints.any(|taint| !tolerations::admits(pod, taint)) {
-        return Some(Refusal::Taint);
+    if taints.any(|taint| !tolerations::allows_scheduling(pod, taint)) {
+        return Some(FilterFailure::Taint);
     }
-    if !affinity::suits(pod, node) {
-        return Some(Refusal::NodeAffinity);
+    if !affinity::matches_node_affinity(pod, node) {
+        return Some(FilterFailure::NodeAffinity);
     }
-    if let Some(refusal) = resources(pod, node, near.on(node)) {
+    if let Some(refusal) = check_resources(pod, node, near.on_node(node)) {
         return Some(refusal);
     }
-    if !volumes_reach(cluster, node, claims) {
-        return Some(Refusal::VolumeAffinity);
+    if !can_reach_volumes(cluster, node, claims) {
+        return Some(FilterFailure::VolumeAffinity);
     }
-    if !volumes_can_be_made(node, claims) {
-        return Some(Refusal::VolumeElsewhere);
+    if !can_provision_volumes(node, claims) {
+        return Some(FilterFailure::VolumeElsewhere);
     }
-    if !affinity::together(pod, node, near.placed) {
-        return Some(Refusal::PodAffinity);
+    if !affinity::satisfies_pod_affinity(pod, node, near.placed) {
+        return Some(FilterFailure::PodAffinity);
     }
-    (!affinity::apart(node, &near.repelled)).then_some(Refusal::PodAntiAffinity)
+    (!affinity::satisfies_anti_affinity(node, &near.repelled))
+        .then_some(FilterFailure::PodAntiAffinity)
 }
 
 /// Whether the node satisfies the node affinity of every bound volume.
-fn volumes_reach(cluster: &Cluster, node: &Value, claims: &Claims) -> bool {
+fn can_reach_volumes(cluster: &ControllerClient, node: &Value, claims: &PodClaims) -> bool {
     let reached = |claim: &Arc<Value>| {
         let volume = cluster.get(&PERSISTENT_VOLUMES, "", claim.text("/spec/volumeName"));
         volume.is_none_or(|volume| {
             let required = &volume["spec"]["nodeAffinity"]["required"];
-            required.is_null() || affinity::any_term(required, node)
+            required.is_null() || affinity::matches_any_term(required, node)
         })
     };
     claims.bound.iter().all(reached)
 }
 
 /// Whether the unbound PVCs can be provisioned on this node, that is, none has selected another.
-fn volumes_can_be_made(node: &Value, claims: &Claims) -> bool {
-    claims
-        .unbound
-        .iter()
-        .all(|claim| claim.annotation(SELECTED_NODE).is_none_or(|selected| selected == node.name()))
-}
-
-fn resources(pod: &Value, node: &Value, here: &[&Placed]) -> Option<Refusal> {
-    let allocatable = &node["status"]["allocatable"];
-    let most = allocatable.text("/pods").parse().unwrap_or(110);
-    if here.len() >= most {
-        return Some(Refusal::TooManyPods);
-    }
-    ["cpu", "memory"].into_iter().find_map(|what| {
-        let wanted = requested(pod, what);
-        let used: i128 = here.iter().map(|near| requested(&near.pod, what)).sum();
-        let there = quantity::nanos(allocatable[what].as_str()?)?;
-        (wanted > 0 && used + wanted > there).then_some(Refusal::Insufficient(what))
+fn can_provision_volumes(node: &Value, claims: &PodClaims) -> bool {
+    claims.unbound.iter().all(|claim| {
+        claim.annotation(SELECTED_NODE_ANNOTATION).is_none_or(|selected| selected == node.name())
     })
 }
 
-fn requested(pod: &Value, what: &str) -> i128 {
+fn check_resources(pod: &Value, node: &Value, here: &[&PlacedPod]) -> Option<FilterFailure> {
+    let allocatable = &node["status"]["allocatable"];
+    let most = allocatable.text("/pods").parse().unwrap_or(110);
+    if here.len() >= most {
+        return Some(FilterFailure::TooManyPods);
+    }
+    ["cpu", "memory"].into_iter().find_map(|what| {
+        let wanted = total_request(pod, what);
+        let used: i128 = here.iter().map(|near| total_request(&near.pod, what)).sum();
+        let there = quantity::parse_nanos(allocatable[what].as_str()?)?;
+        (wanted > 0 && used + wanted > there).then_some(FilterFailure::Insufficient(what))
+    })
+}
+
+fn total_request(pod: &Value, what: &str) -> i128 {
     let amount = |container: &Value| {
         let resources = &container["resources"];
         let asked = [&resources["requests"][what], &resources["limits"][what]];
         let text = asked.into_iter().find_map(Value::as_str)?;
-        quantity::nanos(text)
+        quantity::parse_nanos(text)
     };
     pod.items("/spec/containers").iter().filter_map(amount).sum()
 }

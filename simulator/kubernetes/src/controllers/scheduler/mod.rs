@@ -13,24 +13,24 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use self::{
-    affinity::Placed,
-    fit::{Near, Refusal},
+    affinity::PlacedPod,
+    fit::{FilterFailure, ScheduledPods},
 };
 use super::{
-    cluster::Cluster,
+    cluster::ControllerClient,
     object::{Key, Meta, set_condition},
     pods,
-    queue::{Again, Controller},
+    queue::{Controller, Requeue},
 };
 use crate::api::{
-    ApiError, ApiServer, Changed,
+    ApiError, ApiServer, ObjectChange,
     resource::{NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, STORAGE_CLASSES},
 };
 
 /// The PVC annotation in which the scheduler names the node to provision the volume for.
-pub(super) const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
+pub(super) const SELECTED_NODE_ANNOTATION: &str = "volume.kubernetes.io/selected-node";
 /// The maximum backoff, in seconds, before an unschedulable pod is retried. The backoff starts at 1 s.
-const MOST_BACKOFF: i64 = 10;
+const MAX_BACKOFF_SECONDS: i64 = 10;
 
 /// The simulated `kube-scheduler`. It counts each pod's failed attempts for backoff.
 #[derive(Debug, Default)]
@@ -43,71 +43,76 @@ impl Controller for Scheduler {
         "default-scheduler"
     }
 
-    fn affected(&mut self, change: &Changed, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
         let object = &change.object;
-        if change.is_of(&PODS) {
-            let waits = pods::node(object).is_none() && !change.deleted;
+        if change.is_for_resource(&PODS) {
+            let waits = pods::node_name(object).is_none() && !change.deleted;
             if waits {
                 // Ignore status-only updates, such as the scheduler's own `PodScheduled` condition.
                 let noted = change.previous.as_ref().is_some_and(|previous| {
                     previous["spec"] == object["spec"]
                         && previous["metadata"]["labels"] == object["metadata"]["labels"]
                 });
-                return if noted { Vec::new() } else { vec![Key::of(object)] };
+                return if noted { Vec::new() } else { vec![Key::from_object(object)] };
             }
             self.misfits.remove(object.uid());
             let leaves = change.deleted || pods::is_finished(object);
-            return if leaves { waiting(api) } else { Vec::new() };
+            return if leaves { unscheduled_pods(api) } else { Vec::new() };
         }
         let matters = [&NODES, &PERSISTENT_VOLUME_CLAIMS, &PERSISTENT_VOLUMES, &STORAGE_CLASSES];
-        if matters.iter().any(|resource| change.is_of(resource)) {
-            return waiting(api);
+        if matters.iter().any(|resource| change.is_for_resource(resource)) {
+            return unscheduled_pods(api);
         }
         Vec::new()
     }
 
-    fn reconcile(&mut self, cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError> {
+    fn reconcile(
+        &mut self,
+        cluster: &mut ControllerClient,
+        key: &Key,
+    ) -> Result<Requeue, ApiError> {
         let Some(pod) = cluster.get(&PODS, &key.namespace, &key.name) else {
-            return Ok(Again::No);
+            return Ok(Requeue::No);
         };
         let scheduler = pod["spec"]["schedulerName"].as_str().unwrap_or("default-scheduler");
-        let done = pods::node(&pod).is_some() || pod.is_terminating() || pods::is_finished(&pod);
+        let done =
+            pods::node_name(&pod).is_some() || pod.is_terminating() || pods::is_finished(&pod);
         if done || scheduler != "default-scheduler" {
-            return Ok(Again::No);
+            return Ok(Requeue::No);
         }
         if let Some(&(last, times)) = self.misfits.get(pod.uid()) {
-            let pause = (1_i64 << times.saturating_sub(1).min(4)).min(MOST_BACKOFF);
+            let pause = (1_i64 << times.saturating_sub(1).min(4)).min(MAX_BACKOFF_SECONDS);
             let earliest = last + SignedDuration::from_secs(pause);
             if earliest > cluster.now() {
-                return Ok(Again::At(earliest));
+                return Ok(Requeue::At(earliest));
             }
         }
-        match choose(cluster, &pod) {
-            Ok(choice) => place(cluster, &pod, &choice),
+        match choose_node(cluster, &pod) {
+            Ok(choice) => bind_or_provision(cluster, &pod, &choice),
             Err(refusal) => {
                 let misfit = self.misfits.entry(pod.uid().to_owned()).or_insert((cluster.now(), 0));
                 *misfit = (cluster.now(), misfit.1 + 1);
-                refuse(cluster, &pod, &refusal)?;
-                Ok(Again::No)
+                mark_unschedulable(cluster, &pod, &refusal)?;
+                Ok(Requeue::No)
             }
         }
     }
 }
 
 /// Returns the keys of unfinished pods that have no node.
-fn waiting(api: &ApiServer) -> Vec<Key> {
+fn unscheduled_pods(api: &ApiServer) -> Vec<Key> {
     let all = api.list(&PODS, None);
-    let waits = |pod: &&Arc<Value>| pods::node(pod).is_none() && !pods::is_finished(pod);
-    all.iter().filter(waits).map(|pod| Key::of(pod)).collect()
+    let waits = |pod: &&Arc<Value>| pods::node_name(pod).is_none() && !pods::is_finished(pod);
+    all.iter().filter(waits).map(|pod| Key::from_object(pod)).collect()
 }
 
 /// The node chosen for a pod, and the pod's PVCs that still need a volume there.
-struct Choice {
+struct NodeChoice {
     node: String,
     unbound: Vec<Arc<Value>>,
 }
 
-fn choose(cluster: &Cluster, pod: &Value) -> Result<Choice, String> {
+fn choose_node(cluster: &ControllerClient, pod: &Value) -> Result<NodeChoice, String> {
     let nodes = cluster.list(&NODES, None);
     let total = nodes.len();
     let refused = |why: &str| {
@@ -118,21 +123,21 @@ fn choose(cluster: &Cluster, pod: &Value) -> Result<Choice, String> {
     if nodes.is_empty() {
         return Err("no nodes available to schedule pods".to_owned());
     }
-    let claims = fit::claims(cluster, pod).map_err(|why| refused(&why))?;
-    let placed = placed(cluster, &nodes, pod);
-    let near = Near::new(pod, &placed);
-    let mut refusals: BTreeMap<Refusal, usize> = BTreeMap::new();
+    let claims = fit::lookup_claims(cluster, pod).map_err(|why| refused(&why))?;
+    let placed = placed_pods(cluster, &nodes, pod);
+    let near = ScheduledPods::new(pod, &placed);
+    let mut refusals: BTreeMap<FilterFailure, usize> = BTreeMap::new();
     let mut best: Option<(i64, usize, usize, &str)> = None;
     for node in &nodes {
-        if let Some(refusal) = fit::refusal(cluster, pod, node, &claims, &near) {
+        if let Some(refusal) = fit::run_filters(cluster, pod, node, &claims, &near) {
             *refusals.entry(refusal).or_insert(0) += 1;
             continue;
         }
-        let here = near.on(node);
+        let here = near.on_node(node);
         let owner = pod.controller_uid();
-        let is_sibling = |near: &&&Placed| owner.is_some() && near.pod.controller_uid() == owner;
+        let is_sibling = |near: &&&PlacedPod| owner.is_some() && near.pod.controller_uid() == owner;
         let siblings = here.iter().filter(is_sibling);
-        let dislike = -affinity::preference(pod, node, &placed);
+        let dislike = -affinity::affinity_score(pod, node, &placed);
         let rank = (dislike, siblings.count(), here.len(), node.name());
         if best.is_none_or(|best| rank < best) {
             best = Some(rank);
@@ -144,65 +149,74 @@ fn choose(cluster: &Cluster, pod: &Value) -> Result<Choice, String> {
         reasons.sort();
         return Err(refused(&reasons.join(", ")));
     };
-    Ok(Choice { node: node.to_owned(), unbound: claims.unbound })
+    Ok(NodeChoice { node: node.to_owned(), unbound: claims.unbound })
 }
 
 /// Returns the unfinished pods, except `but`, that are bound to a node or waiting for volumes on one.
-fn placed(cluster: &Cluster, nodes: &[Arc<Value>], but: &Value) -> Vec<Placed> {
+fn placed_pods(cluster: &ControllerClient, nodes: &[Arc<Value>], but: &Value) -> Vec<PlacedPod> {
     let by_name: BTreeMap<&str, &Arc<Value>> =
         nodes.iter().map(|node| (node.name(), node)).collect();
     let all = cluster.list(&PODS, None);
     all.into_iter()
         .filter(|pod| !pods::is_finished(pod) && pod.uid() != but.uid())
         .filter_map(|pod| {
-            let awaited = || awaited(cluster, &pod);
-            let node = pods::node(&pod).map(str::to_owned).or_else(awaited)?;
+            let awaited = || provisioning_node(cluster, &pod);
+            let node = pods::node_name(&pod).map(str::to_owned).or_else(awaited)?;
             let node = Arc::clone(by_name.get(node.as_str())?);
-            Some(Placed { pod, node })
+            Some(PlacedPod { pod, node })
         })
         .collect()
 }
 
 /// Returns the node for which the pod's volumes are being provisioned.
-fn awaited(cluster: &Cluster, pod: &Value) -> Option<String> {
-    pods::claims(pod).find_map(|name| {
+fn provisioning_node(cluster: &ControllerClient, pod: &Value) -> Option<String> {
+    pods::claim_names(pod).find_map(|name| {
         let claim = cluster.get(&PERSISTENT_VOLUME_CLAIMS, pod.namespace(), name)?;
         let unbound = claim.text("/spec/volumeName").is_empty();
-        claim.annotation(SELECTED_NODE).filter(|_| unbound).map(str::to_owned)
+        claim.annotation(SELECTED_NODE_ANNOTATION).filter(|_| unbound).map(str::to_owned)
     })
 }
 
 /// Binds the pod, or first annotates its unbound PVCs so that volumes are provisioned on the chosen node.
-fn place(cluster: &mut Cluster, pod: &Value, choice: &Choice) -> Result<Again, ApiError> {
+fn bind_or_provision(
+    cluster: &mut ControllerClient,
+    pod: &Value,
+    choice: &NodeChoice,
+) -> Result<Requeue, ApiError> {
     if choice.unbound.is_empty() {
-        bind(cluster, pod, &choice.node)?;
-        return Ok(Again::No);
+        bind_pod(cluster, pod, &choice.node)?;
+        return Ok(Requeue::No);
     }
     for claim in &choice.unbound {
-        if claim.annotation(SELECTED_NODE) != Some(&choice.node) {
+        if claim.annotation(SELECTED_NODE_ANNOTATION) != Some(&choice.node) {
             let mut marked = (**claim).clone();
-            marked["metadata"]["annotations"][SELECTED_NODE] = choice.node.clone().into();
+            marked["metadata"]["annotations"][SELECTED_NODE_ANNOTATION] =
+                choice.node.clone().into();
             cluster.update(&PERSISTENT_VOLUME_CLAIMS, marked)?;
         }
     }
-    Ok(Again::No)
+    Ok(Requeue::No)
 }
 
-fn bind(cluster: &mut Cluster, pod: &Value, node: &str) -> Result<(), ApiError> {
+fn bind_pod(cluster: &mut ControllerClient, pod: &Value, node: &str) -> Result<(), ApiError> {
     let mut bound = pod.clone();
     bound["spec"]["nodeName"] = node.into();
     let mut conditions = bound.items("/status/conditions").to_vec();
     let condition = json!({"type": "PodScheduled", "status": "True"});
     set_condition(&mut conditions, condition, cluster.now());
     bound["status"]["conditions"] = conditions.into();
-    let bound = cluster.update_part(&PODS, "binding", bound)?;
+    let bound = cluster.update_subresource(&PODS, "binding", bound)?;
     let message = format!("Successfully assigned {}/{} to {node}", pod.namespace(), pod.name());
-    cluster.event(&bound, "Scheduled", &message);
+    cluster.record_event(&bound, "Scheduled", &message);
     Ok(())
 }
 
-fn refuse(cluster: &mut Cluster, pod: &Value, why: &str) -> Result<(), ApiError> {
-    cluster.warning(pod, "FailedScheduling", why);
+fn mark_unschedulable(
+    cluster: &mut ControllerClient,
+    pod: &Value,
+    why: &str,
+) -> Result<(), ApiError> {
+    cluster.record_warning(pod, "FailedScheduling", why);
     let mut refused = pod.clone();
     let mut conditions = refused.items("/status/conditions").to_vec();
     let condition = json!({

@@ -7,8 +7,9 @@ use serde_json::Value;
 
 use crate::controllers::object::Meta;
 
-const SILENT: [&str; 2] = ["node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"];
-const DEFAULT_SECONDS: i64 = 300;
+const NODE_FAILURE_TAINTS: [&str; 2] =
+    ["node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"];
+const DEFAULT_TOLERATION_SECONDS: i64 = 300;
 
 /// The length of time for which a pod tolerates a `NoExecute` taint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,8 +31,12 @@ pub fn tolerated_for(pod: &Value, taint: &Value) -> Tolerated {
         .filter(|toleration| tolerates(toleration, taint))
         .collect();
     if matching.is_empty() {
-        let silent = taint["key"].as_str().is_some_and(|key| SILENT.contains(&key));
-        return if silent { Tolerated::Seconds(DEFAULT_SECONDS) } else { Tolerated::Never };
+        let silent = taint["key"].as_str().is_some_and(|key| NODE_FAILURE_TAINTS.contains(&key));
+        return if silent {
+            Tolerated::Seconds(DEFAULT_TOLERATION_SECONDS)
+        } else {
+            Tolerated::Never
+        };
     }
     let seconds = matching.iter().filter_map(|toleration| toleration["tolerationSeconds"].as_i64());
     seconds.min().map_or(Tolerated::Forever, |seconds| Tolerated::Seconds(seconds.max(0)))
@@ -39,7 +44,7 @@ pub fn tolerated_for(pod: &Value, taint: &Value) -> Tolerated {
 
 /// Whether the pod may be scheduled on a node with this taint.
 #[must_use]
-pub fn admits(pod: &Value, taint: &Value) -> bool {
+pub fn allows_scheduling(pod: &Value, taint: &Value) -> bool {
     taint["effect"] == "PreferNoSchedule"
         || pod.items("/spec/tolerations").iter().any(|toleration| tolerates(toleration, taint))
 }
@@ -68,10 +73,11 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_node_is_tolerated_for_300_seconds_unless_the_pod_says_otherwise() {
-        let taint = json!({"key": SILENT[0], "effect": "NoExecute"});
+    fn unreachable_node_is_tolerated_for_300_seconds_by_default() {
+        let taint = json!({"key": NODE_FAILURE_TAINTS[0], "effect": "NoExecute"});
         assert_eq!(tolerated_for(&pod(json!([])), &taint), Tolerated::Seconds(300));
-        let short = json!([{"key": SILENT[0], "operator": "Exists", "tolerationSeconds": 5}]);
+        let short =
+            json!([{"key": NODE_FAILURE_TAINTS[0], "operator": "Exists", "tolerationSeconds": 5}]);
         assert_eq!(tolerated_for(&pod(short), &taint), Tolerated::Seconds(5));
         assert_eq!(
             tolerated_for(&pod(json!([{"operator": "Exists"}])), &taint),
@@ -82,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn key_value_and_effect_must_fit() {
+    fn key_value_and_effect_must_match() {
         let taint = json!({"key": "disk", "value": "slow", "effect": "NoSchedule"});
         for (toleration, fits) in [
             (json!({"key": "disk", "value": "slow"}), true),
@@ -91,9 +97,9 @@ mod tests {
             (json!({"key": "disk", "operator": "Exists", "effect": "NoExecute"}), false),
             (json!({"operator": "Exists"}), true),
         ] {
-            assert_eq!(admits(&pod(json!([toleration])), &taint), fits);
+            assert_eq!(allows_scheduling(&pod(json!([toleration])), &taint), fits);
         }
         let soft = json!({"key": "disk", "effect": "PreferNoSchedule"});
-        assert!(admits(&pod(json!([])), &soft));
+        assert!(allows_scheduling(&pod(json!([])), &soft));
     }
 }

@@ -9,15 +9,15 @@ use crate::controllers::object::{Meta, Owner, controller_reference};
 
 /// A StatefulSet's `persistentVolumeClaimRetentionPolicy`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Retention {
+pub(super) struct RetentionPolicy {
     /// Whether PVCs are deleted with the StatefulSet.
     pub(super) delete_with_set: bool,
     /// Whether a PVC is deleted when a scale-down removes its pod.
     pub(super) delete_when_scaled: bool,
 }
 
-impl Retention {
-    pub(super) fn of(set: &Value) -> Self {
+impl RetentionPolicy {
+    pub(super) fn from_set(set: &Value) -> Self {
         let policy = &set["spec"]["persistentVolumeClaimRetentionPolicy"];
         Self {
             delete_with_set: policy["whenDeleted"] == "Delete",
@@ -25,14 +25,14 @@ impl Retention {
         }
     }
 
-    fn keeps_all(self) -> bool {
+    fn always_retains(self) -> bool {
         !self.delete_with_set && !self.delete_when_scaled
     }
 }
 
 /// Whether the PVC is owned by an earlier pod of the same name and will be garbage collected.
 pub(super) fn is_stale(claim: &Value, pod_name: &str, pod_uid: &str) -> bool {
-    names_other(claim, POD, pod_name, pod_uid)
+    has_stale_owner(claim, POD_KIND, pod_name, pod_uid)
 }
 
 /// Returns the owner references that the PVC should have, or `None` if it needs no update. `pod_uid` is empty for a pod
@@ -44,16 +44,19 @@ pub(super) fn corrected_owners(
     pod_uid: &str,
     in_range: bool,
 ) -> Option<Vec<Value>> {
-    let retention = Retention::of(set);
-    if names_other(claim, SET, set.name(), set.uid()) || is_stale(claim, pod_name, pod_uid) {
+    let retention = RetentionPolicy::from_set(set);
+    if has_stale_owner(claim, STATEFUL_SET_KIND, set.name(), set.uid())
+        || is_stale(claim, pod_name, pod_uid)
+    {
         return None;
     }
     let owners = claim.owners();
     let owned_by = |uid: &str| !uid.is_empty() && owners.iter().any(|owner| owner.uid == uid);
     let (by_set, by_pod) = (owned_by(set.uid()), owned_by(pod_uid));
-    let stranger = !retention.keeps_all()
-        && owners.iter().any(|owner| owner.controller && !is_ours(owner, set, pod_name));
-    let (want_set, want_pod) = if stranger { (false, false) } else { wanted(retention, in_range) };
+    let stranger = !retention.always_retains()
+        && owners.iter().any(|owner| owner.controller && !is_set_or_pod(owner, set, pod_name));
+    let (want_set, want_pod) =
+        if stranger { (false, false) } else { desired_owners(retention, in_range) };
     let weak = owners
         .iter()
         .any(|owner| [set.uid(), pod_uid].contains(&owner.uid.as_str()) && !owner.controller);
@@ -64,41 +67,41 @@ pub(super) fn corrected_owners(
         .items("/metadata/ownerReferences")
         .iter()
         .zip(&owners)
-        .filter(|(_, owner)| !is_ours(owner, set, pod_name))
+        .filter(|(_, owner)| !is_set_or_pod(owner, set, pod_name))
         .map(|(reference, _)| reference.clone())
         .collect();
     if want_set {
-        references.push(controller_reference(SET.0, SET.1, set));
+        references.push(controller_reference(STATEFUL_SET_KIND.0, STATEFUL_SET_KIND.1, set));
     }
     if want_pod {
         let pod = serde_json::json!({"metadata": {"name": pod_name, "uid": pod_uid}});
-        references.push(controller_reference(POD.0, POD.1, &pod));
+        references.push(controller_reference(POD_KIND.0, POD_KIND.1, &pod));
     }
     Some(references)
 }
 
-const SET: (&str, &str) = ("apps/v1", "StatefulSet");
-const POD: (&str, &str) = ("v1", "Pod");
+const STATEFUL_SET_KIND: (&str, &str) = ("apps/v1", "StatefulSet");
+const POD_KIND: (&str, &str) = ("v1", "Pod");
 
-fn wanted(retention: Retention, in_range: bool) -> (bool, bool) {
+fn desired_owners(retention: RetentionPolicy, in_range: bool) -> (bool, bool) {
     let by_pod = retention.delete_when_scaled && !in_range;
     let by_set = retention.delete_with_set && !by_pod;
     (by_set, by_pod)
 }
 
-fn is_ours(owner: &Owner, set: &Value, pod_name: &str) -> bool {
-    refers(owner, SET, set.name()) || refers(owner, POD, pod_name)
+fn is_set_or_pod(owner: &Owner, set: &Value, pod_name: &str) -> bool {
+    refers_to(owner, STATEFUL_SET_KIND, set.name()) || refers_to(owner, POD_KIND, pod_name)
 }
 
-fn refers(owner: &Owner, kind: (&str, &str), name: &str) -> bool {
+fn refers_to(owner: &Owner, kind: (&str, &str), name: &str) -> bool {
     owner.api_version == kind.0 && owner.kind == kind.1 && owner.name == name
 }
 
-fn names_other(claim: &Value, kind: (&str, &str), name: &str, uid: &str) -> bool {
+fn has_stale_owner(claim: &Value, kind: (&str, &str), name: &str, uid: &str) -> bool {
     claim
         .owners()
         .iter()
-        .find(|owner| refers(owner, kind, name))
+        .find(|owner| refers_to(owner, kind, name))
         .is_some_and(|owner| owner.uid != uid)
 }
 
@@ -121,13 +124,13 @@ mod tests {
         json!({"metadata": {"name": "data-demo-1", "ownerReferences": owners}})
     }
 
-    fn uids(set: &Value, claim: &Value, in_range: bool) -> Option<Vec<String>> {
+    fn corrected_owner_uids(set: &Value, claim: &Value, in_range: bool) -> Option<Vec<String>> {
         let owners = corrected_owners(claim, set, "demo-1", "pod-uid", in_range)?;
         Some(owners.iter().map(|owner| owner.text("/uid").to_owned()).collect())
     }
 
     #[test]
-    fn each_policy_asks_for_its_own_owners() {
+    fn retention_policy_determines_claim_owners() {
         let fresh = claim(json!([]));
         for (deleted, scaled, in_range, wanted) in [
             ("Retain", "Retain", true, None),
@@ -139,18 +142,18 @@ mod tests {
             ("Delete", "Delete", true, Some("set-uid")),
             ("Delete", "Delete", false, Some("pod-uid")),
         ] {
-            let found = uids(&set(deleted, scaled), &fresh, in_range);
+            let found = corrected_owner_uids(&set(deleted, scaled), &fresh, in_range);
             assert_eq!(found, wanted.map(|uid| vec![uid.to_owned()]), "{deleted} {scaled}");
         }
     }
 
     #[test]
-    fn a_claim_of_a_scaled_pod_goes_back_to_its_set_when_the_pod_is_wanted_again() {
+    fn claim_ownership_returns_to_set_after_scale_up() {
         let set = set("Delete", "Delete");
         let owners = corrected_owners(&claim(json!([])), &set, "demo-1", "pod-uid", false);
         let scaled = claim(owners.unwrap().into());
-        assert_eq!(uids(&set, &scaled, false), None);
-        assert_eq!(uids(&set, &scaled, true), Some(vec!["set-uid".to_owned()]));
+        assert_eq!(corrected_owner_uids(&set, &scaled, false), None);
+        assert_eq!(corrected_owner_uids(&set, &scaled, true), Some(vec!["set-uid".to_owned()]));
     }
 
     #[test]
@@ -162,7 +165,7 @@ mod tests {
         assert!(is_stale(&claim, "demo-1", ""));
         assert!(is_stale(&claim, "demo-1", "pod-uid"));
         assert!(!is_stale(&claim, "demo-1", "old"));
-        assert_eq!(uids(&set("Delete", "Delete"), &claim, true), None);
+        assert_eq!(corrected_owner_uids(&set("Delete", "Delete"), &claim, true), None);
     }
 
     #[test]
@@ -170,8 +173,11 @@ mod tests {
         let owners = json!([
             {"apiVersion": "x/v1", "kind": "Cluster", "name": "c", "uid": "c", "controller": true},
         ]);
-        assert_eq!(uids(&set("Delete", "Delete"), &claim(owners.clone()), true), None);
+        assert_eq!(
+            corrected_owner_uids(&set("Delete", "Delete"), &claim(owners.clone()), true),
+            None
+        );
         // A retained claim may have any controller.
-        assert_eq!(uids(&set("Retain", "Retain"), &claim(owners), true), None);
+        assert_eq!(corrected_owner_uids(&set("Retain", "Retain"), &claim(owners), true), None);
     }
 }

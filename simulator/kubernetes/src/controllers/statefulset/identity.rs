@@ -4,17 +4,17 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::controllers::object::{Meta, controller_reference, object_at};
+use crate::controllers::object::{Meta, controller_reference, ensure_object_at};
 
 /// Label with the pod's own name.
-pub(super) const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
+pub(super) const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 /// Label with the pod's ordinal.
-pub(super) const POD_INDEX: &str = "apps.kubernetes.io/pod-index";
+pub(super) const POD_INDEX_LABEL: &str = "apps.kubernetes.io/pod-index";
 /// Label with the name of the ControllerRevision that the pod was created from.
-pub(super) const REVISION: &str = "controller-revision-hash";
+pub(super) const REVISION_LABEL: &str = "controller-revision-hash";
 
 /// Parses the ordinal from a pod name of the form `<set>-<ordinal>`.
-pub(super) fn ordinal(set: &str, pod: &str) -> Option<i64> {
+pub(super) fn parse_ordinal(set: &str, pod: &str) -> Option<i64> {
     let digits = pod.strip_prefix(set)?.strip_prefix('-')?;
     let number = digits.chars().all(|digit| digit.is_ascii_digit());
     number.then(|| digits.parse().ok()).flatten()
@@ -30,12 +30,12 @@ pub(super) fn claim_name(set: &Value, template: &Value, ordinal: i64) -> String 
 }
 
 /// Returns the name of the ControllerRevision that a pod was created from.
-pub(super) fn revision(pod: &Value) -> &str {
-    pod.label(REVISION).unwrap_or_default()
+pub(super) fn pod_revision(pod: &Value) -> &str {
+    pod.label(REVISION_LABEL).unwrap_or_default()
 }
 
 /// Builds the set's pod for `ordinal` from `template`.
-pub(super) fn pod(set: &Value, template: &Value, revision: &str, ordinal: i64) -> Value {
+pub(super) fn build_pod(set: &Value, template: &Value, revision: &str, ordinal: i64) -> Value {
     let name = pod_name(set, ordinal);
     let mut pod = json!({
         "apiVersion": "v1", "kind": "Pod",
@@ -52,7 +52,8 @@ pub(super) fn pod(set: &Value, template: &Value, revision: &str, ordinal: i64) -
         }
     }
     set_identity_labels(&mut pod, &name, ordinal);
-    object_at(&mut pod, &["metadata", "labels"]).insert(REVISION.into(), revision.into());
+    ensure_object_at(&mut pod, &["metadata", "labels"])
+        .insert(REVISION_LABEL.into(), revision.into());
     pod["spec"]["hostname"] = name.into();
     pod["spec"]["subdomain"] = set["spec"]["serviceName"].clone();
     set_storage(set, &mut pod, ordinal);
@@ -60,12 +61,12 @@ pub(super) fn pod(set: &Value, template: &Value, revision: &str, ordinal: i64) -
 }
 
 /// Whether an existing pod has the name label and the volumes that its ordinal requires.
-pub(super) fn matches(set: &Value, pod: &Value, ordinal: i64) -> bool {
-    pod.label(POD_NAME) == Some(pod.name()) && storage_matches(set, pod, ordinal)
+pub(super) fn identity_matches(set: &Value, pod: &Value, ordinal: i64) -> bool {
+    pod.label(POD_NAME_LABEL) == Some(pod.name()) && storage_matches(set, pod, ordinal)
 }
 
 /// Resets the identity labels and volumes of an existing pod to match its ordinal.
-pub(super) fn repair(set: &Value, pod: &mut Value, ordinal: i64) {
+pub(super) fn repair_identity(set: &Value, pod: &mut Value, ordinal: i64) {
     let name = pod.name().to_owned();
     set_identity_labels(pod, &name, ordinal);
     if !storage_matches(set, pod, ordinal) {
@@ -74,7 +75,7 @@ pub(super) fn repair(set: &Value, pod: &mut Value, ordinal: i64) {
 }
 
 /// Builds the PVCs for `ordinal` from the set's volume claim templates.
-pub(super) fn claims(set: &Value, ordinal: i64) -> Vec<Value> {
+pub(super) fn build_claims(set: &Value, ordinal: i64) -> Vec<Value> {
     set.items("/spec/volumeClaimTemplates")
         .iter()
         .map(|template| {
@@ -87,7 +88,7 @@ pub(super) fn claims(set: &Value, ordinal: i64) -> Vec<Value> {
                 claim.remove("status");
             }
             if let Some(selected) = set["spec"]["selector"]["matchLabels"].as_object() {
-                object_at(&mut claim, &["metadata", "labels"]).extend(selected.clone());
+                ensure_object_at(&mut claim, &["metadata", "labels"]).extend(selected.clone());
             }
             claim
         })
@@ -95,9 +96,9 @@ pub(super) fn claims(set: &Value, ordinal: i64) -> Vec<Value> {
 }
 
 fn set_identity_labels(pod: &mut Value, name: &str, ordinal: i64) {
-    let labels = object_at(pod, &["metadata", "labels"]);
-    labels.insert(POD_NAME.into(), name.into());
-    labels.insert(POD_INDEX.into(), ordinal.to_string().into());
+    let labels = ensure_object_at(pod, &["metadata", "labels"]);
+    labels.insert(POD_NAME_LABEL.into(), name.into());
+    labels.insert(POD_INDEX_LABEL.into(), ordinal.to_string().into());
 }
 
 fn claim_volumes(set: &Value, ordinal: i64) -> Vec<Value> {
@@ -115,7 +116,7 @@ fn set_storage(set: &Value, pod: &mut Value, ordinal: i64) {
     let taken: Vec<Value> = volumes.iter().map(|volume| volume["name"].clone()).collect();
     let others = pod.items("/spec/volumes").iter();
     volumes.extend(others.filter(|volume| !taken.contains(&volume["name"])).cloned());
-    let spec: &mut Map<String, Value> = object_at(pod, &["spec"]);
+    let spec: &mut Map<String, Value> = ensure_object_at(pod, &["spec"]);
     if volumes.is_empty() {
         spec.remove("volumes");
     } else {
@@ -153,24 +154,24 @@ mod tests {
     }
 
     #[test]
-    fn only_names_that_the_set_would_give_have_an_ordinal() {
-        assert_eq!(ordinal("demo", "demo-12"), Some(12));
-        assert_eq!(ordinal("demo", "demo-x-1"), None);
-        assert_eq!(ordinal("demo", "demo-"), None);
-        assert_eq!(ordinal("demo", "demo2-1"), None);
-        assert_eq!(ordinal("demo", "demo-99999999999999999999"), None);
+    fn ordinal_is_parsed_only_from_the_sets_pod_names() {
+        assert_eq!(parse_ordinal("demo", "demo-12"), Some(12));
+        assert_eq!(parse_ordinal("demo", "demo-x-1"), None);
+        assert_eq!(parse_ordinal("demo", "demo-"), None);
+        assert_eq!(parse_ordinal("demo", "demo2-1"), None);
+        assert_eq!(parse_ordinal("demo", "demo-99999999999999999999"), None);
     }
 
     #[test]
     fn a_pod_carries_its_identity_and_mounts_its_own_claim() {
         let set = set();
-        let pod = pod(&set, &set["spec"]["template"], "demo-abc", 2);
+        let pod = build_pod(&set, &set["spec"]["template"], "demo-abc", 2);
         assert_eq!(pod.name(), "demo-2");
         assert_eq!(pod["spec"]["hostname"], "demo-2");
         assert_eq!(pod["spec"]["subdomain"], "demo-peers");
         assert_eq!(
             pod["metadata"]["labels"],
-            json!({"app": "demo", POD_NAME: "demo-2", POD_INDEX: "2", REVISION: "demo-abc"})
+            json!({"app": "demo", POD_NAME_LABEL: "demo-2", POD_INDEX_LABEL: "2", REVISION_LABEL: "demo-abc"})
         );
         assert_eq!(pod.annotation("a"), Some("b"));
         assert_eq!(
@@ -180,12 +181,12 @@ mod tests {
                 {"name": "config"},
             ])
         );
-        assert!(matches(&set, &pod, 2));
+        assert!(identity_matches(&set, &pod, 2));
     }
 
     #[test]
     fn a_claim_is_labelled_with_the_selector_of_its_set() {
-        let claims = claims(&set(), 1);
+        let claims = build_claims(&set(), 1);
         assert_eq!(claims.len(), 1);
         assert_eq!(claims[0].name(), "data-demo-1");
         assert_eq!(claims[0].label("app"), Some("demo"));
@@ -194,11 +195,11 @@ mod tests {
     #[test]
     fn a_relabelled_pod_is_repaired() {
         let set = set();
-        let mut pod = pod(&set, &set["spec"]["template"], "r", 0);
-        pod["metadata"]["labels"][POD_NAME] = "other".into();
+        let mut pod = build_pod(&set, &set["spec"]["template"], "r", 0);
+        pod["metadata"]["labels"][POD_NAME_LABEL] = "other".into();
         pod["spec"]["volumes"] = json!([]);
-        assert!(!matches(&set, &pod, 0));
-        repair(&set, &mut pod, 0);
-        assert!(matches(&set, &pod, 0));
+        assert!(!identity_matches(&set, &pod, 0));
+        repair_identity(&set, &mut pod, 0);
+        assert!(identity_matches(&set, &pod, 0));
     }
 }

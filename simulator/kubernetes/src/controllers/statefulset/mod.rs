@@ -13,16 +13,16 @@ use std::{collections::BTreeSet, sync::Arc};
 use jiff::SignedDuration;
 use serde_json::Value;
 
-use self::plan::{Pods, Step, Wanted};
+use self::plan::{StatefulSetPods, StatefulSetSpec, Step};
 use crate::{
     api::{
-        ApiError, ApiServer, Changed,
+        ApiError, ApiServer, ObjectChange,
         resource::{PERSISTENT_VOLUME_CLAIMS, PODS, STATEFUL_SETS},
     },
     controllers::{
-        cluster::Cluster,
+        cluster::ControllerClient,
         object::{Key, Meta},
-        queue::{Again, Controller},
+        queue::{Controller, Requeue},
         selector,
     },
 };
@@ -36,11 +36,11 @@ impl Controller for StatefulSets {
         "statefulset-controller"
     }
 
-    fn affected(&mut self, change: &Changed, api: &ApiServer) -> Vec<Key> {
-        if change.is_of(&STATEFUL_SETS) {
-            return vec![Key::of(&change.object)];
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
+        if change.is_for_resource(&STATEFUL_SETS) {
+            return vec![Key::from_object(&change.object)];
         }
-        if !change.is_of(&PODS) {
+        if !change.is_for_resource(&PODS) {
             return Vec::new();
         }
         let mut keys: Vec<Key> = [Some(&change.object), change.previous.as_ref()]
@@ -51,40 +51,44 @@ impl Controller for StatefulSets {
             .map(|(pod, owner)| Key::new(pod.namespace(), &owner.name))
             .collect();
         if keys.is_empty() && !change.deleted {
-            keys = selecting(api, &change.object);
+            keys = sets_selecting_pod(api, &change.object);
         }
         keys.sort();
         keys.dedup();
         keys
     }
 
-    fn reconcile(&mut self, cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError> {
+    fn reconcile(
+        &mut self,
+        cluster: &mut ControllerClient,
+        key: &Key,
+    ) -> Result<Requeue, ApiError> {
         let Some(set) = cluster.get(&STATEFUL_SETS, &key.namespace, &key.name) else {
-            return Ok(Again::No);
+            return Ok(Requeue::No);
         };
-        let pods = own_pods(cluster, &set)?;
-        sync(cluster, &set, &pods)
+        let pods = claim_pods(cluster, &set)?;
+        sync_stateful_set(cluster, &set, &pods)
     }
 }
 
 /// Returns the StatefulSets whose selector matches an orphaned pod.
-fn selecting(api: &ApiServer, pod: &Value) -> Vec<Key> {
+fn sets_selecting_pod(api: &ApiServer, pod: &Value) -> Vec<Key> {
     api.list(&STATEFUL_SETS, Some(pod.namespace()))
         .iter()
         .filter(|set| selector::selects(&set["spec"]["selector"], &pod["metadata"]["labels"]))
-        .map(|set| Key::of(set))
+        .map(|set| Key::from_object(set))
         .collect()
 }
 
 /// Returns the set's pods, after adopting matching orphans and releasing pods that no longer match.
-fn own_pods(cluster: &mut Cluster, set: &Value) -> Result<Vec<Arc<Value>>, ApiError> {
+fn claim_pods(cluster: &mut ControllerClient, set: &Value) -> Result<Vec<Arc<Value>>, ApiError> {
     let mut own = Vec::new();
     for pod in cluster.list(&PODS, Some(set.namespace())) {
         let owner = pod.controller_uid();
         if owner.is_some_and(|owner| owner != set.uid()) {
             continue;
         }
-        let member = identity::ordinal(set.name(), pod.name()).is_some();
+        let member = identity::parse_ordinal(set.name(), pod.name()).is_some();
         let selected =
             selector::selects(&set["spec"]["selector"], &pod["metadata"]["labels"]) && member;
         match owner {
@@ -101,42 +105,55 @@ fn own_pods(cluster: &mut Cluster, set: &Value) -> Result<Vec<Arc<Value>>, ApiEr
     Ok(own)
 }
 
-fn sync(cluster: &mut Cluster, set: &Arc<Value>, pods: &[Arc<Value>]) -> Result<Again, ApiError> {
+fn sync_stateful_set(
+    cluster: &mut ControllerClient,
+    set: &Arc<Value>,
+    pods: &[Arc<Value>],
+) -> Result<Requeue, ApiError> {
     let revisions = revisions::resolve(cluster, set)?;
-    let wanted = Wanted::of(set);
-    let sorted = Pods::sort(set.name(), &wanted, pods);
+    let wanted = StatefulSetSpec::from_set(set);
+    let sorted = StatefulSetPods::classify(set.name(), &wanted, pods);
     let stale = stale_ordinals(cluster, set, &wanted, &sorted);
     let update = revisions.update.name().to_owned();
     let steps = plan::plan(&wanted, &sorted, &update, &stale, cluster.now());
 
     let mut outcome = Ok(());
     for step in &steps {
-        outcome = take(cluster, set, &wanted, &revisions, &sorted, step);
+        outcome = execute_step(cluster, set, &wanted, &revisions, &sorted, step);
         if outcome.is_err() {
             break;
         }
     }
     let replaced = outcome.is_ok() && steps.iter().any(|step| matches!(step, Step::Replace(_)));
-    report(cluster, set, &wanted, &revisions, &sorted, replaced)?;
-    let used: BTreeSet<&str> = pods.iter().map(|pod| identity::revision(pod)).collect();
-    outcome.and(revisions::truncate(cluster, set, &revisions, &used))?;
-    Ok(next_look(cluster, &wanted, pods))
+    update_status(cluster, set, &wanted, &revisions, &sorted, replaced)?;
+    let used: BTreeSet<&str> = pods.iter().map(|pod| identity::pod_revision(pod)).collect();
+    outcome.and(revisions::truncate_history(cluster, set, &revisions, &used))?;
+    Ok(next_requeue(cluster, &wanted, pods))
 }
 
 /// Requeues the set after `minReadySeconds`, if that is set and not all replicas are available.
-fn next_look(cluster: &Cluster, wanted: &Wanted, pods: &[Arc<Value>]) -> Again {
+fn next_requeue(
+    cluster: &ControllerClient,
+    wanted: &StatefulSetSpec,
+    pods: &[Arc<Value>],
+) -> Requeue {
     use crate::controllers::pods::is_available;
     let now = cluster.now();
     let available = pods.iter().filter(|pod| is_available(pod, wanted.min_ready, now)).count();
     if wanted.min_ready > 0 && i64::try_from(available) != Ok(wanted.replicas) {
-        Again::At(now + SignedDuration::from_secs(wanted.min_ready))
+        Requeue::At(now + SignedDuration::from_secs(wanted.min_ready))
     } else {
-        Again::No
+        Requeue::No
     }
 }
 
-fn stale_ordinals(cluster: &Cluster, set: &Value, wanted: &Wanted, pods: &Pods) -> BTreeSet<i64> {
-    if !claims::Retention::of(set).delete_when_scaled {
+fn stale_ordinals(
+    cluster: &ControllerClient,
+    set: &Value,
+    wanted: &StatefulSetSpec,
+    pods: &StatefulSetPods,
+) -> BTreeSet<i64> {
+    if !claims::RetentionPolicy::from_set(set).delete_when_scaled {
         return BTreeSet::new();
     }
     wanted
@@ -151,7 +168,7 @@ fn stale_ordinals(cluster: &Cluster, set: &Value, wanted: &Wanted, pods: &Pods) 
         .collect()
 }
 
-fn existing_claims(cluster: &Cluster, set: &Value, ordinal: i64) -> Vec<Arc<Value>> {
+fn existing_claims(cluster: &ControllerClient, set: &Value, ordinal: i64) -> Vec<Arc<Value>> {
     set.items("/spec/volumeClaimTemplates")
         .iter()
         .map(|template| identity::claim_name(set, template, ordinal))
@@ -159,19 +176,19 @@ fn existing_claims(cluster: &Cluster, set: &Value, ordinal: i64) -> Vec<Arc<Valu
         .collect()
 }
 
-fn take(
-    cluster: &mut Cluster,
+fn execute_step(
+    cluster: &mut ControllerClient,
     set: &Value,
-    wanted: &Wanted,
-    revisions: &revisions::Revisions,
-    pods: &Pods,
+    wanted: &StatefulSetSpec,
+    revisions: &revisions::RevisionHistory,
+    pods: &StatefulSetPods,
     step: &Step,
 ) -> Result<(), ApiError> {
     match step {
-        Step::Create(ordinal) => create(cluster, set, wanted, revisions, *ordinal),
+        Step::Create(ordinal) => create_pod(cluster, set, wanted, revisions, *ordinal),
         Step::EnsureClaims(ordinal) => ensure_claims(cluster, set, *ordinal),
-        Step::Delete(name) => delete(cluster, set, name),
-        Step::Replace(name) => match delete(cluster, set, name) {
+        Step::Delete(name) => delete_pod(cluster, set, name),
+        Step::Replace(name) => match delete_pod(cluster, set, name) {
             Err(error) if error.is_not_found() => Ok(()),
             result => result,
         },
@@ -179,20 +196,20 @@ fn take(
             let condemned = || pods.condemned.iter().find(|(found, _)| found == ordinal);
             let pod = pods.replicas.get(ordinal).or_else(|| condemned().map(|(_, pod)| pod));
             let Some(pod) = pod else { return Ok(()) };
-            retain_claims(cluster, set, wanted, *ordinal, pod.uid())?;
-            if matches!(step, Step::Repair(_)) && !identity::matches(set, pod, *ordinal) {
-                return repair(cluster, set, pod, *ordinal);
+            apply_claim_retention(cluster, set, wanted, *ordinal, pod.uid())?;
+            if matches!(step, Step::Repair(_)) && !identity::identity_matches(set, pod, *ordinal) {
+                return repair_pod(cluster, set, pod, *ordinal);
             }
             Ok(())
         }
     }
 }
 
-fn create(
-    cluster: &mut Cluster,
+fn create_pod(
+    cluster: &mut ControllerClient,
     set: &Value,
-    wanted: &Wanted,
-    revisions: &revisions::Revisions,
+    wanted: &StatefulSetSpec,
+    revisions: &revisions::RevisionHistory,
     ordinal: i64,
 ) -> Result<(), ApiError> {
     let current = match wanted.partition {
@@ -204,37 +221,47 @@ fn create(
         None => false,
     };
     let revision = if current { &revisions.current } else { &revisions.update };
-    let pod = identity::pod(set, &revisions::template(revision), revision.name(), ordinal);
+    let pod =
+        identity::build_pod(set, &revisions::pod_template(revision), revision.name(), ordinal);
     let name = pod.name().to_owned();
     let result = ensure_claims(cluster, set, ordinal)
         .and_then(|()| cluster.create(&PODS, pod))
-        .and_then(|_| retain_claims(cluster, set, wanted, ordinal, ""));
+        .and_then(|_| apply_claim_retention(cluster, set, wanted, ordinal, ""));
     if !matches!(&result, Err(error) if error.reason == "AlreadyExists") {
-        announce(cluster, set, "create", &name, &result);
+        record_pod_event(cluster, set, "create", &name, &result);
     }
     result
 }
 
-fn delete(cluster: &mut Cluster, set: &Value, name: &str) -> Result<(), ApiError> {
+fn delete_pod(cluster: &mut ControllerClient, set: &Value, name: &str) -> Result<(), ApiError> {
     let result = cluster.delete_named(&PODS, set.namespace(), name).map(|_| ());
-    announce(cluster, set, "delete", name, &result);
+    record_pod_event(cluster, set, "delete", name, &result);
     result
 }
 
-fn repair(cluster: &mut Cluster, set: &Value, pod: &Value, ordinal: i64) -> Result<(), ApiError> {
+fn repair_pod(
+    cluster: &mut ControllerClient,
+    set: &Value,
+    pod: &Value,
+    ordinal: i64,
+) -> Result<(), ApiError> {
     let mut repaired = pod.clone();
-    identity::repair(set, &mut repaired, ordinal);
+    identity::repair_identity(set, &mut repaired, ordinal);
     let result = ensure_claims(cluster, set, ordinal)
         .and_then(|()| cluster.update(&PODS, repaired))
         .map(|_| ());
-    announce(cluster, set, "update", pod.name(), &result);
+    record_pod_event(cluster, set, "update", pod.name(), &result);
     result
 }
 
 /// Creates the missing PVCs of an ordinal. Fails if one is terminating, so that the set is retried.
-fn ensure_claims(cluster: &mut Cluster, set: &Value, ordinal: i64) -> Result<(), ApiError> {
+fn ensure_claims(
+    cluster: &mut ControllerClient,
+    set: &Value,
+    ordinal: i64,
+) -> Result<(), ApiError> {
     let mut failures = Vec::new();
-    for claim in identity::claims(set, ordinal) {
+    for claim in identity::build_claims(set, ordinal) {
         let name = claim.name().to_owned();
         match cluster.get(&PERSISTENT_VOLUME_CLAIMS, set.namespace(), &name) {
             Some(found) if found.is_terminating() => {
@@ -244,7 +271,7 @@ fn ensure_claims(cluster: &mut Cluster, set: &Value, ordinal: i64) -> Result<(),
             None => {
                 let result = cluster.create(&PERSISTENT_VOLUME_CLAIMS, claim).map(|_| ());
                 let pod = identity::pod_name(set, ordinal);
-                announce_claim(cluster, set, &name, &pod, &result);
+                record_claim_event(cluster, set, &name, &pod, &result);
                 if let Err(error) = result {
                     failures.push(format!("failed to create PVC {name}: {error}"));
                 }
@@ -258,16 +285,16 @@ fn ensure_claims(cluster: &mut Cluster, set: &Value, ordinal: i64) -> Result<(),
     }
 }
 
-fn retain_claims(
-    cluster: &mut Cluster,
+fn apply_claim_retention(
+    cluster: &mut ControllerClient,
     set: &Value,
-    wanted: &Wanted,
+    wanted: &StatefulSetSpec,
     ordinal: i64,
     pod_uid: &str,
 ) -> Result<(), ApiError> {
     let name = identity::pod_name(set, ordinal);
     for claim in existing_claims(cluster, set, ordinal) {
-        let in_range = wanted.has(ordinal);
+        let in_range = wanted.contains_ordinal(ordinal);
         if let Some(owners) = claims::corrected_owners(&claim, set, &name, pod_uid, in_range) {
             let mut claim = (*claim).clone();
             claim["metadata"]["ownerReferences"] = owners.into();
@@ -277,23 +304,24 @@ fn retain_claims(
     Ok(())
 }
 
-fn report(
-    cluster: &mut Cluster,
+fn update_status(
+    cluster: &mut ControllerClient,
     set: &Arc<Value>,
-    wanted: &Wanted,
-    revisions: &revisions::Revisions,
-    pods: &Pods,
+    wanted: &StatefulSetSpec,
+    revisions: &revisions::RevisionHistory,
+    pods: &StatefulSetPods,
     replaced: bool,
 ) -> Result<(), ApiError> {
     let counted = pods.replicas.values().chain(pods.condemned.iter().map(|(_, pod)| pod));
-    let names = status::Revisions {
+    let names = status::StatusRevisions {
         current: revisions.current.name(),
         update: revisions.update.name(),
         collisions: revisions.collisions,
     };
     let now = cluster.now();
-    let status = status::status(set, wanted, &names, counted.map(|pod| &**pod), replaced, now);
-    if !status::differs(&set["status"], &status) {
+    let status =
+        status::compute_status(set, wanted, &names, counted.map(|pod| &**pod), replaced, now);
+    if !status::needs_update(&set["status"], &status) {
         return Ok(());
     }
     let mut updated = (**set).clone();
@@ -301,8 +329,8 @@ fn report(
     cluster.update_status(&STATEFUL_SETS, updated).map(|_| ())
 }
 
-fn announce(
-    cluster: &mut Cluster,
+fn record_pod_event(
+    cluster: &mut ControllerClient,
     set: &Value,
     verb: &str,
     pod: &str,
@@ -316,17 +344,21 @@ fn announce(
     let about = format!("{verb} Pod {pod} in StatefulSet {}", set.name());
     match result {
         Ok(()) => {
-            cluster.event(set, &format!("Successful{title}"), &format!("{about} successful"));
+            cluster.record_event(
+                set,
+                &format!("Successful{title}"),
+                &format!("{about} successful"),
+            );
         }
         Err(error) => {
             let message = format!("{about} failed error: {error}");
-            cluster.warning(set, &format!("Failed{title}"), &message);
+            cluster.record_warning(set, &format!("Failed{title}"), &message);
         }
     }
 }
 
-fn announce_claim(
-    cluster: &mut Cluster,
+fn record_claim_event(
+    cluster: &mut ControllerClient,
     set: &Value,
     claim: &str,
     pod: &str,
@@ -337,13 +369,13 @@ fn announce_claim(
         Ok(()) => {
             let message =
                 format!("create Claim {claim} Pod {pod} in StatefulSet {set_name} success");
-            cluster.event(set, "SuccessfulCreate", &message);
+            cluster.record_event(set, "SuccessfulCreate", &message);
         }
         Err(error) => {
             let message = format!(
                 "create Claim {claim} for Pod {pod} in StatefulSet {set_name} failed error: {error}"
             );
-            cluster.warning(set, "FailedCreate", &message);
+            cluster.record_warning(set, "FailedCreate", &message);
         }
     }
 }

@@ -18,7 +18,7 @@ const MAX_PODS: i64 = 256;
 
 /// The StatefulSet fields that planning needs, parsed once per reconcile.
 #[derive(Clone, Debug)]
-pub(super) struct Wanted {
+pub(super) struct StatefulSetSpec {
     pub(super) start: i64,
     pub(super) replicas: i64,
     pub(super) ordered: bool,
@@ -29,8 +29,8 @@ pub(super) struct Wanted {
     deleting: bool,
 }
 
-impl Wanted {
-    pub(super) fn of(set: &Value) -> Self {
+impl StatefulSetSpec {
+    pub(super) fn from_set(set: &Value) -> Self {
         let spec = &set["spec"];
         let rolling = &spec["updateStrategy"]["rollingUpdate"];
         Self {
@@ -49,7 +49,7 @@ impl Wanted {
         self.start..self.start + self.replicas.min(MAX_PODS)
     }
 
-    pub(super) fn has(&self, ordinal: i64) -> bool {
+    pub(super) fn contains_ordinal(&self, ordinal: i64) -> bool {
         (self.start..self.start + self.replicas).contains(&ordinal)
     }
 }
@@ -72,19 +72,19 @@ pub(super) enum Step {
 }
 
 /// A StatefulSet's pods, split into replicas and condemned pods (outside the ordinal range).
-pub(super) struct Pods {
+pub(super) struct StatefulSetPods {
     pub(super) replicas: BTreeMap<i64, Arc<Value>>,
     /// Pods to remove in a scale-down, highest ordinal first.
     pub(super) condemned: Vec<(i64, Arc<Value>)>,
 }
 
-impl Pods {
-    pub(super) fn sort(set: &str, wanted: &Wanted, pods: &[Arc<Value>]) -> Self {
+impl StatefulSetPods {
+    pub(super) fn classify(set: &str, wanted: &StatefulSetSpec, pods: &[Arc<Value>]) -> Self {
         let mut replicas = BTreeMap::new();
         let mut condemned = Vec::new();
         for pod in pods {
-            match identity::ordinal(set, pod.name()) {
-                Some(ordinal) if wanted.has(ordinal) => {
+            match identity::parse_ordinal(set, pod.name()) {
+                Some(ordinal) if wanted.contains_ordinal(ordinal) => {
                     replicas.insert(ordinal, Arc::clone(pod));
                 }
                 Some(ordinal) => condemned.push((ordinal, Arc::clone(pod))),
@@ -99,8 +99,8 @@ impl Pods {
 /// Plans the next steps for a StatefulSet. `stale` holds the ordinals whose PVC is still owned by an earlier pod; no
 /// pod is created for them until that PVC is gone.
 pub(super) fn plan(
-    wanted: &Wanted,
-    pods: &Pods,
+    wanted: &StatefulSetSpec,
+    pods: &StatefulSetPods,
     update_revision: &str,
     stale: &BTreeSet<i64>,
     now: Timestamp,
@@ -109,78 +109,83 @@ pub(super) fn plan(
         return Vec::new();
     }
     let mut steps = Vec::new();
-    if replicas(wanted, pods, stale, now, &mut steps) == Flow::Wait {
+    if plan_replicas(wanted, pods, stale, now, &mut steps) == OrderedProgress::Wait {
         return steps;
     }
     steps.extend(pods.condemned.iter().map(|(ordinal, _)| Step::RetainClaims(*ordinal)));
-    if condemned(wanted, pods, now, &mut steps) == Flow::Wait {
+    if plan_scale_down(wanted, pods, now, &mut steps) == OrderedProgress::Wait {
         return steps;
     }
     if wanted.rolling {
-        steps.extend(replace(wanted, pods, update_revision, now));
+        steps.extend(plan_rolling_update(wanted, pods, update_revision, now));
     }
     steps
 }
 
 /// Whether an `OrderedReady` set may proceed to its next pod.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Flow {
+enum OrderedProgress {
     Go,
     Wait,
 }
 
-fn replicas(
-    wanted: &Wanted,
-    pods: &Pods,
+fn plan_replicas(
+    wanted: &StatefulSetSpec,
+    pods: &StatefulSetPods,
     stale: &BTreeSet<i64>,
     now: Timestamp,
     steps: &mut Vec<Step>,
-) -> Flow {
+) -> OrderedProgress {
     for ordinal in wanted.ordinals() {
         let flow = match pods.replicas.get(&ordinal) {
-            None if stale.contains(&ordinal) => Flow::Wait,
+            None if stale.contains(&ordinal) => OrderedProgress::Wait,
             None => {
                 steps.push(Step::Create(ordinal));
-                Flow::Wait
+                OrderedProgress::Wait
             }
-            Some(pod) => replica(wanted, ordinal, pod, now, steps),
+            Some(pod) => plan_replica(wanted, ordinal, pod, now, steps),
         };
-        if flow == Flow::Wait && wanted.ordered {
-            return Flow::Wait;
+        if flow == OrderedProgress::Wait && wanted.ordered {
+            return OrderedProgress::Wait;
         }
     }
-    Flow::Go
+    OrderedProgress::Go
 }
 
-fn replica(
-    wanted: &Wanted,
+fn plan_replica(
+    wanted: &StatefulSetSpec,
     ordinal: i64,
     pod: &Value,
     now: Timestamp,
     steps: &mut Vec<Step>,
-) -> Flow {
+) -> OrderedProgress {
     if pods::is_finished(pod) {
         if !pod.is_terminating() {
             steps.push(Step::Delete(pod.name().to_owned()));
         }
-        return Flow::Wait;
+        return OrderedProgress::Wait;
     }
     if pods::phase(pod) == "Pending" {
         steps.push(Step::EnsureClaims(ordinal));
     }
     if wanted.ordered && is_unavailable(pod, wanted, now) {
-        return Flow::Wait;
+        return OrderedProgress::Wait;
     }
     steps.push(Step::Repair(ordinal));
-    Flow::Go
+    OrderedProgress::Go
 }
 
-fn condemned(wanted: &Wanted, pods: &Pods, now: Timestamp, steps: &mut Vec<Step>) -> Flow {
+fn plan_scale_down(
+    wanted: &StatefulSetSpec,
+    pods: &StatefulSetPods,
+    now: Timestamp,
+    steps: &mut Vec<Step>,
+) -> OrderedProgress {
     let first_unavailable = first_unavailable(wanted, pods, now);
     for (_, pod) in &pods.condemned {
         if pod.is_terminating() {
             if wanted.ordered {
-                return Flow::Wait;
+                return OrderedProgress::Wait;
             }
             continue;
         }
@@ -188,17 +193,21 @@ fn condemned(wanted: &Wanted, pods: &Pods, now: Timestamp, steps: &mut Vec<Step>
             pods::is_running_and_ready(pod) && pods::is_available(pod, wanted.min_ready, now);
         let blocks = !healthy && first_unavailable != Some(pod.name());
         if wanted.ordered && blocks {
-            return Flow::Wait;
+            return OrderedProgress::Wait;
         }
         steps.push(Step::Delete(pod.name().to_owned()));
         if wanted.ordered {
-            return Flow::Wait;
+            return OrderedProgress::Wait;
         }
     }
-    Flow::Go
+    OrderedProgress::Go
 }
 
-fn first_unavailable<'a>(wanted: &Wanted, pods: &'a Pods, now: Timestamp) -> Option<&'a str> {
+fn first_unavailable<'a>(
+    wanted: &StatefulSetSpec,
+    pods: &'a StatefulSetPods,
+    now: Timestamp,
+) -> Option<&'a str> {
     let condemned = pods.condemned.iter().rev().map(|(_, pod)| pod);
     pods.replicas
         .values()
@@ -209,12 +218,17 @@ fn first_unavailable<'a>(wanted: &Wanted, pods: &'a Pods, now: Timestamp) -> Opt
 
 /// Picks the next pod to replace in a rolling update: one at a time, highest ordinal first, and none while a pod with a
 /// higher ordinal is unavailable.
-fn replace(wanted: &Wanted, pods: &Pods, update_revision: &str, now: Timestamp) -> Option<Step> {
+fn plan_rolling_update(
+    wanted: &StatefulSetSpec,
+    pods: &StatefulSetPods,
+    update_revision: &str,
+    now: Timestamp,
+) -> Option<Step> {
     let first = wanted.start + wanted.partition.unwrap_or(0);
     for ordinal in (first..wanted.start + wanted.replicas).rev() {
         // A pod that is created in this pass is not available yet.
         let pod = pods.replicas.get(&ordinal)?;
-        if identity::revision(pod) != update_revision && !pod.is_terminating() {
+        if identity::pod_revision(pod) != update_revision && !pod.is_terminating() {
             return Some(Step::Replace(pod.name().to_owned()));
         }
         if is_unavailable(pod, wanted, now) {
@@ -224,7 +238,7 @@ fn replace(wanted: &Wanted, pods: &Pods, update_revision: &str, now: Timestamp) 
     None
 }
 
-fn is_unavailable(pod: &Value, wanted: &Wanted, now: Timestamp) -> bool {
+fn is_unavailable(pod: &Value, wanted: &StatefulSetSpec, now: Timestamp) -> bool {
     pod.is_terminating()
         || !pods::is_running_and_ready(pod)
         || !pods::is_available(pod, wanted.min_ready, now)
@@ -235,9 +249,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::object::stamp;
+    use crate::controllers::object::timestamp_to_json;
 
-    fn at(second: i64) -> Timestamp {
+    fn timestamp_at(second: i64) -> Timestamp {
         Timestamp::from_second(1_000 + second).unwrap()
     }
 
@@ -254,11 +268,11 @@ mod tests {
     fn pod(ordinal: i64, phase: &str, ready: bool) -> Arc<Value> {
         let status = if ready { "True" } else { "False" };
         Arc::new(json!({
-            "metadata": {"name": format!("demo-{ordinal}"), "labels": {identity::REVISION: "new"}},
+            "metadata": {"name": format!("demo-{ordinal}"), "labels": {identity::REVISION_LABEL: "new"}},
             "status": {
                 "phase": phase,
                 "conditions": [{
-                    "type": "Ready", "status": status, "lastTransitionTime": stamp(at(0)),
+                    "type": "Ready", "status": status, "lastTransitionTime": timestamp_to_json(timestamp_at(0)),
                 }],
             },
         }))
@@ -271,13 +285,13 @@ mod tests {
     }
 
     fn terminating(pod: &Arc<Value>) -> Arc<Value> {
-        edited(pod, |pod| pod["metadata"]["deletionTimestamp"] = stamp(at(0)))
+        edited(pod, |pod| pod["metadata"]["deletionTimestamp"] = timestamp_to_json(timestamp_at(0)))
     }
 
     fn steps(set: &Value, pods: &[Arc<Value>]) -> Vec<Step> {
-        let wanted = Wanted::of(set);
-        let sorted = Pods::sort("demo", &wanted, pods);
-        let steps = plan(&wanted, &sorted, "new", &BTreeSet::new(), at(60));
+        let wanted = StatefulSetSpec::from_set(set);
+        let sorted = StatefulSetPods::classify("demo", &wanted, pods);
+        let steps = plan(&wanted, &sorted, "new", &BTreeSet::new(), timestamp_at(60));
         let upkeep = |step: &Step| {
             matches!(step, Step::Repair(_) | Step::EnsureClaims(_) | Step::RetainClaims(_))
         };
@@ -310,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ordered_set_removes_the_highest_ordinal_and_waits_for_its_end() {
+    fn an_ordered_set_removes_the_highest_ordinal_and_waits_for_termination() {
         let set = set(1, "OrderedReady");
         let pods = [0, 1, 2].map(|ordinal| pod(ordinal, "Running", true));
         assert_eq!(steps(&set, &pods), [delete(2)]);
@@ -320,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ordered_set_does_not_remove_a_pod_while_another_is_sick() {
+    fn an_ordered_set_does_not_remove_a_pod_while_another_is_unhealthy() {
         let pods = [pod(0, "Running", true), pod(1, "Running", false), pod(2, "Pending", false)];
         // Only the unhealthy pod with the lowest ordinal may be deleted, and it is not next in order.
         assert_eq!(steps(&set(1, "OrderedReady"), &pods), []);
@@ -334,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_has_ended_is_deleted_so_that_it_can_come_back() {
+    fn a_finished_pod_is_deleted_to_be_recreated() {
         for phase in ["Failed", "Succeeded"] {
             let pods = [pod(0, phase, false)];
             assert_eq!(steps(&set(2, "OrderedReady"), &pods), [delete(0)]);
@@ -347,7 +361,7 @@ mod tests {
         let set = set(3, "Parallel");
         let old = |ordinal| {
             edited(&pod(ordinal, "Running", true), |pod| {
-                pod["metadata"]["labels"][identity::REVISION] = "old".into();
+                pod["metadata"]["labels"][identity::REVISION_LABEL] = "old".into();
             })
         };
         let replace = |ordinal: i64| Step::Replace(format!("demo-{ordinal}"));
@@ -363,7 +377,7 @@ mod tests {
         let mut set = set(2, "Parallel");
         let old = |ordinal| {
             edited(&pod(ordinal, "Running", true), |pod| {
-                pod["metadata"]["labels"][identity::REVISION] = "old".into();
+                pod["metadata"]["labels"][identity::REVISION_LABEL] = "old".into();
             })
         };
         set["spec"]["updateStrategy"]["rollingUpdate"]["partition"] = 1.into();
@@ -375,12 +389,12 @@ mod tests {
     #[test]
     fn a_set_that_is_being_deleted_does_nothing() {
         let mut set = set(3, "Parallel");
-        set["metadata"]["deletionTimestamp"] = stamp(at(0));
+        set["metadata"]["deletionTimestamp"] = timestamp_to_json(timestamp_at(0));
         assert_eq!(steps(&set, &[pod(4, "Running", true)]), []);
     }
 
     #[test]
-    fn ordinals_begin_where_the_set_says() {
+    fn ordinals_respect_the_start_ordinal() {
         let mut set = set(2, "Parallel");
         set["spec"]["ordinals"] = json!({"start": 5});
         let wanted = [Step::Create(6), delete(0)];
@@ -400,10 +414,10 @@ mod tests {
     #[test]
     fn nothing_is_created_on_a_claim_of_an_earlier_pod() {
         let set = set(2, "Parallel");
-        let wanted = Wanted::of(&set);
-        let sorted = Pods::sort("demo", &wanted, &[]);
+        let wanted = StatefulSetSpec::from_set(&set);
+        let sorted = StatefulSetPods::classify("demo", &wanted, &[]);
         let stale = BTreeSet::from([0]);
-        let steps = plan(&wanted, &sorted, "new", &stale, at(0));
+        let steps = plan(&wanted, &sorted, "new", &stale, timestamp_at(0));
         assert_eq!(steps, [Step::Create(1)]);
     }
 }

@@ -10,16 +10,16 @@ use serde_json::{Value, json};
 use crate::{
     api::{ApiError, resource::CONTROLLER_REVISIONS},
     controllers::{
-        cluster::Cluster,
-        object::{Meta, controller_reference, object_at},
+        cluster::ControllerClient,
+        object::{Meta, controller_reference, ensure_object_at},
         selector,
     },
 };
 
-const HASH: &str = "controller.kubernetes.io/hash";
+const HASH_LABEL: &str = "controller.kubernetes.io/hash";
 
 /// A StatefulSet's current and update ControllerRevisions, with its revision history.
-pub(super) struct Revisions {
+pub(super) struct RevisionHistory {
     pub(super) current: Arc<Value>,
     pub(super) update: Arc<Value>,
     pub(super) collisions: i64,
@@ -27,11 +27,14 @@ pub(super) struct Revisions {
 }
 
 /// Finds a set's current and update revisions, creating the update revision if it is missing.
-pub(super) fn resolve(cluster: &mut Cluster, set: &Value) -> Result<Revisions, ApiError> {
-    let mut all = list(cluster, set)?;
+pub(super) fn resolve(
+    cluster: &mut ControllerClient,
+    set: &Value,
+) -> Result<RevisionHistory, ApiError> {
+    let mut all = list_and_adopt(cluster, set)?;
     let mut collisions = set["status"]["collisionCount"].as_i64().unwrap_or(0);
-    let data = data(set);
-    let next = all.last().map_or(1, |last| number(last) + 1);
+    let data = revision_data(set);
+    let next = all.last().map_or(1, |last| revision_number(last) + 1);
     let update = match all.iter().rposition(|revision| revision["data"] == data) {
         Some(index) if index + 1 == all.len() => Arc::clone(&all[index]),
         Some(index) => {
@@ -49,11 +52,11 @@ pub(super) fn resolve(cluster: &mut Cluster, set: &Value) -> Result<Revisions, A
         .iter()
         .find(|revision| revision.name() == named)
         .map_or_else(|| Arc::clone(&update), Arc::clone);
-    Ok(Revisions { current, update, collisions, all })
+    Ok(RevisionHistory { current, update, collisions, all })
 }
 
 /// Returns the pod template stored in a ControllerRevision.
-pub(super) fn template(revision: &Value) -> Value {
+pub(super) fn pod_template(revision: &Value) -> Value {
     let mut template = revision["data"]["spec"]["template"].clone();
     if let Some(template) = template.as_object_mut() {
         template.remove("$patch");
@@ -62,10 +65,10 @@ pub(super) fn template(revision: &Value) -> Value {
 }
 
 /// Deletes the oldest unused revisions in excess of `revisionHistoryLimit`.
-pub(super) fn truncate(
-    cluster: &mut Cluster,
+pub(super) fn truncate_history(
+    cluster: &mut ControllerClient,
     set: &Value,
-    revisions: &Revisions,
+    revisions: &RevisionHistory,
     used: &BTreeSet<&str>,
 ) -> Result<(), ApiError> {
     let limit = set["spec"]["revisionHistoryLimit"].as_u64().unwrap_or(10);
@@ -82,7 +85,10 @@ pub(super) fn truncate(
     Ok(())
 }
 
-fn list(cluster: &mut Cluster, set: &Value) -> Result<Vec<Arc<Value>>, ApiError> {
+fn list_and_adopt(
+    cluster: &mut ControllerClient,
+    set: &Value,
+) -> Result<Vec<Arc<Value>>, ApiError> {
     let mut found = Vec::new();
     for revision in cluster.list(&CONTROLLER_REVISIONS, Some(set.namespace())) {
         match revision.controller() {
@@ -94,7 +100,7 @@ fn list(cluster: &mut Cluster, set: &Value) -> Result<Vec<Arc<Value>>, ApiError>
         }
     }
     found.sort_by_key(|revision| {
-        (number(revision), revision.created_at(), revision.name().to_owned())
+        (revision_number(revision), revision.created_at(), revision.name().to_owned())
     });
     Ok(found)
 }
@@ -106,7 +112,7 @@ fn is_adoptable(set: &Value, revision: &Value) -> bool {
 }
 
 fn create(
-    cluster: &mut Cluster,
+    cluster: &mut ControllerClient,
     set: &Value,
     data: Value,
     number: i64,
@@ -127,7 +133,8 @@ fn create(
         if !set["metadata"]["annotations"].is_null() {
             revision["metadata"]["annotations"] = set["metadata"]["annotations"].clone();
         }
-        object_at(&mut revision, &["metadata", "labels"]).insert(HASH.into(), hash.into());
+        ensure_object_at(&mut revision, &["metadata", "labels"])
+            .insert(HASH_LABEL.into(), hash.into());
         if let Some(taken) = cluster.get(&CONTROLLER_REVISIONS, set.namespace(), &name) {
             if taken["data"] == data {
                 return Ok(taken);
@@ -139,13 +146,13 @@ fn create(
     }
 }
 
-fn number(revision: &Value) -> i64 {
+fn revision_number(revision: &Value) -> i64 {
     revision["revision"].as_i64().unwrap_or(0)
 }
 
-fn data(set: &Value) -> Value {
+fn revision_data(set: &Value) -> Value {
     let mut template = set["spec"]["template"].clone();
-    object_at(&mut template, &[]).insert("$patch".into(), "replace".into());
+    ensure_object_at(&mut template, &[]).insert("$patch".into(), "replace".into());
     json!({"spec": {"template": template}})
 }
 
@@ -176,9 +183,9 @@ mod tests {
     }
 
     #[test]
-    fn a_revision_gives_back_the_template_it_was_made_from() {
+    fn pod_template_round_trips_through_a_revision() {
         let set = json!({"spec": {"template": {"metadata": {}, "spec": {"x": 1}}}});
-        let revision = json!({"data": data(&set)});
-        assert_eq!(template(&revision), set["spec"]["template"]);
+        let revision = json!({"data": revision_data(&set)});
+        assert_eq!(pod_template(&revision), set["spec"]["template"]);
     }
 }

@@ -3,21 +3,21 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{identity, plan::Wanted};
+use super::{identity, plan::StatefulSetSpec};
 use crate::controllers::{object::Meta, pods};
 
 /// The revision names and collision count reported in a StatefulSet's status.
-pub(super) struct Revisions<'a> {
+pub(super) struct StatusRevisions<'a> {
     pub(super) current: &'a str,
     pub(super) update: &'a str,
     pub(super) collisions: i64,
 }
 
 /// Computes a StatefulSet's status from its pods.
-pub(super) fn status<'a>(
+pub(super) fn compute_status<'a>(
     set: &Value,
-    wanted: &Wanted,
-    revisions: &Revisions,
+    wanted: &StatefulSetSpec,
+    revisions: &StatusRevisions,
     pods: impl Iterator<Item = &'a Value>,
     replaced: bool,
     now: Timestamp,
@@ -30,7 +30,7 @@ pub(super) fn status<'a>(
             available += i64::from(pods::is_available(pod, wanted.min_ready, now));
         }
         if !pod.is_terminating() {
-            let revision = identity::revision(pod);
+            let revision = identity::pod_revision(pod);
             current += i64::from(revision == revisions.current);
             updated += i64::from(revision == revisions.update);
         }
@@ -65,7 +65,7 @@ pub(super) fn status<'a>(
 }
 
 /// Whether the status has changed enough to be written. A missing count equals zero.
-pub(super) fn differs(old: &Value, new: &Value) -> bool {
+pub(super) fn needs_update(old: &Value, new: &Value) -> bool {
     let generation = |status: &Value| status["observedGeneration"].as_i64().unwrap_or(0);
     let same = |field: &str| {
         let zero = |value: &Value| value.as_i64().unwrap_or(0);
@@ -89,9 +89,9 @@ pub(super) fn differs(old: &Value, new: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controllers::object::stamp;
+    use crate::controllers::object::timestamp_to_json;
 
-    fn at(second: i64) -> Timestamp {
+    fn timestamp_at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()
     }
 
@@ -101,21 +101,28 @@ mod tests {
 
     fn pod(revision: &str, ready_since: i64) -> Value {
         json!({
-            "metadata": {"labels": {identity::REVISION: revision}},
+            "metadata": {"labels": {identity::REVISION_LABEL: revision}},
             "status": {"phase": "Running", "conditions": [{
-                "type": "Ready", "status": "True", "lastTransitionTime": stamp(at(ready_since)),
+                "type": "Ready", "status": "True", "lastTransitionTime": timestamp_to_json(timestamp_at(ready_since)),
             }]},
         })
     }
 
-    fn of(set: &Value, pods: &[Value], now: i64) -> Value {
-        let revisions = Revisions { current: "old", update: "new", collisions: 0 };
-        status(set, &Wanted::of(set), &revisions, pods.iter(), false, at(now))
+    fn status_at(set: &Value, pods: &[Value], now: i64) -> Value {
+        let revisions = StatusRevisions { current: "old", update: "new", collisions: 0 };
+        compute_status(
+            set,
+            &StatefulSetSpec::from_set(set),
+            &revisions,
+            pods.iter(),
+            false,
+            timestamp_at(now),
+        )
     }
 
     #[test]
     fn pods_are_counted_by_readiness_availability_and_revision() {
-        let status = of(&set(), &[pod("old", 0), pod("new", 95)], 100);
+        let status = status_at(&set(), &[pod("old", 0), pod("new", 95)], 100);
         assert_eq!(
             status,
             json!({
@@ -128,12 +135,12 @@ mod tests {
 
     #[test]
     fn a_finished_rolling_update_makes_the_new_revision_current() {
-        let status = of(&set(), &[pod("new", 0), pod("new", 0)], 100);
+        let status = status_at(&set(), &[pod("new", 0), pod("new", 0)], 100);
         assert_eq!(status["currentRevision"], "new");
         assert_eq!(status["currentReplicas"], 2);
         let mut on_delete = set();
         on_delete["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
-        let status = of(&on_delete, &[pod("new", 0), pod("new", 0)], 100);
+        let status = status_at(&on_delete, &[pod("new", 0), pod("new", 0)], 100);
         assert_eq!(status["currentRevision"], "old");
     }
 
@@ -142,8 +149,8 @@ mod tests {
         let old = json!({"observedGeneration": 1, "replicas": 0, "availableReplicas": 0});
         let mut new = old.clone();
         new["readyReplicas"] = 0.into();
-        assert!(!differs(&old, &new));
+        assert!(!needs_update(&old, &new));
         new["readyReplicas"] = 1.into();
-        assert!(differs(&old, &new));
+        assert!(needs_update(&old, &new));
     }
 }

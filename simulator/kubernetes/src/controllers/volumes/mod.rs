@@ -8,4 +8,4 @@
 mod binder;
 mod protection;
 
-pub use self::{binder::Binder, protection::Protection};
+pub use self::{binder::VolumeBinder, protection::VolumeProtection};

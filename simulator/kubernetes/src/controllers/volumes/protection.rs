@@ -7,69 +7,79 @@ use serde_json::Value;
 
 use crate::{
     api::{
-        ApiError, ApiServer, Changed, Resource,
+        ApiError, ApiServer, ObjectChange, Resource,
         resource::{PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS},
     },
     controllers::{
-        cluster::Cluster,
+        cluster::ControllerClient,
         object::{Key, Meta, add_finalizer, remove_finalizer},
         pods,
-        queue::{Again, Controller},
+        queue::{Controller, Requeue},
     },
 };
 
-const CLAIM: &str = "kubernetes.io/pvc-protection";
-const VOLUME: &str = "kubernetes.io/pv-protection";
+const PVC_FINALIZER: &str = "kubernetes.io/pvc-protection";
+const PV_FINALIZER: &str = "kubernetes.io/pv-protection";
 
 /// The controller that blocks the deletion of PVCs and PersistentVolumes that are in use.
 #[derive(Debug, Default)]
-pub struct Protection;
+pub struct VolumeProtection;
 
-impl Controller for Protection {
+impl Controller for VolumeProtection {
     fn name(&self) -> &'static str {
         "pvc-protection-controller"
     }
 
-    fn affected(&mut self, change: &Changed, _: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<Key> {
         let object = &change.object;
-        let stored = change.is_of(&PERSISTENT_VOLUME_CLAIMS) || change.is_of(&PERSISTENT_VOLUMES);
+        let stored = change.is_for_resource(&PERSISTENT_VOLUME_CLAIMS)
+            || change.is_for_resource(&PERSISTENT_VOLUMES);
         if stored && !change.deleted {
-            return vec![Key::of(object)];
+            return vec![Key::from_object(object)];
         }
-        if change.is_of(&PODS) && (change.deleted || pods::is_finished(object)) {
-            return pods::claims(object).map(|name| Key::new(object.namespace(), name)).collect();
+        if change.is_for_resource(&PODS) && (change.deleted || pods::is_finished(object)) {
+            return pods::claim_names(object)
+                .map(|name| Key::new(object.namespace(), name))
+                .collect();
         }
         Vec::new()
     }
 
-    fn reconcile(&mut self, cluster: &mut Cluster, key: &Key) -> Result<Again, ApiError> {
+    fn reconcile(
+        &mut self,
+        cluster: &mut ControllerClient,
+        key: &Key,
+    ) -> Result<Requeue, ApiError> {
         let volume = key.namespace.is_empty();
-        let (resource, finalizer): (&Resource, &str) =
-            if volume { (&PERSISTENT_VOLUMES, VOLUME) } else { (&PERSISTENT_VOLUME_CLAIMS, CLAIM) };
+        let (resource, finalizer): (&Resource, &str) = if volume {
+            (&PERSISTENT_VOLUMES, PV_FINALIZER)
+        } else {
+            (&PERSISTENT_VOLUME_CLAIMS, PVC_FINALIZER)
+        };
         let Some(object) = cluster.get(resource, &key.namespace, &key.name) else {
-            return Ok(Again::No);
+            return Ok(Requeue::No);
         };
         let protected = object.has_finalizer(finalizer);
         let mut changed = (*object).clone();
         match (object.is_terminating(), protected) {
             (false, false) => add_finalizer(&mut changed, finalizer),
-            (true, true) if !in_use(cluster, &object, volume) => {
+            (true, true) if !is_in_use(cluster, &object, volume) => {
                 remove_finalizer(&mut changed, finalizer);
             }
-            _ => return Ok(Again::No),
+            _ => return Ok(Requeue::No),
         }
         cluster.update(resource, changed)?;
-        Ok(Again::No)
+        Ok(Requeue::No)
     }
 }
 
-fn in_use(cluster: &Cluster, object: &Value, volume: bool) -> bool {
+fn is_in_use(cluster: &ControllerClient, object: &Value, volume: bool) -> bool {
     if volume {
         return object.text("/status/phase") == "Bound";
     }
     cluster.list(&PODS, Some(object.namespace())).iter().any(|pod| {
-        pods::node(pod).is_some()
+        pods::node_name(pod).is_some()
             && !pods::is_finished(pod)
-            && pods::claims(pod).any(|claim| claim == object.name())
+            && pods::claim_names(pod).any(|claim| claim == object.name())
     })
 }

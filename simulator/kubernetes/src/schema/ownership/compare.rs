@@ -6,10 +6,10 @@ use serde_json::{Map, Value};
 
 use super::{
     field_set::FieldSet,
-    items::{Walk, items, walk},
+    items::{TraversalKind, identify_items, traversal_kind},
     path::PathElement,
 };
-use crate::schema::types::Node;
+use crate::schema::types::TypeNode;
 
 /// The field paths that differ between two versions of an object. The three sets are disjoint.
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ impl Comparison {
 }
 
 /// Compares two versions of an object.
-pub(super) fn compare(old: &Value, new: &Value, node: &Node) -> Comparison {
+pub(super) fn compare(old: &Value, new: &Value, node: &TypeNode) -> Comparison {
     let mut comparer = Comparer::default();
     comparer.visit(Some(old), Some(new), node);
     comparer.comparison
@@ -49,12 +49,12 @@ struct Comparer {
 }
 
 impl Comparer {
-    fn visit(&mut self, old: Option<&Value>, new: Option<&Value>, node: &Node) {
+    fn visit(&mut self, old: Option<&Value>, new: Option<&Value>, node: &TypeNode) {
         // Fast path: most subtrees are unchanged, and an equality check is cheaper than a walk.
-        if old.zip(new).is_some_and(|(old, new)| same(old, new)) {
+        if old.zip(new).is_some_and(|(old, new)| json_equal(old, new)) {
             return;
         }
-        let (old_walk, new_walk) = (walk(node, old), walk(node, new));
+        let (old_walk, new_walk) = (traversal_kind(node, old), traversal_kind(node, new));
         let leaf = match (old, new) {
             (_, None) => self.visit_as(old_walk, old, new, node),
             (Some(_), Some(_)) if old_walk != new_walk => {
@@ -73,39 +73,39 @@ impl Comparer {
     /// Compares the values as the given kind. Returns whether they were compared as a leaf.
     fn visit_as(
         &mut self,
-        how: Walk,
+        how: TraversalKind,
         old: Option<&Value>,
         new: Option<&Value>,
-        node: &Node,
+        node: &TypeNode,
     ) -> bool {
         match how {
-            Walk::Map if !(is_empty_map(old) && is_empty_map(new)) => {
+            TraversalKind::Map if !(is_empty_map(old) && is_empty_map(new)) => {
                 self.visit_fields(old, new, node);
                 false
             }
-            Walk::List if !(is_empty_list(old) && is_empty_list(new)) => {
+            TraversalKind::List if !(is_empty_list(old) && is_empty_list(new)) => {
                 self.visit_items(old, new, node);
                 false
             }
             _ => {
-                self.leaf(old, new);
+                self.compare_leaf(old, new);
                 true
             }
         }
     }
 
-    fn leaf(&mut self, old: Option<&Value>, new: Option<&Value>) {
+    fn compare_leaf(&mut self, old: Option<&Value>, new: Option<&Value>) {
         match (old, new) {
             (None, _) => self.comparison.added.insert(&self.path),
             (_, None) => self.comparison.removed.insert(&self.path),
-            (Some(old), Some(new)) if !same(old, new) => {
+            (Some(old), Some(new)) if !json_equal(old, new) => {
                 self.comparison.modified.insert(&self.path);
             }
             _ => {}
         }
     }
 
-    fn visit_fields(&mut self, old: Option<&Value>, new: Option<&Value>, node: &Node) {
+    fn visit_fields(&mut self, old: Option<&Value>, new: Option<&Value>, node: &TypeNode) {
         let empty = Map::new();
         let old = old.and_then(Value::as_object).unwrap_or(&empty);
         let new = new.and_then(Value::as_object).unwrap_or(&empty);
@@ -117,9 +117,9 @@ impl Comparer {
         }
     }
 
-    fn visit_items(&mut self, old: Option<&Value>, new: Option<&Value>, node: &Node) {
-        let old = items(node, old).unwrap_or_default();
-        let new = items(node, new).unwrap_or_default();
+    fn visit_items(&mut self, old: Option<&Value>, new: Option<&Value>, node: &TypeNode) {
+        let old = identify_items(node, old).unwrap_or_default();
+        let new = identify_items(node, new).unwrap_or_default();
         let elements: BTreeSet<&PathElement> =
             old.iter().chain(&new).map(|(element, _)| element).collect();
         for element in elements {
@@ -127,18 +127,24 @@ impl Comparer {
                 let twins = list.iter().filter(|(other, _)| other == element);
                 twins.map(|(_, item)| (*item).clone()).collect()
             };
-            self.visit_twins(element, &of(&old), &of(&new), node.item());
+            self.visit_items_with_key(element, &of(&old), &of(&new), node.item());
         }
     }
 
     /// Compares the list items that share a key, normally one per side. Duplicates count as one value.
-    fn visit_twins(&mut self, element: &PathElement, old: &[Value], new: &[Value], item: &Node) {
+    fn visit_items_with_key(
+        &mut self,
+        element: &PathElement,
+        old: &[Value],
+        new: &[Value],
+        item: &TypeNode,
+    ) {
         let mut path = self.path.clone();
         path.push(element.clone());
         match (old, new) {
             ([] | [_], [] | [_]) => self.descend(element.clone(), old.first(), new.first(), item),
             ([_, _, ..], [_, _, ..]) => {
-                if !same(&Value::from(old), &Value::from(new)) {
+                if !json_equal(&Value::from(old), &Value::from(new)) {
                     self.comparison.modified.insert(&path);
                 }
             }
@@ -162,7 +168,7 @@ impl Comparer {
         element: PathElement,
         old: Option<&Value>,
         new: Option<&Value>,
-        node: &Node,
+        node: &TypeNode,
     ) {
         self.path.push(element);
         self.visit(old, new, node);
@@ -179,25 +185,26 @@ fn is_empty_list(value: Option<&Value>) -> bool {
 }
 
 /// Whether two JSON values are equal, treating 1 and 1.0 as the same number.
-pub(super) fn same(a: &Value, b: &Value) -> bool {
+pub(super) fn json_equal(a: &Value, b: &Value) -> bool {
     match (a, b) {
         (Value::Number(a), Value::Number(b)) => a == b || a.as_f64() == b.as_f64(),
         (Value::Array(a), Value::Array(b)) => {
-            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| same(a, b))
+            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| json_equal(a, b))
         }
         (Value::Object(a), Value::Object(b)) => {
-            a.len() == b.len() && a.iter().all(|(name, a)| b.get(name).is_some_and(|b| same(a, b)))
+            a.len() == b.len()
+                && a.iter().all(|(name, a)| b.get(name).is_some_and(|b| json_equal(a, b)))
         }
         _ => a == b,
     }
 }
 
 /// Whether two objects are equal apart from `metadata`.
-pub(super) fn same_content(a: &Value, b: &Value) -> bool {
+pub(super) fn equal_except_metadata(a: &Value, b: &Value) -> bool {
     let fields = |object| {
         let all = Value::as_object(object).into_iter().flatten();
         all.filter(|(name, _)| *name != "metadata")
     };
-    fields(a).all(|(name, a)| b.get(name).is_some_and(|b| same(a, b)))
+    fields(a).all(|(name, a)| b.get(name).is_some_and(|b| json_equal(a, b)))
         && fields(b).all(|(name, _)| a.get(name).is_some())
 }

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, fmt};
 
 use super::{
-    managers::{Entry, Identity, Operation},
+    managers::{ManagedFieldsEntry, ManagerId, Operation},
     path::Path,
 };
 
@@ -33,12 +33,12 @@ pub struct Conflict {
 }
 
 impl Conflict {
-    pub(super) fn new(identity: &Identity, entry: &Entry, field: &Path) -> Self {
-        Self { manager: print_manager(identity, entry), field: field.to_string() }
+    pub(super) fn new(identity: &ManagerId, entry: &ManagedFieldsEntry, field: &Path) -> Self {
+        Self { manager: format_manager(identity, entry), field: field.to_string() }
     }
 }
 
-fn print_manager(identity: &Identity, entry: &Entry) -> String {
+fn format_manager(identity: &ManagerId, entry: &ManagedFieldsEntry) -> String {
     let mut printed = format!("{:?}", identity.manager);
     if !identity.subresource.is_empty() {
         printed += &format!(" with subresource {:?}", identity.subresource);

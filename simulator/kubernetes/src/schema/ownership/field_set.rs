@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::path::{Path, PathElement};
-use crate::schema::types::Node;
+use crate::schema::types::TypeNode;
 
 /// A set of field paths, stored as a trie. A path's membership is independent of its descendants'.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,7 +19,7 @@ impl FieldSet {
     pub(super) fn from_paths<'a>(paths: impl IntoIterator<Item = &'a [&'a str]>) -> Self {
         let mut set = Self::default();
         for path in paths {
-            set.insert(&Path::of(path).0);
+            set.insert(&Path::from_fields(path).0);
         }
         set
     }
@@ -115,10 +115,10 @@ impl FieldSet {
 
     /// Adds every struct field that has members below it, so that removing the set from an
     /// object removes the field rather than leaving an empty one.
-    pub(super) fn with_named_fields(&self, node: &Node) -> Self {
+    pub(super) fn with_named_fields(&self, node: &TypeNode) -> Self {
         let children = self.children.iter().map(|(element, child)| {
             let (below, named) = match element {
-                PathElement::Field(name) => (node.field(name), node.names(name)),
+                PathElement::Field(name) => (node.field(name), node.declares_field(name)),
                 PathElement::Key(_) => (Some(node.item()), false),
                 PathElement::Value(_) | PathElement::Index(_) => (None, false),
             };

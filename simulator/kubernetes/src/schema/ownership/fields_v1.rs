@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 use super::{
     field_set::FieldSet,
-    path::{PathElement, Scalar},
+    path::{KeyValue, PathElement},
 };
 
 /// Encodes a field set as `FieldsV1` JSON.
@@ -42,17 +42,17 @@ fn encode_element(element: &PathElement) -> String {
         PathElement::Key(fields) => {
             let pairs: Vec<String> = fields
                 .iter()
-                .map(|(name, Scalar(value))| format!("{}:{value}", Value::from(name.as_str())))
+                .map(|(name, KeyValue(value))| format!("{}:{value}", Value::from(name.as_str())))
                 .collect();
-            escaped(format!("k:{{{}}}", pairs.join(",")))
+            escape_html(format!("k:{{{}}}", pairs.join(",")))
         }
-        PathElement::Value(Scalar(value)) => escaped(format!("v:{value}")),
+        PathElement::Value(KeyValue(value)) => escape_html(format!("v:{value}")),
         PathElement::Index(index) => format!("i:{index}"),
     }
 }
 
 /// Escapes `<`, `>` and `&` as Go's JSON encoder does for HTML safety.
-fn escaped(json: String) -> String {
+fn escape_html(json: String) -> String {
     if !json.contains(['<', '>', '&']) {
         return json;
     }
@@ -65,11 +65,11 @@ fn decode_element(key: &str) -> Option<PathElement> {
         ("f:", name) => Some(PathElement::Field(name.to_owned())),
         ("k:", fields) => {
             let fields: Map<String, Value> = serde_json::from_str(fields).ok()?;
-            let mut fields: Vec<_> = fields.into_iter().map(|(k, v)| (k, Scalar(v))).collect();
+            let mut fields: Vec<_> = fields.into_iter().map(|(k, v)| (k, KeyValue(v))).collect();
             fields.sort();
             Some(PathElement::Key(fields))
         }
-        ("v:", value) => Some(PathElement::Value(Scalar(serde_json::from_str(value).ok()?))),
+        ("v:", value) => Some(PathElement::Value(KeyValue(serde_json::from_str(value).ok()?))),
         ("i:", index) => Some(PathElement::Index(index.parse().ok()?)),
         _ => None,
     }
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_written_set_reads_back_the_same() {
+    fn field_set_encoding_round_trips() {
         let fields = json!({
             "f:metadata": {"f:finalizers": {".": {}, "v:\"a/b\"": {}, "v:\"\\u003c\\u0026\"": {}}},
             "f:spec": {
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_field_set_is_refused() {
+    fn malformed_field_sets_are_rejected() {
         for fields in [json!([]), json!({"spec": {}}), json!({"k:oops": {}}), json!({"é": {}})] {
             assert_eq!(decode(&fields), None, "{fields}");
         }

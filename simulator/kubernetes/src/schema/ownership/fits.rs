@@ -7,12 +7,12 @@ use serde_json::Value;
 
 use super::{
     conflict::TypeMismatch,
-    items::{Walk, items, walk},
+    items::{TraversalKind, identify_items, traversal_kind},
     path::{Path, PathElement},
 };
 use crate::schema::{
     go_format::go_format,
-    types::{Node, Scalar, Shape},
+    types::{Scalar, Shape, TypeNode},
 };
 
 /// Checks that an applied configuration matches the schema.
@@ -20,31 +20,31 @@ use crate::schema::{
 /// # Errors
 ///
 /// Returns every mismatch found.
-pub(super) fn fits(applied: &Value, node: &Node) -> Result<(), TypeMismatch> {
+pub(super) fn check_types(applied: &Value, node: &TypeNode) -> Result<(), TypeMismatch> {
     let mut errors = Vec::new();
-    check(applied, node, &Path::default(), &mut errors);
+    check_value(applied, node, &Path::default(), &mut errors);
     if errors.is_empty() { Ok(()) } else { Err(TypeMismatch(errors)) }
 }
 
-fn check(value: &Value, node: &Node, path: &Path, errors: &mut Vec<String>) {
-    match walk(node, Some(value)) {
-        Walk::Leaf => check_scalar(value, node, path, errors),
-        Walk::Map => check_fields(value, node, path, errors),
-        Walk::List => check_items(value, node, path, errors),
+fn check_value(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<String>) {
+    match traversal_kind(node, Some(value)) {
+        TraversalKind::Leaf => check_scalar(value, node, path, errors),
+        TraversalKind::Map => check_fields(value, node, path, errors),
+        TraversalKind::List => check_items(value, node, path, errors),
     }
 }
 
-fn check_scalar(value: &Value, node: &Node, path: &Path, errors: &mut Vec<String>) {
+fn check_scalar(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<String>) {
     let Shape::Scalar(scalar) = &node.shape else {
         return;
     };
-    let problem = scalar.problem(value);
+    let problem = scalar.type_error(value);
     errors.extend(problem.map(|problem| format!("{path}: {problem}")));
 }
 
 impl Scalar {
     /// Returns the API server's error message if `value` is not of this scalar type.
-    pub(crate) fn problem(self, value: &Value) -> Option<String> {
+    pub(crate) fn type_error(self, value: &Value) -> Option<String> {
         let plain = || go_format(value);
         match self {
             _ if value.is_null() => None,
@@ -75,26 +75,26 @@ fn go_type(value: &Value) -> &'static str {
     }
 }
 
-fn check_fields(value: &Value, node: &Node, path: &Path, errors: &mut Vec<String>) {
+fn check_fields(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<String>) {
     let Some(fields) = value.as_object() else {
-        expected("map", value, path, errors);
+        push_type_error("map", value, path, errors);
         return;
     };
     for (name, value) in fields {
-        let path = below(path, PathElement::Field(name.clone()));
+        let path = child_path(path, PathElement::Field(name.clone()));
         match node.field(name) {
-            Some(node) => check(value, node, &path, errors),
+            Some(node) => check_value(value, node, &path, errors),
             None => errors.push(format!("{path}: field not declared in schema")),
         }
     }
 }
 
-fn check_items(value: &Value, node: &Node, path: &Path, errors: &mut Vec<String>) {
+fn check_items(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<String>) {
     if !value.is_array() {
-        expected("list", value, path, errors);
+        push_type_error("list", value, path, errors);
         return;
     }
-    let items = match items(node, Some(value)) {
+    let items = match identify_items(node, Some(value)) {
         Ok(items) => items,
         Err(problems) => {
             errors.extend(problems.iter().map(|problem| format!("{path}: {problem}")));
@@ -105,17 +105,17 @@ fn check_items(value: &Value, node: &Node, path: &Path, errors: &mut Vec<String>
         if items[..i].iter().any(|(other, _)| other == element) {
             errors.push(format!("{path}: duplicate entries for key {element}"));
         }
-        check(item, node.item(), &below(path, element.clone()), errors);
+        check_value(item, node.item(), &child_path(path, element.clone()), errors);
     }
 }
 
-fn expected(what: &str, value: &Value, path: &Path, errors: &mut Vec<String>) {
+fn push_type_error(what: &str, value: &Value, path: &Path, errors: &mut Vec<String>) {
     if !value.is_null() {
         errors.push(format!("{path}: expected {what}, got &{{{}}}", go_format(value)));
     }
 }
 
-fn below(path: &Path, element: PathElement) -> Path {
+fn child_path(path: &Path, element: PathElement) -> Path {
     let mut path = path.clone();
     path.0.push(element);
     path

@@ -3,27 +3,27 @@
 
 use serde_json::Value;
 
-use super::path::{PathElement, Scalar};
-use crate::schema::types::{Key, Node, Shape};
+use super::path::{KeyValue, PathElement};
+use crate::schema::types::{ListMapKey, Shape, TypeNode};
 
 /// The way a value is traversed: as an atomic leaf, field by field, or item by item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Walk {
+pub(super) enum TraversalKind {
     Leaf,
     Map,
     List,
 }
 
 /// Returns how to traverse `value`. A typed node follows its schema even if the value is null.
-pub(super) fn walk(node: &Node, value: Option<&Value>) -> Walk {
+pub(super) fn traversal_kind(node: &TypeNode, value: Option<&Value>) -> TraversalKind {
     match &node.shape {
-        Shape::Leaf | Shape::Scalar(_) => Walk::Leaf,
-        Shape::Map { .. } => Walk::Map,
-        Shape::Keyed { .. } | Shape::Set => Walk::List,
+        Shape::Leaf | Shape::Scalar(_) => TraversalKind::Leaf,
+        Shape::Map { .. } => TraversalKind::Map,
+        Shape::Keyed { .. } | Shape::Set => TraversalKind::List,
         Shape::Open => match value {
             // Treat null as an empty map, so that it keeps the existing value instead of replacing it.
-            Some(Value::Object(_) | Value::Null) => Walk::Map,
-            _ => Walk::Leaf,
+            Some(Value::Object(_) | Value::Null) => TraversalKind::Map,
+            _ => TraversalKind::Leaf,
         },
     }
 }
@@ -33,14 +33,14 @@ pub(super) fn walk(node: &Node, value: Option<&Value>) -> Walk {
 /// # Errors
 ///
 /// Returns the real API server's message for each item that cannot be identified.
-pub(super) fn items<'a>(
-    node: &Node,
+pub(super) fn identify_items<'a>(
+    node: &TypeNode,
     list: Option<&'a Value>,
 ) -> Result<Vec<(PathElement, &'a Value)>, Vec<String>> {
     let list = list.and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
     let (mut items, mut errors) = (Vec::with_capacity(list.len()), Vec::new());
     for (i, item) in list.iter().enumerate() {
-        match element(node, item) {
+        match item_path_element(node, item) {
             Ok(element) => items.push((element, item)),
             Err(error) => errors.push(format!("element {i}: {error}")),
         }
@@ -48,14 +48,14 @@ pub(super) fn items<'a>(
     if errors.is_empty() { Ok(items) } else { Err(errors) }
 }
 
-fn element(node: &Node, item: &Value) -> Result<PathElement, String> {
+fn item_path_element(node: &TypeNode, item: &Value) -> Result<PathElement, String> {
     match &node.shape {
-        Shape::Keyed { keys, .. } => keyed(keys, item),
-        _ => member(item).map_err(str::to_owned),
+        Shape::Keyed { keys, .. } => keyed_item_element(keys, item),
+        _ => set_item_element(item).map_err(str::to_owned),
     }
 }
 
-fn keyed(keys: &[Key], item: &Value) -> Result<PathElement, String> {
+fn keyed_item_element(keys: &[ListMapKey], item: &Value) -> Result<PathElement, String> {
     let fields = match item {
         Value::Object(fields) => fields,
         Value::Null => {
@@ -67,7 +67,7 @@ fn keyed(keys: &[Key], item: &Value) -> Result<PathElement, String> {
         .iter()
         .filter_map(|key| {
             let value = fields.get(&key.name).or(key.default.as_ref())?;
-            Some((key.name.clone(), Scalar(value.clone())))
+            Some((key.name.clone(), KeyValue(value.clone())))
         })
         .collect();
     if element.is_empty() {
@@ -81,11 +81,11 @@ fn keyed(keys: &[Key], item: &Value) -> Result<PathElement, String> {
     Ok(PathElement::Key(element))
 }
 
-fn member(item: &Value) -> Result<PathElement, &'static str> {
+fn set_item_element(item: &Value) -> Result<PathElement, &'static str> {
     match item {
         Value::Object(_) => Err("associative list without keys has an element that's a map type"),
         Value::Array(_) => Err("not supported: associative list with lists as elements"),
         Value::Null => Err("associative list without keys has an element that's an explicit null"),
-        scalar => Ok(PathElement::Value(Scalar(scalar.clone()))),
+        scalar => Ok(PathElement::Value(KeyValue(scalar.clone()))),
     }
 }

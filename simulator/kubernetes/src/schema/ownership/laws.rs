@@ -15,7 +15,7 @@ use super::{
     field_set::FieldSet,
     fields_v1, managers,
     owned_fields::owned_fields,
-    path::{PathElement, Scalar},
+    path::{KeyValue, PathElement},
     track_update,
 };
 use crate::schema::types::TypeSchema;
@@ -56,21 +56,21 @@ fn manager(name: &str) -> Manager {
     }
 }
 
-fn labels(keys: &'static [&'static str]) -> impl Strategy<Value = Value> {
+fn any_labels(keys: &'static [&'static str]) -> impl Strategy<Value = Value> {
     btree_map(select(keys), select(vec!["v", "w"]), 1..3).prop_map(|map| json!(map))
 }
 
-fn item(names: &'static [&'static str]) -> impl Strategy<Value = (String, Value)> {
+fn any_item(names: &'static [&'static str]) -> impl Strategy<Value = (String, Value)> {
     let value = option::of(0..3_i64);
-    (select(names), value, option::of(labels(names))).prop_map(|(name, value, tags)| {
+    (select(names), value, option::of(any_labels(names))).prop_map(|(name, value, tags)| {
         let mut item = json!({"name": name});
-        insert(&mut item, "value", value.map(Value::from));
-        insert(&mut item, "tags", tags);
+        insert_if_some(&mut item, "value", value.map(Value::from));
+        insert_if_some(&mut item, "tags", tags);
         (name.to_owned(), item)
     })
 }
 
-fn insert(object: &mut Value, field: &str, value: Option<Value>) {
+fn insert_if_some(object: &mut Value, field: &str, value: Option<Value>) {
     if let Some(value) = value {
         object[field] = value;
     }
@@ -78,27 +78,27 @@ fn insert(object: &mut Value, field: &str, value: Option<Value>) {
 
 /// Generates a configuration whose map keys and list items come from `names`. The fixed fields are set only if `single`
 /// is true, so that configurations with disjoint names can share no fields.
-fn config(names: &'static [&'static str], single: bool) -> impl Strategy<Value = Value> {
-    let scalars = (option::of(0..3_i64), option::of(labels(&["a"])), option::of(0..3_i64));
+fn config_with_names(names: &'static [&'static str], single: bool) -> impl Strategy<Value = Value> {
+    let scalars = (option::of(0..3_i64), option::of(any_labels(&["a"])), option::of(0..3_i64));
     let lists = (
-        option::of(labels(names)),
+        option::of(any_labels(names)),
         option::of(btree_set(select(names), 1..3)),
-        option::of(vec(item(names), 1..3)),
+        option::of(vec(any_item(names), 1..3)),
     );
     (scalars, lists).prop_map(move |((size, whole, deep), (labels, set, items))| {
         let mut spec = Value::Object(Map::new());
         if single {
-            insert(&mut spec, "size", size.map(Value::from));
-            insert(&mut spec, "whole", whole);
-            insert(&mut spec, "deep", deep.map(|x| json!({"er": {"x": x, "y": 1}})));
+            insert_if_some(&mut spec, "size", size.map(Value::from));
+            insert_if_some(&mut spec, "whole", whole);
+            insert_if_some(&mut spec, "deep", deep.map(|x| json!({"er": {"x": x, "y": 1}})));
         }
-        insert(&mut spec, "labels", labels);
-        insert(&mut spec, "set", set.map(|set| json!(set)));
+        insert_if_some(&mut spec, "labels", labels);
+        insert_if_some(&mut spec, "set", set.map(|set| json!(set)));
         let items = items.map(|items| {
             let unique: std::collections::BTreeMap<_, _> = items.into_iter().collect();
             Value::Array(unique.into_values().collect())
         });
-        insert(&mut spec, "items", items);
+        insert_if_some(&mut spec, "items", items);
         let mut object = json!({
             "apiVersion": "example.com/v1",
             "kind": "Thing",
@@ -112,15 +112,15 @@ fn config(names: &'static [&'static str], single: bool) -> impl Strategy<Value =
 }
 
 fn any_config() -> impl Strategy<Value = Value> {
-    config(&["a", "b", "c"], true)
+    config_with_names(&["a", "b", "c"], true)
 }
 
-fn applied(live: Option<&Value>, config: &Value, name: &str) -> Value {
+fn force_apply(live: Option<&Value>, config: &Value, name: &str) -> Value {
     apply(live, config, &manager(name), true, &schema()).unwrap()
 }
 
 /// Returns the object with sorted lists and without `managedFields`, for comparison.
-fn settled(object: &Value) -> Value {
+fn normalized(object: &Value) -> Value {
     let mut object = object.clone();
     object["metadata"].as_object_mut().unwrap().remove("managedFields");
     if let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) {
@@ -133,7 +133,7 @@ fn settled(object: &Value) -> Value {
     object
 }
 
-fn set_of(object: &Value, name: &str) -> FieldSet {
+fn fields_owned_by(object: &Value, name: &str) -> FieldSet {
     let mut managers = managers::read(object).into_iter();
     let entry = managers.find(|(identity, _)| identity.manager == name);
     entry.map(|(_, entry)| entry.set).unwrap_or_default()
@@ -147,83 +147,83 @@ fn spec_fields(object: &Value) -> FieldSet {
 proptest! {
     #[test]
     fn applying_twice_changes_nothing(first in any_config(), second in any_config()) {
-        let live = applied(None, &first, "other");
-        let once = applied(Some(&live), &second, "me");
-        prop_assert_eq!(applied(Some(&once), &second, "me"), once);
+        let live = force_apply(None, &first, "other");
+        let once = force_apply(Some(&live), &second, "me");
+        prop_assert_eq!(force_apply(Some(&once), &second, "me"), once);
     }
 
     #[test]
-    fn what_is_applied_is_there_and_owned(first in any_config(), second in any_config()) {
-        let live = applied(None, &first, "other");
-        let live = applied(Some(&live), &second, "me");
+    fn applied_fields_are_present_and_owned(first in any_config(), second in any_config()) {
+        let live = force_apply(None, &first, "other");
+        let live = force_apply(Some(&live), &second, "me");
         let changes = compare(&second, &live, &schema().root);
         prop_assert!(changes.modified.is_empty(), "{:?}", changes.modified);
         prop_assert!(changes.removed.is_empty(), "{:?}", changes.removed);
-        prop_assert_eq!(set_of(&live, "me"), spec_fields(&second));
+        prop_assert_eq!(fields_owned_by(&live, "me"), spec_fields(&second));
     }
 
     #[test]
-    fn who_applies_nothing_any_more_leaves_only_what_others_own(
+    fn empty_apply_leaves_only_fields_of_other_managers(
         mine in any_config(),
         others in any_config(),
     ) {
-        let live = applied(None, &mine, "me");
-        let live = applied(Some(&live), &others, "other");
+        let live = force_apply(None, &mine, "me");
+        let live = force_apply(Some(&live), &others, "other");
         let nothing = json!({"apiVersion": "example.com/v1", "kind": "Thing", "metadata": {"name": "x"}});
-        let live = applied(Some(&live), &nothing, "me");
-        prop_assert_eq!(settled(&live), settled(&others));
-        prop_assert_eq!(set_of(&live, "me"), FieldSet::default());
+        let live = force_apply(Some(&live), &nothing, "me");
+        prop_assert_eq!(normalized(&live), normalized(&others));
+        prop_assert_eq!(fields_owned_by(&live, "me"), FieldSet::default());
     }
 
     #[test]
     fn configurations_without_a_common_field_may_come_in_any_order(
-        a in config(&["a", "b"], true),
-        b in config(&["c", "d"], false),
+        a in config_with_names(&["a", "b"], true),
+        b in config_with_names(&["c", "d"], false),
     ) {
         let apply = |live: Option<&Value>, config: &Value, name: &str| {
             apply(live, config, &manager(name), false, &schema())
         };
         let ab = apply(Some(&apply(None, &a, "a").unwrap()), &b, "b").unwrap();
         let ba = apply(Some(&apply(None, &b, "b").unwrap()), &a, "a").unwrap();
-        prop_assert_eq!(settled(&ab), settled(&ba));
+        prop_assert_eq!(normalized(&ab), normalized(&ba));
         prop_assert_eq!(managers::read(&ab), managers::read(&ba));
     }
 
     #[test]
-    fn a_conflict_is_a_field_of_another_value(a in any_config(), b in any_config()) {
-        let live = applied(None, &a, "a");
+    fn conflicts_occur_only_when_an_owned_field_changes(a in any_config(), b in any_config()) {
+        let live = force_apply(None, &a, "a");
         let answer = apply(Some(&live), &b, &manager("b"), false, &schema());
-        let disputed = compare(&live, &applied(Some(&live), &b, "b"), &schema().root).modified;
-        let owned = set_of(&live, "a").intersection(&disputed);
+        let disputed = compare(&live, &force_apply(Some(&live), &b, "b"), &schema().root).modified;
+        let owned = fields_owned_by(&live, "a").intersection(&disputed);
         prop_assert_eq!(answer.is_ok(), owned.is_empty());
     }
 
     #[test]
-    fn an_update_owns_what_it_changes_and_nobody_owns_what_is_gone(
+    fn update_owns_changed_fields_and_releases_removed_ones(
         old in any_config(),
         new in any_config(),
     ) {
-        let live = applied(None, &old, "applier");
+        let live = force_apply(None, &old, "applier");
         // Ownership is not tracked for an object that has no managers.
-        prop_assume!(!set_of(&live, "applier").is_empty());
+        prop_assume!(!fields_owned_by(&live, "applier").is_empty());
         let mut changed = new.clone();
         changed["metadata"]["managedFields"] = live["metadata"]["managedFields"].clone();
         let after = track_update(Some(&live), &changed, &manager("updater"), &schema());
         let change = compare(&old, &new, &schema().root);
-        prop_assert_eq!(set_of(&after, "updater"), change.changed());
-        let applier = set_of(&after, "applier");
+        prop_assert_eq!(fields_owned_by(&after, "updater"), change.changed());
+        let applier = fields_owned_by(&after, "applier");
         prop_assert!(applier.intersection(&change.changed().union(&change.removed)).is_empty());
-        let kept = set_of(&live, "applier").difference(&change.changed());
+        let kept = fields_owned_by(&live, "applier").difference(&change.changed());
         prop_assert_eq!(applier, kept.difference(&change.removed));
     }
 
     #[test]
-    fn written_sets_read_back(set in field_set()) {
+    fn field_set_encoding_round_trips(set in any_field_set()) {
         prop_assert_eq!(fields_v1::decode(&fields_v1::encode(&set)), Some(set));
     }
 
     #[test]
-    fn sets_obey_the_algebra_of_sets(a in field_set(), b in field_set()) {
+    fn sets_obey_the_algebra_of_sets(a in any_field_set(), b in any_field_set()) {
         let both = a.intersection(&b);
         prop_assert_eq!(&both, &b.intersection(&a));
         prop_assert_eq!(a.union(&b), b.union(&a));
@@ -233,20 +233,20 @@ proptest! {
     }
 }
 
-fn element() -> impl Strategy<Value = PathElement> {
+fn any_path_element() -> impl Strategy<Value = PathElement> {
     let name = select(vec!["a", "b", "c.d", "é"]);
     prop_oneof![
         name.clone().prop_map(|name| PathElement::Field(name.to_owned())),
         (name, 0..3_i64).prop_map(|(name, port)| PathElement::Key(vec![
-            ("name".to_owned(), Scalar(name.into())),
-            ("port".to_owned(), Scalar(port.into())),
+            ("name".to_owned(), KeyValue(name.into())),
+            ("port".to_owned(), KeyValue(port.into())),
         ])),
-        (0..3_i64).prop_map(|value| PathElement::Value(Scalar(value.into()))),
+        (0..3_i64).prop_map(|value| PathElement::Value(KeyValue(value.into()))),
     ]
 }
 
-fn field_set() -> impl Strategy<Value = FieldSet> {
-    vec(vec(element(), 1..4), 0..6).prop_map(|paths| {
+fn any_field_set() -> impl Strategy<Value = FieldSet> {
+    vec(vec(any_path_element(), 1..4), 0..6).prop_map(|paths| {
         let mut set = FieldSet::default();
         for path in paths {
             set.insert(&path);

@@ -19,14 +19,14 @@ pub(super) enum Operation {
 /// The key that identifies a field manager. `api_version` is empty for appliers, because an applier remains the same
 /// manager across API versions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Identity {
+pub(super) struct ManagerId {
     pub(super) manager: String,
     pub(super) operation: Operation,
     pub(super) api_version: String,
     pub(super) subresource: String,
 }
 
-impl Identity {
+impl ManagerId {
     pub(super) fn new(manager: &Manager, operation: Operation) -> Self {
         let name = if manager.name.is_empty() { "unknown" } else { &manager.name };
         Self {
@@ -43,7 +43,7 @@ impl Identity {
 
 /// The fields that one manager owns, with the API version and time of its last change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Entry {
+pub(super) struct ManagedFieldsEntry {
     pub(super) set: FieldSet,
     pub(super) api_version: String,
     /// The time of the manager's last change. `None` if it only shares fields and never changed a value.
@@ -51,16 +51,16 @@ pub(super) struct Entry {
 }
 
 /// The decoded `managedFields` of an object.
-pub(super) type Managers = BTreeMap<Identity, Entry>;
+pub(super) type ManagedFields = BTreeMap<ManagerId, ManagedFieldsEntry>;
 
 /// Decodes an object's `managedFields`. Returns no managers if the field is missing or malformed.
-pub(super) fn read(object: &Value) -> Managers {
+pub(super) fn read(object: &Value) -> ManagedFields {
     let entries = object.pointer("/metadata/managedFields");
     entries.and_then(decode).unwrap_or_default()
 }
 
 /// Whether the client requests a reset of `managedFields` by sending `[]` or `[{}]`.
-pub(super) fn asks_for_reset(object: &Value) -> bool {
+pub(super) fn requests_reset(object: &Value) -> bool {
     match object.pointer("/metadata/managedFields") {
         Some(Value::Array(entries)) => {
             entries.is_empty() || entries.as_slice() == [Value::Object(Map::new())]
@@ -70,12 +70,12 @@ pub(super) fn asks_for_reset(object: &Value) -> bool {
 }
 
 /// Sets an object's `managedFields`, or removes the field if there are no managers.
-pub(super) fn write(object: &mut Value, managers: &Managers) {
-    write_all(object, managers.iter().collect());
+pub(super) fn write(object: &mut Value, managers: &ManagedFields) {
+    write_entries(object, managers.iter().collect());
 }
 
 /// Sets an object's `managedFields` from a list that may hold several entries per manager.
-pub(super) fn write_all(object: &mut Value, entries: Vec<(&Identity, &Entry)>) {
+pub(super) fn write_entries(object: &mut Value, entries: Vec<(&ManagerId, &ManagedFieldsEntry)>) {
     let Some(object) = object.as_object_mut() else {
         return;
     };
@@ -91,11 +91,11 @@ pub(super) fn write_all(object: &mut Value, entries: Vec<(&Identity, &Entry)>) {
     }
 }
 
-fn decode(entries: &Value) -> Option<Managers> {
+fn decode(entries: &Value) -> Option<ManagedFields> {
     entries.as_array()?.iter().map(decode_entry).collect()
 }
 
-fn decode_entry(entry: &Value) -> Option<(Identity, Entry)> {
+fn decode_entry(entry: &Value) -> Option<(ManagerId, ManagedFieldsEntry)> {
     let text = |name| entry.get(name).and_then(Value::as_str).unwrap_or_default();
     let operation = match text("operation") {
         "Apply" => Operation::Apply,
@@ -109,7 +109,7 @@ fn decode_entry(entry: &Value) -> Option<(Identity, Entry)> {
     let mut set =
         entry.get("fieldsV1").map_or_else(|| Some(FieldSet::default()), fields_v1::decode)?;
     set.member = false;
-    let identity = Identity {
+    let identity = ManagerId {
         manager: text("manager").to_owned(),
         operation,
         api_version: match operation {
@@ -119,10 +119,10 @@ fn decode_entry(entry: &Value) -> Option<(Identity, Entry)> {
         subresource: text("subresource").to_owned(),
     };
     let time = text("time").parse().ok();
-    Some((identity, Entry { set, api_version, time }))
+    Some((identity, ManagedFieldsEntry { set, api_version, time }))
 }
 
-fn encode(mut entries: Vec<(&Identity, &Entry)>) -> Value {
+fn encode(mut entries: Vec<(&ManagerId, &ManagedFieldsEntry)>) -> Value {
     entries.sort_by_key(|(identity, entry)| {
         (
             identity.operation,
@@ -136,7 +136,7 @@ fn encode(mut entries: Vec<(&Identity, &Entry)>) -> Value {
     Value::Array(entries.collect())
 }
 
-fn encode_entry(identity: &Identity, entry: &Entry) -> Value {
+fn encode_entry(identity: &ManagerId, entry: &ManagedFieldsEntry) -> Value {
     let operation = match identity.operation {
         Operation::Apply => "Apply",
         Operation::Update => "Update",
@@ -146,7 +146,7 @@ fn encode_entry(identity: &Identity, entry: &Entry) -> Value {
     encoded.insert("operation".to_owned(), operation.into());
     encoded.insert("apiVersion".to_owned(), entry.api_version.as_str().into());
     if let Some(time) = entry.time {
-        encoded.insert("time".to_owned(), print_time(time).into());
+        encoded.insert("time".to_owned(), format_time(time).into());
     }
     encoded.insert("fieldsType".to_owned(), "FieldsV1".into());
     encoded.insert("fieldsV1".to_owned(), fields_v1::encode(&entry.set));
@@ -157,6 +157,6 @@ fn encode_entry(identity: &Identity, entry: &Entry) -> Value {
 }
 
 /// Formats a time as RFC 3339 in whole UTC seconds, like all metadata timestamps.
-pub(super) fn print_time(time: Timestamp) -> String {
+pub(super) fn format_time(time: Timestamp) -> String {
     time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }

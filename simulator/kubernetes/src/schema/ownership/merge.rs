@@ -6,26 +6,26 @@
 use serde_json::{Map, Value};
 
 use super::{
-    items::{Walk, items, walk},
+    items::{TraversalKind, identify_items, traversal_kind},
     path::PathElement,
 };
-use crate::schema::types::Node;
+use crate::schema::types::TypeNode;
 
 /// Returns `live` with `applied` merged into it.
-pub(super) fn merge(live: &Value, applied: &Value, node: &Node) -> Value {
-    visit(Some(live), Some(applied), node).unwrap_or(Value::Null)
+pub(super) fn merge(live: &Value, applied: &Value, node: &TypeNode) -> Value {
+    merge_value(Some(live), Some(applied), node).unwrap_or(Value::Null)
 }
 
-fn visit(live: Option<&Value>, applied: Option<&Value>, node: &Node) -> Option<Value> {
-    let how = walk(node, applied.or(live));
+fn merge_value(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -> Option<Value> {
+    let how = traversal_kind(node, applied.or(live));
     match how {
-        Walk::Map => fields(live, applied, node),
-        Walk::List => list(live, applied, node),
-        Walk::Leaf => applied.or(live).cloned(),
+        TraversalKind::Map => merge_maps(live, applied, node),
+        TraversalKind::List => merge_lists(live, applied, node),
+        TraversalKind::Leaf => applied.or(live).cloned(),
     }
 }
 
-fn fields(live: Option<&Value>, applied: Option<&Value>, node: &Node) -> Option<Value> {
+fn merge_maps(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -> Option<Value> {
     let none = Map::new();
     let old = live.and_then(Value::as_object).unwrap_or(&none);
     let new = applied.and_then(Value::as_object).unwrap_or(&none);
@@ -38,7 +38,7 @@ fn fields(live: Option<&Value>, applied: Option<&Value>, node: &Node) -> Option<
         .chain(only_new)
         .filter_map(|name| {
             let merged = match node.field(name) {
-                Some(below) => visit(old.get(name), new.get(name), below),
+                Some(below) => merge_value(old.get(name), new.get(name), below),
                 None => new.get(name).or(old.get(name)).cloned(),
             };
             Some((name.clone(), merged?))
@@ -47,24 +47,29 @@ fn fields(live: Option<&Value>, applied: Option<&Value>, node: &Node) -> Option<
     Some(Value::Object(merged))
 }
 
-fn list(live: Option<&Value>, applied: Option<&Value>, node: &Node) -> Option<Value> {
-    let old = items(node, live).unwrap_or_default();
-    let new = items(node, applied).unwrap_or_default();
+fn merge_lists(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -> Option<Value> {
+    let old = identify_items(node, live).unwrap_or_default();
+    let new = identify_items(node, applied).unwrap_or_default();
     if old.is_empty() && new.is_empty() {
         return applied.or(live).cloned();
     }
-    let merged: Vec<Value> = order(&old, &new)
+    let merged: Vec<Value> = merged_order(&old, &new)
         .into_iter()
         .filter_map(|slot| match slot {
-            Slot::Live(i) => visit(Some(old[i].1), None, node.item()),
-            Slot::Applied(i) => visit(unique(&old, &new[i].0), Some(new[i].1), node.item()),
+            ItemSource::Live(i) => merge_value(Some(old[i].1), None, node.item()),
+            ItemSource::Applied(i) => {
+                merge_value(find_unique_item(&old, &new[i].0), Some(new[i].1), node.item())
+            }
         })
         .collect();
     Some(Value::Array(merged))
 }
 
 /// Returns the live item identified by `element`, or `None` if it is missing or duplicated.
-fn unique<'a>(items: &[(PathElement, &'a Value)], element: &PathElement) -> Option<&'a Value> {
+fn find_unique_item<'a>(
+    items: &[(PathElement, &'a Value)],
+    element: &PathElement,
+) -> Option<&'a Value> {
     let mut twins = items.iter().filter(|(other, _)| other == element);
     match (twins.next(), twins.next()) {
         (Some((_, item)), None) => Some(item),
@@ -73,19 +78,19 @@ fn unique<'a>(items: &[(PathElement, &'a Value)], element: &PathElement) -> Opti
 }
 
 /// The source list and index of an item in the merged list.
-enum Slot {
+enum ItemSource {
     Live(usize),
     Applied(usize),
 }
 
-fn has(items: &[(PathElement, &Value)], element: &PathElement) -> bool {
+fn contains_element(items: &[(PathElement, &Value)], element: &PathElement) -> bool {
     items.iter().any(|(other, _)| other == element)
 }
 
 /// Computes the order of a merged list. Items only in the live list keep their position before the next shared item;
 /// shared items follow the configuration's order.
-fn order(old: &[(PathElement, &Value)], new: &[(PathElement, &Value)]) -> Vec<Slot> {
-    let mut shared = new.iter().map(|(e, _)| e).filter(|e| has(old, e));
+fn merged_order(old: &[(PathElement, &Value)], new: &[(PathElement, &Value)]) -> Vec<ItemSource> {
+    let mut shared = new.iter().map(|(e, _)| e).filter(|e| contains_element(old, e));
     let mut next_shared = shared.next();
     let mut slots = Vec::with_capacity(old.len() + new.len());
     let (mut i, mut j) = (0, 0);
@@ -93,12 +98,12 @@ fn order(old: &[(PathElement, &Value)], new: &[(PathElement, &Value)]) -> Vec<Sl
         if i < old.len() && j < new.len() {
             let element = &old[i].0;
             if *element == new[j].0 {
-                slots.push(Slot::Applied(j));
+                slots.push(ItemSource::Applied(j));
                 (i, j) = (i + 1, j + 1);
                 next_shared = shared.next();
                 continue;
             }
-            if has(new, element) && next_shared.is_some_and(|next| next != element) {
+            if contains_element(new, element) && next_shared.is_some_and(|next| next != element) {
                 // Skip a shared item that comes later in the configuration.
                 i += 1;
                 continue;
@@ -106,17 +111,17 @@ fn order(old: &[(PathElement, &Value)], new: &[(PathElement, &Value)]) -> Vec<Sl
         }
         if i < old.len() {
             let element = &old[i].0;
-            if !has(new, element) {
-                slots.push(Slot::Live(i));
+            if !contains_element(new, element) {
+                slots.push(ItemSource::Live(i));
                 i += 1;
                 continue;
             }
-            if has(&new[..j], element) {
+            if contains_element(&new[..j], element) {
                 i += 1;
             }
         }
         if j < new.len() {
-            slots.push(Slot::Applied(j));
+            slots.push(ItemSource::Applied(j));
             if next_shared == Some(&new[j].0) {
                 next_shared = shared.next();
             }

@@ -35,7 +35,7 @@ pub use scale::ScaleOwners;
 
 use self::{
     field_set::FieldSet,
-    managers::{Entry, Identity, Managers, Operation},
+    managers::{ManagedFields, ManagedFieldsEntry, ManagerId, Operation},
 };
 use super::types::TypeSchema;
 
@@ -70,10 +70,10 @@ pub fn apply(
     if applied.pointer("/metadata/managedFields").is_some_and(|fields| !fields.is_null()) {
         return Err(ApplyError::ManagedFields);
     }
-    fits::fits(applied, &schema.root).map_err(ApplyError::Type)?;
+    fits::check_types(applied, &schema.root).map_err(ApplyError::Type)?;
     let empty = empty_object(schema, applied);
     let ignored = ignored_fields(manager, schema);
-    let me = Identity::new(manager, Operation::Apply);
+    let me = ManagerId::new(manager, Operation::Apply);
     let mut managers = live.map(managers::read).unwrap_or_default();
     if let (Some(live), true) = (live, managers.is_empty()) {
         managers = owners_before_first_apply(&empty, live, manager, schema);
@@ -82,7 +82,7 @@ pub fn apply(
 
     let previous = managers.remove(&me);
     let set = owned_fields::owned_fields(applied, &schema.root).recursive_difference(&ignored);
-    let mine = Entry {
+    let mine = ManagedFieldsEntry {
         set,
         api_version: manager.api_version.clone(),
         time: previous.as_ref().and_then(|entry| entry.time),
@@ -93,9 +93,10 @@ pub fn apply(
     let mut result = prune::prune(&merged, &previous, &me, &managers, &schema.root);
 
     let comparison = compare::compare(live, &result, &schema.root).without(&ignored);
-    update::take_over(&mut managers, &me, &comparison, force).map_err(ApplyError::Conflicts)?;
+    update::take_ownership(&mut managers, &me, &comparison, force)
+        .map_err(ApplyError::Conflicts)?;
     strip_metadata(&mut managers, &me);
-    if !compare::same(live, &result)
+    if !compare::json_equal(live, &result)
         && let Some(mine) = managers.get_mut(&me)
     {
         mine.time = Some(manager.time);
@@ -115,14 +116,14 @@ pub fn track_update(
 ) -> Value {
     let mut managers = managers_for_update(old, new, manager);
     let mut result = new.clone();
-    managers::write(&mut result, &Managers::new());
+    managers::write(&mut result, &ManagedFields::new());
     if managers.is_empty() && old.is_some() {
         // The object has no ownership data; starting now would attribute everything to this manager.
         return result;
     }
     let empty = empty_object(schema, new);
     let old = old.unwrap_or(&empty);
-    update::update(&mut managers, old, &result, manager, schema);
+    update::record_update(&mut managers, old, &result, manager, schema);
     update::cap_updaters(&mut managers);
     managers::write(&mut result, &managers);
     result
@@ -130,8 +131,8 @@ pub fn track_update(
 
 /// Resets the `managedFields` timestamps in `new` to those of `live` if nothing else differs, so that the write can be
 /// skipped as a no-op.
-pub fn restore_times(live: &Value, new: &mut Value) {
-    if !compare::same_content(live, new) {
+pub fn restore_times_if_unchanged(live: &Value, new: &mut Value) {
+    if !compare::equal_except_metadata(live, new) {
         // Fast path: most writes change the content, so the managers need not be decoded.
         return;
     }
@@ -143,27 +144,27 @@ pub fn restore_times(live: &Value, new: &mut Value) {
     }
     let mut candidate = new.clone();
     managers::write(&mut candidate, &timeless);
-    if compare::same(live, &candidate) {
+    if compare::json_equal(live, &candidate) {
         *new = candidate;
     }
 }
 
 /// Whether `manager` owns the field at `path`, for example `["spec", "replicas"]`.
 #[must_use]
-pub fn owns(object: &Value, manager: &str, path: &[&str]) -> bool {
+pub fn owns_field(object: &Value, manager: &str, path: &[&str]) -> bool {
     managers::read(object).iter().any(|(identity, entry)| {
-        identity.manager == manager && entry.set.contains(&path::Path::of(path).0)
+        identity.manager == manager && entry.set.contains(&path::Path::from_fields(path).0)
     })
 }
 
 /// Returns the initial managers for an update: those the client sent, otherwise the live ones.
-fn managers_for_update(old: Option<&Value>, new: &Value, manager: &Manager) -> Managers {
+fn managers_for_update(old: Option<&Value>, new: &Value, manager: &Manager) -> ManagedFields {
     let live = || old.map(managers::read).unwrap_or_default();
     if !manager.subresource.is_empty() {
         return live();
     }
-    if managers::asks_for_reset(new) {
-        return Managers::new();
+    if managers::requests_reset(new) {
+        return ManagedFields::new();
     }
     let sent = managers::read(new);
     if sent.is_empty() { live() } else { sent }
@@ -175,10 +176,10 @@ fn owners_before_first_apply(
     live: &Value,
     manager: &Manager,
     schema: &TypeSchema,
-) -> Managers {
+) -> ManagedFields {
     let past = Manager { name: "before-first-apply".to_owned(), ..manager.clone() };
-    let mut managers = Managers::new();
-    update::update(&mut managers, empty, live, &past, schema);
+    let mut managers = ManagedFields::new();
+    update::record_update(&mut managers, empty, live, &past, schema);
     managers
 }
 
@@ -202,7 +203,7 @@ fn ignored_fields(manager: &Manager, schema: &TypeSchema) -> FieldSet {
 }
 
 /// Removes identity fields and server-set metadata from a manager's entry; no manager owns them.
-fn strip_metadata(managers: &mut Managers, who: &Identity) {
+fn strip_metadata(managers: &mut ManagedFields, who: &ManagerId) {
     let Some(entry) = managers.get_mut(who) else {
         return;
     };
@@ -219,7 +220,7 @@ fn strip_metadata(managers: &mut Managers, who: &Identity) {
     ];
     let mut stripped = FieldSet::from_paths([&["apiVersion"][..], &["kind"], &["metadata"]]);
     for field in metadata {
-        stripped.insert(&path::Path::of(&["metadata", field]).0);
+        stripped.insert(&path::Path::from_fields(&["metadata", field]).0);
     }
     entry.set = entry.set.difference(&stripped);
     if entry.set.is_empty() {

@@ -12,19 +12,19 @@ pub(super) enum PathElement {
     /// Selects a field of a map.
     Field(String),
     /// Selects an item of a keyed list by its key fields, sorted by name.
-    Key(Vec<(String, Scalar)>),
+    Key(Vec<(String, KeyValue)>),
     /// Selects an item of a set by its value.
-    Value(Scalar),
+    Value(KeyValue),
     /// Selects a list item by index. API servers do not write this form, but old entries may contain it.
     Index(i64),
 }
 
 /// A totally ordered JSON value that identifies a list item.
 #[derive(Clone, Debug)]
-pub(super) struct Scalar(pub(super) Value);
+pub(super) struct KeyValue(pub(super) Value);
 
-impl Scalar {
-    fn rank(&self) -> u8 {
+impl KeyValue {
+    fn type_rank(&self) -> u8 {
         match &self.0 {
             Value::Number(_) => 0,
             Value::String(_) => 1,
@@ -36,7 +36,7 @@ impl Scalar {
     }
 }
 
-impl Ord for Scalar {
+impl Ord for KeyValue {
     fn cmp(&self, other: &Self) -> Ordering {
         match (&self.0, &other.0) {
             (Value::Number(a), Value::Number(b)) => match (a.as_i64(), b.as_i64()) {
@@ -45,26 +45,27 @@ impl Ord for Scalar {
             },
             (Value::String(a), Value::String(b)) => a.cmp(b),
             (Value::Bool(a), Value::Bool(b)) => a.cmp(b),
-            (a, b) => {
-                self.rank().cmp(&other.rank()).then_with(|| a.to_string().cmp(&b.to_string()))
-            }
+            (a, b) => self
+                .type_rank()
+                .cmp(&other.type_rank())
+                .then_with(|| a.to_string().cmp(&b.to_string())),
         }
     }
 }
 
-impl PartialOrd for Scalar {
+impl PartialOrd for KeyValue {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Scalar {
+impl PartialEq for KeyValue {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other) == Ordering::Equal
     }
 }
 
-impl Eq for Scalar {}
+impl Eq for KeyValue {}
 
 impl fmt::Display for PathElement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -72,13 +73,13 @@ impl fmt::Display for PathElement {
             Self::Field(name) => write!(f, ".{name}"),
             Self::Key(fields) => {
                 f.write_str("[")?;
-                for (i, (name, Scalar(value))) in fields.iter().enumerate() {
+                for (i, (name, KeyValue(value))) in fields.iter().enumerate() {
                     let comma = if i == 0 { "" } else { "," };
                     write!(f, "{comma}{name}={value}")?;
                 }
                 f.write_str("]")
             }
-            Self::Value(Scalar(value)) => write!(f, "[={value}]"),
+            Self::Value(KeyValue(value)) => write!(f, "[={value}]"),
             Self::Index(index) => write!(f, "[{index}]"),
         }
     }
@@ -96,7 +97,7 @@ impl fmt::Display for Path {
 
 impl Path {
     /// Creates a path from a sequence of field names.
-    pub(super) fn of(fields: &[&str]) -> Self {
+    pub(super) fn from_fields(fields: &[&str]) -> Self {
         let field = |name: &&str| PathElement::Field((*name).to_owned());
         Self(fields.iter().map(field).collect())
     }

@@ -6,20 +6,20 @@ use serde_json::Value;
 
 use super::{
     field_set::FieldSet,
-    managers::{Identity, Managers},
+    managers::{ManagedFields, ManagerId},
     owned_fields::owned_fields,
     remove::remove,
 };
-use crate::schema::types::Node;
+use crate::schema::types::TypeNode;
 
 /// Returns `merged` without the fields that manager `who` last applied (`previous`) and that no entry in `managers`
 /// still owns.
 pub(super) fn prune(
     merged: &Value,
     previous: &FieldSet,
-    who: &Identity,
-    managers: &Managers,
-    node: &Node,
+    who: &ManagerId,
+    managers: &ManagedFields,
+    node: &TypeNode,
 ) -> Value {
     let still_applied = managers.get(who).map_or_else(FieldSet::default, |me| me.set.clone());
     if previous.difference(&still_applied).is_empty() {

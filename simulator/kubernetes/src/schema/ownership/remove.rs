@@ -6,23 +6,23 @@ use serde_json::{Map, Value};
 
 use super::{
     field_set::FieldSet,
-    items::{Walk, items, walk},
+    items::{TraversalKind, identify_items, traversal_kind},
     path::PathElement,
 };
-use crate::schema::types::Node;
+use crate::schema::types::TypeNode;
 
 /// Returns `value` without the fields in `gone`.
-pub(super) fn remove(value: &Value, gone: &FieldSet, node: &Node) -> Value {
-    match walk(node, Some(value)) {
-        Walk::Map => remove_fields(value, gone, node),
-        Walk::List => remove_items(value, gone, node),
+pub(super) fn remove(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
+    match traversal_kind(node, Some(value)) {
+        TraversalKind::Map => remove_fields(value, gone, node),
+        TraversalKind::List => remove_items(value, gone, node),
         // Removing part of an atomic value removes all of it. Scalars have no parts.
-        Walk::Leaf if value.is_object() || value.is_array() => Value::Null,
-        Walk::Leaf => value.clone(),
+        TraversalKind::Leaf if value.is_object() || value.is_array() => Value::Null,
+        TraversalKind::Leaf => value.clone(),
     }
 }
 
-fn remove_fields(value: &Value, gone: &FieldSet, node: &Node) -> Value {
+fn remove_fields(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
     let mut kept = Map::new();
     for (name, value) in value.as_object().into_iter().flatten() {
         match gone.children.get(&PathElement::Field(name.clone())) {
@@ -40,8 +40,8 @@ fn remove_fields(value: &Value, gone: &FieldSet, node: &Node) -> Value {
     Value::Object(kept)
 }
 
-fn remove_items(value: &Value, gone: &FieldSet, node: &Node) -> Value {
-    let Ok(items) = items(node, Some(value)) else {
+fn remove_items(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
+    let Ok(items) = identify_items(node, Some(value)) else {
         return value.clone();
     };
     let kept: Vec<Value> = items

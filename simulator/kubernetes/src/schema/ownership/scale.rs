@@ -10,46 +10,46 @@ use serde_json::Value;
 
 use super::{
     field_set::FieldSet,
-    managers::{self, Entry, Identity, Managers, Operation},
+    managers::{self, ManagedFields, ManagedFieldsEntry, ManagerId, Operation},
     path::Path,
 };
 
-const SCALE: &str = "autoscaling/v1";
-const REPLICAS: &[&str] = &["spec", "replicas"];
+const SCALE_API_VERSION: &str = "autoscaling/v1";
+const SCALE_REPLICAS_PATH: &[&str] = &["spec", "replicas"];
 
 /// The field managers of an object that is being written through its `Scale` subresource.
 pub struct ScaleOwners<'a> {
-    known: Managers,
+    known: ManagedFields,
     replicas: &'a [&'a str],
 }
 
 impl<'a> ScaleOwners<'a> {
     /// Reads the managers of `object`, whose replicas field is at the path `replicas`.
     #[must_use]
-    pub fn of(object: &Value, replicas: &'a [&'a str]) -> Self {
+    pub fn from_object(object: &Value, replicas: &'a [&'a str]) -> Self {
         let known = managers::read(object);
         Self { known, replicas }
     }
 
     /// Returns `scale` with `managedFields` listing the owners of the replicas field.
     #[must_use]
-    pub fn in_scale(&self, mut scale: Value) -> Value {
-        let path = Path::of(self.replicas);
+    pub fn copy_to_scale(&self, mut scale: Value) -> Value {
+        let path = Path::from_fields(self.replicas);
         let owners = self.known.iter().filter(|(_, it)| it.set.contains(&path.0));
-        let in_scale = |(identity, entry): (&Identity, &Entry)| {
-            let entry = Entry {
-                set: FieldSet::from_paths([REPLICAS]),
-                api_version: SCALE.to_owned(),
+        let in_scale = |(identity, entry): (&ManagerId, &ManagedFieldsEntry)| {
+            let entry = ManagedFieldsEntry {
+                set: FieldSet::from_paths([SCALE_REPLICAS_PATH]),
+                api_version: SCALE_API_VERSION.to_owned(),
                 time: entry.time,
             };
-            (of_version(identity.clone(), SCALE), entry)
+            (with_api_version(identity.clone(), SCALE_API_VERSION), entry)
         };
         managers::write(&mut scale, &owners.map(in_scale).collect());
         scale
     }
 
     /// Updates the `managedFields` of `object`, which has version `api_version`, from the written `scale`.
-    pub fn into_object(self, scale: &Value, api_version: &str, object: &mut Value) {
+    pub fn copy_to_object(self, scale: &Value, api_version: &str, object: &mut Value) {
         let owners = managers::read(scale);
         let replicas = FieldSet::from_paths([self.replicas]);
         let mut entries = Vec::new();
@@ -62,22 +62,25 @@ impl<'a> ScaleOwners<'a> {
                 entries.push((identity.clone(), entry));
             }
         }
-        let in_scale = Path::of(REPLICAS);
+        let in_scale = Path::from_fields(SCALE_REPLICAS_PATH);
         let new = owners.into_iter().filter(|(owner, entry)| {
             !self.known.contains_key(owner) && entry.set.contains(&in_scale.0)
         });
         for (owner, _) in new {
-            let entry =
-                Entry { set: replicas.clone(), api_version: api_version.to_owned(), time: None };
-            entries.push((of_version(owner, api_version), entry));
+            let entry = ManagedFieldsEntry {
+                set: replicas.clone(),
+                api_version: api_version.to_owned(),
+                time: None,
+            };
+            entries.push((with_api_version(owner, api_version), entry));
         }
-        managers::write_all(object, entries.iter().map(|(id, it)| (id, it)).collect());
+        managers::write_entries(object, entries.iter().map(|(id, it)| (id, it)).collect());
     }
 }
 
-fn of_version(identity: Identity, api_version: &str) -> Identity {
+fn with_api_version(identity: ManagerId, api_version: &str) -> ManagerId {
     match identity.operation {
         Operation::Apply => identity,
-        Operation::Update => Identity { api_version: api_version.to_owned(), ..identity },
+        Operation::Update => ManagerId { api_version: api_version.to_owned(), ..identity },
     }
 }

@@ -12,7 +12,7 @@ use super::{
     conflict::Conflict,
     field_set::FieldSet,
     ignored_fields,
-    managers::{Entry, Identity, Managers, Operation},
+    managers::{ManagedFields, ManagedFieldsEntry, ManagerId, Operation},
     strip_metadata,
 };
 use crate::schema::types::TypeSchema;
@@ -22,9 +22,9 @@ use crate::schema::types::TypeSchema;
 /// # Errors
 ///
 /// Unless `force` is set, returns the conflicts with other managers and changes nothing.
-pub(super) fn take_over(
-    managers: &mut Managers,
-    me: &Identity,
+pub(super) fn take_ownership(
+    managers: &mut ManagedFields,
+    me: &ManagerId,
     change: &Comparison,
     force: bool,
 ) -> Result<(), Vec<Conflict>> {
@@ -51,8 +51,8 @@ pub(super) fn take_over(
 }
 
 /// Records in `managers` that `manager` changed the object from `old` to `new`.
-pub(super) fn update(
-    managers: &mut Managers,
+pub(super) fn record_update(
+    managers: &mut ManagedFields,
     old: &Value,
     new: &Value,
     manager: &Manager,
@@ -63,17 +63,21 @@ pub(super) fn update(
     // Use a temporary identity, so that the operation takes fields from every existing entry, including this manager's.
     // It is merged into the manager's entry at the end.
     let operation =
-        Identity { manager: String::new(), ..Identity::new(manager, Operation::Update) };
+        ManagerId { manager: String::new(), ..ManagerId::new(manager, Operation::Update) };
     // Cannot fail, as it is forced.
-    let _ = take_over(managers, &operation, &change, true);
+    let _ = take_ownership(managers, &operation, &change, true);
     let set = change.changed().recursive_difference(&ignored);
-    let entry = Entry { set, api_version: manager.api_version.clone(), time: Some(manager.time) };
+    let entry = ManagedFieldsEntry {
+        set,
+        api_version: manager.api_version.clone(),
+        time: Some(manager.time),
+    };
     managers.insert(operation.clone(), entry);
     strip_metadata(managers, &operation);
     let Some(mut entry) = managers.remove(&operation).filter(|entry| !entry.set.is_empty()) else {
         return;
     };
-    let me = Identity::new(manager, Operation::Update);
+    let me = ManagerId::new(manager, Operation::Update);
     if let Some(previous) = managers.get(&me) {
         entry.set = entry.set.union(&previous.set);
     }
@@ -84,7 +88,7 @@ pub(super) fn update(
 const MAX_UPDATERS: usize = 10;
 
 /// Merges the oldest updaters beyond the cap into an entry named `ancient-changes`.
-pub(super) fn cap_updaters(managers: &mut Managers) {
+pub(super) fn cap_updaters(managers: &mut ManagedFields) {
     let mut updaters: Vec<_> = managers
         .iter()
         .filter(|(identity, _)| identity.operation == Operation::Update)
@@ -92,7 +96,7 @@ pub(super) fn cap_updaters(managers: &mut Managers) {
         .collect();
     updaters.sort();
     let mut excess = updaters.len().saturating_sub(MAX_UPDATERS);
-    let mut oldest: BTreeMap<String, Identity> = BTreeMap::new();
+    let mut oldest: BTreeMap<String, ManagerId> = BTreeMap::new();
     for (_, identity) in updaters {
         if excess == 0 {
             break;
@@ -101,7 +105,7 @@ pub(super) fn cap_updaters(managers: &mut Managers) {
             oldest.insert(identity.api_version.clone(), identity);
             continue;
         };
-        let bucket = Identity {
+        let bucket = ManagerId {
             manager: "ancient-changes".to_owned(),
             subresource: String::new(),
             ..identity.clone()
@@ -112,9 +116,10 @@ pub(super) fn cap_updaters(managers: &mut Managers) {
             managers.insert(bucket.clone(), entry);
         }
         if let Some(entry) = managers.remove(&identity) {
-            let ancient = managers
-                .entry(bucket)
-                .or_insert_with(|| Entry { set: FieldSet::default(), ..entry.clone() });
+            let ancient = managers.entry(bucket).or_insert_with(|| ManagedFieldsEntry {
+                set: FieldSet::default(),
+                ..entry.clone()
+            });
             ancient.set = ancient.set.union(&entry.set);
             ancient.time = entry.time;
         }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{PatchError, json_patch, merge_patch, strategic_merge_patch};
 use crate::schema::types::TypeSchema;
 
-fn value() -> impl Strategy<Value = Value> {
+fn any_value() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(json!(1)),
         Just(json!("x")),
@@ -19,33 +19,33 @@ fn value() -> impl Strategy<Value = Value> {
 }
 
 /// Generates a merge patch, in which nulls delete fields.
-fn patch() -> impl Strategy<Value = Value> {
+fn any_merge_patch() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![Just(json!(2)), Just(Value::Null), Just(json!(["y"]))];
     leaf.prop_recursive(3, 16, 3, |inner| {
         btree_map(select(vec!["a", "b", "c"]), inner, 0..3).prop_map(|map| json!(map))
     })
 }
 
-fn object(spec: Value) -> Value {
+fn object_with_spec(spec: Value) -> Value {
     json!({"spec": spec})
 }
 
 proptest! {
     #[test]
-    fn a_merge_patch_is_idempotent(live in value(), patch in patch()) {
+    fn a_merge_patch_is_idempotent(live in any_value(), patch in any_merge_patch()) {
         let once = merge_patch(&live, &patch);
         prop_assert_eq!(merge_patch(&once, &patch), once);
     }
 
     #[test]
-    fn an_empty_merge_patch_of_a_map_changes_nothing(live in value()) {
-        let live = object(live);
+    fn an_empty_merge_patch_of_a_map_changes_nothing(live in any_value()) {
+        let live = object_with_spec(live);
         prop_assert_eq!(merge_patch(&live, &json!({})), live);
     }
 
     #[test]
-    fn what_a_merge_patch_sets_is_there(live in value(), new in value()) {
-        let (live, new) = (object(live), object(new));
+    fn merge_patch_values_appear_in_the_result(live in any_value(), new in any_value()) {
+        let (live, new) = (object_with_spec(live), object_with_spec(new));
         let patched = merge_patch(&live, &new);
         prop_assert_eq!(merge_patch(&patched, &new), patched.clone());
         // Merging the result back onto the patch adds only the fields that the patch leaves alone.
@@ -54,17 +54,17 @@ proptest! {
 
     #[test]
     fn without_directives_and_keyed_lists_a_strategic_patch_is_a_merge_patch(
-        live in value(),
-        patch in patch(),
+        live in any_value(),
+        patch in any_merge_patch(),
     ) {
-        let (live, patch) = (object(live), object(patch));
+        let (live, patch) = (object_with_spec(live), object_with_spec(patch));
         let merged = strategic_merge_patch(&live, &patch, &TypeSchema::deduced());
         prop_assert_eq!(merged, Ok(merge_patch(&live, &patch)));
     }
 }
 
 #[test]
-fn a_failed_json_patch_says_only_that_it_failed() {
+fn a_failed_json_patch_returns_a_generic_error() {
     let live = json!({"a": 1});
     for patch in [
         json!([{"op": "test", "path": "/a", "value": 2}]),
@@ -79,7 +79,7 @@ fn a_failed_json_patch_says_only_that_it_failed() {
 }
 
 #[test]
-fn strategic_directives_do_what_they_say() {
+fn strategic_directives_are_applied() {
     let schema = TypeSchema::builtin("apps", "Deployment");
     let volumes = |volumes: Value| json!({"spec": {"template": {"spec": {"volumes": volumes}}}});
     let live = volumes(json!([{"name": "a", "emptyDir": {}}, {"name": "b", "emptyDir": {}}]));
@@ -113,7 +113,7 @@ fn strategic_directives_do_what_they_say() {
 }
 
 #[test]
-fn a_strategic_patch_leaves_no_directive_behind_in_what_is_new() {
+fn a_strategic_patch_strips_directives_from_new_fields() {
     let schema = TypeSchema::builtin("", "Pod");
     let patch = json!({"spec": {
         "containers": [{"name": "c", "$setElementOrder/env": [{"name": "E"}], "env": [{"name": "E"}]}],

@@ -26,7 +26,7 @@ pub enum PatchError {
 }
 
 /// The real API server's generic message for any failed JSON patch.
-const REJECTED: &str = "the server rejected our request due to an error in our request";
+const REJECTED_MESSAGE: &str = "the server rejected our request due to an error in our request";
 
 /// Applies a JSON patch.
 ///
@@ -39,21 +39,21 @@ pub fn json_patch(live: &Value, patch: &Value) -> Result<Value, PatchError> {
         return Err(PatchError::Malformed(why.to_owned()));
     }
     let patch: json_patch::Patch = serde_json::from_value(patch.clone())
-        .map_err(|_| PatchError::Unprocessable(REJECTED.to_owned()))?;
+        .map_err(|_| PatchError::Unprocessable(REJECTED_MESSAGE.to_owned()))?;
     let mut patched = live.clone();
     for operation in patch.0 {
-        let Some(operation) = as_in_go(&patched, operation) else {
+        let Some(operation) = treat_missing_as_null(&patched, operation) else {
             continue;
         };
         json_patch::patch(&mut patched, &[operation])
-            .map_err(|_| PatchError::Unprocessable(REJECTED.to_owned()))?;
+            .map_err(|_| PatchError::Unprocessable(REJECTED_MESSAGE.to_owned()))?;
     }
     Ok(patched)
 }
 
 /// Adapts an operation to the real API server, which treats a missing field as null for `copy`, `replace` and `test`
 /// (`partialDoc.get` in `evanphx/json-patch`). Returns `None` for a no-op.
-fn as_in_go(object: &Value, operation: PatchOperation) -> Option<PatchOperation> {
+fn treat_missing_as_null(object: &Value, operation: PatchOperation) -> Option<PatchOperation> {
     let is_missing = |path: &str| {
         let (parent, field) = path.rsplit_once('/').unwrap_or_default();
         let field = field.replace("~1", "/").replace("~0", "~");

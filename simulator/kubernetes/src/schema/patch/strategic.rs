@@ -12,13 +12,13 @@ use self::order::{check_order, reorder};
 use super::PatchError;
 use crate::schema::{
     go_format::go_format,
-    types::{Node, PatchStrategy, TypeSchema},
+    types::{PatchStrategy, TypeNode, TypeSchema},
 };
 
-const PATCH: &str = "$patch";
-const RETAIN_KEYS: &str = "$retainKeys";
-const SET_ORDER: &str = "$setElementOrder/";
-const DELETE_FROM: &str = "$deleteFromPrimitiveList/";
+const PATCH_DIRECTIVE: &str = "$patch";
+const RETAIN_KEYS_DIRECTIVE: &str = "$retainKeys";
+const SET_ORDER_PREFIX: &str = "$setElementOrder/";
+const DELETE_FROM_LIST_PREFIX: &str = "$deleteFromPrimitiveList/";
 
 /// Applies a strategic merge patch to an object of a built-in kind.
 ///
@@ -30,50 +30,50 @@ pub fn strategic_merge_patch(
     schema: &TypeSchema,
 ) -> Result<Value, PatchError> {
     let (Some(live), Some(patch)) = (live.as_object(), patch.as_object()) else {
-        return unmergeable("a strategic merge patch and its object must be maps");
+        return merge_error("a strategic merge patch and its object must be maps");
     };
     merge_map(live, patch, &schema.root, &schema.root.patch).map(Value::Object)
 }
 
-fn unmergeable<T>(why: impl Into<String>) -> Result<T, PatchError> {
+fn merge_error<T>(why: impl Into<String>) -> Result<T, PatchError> {
     Err(PatchError::Unmergeable(why.into()))
 }
 
-fn unknown_directive(directive: &str, patch: &Map<String, Value>) -> String {
+fn unknown_directive_message(directive: &str, patch: &Map<String, Value>) -> String {
     let patch = go_format(&Value::Object(patch.clone()));
     format!("unknown patch type: {directive} in map: {patch}")
 }
 
 /// Returns the `$patch` directive of a map, if it has one.
-fn directive(patch: &Map<String, Value>) -> Option<&Value> {
-    patch.get(PATCH)
+fn patch_directive(patch: &Map<String, Value>) -> Option<&Value> {
+    patch.get(PATCH_DIRECTIVE)
 }
 
 fn merge_map(
     live: &Map<String, Value>,
     patch: &Map<String, Value>,
-    node: &Node,
+    node: &TypeNode,
     strategy: &PatchStrategy,
 ) -> Result<Map<String, Value>, PatchError> {
-    match directive(patch).map(|directive| directive.as_str().unwrap_or_default()) {
+    match patch_directive(patch).map(|directive| directive.as_str().unwrap_or_default()) {
         None | Some("merge") => {}
         Some("replace") => return Ok(without_directives(patch)),
         Some("delete") => return Ok(Map::new()),
-        Some(other) => return unmergeable(unknown_directive(other, patch)),
+        Some(other) => return merge_error(unknown_directive_message(other, patch)),
     }
-    let mut merged = retained(live, patch, strategy)?;
+    let mut merged = apply_retain_keys(live, patch, strategy)?;
     for (name, value) in patch {
-        if name == PATCH || name == RETAIN_KEYS {
+        if name == PATCH_DIRECTIVE || name == RETAIN_KEYS_DIRECTIVE {
             continue;
         }
-        if let Some(field) = name.strip_prefix(DELETE_FROM) {
+        if let Some(field) = name.strip_prefix(DELETE_FROM_LIST_PREFIX) {
             delete_from_list(&mut merged, field, value);
-        } else if let Some(field) = name.strip_prefix(SET_ORDER) {
+        } else if let Some(field) = name.strip_prefix(SET_ORDER_PREFIX) {
             if !patch.contains_key(field) {
                 reorder_field(&mut merged, field, value, node);
             }
         } else {
-            let order = patch.get(&format!("{SET_ORDER}{name}"));
+            let order = patch.get(&format!("{SET_ORDER_PREFIX}{name}"));
             merge_field(&mut merged, name, value, order, node)?;
         }
     }
@@ -81,16 +81,16 @@ fn merge_map(
 }
 
 /// Returns the live fields that `$retainKeys` keeps. Fails if the patch sets an unlisted field.
-fn retained(
+fn apply_retain_keys(
     live: &Map<String, Value>,
     patch: &Map<String, Value>,
     strategy: &PatchStrategy,
 ) -> Result<Map<String, Value>, PatchError> {
-    let Some(keys) = patch.get(RETAIN_KEYS) else {
+    let Some(keys) = patch.get(RETAIN_KEYS_DIRECTIVE) else {
         return Ok(live.clone());
     };
     let Some(keys) = keys.as_array() else {
-        return unmergeable("invalid patch format of retain keys");
+        return merge_error("invalid patch format of retain keys");
     };
     if !strategy.retain_keys {
         return Ok(live.clone());
@@ -100,7 +100,7 @@ fn retained(
         !name.starts_with('$') && !value.is_null() && !listed(name)
     };
     if patch.iter().any(set) {
-        return unmergeable("patch fields not present in all retain keys");
+        return merge_error("patch fields not present in all retain keys");
     }
     let kept = live.iter().filter(|(name, _)| listed(name));
     Ok(kept.map(|(name, value)| (name.clone(), value.clone())).collect())
@@ -111,13 +111,13 @@ fn merge_field(
     name: &str,
     patch: &Value,
     order: Option<&Value>,
-    node: &Node,
+    node: &TypeNode,
 ) -> Result<(), PatchError> {
     if patch.is_null() {
         merged.remove(name);
         return Ok(());
     }
-    let open = Node::open();
+    let open = TypeNode::open();
     let below = node.field(name).unwrap_or(&open);
     let strategy = &below.patch;
     let value = match (merged.get(name), patch) {
@@ -128,7 +128,7 @@ fn merge_field(
             Value::Object(merge_map(live, patch, below, strategy)?)
         }
         (_, Value::Object(patch)) => {
-            if directive(patch) == Some(&Value::from("delete")) {
+            if patch_directive(patch) == Some(&Value::from("delete")) {
                 merged.remove(name);
                 return Ok(());
             }
@@ -148,7 +148,7 @@ fn merge_list(
     live: &[Value],
     patch: &[Value],
     order: Option<&Value>,
-    node: &Node,
+    node: &TypeNode,
 ) -> Result<Vec<Value>, PatchError> {
     if let (Some(order), Some(key)) = (order.and_then(Value::as_array), &node.patch.merge_key) {
         check_order(patch, order, key)?;
@@ -169,9 +169,9 @@ fn merge_items(
     patch: &[Value],
     order: Option<&Value>,
     key: &str,
-    node: &Node,
+    node: &TypeNode,
 ) -> Result<Vec<Value>, PatchError> {
-    let replaces = |item: &&Value| item.get(PATCH) == Some(&Value::from("replace"));
+    let replaces = |item: &&Value| item.get(PATCH_DIRECTIVE) == Some(&Value::from("replace"));
     if patch.iter().any(|item| replaces(&item)) {
         let kept = patch.iter().filter(|item| !replaces(item));
         return Ok(kept.cloned().collect());
@@ -179,14 +179,14 @@ fn merge_items(
     let mut merged = live.to_vec();
     for item in patch {
         let Some(fields) = item.as_object() else {
-            return unmergeable("expected a map in a list that is merged by key");
+            return merge_error("expected a map in a list that is merged by key");
         };
         let Some(value) = fields.get(key) else {
             let item = go_format(item);
-            return unmergeable(format!("map: {item} does not contain declared merge key: {key}"));
+            return merge_error(format!("map: {item} does not contain declared merge key: {key}"));
         };
         let position = merged.iter().position(|other| other.get(key) == Some(value));
-        match (directive(fields).and_then(Value::as_str), position) {
+        match (patch_directive(fields).and_then(Value::as_str), position) {
             (Some("delete"), _) => merged.retain(|other| other.get(key) != Some(value)),
             (None | Some("merge"), Some(at)) => {
                 let live = merged[at].as_object().cloned().unwrap_or_default();
@@ -198,18 +198,18 @@ fn merge_items(
                 let item = merge_map(&Map::new(), fields, node.item(), &strategy)?;
                 merged.push(Value::Object(item));
             }
-            (Some(other), _) => return unmergeable(unknown_directive(other, fields)),
+            (Some(other), _) => return merge_error(unknown_directive_message(other, fields)),
         }
     }
     let patch: Vec<Value> = patch
         .iter()
-        .filter(|item| item.get(PATCH) != Some(&Value::from("delete")))
+        .filter(|item| item.get(PATCH_DIRECTIVE) != Some(&Value::from("delete")))
         .cloned()
         .collect();
     Ok(reorder(merged, live, &patch, order, key))
 }
 
-fn reorder_field(merged: &mut Map<String, Value>, field: &str, order: &Value, node: &Node) {
+fn reorder_field(merged: &mut Map<String, Value>, field: &str, order: &Value, node: &TypeNode) {
     let key = node.field(field).and_then(|node| node.patch.merge_key.as_deref());
     if let (Some(Value::Array(items)), Some(key)) = (merged.get_mut(field), key) {
         let live = items.clone();

@@ -3,16 +3,20 @@
 
 use serde_json::Value;
 
-use super::schema::{List, Schema};
+use super::schema::{ListType, Schema};
 
 /// Returns the old value of the field `name`.
-pub(super) fn field<'a>(old: Option<&'a Value>, name: &str) -> Option<&'a Value> {
+pub(super) fn old_field<'a>(old: Option<&'a Value>, name: &str) -> Option<&'a Value> {
     old?.as_object()?.get(name)
 }
 
 /// Returns the old item that has the same key as `item`. Always `None` unless the list is keyed.
-pub(super) fn item<'a>(old: Option<&'a Value>, item: &Value, list: &Schema) -> Option<&'a Value> {
-    let List::Map(keys) = &list.list else {
+pub(super) fn old_item<'a>(
+    old: Option<&'a Value>,
+    item: &Value,
+    list: &Schema,
+) -> Option<&'a Value> {
+    let ListType::Map(keys) = &list.list else {
         return None;
     };
     let same = |other: &&Value| keys.iter().all(|key| other.get(key) == item.get(key));

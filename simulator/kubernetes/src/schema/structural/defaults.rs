@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::schema::Schema;
 
 /// Applies the schema's defaults to `value` recursively.
-pub(super) fn fill(value: &mut Value, schema: &Schema) {
+pub(super) fn apply_defaults(value: &mut Value, schema: &Schema) {
     match value {
         Value::Object(fields) => {
             for (name, property) in &schema.properties {
@@ -23,7 +23,7 @@ pub(super) fn fill(value: &mut Value, schema: &Schema) {
             for (name, value) in fields {
                 if let Some(below) = schema.field(name) {
                     replace_null(value, below);
-                    fill(value, below);
+                    apply_defaults(value, below);
                 }
             }
         }
@@ -31,7 +31,7 @@ pub(super) fn fill(value: &mut Value, schema: &Schema) {
             let Some(below) = &schema.items else { return };
             for item in items {
                 replace_null(item, below);
-                fill(item, below);
+                apply_defaults(item, below);
             }
         }
         _ => {}

@@ -41,7 +41,7 @@ impl ErrorKind {
         }
     }
 
-    fn title(self) -> &'static str {
+    fn message_prefix(self) -> &'static str {
         match self {
             Self::TypeInvalid | Self::Invalid => "Invalid value",
             Self::Required => "Required value",
@@ -86,7 +86,11 @@ impl FieldError {
     }
 
     /// Creates an `Invalid` error whose value is printed verbatim rather than as JSON.
-    pub(super) fn shown(path: &FieldPath, value: String, detail: impl Into<String>) -> Self {
+    pub(super) fn invalid_verbatim(
+        path: &FieldPath,
+        value: String,
+        detail: impl Into<String>,
+    ) -> Self {
         Self { value, ..Self::new(path, ErrorKind::Invalid, Value::Null, detail) }
     }
 
@@ -112,7 +116,7 @@ impl FieldError {
     /// Returns the error without its field path, as in the `message` of a `Status` cause.
     #[must_use]
     pub fn message(&self) -> String {
-        let mut message = self.kind.title().to_owned();
+        let mut message = self.kind.message_prefix().to_owned();
         if self.kind.shows_value() {
             message += &format!(": {}", self.value);
         }
@@ -154,7 +158,7 @@ impl FieldPath {
     }
 
     /// Returns the path as it appears inside validation messages, where the root is an empty string.
-    pub(super) fn name(&self) -> &str {
+    pub(super) fn as_str(&self) -> &str {
         &self.0
     }
 }

@@ -14,7 +14,7 @@ pub(super) struct Format {
 }
 
 #[rustfmt::skip]
-const CHECKED: &[Format] = &[
+const VALIDATED_FORMATS: &[Format] = &[
     Format {
         name: "date-time",
         check: is_date_time,
@@ -62,7 +62,7 @@ const CHECKED: &[Format] = &[
 ];
 
 /// Formats that a real API server validates but the simulator does not model.
-const NOT_MODELLED: &[&str] = &[
+const UNMODELLED_FORMATS: &[&str] = &[
     "bsonobjectid",
     "uri",
     "email",
@@ -84,11 +84,11 @@ const NOT_MODELLED: &[&str] = &[
 /// # Errors
 ///
 /// Fails if a real API server validates the format but the simulator does not model it.
-pub(super) fn find(name: &str) -> Result<Option<Format>, String> {
-    if NOT_MODELLED.contains(&name.replace('-', "").as_str()) {
+pub(super) fn find_format(name: &str) -> Result<Option<Format>, String> {
+    if UNMODELLED_FORMATS.contains(&name.replace('-', "").as_str()) {
         return Err(format!("the format {name:?}"));
     }
-    Ok(CHECKED.iter().find(|format| format.name == name).copied())
+    Ok(VALIDATED_FORMATS.iter().find(|format| format.name == name).copied())
 }
 
 impl Format {
@@ -120,7 +120,7 @@ fn is_duration(text: &str) -> bool {
         }
         let number = number.trim_start();
         let next = number.trim_start_matches(|c: char| c.is_alphabetic());
-        if !is_unit(&number[..number.len() - next.len()]) {
+        if !is_duration_unit(&number[..number.len() - next.len()]) {
             return false;
         }
         rest = next;
@@ -128,7 +128,7 @@ fn is_duration(text: &str) -> bool {
     !text.is_empty()
 }
 
-fn is_unit(unit: &str) -> bool {
+fn is_duration_unit(unit: &str) -> bool {
     let units = [
         "ns",
         "us",

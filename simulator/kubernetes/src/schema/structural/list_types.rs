@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use super::{
     field_error::{ErrorKind, FieldError, FieldPath},
-    schema::{List, Schema},
+    schema::{ListType, Schema},
 };
 
 /// Returns an error for each duplicate list item in `value`, recursively.
@@ -38,28 +38,28 @@ pub(super) fn validate(value: &Value, schema: &Schema, path: &FieldPath) -> Vec<
 
 fn validate_list(items: &[Value], schema: &Schema, path: &FieldPath) -> Vec<FieldError> {
     match &schema.list {
-        List::Atomic => Vec::new(),
-        List::Set => duplicates(items, path),
-        List::Map(keys) => {
+        ListType::Atomic => Vec::new(),
+        ListType::Set => duplicate_errors(items, path),
+        ListType::Map(keys) => {
             let odd = items.iter().position(|item| !item.is_object() && !item.is_null());
             if let Some(i) = odd {
                 let detail = "must be an object for an array of list-type map";
                 let value = items[i].clone();
                 return vec![FieldError::new(&path.index(i), ErrorKind::Invalid, value, detail)];
             }
-            let keys: Vec<Value> = items.iter().map(|item| key(item, keys)).collect();
-            duplicates(&keys, path)
+            let keys: Vec<Value> = items.iter().map(|item| item_key(item, keys)).collect();
+            duplicate_errors(&keys, path)
         }
     }
 }
 
 /// The key fields of an item, as an object.
-fn key(item: &Value, keys: &[String]) -> Value {
+fn item_key(item: &Value, keys: &[String]) -> Value {
     let fields = keys.iter().filter_map(|key| Some((key.clone(), item.get(key)?.clone())));
     Value::Object(fields.collect::<Map<_, _>>())
 }
 
-fn duplicates(values: &[Value], path: &FieldPath) -> Vec<FieldError> {
+fn duplicate_errors(values: &[Value], path: &FieldPath) -> Vec<FieldError> {
     let second = |i: usize| values[..i].iter().filter(|value| **value == values[i]).count() == 1;
     (0..values.len())
         .filter(|i| second(*i))

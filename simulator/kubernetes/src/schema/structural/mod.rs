@@ -36,14 +36,14 @@ impl StructuralSchema {
     ///
     /// Fails if a real API server would reject the schema, or if it uses a feature that is not modelled.
     pub fn from_crd(open_api_v3_schema: &Value) -> Result<Self, SchemaError> {
-        let root = parse::root(open_api_v3_schema)?;
+        let root = parse::parse_root(open_api_v3_schema)?;
         Ok(Self { root })
     }
 
     /// Applies defaults, and drops null fields that are not nullable and have no default.
-    pub fn default(&self, object: &mut Value) {
+    pub fn apply_defaults(&self, object: &mut Value) {
         defaults::drop_nulls(object, Some(&self.root));
-        defaults::fill(object, &self.root);
+        defaults::apply_defaults(object, &self.root);
     }
 
     /// Removes unknown fields and returns their paths, as they appear in `unknown field "spec.foo"`.
@@ -63,7 +63,7 @@ impl StructuralSchema {
         if old.is_none_or(|old| list_types::validate(old, &self.root, &root).is_empty()) {
             errors.extend(list_types::validate(object, &self.root, &root));
         }
-        if rules::any(&self.root) {
+        if rules::has_rules(&self.root) {
             if errors.iter().any(FieldError::blocks_rules) {
                 errors.push(FieldError::rules_not_checked());
             } else {
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_modelled_is_refused_loudly() {
+    fn unmodelled_schema_features_are_rejected() {
         let rule = |rule: &str| json!([{"rule": rule}]);
         for (schema, what) in [
             (json!({"type": "string", "format": "isbn"}), "the format \"isbn\""),
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_is_forgiven_what_was_wrong_before_and_did_not_change() {
+    fn an_update_ignores_existing_errors_in_unchanged_fields() {
         let schema = StructuralSchema::from_crd(&json!({
             "type": "object",
             "properties": {"spec": {"type": "object", "properties": {

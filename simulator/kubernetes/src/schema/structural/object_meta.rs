@@ -8,7 +8,7 @@ use super::{
     schema::Schema,
 };
 
-const FIELDS: &[&str] = &[
+const OBJECT_META_FIELDS: &[&str] = &[
     "annotations",
     "creationTimestamp",
     "deletionGracePeriodSeconds",
@@ -61,8 +61,11 @@ fn prune_metadata(object: &mut Value, path: &FieldPath) -> Vec<String> {
     let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) else {
         return Vec::new();
     };
-    let unknown: Vec<String> =
-        metadata.keys().filter(|name| !FIELDS.contains(&name.as_str())).cloned().collect();
+    let unknown: Vec<String> = metadata
+        .keys()
+        .filter(|name| !OBJECT_META_FIELDS.contains(&name.as_str()))
+        .cloned()
+        .collect();
     for name in &unknown {
         metadata.remove(name);
     }
@@ -81,7 +84,7 @@ pub(super) fn validate_embedded(
         Value::Object(fields) => {
             if schema.embedded_resource {
                 for name in ["apiVersion", "kind"] {
-                    errors.extend(validate_type(fields.get(name), &path.field(name)));
+                    errors.extend(validate_type_meta_field(fields.get(name), &path.field(name)));
                 }
             }
             for (name, value) in fields {
@@ -104,7 +107,7 @@ pub(super) fn validate_embedded(
     errors
 }
 
-fn validate_type(value: Option<&Value>, path: &FieldPath) -> Option<FieldError> {
+fn validate_type_meta_field(value: Option<&Value>, path: &FieldPath) -> Option<FieldError> {
     let invalid =
         |value: &Value, why| FieldError::new(path, ErrorKind::Invalid, value.clone(), why);
     match value {

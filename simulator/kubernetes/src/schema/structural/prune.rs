@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{field_error::FieldPath, schema::Schema};
 
 /// Top-level fields that every object has, even if its schema does not declare them.
-const OBJECT_FIELDS: [&str; 3] = ["apiVersion", "kind", "metadata"];
+const IMPLICIT_FIELDS: [&str; 3] = ["apiVersion", "kind", "metadata"];
 
 /// Removes unknown fields from an object and returns their sorted paths.
 pub(super) fn prune(object: &mut Value, root: &Schema) -> Vec<String> {
@@ -35,11 +35,11 @@ impl Pruner {
             Value::Object(fields) => {
                 let names: Vec<String> = fields.keys().cloned().collect();
                 for name in names {
-                    if object && OBJECT_FIELDS.contains(&name.as_str()) {
+                    if object && IMPLICIT_FIELDS.contains(&name.as_str()) {
                         continue;
                     }
                     let known = schema.is_some_and(|schema| {
-                        schema.properties.contains_key(&name) || schema.entries.allowed()
+                        schema.properties.contains_key(&name) || schema.entries.is_allowed()
                     });
                     let below = schema.and_then(|schema| schema.field(&name));
                     if let (true, Some(value)) = (known, fields.get_mut(&name)) {

@@ -16,7 +16,7 @@ use serde_json::Value;
 
 pub(super) use rule::Rule;
 
-use self::rule::Subject;
+use self::rule::RuleInput;
 use super::{
     correlation,
     field_error::{FieldError, FieldPath},
@@ -24,20 +24,20 @@ use super::{
 };
 
 /// Whether a schema or any of its subschemas has CEL rules.
-pub(super) fn any(schema: &Schema) -> bool {
-    !schema.rules.is_empty() || schema.below().any(any)
+pub(super) fn has_rules(schema: &Schema) -> bool {
+    !schema.rules.is_empty() || schema.subschemas().any(has_rules)
 }
 
 /// Evaluates all CEL rules on an object and returns the violations.
 pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Vec<FieldError> {
     let mut errors = Vec::new();
-    let place = Place { rules: root, types: root, is_object: true, path: FieldPath::root() };
+    let place = VisitContext { rules: root, types: root, is_object: true, path: FieldPath::root() };
     visit(object, old, &place, &mut errors);
     errors
 }
 
 /// The schemas and path of the value being visited.
-struct Place<'a> {
+struct VisitContext<'a> {
     /// The schema that supplies the CEL rules.
     rules: &'a Schema,
     /// The schema that supplies the value's type. Differs from `rules` inside `allOf`.
@@ -47,12 +47,17 @@ struct Place<'a> {
     path: FieldPath,
 }
 
-fn visit(value: &Value, old: Option<&Value>, place: &Place<'_>, errors: &mut Vec<FieldError>) {
+fn visit(
+    value: &Value,
+    old: Option<&Value>,
+    place: &VisitContext<'_>,
+    errors: &mut Vec<FieldError>,
+) {
     if value.is_null() {
         return;
     }
     let old = old.filter(|old| !old.is_null());
-    let subject = Subject {
+    let subject = RuleInput {
         value,
         old,
         schema: place.types,
@@ -60,22 +65,22 @@ fn visit(value: &Value, old: Option<&Value>, place: &Place<'_>, errors: &mut Vec
         path: &place.path,
         seen: OnceCell::new(),
     };
-    errors.extend(place.rules.rules.iter().filter_map(|rule| rule.check(&subject)));
+    errors.extend(place.rules.rules.iter().filter_map(|rule| rule.evaluate(&subject)));
     for rules in &place.rules.all_of {
         let path = place.path.clone();
-        visit(value, old, &Place { rules, path, ..*place }, errors);
+        visit(value, old, &VisitContext { rules, path, ..*place }, errors);
     }
     match value {
         Value::Array(items) => {
             for (i, item) in items.iter().enumerate() {
-                let old = correlation::item(old, item, place.types);
+                let old = correlation::old_item(old, item, place.types);
                 let items = place.rules.items.as_deref().zip(place.types.items.as_deref());
                 descend(item, old, items, place.path.index(i), errors);
             }
         }
         Value::Object(fields) => {
             for (name, value) in fields {
-                let old = correlation::field(old, name);
+                let old = correlation::old_field(old, name);
                 let property =
                     (place.rules.properties.get(name)).zip(place.types.properties.get(name));
                 let entry = place.rules.entries.schema().zip(place.types.entries.schema());
@@ -99,7 +104,7 @@ fn descend(
 ) {
     if let Some((rules, types)) = schemas {
         let is_object = types.embedded_resource;
-        let place = Place { rules, types, is_object, path };
+        let place = VisitContext { rules, types, is_object, path };
         visit(value, old, &place, errors);
     }
 }

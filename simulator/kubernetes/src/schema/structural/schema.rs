@@ -11,7 +11,7 @@ use super::{formats::Format, rules::Rule};
 
 /// A JSON type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Type {
+pub(super) enum JsonType {
     Array,
     Boolean,
     Integer,
@@ -20,7 +20,7 @@ pub(super) enum Type {
     String,
 }
 
-impl Type {
+impl JsonType {
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Array => "array",
@@ -36,17 +36,17 @@ impl Type {
 /// One node of a parsed structural schema.
 #[derive(Debug, Default)]
 pub(super) struct Schema {
-    pub(super) kind: Option<Type>,
+    pub(super) kind: Option<JsonType>,
     pub(super) nullable: bool,
     pub(super) default: Option<Value>,
     pub(super) properties: BTreeMap<String, Schema>,
-    pub(super) entries: Entries,
+    pub(super) entries: AdditionalProperties,
     pub(super) items: Option<Box<Schema>>,
     pub(super) preserves_unknown: bool,
     pub(super) embedded_resource: bool,
     pub(super) int_or_string: bool,
-    pub(super) list: List,
-    pub(super) limits: Limits,
+    pub(super) list: ListType,
+    pub(super) limits: ValueConstraints,
     pub(super) all_of: Vec<Schema>,
     pub(super) any_of: Vec<Schema>,
     pub(super) one_of: Vec<Schema>,
@@ -56,7 +56,7 @@ pub(super) struct Schema {
 
 /// The `additionalProperties` setting of an object schema.
 #[derive(Debug, Default)]
-pub(super) enum Entries {
+pub(super) enum AdditionalProperties {
     /// `additionalProperties` is not set.
     #[default]
     Unspecified,
@@ -68,7 +68,7 @@ pub(super) enum Entries {
     Of(Box<Schema>),
 }
 
-impl Entries {
+impl AdditionalProperties {
     pub(super) fn schema(&self) -> Option<&Schema> {
         match self {
             Self::Of(schema) => Some(schema),
@@ -77,14 +77,14 @@ impl Entries {
     }
 
     /// Whether additional properties are allowed and thus survive pruning.
-    pub(super) fn allowed(&self) -> bool {
+    pub(super) fn is_allowed(&self) -> bool {
         matches!(self, Self::Any | Self::Of(_))
     }
 }
 
 /// The `x-kubernetes-list-type` of an array, which determines how its items are identified.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) enum List {
+pub(super) enum ListType {
     #[default]
     Atomic,
     Set,
@@ -93,7 +93,7 @@ pub(super) enum List {
 
 /// The value constraints of a schema. Numeric bounds are compared as floats.
 #[derive(Debug, Default)]
-pub(super) struct Limits {
+pub(super) struct ValueConstraints {
     pub(super) required: Vec<String>,
     pub(super) one_of_values: Vec<Value>,
     pub(super) maximum: Option<Bound>,
@@ -123,7 +123,7 @@ impl Schema {
     }
 
     /// Returns all direct subschemas, including those of `allOf`, `anyOf`, `oneOf` and `not`.
-    pub(super) fn below(&self) -> impl Iterator<Item = &Schema> {
+    pub(super) fn subschemas(&self) -> impl Iterator<Item = &Schema> {
         let alternatives = self.all_of.iter().chain(&self.any_of).chain(&self.one_of);
         (self.properties.values())
             .chain(self.entries.schema())

@@ -10,24 +10,24 @@ use serde_json::{Map, Value};
 use super::{
     correlation,
     field_error::{ErrorKind, FieldError, FieldPath},
-    schema::{Schema, Type},
+    schema::{JsonType, Schema},
 };
 
 /// Returns all validation errors of `object`. On update, `old` is the stored object.
 pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Vec<FieldError> {
-    visit(object, old, root, &FieldPath::root()).errors
+    validate_value(object, old, root, &FieldPath::root()).errors
 }
 
 /// The result of validating one value.
 #[derive(Debug, Default)]
-pub(super) struct Outcome {
+pub(super) struct ValidationResult {
     errors: Vec<FieldError>,
     /// The number of checks that passed. If all alternatives fail, the one with the most passes is reported.
     passed: usize,
 }
 
-impl Outcome {
-    fn check(&mut self, error: Option<FieldError>) {
+impl ValidationResult {
+    fn add_check(&mut self, error: Option<FieldError>) {
         match error {
             Some(error) => self.errors.push(error),
             None => self.passed += 1,
@@ -41,37 +41,47 @@ impl Outcome {
 }
 
 /// Validates a value, ignoring its errors if an update leaves it unchanged.
-fn visit(value: &Value, old: Option<&Value>, schema: &Schema, path: &FieldPath) -> Outcome {
-    let mut outcome = visit_anew(value, old, schema, path);
+fn validate_value(
+    value: &Value,
+    old: Option<&Value>,
+    schema: &Schema,
+    path: &FieldPath,
+) -> ValidationResult {
+    let mut outcome = validate_without_ratcheting(value, old, schema, path);
     if old == Some(value) {
         outcome.errors.clear();
     }
     outcome
 }
 
-fn visit_anew(value: &Value, old: Option<&Value>, schema: &Schema, path: &FieldPath) -> Outcome {
-    let mut outcome = Outcome::default();
-    outcome.check(check_type(value, schema, path));
+fn validate_without_ratcheting(
+    value: &Value,
+    old: Option<&Value>,
+    schema: &Schema,
+    path: &FieldPath,
+) -> ValidationResult {
+    let mut outcome = ValidationResult::default();
+    outcome.add_check(check_type(value, schema, path));
     if value.is_null() {
-        outcome.check(limits::check_enum(value, &schema.limits, path));
+        outcome.add_check(limits::check_enum(value, &schema.limits, path));
         return outcome;
     }
-    alternatives(value, old, schema, path, &mut outcome);
+    check_combinators(value, old, schema, path, &mut outcome);
     match value {
-        Value::String(text) => limits::check_text(text, &schema.limits, path, &mut outcome),
+        Value::String(text) => limits::check_string(text, &schema.limits, path, &mut outcome),
         Value::Number(number) => limits::check_number(number, &schema.limits, path, &mut outcome),
         Value::Array(items) => {
             for (i, item) in items.iter().enumerate() {
                 if let Some(below) = &schema.items {
-                    let old = correlation::item(old, item, schema);
-                    outcome.merge(visit(item, old, below, &path.index(i)));
+                    let old = correlation::old_item(old, item, schema);
+                    outcome.merge(validate_value(item, old, below, &path.index(i)));
                 }
             }
-            limits::check_items(items, &schema.limits, path, &mut outcome);
+            limits::check_item_count(items, &schema.limits, path, &mut outcome);
         }
         _ => {}
     }
-    outcome.check(limits::check_enum(value, &schema.limits, path));
+    outcome.add_check(limits::check_enum(value, &schema.limits, path));
     if let Value::Object(fields) = value {
         check_fields(fields, old, schema, path, &mut outcome);
     }
@@ -79,32 +89,33 @@ fn visit_anew(value: &Value, old: Option<&Value>, schema: &Schema, path: &FieldP
 }
 
 fn check_type(value: &Value, schema: &Schema, path: &FieldPath) -> Option<FieldError> {
-    let types: Vec<Type> = match schema.kind {
+    let types: Vec<JsonType> = match schema.kind {
         Some(kind) => vec![kind],
-        None if schema.int_or_string => vec![Type::Integer, Type::String],
+        None if schema.int_or_string => vec![JsonType::Integer, JsonType::String],
         None => return None,
     };
     let found = match value {
         Value::Null if schema.nullable => return None,
         Value::Null => "null",
         Value::Bool(_) => "boolean",
-        Value::Number(number) if number.is_f64() && !is_whole(number.as_f64()) => "number",
+        Value::Number(number) if number.is_f64() && !is_integer(number.as_f64()) => "number",
         Value::Number(_) => "integer",
         Value::String(_) => "string",
         Value::Array(_) => "array",
         Value::Object(_) => "object",
     };
-    let fits = |kind: &Type| kind.name() == found || (*kind == Type::Number && found == "integer");
+    let fits =
+        |kind: &JsonType| kind.name() == found || (*kind == JsonType::Number && found == "integer");
     if types.iter().any(fits) {
         return None;
     }
     let names: Vec<&str> = types.iter().map(|kind| kind.name()).collect();
     let detail =
-        format!("{} in body must be of type {}: \"{found}\"", path.name(), names.join(","));
+        format!("{} in body must be of type {}: \"{found}\"", path.as_str(), names.join(","));
     Some(FieldError::new(path, ErrorKind::TypeInvalid, found, detail))
 }
 
-fn is_whole(number: Option<f64>) -> bool {
+fn is_integer(number: Option<f64>) -> bool {
     number.is_some_and(|number| number.fract() == 0.0)
 }
 
@@ -113,47 +124,47 @@ fn check_fields(
     old: Option<&Value>,
     schema: &Schema,
     path: &FieldPath,
-    outcome: &mut Outcome,
+    outcome: &mut ValidationResult,
 ) {
-    limits::check_size(fields.len(), &schema.limits, path, outcome);
+    limits::check_property_count(fields.len(), &schema.limits, path, outcome);
     for (name, value) in fields {
-        let old = correlation::field(old, name);
+        let old = correlation::old_field(old, name);
         let path = path.field(name);
         if let Some(property) = schema.properties.get(name) {
-            outcome.merge(visit(value, old, property, &path));
+            outcome.merge(validate_value(value, old, property, &path));
         } else if let Some(entry) = schema.entries.schema() {
-            outcome.merge(visit(value, old, entry, &path));
+            outcome.merge(validate_value(value, old, entry, &path));
         }
     }
     for name in &schema.limits.required {
         let missing = !fields.contains_key(name);
         let error = || FieldError::new(&path.field(name), ErrorKind::Required, Value::Null, "");
-        outcome.check(missing.then(error));
+        outcome.add_check(missing.then(error));
     }
 }
 
-fn alternatives(
+fn check_combinators(
     value: &Value,
     old: Option<&Value>,
     schema: &Schema,
     path: &FieldPath,
-    outcome: &mut Outcome,
+    outcome: &mut ValidationResult,
 ) {
     let complaint = |what: String| {
         // These errors carry the field path only in their message.
-        let detail = format!("{:?} must {what}", path.name());
+        let detail = format!("{:?} must {what}", path.as_str());
         FieldError::new(&FieldPath::root(), ErrorKind::Invalid, "", detail)
     };
-    let check = |schema: &Schema| visit_anew(value, old, schema, path);
+    let check = |schema: &Schema| validate_without_ratcheting(value, old, schema, path);
     if !schema.any_of.is_empty() {
-        let outcomes: Vec<Outcome> = schema.any_of.iter().map(check).collect();
+        let outcomes: Vec<ValidationResult> = schema.any_of.iter().map(check).collect();
         if !outcomes.iter().any(|outcome| outcome.errors.is_empty()) {
             outcome.errors.push(complaint("validate at least one schema (anyOf)".into()));
-            outcome.merge(best(outcomes));
+            outcome.merge(closest_match(outcomes));
         }
     }
     if !schema.one_of.is_empty() {
-        let outcomes: Vec<Outcome> = schema.one_of.iter().map(check).collect();
+        let outcomes: Vec<ValidationResult> = schema.one_of.iter().map(check).collect();
         let valid = outcomes.iter().filter(|outcome| outcome.errors.is_empty()).count();
         let found = match valid {
             1 => None,
@@ -164,12 +175,12 @@ fn alternatives(
             let what = format!("validate one and only one schema (oneOf). {found}");
             outcome.errors.push(complaint(what));
             if valid == 0 {
-                outcome.merge(best(outcomes));
+                outcome.merge(closest_match(outcomes));
             }
         }
     }
     if !schema.all_of.is_empty() {
-        let outcomes: Vec<Outcome> = schema.all_of.iter().map(check).collect();
+        let outcomes: Vec<ValidationResult> = schema.all_of.iter().map(check).collect();
         let valid = outcomes.iter().filter(|outcome| outcome.errors.is_empty()).count();
         let all = outcomes.len();
         outcomes.into_iter().for_each(|other| outcome.merge(other));
@@ -184,8 +195,8 @@ fn alternatives(
 }
 
 /// Returns the first of the alternatives with the most checks passed.
-fn best(outcomes: Vec<Outcome>) -> Outcome {
-    let mut best = Outcome::default();
+fn closest_match(outcomes: Vec<ValidationResult>) -> ValidationResult {
+    let mut best = ValidationResult::default();
     for (i, outcome) in outcomes.into_iter().enumerate() {
         if i == 0 || outcome.passed > best.passed {
             best = outcome;

@@ -16,12 +16,12 @@ use std::{
 
 use serde_json::Value;
 
-pub(crate) use record::{record, reference};
+pub(crate) use record::{recorded_schemas, ref_name};
 
 /// The merge rules for the fields of one Kubernetes kind.
 #[derive(Clone, Debug)]
 pub struct TypeSchema {
-    pub(super) root: Arc<Node>,
+    pub(super) root: Arc<TypeNode>,
     /// The serialized Go zero value of this kind. A create is tracked as a change from it, which decides whether a
     /// parent field gets its own `managedFields` entry.
     pub(super) zero: Value,
@@ -34,10 +34,13 @@ impl TypeSchema {
     #[must_use]
     pub fn builtin(group: &str, kind: &str) -> Self {
         static SHARED: LazyLock<BTreeMap<String, TypeSchema>> = LazyLock::new(|| {
-            let kinds = record().kinds.iter();
+            let kinds = recorded_schemas().kinds.iter();
             let kinds = kinds.map(|((api_version, kind), name)| {
                 let (group, _) = api_version.rsplit_once('/').unwrap_or_default();
-                (format!("{group} {kind}"), open_api::built_in(&record().definitions[name]))
+                (
+                    format!("{group} {kind}"),
+                    open_api::built_in_type(&recorded_schemas().definitions[name]),
+                )
             });
             kinds.collect()
         });
@@ -47,14 +50,14 @@ impl TypeSchema {
     /// Builds the schema of a custom resource from the `openAPIV3Schema` of one CRD version.
     #[must_use]
     pub fn from_crd(open_api_v3_schema: &Value) -> Self {
-        open_api::custom(open_api_v3_schema)
+        open_api::custom_resource_type(open_api_v3_schema)
     }
 
     /// Returns the fallback schema for an unknown kind: maps are granular and lists are atomic.
     #[must_use]
     pub fn deduced() -> Self {
         Self {
-            root: Node::open(),
+            root: TypeNode::open(),
             zero: Value::Object(serde_json::Map::new()),
             status_subresource: false,
         }
@@ -70,7 +73,7 @@ impl TypeSchema {
 
 /// The type of one field or list item in a [`TypeSchema`].
 #[derive(Debug)]
-pub(super) struct Node {
+pub(super) struct TypeNode {
     pub(super) shape: Shape,
     pub(super) patch: PatchStrategy,
 }
@@ -83,9 +86,9 @@ pub(super) enum Shape {
     /// A scalar of known type.
     Scalar(Scalar),
     /// A map or struct whose fields are owned individually.
-    Map { fields: BTreeMap<String, Arc<Node>>, rest: Rest },
+    Map { fields: BTreeMap<String, Arc<TypeNode>>, rest: AdditionalFields },
     /// A list whose items are identified by key fields (`x-kubernetes-list-type: map`).
-    Keyed { keys: Vec<Key>, item: Arc<Node> },
+    Keyed { keys: Vec<ListMapKey>, item: Arc<TypeNode> },
     /// An unordered list of scalars (`x-kubernetes-list-type: set`).
     Set,
     /// Deduced from the value: maps are granular, and anything else is a leaf.
@@ -103,16 +106,16 @@ pub enum Scalar {
 
 /// The handling of fields that a map's schema does not declare (`additionalProperties`).
 #[derive(Debug)]
-pub(super) enum Rest {
+pub(super) enum AdditionalFields {
     /// Undeclared fields are map entries of this type.
-    Entries(Arc<Node>),
+    Entries(Arc<TypeNode>),
     /// Undeclared fields are not allowed.
     Closed,
 }
 
 /// A key field of a [`Shape::Keyed`] list.
 #[derive(Clone, Debug)]
-pub(super) struct Key {
+pub(super) struct ListMapKey {
     pub(super) name: String,
     /// The value to use if an item omits this key field.
     pub(super) default: Option<Value>,
@@ -129,42 +132,42 @@ pub(super) struct PatchStrategy {
     pub(super) replace: bool,
 }
 
-static OPEN: LazyLock<Arc<Node>> = LazyLock::new(|| Node::new(Shape::Open));
-static LEAF: LazyLock<Arc<Node>> = LazyLock::new(|| Node::new(Shape::Leaf));
+static OPEN_NODE: LazyLock<Arc<TypeNode>> = LazyLock::new(|| TypeNode::new(Shape::Open));
+static LEAF_NODE: LazyLock<Arc<TypeNode>> = LazyLock::new(|| TypeNode::new(Shape::Leaf));
 
-impl Node {
+impl TypeNode {
     pub(super) fn new(shape: Shape) -> Arc<Self> {
         let patch = PatchStrategy::default();
         Arc::new(Self { shape, patch })
     }
 
     pub(super) fn open() -> Arc<Self> {
-        OPEN.clone()
+        OPEN_NODE.clone()
     }
 
     /// Returns the type of the field `name`, or `None` if this type has no such field.
-    pub(super) fn field(&self, name: &str) -> Option<&Arc<Node>> {
+    pub(super) fn field(&self, name: &str) -> Option<&Arc<TypeNode>> {
         match &self.shape {
             Shape::Map { fields, rest } => fields.get(name).or(match rest {
-                Rest::Entries(node) => Some(node),
-                Rest::Closed => None,
+                AdditionalFields::Entries(node) => Some(node),
+                AdditionalFields::Closed => None,
             }),
-            Shape::Open => Some(&OPEN),
+            Shape::Open => Some(&OPEN_NODE),
             Shape::Leaf | Shape::Scalar(_) | Shape::Keyed { .. } | Shape::Set => None,
         }
     }
 
     /// Returns the type of this list's items.
-    pub(super) fn item(&self) -> &Arc<Node> {
+    pub(super) fn item(&self) -> &Arc<TypeNode> {
         match &self.shape {
             Shape::Keyed { item, .. } => item,
-            _ => &LEAF,
+            _ => &LEAF_NODE,
         }
     }
 
     /// Whether `field` is a declared struct field rather than a map entry. A map entry is owned directly; a struct
     /// field is owned through its contents.
-    pub(super) fn names(&self, field: &str) -> bool {
+    pub(super) fn declares_field(&self, field: &str) -> bool {
         matches!(&self.shape, Shape::Map { fields, .. } if fields.contains_key(field))
     }
 }

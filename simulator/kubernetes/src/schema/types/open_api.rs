@@ -8,13 +8,13 @@ use std::{collections::BTreeMap, sync::Arc};
 use serde_json::{Map, Value};
 
 use super::{
-    Key, Node, PatchStrategy, Rest, Scalar, Shape, TypeSchema,
-    record::{record, reference},
+    AdditionalFields, ListMapKey, PatchStrategy, Scalar, Shape, TypeNode, TypeSchema,
+    record::{recorded_schemas, ref_name},
 };
 
 /// Timestamp fields that Go always serializes, because `omitempty` does not apply to structs. The schemas do not say
 /// so.
-const TIMES: [&str; 5] = [
+const ALWAYS_SERIALIZED_TIMES: [&str; 5] = [
     "eventTime",
     "firstTimestamp",
     "lastTimestamp",
@@ -23,37 +23,37 @@ const TIMES: [&str; 5] = [
 ];
 
 /// Builds the type of a custom resource from the `openAPIV3Schema` of one CRD version.
-pub(super) fn custom(schema: &Value) -> TypeSchema {
+pub(super) fn custom_resource_type(schema: &Value) -> TypeSchema {
     let open = preserves_unknown_fields(schema);
-    let mut fields = properties(schema, open);
+    let mut fields = property_nodes(schema, open);
     add_object_fields(&mut fields);
-    let rest = rest(schema, open);
+    let rest = additional_fields(schema, open);
     TypeSchema {
-        root: Node::new(Shape::Map { fields, rest }),
+        root: TypeNode::new(Shape::Map { fields, rest }),
         zero: Value::Object(Map::new()),
         status_subresource: false,
     }
 }
 
 /// Builds the type of a built-in kind from its OpenAPI schema.
-pub(super) fn built_in(schema: &Value) -> TypeSchema {
+pub(super) fn built_in_type(schema: &Value) -> TypeSchema {
     TypeSchema {
-        root: node(schema, false),
-        zero: zero(schema),
+        root: build_node(schema, false),
+        zero: zero_value(schema),
         status_subresource: schema.pointer("/properties/status").is_some(),
     }
 }
 
 /// Returns the JSON that Go serializes for an object with no fields set.
-fn zero(schema: &Value) -> Value {
+fn zero_value(schema: &Value) -> Value {
     let properties = schema["properties"].as_object().into_iter().flatten();
     let required = |name: &String| {
         let mut required = schema["required"].as_array().into_iter().flatten();
-        required.any(|it| it == name) || TIMES.contains(&name.as_str())
+        required.any(|it| it == name) || ALWAYS_SERIALIZED_TIMES.contains(&name.as_str())
     };
     let written = properties.filter_map(|(name, property)| {
         let value = match property.get("default") {
-            Some(Value::Object(_)) => zero(referred(property)),
+            Some(Value::Object(_)) => zero_value(resolve_ref(property)),
             Some(zero) => zero.clone(),
             None if required(name) => Value::Null,
             None => return None,
@@ -63,100 +63,102 @@ fn zero(schema: &Value) -> Value {
     Value::Object(written.collect())
 }
 
-fn referred(schema: &Value) -> &Value {
-    reference(schema).and_then(|name| record().definitions.get(name)).unwrap_or(schema)
+fn resolve_ref(schema: &Value) -> &Value {
+    ref_name(schema).and_then(|name| recorded_schemas().definitions.get(name)).unwrap_or(schema)
 }
 
-fn add_object_fields(fields: &mut BTreeMap<String, Arc<Node>>) {
-    let common = record().object.iter();
-    fields.extend(common.map(|(name, schema)| (name.clone(), node(schema, false))));
+fn add_object_fields(fields: &mut BTreeMap<String, Arc<TypeNode>>) {
+    let common = recorded_schemas().object.iter();
+    fields.extend(common.map(|(name, schema)| (name.clone(), build_node(schema, false))));
 }
 
 /// Builds the type node for `schema`. `open` is true if an ancestor preserves unknown fields, which applies to all
 /// descendants for field ownership (unlike for pruning).
-fn node(schema: &Value, open: bool) -> Arc<Node> {
-    Arc::new(Node { shape: shape(schema, open), patch: patch(schema) })
+fn build_node(schema: &Value, open: bool) -> Arc<TypeNode> {
+    Arc::new(TypeNode { shape: deduce_shape(schema, open), patch: patch_strategy(schema) })
 }
 
-fn shape(schema: &Value, open: bool) -> Shape {
+fn deduce_shape(schema: &Value, open: bool) -> Shape {
     let open = open || preserves_unknown_fields(schema);
-    let of = referred(schema);
+    let of = resolve_ref(schema);
     // For example a timestamp, a quantity or arbitrary JSON.
-    let is_opaque = reference(schema).is_some() && of.get("properties").is_none();
-    let is_atomic = |it: &&Value| text(it, "x-kubernetes-map-type") == Some("atomic");
+    let is_opaque = ref_name(schema).is_some() && of.get("properties").is_none();
+    let is_atomic = |it: &&Value| string_keyword(it, "x-kubernetes-map-type") == Some("atomic");
     if is_opaque || [schema, of].iter().any(is_atomic) {
         return Shape::Leaf;
     }
-    match text(of, "type") {
-        Some("object") => object(of, open),
-        Some("array") => array(of, open),
+    match string_keyword(of, "type") {
+        Some("object") => object_shape(of, open),
+        Some("array") => array_shape(of, open),
         Some("boolean") => Shape::Scalar(Scalar::Boolean),
         Some("integer" | "number") => Shape::Scalar(Scalar::Numeric),
         Some("string") => Shape::Scalar(Scalar::String),
         Some(_) => Shape::Leaf,
         // Even if the schema declares properties, the value need not be an object.
         None if preserves_unknown_fields(of) => Shape::Open,
-        None if of.get("properties").is_some() => object(of, open),
+        None if of.get("properties").is_some() => object_shape(of, open),
         None => Shape::Open,
     }
 }
 
-fn object(schema: &Value, open: bool) -> Shape {
-    let mut fields = properties(schema, open);
-    let mut rest = rest(schema, open);
+fn object_shape(schema: &Value, open: bool) -> Shape {
+    let mut fields = property_nodes(schema, open);
+    let mut rest = additional_fields(schema, open);
     if schema.get("x-kubernetes-embedded-resource") == Some(&Value::Bool(true)) {
         if fields.is_empty() {
-            rest = Rest::Entries(Node::open());
+            rest = AdditionalFields::Entries(TypeNode::open());
         }
         add_object_fields(&mut fields);
     }
     Shape::Map { fields, rest }
 }
 
-fn properties(schema: &Value, open: bool) -> BTreeMap<String, Arc<Node>> {
+fn property_nodes(schema: &Value, open: bool) -> BTreeMap<String, Arc<TypeNode>> {
     let properties = schema.get("properties").and_then(Value::as_object);
     properties
         .into_iter()
         .flatten()
-        .map(|(name, schema)| (name.clone(), node(schema, open)))
+        .map(|(name, schema)| (name.clone(), build_node(schema, open)))
         .collect()
 }
 
-fn rest(schema: &Value, open: bool) -> Rest {
+fn additional_fields(schema: &Value, open: bool) -> AdditionalFields {
     match schema.get("additionalProperties") {
-        Some(entries @ Value::Object(_)) => Rest::Entries(node(entries, open)),
-        Some(Value::Bool(true)) => Rest::Entries(Node::open()),
-        Some(_) => Rest::Closed,
+        Some(entries @ Value::Object(_)) => AdditionalFields::Entries(build_node(entries, open)),
+        Some(Value::Bool(true)) => AdditionalFields::Entries(TypeNode::open()),
+        Some(_) => AdditionalFields::Closed,
         // A schema that declares no properties allows any.
-        None if open || schema.get("properties").is_none() => Rest::Entries(Node::open()),
-        None => Rest::Closed,
+        None if open || schema.get("properties").is_none() => {
+            AdditionalFields::Entries(TypeNode::open())
+        }
+        None => AdditionalFields::Closed,
     }
 }
 
-fn array(schema: &Value, open: bool) -> Shape {
-    match text(schema, "x-kubernetes-list-type") {
+fn array_shape(schema: &Value, open: bool) -> Shape {
+    match string_keyword(schema, "x-kubernetes-list-type") {
         Some("set") => Shape::Set,
         Some("map") => Shape::Keyed {
-            keys: keys(schema),
-            item: schema.get("items").map_or_else(Node::open, |items| node(items, open)),
+            keys: list_map_keys(schema),
+            item: schema.get("items").map_or_else(TypeNode::open, |items| build_node(items, open)),
         },
         _ => Shape::Leaf,
     }
 }
 
-fn keys(schema: &Value) -> Vec<Key> {
+fn list_map_keys(schema: &Value) -> Vec<ListMapKey> {
     let names = schema.get("x-kubernetes-list-map-keys").and_then(Value::as_array);
-    let items = schema.get("items").map(referred);
+    let items = schema.get("items").map(resolve_ref);
     let default = |name: &str| items?.get("properties")?.get(name)?.get("default").cloned();
     let names = names.into_iter().flatten().filter_map(Value::as_str);
-    names.map(|name| Key { name: name.to_owned(), default: default(name) }).collect()
+    names.map(|name| ListMapKey { name: name.to_owned(), default: default(name) }).collect()
 }
 
 /// Reads the strategic merge patch rules, which only built-in kinds have.
-fn patch(schema: &Value) -> PatchStrategy {
-    let strategy = text(schema, "x-kubernetes-patch-strategy").unwrap_or_default();
+fn patch_strategy(schema: &Value) -> PatchStrategy {
+    let strategy = string_keyword(schema, "x-kubernetes-patch-strategy").unwrap_or_default();
     let does = |what: &str| strategy.split(',').any(|it| it == what);
-    let key = text(schema, "x-kubernetes-patch-merge-key").unwrap_or_default();
+    let key = string_keyword(schema, "x-kubernetes-patch-merge-key").unwrap_or_default();
     PatchStrategy {
         merge_key: does("merge").then(|| key.to_owned()),
         retain_keys: does("retainKeys"),
@@ -168,7 +170,7 @@ fn preserves_unknown_fields(schema: &Value) -> bool {
     schema.get("x-kubernetes-preserve-unknown-fields") == Some(&Value::Bool(true))
 }
 
-fn text<'a>(schema: &'a Value, keyword: &str) -> Option<&'a str> {
+fn string_keyword<'a>(schema: &'a Value, keyword: &str) -> Option<&'a str> {
     schema.get(keyword).and_then(Value::as_str)
 }
 
@@ -178,7 +180,7 @@ mod tests {
 
     use super::*;
 
-    fn at<'a>(node: &'a Node, path: &str) -> &'a Node {
+    fn node_at<'a>(node: &'a TypeNode, path: &str) -> &'a TypeNode {
         path.split('.').fold(node, |node, step| match step {
             "[]" => node.item(),
             field => node.field(field).unwrap(),
@@ -188,9 +190,9 @@ mod tests {
     #[test]
     fn containers_are_keyed_by_name_and_their_ports_by_port_and_protocol() {
         let schema = TypeSchema::builtin("apps", "StatefulSet");
-        let containers = at(&schema.root, "spec.template.spec.containers");
+        let containers = node_at(&schema.root, "spec.template.spec.containers");
         assert_eq!(containers.patch.merge_key.as_deref(), Some("name"));
-        let ports = at(containers, "[].ports");
+        let ports = node_at(containers, "[].ports");
         let Shape::Keyed { keys, .. } = &ports.shape else { panic!("{ports:?}") };
         assert_eq!(keys[0].name, "containerPort");
         assert_eq!(keys[1].default, Some(Value::from("TCP")));
@@ -201,13 +203,13 @@ mod tests {
         let schema = TypeSchema::builtin("apps", "StatefulSet");
         let tolerations = "spec.template.spec.tolerations";
         for path in ["spec.volumeClaimTemplates", "spec.selector", tolerations] {
-            let shape = &at(&schema.root, path).shape;
+            let shape = &node_at(&schema.root, path).shape;
             assert!(matches!(shape, Shape::Leaf), "{path}: {shape:?}");
         }
     }
 
     #[test]
-    fn an_unset_object_has_its_structs_and_the_lists_that_are_always_written() {
+    fn zero_value_has_structs_and_required_lists() {
         let schema = TypeSchema::builtin("apps", "Deployment");
         let template = json!({"metadata": {}, "spec": {"containers": null}});
         let spec = json!({"selector": null, "strategy": {}, "template": template});

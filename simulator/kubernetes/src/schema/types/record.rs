@@ -7,13 +7,13 @@ use std::{collections::BTreeMap, sync::OnceLock};
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use simulator_net::determinism::apart;
+use simulator_net::determinism::run_with_fixed_entropy;
 
-const REFERENCE: &str = "#/components/schemas/";
+const REF_PREFIX: &str = "#/components/schemas/";
 
 /// The recorded OpenAPI schemas of the built-in kinds and of the types that they use.
 #[derive(Deserialize)]
-pub(crate) struct Record {
+pub(crate) struct BuiltinSchemas {
     /// The schemas of the fields common to all objects.
     pub(crate) object: Map<String, Value>,
     /// Schemas by name.
@@ -24,16 +24,16 @@ pub(crate) struct Record {
 }
 
 /// Returns the schemas of the built-in kinds, parsing them on first use.
-pub(crate) fn record() -> &'static Record {
-    static SHARED: OnceLock<Record> = OnceLock::new();
-    SHARED.get_or_init(|| apart(read))
+pub(crate) fn recorded_schemas() -> &'static BuiltinSchemas {
+    static SHARED: OnceLock<BuiltinSchemas> = OnceLock::new();
+    SHARED.get_or_init(|| run_with_fixed_entropy(parse_schemas))
 }
 
-fn read() -> Record {
+fn parse_schemas() -> BuiltinSchemas {
     // To save space, the file omits the `$ref` prefix and stores the common object fields only once.
     let text = include_str!("kubernetes-1.34.json");
-    let text = text.replace(r#""$ref":""#, &format!(r#""$ref":"{REFERENCE}"#));
-    let mut record: Record =
+    let text = text.replace(r#""$ref":""#, &format!(r#""$ref":"{REF_PREFIX}"#));
+    let mut record: BuiltinSchemas =
         serde_json::from_str(&text).expect("the embedded OpenAPI schemas are valid JSON");
     for (name, schema) in &mut record.definitions {
         let kind = &schema["x-kubernetes-group-version-kind"][0];
@@ -55,7 +55,7 @@ fn read() -> Record {
 }
 
 /// Returns the name of the schema that `schema` refers to with `$ref`.
-pub(crate) fn reference(schema: &Value) -> Option<&str> {
+pub(crate) fn ref_name(schema: &Value) -> Option<&str> {
     let reference = schema.get("$ref").or_else(|| schema.get("allOf")?.get(0)?.get("$ref"))?;
-    reference.as_str()?.strip_prefix(REFERENCE)
+    reference.as_str()?.strip_prefix(REF_PREFIX)
 }

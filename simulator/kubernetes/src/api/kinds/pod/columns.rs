@@ -7,13 +7,13 @@ use serde_json::Value;
 
 use crate::{
     api::{
-        kinds::{Column, items},
+        kinds::{TableColumn, array_items},
         wire::table::{age, text_or},
     },
     object::Meta,
 };
 
-pub(super) const COLUMNS: &[Column] = &[
+pub(super) const COLUMNS: &[TableColumn] = &[
     ("Name", 0),
     ("Ready", 0),
     ("Status", 0),
@@ -27,53 +27,54 @@ pub(super) const COLUMNS: &[Column] = &[
 
 pub(super) fn cells(now: Timestamp, pod: &Value) -> Vec<Value> {
     let (spec, status) = (&pod["spec"], &pod["status"]);
-    let total = items(&spec["containers"]).count();
-    let ready = items(&status["containerStatuses"])
+    let total = array_items(&spec["containers"]).count();
+    let ready = array_items(&status["containerStatuses"])
         .filter(|container| container["ready"] == true && container["state"]["running"].is_object())
         .count();
     vec![
         pod.name().into(),
         format!("{ready}/{total}").into(),
-        summary(pod).into(),
-        restarts(now, status).into(),
-        age::of(now, pod),
+        status_text(pod).into(),
+        format_restarts(now, status).into(),
+        age::age_cell(now, pod),
         text_or(&status["podIP"], "<none>").into(),
         text_or(&spec["nodeName"], "<none>").into(),
         text_or(&status["nominatedNodeName"], "<none>").into(),
-        gates(pod).into(),
+        format_readiness_gates(pod).into(),
     ]
 }
 
-fn summary(pod: &Value) -> String {
+fn status_text(pod: &Value) -> String {
     let status = &pod["status"];
     if pod.is_terminating() {
         let lost = status["reason"] == "NodeLost";
         return if lost { "Unknown" } else { "Terminating" }.to_owned();
     }
-    if let Some(reason) = initializing(pod) {
+    if let Some(reason) = init_status_text(pod) {
         return reason;
     }
     let phase = text_or(&status["reason"], text_or(&status["phase"], "Unknown"));
     let mut reason = phase.to_owned();
     let (mut running, mut gated) = (false, false);
-    for container in items(&status["containerStatuses"]).collect::<Vec<_>>().into_iter().rev() {
+    for container in array_items(&status["containerStatuses"]).collect::<Vec<_>>().into_iter().rev()
+    {
         let state = &container["state"];
         if let Some(waiting) = state["waiting"]["reason"].as_str().filter(|r| !r.is_empty()) {
             waiting.clone_into(&mut reason);
         } else if state["terminated"].is_object() {
-            reason = ended(&state["terminated"]);
+            reason = termination_reason(&state["terminated"]);
         } else if container["ready"] == true && state["running"].is_object() {
             running = true;
         }
     }
-    gated |= items(&status["conditions"]).any(|condition| {
+    gated |= array_items(&status["conditions"]).any(|condition| {
         condition["type"] == "PodScheduled" && condition["reason"] == "SchedulingGated"
     });
     if gated {
         return "SchedulingGated".to_owned();
     }
     if reason == "Completed" && running {
-        let ready = items(&status["conditions"])
+        let ready = array_items(&status["conditions"])
             .any(|condition| condition["type"] == "Ready" && condition["status"] == "True");
         return if ready { "Running" } else { "NotReady" }.to_owned();
     }
@@ -81,15 +82,15 @@ fn summary(pod: &Value) -> String {
 }
 
 /// Returns the `Init:...` status text, or `None` if all init containers have succeeded.
-fn initializing(pod: &Value) -> Option<String> {
-    let total = items(&pod["spec"]["initContainers"]).count();
-    for (index, container) in items(&pod["status"]["initContainerStatuses"]).enumerate() {
+fn init_status_text(pod: &Value) -> Option<String> {
+    let total = array_items(&pod["spec"]["initContainers"]).count();
+    for (index, container) in array_items(&pod["status"]["initContainerStatuses"]).enumerate() {
         let state = &container["state"];
         if state["terminated"].is_object() {
             if state["terminated"]["exitCode"] == 0 {
                 continue;
             }
-            return Some(format!("Init:{}", ended(&state["terminated"])));
+            return Some(format!("Init:{}", termination_reason(&state["terminated"])));
         }
         let waiting = state["waiting"]["reason"].as_str().unwrap_or_default();
         return Some(if waiting.is_empty() || waiting == "PodInitializing" {
@@ -101,7 +102,7 @@ fn initializing(pod: &Value) -> Option<String> {
     None
 }
 
-fn ended(terminated: &Value) -> String {
+fn termination_reason(terminated: &Value) -> String {
     let reason = text_or(&terminated["reason"], "");
     let signal = terminated["signal"].as_i64().unwrap_or(0);
     match (reason, signal) {
@@ -111,28 +112,28 @@ fn ended(terminated: &Value) -> String {
     }
 }
 
-fn restarts(now: Timestamp, status: &Value) -> String {
-    let count: i64 = items(&status["containerStatuses"])
+fn format_restarts(now: Timestamp, status: &Value) -> String {
+    let count: i64 = array_items(&status["containerStatuses"])
         .filter_map(|container| container["restartCount"].as_i64())
         .sum();
-    let last = items(&status["containerStatuses"])
+    let last = array_items(&status["containerStatuses"])
         .filter_map(|container| container["lastState"]["terminated"]["finishedAt"].as_str())
         .max();
     match last {
-        Some(last) if count > 0 => format!("{count} ({} ago)", age::since(now, last)),
+        Some(last) if count > 0 => format!("{count} ({} ago)", age::format_since(now, last)),
         _ => count.to_string(),
     }
 }
 
-fn gates(pod: &Value) -> String {
-    let gates: Vec<&Value> = items(&pod["spec"]["readinessGates"]).collect();
+fn format_readiness_gates(pod: &Value) -> String {
+    let gates: Vec<&Value> = array_items(&pod["spec"]["readinessGates"]).collect();
     if gates.is_empty() {
         return "<none>".to_owned();
     }
     let open = gates
         .iter()
         .filter(|gate| {
-            items(&pod["status"]["conditions"]).any(|condition| {
+            array_items(&pod["status"]["conditions"]).any(|condition| {
                 condition["type"] == gate["conditionType"] && condition["status"] == "True"
             })
         })
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_is_summed_up_as_kubectl_users_know_it() {
+    fn pod_row_matches_kubectl_output() {
         let running = json!({"ready": true, "restartCount": 0, "state": {"running": {}}});
         let crashed = json!({
             "ready": false, "restartCount": 3,

@@ -2,23 +2,23 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::api::kinds::{each, fields, fill, part};
+use crate::api::kinds::{ensure_object, list_objects_mut, object_field_mut, set_if_empty};
 
-type Fields = Map<String, Value>;
+type JsonObject = Map<String, Value>;
 
 /// Sets the default values of a pod.
-pub(super) fn pod(object: &mut Value) {
-    let spec = fields(&mut object["spec"]);
-    spec_defaults(spec);
-    fill(spec, "enableServiceLinks", true);
+pub(super) fn set_pod_defaults(object: &mut Value) {
+    let spec = ensure_object(&mut object["spec"]);
+    set_spec_defaults(spec);
+    set_if_empty(spec, "enableServiceLinks", true);
     for list in ["containers", "initContainers"] {
-        for container in each(spec, list) {
-            let Some(resources) = part(container, "resources") else {
+        for container in list_objects_mut(spec, list) {
+            let Some(resources) = object_field_mut(container, "resources") else {
                 continue;
             };
             let limits = resources.get("limits").and_then(Value::as_object).cloned();
             let Some(limits) = limits else { continue };
-            let requests = fields(resources.entry("requests").or_insert(Value::Null));
+            let requests = ensure_object(resources.entry("requests").or_insert(Value::Null));
             for (name, amount) in limits {
                 requests.entry(name).or_insert(amount);
             }
@@ -27,56 +27,57 @@ pub(super) fn pod(object: &mut Value) {
 }
 
 /// Sets the default values of a pod template.
-pub(crate) fn template(object: &mut Value) {
-    spec_defaults(fields(&mut object["spec"]));
+pub(crate) fn set_template_defaults(object: &mut Value) {
+    set_spec_defaults(ensure_object(&mut object["spec"]));
 }
 
-fn spec_defaults(spec: &mut Fields) {
-    fill(spec, "restartPolicy", "Always");
-    fill(spec, "dnsPolicy", "ClusterFirst");
-    fill(spec, "terminationGracePeriodSeconds", 30);
-    fill(spec, "schedulerName", "default-scheduler");
-    fill(spec, "securityContext", json!({}));
+fn set_spec_defaults(spec: &mut JsonObject) {
+    set_if_empty(spec, "restartPolicy", "Always");
+    set_if_empty(spec, "dnsPolicy", "ClusterFirst");
+    set_if_empty(spec, "terminationGracePeriodSeconds", 30);
+    set_if_empty(spec, "schedulerName", "default-scheduler");
+    set_if_empty(spec, "securityContext", json!({}));
     if let Some(account) = spec.get("serviceAccountName").cloned() {
-        fill(spec, "serviceAccount", account);
+        set_if_empty(spec, "serviceAccount", account);
     }
     for list in ["initContainers", "containers"] {
-        each(spec, list).for_each(container);
+        list_objects_mut(spec, list).for_each(set_container_defaults);
     }
-    each(spec, "volumes").for_each(volume);
+    list_objects_mut(spec, "volumes").for_each(set_volume_defaults);
 }
 
-fn container(container: &mut Fields) {
+fn set_container_defaults(container: &mut JsonObject) {
     let image = container.get("image").and_then(Value::as_str).unwrap_or_default();
-    let policy = if is_latest(image) { "Always" } else { "IfNotPresent" };
-    fill(container, "imagePullPolicy", policy);
-    fill(container, "terminationMessagePath", "/dev/termination-log");
-    fill(container, "terminationMessagePolicy", "File");
-    fill(container, "resources", json!({}));
-    for port in each(container, "ports") {
-        fill(port, "protocol", "TCP");
+    let policy = if uses_latest_tag(image) { "Always" } else { "IfNotPresent" };
+    set_if_empty(container, "imagePullPolicy", policy);
+    set_if_empty(container, "terminationMessagePath", "/dev/termination-log");
+    set_if_empty(container, "terminationMessagePolicy", "File");
+    set_if_empty(container, "resources", json!({}));
+    for port in list_objects_mut(container, "ports") {
+        set_if_empty(port, "protocol", "TCP");
     }
-    for variable in each(container, "env") {
-        if let Some(reference) = part(variable, "valueFrom").and_then(|from| part(from, "fieldRef"))
+    for variable in list_objects_mut(container, "env") {
+        if let Some(reference) = object_field_mut(variable, "valueFrom")
+            .and_then(|from| object_field_mut(from, "fieldRef"))
         {
-            fill(reference, "apiVersion", "v1");
+            set_if_empty(reference, "apiVersion", "v1");
         }
     }
     for name in ["livenessProbe", "readinessProbe", "startupProbe"] {
-        if let Some(found) = part(container, name) {
-            probe(found);
+        if let Some(found) = object_field_mut(container, name) {
+            set_probe_defaults(found);
         }
     }
-    if let Some(lifecycle) = part(container, "lifecycle") {
+    if let Some(lifecycle) = object_field_mut(container, "lifecycle") {
         for name in ["postStart", "preStop"] {
-            if let Some(handler) = part(lifecycle, name) {
-                http_get(handler);
+            if let Some(handler) = object_field_mut(lifecycle, name) {
+                set_http_get_defaults(handler);
             }
         }
     }
 }
 
-fn is_latest(image: &str) -> bool {
+fn uses_latest_tag(image: &str) -> bool {
     if image.contains('@') {
         return false;
     }
@@ -84,7 +85,7 @@ fn is_latest(image: &str) -> bool {
     name.split_once(':').is_none_or(|(_, tag)| tag == "latest")
 }
 
-fn probe(probe: &mut Fields) {
+fn set_probe_defaults(probe: &mut JsonObject) {
     for (name, value) in [
         ("timeoutSeconds", 1),
         ("periodSeconds", 10),
@@ -95,51 +96,51 @@ fn probe(probe: &mut Fields) {
             probe.insert(name.to_owned(), value.into());
         }
     }
-    http_get(probe);
-    if let Some(grpc) = part(probe, "grpc") {
+    set_http_get_defaults(probe);
+    if let Some(grpc) = object_field_mut(probe, "grpc") {
         grpc.entry("service").or_insert_with(|| "".into());
     }
 }
 
-fn http_get(handler: &mut Fields) {
-    if let Some(get) = part(handler, "httpGet") {
-        fill(get, "path", "/");
-        fill(get, "scheme", "HTTP");
+fn set_http_get_defaults(handler: &mut JsonObject) {
+    if let Some(get) = object_field_mut(handler, "httpGet") {
+        set_if_empty(get, "path", "/");
+        set_if_empty(get, "scheme", "HTTP");
     }
 }
 
-fn volume(volume: &mut Fields) {
+fn set_volume_defaults(volume: &mut JsonObject) {
     if volume.keys().all(|name| name == "name") {
         volume.insert("emptyDir".to_owned(), json!({}));
     }
     for source in ["configMap", "secret", "projected", "downwardAPI"] {
-        if let Some(found) = part(volume, source) {
-            fill(found, "defaultMode", 420);
+        if let Some(found) = object_field_mut(volume, source) {
+            set_if_empty(found, "defaultMode", 420);
         }
     }
-    if let Some(path) = part(volume, "hostPath") {
+    if let Some(path) = object_field_mut(volume, "hostPath") {
         path.entry("type").or_insert_with(|| "".into());
     }
-    if let Some(downward) = part(volume, "downwardAPI") {
-        downward_items(downward);
+    if let Some(downward) = object_field_mut(volume, "downwardAPI") {
+        set_downward_api_defaults(downward);
     }
-    let Some(projected) = part(volume, "projected") else {
+    let Some(projected) = object_field_mut(volume, "projected") else {
         return;
     };
-    for source in each(projected, "sources") {
-        if let Some(token) = part(source, "serviceAccountToken") {
-            fill(token, "expirationSeconds", 3600);
+    for source in list_objects_mut(projected, "sources") {
+        if let Some(token) = object_field_mut(source, "serviceAccountToken") {
+            set_if_empty(token, "expirationSeconds", 3600);
         }
-        if let Some(downward) = part(source, "downwardAPI") {
-            downward_items(downward);
+        if let Some(downward) = object_field_mut(source, "downwardAPI") {
+            set_downward_api_defaults(downward);
         }
     }
 }
 
-fn downward_items(downward: &mut Fields) {
-    for item in each(downward, "items") {
-        if let Some(reference) = part(item, "fieldRef") {
-            fill(reference, "apiVersion", "v1");
+fn set_downward_api_defaults(downward: &mut JsonObject) {
+    for item in list_objects_mut(downward, "items") {
+        if let Some(reference) = object_field_mut(item, "fieldRef") {
+            set_if_empty(reference, "apiVersion", "v1");
         }
     }
 }
@@ -149,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pod_gets_what_a_real_server_gives_it() {
+    fn pod_defaults_match_a_real_server() {
         let mut pod = json!({"spec": {
             "containers": [{
                 "name": "c", "image": "x", "ports": [{"containerPort": 1}],
@@ -160,7 +161,7 @@ mod tests {
             }],
             "volumes": [{"name": "v"}, {"name": "w", "configMap": {"name": "x"}}],
         }});
-        super::pod(&mut pod);
+        super::set_pod_defaults(&mut pod);
         // Output of a real 1.34 API server.
         let expected = json!({"spec": {
             "volumes": [{"name": "v", "emptyDir": {}}, {"name": "w", "configMap": {"name": "x", "defaultMode": 420}}],
@@ -176,7 +177,7 @@ mod tests {
             "schedulerName": "default-scheduler", "securityContext": {}, "enableServiceLinks": true,
         }});
         assert_eq!(pod, expected);
-        super::pod(&mut pod);
+        super::set_pod_defaults(&mut pod);
         assert_eq!(pod, expected);
     }
 
@@ -189,7 +190,7 @@ mod tests {
             ("host:5000/etcd:v3", false),
             ("etcd@sha256:0", false),
         ] {
-            assert_eq!(is_latest(image), latest, "{image}");
+            assert_eq!(uses_latest_tag(image), latest, "{image}");
         }
     }
 }

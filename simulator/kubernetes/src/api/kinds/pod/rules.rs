@@ -4,22 +4,22 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::api::{Cause, kinds::items, names, quantity};
+use crate::api::{StatusCause, kinds::array_items, names, quantity};
 
-const PORTS: std::ops::RangeInclusive<i64> = 1..=65535;
-const HANDLERS: [&str; 4] = ["exec", "httpGet", "tcpSocket", "grpc"];
-const CHANGEABLE: &str = "pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)";
+const VALID_PORTS: std::ops::RangeInclusive<i64> = 1..=65535;
+const PROBE_HANDLERS: [&str; 4] = ["exec", "httpGet", "tcpSocket", "grpc"];
+const IMMUTABLE_SPEC_MESSAGE: &str = "pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)";
 
 /// Validates a pod spec. `at` is its field path in error messages.
-pub(crate) fn validate(spec: &Value, at: &str) -> Vec<Cause> {
+pub(crate) fn validate(spec: &Value, at: &str) -> Vec<StatusCause> {
     let mut causes = Vec::new();
-    let volumes = volumes(spec, at, &mut causes);
-    if items(&spec["containers"]).next().is_none() {
-        causes.push(Cause::required(format!("{at}.containers"), ""));
+    let volumes = check_volumes(spec, at, &mut causes);
+    if array_items(&spec["containers"]).next().is_none() {
+        causes.push(StatusCause::required(format!("{at}.containers"), ""));
     }
     let mut seen = BTreeSet::new();
     for list in ["containers", "initContainers"] {
-        for (index, container) in items(&spec[list]).enumerate() {
+        for (index, container) in array_items(&spec[list]).enumerate() {
             let at = format!("{at}.{list}[{index}]");
             check_container(container, &at, &volumes, &mut seen, &mut causes);
         }
@@ -27,26 +27,30 @@ pub(crate) fn validate(spec: &Value, at: &str) -> Vec<Cause> {
     let policy = spec["restartPolicy"].as_str().unwrap_or_default();
     let policies = ["Always", "OnFailure", "Never"];
     if !policies.contains(&policy) {
-        causes.push(Cause::unsupported(format!("{at}.restartPolicy"), policy, &policies));
+        causes.push(StatusCause::unsupported(format!("{at}.restartPolicy"), policy, &policies));
     }
     let policy = spec["dnsPolicy"].as_str().unwrap_or_default();
     let policies = ["ClusterFirstWithHostNet", "ClusterFirst", "Default", "None"];
     if !policies.contains(&policy) {
-        causes.push(Cause::unsupported(format!("{at}.dnsPolicy"), policy, &policies));
+        causes.push(StatusCause::unsupported(format!("{at}.dnsPolicy"), policy, &policies));
     }
     for field in ["hostname", "subdomain"] {
         if let Some(name) = spec[field].as_str().filter(|name| !name.is_empty())
-            && let Some(wrong) = names::label(name)
+            && let Some(wrong) = names::check_dns_label(name)
         {
-            causes.push(Cause::invalid(format!("{at}.{field}"), format!("{name:?}"), wrong));
+            causes.push(StatusCause::invalid(format!("{at}.{field}"), format!("{name:?}"), wrong));
         }
     }
     causes
 }
 
-fn volumes<'a>(spec: &'a Value, at: &str, causes: &mut Vec<Cause>) -> BTreeSet<&'a str> {
+fn check_volumes<'a>(
+    spec: &'a Value,
+    at: &str,
+    causes: &mut Vec<StatusCause>,
+) -> BTreeSet<&'a str> {
     let mut known = BTreeSet::new();
-    for (index, volume) in items(&spec["volumes"]).enumerate() {
+    for (index, volume) in array_items(&spec["volumes"]).enumerate() {
         let at = format!("{at}.volumes[{index}]");
         let sources: Vec<&String> = volume
             .as_object()
@@ -57,22 +61,22 @@ fn volumes<'a>(spec: &'a Value, at: &str, causes: &mut Vec<Cause>) -> BTreeSet<&
             .collect();
         for extra in sources.iter().skip(1) {
             let at = format!("{at}.{extra}");
-            causes.push(Cause::forbidden(at, "may not specify more than 1 volume type"));
+            causes.push(StatusCause::forbidden(at, "may not specify more than 1 volume type"));
         }
         let name = volume["name"].as_str().unwrap_or_default();
-        check_label(name, &format!("{at}.name"), causes);
+        check_dns_label(name, &format!("{at}.name"), causes);
         if !known.insert(name) {
-            causes.push(Cause::duplicate(format!("{at}.name"), format!("{name:?}")));
+            causes.push(StatusCause::duplicate(format!("{at}.name"), format!("{name:?}")));
         }
     }
     known
 }
 
-fn check_label(name: &str, at: &str, causes: &mut Vec<Cause>) {
+fn check_dns_label(name: &str, at: &str, causes: &mut Vec<StatusCause>) {
     if name.is_empty() {
-        causes.push(Cause::required(at, ""));
-    } else if let Some(wrong) = names::label(name) {
-        causes.push(Cause::invalid(at, format!("{name:?}"), wrong));
+        causes.push(StatusCause::required(at, ""));
+    } else if let Some(wrong) = names::check_dns_label(name) {
+        causes.push(StatusCause::invalid(at, format!("{name:?}"), wrong));
     }
 }
 
@@ -81,24 +85,24 @@ fn check_container<'a>(
     at: &str,
     volumes: &BTreeSet<&str>,
     seen: &mut BTreeSet<&'a str>,
-    causes: &mut Vec<Cause>,
+    causes: &mut Vec<StatusCause>,
 ) {
     let name = container["name"].as_str().unwrap_or_default();
-    check_label(name, &format!("{at}.name"), causes);
+    check_dns_label(name, &format!("{at}.name"), causes);
     if !name.is_empty() && !seen.insert(name) {
-        causes.push(Cause::duplicate(format!("{at}.name"), format!("{name:?}")));
+        causes.push(StatusCause::duplicate(format!("{at}.name"), format!("{name:?}")));
     }
     if container["image"].as_str().is_none_or(str::is_empty) {
-        causes.push(Cause::required(format!("{at}.image"), ""));
+        causes.push(StatusCause::required(format!("{at}.image"), ""));
     }
     check_ports(container, at, causes);
-    check_variables(container, at, causes);
+    check_env_vars(container, at, causes);
     check_mounts(container, at, volumes, causes);
     check_resources(&container["resources"], at, causes);
     let policy = container["imagePullPolicy"].as_str().unwrap_or_default();
     let policies = ["Always", "IfNotPresent", "Never"];
     if !policies.contains(&policy) {
-        causes.push(Cause::unsupported(format!("{at}.imagePullPolicy"), policy, &policies));
+        causes.push(StatusCause::unsupported(format!("{at}.imagePullPolicy"), policy, &policies));
     }
     for name in ["livenessProbe", "readinessProbe", "startupProbe"] {
         if container[name].is_object() {
@@ -108,12 +112,12 @@ fn check_container<'a>(
 }
 
 /// Checks that requests and limits are not negative, and that no request exceeds its limit.
-fn check_resources(resources: &Value, at: &str, causes: &mut Vec<Cause>) {
-    let amount = |value: &Value| quantity::nanos(value.as_str()?);
+fn check_resources(resources: &Value, at: &str, causes: &mut Vec<StatusCause>) {
+    let amount = |value: &Value| quantity::parse_nanos(value.as_str()?);
     for kind in ["limits", "requests"] {
         let amounts = resources[kind].as_object().into_iter().flatten();
         for (name, value) in amounts.filter(|(_, value)| amount(value) < Some(0)) {
-            causes.push(Cause::invalid(
+            causes.push(StatusCause::invalid(
                 format!("{at}.resources.{kind}[{name}]"),
                 value,
                 "must be greater than or equal to 0",
@@ -128,74 +132,79 @@ fn check_resources(resources: &Value, at: &str, causes: &mut Vec<Cause>) {
         {
             let limit = limit.as_str().unwrap_or_default();
             let why = format!("must be less than or equal to {name} limit of {limit}");
-            causes.push(Cause::invalid(format!("{at}.resources.requests"), request, why));
+            causes.push(StatusCause::invalid(format!("{at}.resources.requests"), request, why));
         }
     }
 }
 
-fn check_ports(container: &Value, at: &str, causes: &mut Vec<Cause>) {
+fn check_ports(container: &Value, at: &str, causes: &mut Vec<StatusCause>) {
     let mut seen = BTreeSet::new();
-    for (index, port) in items(&container["ports"]).enumerate() {
+    for (index, port) in array_items(&container["ports"]).enumerate() {
         let at = format!("{at}.ports[{index}]");
         if let Some(name) = port["name"].as_str().filter(|name| !name.is_empty())
             && !seen.insert(name)
         {
-            causes.push(Cause::duplicate(format!("{at}.name"), format!("{name:?}")));
+            causes.push(StatusCause::duplicate(format!("{at}.name"), format!("{name:?}")));
         }
         let number = port["containerPort"].as_i64().unwrap_or(0);
         if number == 0 {
-            causes.push(Cause::required(format!("{at}.containerPort"), ""));
-        } else if !PORTS.contains(&number) {
+            causes.push(StatusCause::required(format!("{at}.containerPort"), ""));
+        } else if !VALID_PORTS.contains(&number) {
             let why = "must be between 1 and 65535, inclusive";
-            causes.push(Cause::invalid(format!("{at}.containerPort"), number, why));
+            causes.push(StatusCause::invalid(format!("{at}.containerPort"), number, why));
         }
     }
 }
 
-fn check_variables(container: &Value, at: &str, causes: &mut Vec<Cause>) {
-    for (index, variable) in items(&container["env"]).enumerate() {
+fn check_env_vars(container: &Value, at: &str, causes: &mut Vec<StatusCause>) {
+    for (index, variable) in array_items(&container["env"]).enumerate() {
         let at = format!("{at}.env[{index}]");
         let name = variable["name"].as_str().unwrap_or_default();
         let printable = |c: char| (' '..='~').contains(&c) && c != '=';
         if name.is_empty() {
-            causes.push(Cause::required(format!("{at}.name"), ""));
+            causes.push(StatusCause::required(format!("{at}.name"), ""));
         } else if !name.chars().all(printable) {
             let why = "a valid environment variable name must consist only of printable ASCII characters other than '='";
-            causes.push(Cause::invalid(format!("{at}.name"), format!("{name:?}"), why));
+            causes.push(StatusCause::invalid(format!("{at}.name"), format!("{name:?}"), why));
         }
         let valued = variable["value"].as_str().is_some_and(|value| !value.is_empty());
         if valued && variable["valueFrom"].is_object() {
             let why = "may not be specified when `value` is not empty";
-            causes.push(Cause::invalid(format!("{at}.valueFrom"), "\"\"", why));
+            causes.push(StatusCause::invalid(format!("{at}.valueFrom"), "\"\"", why));
         }
     }
 }
 
-fn check_mounts(container: &Value, at: &str, volumes: &BTreeSet<&str>, causes: &mut Vec<Cause>) {
+fn check_mounts(
+    container: &Value,
+    at: &str,
+    volumes: &BTreeSet<&str>,
+    causes: &mut Vec<StatusCause>,
+) {
     let mut seen = BTreeSet::new();
-    for (index, mount) in items(&container["volumeMounts"]).enumerate() {
+    for (index, mount) in array_items(&container["volumeMounts"]).enumerate() {
         let at = format!("{at}.volumeMounts[{index}]");
         let name = mount["name"].as_str().unwrap_or_default();
         if name.is_empty() {
-            causes.push(Cause::required(format!("{at}.name"), ""));
+            causes.push(StatusCause::required(format!("{at}.name"), ""));
         } else if !volumes.contains(name) {
             let message = format!("Not found: {name:?}");
-            causes.push(Cause::new("FieldValueNotFound", format!("{at}.name"), message));
+            causes.push(StatusCause::new("FieldValueNotFound", format!("{at}.name"), message));
         }
         let path = mount["mountPath"].as_str().unwrap_or_default();
         if path.is_empty() {
-            causes.push(Cause::required(format!("{at}.mountPath"), ""));
+            causes.push(StatusCause::required(format!("{at}.mountPath"), ""));
         } else if !seen.insert(path) {
             let why = "must be unique";
-            causes.push(Cause::invalid(format!("{at}.mountPath"), format!("{path:?}"), why));
+            causes.push(StatusCause::invalid(format!("{at}.mountPath"), format!("{path:?}"), why));
         }
     }
 }
 
-fn check_probe(probe: &Value, at: &str, name: &str, causes: &mut Vec<Cause>) {
-    let handlers = HANDLERS.iter().filter(|handler| probe[**handler].is_object()).count();
+fn check_probe(probe: &Value, at: &str, name: &str, causes: &mut Vec<StatusCause>) {
+    let handlers = PROBE_HANDLERS.iter().filter(|handler| probe[**handler].is_object()).count();
     if handlers == 0 {
-        causes.push(Cause::required(at, "must specify a handler type"));
+        causes.push(StatusCause::required(at, "must specify a handler type"));
     }
     let timings = [
         "initialDelaySeconds",
@@ -207,24 +216,25 @@ fn check_probe(probe: &Value, at: &str, name: &str, causes: &mut Vec<Cause>) {
     for field in timings {
         if let Some(value) = probe[field].as_i64().filter(|value| *value < 0) {
             let why = "must be greater than or equal to 0";
-            causes.push(Cause::invalid(format!("{at}.{field}"), value, why));
+            causes.push(StatusCause::invalid(format!("{at}.{field}"), value, why));
         }
     }
     let successes = probe["successThreshold"].as_i64().unwrap_or(1);
     if name != "readinessProbe" && successes != 1 {
-        causes.push(Cause::invalid(format!("{at}.successThreshold"), successes, "must be 1"));
+        causes.push(StatusCause::invalid(format!("{at}.successThreshold"), successes, "must be 1"));
     }
 }
 
 /// Validates a pod update. Only images, tolerations and `activeDeadlineSeconds` may change.
-pub(super) fn validate_update(pod: &Value, live: &Value) -> Vec<Cause> {
+pub(super) fn validate_update(pod: &Value, live: &Value) -> Vec<StatusCause> {
     let tolerations = check_tolerations(&pod["spec"], &live["spec"]);
-    let others = (fixed_part(pod, live) != live["spec"]).then(|| check_fixed_part(pod, live));
+    let others =
+        (reset_mutable_fields(pod, live) != live["spec"]).then(|| immutable_spec_error(pod, live));
     tolerations.into_iter().chain(others).collect()
 }
 
 /// Checks that an update only adds tolerations or changes their `tolerationSeconds`.
-fn check_tolerations(spec: &Value, live: &Value) -> Option<Cause> {
+fn check_tolerations(spec: &Value, live: &Value) -> Option<StatusCause> {
     let whom = |toleration: &Value| {
         let mut whom = toleration.clone();
         if let Some(whom) = whom.as_object_mut() {
@@ -232,29 +242,30 @@ fn check_tolerations(spec: &Value, live: &Value) -> Option<Cause> {
         }
         whom
     };
-    let kept = |before: &Value| items(&spec["tolerations"]).any(|it| whom(it) == whom(before));
+    let kept =
+        |before: &Value| array_items(&spec["tolerations"]).any(|it| whom(it) == whom(before));
     let why = "existing toleration can not be modified except its tolerationSeconds";
-    let all_kept = items(&live["tolerations"]).all(kept);
-    (!all_kept).then(|| Cause::forbidden("spec.tolerations", why))
+    let all_kept = array_items(&live["tolerations"]).all(kept);
+    (!all_kept).then(|| StatusCause::forbidden("spec.tolerations", why))
 }
 
-fn check_fixed_part(pod: &Value, live: &Value) -> Cause {
+fn immutable_spec_error(pod: &Value, live: &Value) -> StatusCause {
     let count = |pod: &Value, list: &str| pod["spec"][list].as_array().map_or(0, Vec::len);
     let mut lists = ["containers", "initContainers"].into_iter();
     if let Some(list) = lists.find(|list| count(pod, list) != count(live, list)) {
         let why = "pod updates may not add or remove containers";
-        return Cause::forbidden(format!("spec.{list}"), why);
+        return StatusCause::forbidden(format!("spec.{list}"), why);
     }
-    Cause::forbidden("spec", CHANGEABLE)
+    StatusCause::forbidden("spec", IMMUTABLE_SPEC_MESSAGE)
 }
 
 /// Returns the new spec with its mutable fields reset to the live pod's values, for comparison with the live spec.
-fn fixed_part(pod: &Value, live: &Value) -> Value {
+fn reset_mutable_fields(pod: &Value, live: &Value) -> Value {
     let mut spec = pod["spec"].clone();
     for list in ["containers", "initContainers"] {
         let before = &live["spec"][list];
         let containers = spec.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten();
-        for (container, before) in containers.zip(items(before)) {
+        for (container, before) in containers.zip(array_items(before)) {
             if container["name"] == before["name"] && container["image"].is_string() {
                 container["image"] = before["image"].clone();
             }
@@ -263,7 +274,7 @@ fn fixed_part(pod: &Value, live: &Value) -> Value {
     for field in ["activeDeadlineSeconds", "tolerations"] {
         let before = live["spec"].get(field).cloned();
         if let Some(spec) = spec.as_object_mut() {
-            crate::api::metadata::set(spec, field, before);
+            crate::api::metadata::set_or_remove(spec, field, before);
         }
     }
     // Go treats an absent list and an empty one as equal.
@@ -281,13 +292,13 @@ mod tests {
 
     use super::*;
 
-    fn told(spec: &Value) -> Vec<String> {
+    fn validation_messages(spec: &Value) -> Vec<String> {
         let causes = validate(spec, "spec");
         causes.iter().map(|cause| format!("{}: {}", cause.field, cause.message)).collect()
     }
 
     #[test]
-    fn what_is_wrong_is_told_in_the_words_and_order_of_a_real_server() {
+    fn errors_match_real_server_text_and_order() {
         let spec = json!({
             "restartPolicy": "Foo", "dnsPolicy": "Bar",
             "containers": [
@@ -303,7 +314,7 @@ mod tests {
             "volumes": [{"name": "v"}, {"name": "v", "emptyDir": {}, "secret": {}}],
         });
         assert_eq!(
-            told(&spec),
+            validation_messages(&spec),
             [
                 "spec.volumes[1].secret: Forbidden: may not specify more than 1 volume type",
                 "spec.volumes[1].name: Duplicate value: \"v\"",

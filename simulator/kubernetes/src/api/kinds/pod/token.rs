@@ -6,25 +6,25 @@ use rand::rngs::SmallRng;
 use serde_json::{Map, Value, json};
 
 use crate::api::{
-    kinds::{each, items},
+    kinds::{array_items, list_objects_mut},
     names,
 };
 
-const PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const TOKEN_MOUNT_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// Adds the token volume and mounts it in every container that has no mount at the token path. If all have one, no
 /// volume is added.
-pub(super) fn mount(spec: &mut Map<String, Value>, rng: &mut SmallRng) {
-    let name = names::generated("kube-api-access-", rng);
+pub(super) fn mount_token_volume(spec: &mut Map<String, Value>, rng: &mut SmallRng) {
+    let name = names::generate_name("kube-api-access-", rng);
     let mut mounted = false;
     for list in ["initContainers", "containers"] {
-        for container in each(spec, list) {
+        for container in list_objects_mut(spec, list) {
             let mounts = container.entry("volumeMounts").or_insert_with(|| json!([]));
-            if items(mounts).any(|mount| mount["mountPath"] == PATH) {
+            if array_items(mounts).any(|mount| mount["mountPath"] == TOKEN_MOUNT_PATH) {
                 continue;
             }
             if let Value::Array(mounts) = mounts {
-                mounts.push(json!({"name": name, "readOnly": true, "mountPath": PATH}));
+                mounts.push(json!({"name": name, "readOnly": true, "mountPath": TOKEN_MOUNT_PATH}));
                 mounted = true;
             }
         }
@@ -33,11 +33,11 @@ pub(super) fn mount(spec: &mut Map<String, Value>, rng: &mut SmallRng) {
         return;
     }
     if let Value::Array(volumes) = spec.entry("volumes").or_insert_with(|| json!([])) {
-        volumes.push(volume(&name));
+        volumes.push(token_volume(&name));
     }
 }
 
-fn volume(name: &str) -> Value {
+fn token_volume(name: &str) -> Value {
     let namespace = json!({"apiVersion": "v1", "fieldPath": "metadata.namespace"});
     json!({"name": name, "projected": {"defaultMode": 420, "sources": [
         {"serviceAccountToken": {"expirationSeconds": 3607, "path": "token"}},

@@ -6,21 +6,21 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 /// Returns the "Age" table cell of an object.
-pub(crate) fn of(now: Timestamp, object: &Value) -> Value {
+pub(crate) fn age_cell(now: Timestamp, object: &Value) -> Value {
     let created = object["metadata"]["creationTimestamp"].as_str();
-    created.map_or("<unknown>".into(), |time| since(now, time).into())
+    created.map_or("<unknown>".into(), |time| format_since(now, time).into())
 }
 
 /// Formats the time elapsed since an RFC 3339 timestamp.
-pub(crate) fn since(now: Timestamp, time: &str) -> String {
+pub(crate) fn format_since(now: Timestamp, time: &str) -> String {
     match time.parse::<Timestamp>() {
-        Ok(at) => duration(now.duration_since(at).as_secs()),
+        Ok(at) => format_duration(now.duration_since(at).as_secs()),
         Err(_) => "<unknown>".to_owned(),
     }
 }
 
 /// Formats a duration with at most two units, such as `3m5s`.
-pub(crate) fn duration(seconds: i64) -> String {
+pub(crate) fn format_duration(seconds: i64) -> String {
     let (minutes, hours) = (seconds / 60, seconds / 3600);
     let two = |big: i64, unit: char, small: i64, part: char| match small {
         0 => format!("{big}{unit}"),
@@ -60,7 +60,7 @@ mod tests {
             (-1, "0s"),
             (-5, "<invalid>"),
         ] {
-            assert_eq!(super::duration(seconds), expected, "{seconds}");
+            assert_eq!(super::format_duration(seconds), expected, "{seconds}");
         }
     }
 }

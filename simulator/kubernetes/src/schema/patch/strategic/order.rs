@@ -10,13 +10,13 @@ use crate::schema::{go_format::go_format, patch::PatchError};
 /// Checks that the items a patch adds or changes are in the order of its `$setElementOrder` list.
 pub(super) fn check_order(patch: &[Value], order: &[Value], key: &str) -> Result<(), PatchError> {
     let kept: Vec<Value> =
-        patch.iter().filter(|item| item.get(super::PATCH).is_none()).cloned().collect();
+        patch.iter().filter(|item| item.get(super::PATCH_DIRECTIVE).is_none()).cloned().collect();
     let mut rest = order.iter();
-    let in_order = |item: &Value| rest.any(|other| id(other, key) == id(item, key));
+    let in_order = |item: &Value| rest.any(|other| item_key(other, key) == item_key(item, key));
     if kept.iter().all(in_order) {
         return Ok(());
     }
-    super::unmergeable(format!(
+    super::merge_error(format!(
         "The order in patch list:\n{}\n doesn't match $setElementOrder list:\n{}\n",
         go_format(&Value::Array(kept.clone())),
         go_format(&Value::from(order)),
@@ -24,7 +24,7 @@ pub(super) fn check_order(patch: &[Value], order: &[Value], key: &str) -> Result
 }
 
 /// Returns an item's merge key value, or the item itself in a list of primitives.
-fn id<'a>(item: &'a Value, key: &str) -> &'a Value {
+fn item_key<'a>(item: &'a Value, key: &str) -> &'a Value {
     if key.is_empty() { item } else { item.get(key).unwrap_or(&Value::Null) }
 }
 
@@ -38,11 +38,13 @@ pub(super) fn reorder(
     key: &str,
 ) -> Vec<Value> {
     let listed = order.and_then(Value::as_array).map_or(patch, Vec::as_slice);
-    let rank = |item: &Value| listed.iter().position(|other| id(other, key) == id(item, key));
+    let rank =
+        |item: &Value| listed.iter().position(|other| item_key(other, key) == item_key(item, key));
     let (mut ranked, server_only): (Vec<Value>, Vec<Value>) =
         merged.into_iter().partition(|item| rank(item).is_some());
     ranked.sort_by_key(|item| rank(item));
-    let place = |item: &Value| live.iter().position(|other| id(other, key) == id(item, key));
+    let place =
+        |item: &Value| live.iter().position(|other| item_key(other, key) == item_key(item, key));
     let mut sorted = Vec::with_capacity(ranked.len() + server_only.len());
     let (mut ranked, mut server_only) =
         (ranked.into_iter().peekable(), server_only.into_iter().peekable());

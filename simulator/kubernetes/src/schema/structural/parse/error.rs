@@ -34,9 +34,9 @@ impl From<FieldError> for SchemaError {
 
 /// A location in a CRD schema, used to build errors.
 #[derive(Clone)]
-pub(crate) struct Place(FieldPath);
+pub(crate) struct SchemaPath(FieldPath);
 
-impl Place {
+impl SchemaPath {
     pub(super) fn root() -> Self {
         Self(FieldPath::root().field("openAPIV3Schema"))
     }
@@ -58,8 +58,8 @@ impl Place {
     }
 
     /// Creates an `Invalid` error whose value is printed verbatim rather than as JSON.
-    pub(crate) fn invalid_shown(&self, value: String, detail: impl Into<String>) -> SchemaError {
-        FieldError::shown(&self.0, value, detail).into()
+    pub(crate) fn invalid_verbatim(&self, value: String, detail: impl Into<String>) -> SchemaError {
+        FieldError::invalid_verbatim(&self.0, value, detail).into()
     }
 
     pub(crate) fn required(&self, detail: &str) -> SchemaError {
@@ -81,7 +81,7 @@ impl Place {
     }
 
     /// Converts a field error to a schema error by prefixing its path with this location.
-    pub(super) fn locate(&self, mut error: FieldError) -> SchemaError {
+    pub(super) fn prefix_error(&self, mut error: FieldError) -> SchemaError {
         error.field = match error.field.as_str() {
             "<nil>" => self.0.to_string(),
             below => self.0.field(below).to_string(),

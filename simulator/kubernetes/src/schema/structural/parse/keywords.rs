@@ -3,70 +3,76 @@
 use regex::Regex;
 use serde_json::{Map, Value};
 
-use super::{Place, SchemaError};
+use super::{SchemaError, SchemaPath};
 use crate::schema::structural::{
     formats,
     rules::Rule,
-    schema::{Bound, Limits, List, Type},
+    schema::{Bound, JsonType, ListType, ValueConstraints},
 };
 
 /// Reads the keywords of one schema whose values are not subschemas, such as `type` and `maxLength`.
-pub(super) struct Reader<'a> {
+pub(super) struct KeywordReader<'a> {
     pub(super) fields: &'a Map<String, Value>,
-    pub(super) place: &'a Place,
+    pub(super) place: &'a SchemaPath,
 }
 
-impl Reader<'_> {
-    pub(super) fn flag(&self, keyword: &str) -> bool {
+impl KeywordReader<'_> {
+    pub(super) fn get_bool(&self, keyword: &str) -> bool {
         self.fields.get(keyword) == Some(&Value::Bool(true))
     }
 
-    fn text(&self, keyword: &str) -> Option<&str> {
+    fn get_str(&self, keyword: &str) -> Option<&str> {
         let text = self.fields.get(keyword).and_then(Value::as_str);
         text.filter(|text| !text.is_empty())
     }
 
-    fn count(&self, keyword: &str) -> Option<u64> {
+    fn get_u64(&self, keyword: &str) -> Option<u64> {
         self.fields.get(keyword).and_then(Value::as_u64)
     }
 
-    fn number(&self, keyword: &str) -> Option<f64> {
+    fn get_f64(&self, keyword: &str) -> Option<f64> {
         self.fields.get(keyword).and_then(Value::as_f64)
     }
 
-    fn bound(&self, keyword: &str, exclusive: &str) -> Option<Bound> {
-        let value = self.number(keyword)?;
-        let exclusive = self.flag(exclusive);
+    fn parse_bound(&self, keyword: &str, exclusive: &str) -> Option<Bound> {
+        let value = self.get_f64(keyword)?;
+        let exclusive = self.get_bool(exclusive);
         Some(Bound { value, exclusive })
     }
 
-    pub(super) fn kind(&self) -> Result<Option<Type>, SchemaError> {
-        let Some(name) = self.text("type") else {
+    pub(super) fn parse_type(&self) -> Result<Option<JsonType>, SchemaError> {
+        let Some(name) = self.get_str("type") else {
             return Ok(None);
         };
-        let types =
-            [Type::Array, Type::Boolean, Type::Integer, Type::Number, Type::Object, Type::String];
+        let types = [
+            JsonType::Array,
+            JsonType::Boolean,
+            JsonType::Integer,
+            JsonType::Number,
+            JsonType::Object,
+            JsonType::String,
+        ];
         match types.into_iter().find(|kind| kind.name() == name) {
             Some(kind) => Ok(Some(kind)),
             None => {
-                let names = types.map(Type::name);
+                let names = types.map(JsonType::name);
                 Err(self.place.child("type").unsupported(name, &names))
             }
         }
     }
 
-    pub(super) fn list(&self) -> Result<List, SchemaError> {
-        match self.text("x-kubernetes-list-type") {
-            None | Some("atomic") => Ok(List::Atomic),
-            Some("set") => Ok(List::Set),
+    pub(super) fn parse_list_type(&self) -> Result<ListType, SchemaError> {
+        match self.get_str("x-kubernetes-list-type") {
+            None | Some("atomic") => Ok(ListType::Atomic),
+            Some("set") => Ok(ListType::Set),
             Some("map") => {
-                let keys = self.strings("x-kubernetes-list-map-keys");
+                let keys = self.get_strings("x-kubernetes-list-map-keys");
                 if keys.is_empty() {
                     let detail = "must not be empty if x-kubernetes-list-type is map";
                     let place = self.place.child("x-kubernetes-list-map-keys");
                     return Err(place.required(detail));
                 }
-                Ok(List::Map(keys))
+                Ok(ListType::Map(keys))
             }
             Some(other) => {
                 let place = self.place.child("x-kubernetes-list-type");
@@ -75,39 +81,39 @@ impl Reader<'_> {
         }
     }
 
-    fn strings(&self, keyword: &str) -> Vec<String> {
+    fn get_strings(&self, keyword: &str) -> Vec<String> {
         let strings = self.fields.get(keyword).and_then(Value::as_array);
         let strings = strings.into_iter().flatten().filter_map(Value::as_str);
         strings.map(str::to_owned).collect()
     }
 
-    pub(super) fn limits(&self) -> Result<Limits, SchemaError> {
-        let format = self.text("format").map(|format| {
+    pub(super) fn parse_constraints(&self) -> Result<ValueConstraints, SchemaError> {
+        let format = self.get_str("format").map(|format| {
             let place = self.place.child("format");
-            formats::find(format).map_err(|what| place.not_modelled(what))
+            formats::find_format(format).map_err(|what| place.not_modelled(what))
         });
-        Ok(Limits {
-            required: self.strings("required"),
+        Ok(ValueConstraints {
+            required: self.get_strings("required"),
             one_of_values: (self.fields.get("enum"))
                 .and_then(Value::as_array)
                 .cloned()
                 .unwrap_or_default(),
-            maximum: self.bound("maximum", "exclusiveMaximum"),
-            minimum: self.bound("minimum", "exclusiveMinimum"),
-            multiple_of: self.number("multipleOf"),
-            max_length: self.count("maxLength"),
-            min_length: self.count("minLength"),
-            pattern: self.pattern()?,
+            maximum: self.parse_bound("maximum", "exclusiveMaximum"),
+            minimum: self.parse_bound("minimum", "exclusiveMinimum"),
+            multiple_of: self.get_f64("multipleOf"),
+            max_length: self.get_u64("maxLength"),
+            min_length: self.get_u64("minLength"),
+            pattern: self.parse_pattern()?,
             format: format.transpose()?.flatten(),
-            max_items: self.count("maxItems"),
-            min_items: self.count("minItems"),
-            max_properties: self.count("maxProperties"),
-            min_properties: self.count("minProperties"),
+            max_items: self.get_u64("maxItems"),
+            min_items: self.get_u64("minItems"),
+            max_properties: self.get_u64("maxProperties"),
+            min_properties: self.get_u64("minProperties"),
         })
     }
 
-    fn pattern(&self) -> Result<Option<Regex>, SchemaError> {
-        let Some(pattern) = self.text("pattern") else {
+    fn parse_pattern(&self) -> Result<Option<Regex>, SchemaError> {
+        let Some(pattern) = self.get_str("pattern") else {
             return Ok(None);
         };
         Regex::new(pattern).map(Some).map_err(|error| {
@@ -116,7 +122,7 @@ impl Reader<'_> {
         })
     }
 
-    pub(super) fn rules(&self) -> Result<Vec<Rule>, SchemaError> {
+    pub(super) fn parse_rules(&self) -> Result<Vec<Rule>, SchemaError> {
         let rules = self.fields.get("x-kubernetes-validations").and_then(Value::as_array);
         let place = self.place.child("x-kubernetes-validations");
         rules

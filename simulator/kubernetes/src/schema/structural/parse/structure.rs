@@ -2,28 +2,28 @@
 
 use serde_json::{Map, Value};
 
-use super::{Level, Place, SchemaError};
+use super::{SchemaError, SchemaLevel, SchemaPath};
 use crate::schema::structural::{
     defaults,
-    schema::{List, Schema, Type},
+    schema::{JsonType, ListType, Schema},
     values,
 };
 
 /// JSON Schema keywords that a structural schema must not use. Unknown keywords are ignored, because the API server
 /// drops them when it decodes the CRD.
-const FORBIDDEN: &[&str] =
+const FORBIDDEN_KEYWORDS: &[&str] =
     &["$ref", "additionalItems", "definitions", "dependencies", "patternProperties"];
 
-pub(super) fn refuse_forbidden(
+pub(super) fn reject_forbidden_keywords(
     fields: &Map<String, Value>,
-    place: &Place,
+    place: &SchemaPath,
 ) -> Result<(), SchemaError> {
     if fields.get("uniqueItems") == Some(&Value::Bool(true)) {
         let detail = "uniqueItems cannot be set to true since the runtime complexity becomes \
                       quadratic";
         return Err(place.child("uniqueItems").forbidden(detail));
     }
-    match FORBIDDEN.iter().find(|keyword| fields.contains_key(**keyword)) {
+    match FORBIDDEN_KEYWORDS.iter().find(|keyword| fields.contains_key(**keyword)) {
         None => Ok(()),
         Some(keyword) => {
             let detail = format!("{keyword} is not supported");
@@ -34,14 +34,17 @@ pub(super) fn refuse_forbidden(
 
 pub(super) fn check_structure(
     schema: &Schema,
-    place: &Place,
-    level: Level,
+    place: &SchemaPath,
+    level: SchemaLevel,
 ) -> Result<(), SchemaError> {
-    if schema.kind == Some(Type::Array) && schema.items.is_none() && level != Level::Limits {
+    if schema.kind == Some(JsonType::Array)
+        && schema.items.is_none()
+        && level != SchemaLevel::Limits
+    {
         return Err(place.child("items").required("must be specified"));
     }
     let any_type = schema.int_or_string || schema.preserves_unknown;
-    if level == Level::Structure && schema.kind.is_none() && !any_type {
+    if level == SchemaLevel::Structure && schema.kind.is_none() && !any_type {
         let detail = "must not be empty for specified object fields";
         return Err(place.child("type").required(detail));
     }
@@ -50,22 +53,30 @@ pub(super) fn check_structure(
                       x-kubernetes-preserve-unknown-fields";
         return Err(place.child("properties").required(detail));
     }
-    if let List::Map(keys) = &schema.list {
-        check_keys(keys, schema.items.as_deref(), place)?;
+    if let ListType::Map(keys) = &schema.list {
+        check_list_map_keys(keys, schema.items.as_deref(), place)?;
     }
     check_default(schema, place)
 }
 
 /// Checks that the schema's CEL rules refer only to fields that exist.
-pub(super) fn check_rules(schema: &Schema, place: &Place, level: Level) -> Result<(), SchemaError> {
+pub(super) fn check_rules(
+    schema: &Schema,
+    place: &SchemaPath,
+    level: SchemaLevel,
+) -> Result<(), SchemaError> {
     let place = place.child("x-kubernetes-validations");
-    let is_object = level == Level::Root || schema.embedded_resource;
+    let is_object = level == SchemaLevel::Root || schema.embedded_resource;
     let mut rules = schema.rules.iter().enumerate();
     rules.try_for_each(|(i, rule)| rule.check_fields(schema, is_object, &place.key(&i.to_string())))
 }
 
 /// Checks that each key of a keyed list is an item property that is required or has a default.
-fn check_keys(keys: &[String], item: Option<&Schema>, place: &Place) -> Result<(), SchemaError> {
+fn check_list_map_keys(
+    keys: &[String],
+    item: Option<&Schema>,
+    place: &SchemaPath,
+) -> Result<(), SchemaError> {
     let property = |key: &String| item.and_then(|item| item.properties.get(key));
     if keys.iter().any(|key| property(key).is_none()) {
         let detail = "entries must all be names of item properties";
@@ -87,15 +98,15 @@ fn check_keys(keys: &[String], item: Option<&Schema>, place: &Place) -> Result<(
     }
 }
 
-fn check_default(schema: &Schema, place: &Place) -> Result<(), SchemaError> {
+fn check_default(schema: &Schema, place: &SchemaPath) -> Result<(), SchemaError> {
     let Some(default) = &schema.default else {
         return Ok(());
     };
     let mut filled = default.clone();
-    defaults::fill(&mut filled, schema);
+    defaults::apply_defaults(&mut filled, schema);
     let errors = values::validate(&filled, None, schema);
     match errors.into_iter().next() {
         None => Ok(()),
-        Some(error) => Err(place.child("default").locate(error)),
+        Some(error) => Err(place.child("default").prefix_error(error)),
     }
 }

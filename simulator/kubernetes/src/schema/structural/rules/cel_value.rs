@@ -14,10 +14,10 @@ use kube_cel::cel::{
 };
 use serde_json::Value;
 
-use crate::schema::structural::schema::{Schema, Type};
+use crate::schema::structural::schema::{JsonType, Schema};
 
 /// CEL reserved words, which must be escaped when used as field names.
-const RESERVED: &[&str] = &[
+const RESERVED_WORDS: &[&str] = &[
     "true",
     "false",
     "null",
@@ -49,16 +49,16 @@ pub(super) fn from_object(object: &Value, schema: &Schema) -> CelValue {
     let mut map = struct_fields(object, schema);
     for name in ["apiVersion", "kind"] {
         if let Some(value) = fields.get(name) {
-            map.insert(key(name), from_json(value, None));
+            map.insert(string_key(name), from_json(value, None));
         }
     }
     if let Some(metadata) = fields.get("metadata") {
         let visible = ["name", "generateName"].into_iter();
         let visible = visible.filter_map(|name| {
             let value = metadata.get(name)?;
-            Some((key(name), from_json(value, None)))
+            Some((string_key(name), from_json(value, None)))
         });
-        map.insert(key("metadata"), to_map(visible.collect()));
+        map.insert(string_key("metadata"), to_map(visible.collect()));
     }
     to_map(map)
 }
@@ -70,7 +70,7 @@ pub(super) fn from_json(value: &Value, schema: Option<&Schema>) -> CelValue {
         Value::Null => CelValue::Null,
         Value::Bool(value) => CelValue::Bool(*value),
         Value::Number(number) => from_number(number, kind),
-        Value::String(text) => from_text(text, schema),
+        Value::String(text) => from_string(text, schema),
         Value::Array(items) => {
             let below = schema.and_then(|schema| schema.items.as_deref());
             let items = items.iter().map(|item| from_json(item, below));
@@ -81,14 +81,18 @@ pub(super) fn from_json(value: &Value, schema: Option<&Schema>) -> CelValue {
             _ => {
                 let below = schema.and_then(|schema| schema.entries.schema());
                 let entries = fields.iter();
-                to_map(entries.map(|(name, value)| (key(name), from_json(value, below))).collect())
+                to_map(
+                    entries
+                        .map(|(name, value)| (string_key(name), from_json(value, below)))
+                        .collect(),
+                )
             }
         },
     }
 }
 
 /// Converts an `Option` to a CEL optional value.
-pub(super) fn optional(value: Option<CelValue>) -> CelValue {
+pub(super) fn to_optional(value: Option<CelValue>) -> CelValue {
     let optional = value.map_or_else(OptionalValue::none, OptionalValue::of);
     CelValue::Opaque(Arc::new(optional))
 }
@@ -98,7 +102,7 @@ fn struct_fields(value: &Value, schema: &Schema) -> HashMap<Key, CelValue> {
     fields
         .filter_map(|(name, value)| {
             let below = schema.properties.get(name)?;
-            Some((key(&escape(name)), from_json(value, Some(below))))
+            Some((string_key(&escape_field_name(name)), from_json(value, Some(below))))
         })
         .collect()
 }
@@ -107,19 +111,19 @@ fn to_map(map: HashMap<Key, CelValue>) -> CelValue {
     CelValue::Map(Map { map: Arc::new(map) })
 }
 
-fn key(name: &str) -> Key {
+fn string_key(name: &str) -> Key {
     Key::String(Arc::new(name.to_owned()))
 }
 
-fn from_number(number: &serde_json::Number, kind: Option<Type>) -> CelValue {
+fn from_number(number: &serde_json::Number, kind: Option<JsonType>) -> CelValue {
     let float = number.as_f64().unwrap_or(f64::NAN);
     match (kind, number.as_i64()) {
-        (Some(Type::Number), _) | (_, None) => CelValue::Float(float),
+        (Some(JsonType::Number), _) | (_, None) => CelValue::Float(float),
         (_, Some(int)) => CelValue::Int(int),
     }
 }
 
-fn from_text(text: &str, schema: Option<&Schema>) -> CelValue {
+fn from_string(text: &str, schema: Option<&Schema>) -> CelValue {
     let given = text;
     let text = Arc::new(text.to_owned());
     let format = schema.and_then(|schema| schema.limits.format);
@@ -137,8 +141,8 @@ fn from_text(text: &str, schema: Option<&Schema>) -> CelValue {
 }
 
 /// Escapes a field name to the identifier that CEL rules use for it.
-pub(super) fn escape(name: &str) -> String {
-    if RESERVED.contains(&name) {
+pub(super) fn escape_field_name(name: &str) -> String {
+    if RESERVED_WORDS.contains(&name) {
         return format!("__{name}__");
     }
     name.replace("__", "__underscores__")

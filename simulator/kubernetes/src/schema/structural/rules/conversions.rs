@@ -15,50 +15,50 @@ use kube_cel::cel::{
 };
 
 /// The unqualified type names that rules may use.
-const TYPES: [&str; 10] =
+const TYPE_NAMES: [&str; 10] =
     ["bool", "bytes", "double", "int", "list", "map", "null_type", "string", "type", "uint"];
 
-const TIMESTAMP: &str = "google.protobuf.Timestamp";
-const DURATION: &str = "google.protobuf.Duration";
+const TIMESTAMP_TYPE: &str = "google.protobuf.Timestamp";
+const DURATION_TYPE: &str = "google.protobuf.Duration";
 
 /// Registers the conversion functions and type names in a CEL context.
-pub(super) fn add_to(context: &mut Context<'_>) {
-    for name in TYPES {
-        context.add_variable_from_value(name, named(name));
+pub(super) fn register(context: &mut Context<'_>) {
+    for name in TYPE_NAMES {
+        context.add_variable_from_value(name, type_value(name));
     }
-    let times = [("Timestamp", TIMESTAMP), ("Duration", DURATION)];
-    let times = times.map(|(short, name)| (short, named(name)));
-    let protobuf = map([("protobuf", map(times))]);
+    let times = [("Timestamp", TIMESTAMP_TYPE), ("Duration", DURATION_TYPE)];
+    let times = times.map(|(short, name)| (short, type_value(name)));
+    let protobuf = cel_map([("protobuf", cel_map(times))]);
     context.add_variable_from_value("google", protobuf);
     context.add_function("type", |This(value): This<Value>| {
-        Ok::<_, ExecutionError>(named(name_of(&value)))
+        Ok::<_, ExecutionError>(type_value(cel_type_name(&value)))
     });
     context.add_function("dyn", |This(value): This<Value>| Ok::<_, ExecutionError>(value));
     context.add_function("bool", |This(value): This<Value>| to_bool(value));
     context.add_function("duration", |This(value): This<Value>| match value {
         Value::String(text) => time::duration(text),
         Value::Duration(_) => Ok(value),
-        other => Err(no_overload("duration", &other)),
+        other => Err(conversion_error("duration", &other)),
     });
     context.add_function("timestamp", |This(value): This<Value>| match value {
         Value::String(text) => time::timestamp(text),
         Value::Timestamp(_) => Ok(value),
-        other => Err(no_overload("timestamp", &other)),
+        other => Err(conversion_error("timestamp", &other)),
     });
     context.add_function("int", |This(value): This<Value>| to_int(value));
 }
 
-fn named(name: &str) -> Value {
+fn type_value(name: &str) -> Value {
     Value::String(Arc::new(name.to_owned()))
 }
 
-fn map<const N: usize>(entries: [(&str, Value); N]) -> Value {
+fn cel_map<const N: usize>(entries: [(&str, Value); N]) -> Value {
     let entries = entries.map(|(name, value)| (Key::String(Arc::new(name.to_owned())), value));
     let map = Arc::new(HashMap::from(entries));
     Value::Map(Map { map })
 }
 
-fn name_of(value: &Value) -> &'static str {
+fn cel_type_name(value: &Value) -> &'static str {
     match value.type_of() {
         ValueType::List => "list",
         ValueType::Map => "map",
@@ -68,8 +68,8 @@ fn name_of(value: &Value) -> &'static str {
         ValueType::String => "string",
         ValueType::Bytes => "bytes",
         ValueType::Bool => "bool",
-        ValueType::Duration => DURATION,
-        ValueType::Timestamp => TIMESTAMP,
+        ValueType::Duration => DURATION_TYPE,
+        ValueType::Timestamp => TIMESTAMP_TYPE,
         ValueType::Null => "null_type",
         ValueType::Function | ValueType::Opaque => "optional_type",
     }
@@ -82,9 +82,9 @@ fn to_bool(value: Value) -> Result<Value, ExecutionError> {
         Value::String(text) => match text.as_str() {
             "1" | "t" | "T" | "TRUE" | "true" | "True" => Ok(Value::Bool(true)),
             "0" | "f" | "F" | "FALSE" | "false" | "False" => Ok(Value::Bool(false)),
-            _ => Err(no_overload("bool", &value)),
+            _ => Err(conversion_error("bool", &value)),
         },
-        _ => Err(no_overload("bool", &value)),
+        _ => Err(conversion_error("bool", &value)),
     }
 }
 
@@ -97,16 +97,16 @@ fn to_int(value: Value) -> Result<Value, ExecutionError> {
         Value::Float(number) if number.abs() < 9.2e18 => Value::Int(number as i64),
         Value::Float(_) => return Err(overflows()),
         Value::String(ref text) => {
-            let number = text.parse().map_err(|_| no_overload("int", &value))?;
+            let number = text.parse().map_err(|_| conversion_error("int", &value))?;
             Value::Int(number)
         }
         // Seconds since 1970.
         Value::Timestamp(time) => Value::Int(time.timestamp()),
-        other => return Err(no_overload("int", &other)),
+        other => return Err(conversion_error("int", &other)),
     })
 }
 
-fn no_overload(function: &str, value: &Value) -> ExecutionError {
-    let of = name_of(value);
+fn conversion_error(function: &str, value: &Value) -> ExecutionError {
+    let of = cel_type_name(value);
     ExecutionError::function_error(function, format!("type conversion error from '{of}'"))
 }

@@ -8,10 +8,10 @@ use kube_cel::cel::{
 };
 
 use super::cel_value;
-use crate::schema::structural::schema::{Schema, Type};
+use crate::schema::structural::schema::{JsonType, Schema};
 
 /// The schema inferred for a CEL expression.
-enum Known<'a> {
+enum InferredSchema<'a> {
     /// The expression has this schema. `object` is true for a whole resource with metadata.
     Value { schema: &'a Schema, object: bool },
     /// The schema is unknown: the expression is computed or refers to a value without a schema.
@@ -23,29 +23,35 @@ enum Known<'a> {
 /// # Errors
 ///
 /// Returns the real compiler's message for the first undefined field, or if the rule is not boolean.
-pub(super) fn check(rule: &IdedExpr, schema: &Schema, object: bool) -> Result<(), String> {
-    match known(rule, schema, object)? {
-        Known::Value { schema, .. } if is_other_than_bool(schema) => {
+pub(super) fn check_rule(rule: &IdedExpr, schema: &Schema, object: bool) -> Result<(), String> {
+    match infer_schema(rule, schema, object)? {
+        InferredSchema::Value { schema, .. } if is_non_boolean(schema) => {
             Err("cel expression must evaluate to a bool".to_owned())
         }
         _ => Ok(()),
     }
 }
 
-fn is_other_than_bool(schema: &Schema) -> bool {
-    schema.kind.is_some_and(|kind| kind != Type::Boolean)
+fn is_non_boolean(schema: &Schema) -> bool {
+    schema.kind.is_some_and(|kind| kind != JsonType::Boolean)
 }
 
-fn known<'a>(expr: &IdedExpr, root: &'a Schema, object: bool) -> Result<Known<'a>, String> {
-    let visit = |expr| known(expr, root, object);
+fn infer_schema<'a>(
+    expr: &IdedExpr,
+    root: &'a Schema,
+    object: bool,
+) -> Result<InferredSchema<'a>, String> {
+    let visit = |expr| infer_schema(expr, root, object);
     match &expr.expr {
         Expr::Ident(name) if name == "self" || name == "oldSelf" => {
-            return Ok(Known::Value { schema: root, object });
+            return Ok(InferredSchema::Value { schema: root, object });
         }
         Expr::Select(select) => {
             return match visit(&select.operand)? {
-                Known::Value { schema, object } => field(schema, object, &select.field),
-                Known::Nothing => Ok(Known::Nothing),
+                InferredSchema::Value { schema, object } => {
+                    select_field(schema, object, &select.field)
+                }
+                InferredSchema::Nothing => Ok(InferredSchema::Nothing),
             };
         }
         Expr::Call(call) => {
@@ -54,11 +60,11 @@ fn known<'a>(expr: &IdedExpr, root: &'a Schema, object: bool) -> Result<Known<'a
             for expr in operand {
                 operands.push(visit(expr)?);
             }
-            if let (operators::INDEX, Some(Known::Value { schema, .. })) =
+            if let (operators::INDEX, Some(InferredSchema::Value { schema, .. })) =
                 (call.func_name.as_str(), operands.first())
             {
                 let below = schema.items.as_deref().or(schema.entries.schema());
-                return Ok(below.map_or(Known::Nothing, value));
+                return Ok(below.map_or(InferredSchema::Nothing, inferred_from));
             }
         }
         Expr::List(list) => list.elements.iter().try_for_each(|expr| visit(expr).map(drop))?,
@@ -74,28 +80,34 @@ fn known<'a>(expr: &IdedExpr, root: &'a Schema, object: bool) -> Result<Known<'a
         }
         _ => {}
     }
-    Ok(Known::Nothing)
+    Ok(InferredSchema::Nothing)
 }
 
-fn value(schema: &Schema) -> Known<'_> {
+fn inferred_from(schema: &Schema) -> InferredSchema<'_> {
     let object = schema.embedded_resource;
-    Known::Value { schema, object }
+    InferredSchema::Value { schema, object }
 }
 
-fn field<'a>(schema: &'a Schema, object: bool, name: &str) -> Result<Known<'a>, String> {
+fn select_field<'a>(
+    schema: &'a Schema,
+    object: bool,
+    name: &str,
+) -> Result<InferredSchema<'a>, String> {
     if object && ["apiVersion", "kind", "metadata"].contains(&name) {
-        return Ok(Known::Nothing);
+        return Ok(InferredSchema::Nothing);
     }
     let mut properties = schema.properties.iter();
-    if let Some((_, below)) = properties.find(|(field, _)| cel_value::escape(field) == name) {
-        return Ok(value(below));
+    if let Some((_, below)) =
+        properties.find(|(field, _)| cel_value::escape_field_name(field) == name)
+    {
+        return Ok(inferred_from(below));
     }
     if let Some(below) = schema.entries.schema() {
-        return Ok(value(below));
+        return Ok(inferred_from(below));
     }
-    let anything = schema.kind != Some(Type::Object) || schema.properties.is_empty();
+    let anything = schema.kind != Some(JsonType::Object) || schema.properties.is_empty();
     if anything {
-        return Ok(Known::Nothing);
+        return Ok(InferredSchema::Nothing);
     }
     Err(format!("compilation failed: undefined field '{name}'"))
 }

@@ -4,22 +4,22 @@
 use std::sync::LazyLock;
 
 use kube_cel::{KubeCelExt, cel::Context};
-use simulator_net::determinism::apart;
+use simulator_net::determinism::run_with_fixed_entropy;
 
 use super::conversions;
 
 /// A CEL context with all functions. It is shared because building it costs more than most rules.
-pub(super) static LIBRARY: LazyLock<Context<'static>> = LazyLock::new(|| {
-    apart(|| {
+pub(super) static BASE_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| {
+    run_with_fixed_entropy(|| {
         let mut context = Context::default().with_all();
-        conversions::add_to(&mut context);
+        conversions::register(&mut context);
         context
     })
 });
 
 /// The reason a CEL function is unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Missing {
+pub(super) enum MissingFunction {
     /// A real API server has the function, but the simulator does not model it.
     Here,
     /// A real API server does not have the function either.
@@ -31,21 +31,21 @@ pub(super) enum Missing {
 /// # Errors
 ///
 /// Fails if the function is unknown or not modelled.
-pub(super) fn find(function: &str) -> Result<(), Missing> {
+pub(super) fn check_function(function: &str) -> Result<(), MissingFunction> {
     // Operator names start with a symbol.
     let operator = !function.starts_with(|c: char| c.is_ascii_alphabetic());
-    if operator || FUNCTIONS.contains(&function) {
+    if operator || SUPPORTED_FUNCTIONS.contains(&function) {
         Ok(())
-    } else if NOT_MODELLED.contains(&function) {
-        Err(Missing::Here)
+    } else if UNMODELLED_FUNCTIONS.contains(&function) {
+        Err(MissingFunction::Here)
     } else {
-        Err(Missing::Everywhere)
+        Err(MissingFunction::Everywhere)
     }
 }
 
 /// CEL functions that a real API server has but the simulator does not model.
 #[rustfmt::skip]
-const NOT_MODELLED: &[&str] = &[
+const UNMODELLED_FUNCTIONS: &[&str] = &[
     "optMap", "optFlatMap", "bind", "cel.bind", "existsOne", "transformList", "transformMap",
     "transformMapEntry", "jsonpatch.escapeKey", "path", "group", "serviceAccount", "resource",
     "subresource", "namespace", "name", "check", "allowed", "reason", "errored", "error",
@@ -54,7 +54,7 @@ const NOT_MODELLED: &[&str] = &[
 
 /// The functions of CEL and of Kubernetes' libraries that rules may call.
 #[rustfmt::skip]
-const FUNCTIONS: &[&str] = &[
+const SUPPORTED_FUNCTIONS: &[&str] = &[
     "add", "asApproximateFloat", "asInteger", "bool", "bytes", "charAt", "cidr", "compareTo", "contains",
     "containsCIDR", "containsIP", "distinct", "double", "duration", "dyn", "endsWith", "family", "find",
     "findAll", "first", "flatten", "format", "format.byte", "format.date", "format.datetime",

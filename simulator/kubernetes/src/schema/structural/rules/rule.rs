@@ -10,11 +10,11 @@ use serde_json::Value;
 
 use super::{
     cel_value, fields,
-    library::{self, LIBRARY},
+    library::{self, BASE_CONTEXT},
 };
 use crate::schema::structural::{
     field_error::{ErrorKind, FieldError, FieldPath},
-    parse::{Place, SchemaError},
+    parse::{SchemaError, SchemaPath},
     schema::Schema,
 };
 
@@ -34,7 +34,7 @@ pub(crate) struct Rule {
 }
 
 /// The value that CEL rules are evaluated on, with its old version, schema and path.
-pub(super) struct Subject<'a> {
+pub(super) struct RuleInput<'a> {
     pub(super) value: &'a Value,
     pub(super) old: Option<&'a Value>,
     pub(super) schema: &'a Schema,
@@ -44,8 +44,8 @@ pub(super) struct Subject<'a> {
     pub(super) seen: OnceCell<(CelValue, Option<CelValue>)>,
 }
 
-impl Subject<'_> {
-    fn seen(&self) -> &(CelValue, Option<CelValue>) {
+impl RuleInput<'_> {
+    fn cel_values(&self) -> &(CelValue, Option<CelValue>) {
         let convert = |value| {
             if self.is_object {
                 cel_value::from_object(value, self.schema)
@@ -63,7 +63,7 @@ impl Rule {
     /// # Errors
     ///
     /// Fails if the rule does not compile or uses a function that is not modelled.
-    pub(crate) fn parse(rule: &Value, place: &Place) -> Result<Self, SchemaError> {
+    pub(crate) fn parse(rule: &Value, place: &SchemaPath) -> Result<Self, SchemaError> {
         let text = |name| rule.get(name).and_then(Value::as_str).unwrap_or_default().trim();
         let source = text("rule");
         if source.is_empty() {
@@ -78,7 +78,7 @@ impl Rule {
             rule: source.to_owned(),
             message: text("message").to_owned(),
             message_expression,
-            kind: kind(text("reason"), place)?,
+            kind: parse_reason(text("reason"), place)?,
             field_path: normalize_path(text("fieldPath")),
             optional_old_self: rule.get("optionalOldSelf") == Some(&Value::Bool(true)),
             uses_old_self: program.references().has_variable("oldSelf"),
@@ -96,23 +96,24 @@ impl Rule {
         &self,
         schema: &Schema,
         is_object: bool,
-        place: &Place,
+        place: &SchemaPath,
     ) -> Result<(), SchemaError> {
         if self.optional_old_self {
             // `oldSelf` is an optional here, so its selections cannot be checked against the schema.
             return Ok(());
         }
-        fields::check(self.program.expression(), schema, is_object)
-            .map_err(|detail| place.child("rule").invalid_shown(show(&self.source), detail))
+        fields::check_rule(self.program.expression(), schema, is_object).map_err(|detail| {
+            place.child("rule").invalid_verbatim(format_rule(&self.source), detail)
+        })
     }
 
     /// Evaluates the rule on `subject` and returns the error if it is violated.
-    pub(super) fn check(&self, subject: &Subject<'_>) -> Option<FieldError> {
+    pub(super) fn evaluate(&self, subject: &RuleInput<'_>) -> Option<FieldError> {
         if self.uses_old_self && subject.old.is_none() && !self.optional_old_self {
             return None;
         }
         let kind = subject.schema.kind.map_or("", |kind| kind.name());
-        let context = self.context(subject);
+        let context = self.build_context(subject);
         let path = subject.path;
         match self.program.execute(&context) {
             Ok(CelValue::Bool(true)) => None,
@@ -123,29 +124,29 @@ impl Rule {
                     "" => path.clone(),
                     below => path.field(below),
                 };
-                Some(FieldError::new(&path, self.kind, kind, self.message(&context)))
+                Some(FieldError::new(&path, self.kind, kind, self.failure_message(&context)))
             }
             Err(error) => {
                 let name = if self.message.is_empty() { &self.rule } else { &self.message };
-                let detail = format!("{} evaluating rule: {name}", reword(&error));
+                let detail = format!("{} evaluating rule: {name}", upstream_error_message(&error));
                 Some(FieldError::new(path, ErrorKind::Invalid, kind, detail))
             }
         }
     }
 
-    fn context(&self, subject: &Subject<'_>) -> Context<'static> {
-        let (value, old) = subject.seen().clone();
-        let mut context = LIBRARY.new_inner_scope();
+    fn build_context(&self, subject: &RuleInput<'_>) -> Context<'static> {
+        let (value, old) = subject.cel_values().clone();
+        let mut context = BASE_CONTEXT.new_inner_scope();
         context.add_variable_from_value("self", value);
         if self.optional_old_self {
-            context.add_variable_from_value("oldSelf", cel_value::optional(old));
+            context.add_variable_from_value("oldSelf", cel_value::to_optional(old));
         } else if let Some(old) = old {
             context.add_variable_from_value("oldSelf", old);
         }
         context
     }
 
-    fn message(&self, context: &Context<'_>) -> String {
+    fn failure_message(&self, context: &Context<'_>) -> String {
         let computed = self.message_expression.as_ref().and_then(|expression| {
             let Ok(CelValue::String(text)) = expression.execute(context) else {
                 return None;
@@ -162,27 +163,28 @@ impl Rule {
     }
 }
 
-fn compile(source: &str, rule: &Value, place: &Place) -> Result<Program, SchemaError> {
-    let program = Program::compile(source)
-        .map_err(|error| place.invalid_shown(show(rule), format!("compilation failed: {error}")))?;
+fn compile(source: &str, rule: &Value, place: &SchemaPath) -> Result<Program, SchemaError> {
+    let program = Program::compile(source).map_err(|error| {
+        place.invalid_verbatim(format_rule(rule), format!("compilation failed: {error}"))
+    })?;
     let references = program.references();
     let mut called: Vec<&str> = references.functions();
     called.sort_unstable();
-    let unknown = called.iter().find_map(|name| Some((name, library::find(name).err()?)));
+    let unknown = called.iter().find_map(|name| Some((name, library::check_function(name).err()?)));
     match unknown {
         None => Ok(program),
-        Some((name, library::Missing::Here)) => {
+        Some((name, library::MissingFunction::Here)) => {
             Err(place.not_modelled(format!("the CEL function {name:?}")))
         }
-        Some((name, library::Missing::Everywhere)) => {
+        Some((name, library::MissingFunction::Everywhere)) => {
             let detail = format!("compilation failed: undeclared reference to '{name}'");
-            Err(place.invalid_shown(show(rule), detail))
+            Err(place.invalid_verbatim(format_rule(rule), detail))
         }
     }
 }
 
 /// Formats a rule as it appears in the API server's error messages.
-fn show(rule: &Value) -> String {
+fn format_rule(rule: &Value) -> String {
     let text = |name| rule.get(name).cloned().unwrap_or_else(|| Value::from(""));
     let other = |name| rule.get(name).cloned().unwrap_or_default();
     format!(
@@ -196,7 +198,7 @@ fn show(rule: &Value) -> String {
     )
 }
 
-fn kind(reason: &str, place: &Place) -> Result<ErrorKind, SchemaError> {
+fn parse_reason(reason: &str, place: &SchemaPath) -> Result<ErrorKind, SchemaError> {
     match reason {
         "" | "FieldValueInvalid" => Ok(ErrorKind::Invalid),
         "FieldValueForbidden" => Ok(ErrorKind::Forbidden),
@@ -221,7 +223,7 @@ fn normalize_path(path: &str) -> String {
 }
 
 /// Translates common evaluation errors to the messages of the API server's CEL evaluator.
-fn reword(error: &ExecutionError) -> String {
+fn upstream_error_message(error: &ExecutionError) -> String {
     match error {
         ExecutionError::NoSuchKey(key) => format!("no such key: {key}"),
         ExecutionError::IndexOutOfBounds(CelValue::Int(index)) => {
