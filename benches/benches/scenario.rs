@@ -3,11 +3,9 @@
 use std::{hint::black_box, time::Duration};
 
 use benches::runs;
+use chaos::faults::Fault;
 use criterion::{Criterion, criterion_group, criterion_main};
-use scenarios::{
-    faults::Fault,
-    fuzz::{generate, run_attempt, shrink::shrink},
-};
+use scenarios::fuzz::{generate, run_attempt, shrink::shrink};
 
 fn bench_scenarios(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("scenario");

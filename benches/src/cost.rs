@@ -2,7 +2,7 @@
 
 use std::{fs, time::Duration};
 
-use scenarios::memory::memory_kib;
+use scenarios::cli::memory_usage::memory_kib;
 
 /// The unit of the CPU times in `/proc` (`USER_HZ`), which is 10 ms on all supported platforms.
 const CLOCK_TICK: Duration = Duration::from_millis(10);

@@ -4,8 +4,9 @@
 
 use std::time::Duration;
 
+use chaos::world::CallCounts;
 use clap::Args;
-use scenarios::{show::progress::Progress, world::CallCounts};
+use scenarios::cli::output::progress::Progress;
 use serde::{Deserialize, Serialize};
 use simulator::{
     determinism::{Simulation, SimulationOptions, simulate_with},

@@ -12,8 +12,8 @@ pub mod served;
 pub mod targets;
 
 use operator::{
+    cluster::identity::ClusterIdentity,
     etcd::{Member, MemberReport},
-    identity::ClusterIdentity,
     observe::{Membership, Observed, PodView, StatefulSetView},
     validate::Desired,
 };
@@ -81,7 +81,7 @@ fn desired_state(size: u32) -> Desired {
             volumes: None,
         },
         size,
-        version: operator::version::EtcdVersion { major: 3, minor: 5, patch: 21 },
+        version: operator::api::version::EtcdVersion { major: 3, minor: 5, patch: 21 },
         image: "gcr.io/etcd-development/etcd:v3.5.21".into(),
         storage_size: Default::default(),
         storage_class: None,

@@ -54,7 +54,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    operator::broken_pipe::exit_quietly();
+    operator::manager::broken_pipe::exit_quietly();
     if let Err(failed) = simulator::determinism::prepare_process() {
         eprintln!("failed to {failed}");
         return ExitCode::FAILURE;

@@ -4,10 +4,10 @@
 
 use std::{error::Error, fs, path::Path, time::Duration};
 
+use chaos::faults::Fault;
 use model::{SearchBounds, search};
-use operator::{plan::plan, version::EtcdVersion};
+use operator::{api::version::EtcdVersion, plan::plan};
 use scenarios::{
-    faults::Fault,
     fuzz::{generate, run_attempt},
     scenario::Scenario,
 };

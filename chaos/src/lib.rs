@@ -6,16 +6,24 @@
 //! Reading order: [`fault`] (targets and triggers), [`history`] and [`traffic`] (clients), [`observation`],
 //! [`destructive_call`], [`invariants`] and [`rest`] (the cluster), [`violation`] (the result of a failed check).
 
+pub mod adapter;
 pub mod destructive_call;
-pub mod fault;
+pub mod faults;
 pub mod history;
+pub mod idle_budget;
+pub mod inspect;
 pub mod invariants;
+pub mod json_path;
+pub mod mutants;
 pub mod observation;
-pub mod rest;
+pub mod recorder;
 mod settled;
 pub mod span;
+pub mod target;
+pub mod text;
 pub mod traffic;
 pub mod violation;
+pub mod world;
 
 pub use observation::Observation;
 pub use span::Span;

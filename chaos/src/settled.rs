@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use operator::quantity::to_thousandths;
+use operator::k8s::quantity::to_thousandths;
 
 use crate::{Observation, observation::ObservedCluster};
 

@@ -12,17 +12,17 @@ use std::{
 
 use jiff::Timestamp;
 use operator::{
+    api::version::EtcdVersion,
     observe::Observed,
     plan::{Action, Plan, RemovalReason, RestartReason, SeedStep, audit::audit},
     report,
     validate::Desired,
-    version::EtcdVersion,
 };
 
 use crate::{
+    operator_view::{NOW, OperatorView},
     packed::hash_words,
-    picture::{NOW, OperatorView},
-    terms::Translator,
+    translate::Translator,
     world::{File, MAX_MEMBERS, StatusRecord},
 };
 

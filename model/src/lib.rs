@@ -13,19 +13,19 @@
 //! configuration files, and changes between an observation and the resulting action. All timestamps in a view have the
 //! same age, so an old pod never appears beside a new one.
 
-mod calm;
+mod convergence;
 mod decision;
+mod display;
 mod etcd;
+mod fingerprint_set;
 mod kubernetes;
+mod operator_view;
 mod packed;
-mod pass;
-mod picture;
-mod prints;
+mod reconcile;
 mod safety;
 mod search;
-mod show;
 mod steps;
-mod terms;
+mod translate;
 pub mod trust;
 mod world;
 

@@ -9,7 +9,7 @@ use std::{
 
 use clap::Parser;
 use model::{BrokenRule, SearchBounds, SearchProgress, SearchReport, search, trust};
-use operator::{plan::plan, version::EtcdVersion};
+use operator::{api::version::EtcdVersion, plan::plan};
 
 // Most of the run time is spent allocating short-lived strings.
 #[global_allocator]
@@ -42,7 +42,7 @@ struct Arguments {
 
 #[expect(clippy::disallowed_methods, reason = "progress is reported in real time")]
 fn main() -> ExitCode {
-    operator::broken_pipe::exit_quietly();
+    operator::manager::broken_pipe::exit_quietly();
     let arguments = Arguments::parse();
     if usize::from(arguments.sizes) > model::MAX_MEMBERS
         || arguments.edits > 7

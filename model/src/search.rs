@@ -3,13 +3,13 @@
 //! The order is deterministic, and the first violation found has a shortest trace. Only a state's 64-bit fingerprint
 //! and its parent are stored; the steps of a trace are recomputed when it is needed.
 
-use operator::version::EtcdVersion;
+use operator::api::version::EtcdVersion;
 
 use crate::{
-    calm::ConvergenceChecker,
+    convergence::ConvergenceChecker,
     decision::{DecisionCache, Planner},
+    fingerprint_set::FingerprintSet,
     packed::PackedWorld,
-    prints::FingerprintSet,
     safety::BrokenRule,
     steps::{Step, for_each_step},
     world::{MAX_MEMBERS, RemainingBudget, World},

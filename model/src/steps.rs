@@ -7,8 +7,8 @@ use std::fmt;
 
 use crate::{
     decision::DecisionCache,
-    pass::{PassOutcome, ReconcilePass, run_pass},
-    picture::{OperatorView, StateAge},
+    operator_view::{OperatorView, StateAge},
+    reconcile::{PassOutcome, ReconcilePass, run_pass},
     safety::BrokenRule,
     world::{MembershipChange, RemainingBudget, World, ordinals},
 };

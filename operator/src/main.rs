@@ -17,14 +17,10 @@ use operator::{
         start_http_server,
     },
     backend::{SystemClock, TcpDial},
-    client,
-    deadline::RequestTimeoutLayer,
-    definition::CrdMonitor,
-    heap,
-    identity::{self, DEFAULT_DOMAIN},
-    own_pod::own_image,
+    cluster::{identity, identity::DEFAULT_DOMAIN},
+    k8s::timeout::RequestTimeoutLayer,
+    manager::{client, crds::CrdMonitor, heap, own_pod::own_image, server_clock::ServerClock},
     resources::FIELD_MANAGER,
-    server_clock::ServerClock,
 };
 use tokio::net::TcpListener;
 use tracing::{error, info, warn};
@@ -115,7 +111,7 @@ enum LogFormat {
 }
 
 fn main() -> ExitCode {
-    operator::broken_pipe::exit_quietly();
+    operator::manager::broken_pipe::exit_quietly();
     match Cli::parse().command {
         Command::Crd { name } => print_crds(name.as_deref()),
         Command::Agent(agent) => {
@@ -127,7 +123,7 @@ fn main() -> ExitCode {
             match run(flags) {
                 Ok(()) => ExitCode::SUCCESS,
                 Err(failure) => {
-                    error!("{}", operator::causes::error_chain(failure.as_ref()));
+                    error!("{}", operator::error::error_chain(failure.as_ref()));
                     ExitCode::FAILURE
                 }
             }
@@ -135,7 +131,7 @@ fn main() -> ExitCode {
         Command::Explain(flags) => match explain(flags) {
             Ok(()) => ExitCode::SUCCESS,
             Err(failure) => {
-                eprintln!("{}", operator::causes::error_chain(failure.as_ref()));
+                eprintln!("{}", operator::error::error_chain(failure.as_ref()));
                 ExitCode::FAILURE
             }
         },
@@ -168,7 +164,7 @@ async fn run_agent(agent: &Agent) -> ExitCode {
     let http = match production_http_client(&variables) {
         Ok(http) => http,
         Err(failure) => {
-            return finish_agent(1, &operator::causes::error_chain(&failure));
+            return finish_agent(1, &operator::error::error_chain(&failure));
         }
     };
     let outside = AgentContext {
@@ -223,7 +219,7 @@ async fn run(flags: RunFlags) -> Result<(), Box<dyn std::error::Error>> {
         let listener = listen(address)
             .await
             .map_err(|failure| format!("failed to listen on {address}: {failure}"))?;
-        tokio::spawn(operator::http::serve(listener, metrics.clone()));
+        tokio::spawn(operator::manager::http::serve(listener, metrics.clone()));
     }
     let install_crd = flags.install_crd;
     let mut options = options_from_flags(flags, metrics, &config.default_namespace);

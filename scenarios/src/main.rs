@@ -4,9 +4,8 @@ use std::{io::Write, process::ExitCode};
 
 use clap::Parser;
 use scenarios::{
-    cli::Cli,
-    commands, overheard,
-    report::{EXIT_BAD_INPUT, Verdict},
+    cli::{Cli, commands},
+    report::{EXIT_BAD_INPUT, Verdict, log_capture},
 };
 use tracing_subscriber::{EnvFilter, Layer, layer::SubscriberExt, util::SubscriberInitExt};
 
@@ -17,7 +16,7 @@ fn main() -> ExitCode {
     // If this fails, a simulation reports the error when it starts. Other commands do not need it.
     let _ = simulator::determinism::prepare_process();
     install_stdout_panic_hook();
-    operator::broken_pipe::exit_quietly();
+    operator::manager::broken_pipe::exit_quietly();
     init_logging();
     match Cli::try_parse() {
         Ok(cli) => commands::execute(cli),
@@ -55,5 +54,5 @@ fn init_logging() {
             .with_writer(std::io::stderr)
             .with_filter(filter)
     });
-    tracing_subscriber::registry().with(overheard::layer()).with(shown).init();
+    tracing_subscriber::registry().with(log_capture::layer()).with(shown).init();
 }

@@ -61,7 +61,7 @@ struct Serve {
 }
 
 fn main() -> ExitCode {
-    operator::broken_pipe::exit_quietly();
+    operator::manager::broken_pipe::exit_quietly();
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime = match runtime {
         Ok(runtime) => runtime,

@@ -5,14 +5,14 @@
 
 pub mod export;
 mod findings;
-pub mod heard;
 pub mod linearizable;
 pub mod lost_write;
 mod operation;
-pub mod origin;
 pub mod read_back;
 pub mod real_time;
-pub mod went_on;
+pub mod revision_continuity;
+pub mod value_origin;
+pub mod watch_delivery;
 
 use std::time::Duration;
 
@@ -178,11 +178,11 @@ impl History {
     #[must_use]
     pub fn verify(&self, budget: SearchBudget) -> CheckResults {
         let searched = linearizable::verify(&self.operations(), budget);
-        let mut violations = origin::check(self);
+        let mut violations = value_origin::check(self);
         violations.extend(real_time::check(self));
         violations.extend(lost_write::check(self));
         violations.extend(searched.violations);
-        violations.extend(went_on::check(self));
+        violations.extend(revision_continuity::check(self));
         CheckResults { violations, undecided: searched.undecided }
     }
 }

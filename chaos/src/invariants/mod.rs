@@ -24,29 +24,29 @@
 //! | [`backups_match_metadata`] | a completed backup has the requested data, and keeps it |
 //! | [`drills_pass`] | every drill (restore test) succeeds |
 
-pub mod available_is_true;
-pub mod backups_are_whole;
-pub mod backups_keep_their_promise;
+pub mod available_is_accurate;
+pub mod backups_are_complete;
+pub mod backups_match_metadata;
 pub mod copies_are_kept;
 pub mod deletes_by_uid;
 pub mod drills_pass;
-pub mod hands_are_off;
+pub mod external_members_keep_majority;
 mod membership;
-pub mod newest_is_kept;
 pub mod no_empty_successor;
 pub mod no_write_storm;
-pub mod one_change;
-pub mod one_cluster;
-pub mod others_decide;
+pub mod one_membership_change;
+pub mod pause_is_respected;
 pub mod quorum_is_kept;
-pub mod ready_is_true;
+pub mod ready_count_is_accurate;
 pub mod removed_stays_removed;
-pub mod services_lead_home;
-pub mod strangers_are_left_alone;
+pub mod services_select_only_members;
+pub mod single_cluster_id;
+pub mod unique_data_is_kept;
+pub mod unowned_objects_untouched;
 
 use std::time::Duration;
 
-use crate::{Observation, Violation, fault::DamageKind};
+use crate::{Observation, Violation, target::DamageKind};
 
 /// A rule that is checked against each observation, and may keep state between them.
 pub trait Invariant {
@@ -123,23 +123,23 @@ const MAX_VIOLATIONS: usize = 50;
 impl Default for InvariantMonitor {
     fn default() -> Self {
         let invariants: Vec<Box<dyn Invariant>> = vec![
-            Box::new(ready_is_true::ReadyCountIsAccurate::default()),
-            Box::new(available_is_true::AvailableIsAccurate::default()),
+            Box::new(ready_count_is_accurate::ReadyCountIsAccurate::default()),
+            Box::new(available_is_accurate::AvailableIsAccurate::default()),
             Box::new(deletes_by_uid::DeletesByUid),
             Box::new(no_write_storm::NoWriteStorm),
-            Box::new(one_cluster::SingleClusterId::default()),
-            Box::new(one_change::OneMembershipChange),
+            Box::new(single_cluster_id::SingleClusterId::default()),
+            Box::new(one_membership_change::OneMembershipChange),
             Box::new(removed_stays_removed::RemovedStaysRemoved::default()),
             Box::new(quorum_is_kept::QuorumIsKept::default()),
             Box::new(copies_are_kept::CopiesAreKept),
-            Box::new(newest_is_kept::UniqueDataIsKept::default()),
+            Box::new(unique_data_is_kept::UniqueDataIsKept::default()),
             Box::new(no_empty_successor::NoEmptySuccessor::default()),
-            Box::new(hands_are_off::PauseIsRespected::default()),
-            Box::new(others_decide::ExternalMembersKeepMajority::default()),
-            Box::new(strangers_are_left_alone::UnownedObjectsUntouched),
-            Box::new(services_lead_home::ServicesSelectOnlyMembers),
-            Box::new(backups_are_whole::BackupsAreComplete),
-            Box::new(backups_keep_their_promise::BackupsMatchMetadata::default()),
+            Box::new(pause_is_respected::PauseIsRespected::default()),
+            Box::new(external_members_keep_majority::ExternalMembersKeepMajority::default()),
+            Box::new(unowned_objects_untouched::UnownedObjectsUntouched),
+            Box::new(services_select_only_members::ServicesSelectOnlyMembers),
+            Box::new(backups_are_complete::BackupsAreComplete),
+            Box::new(backups_match_metadata::BackupsMatchMetadata::default()),
             Box::new(drills_pass::DrillsPass),
         ];
         Self { invariants, violations: Vec::new() }

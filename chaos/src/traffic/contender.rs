@@ -22,7 +22,7 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use super::{AllowedRemovals, Connection, Connector, TrafficRates, mix::RequestMix};
+use super::{AllowedRemovals, Connection, Connector, TrafficRates, request_mix::RequestMix};
 use crate::history::{History, Operation, Request, Response};
 
 /// The number of competing clients.

@@ -8,8 +8,8 @@
 
 mod connection;
 mod contender;
-mod dice;
-mod mix;
+mod request_mix;
+mod rng;
 mod watcher;
 
 use std::{
@@ -29,15 +29,13 @@ use tokio::{
 };
 
 pub use connection::{Connection, REQUEST_TIMEOUT, RETRY_DELAY};
-pub(crate) use dice::SplitMix64;
-pub use mix::AllowedRemovals;
+pub use request_mix::AllowedRemovals;
+pub(crate) use rng::SplitMix64;
 pub use watcher::{ReceivedWrites, Watcher};
 
-use self::{
-    contender::{CONTENDER_COUNT, Contender},
-    mix::RequestMix,
-};
+use self::contender::{CONTENDER_COUNT, Contender};
 use crate::history::{History, RecordedPut, RecordedRead};
+use request_mix::RequestMix;
 
 /// Opens client connections to the etcd cluster under test.
 pub trait Connector: Send + Sync {

@@ -12,7 +12,7 @@ use crc_fast::{CrcAlgorithm, Digest};
 
 use crate::{
     Database, ReadError, Row,
-    rows::{DatabaseMetadata, KEY_BUCKET, KeyAndLease, Revision},
+    schema::{DatabaseMetadata, KEY_BUCKET, KeyAndLease, Revision},
 };
 
 /// Maximum number of keys held in memory. Larger databases need several passes over the file.

@@ -10,19 +10,19 @@ mod hash;
 mod pages;
 mod read;
 mod rewrite;
-mod rows;
+mod schema;
 mod write;
 
+pub use crate::schema::{
+    AUTH_BUCKET, AUTH_ENABLED_KEY, CLUSTER_BUCKET, CLUSTER_VERSION_KEY, DatabaseMetadata,
+    FINISHED_COMPACTION_KEY, KEY_BUCKET, KeyValue, LEASE_BUCKET, Lease, META_BUCKET, Revision,
+    SCHEDULED_COMPACTION_KEY, WriteEvent,
+};
 pub use hash::{KeyHash, KeyHasher, hash_kv};
 pub use pages::{ReadError, Row};
 pub use read::{Bucket, Database, RowCursor};
 pub use rewrite::{
     ReplayEntry, ReplaySource, RewriteError, RewriteOptions, RewriteOutcome, rewrite,
     rewrite_with_replay,
-};
-pub use rows::{
-    AUTH_BUCKET, AUTH_ENABLED_KEY, CLUSTER_BUCKET, CLUSTER_VERSION_KEY, DatabaseMetadata,
-    FINISHED_COMPACTION_KEY, KEY_BUCKET, KeyValue, LEASE_BUCKET, Lease, META_BUCKET, Revision,
-    SCHEDULED_COMPACTION_KEY, WriteEvent,
 };
 pub use write::{DEFAULT_PAGE_SIZE, DatabaseWriter};

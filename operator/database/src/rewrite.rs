@@ -14,7 +14,7 @@ use tokio::io::AsyncWriteExt;
 
 use crate::{
     Database, DatabaseWriter, ReadError, Row, RowCursor,
-    rows::{
+    schema::{
         DatabaseMetadata, KEY_BUCKET, KeyAndLease, LEASE_BUCKET, Lease, META_BUCKET, Revision,
         SCHEDULED_COMPACTION_KEY,
     },

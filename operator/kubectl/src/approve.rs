@@ -7,7 +7,7 @@ use std::fmt::Write;
 
 use operator::{
     api::{EtcdClusterStatus, PROGRESSING, PendingApproval},
-    identity::{MAINTENANCE_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION},
+    cluster::identity::{MAINTENANCE_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION},
 };
 
 use crate::{

@@ -13,7 +13,7 @@ use kube::{
 };
 use operator::{
     api::{BackupPhase, ClusterReference, EtcdBackup, EtcdBackupStatus},
-    causes::error_chain,
+    error::error_chain,
 };
 use serde_json::json;
 

@@ -18,11 +18,15 @@ use kube::{
     client::ClientBuilder,
     config::{Cluster, Context, KubeConfigOptions, Kubeconfig, KubeconfigError},
 };
-use operator::{Backend, causes::error_chain, client, server_clock::ServerClock};
+use operator::{
+    Backend,
+    error::error_chain,
+    manager::{client, server_clock::ServerClock},
+};
 use tokio::time::timeout;
 use tower::{BoxError, util::MapFutureLayer};
 
-use crate::{PluginError, Session, forward::PortForwarder};
+use crate::{PluginError, Session, port_forward::PortForwarder};
 
 /// Connection options from the command line.
 #[derive(Clone, Debug, Default)]

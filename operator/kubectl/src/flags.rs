@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::{Arg, Args, Parser, Subcommand, ValueEnum};
 use jiff::SignedDuration;
 use kubectl_etcd::connect;
-use operator::identity::DEFAULT_DOMAIN;
+use operator::cluster::identity::DEFAULT_DOMAIN;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -6,11 +6,11 @@
 pub mod approve;
 pub mod backup;
 pub mod connect;
-pub mod forward;
-pub mod hands_off;
+pub mod lifecycle;
 pub mod list;
 pub mod manual;
 pub mod members;
+pub mod port_forward;
 pub mod report;
 pub mod restore;
 pub mod shell;
@@ -27,7 +27,7 @@ use kube::{
     Api, Resource, ResourceExt,
     api::{ListParams, Patch, PatchParams},
 };
-use operator::{Backend, EtcdCluster, identity::CLUSTER_UID_LABEL};
+use operator::{Backend, EtcdCluster, cluster::identity::CLUSTER_UID_LABEL};
 use serde_json::json;
 
 /// Label selector for member pods and their related objects.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::ListParams};
-use operator::{EtcdCluster, api::DEGRADED, identity::CLUSTER_UID_LABEL};
+use operator::{EtcdCluster, api::DEGRADED, cluster::identity::CLUSTER_UID_LABEL};
 use serde_json::json;
 
 use crate::{

@@ -14,12 +14,12 @@ use kubectl_etcd::{
     approve::approve_with_confirmation,
     backup,
     connect::connect,
-    hands_off, list, manual, members, print_to_stderr, report,
+    lifecycle, list, manual, members, print_to_stderr, report,
     restore::{DEFAULT_TIMEOUT, restore_with_timeout},
     shell::{ShellOptions, run_shell},
     status,
 };
-use operator::causes::error_chain;
+use operator::error::error_chain;
 
 use flags::{Cli, Command};
 
@@ -66,14 +66,14 @@ async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
             restore_with_timeout(session, &name, &backup, confirm, timeout, print_to_stderr).await?
         }
         Command::Restart { name, member } => {
-            hands_off::restart(session, &name, member.as_deref()).await?
+            lifecycle::restart(session, &name, member.as_deref()).await?
         }
-        Command::Fence { name, member } => hands_off::fence(session, &name, &member, true).await?,
+        Command::Fence { name, member } => lifecycle::fence(session, &name, &member, true).await?,
         Command::Unfence { name, member } => {
-            hands_off::fence(session, &name, &member, false).await?
+            lifecycle::fence(session, &name, &member, false).await?
         }
-        Command::Pause { name } => hands_off::pause(session, &name).await?,
-        Command::Resume { name } => hands_off::resume(session, &name).await?,
+        Command::Pause { name } => lifecycle::pause(session, &name).await?,
+        Command::Resume { name } => lifecycle::resume(session, &name).await?,
         Command::Manual { reason } => manual::with_absolute_links(manual::find_section(&reason)?),
         Command::Backup { name } => {
             backup::backup(session, &name, &mut io::stdout()).await?;

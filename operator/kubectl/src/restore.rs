@@ -10,8 +10,10 @@ use std::time::Duration;
 use operator::{
     EtcdCluster,
     agent::MISSING_IDENTITY_MESSAGE,
-    api::{BackupPhase, EtcdBackup},
-    moment::{InvalidRestoreTarget, RestoreTarget},
+    api::{
+        BackupPhase, EtcdBackup,
+        restore_target::{InvalidRestoreTarget, RestoreTarget},
+    },
 };
 
 use crate::{PluginError, Session, kube_error};

@@ -10,7 +10,7 @@ use kube::{ResourceExt, api::ListParams};
 use operator::{
     EtcdCluster,
     api::{DEGRADED, EtcdClusterStatus, PROGRESSING, READY},
-    causes::error_chain,
+    error::error_chain,
     explain::{Explanation, explain},
 };
 use serde_json::json;

@@ -15,7 +15,7 @@ use hyper::{
 };
 use hyper_util::rt::TokioIo;
 use kube::{Api, Client, Config};
-use kubectl_etcd::forward::PortForwarder;
+use kubectl_etcd::port_forward::PortForwarder;
 use operator::Dial;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -104,7 +104,7 @@ async fn http_get_reaches_a_member_by_pod_ip() {
     let page = forward.page("10.0.0.7", 2381, "/metrics").await;
     assert_eq!(page.expect("a page"), "it leads");
     let stranger = forward.page("10.0.0.8", 2381, "/metrics").await;
-    let stranger = operator::causes::error_chain(&stranger.expect_err("an unknown address"));
+    let stranger = operator::error::error_chain(&stranger.expect_err("an unknown address"));
     assert!(
         stranger.contains("no member of this namespace has the address 10.0.0.8"),
         "{stranger}"

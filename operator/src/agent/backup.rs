@@ -13,6 +13,9 @@ use tracing::info;
 
 use super::{
     AgentContext, AgentOutcome, BackupJob, Manifest, SNAPSHOT_FILE, StoreError,
+    catalog::{
+        CatalogError, StoredBackup, find_backups_by_name, format_backup_list, list_files_by_uid,
+    },
     fetch::FetchError,
     log::HistoryId,
     manifest::{
@@ -21,13 +24,10 @@ use super::{
     },
     packing::{Packer, Recipients},
     prune::prune_backups,
-    snapshot::{self, SnapshotError, VerifiedSnapshot},
+    restore_preflight, snapshot,
+    snapshot::{SnapshotError, VerifiedSnapshot},
     store::open_store,
-    stored::{
-        CatalogError, StoredBackup, find_backups_by_name, format_backup_list, list_files_by_uid,
-    },
     upload::{upload_manifest, upload_snapshot},
-    way_back,
 };
 use crate::{
     api::{BackupWaitReason, InvalidRecipients},
@@ -147,7 +147,7 @@ pub(super) async fn run_backup(
     let packer = Packer::new(job.compress, Recipients::parse(&job.recipients)?.as_ref())?;
     let store = open_store(&job.store, &job.cluster.directory(job.store.prefix()), context).await?;
     let made = take_and_upload(job, context, &store, packer).await;
-    way_back::check_restore_target(job, context, &store, made).await
+    restore_preflight::check_restore_target(job, context, &store, made).await
 }
 
 async fn take_and_upload(

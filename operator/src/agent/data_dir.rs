@@ -1,5 +1,5 @@
 //! Restores from the data directory of a stopped member. One agent copies the directory, a sidecar etcd replays its WAL
-//! (see `resources/agent_pod.rs`), and a second agent takes a snapshot from that etcd.
+//! (see `resources/backup/agent_pod.rs`), and a second agent takes a snapshot from that etcd.
 //!
 //! Invariants: the source is never modified, and a source that changes during the copy is rejected.
 
@@ -16,7 +16,7 @@ use super::{
     fetch::{FETCHED_SNAPSHOT_FILE, FetchError, download_to_staging as copy_file},
     manifest::PLAIN_FORMAT_VERSION,
     packing::Identities,
-    plain::{
+    raw_snapshot::{
         RawSnapshotError, StagedDatabase, candidate_paths, list_nearby_files, validate_and_rewrite,
     },
     snapshot,

@@ -14,6 +14,7 @@ use tracing::info;
 
 use super::{
     AgentContext, AgentOutcome, ClusterPath, FetchJob, Manifest, SNAPSHOT_FILE, StoreError,
+    catalog::{CatalogError, StoredBackup, format_backup_list},
     data_dir,
     find::{BackupQuery, NearestRevisions, RestoreSelection, select_backup},
     latest::LatestStateIncomplete,
@@ -22,17 +23,18 @@ use super::{
         DecryptionKeyError, Identities, KeyFileError, UnpackError, decrypt_stream, read_chunks,
         unpack_stream,
     },
-    plain::{self, RawSnapshotError},
-    snapshot::{self, ChecksumVerifier, SnapshotError, VerifiedSnapshot},
+    raw_snapshot,
+    raw_snapshot::RawSnapshotError,
+    snapshot,
+    snapshot::{ChecksumVerifier, SnapshotError, VerifiedSnapshot},
     store::open_store,
-    stored::{CatalogError, StoredBackup, format_backup_list},
     termination::{RestoredState, SuccessMessage},
 };
 use crate::{
-    database::{self, Database, ReplaySource, RewriteError, RewriteOptions, rewrite_with_replay},
+    api::{restore_target::RestoreTarget, version::BackupTooNew},
+    database,
+    database::{Database, ReplaySource, RewriteError, RewriteOptions, rewrite_with_replay},
     etcd::CallFailed,
-    moment::RestoreTarget,
-    version::BackupTooNew,
 };
 
 /// An error while fetching a backup for a restore.
@@ -208,7 +210,7 @@ pub(super) async fn run_fetch(
         }
         file => {
             let file = file.as_deref().unwrap_or_default();
-            plain::fetch_raw_snapshot(job, file, edit, &staging, context).await?
+            raw_snapshot::fetch_raw_snapshot(job, file, edit, &staging, context).await?
         }
     };
     let reached =
@@ -369,7 +371,7 @@ pub(super) async fn download_to_staging<T>(
         let (mut check, mut is_first) = (ChecksumVerifier::default(), true);
         while let Some(piece) = pieces.try_next().await.map_err(read)? {
             if std::mem::take(&mut is_first) {
-                super::plain::check_supported_format(&piece, from)?;
+                super::raw_snapshot::check_supported_format(&piece, from)?;
             }
             check.update(&piece);
             writer.put(piece).await.map_err(written)?;

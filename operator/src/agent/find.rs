@@ -11,6 +11,10 @@ use object_store::{ObjectStore, path::Path};
 
 use super::{
     ClusterPath, LATEST_BACKUP,
+    catalog::{
+        CatalogError, ClusterFiles, StoredBackup, find_backups_by_name, list_files_by_uid,
+        read_manifest, read_manifest_if_valid,
+    },
     fetch::{FetchError, MAX_CONCURRENT_DOWNLOADS},
     latest,
     log::{
@@ -18,13 +22,9 @@ use super::{
         read_entries,
     },
     packing::{Identities, decrypt_stream, read_chunks},
-    stored::{
-        CatalogError, ClusterFiles, StoredBackup, find_backups_by_name, list_files_by_uid,
-        read_manifest, read_manifest_if_valid,
-    },
     termination::RestoredState,
 };
-use crate::{moment::RestoreTarget, version::EtcdVersion};
+use crate::api::{restore_target::RestoreTarget, version::EtcdVersion};
 
 /// The maximum gap between a target time and the last timestamp in the log before it. A running log archiver writes one
 /// at least every five minutes, so a longer gap may hide writes.

@@ -19,7 +19,10 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::{
-    client::legacy::{self, Client, connect::Connect, connect::HttpConnector},
+    client::legacy::{
+        self, Client,
+        connect::{Connect, HttpConnector},
+    },
     rt::{TokioExecutor, TokioTimer},
 };
 use object_store::{
@@ -36,7 +39,7 @@ use super::{
     proxy::{InvalidProxy, ProxyConnector, ProxyRules},
     trust,
 };
-use crate::{api::STORE_CA_FILE, backend::CONNECT_TIMEOUT, causes::error_chain};
+use crate::{api::STORE_CA_FILE, backend::CONNECT_TIMEOUT, error::error_chain};
 
 /// The timeout from the start of a request to the start of its response. Allows for one upload part on a slow link.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);

@@ -8,13 +8,13 @@ use object_store::ObjectStore;
 
 use super::{
     FollowJob,
-    fetch::FetchError,
-    find::{RestoreSelection, backup_history, log_files_for, select_with_remaining_log},
-    log::HistoryId,
-    stored::{
+    catalog::{
         CatalogError, ClusterFiles, StoredBackup, list_files_by_uid, read_manifest,
         read_manifest_if_valid,
     },
+    fetch::FetchError,
+    find::{RestoreSelection, backup_history, log_files_for, select_with_remaining_log},
+    log::HistoryId,
 };
 use crate::restorable::{DataCopies, RestorableRevisions, RevisionGap};
 
@@ -282,7 +282,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_revision_is_reached_past_a_backup_without_its_snapshot() {
-        use crate::{agent::find, moment::RestoreTarget};
+        use crate::{agent::find, api::restore_target::RestoreTarget};
         let store =
             store_with(&[Backup(1, 10), Log(2, 11, 20), Manifest(3, 20), Log(4, 21, 25)]).await;
         let wanted = find::BackupQuery {

@@ -11,7 +11,7 @@ use object_store::path::{Path, PathPart};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::hex;
+use crate::tls::hex;
 
 /// The manifest format version for an uncompressed, unencrypted snapshot. Every release reads it.
 pub(super) const PLAIN_FORMAT_VERSION: u32 = 1;

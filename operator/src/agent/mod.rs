@@ -5,30 +5,30 @@
 //! any point: a partial upload never counts as a backup, and another agent can start over. Agents do not call the
 //! Kubernetes API.
 
+mod archiver;
 mod backup;
+mod catalog;
 mod data_dir;
 mod fetch;
 mod find;
-mod folder;
-mod follow;
 mod http;
-mod keep;
+mod http_server;
 mod latest;
 mod log;
 mod manifest;
+mod mounted_dir;
 mod packing;
-mod patience;
-mod plain;
 mod proxy;
 mod prune;
-mod served;
+mod raw_snapshot;
+mod restore_preflight;
+mod retention;
+mod retry;
 mod snapshot;
 mod store;
-mod stored;
 mod termination;
 mod trust;
 mod upload;
-mod way_back;
 
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 
@@ -38,20 +38,21 @@ use object_store::{ObjectStore, client::HttpClient};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use fetch::CERTIFICATES_REQUIRED_MESSAGE;
-pub use folder::open_directory;
 pub use http::{HttpClientError, http_client, production_http_client};
-pub use keep::{RetainedBackups, retained_backups};
+pub use http_server::{
+    HttpServerStarter, RequestHandler, serve_http_connection, start_http_server,
+};
 pub use manifest::{ClusterPath, Manifest};
+pub use mounted_dir::open_directory;
 pub use proxy::{InvalidProxy, proxy_variables};
-pub use served::{HttpServerStarter, RequestHandler, serve_http_connection, start_http_server};
+pub use retention::{RetainedBackups, retained_backups};
 pub use store::StoreError;
 pub(crate) use termination::{SuccessMessage, split_reason};
 
 use crate::{
-    api::{Keep, Store},
+    api::{Keep, Store, restore_target::RestoreTarget},
     backend::{Clock, Dial},
-    causes::error_chain,
-    moment::RestoreTarget,
+    error::error_chain,
     tls::{CertKeyPair, TlsClient, TlsError, split_pem_bundle},
 };
 
@@ -89,7 +90,7 @@ pub struct BackupJob {
     #[arg(long)]
     pub member: String,
     /// Client port of the member.
-    #[arg(long, default_value_t = crate::identity::CLIENT_PORT)]
+    #[arg(long, default_value_t = crate::cluster::identity::CLIENT_PORT)]
     pub port: u16,
     /// The backup store, as JSON in the format of an EtcdCluster's `spec.backup.store`.
     #[arg(long, value_parser = parse_json::<Store>)]
@@ -152,7 +153,7 @@ pub struct FollowJob {
     #[arg(long)]
     pub member: String,
     /// Client port of the member or Service.
-    #[arg(long, default_value_t = crate::identity::CLIENT_PORT)]
+    #[arg(long, default_value_t = crate::cluster::identity::CLIENT_PORT)]
     pub port: u16,
     /// The backup store, as JSON in the format of an EtcdCluster's `spec.backup.store`.
     #[arg(long, value_parser = parse_json::<Store>)]
@@ -222,7 +223,7 @@ pub struct FetchJob {
     pub certificates: bool,
     /// Version of etcd that will read the backup.
     #[arg(long)]
-    pub version: crate::version::EtcdVersion,
+    pub version: crate::api::version::EtcdVersion,
     /// Backend quota of the new member in bytes. Fail if the database does not fit.
     #[arg(long)]
     pub quota: Option<u64>,
@@ -230,7 +231,7 @@ pub struct FetchJob {
     #[arg(long, default_value = STAGING_DIR)]
     pub staging: String,
     /// Mount path of the new member's volume.
-    #[arg(long, default_value = crate::identity::DATA_MOUNT)]
+    #[arg(long, default_value = crate::cluster::identity::DATA_MOUNT)]
     pub volume: String,
     /// The new member's data directory on the volume. Its contents are deleted.
     #[arg(long)]
@@ -328,7 +329,7 @@ pub enum AgentError {
     Fetch(#[from] fetch::FetchError),
     /// Archiving the change log failed.
     #[error(transparent)]
-    Follow(#[from] follow::ArchiverError),
+    Follow(#[from] archiver::ArchiverError),
 }
 
 impl AgentError {
@@ -376,7 +377,7 @@ impl Agent {
             Self::Fetch(job) => fetch::run_fetch(job, context).await?,
             Self::Copy(job) => data_dir::copy_to_staging(job, context).await?.into(),
             Self::Follow(job) => {
-                follow::run_archiver(job, context).await?;
+                archiver::run_archiver(job, context).await?;
                 return Ok(None);
             }
         }))

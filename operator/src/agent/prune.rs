@@ -14,12 +14,12 @@ use tracing::warn;
 
 use super::{
     AgentOutcome, BackupJob,
+    catalog::{
+        CatalogError, StoredBackup, group_log_files, list_cluster_files, read_manifest_if_valid,
+    },
     log::HistoryId,
     manifest::{MANIFEST_SUFFIX, manifest_path_for},
     retained_backups,
-    stored::{
-        CatalogError, StoredBackup, group_log_files, list_cluster_files, read_manifest_if_valid,
-    },
 };
 use crate::{
     api::Keep,

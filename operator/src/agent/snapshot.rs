@@ -15,7 +15,7 @@ use tokio::{
 };
 use tracing::warn;
 
-use crate::hex;
+use crate::tls::hex;
 
 /// The download fails if no data arrives for this long. A member that cannot read its disk sends empty messages
 /// forever.

@@ -3,8 +3,7 @@
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{SecretReference, Store, schema};
-use crate::moment::RestoreTarget;
+use super::{SecretReference, Store, restore_target::RestoreTarget, schema};
 
 /// Source of a new cluster's initial data.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]

@@ -7,7 +7,7 @@ use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{PodMetadata, kubernetes::strict_decode_error, schema};
+use super::{PodMetadata, schema, strict_decode::strict_decode_error};
 
 /// The Service spec fields that control routing, which users cannot set.
 const OPERATOR_MANAGED_FIELDS: [&str; 4] =

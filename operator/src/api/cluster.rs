@@ -17,8 +17,8 @@ use super::{
     encryption::{mentions_encryption, redact_secret_keys},
     input::{ParsedSpec, spec_schema},
     schema,
+    version::DEFAULT_VERSION,
 };
-use crate::version::DEFAULT_VERSION;
 
 /// The maximum number of members. Every write waits for a majority of the voters, so larger clusters are only slower.
 pub const MAX_CLUSTER_SIZE: u32 = 9;

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 use super::SpecError;
-use crate::quantity;
+use crate::k8s::quantity;
 
 /// Fields that are not trimmed, because surrounding whitespace may be intentional.
 const VERBATIM_FIELDS: [&str; 3] = ["key", "prefix", "subPath"];

@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp, tz::TimeZone};
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::schedule::Schedule;
+use super::schedule::Schedule;
 
 /// Restricts when the operator may restart or defragment healthy members.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]

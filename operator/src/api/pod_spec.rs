@@ -7,8 +7,11 @@ use std::path::{Component, Path, PathBuf};
 use k8s_openapi::api::core::v1::PodSpec;
 use serde_json::{Map, Value, json};
 
-use super::{PodTemplate, kubernetes::strict_decode_error};
-use crate::mounts::{CA_BUNDLE_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
+use super::{
+    PodTemplate,
+    mounts::{CA_BUNDLE_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT},
+    strict_decode::strict_decode_error,
+};
 
 /// Name of the etcd container in a member pod.
 const ETCD_CONTAINER: &str = "etcd";

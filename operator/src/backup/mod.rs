@@ -4,8 +4,8 @@
 //! status. One run makes up for any number of missed schedule times.
 
 mod attempt;
-mod before;
 mod continuous;
+mod copied_backup;
 mod drill;
 mod freshness;
 mod schedule;
@@ -14,7 +14,7 @@ pub use attempt::{
     BackupAttempt, BackupStep, ObservedBackup, blocked_backup_step, next_backup_step,
 };
 pub(crate) use attempt::{SCHEDULED_ANNOTATION, is_superseded};
-pub(crate) use before::predates_cluster;
+pub(crate) use copied_backup::predates_cluster;
 pub use drill::{DrillStep, finished_drill_status, plan_drill};
 pub use freshness::{backed_up_condition, backup_status};
 pub use schedule::{DueBackup, Schedule, due_backup};

@@ -2,8 +2,8 @@
 
 use jiff::{Timestamp, tz::TimeZone};
 
+pub use crate::api::schedule::Schedule;
 use crate::observe::BackupsView;
-pub use crate::schedule::Schedule;
 
 /// A scheduled backup that is due.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,11 +7,11 @@ use jiff::Timestamp;
 
 use crate::{
     api::PeerConnections,
-    desired::PeerListeners,
+    cluster::desired::PeerListeners,
     etcd::Member,
     observe::Observed,
     plan::{
-        effective::{EffectiveSpec, choose_spec},
+        effective_spec::{EffectiveSpec, choose_spec},
         is_downgrade_prepared,
     },
     report,

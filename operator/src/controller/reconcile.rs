@@ -12,10 +12,11 @@ use kube::{
 use tokio::{sync::OnceCell, time::sleep};
 
 use super::{
-    ReconcileContext, ReconcileFailed, announce, certificates,
-    progress::{NextRound, ReconcileRound, ReconcileState},
-    put_status::put_status,
-    surroundings::load_desired_state,
+    ReconcileContext, ReconcileFailed, certificates,
+    desired_state::load_desired_state,
+    events,
+    reconcile_state::{NextRound, ReconcileRound, ReconcileState},
+    status_patch::put_status,
 };
 use crate::{
     api::{EtcdCluster, SpecVersion},
@@ -45,7 +46,7 @@ pub(super) async fn reconcile_cluster(
     let set = context.stores.stateful_set(&name, &namespace);
     if let Some(other) = detect_other_operator(cluster, set.as_deref(), &context.stores.claims) {
         let words = other.describe(&namespace, &name);
-        announce::report_other_operator(context, cluster, words).await;
+        events::report_other_operator(context, cluster, words).await;
         return Ok(Requeue::requeue(UNMANAGED_POLL_INTERVAL));
     }
     let done = match resolve_valid_spec(cluster, set.as_deref()) {

@@ -1,7 +1,7 @@
 //! The error type of a cluster reconcile, and its metric labels.
 
 use crate::{
-    execute::WriteFailed, lease_guard::NotLeading, observe::CachesClosed,
+    execute::WriteFailed, k8s::lease_guard::NotLeading, observe::CachesClosed,
     plan::audit::AuditFinding, validate::InvalidSpec,
 };
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;
 
-use super::progress::{MIN_STATUS_INTERVAL, NextRound, ReconcileRound};
+use super::reconcile_state::{MIN_STATUS_INTERVAL, NextRound, ReconcileRound};
 use crate::{
     etcd::CallFailed,
     execute::{DeferReason, Outcome},

@@ -9,10 +9,10 @@ use tokio::time::Instant;
 use tracing::{debug, error, warn};
 
 use super::{
-    ReconcileFailed, announce,
-    look::Observation,
-    progress::{MIN_STATUS_INTERVAL, NextRound, ReconcileRound},
-    put_status::fit_to_installed_crd,
+    ReconcileFailed, events,
+    observation::Observation,
+    reconcile_state::{MIN_STATUS_INTERVAL, NextRound, ReconcileRound},
+    status_patch::fit_to_installed_crd,
 };
 use crate::{
     execute::{Executor, Outcome, WriteFailed},
@@ -170,7 +170,7 @@ impl ReconcileRound<'_> {
             }
         };
         if let Some(fields) = executor.taken_out.get() {
-            announce::report_removed_fields(self.context, self.cluster, fields).await;
+            events::report_removed_fields(self.context, self.cluster, fields).await;
         }
         if let Some(step) = &plan.restoring {
             if let Err(why) = executor.execute_restore_step(step, observed).await? {
@@ -197,7 +197,7 @@ impl ReconcileRound<'_> {
             Outcome::Nothing => {}
             Outcome::Done(action) => {
                 metrics.record_action(action.reason(), began.elapsed());
-                announce::report_action(self.context, self.cluster, self.desired, action).await;
+                events::report_action(self.context, self.cluster, self.desired, action).await;
             }
             Outcome::NotNow { action, why } => {
                 metrics.count_error(why.label());

@@ -6,9 +6,9 @@
 //! [`stopped_members`]: super::stopped_members
 
 use super::{
-    ReconcileFailed, announce,
-    progress::ReconcileRound,
-    put_status::{fit_to_installed_crd, put_status},
+    ReconcileFailed, events,
+    reconcile_state::ReconcileRound,
+    status_patch::{fit_to_installed_crd, put_status},
 };
 use crate::{api::EtcdClusterStatus, observe::list_live_pods, report};
 
@@ -42,7 +42,7 @@ impl ReconcileRound<'_> {
         // start from a status that the API server does not have.
         let status = fit_to_installed_crd(self.context, status);
         let changes = report::transitions(&self.progress.written, &status);
-        announce::report_transitions(self.context, self.cluster, self.desired, &changes).await;
+        events::report_transitions(self.context, self.cluster, self.desired, &changes).await;
         self.context.memory.record_status_write(self.cluster, status.clone());
         self.progress.written = status;
         Ok(())

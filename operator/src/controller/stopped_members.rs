@@ -15,13 +15,13 @@ use tokio::{
 };
 
 use super::{
-    ReconcileContext, announce,
-    put_status::{fit_to_installed_crd, put_status_at_version},
+    ReconcileContext, events,
+    status_patch::{fit_to_installed_crd, put_status_at_version},
 };
 use crate::{
     api::EtcdCluster,
-    deadline::REQUEST_TIMEOUT,
-    identity::ClusterIdentity,
+    cluster::identity::ClusterIdentity,
+    k8s::timeout::REQUEST_TIMEOUT,
     observe::{PodView, list_live_pods},
     report,
     validate::cluster_identity,
@@ -153,7 +153,7 @@ async fn write_stopped_status(
     context.memory.record_concurrent_status(seen, status.clone());
     let changes = report::transitions(&before, &status);
     // A blocked event must not delay reporting the next change.
-    let announced = announce::report_transitions(context, seen, identity, &changes);
+    let announced = events::report_transitions(context, seen, identity, &changes);
     let _ = timeout(EVENT_TIMEOUT, announced).await;
     true
 }

@@ -35,9 +35,9 @@ use tracing::{debug, warn};
 use super::Options;
 use crate::{
     api::{EtcdBackup, EtcdBackupStatus, EtcdCluster, EtcdUser, SpecVersion},
-    object::Namespaced,
+    k8s::object::Namespaced,
     observe::{LatestBackups, Packed, Packer, Stores},
-    resources::agent_pod::{BACKUP_LABEL, CLUSTER_LABEL},
+    resources::backup::agent_pod::{BACKUP_LABEL, CLUSTER_LABEL},
 };
 
 /// Label selector for the objects that the operator manages.

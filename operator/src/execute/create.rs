@@ -11,8 +11,8 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use crate::{
-    causes::permanent_rejection,
-    resources::{FIELD_MANAGER, agent_pod::without_default_requests},
+    error::permanent_rejection,
+    resources::{FIELD_MANAGER, backup::agent_pod::without_default_requests},
 };
 
 /// Creates an object unless it exists, and returns whether it was created. It may exist before the cache shows it, if a

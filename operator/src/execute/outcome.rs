@@ -4,9 +4,9 @@
 //! request fails the reconcile.
 
 use crate::{
-    causes::permanent_rejection,
+    error::permanent_rejection,
     etcd::CallFailed,
-    lease_guard::NotLeading,
+    k8s::lease_guard::NotLeading,
     plan::{Action, Waiting},
 };
 

@@ -12,7 +12,7 @@ use crate::{
     api::EtcdCluster,
     backend::{Backend, SystemClock, TcpDial},
     etcd::Member,
-    lease_guard::LeaseGuard,
+    k8s::lease_guard::LeaseGuard,
     memory::ReconcileMemory,
     observe::{ClaimView, ConnectionPool, Membership, Observed},
     plan::Precondition,

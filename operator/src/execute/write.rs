@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{DeferReason, Executor, WriteFailed, write_failed};
-use crate::{object::Namespaced, resources::FIELD_MANAGER};
+use crate::{k8s::object::Namespaced, resources::FIELD_MANAGER};
 
 /// The UID and `resourceVersion` of an observed object, used as write preconditions.
 #[derive(Clone, Copy)]

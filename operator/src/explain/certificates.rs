@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::Explanation;
 use crate::{
     backend::{Backend, CONNECT_TIMEOUT},
-    identity::CLIENT_PORT,
+    cluster::identity::CLIENT_PORT,
     observe::Observed,
     tls::{PresentedCertificate, TlsClient},
     validate::Desired,

@@ -18,9 +18,9 @@ mod backoff;
 mod certificates;
 mod compaction;
 mod corruption;
-mod refusal;
+mod fleet_rollout;
+mod rejected_write;
 mod status;
-mod turns;
 mod users;
 
 pub use corruption::CorruptionVerdict;
@@ -53,12 +53,12 @@ struct ClusterMemory {
     status: status::StatusMemory,
     applied: applied::RecentWrites,
     wait: Option<backoff::CurrentWait>,
-    turn: Option<turns::RolloutSlot>,
+    turn: Option<fleet_rollout::RolloutSlot>,
     certificates: Option<certificates::CachedCertificates>,
     users: Option<users::LastUsersCheck>,
     compaction: compaction::CompactionTracker,
     corruption: Option<Box<corruption::CachedVerdict>>,
-    refused: Option<Box<refusal::RejectedWrite>>,
+    refused: Option<Box<rejected_write::RejectedWrite>>,
 }
 
 impl ReconcileMemory {

@@ -23,17 +23,19 @@ use tokio::sync::Notify;
 use super::{
     AgentPod, AgentState, ArchiverView, LatestBackups, LiveObjects, Observed, Packed, PodView,
     agent_pod_view,
-    kept_claims::{belongs_to_other_cluster, claim_prefix_of},
+    retained_claims::{belongs_to_other_cluster, claim_prefix_of},
     seeds::seed_views,
-    strangers, views,
+    unowned, views,
 };
 use crate::{
     api::{EtcdCluster, EtcdUser},
-    identity::{ClusterIdentity, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
-    object::Namespaced,
+    cluster::identity::{ClusterIdentity, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
+    k8s::object::Namespaced,
     resources::{
-        agent_pod::{PEER_URL_ANNOTATION, restore_pod_name},
-        follow_pod::archiver_pod_name,
+        backup::{
+            agent_pod::{PEER_URL_ANNOTATION, restore_pod_name},
+            archiver_pod::archiver_pod_name,
+        },
         tls,
     },
 };
@@ -105,7 +107,7 @@ impl Stores {
         let given = cluster.annotations().get(USE_VOLUMES_ANNOTATION).filter(|_| is_new);
         let live = self.live_objects_with_adoption(identity, given);
         let may_begin = cluster.annotations().get(START_EMPTY_ANNOTATION);
-        let earlier = strangers::earlier_clusters;
+        let earlier = unowned::earlier_clusters;
         let earlier = if is_new { earlier(&self.claims, identity) } else { Vec::new() };
         let mut earlier = earlier.into_iter();
         let seen = |claims: &BTreeMap<u32, PersistentVolumeClaim>| {

@@ -10,12 +10,12 @@ use std::{
 
 use tokio::time::{Instant, timeout};
 
-use super::{PodView, others::parse_endpoint};
+use super::{PodView, external_members::parse_endpoint};
 use crate::{
     backend::{CONNECT_TIMEOUT, Dial},
-    causes::error_chain,
+    cluster::identity::CLIENT_PORT,
+    error::error_chain,
     etcd::{CallFailed, MemberClient},
-    identity::CLIENT_PORT,
     tls::TlsClient,
 };
 

@@ -13,8 +13,8 @@ use super::{ConnectionPool, Observed};
 pub use crate::memory::CorruptionVerdict;
 use crate::{
     backend::Dial,
+    cluster::quorum::quorum,
     etcd::{MemberClient, MemberReport},
-    quorum::quorum,
 };
 
 /// A fingerprint of a member's key-value store.

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, Client, ResourceExt, api::ListParams};
 
 use super::{PodView, views};
-use crate::identity::ClusterIdentity;
+use crate::cluster::identity::ClusterIdentity;
 
 /// Lists the member pods from the API server, by ordinal.
 ///

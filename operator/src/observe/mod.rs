@@ -4,29 +4,23 @@
 //! Invariants: the membership counts only if it came from a linearizable read. Otherwise it is *unknown*, which is
 //! never treated as *empty*.
 
-mod agents;
-mod anyway;
+mod admission;
 mod backups;
 mod caches;
 mod connections;
 mod corruption;
-mod drills;
-mod follower;
-mod foreign;
-mod homes;
-mod kept_claims;
-mod latest_backup;
+mod external_members;
+mod foreign_cluster;
+mod kubernetes;
 mod live_pods;
-mod look;
-mod others;
+mod members;
 mod packed;
-mod refusals;
-mod restores;
-mod saved;
-mod second_cluster;
+mod retained_claims;
 mod seeds;
-mod strangers;
+mod split_brain;
+mod unowned;
 mod views;
+mod volume_topology;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,41 +37,47 @@ use k8s_openapi::{
 
 use crate::{
     api::{DrillStatus, EtcdClusterStatus, MemberStatus, TlsMode},
-    desired::{Desired, PeerListeners},
-    etcd::{DatabaseStatus, Member, MemberReport},
-    identity::ClusterIdentity,
-    last_words::ExitCause,
-    resources::data_of::MemberAnnotation,
+    cluster::{
+        desired::{Desired, PeerListeners},
+        identity::ClusterIdentity,
+    },
+    etcd::{DatabaseStatus, Member, MemberReport, exit_cause::ExitCause},
+    resources::member_annotation::MemberAnnotation,
     tls::CertificatesState,
 };
 
-pub(crate) use agents::is_missing_etcdutl_error;
-pub use agents::{AgentPod, AgentState, NO_ETCDUTL_MESSAGE, agent_pod_view};
-pub use backups::BackupsView;
+pub use admission::admission_rejection;
+pub use backups::{
+    BackupsView,
+    agents::{AgentPod, AgentState, NO_ETCDUTL_MESSAGE, agent_pod_view},
+    archiver::{ArchiverView, ContinuousBackupView},
+    drills::DrillCluster,
+    latest_backup::{BEFORE_UPGRADE_ANNOTATION, LatestBackup, LatestBackups, PreUpgradeBackup},
+    restores::{
+        BEFORE_RESTORE_ANNOTATION, PreRestoreBackup, RestoreRequest, RestoreResolver, RestoreView,
+    },
+};
+pub(crate) use backups::{
+    agents::is_missing_etcdutl_error,
+    restores::{OUTAGE_PREFIX, before_restore_value, first_member_data_dir, has_restore_started},
+};
 pub(crate) use caches::fetch_uncached_objects;
 pub use caches::{CachesClosed, CachesSynced, ClusterObjects, Stores};
 pub use connections::{ConnectionPool, MemberEndpoint};
 pub use corruption::CorruptionVerdict;
-pub use drills::DrillCluster;
-pub use follower::{ArchiverView, ContinuousBackupView};
-pub use homes::{forget_deleted_volumes, lookup_volume_topology, observe_volume_topology};
-pub use latest_backup::{BEFORE_UPGRADE_ANNOTATION, LatestBackup, LatestBackups, PreUpgradeBackup};
+pub(crate) use external_members::approved_removals;
+pub use external_members::{ExternalMembers, JoinTarget, JoinTargetCluster, JoinTargetMember};
+pub(crate) use kubernetes::KubernetesObserver;
 pub use live_pods::list_live_pods;
-pub use look::{members_receiving_snapshot, observe};
-pub(crate) use others::approved_removals;
-pub use others::{ExternalMembers, JoinTarget, JoinTargetCluster, JoinTargetMember};
+pub use members::{members_receiving_snapshot, observe};
 pub use packed::{Packed, Packer};
-pub use refusals::admission_rejection;
-pub use restores::{
-    BEFORE_RESTORE_ANNOTATION, PreRestoreBackup, RestoreRequest, RestoreResolver, RestoreView,
-};
-pub(crate) use restores::{
-    OUTAGE_PREFIX, before_restore_value, first_member_data_dir, has_restore_started,
-};
 pub use seeds::SeedView;
-pub use strangers::{EarlierCluster, UnownedObject, find_unowned_objects, find_unowned_pods};
-pub(crate) use strangers::{detect_other_operator, find_unowned_pods_named};
+pub use unowned::{EarlierCluster, UnownedObject, find_unowned_objects, find_unowned_pods};
+pub(crate) use unowned::{detect_other_operator, find_unowned_pods_named};
 pub(crate) use views::{capacity, is_owned_by, minimum_size, requested_size};
+pub use volume_topology::{
+    forget_deleted_volumes, lookup_volume_topology, observe_volume_topology,
+};
 
 /// A snapshot of one cluster's observed state.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -494,7 +494,7 @@ impl Observed {
                 None => "its pod is being deleted".to_owned(),
             };
         }
-        if let Some(conflict) = foreign::port_conflict_message(pod) {
+        if let Some(conflict) = foreign_cluster::port_conflict_message(pod) {
             return conflict;
         }
         if let Some(trouble) = &pod.trouble {

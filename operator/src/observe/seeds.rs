@@ -8,13 +8,15 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt;
 use tokio::time::timeout;
 
-use super::{PodView, look::STRAGGLER_TIMEOUT, views};
+use super::{PodView, members::STRAGGLER_TIMEOUT, views};
 use crate::{
     api::MAX_CLUSTER_SIZE,
-    backend::Dial,
-    identity::{ClusterIdentity, METRICS_PORT},
-    last_words::ExitCause,
-    page::{parse_labelled_metric, parse_metric},
+    backend::{
+        Dial,
+        http_get::{parse_labelled_metric, parse_metric},
+    },
+    cluster::identity::{ClusterIdentity, METRICS_PORT},
+    etcd::exit_cause::ExitCause,
     resources::{
         pod::ETCD_CONTAINER,
         seed_pod::{SEED_INPUTS_ANNOTATION, SEED_MEMBER_ANNOTATION, seed_pod_name},

@@ -21,10 +21,10 @@ use super::{
 };
 use crate::{
     api::MAX_CLUSTER_SIZE,
-    identity::{CLUSTER_UID_LABEL, ClusterIdentity, RESTART_ANNOTATION},
-    quantity,
+    cluster::identity::{CLUSTER_UID_LABEL, ClusterIdentity, RESTART_ANNOTATION},
+    k8s::quantity,
     resources::{
-        data_of::MEMBER_ANNOTATION,
+        member_annotation::MEMBER_ANNOTATION,
         pod::{ETCD_CONTAINER, REFRESH_ANNOTATION, RESYNC_ANNOTATION, TEMPLATE_HASH_ANNOTATION},
         rendering,
         seed_pod::{FIRST_SEED_ANNOTATION, SEED_LIMIT_ANNOTATION},

@@ -6,7 +6,7 @@
 use std::fmt;
 
 use super::DataLoss;
-use crate::version::EtcdVersion;
+use crate::api::version::EtcdVersion;
 
 /// A change to the cluster. A plan has at most one.
 #[derive(Clone, Debug, PartialEq, Eq)]

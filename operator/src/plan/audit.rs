@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use super::{Action, DataLoss, Plan, RemovalReason, RestartReason};
 use crate::{
-    desired::PeerListeners,
+    cluster::desired::PeerListeners,
     etcd::Member,
     observe::{Membership, Observed, PreRestoreBackup},
     validate::Desired,

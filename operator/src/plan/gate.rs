@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
+    cluster::quorum::quorum,
     etcd::{Member, MemberReport},
     observe::Observed,
-    quorum::quorum,
 };
 
 /// The error returned when a step would leave too few healthy voters.

@@ -7,83 +7,57 @@
 //! reverse. Unknown state is left unchanged.
 
 mod action;
-mod approval;
 pub mod audit;
 mod backups;
-mod blocking_pod;
 mod bootstrap;
 mod cluster;
-mod crash_backoff;
-mod damage;
-mod database_format;
-mod distrust;
-mod downgrade;
-pub(crate) mod effective;
-mod evacuate;
-mod fence;
-mod follow;
+pub(crate) mod effective_spec;
 mod gate;
-mod grow;
-mod in_place;
-mod isolated_member;
-mod join;
-mod loss;
-mod lost_restore;
-mod maintenance;
-mod moves;
+mod membership;
 mod names;
-mod others;
-mod peers;
 mod pending_approvals;
-mod question;
-mod recover;
-mod recovery_advice;
-mod replace;
-mod restore;
-pub(crate) mod restore_request;
-mod rollout;
+mod pods;
+mod precondition;
+mod recovery;
+pub(crate) mod restore;
 mod rules;
-mod seed;
-mod shrink;
-mod space;
-mod startup_deadlock;
-mod take_back;
-mod take_over;
+mod storage;
 mod task;
-mod volumes;
 mod waiting;
 
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
-
-pub use crate::{quorum::quorum, resources::seed_pod::InitialCluster};
 pub use action::{Action, RemovalReason, RestartReason};
-pub(crate) use approval::{highest_commit_index, is_approval_expired};
-pub use damage::DataLoss;
-pub(crate) use downgrade::is_downgrade_prepared;
-pub(crate) use evacuate::{deleted_claim_waiting, member_on_deleted_claim};
+pub use bootstrap::seed::{SeedDeletion, SeedStep};
+use cluster::Cluster;
 pub use gate::{Gate, QuorumError};
-pub(crate) use grow::LEARNER_TIMEOUT;
-pub(crate) use in_place::{restore_precondition, restored_cluster_id};
-pub use loss::{QuorumLoss, Survivor};
-pub(crate) use maintenance::is_window_closed;
+use jiff::Timestamp;
+pub use membership::data_loss::DataLoss;
+pub(crate) use membership::{
+    evacuate::{deleted_claim_waiting, member_on_deleted_claim},
+    grow::LEARNER_TIMEOUT,
+};
 pub use pending_approvals::Approval;
 pub(crate) use pending_approvals::pending_approvals;
-pub use question::Precondition;
-
+pub(crate) use pods::{maintenance::is_window_closed, rollout::is_rendered_by_newer_operator};
+pub use precondition::Precondition;
+pub(crate) use recovery::approval::{highest_commit_index, is_approval_expired};
+pub use recovery::quorum_loss::{QuorumLoss, Survivor};
 pub use restore::RestoreStep;
-pub(crate) use rollout::is_rendered_by_newer_operator;
+pub(crate) use restore::{
+    abort::is_reverting,
+    in_place::{restore_precondition, restored_cluster_id},
+};
+use rules::RuleOutcome;
 pub use rules::rule_names;
-pub use seed::{SeedDeletion, SeedStep};
-pub(crate) use take_back::is_reverting;
+pub(crate) use storage::{
+    downgrade::is_downgrade_prepared,
+    volumes::{are_volumes_expanding, largest_volume_size},
+};
 pub use task::{BackupReason, Task};
-pub(crate) use volumes::{are_volumes_expanding, largest_volume_size};
 pub use waiting::Waiting;
 
-use cluster::Cluster;
-use rules::RuleOutcome;
-
+pub use crate::{cluster::quorum::quorum, resources::seed_pod::InitialCluster};
 use crate::{
     etcd::{LOGIN_REQUIRED_MESSAGE, Member, MemberReport},
     observe::{Membership, Observed},
@@ -129,18 +103,18 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
         return Plan::default();
     }
     if observed.restore.is_some()
-        && restore_request::rejection_message(desired, observed, now).is_some()
+        && restore::request::rejection_message(desired, observed, now).is_some()
     {
         return plan(desired, &Observed { restore: None, ..observed.clone() }, now);
     }
     let mut plan = plan_members(desired, observed, now);
     if !bootstrap::needs_seeds(&plan, observed) {
-        plan.seeding = seed::delete_all_seed_pods(observed);
+        plan.seeding = bootstrap::seed::delete_all_seed_pods(observed);
     }
     let mut tasks = backups::backup_tasks(desired, observed, &plan, now);
     let refresh = bootstrap::refresh_bootstrap_config(desired, observed, now);
-    tasks.extend(refresh.or_else(|| recover::refresh_forced_config(desired, observed)));
-    let keeps_template = effective::keeps_template(desired, observed, now);
+    tasks.extend(refresh.or_else(|| recovery::recover::refresh_forced_config(desired, observed)));
+    let keeps_template = effective_spec::keeps_template(desired, observed, now);
     let mut plan = Plan { tasks, keeps_template, ..plan };
     if let (true, Some(live)) = (keeps_template, &observed.config) {
         // Pods with the old template must keep getting settings that work with it.
@@ -175,11 +149,11 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
         })
         .with_rule(rules::SPARE_OTHERS);
     }
-    let mut plan = match in_place::plan(desired, observed, now) {
+    let mut plan = match restore::in_place::plan(desired, observed, now) {
         Some(plan) => {
             with_pod_repairs(plan, desired, observed, now).with_rule(rules::RESTORE_IN_PLACE)
         }
-        None => match evacuate::desired_before_stop(desired, observed) {
+        None => match membership::evacuate::desired_before_stop(desired, observed) {
             Some(first) => plan_by_membership(&first, observed, now),
             None => plan_normal_operation(desired, observed, now),
         },
@@ -203,7 +177,7 @@ fn with_pod_repairs(plan: Plan, desired: &Desired, observed: &Observed, now: Tim
 /// Plans normal operation. If an in-place restore is pending, its reason for waiting takes precedence.
 fn plan_normal_operation(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let plan = plan_by_membership(desired, observed, now);
-    match in_place::pending_reason(desired, observed) {
+    match restore::in_place::pending_reason(desired, observed) {
         Some(waiting) => Plan { waiting: Some(waiting), ..plan }.with_rule(rules::RESTORE_IN_PLACE),
         None => plan,
     }
@@ -232,11 +206,12 @@ fn plan_without_quorum(desired: &Desired, observed: &Observed, now: Timestamp, w
     let mut plan = plan_unknown_membership(desired, observed, now, why);
     let begun = plan.action.take();
     let ordinal = begun.as_ref().and_then(Action::ordinal);
-    let spared = begun.map(|action| evacuate::guard_deleted_claim(desired, observed, action));
+    let spared =
+        begun.map(|action| membership::evacuate::guard_deleted_claim(desired, observed, action));
     if let Some(ordinal) = ordinal.filter(|_| matches!(spared, Some(Err(_))))
         && let Some(Waiting::Recovering { trouble, .. }) = &mut plan.waiting
     {
-        let advice = recovery_advice::deleted_claim_advice(desired, observed, ordinal, now);
+        let advice = recovery::advice::deleted_claim_advice(desired, observed, ordinal, now);
         (*trouble, plan.approvals) = (Some(advice.message), advice.approvals);
     }
     match spared {
@@ -254,16 +229,16 @@ fn plan_unknown_membership(
 ) -> Plan {
     let happened = bootstrap::is_bootstrapped(observed);
     if desired.size > 0 && happened {
-        let plan = recover::plan(desired, observed, now, why);
+        let plan = recovery::recover::plan(desired, observed, now, why);
         return bootstrap::report_first_start(plan, desired, observed).with_rule(rules::RECOVER);
     }
     if desired.size > 0
-        && let Some(plan) = take_over::plan(desired, observed)
+        && let Some(plan) = bootstrap::adopt_volumes::plan(desired, observed)
     {
         return plan.with_rule(rules::BEGIN);
     }
     if desired.size > 0
-        && let Some(plan) = join::plan(desired, observed)
+        && let Some(plan) = bootstrap::join::plan(desired, observed)
     {
         return plan.with_rule(rules::BEGIN);
     }
@@ -306,7 +281,7 @@ fn plan_known_membership(
     if let Some(expected) = expected.filter(|expected| *expected != found) {
         return Plan::wait(Waiting::OtherCluster { expected: expected.to_owned(), found });
     }
-    if others::were_bootstrapped_again(observed, members) {
+    if membership::external_members::were_bootstrapped_again(observed, members) {
         let why = "the external members do not list this cluster's members and have less data: they \
              were probably bootstrapped again without their volumes; stop them, or point clients \
              at this cluster";
@@ -316,14 +291,14 @@ fn plan_known_membership(
     let Some(cluster) = Cluster::from_membership(desired, observed, members) else {
         return plan_unexpected_peer_urls(desired, observed, members);
     };
-    if let Some(waiting) = recover::wait_until_recorded(&cluster) {
+    if let Some(waiting) = recovery::recover::wait_until_recorded(&cluster) {
         return Plan::wait(waiting);
     }
     let files = || {
         let (ids, started) = (cluster.member_ids(), cluster.started_ordinals());
         let files =
             member_config::files_with_external_members(desired, &ids, &started, &cluster.others);
-        fence::apply_fences(&cluster, files)
+        pods::fence::apply_fences(&cluster, files)
     };
     // With external members, size 0 removes our members and leaves the cluster running.
     if desired.size == 0 && cluster.others.is_empty() {
@@ -338,7 +313,9 @@ fn plan_known_membership(
     let mut plan = Plan {
         config: Some(files()),
         replicas: Some(cluster.required_replicas()),
-        protected_voters: match observed.status.guest && others::have_own_quorum(&cluster) {
+        protected_voters: match observed.status.guest
+            && membership::external_members::have_own_quorum(&cluster)
+        {
             // The external members keep quorum without ours.
             true => 1,
             false => cluster.voter_count().max(desired.size),
@@ -350,12 +327,13 @@ fn plan_known_membership(
     match step {
         RuleOutcome::Act(action) => return Plan { action: Some(action), ..plan },
         RuleOutcome::Wait(waiting) => {
-            plan.approvals.extend(others::offered_removal(&cluster, &waiting));
+            plan.approvals
+                .extend(membership::external_members::offered_removal(&cluster, &waiting));
             plan.waiting = Some(waiting);
         }
         RuleOutcome::Settled => {}
     }
-    plan.waiting = evacuate::manual_repair_advice(desired, observed).or(plan.waiting);
+    plan.waiting = membership::evacuate::manual_repair_advice(desired, observed).or(plan.waiting);
     plan.with_action(rules::grow_volumes(desired, observed))
 }
 

@@ -3,7 +3,7 @@
 use super::{Plan, Waiting};
 use crate::{
     api::PendingApproval,
-    identity::{
+    cluster::identity::{
         ClusterIdentity, MAINTENANCE_ANNOTATION, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION,
     },
 };

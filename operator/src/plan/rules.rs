@@ -6,9 +6,13 @@
 use jiff::Timestamp;
 
 use super::{
-    Action, Cluster, Waiting, blocking_pod, crash_backoff, distrust, downgrade, evacuate, fence,
-    grow, isolated_member, others, peers, recover, replace, rollout, shrink, space,
-    startup_deadlock, volumes,
+    Action, Cluster, Waiting,
+    membership::{evacuate, external_members, grow, peer_urls, replace, shrink},
+    pods::{
+        blocking_pod, crash_backoff, fence, isolated_member, lost_ca, rollout, startup_deadlock,
+    },
+    recovery::recover,
+    storage::{defragment, downgrade, volumes},
 };
 use crate::{observe::Observed, validate::Desired};
 
@@ -45,9 +49,9 @@ const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
     (
         "restart members that trust nobody who signs",
         |cluster, _| {
-            outcome_from_action(distrust::restart_next_member(cluster.desired, cluster.observed))
+            outcome_from_action(lost_ca::restart_next_member(cluster.desired, cluster.observed))
         },
-        Some(|desired, observed, _| distrust::restart_next_member(desired, observed)),
+        Some(|desired, observed, _| lost_ca::restart_next_member(desired, observed)),
     ),
     (
         "spare members the back-off of their container",
@@ -86,22 +90,22 @@ const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
         |cluster, _| shrink::delete_leftover_claim(cluster),
         None,
     ),
-    ("change how members reach each other", |cluster, _| peers::update_next_url(cluster), None),
+    ("change how members reach each other", |cluster, _| peer_urls::update_next_url(cluster), None),
     ("replace members whose volume is going", |cluster, _| evacuate::evacuate(cluster), None),
     ("add members", |cluster, _| grow::add_next_member(cluster), None),
     ("remove members", shrink::remove_surplus_member, None),
     (
         "remove members that somebody else runs",
-        |cluster, _| others::remove_next_approved(cluster),
+        |cluster, _| external_members::remove_next_approved(cluster),
         None,
     ),
     ("stop members on demand", |cluster, _| fence::stop_next_member(cluster), None),
     ("restart outdated members", rollout::restart_next_outdated_member, None),
     ("prepare databases for an earlier release", downgrade::prepare_downgrade, None),
-    ("make room in databases", space::reclaim_space, None),
+    ("make room in databases", defragment::reclaim_space, None),
     (
         "wait until members reach each other as wanted",
-        |cluster, _| peers::wait_for_url_updates(cluster),
+        |cluster, _| peer_urls::wait_for_url_updates(cluster),
         None,
     ),
 ];
@@ -161,7 +165,9 @@ pub(super) fn next_step(
         return (RuleOutcome::Wait(reason), Some(name));
     }
     let settled = match (report_unhealthy_voter(cluster), report_rejected_spec(desired, observed)) {
-        (RuleOutcome::Settled, RuleOutcome::Settled) => others::report_external_members(cluster),
+        (RuleOutcome::Settled, RuleOutcome::Settled) => {
+            external_members::report_external_members(cluster)
+        }
         (RuleOutcome::Settled, decided) | (decided, _) => decided,
     };
     (settled, None)
@@ -208,7 +214,8 @@ fn report_unhealthy_voter(cluster: &Cluster<'_>) -> RuleOutcome {
     }
     match sick {
         Some(id) => {
-            let why = [Some(cluster.unhealthy_reason(id)), others::removal_advice(cluster, id)];
+            let why =
+                [Some(cluster.unhealthy_reason(id)), external_members::removal_advice(cluster, id)];
             let why = why.into_iter().flatten().collect::<Vec<_>>().join("; ");
             RuleOutcome::Wait(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
         }

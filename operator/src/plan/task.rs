@@ -6,7 +6,7 @@ use std::fmt;
 
 use jiff::Timestamp;
 
-use crate::{api::DrillStatus, desired::RestoreSource};
+use crate::{api::DrillStatus, cluster::desired::RestoreSource};
 
 /// A side task that is executed independently of the plan's single [`Action`](super::Action).
 #[derive(Clone, Debug, PartialEq)]

@@ -9,11 +9,13 @@ use jiff::Timestamp;
 
 use super::{QuorumError, QuorumLoss};
 use crate::{
-    api::FENCED_ANNOTATION,
+    api::{
+        FENCED_ANNOTATION,
+        version::{EtcdVersion, VersionChangeError},
+    },
+    cluster::identity::{START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
     etcd::LOGIN_REQUIRED_MESSAGE,
-    identity::{START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
     observe::{EarlierCluster, UnownedObject},
-    version::{EtcdVersion, VersionChangeError},
 };
 
 /// The message for a restore that is proceeding normally. Any details follow in parentheses.

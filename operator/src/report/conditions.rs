@@ -6,19 +6,19 @@
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-use super::{AVAILABLE, DEGRADED, PROGRESSING, READY, others, truncate_to_seconds};
+use super::{AVAILABLE, DEGRADED, PROGRESSING, READY, external_members, truncate_to_seconds};
 use crate::{
     api::{
         BACKED_UP, BOOTSTRAPPING, CERTIFICATES_VALID, Defragmentation, JOINING, MOVED_OUT,
         PAUSED_ANNOTATION, Phase, QUORUM_LOST, RESTORE_REJECTED, RESTORING, RESUMING, STOPPED,
     },
     backup,
-    etcd::MemberReport,
+    etcd::{MemberReport, exit_cause::ExitCause},
     execute::{DeferReason, Outcome},
-    last_words::ExitCause,
+    k8s::quantity,
     observe::{CorruptionVerdict, Membership, Observed, PodView},
-    plan::{self, Gate, Plan, Waiting},
-    quantity,
+    plan,
+    plan::{Gate, Plan, Waiting},
     tls::CertificatesState,
     validate::Desired,
 };
@@ -93,7 +93,7 @@ fn rejected_change_reason(
     outcome: &Outcome,
     now: Timestamp,
 ) -> Option<(&'static str, String)> {
-    if let Some(why) = plan::restore_request::rejection_message(desired, observed, now) {
+    if let Some(why) = plan::restore::request::rejection_message(desired, observed, now) {
         return Some((RESTORE_REJECTED, why));
     }
     if let Outcome::NotNow { why: why @ DeferReason::VolumeNotGrown(_), .. } = outcome {
@@ -157,7 +157,8 @@ pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
 /// Whether the cluster is scaled to 0. It keeps running while stopping its pods would lose data, or while its members
 /// are leaving an external cluster.
 fn is_stopped(desired: &Desired, observed: &Observed) -> bool {
-    let leaves = others::has_external_voters(desired, observed) && !observed.pods.is_empty();
+    let leaves =
+        external_members::has_external_voters(desired, observed) && !observed.pods.is_empty();
     desired.size == 0 && plan::member_on_deleted_claim(desired, observed).is_none() && !leaves
 }
 
@@ -195,8 +196,8 @@ fn available_condition(
         };
         return new_condition(AVAILABLE, false, STOPPED, message.to_owned());
     }
-    if others::has_external_voters(desired, observed)
-        && others::managed_voter_counts(desired, observed, gate).1 == 0
+    if external_members::has_external_voters(desired, observed)
+        && external_members::managed_voter_counts(desired, observed, gate).1 == 0
     {
         let message = "the managed members are not voters yet and serve no requests; only the external \
              members do";

@@ -11,8 +11,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::truncate_to_seconds;
 use crate::{
     api::{MemberRole, MemberStatus},
+    cluster::identity::ClusterIdentity,
     etcd::Member,
-    identity::ClusterIdentity,
     observe::{ClaimView, Membership, Observed},
     plan::{Gate, InitialCluster},
     validate::Desired,

@@ -8,7 +8,7 @@ use crate::{
     agent::SuccessMessage,
     api::{RestorePhase, RestoreStatus},
     observe::{AgentState, Observed},
-    plan::{Plan, Waiting, is_reverting, restore_request},
+    plan::{Plan, Waiting, is_reverting, restore::request},
     validate::Desired,
 };
 
@@ -31,8 +31,8 @@ pub(super) fn restore_status(
     }
     let request = observed.restore_request.as_ref().map(|it| it.value.clone());
     let new = RestoreStatus { request, requested_at: time.clone(), ..RestoreStatus::default() };
-    if let Some(why) = restore_request::rejection_message(desired, observed, now) {
-        let restore = restore_request::current_request_status(observed).cloned().unwrap_or(new);
+    if let Some(why) = request::rejection_message(desired, observed, now) {
+        let restore = request::current_request_status(observed).cloned().unwrap_or(new);
         return Some(RestoreStatus {
             phase: RestorePhase::Rejected,
             message: Some(why),
@@ -43,10 +43,8 @@ pub(super) fn restore_status(
     let has_started =
         |it: &RestoreStatus| matches!(it.phase, RestorePhase::Restoring | RestorePhase::Reverting);
     let started = previous.clone().filter(|it| has_started(it) && new.request.is_none());
-    let current = restore_request::current_request_status(observed)
-        .cloned()
-        .or(started.clone())
-        .unwrap_or(new);
+    let current =
+        request::current_request_status(observed).cloned().or(started.clone()).unwrap_or(new);
     let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
     match &plan.waiting {
         Some(Waiting::Restoring { .. }) if !(desired.paused && runs) || has_started(&current) => {

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     api::{EtcdClusterStatus, MemberRole, MemberStatus, Phase, QUORUM_LOST},
-    identity::ClusterIdentity,
+    cluster::identity::ClusterIdentity,
     observe::PodView,
     plan::{Waiting, quorum},
     validate::Desired,

@@ -4,7 +4,7 @@
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde_json::{Map, Value};
 
-use crate::quantity;
+use crate::k8s::quantity;
 
 /// Whether `live` has every field of `wanted`. NetworkPolicy ingress rules are compared in both directions, because an
 /// omitted field changes their meaning.

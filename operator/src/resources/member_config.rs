@@ -14,9 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::tls;
 use crate::{
     api::flag_lines,
-    desired::Desired,
+    cluster::{
+        desired::Desired,
+        identity::{ClusterIdentity, DATA_MOUNT, METRICS_PORT, data_dir},
+    },
     etcd::Member,
-    identity::{ClusterIdentity, DATA_MOUNT, METRICS_PORT, data_dir},
 };
 
 const STATE_EXISTING_LINE: &str = "initial-cluster-state: existing";

@@ -2,14 +2,9 @@
 //!
 //! Invariants: rendering is a pure function of the desired state and the plan. The same input gives the same bytes.
 
-mod agent_identity;
-pub(crate) mod agent_keys;
-pub mod agent_pod;
-mod agent_template;
-pub mod data_of;
+pub mod backup;
 pub mod drift;
-pub mod follow_pod;
-pub(crate) mod image_check;
+pub mod member_annotation;
 pub mod member_config;
 pub mod network_policy;
 pub mod pod;
@@ -25,7 +20,7 @@ pub use pod::template_hash;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::{api::PodMetadata, desired::Desired};
+use crate::{api::PodMetadata, cluster::desired::Desired};
 
 /// The operator's field manager name for server-side apply.
 pub const FIELD_MANAGER: &str = "etcd-operator";
@@ -109,7 +104,7 @@ pub fn config_map(desired: &Desired, files: &BTreeMap<String, String>) -> Value 
 #[must_use]
 pub fn pod_disruption_budget(desired: &Desired, voters: u32) -> Value {
     let voters = usize::try_from(voters).unwrap_or(usize::MAX);
-    let least = crate::quorum::quorum(voters).min(voters.saturating_sub(1));
+    let least = crate::cluster::quorum::quorum(voters).min(voters.saturating_sub(1));
     json!({
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",

@@ -7,13 +7,15 @@ use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use serde_json::{Value, json};
 
 use super::{
-    agent_pod::{BACKUP_LABEL, CLUSTER_LABEL},
+    backup::agent_pod::{BACKUP_LABEL, CLUSTER_LABEL},
     owned_metadata,
 };
 use crate::{
     api::NetworkPolicyOptions,
-    desired::Desired,
-    identity::{CLIENT_PORT, METRICS_PORT, PEER_PORT, SECURE_PEER_PORT},
+    cluster::{
+        desired::Desired,
+        identity::{CLIENT_PORT, METRICS_PORT, PEER_PORT, SECURE_PEER_PORT},
+    },
 };
 
 /// Renders the NetworkPolicy that restricts incoming connections to the members.

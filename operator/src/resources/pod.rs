@@ -17,11 +17,13 @@ use super::{
 };
 use crate::{
     api::PodTemplate,
-    defaults::Defaults,
-    desired::Desired,
-    hex,
-    identity::{CLIENT_PORT, CONFIG_MOUNT, DATA_MOUNT, METRICS_PORT, PEER_PORT},
-    quantity,
+    cluster::{
+        defaults::Defaults,
+        desired::Desired,
+        identity::{CLIENT_PORT, CONFIG_MOUNT, DATA_MOUNT, METRICS_PORT, PEER_PORT},
+    },
+    k8s::quantity,
+    tls::hex,
 };
 
 /// The name of the etcd container in a member's pod.

@@ -10,9 +10,10 @@
 use serde_json::{Value, json};
 
 use super::{
-    agent_template::never_ready_gates, annotation_patch, member_config, member_object_metadata, pod,
+    annotation_patch, backup::agent_template::never_ready_gates, member_config,
+    member_object_metadata, pod,
 };
-use crate::{
+use crate::cluster::{
     desired::Desired,
     identity::{ClusterIdentity, METRICS_PORT, cluster_id, data_dir},
 };

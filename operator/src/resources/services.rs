@@ -8,9 +8,11 @@ use sha1::{Digest, Sha1};
 
 use super::{add_user_metadata, owned_metadata};
 use crate::{
-    desired::Desired,
-    hex,
-    identity::{CLIENT_PORT, PEER_PORT},
+    cluster::{
+        desired::Desired,
+        identity::{CLIENT_PORT, PEER_PORT},
+    },
+    tls::hex,
 };
 
 /// The annotation with the hash of the user's customization of the client Service.

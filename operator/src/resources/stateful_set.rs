@@ -4,8 +4,10 @@
 
 use jiff::Timestamp;
 use k8s_openapi::{
-    api::apps::v1::StatefulSet,
-    api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimSpec, VolumeResourceRequirements},
+    api::{
+        apps::v1::StatefulSet,
+        core::v1::{PersistentVolumeClaim, PersistentVolumeClaimSpec, VolumeResourceRequirements},
+    },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::ObjectMeta},
 };
 use kube::ResourceExt;
@@ -13,13 +15,13 @@ use serde_json::{Value, json};
 
 pub use super::rendering::{RENDERING_VERSION, rendering_version};
 use super::{
-    LAST_VALID_SPEC_ANNOTATION, add_user_metadata, annotation_patch, data_of::MEMBER_ANNOTATION,
-    member_object_metadata, owner_reference, pod, rendering::RENDERING_ANNOTATION,
+    LAST_VALID_SPEC_ANNOTATION, add_user_metadata, annotation_patch,
+    member_annotation::MEMBER_ANNOTATION, member_object_metadata, owner_reference, pod,
+    rendering::RENDERING_ANNOTATION,
 };
 use crate::{
     api::{PodMetadata, RetentionPolicy},
-    desired::Desired,
-    identity::CLUSTER_UID_LABEL,
+    cluster::{desired::Desired, identity::CLUSTER_UID_LABEL},
 };
 
 /// Returns the patch that sets only `replicas`, if the StatefulSet is unchanged since it was observed.

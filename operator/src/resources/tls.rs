@@ -18,8 +18,10 @@ use super::{member_object_metadata, owned_metadata};
 use crate::{
     agent::{CA_ENV_VAR, CLIENT_CERT_ENV_VAR, CLIENT_KEY_ENV_VAR, SERVER_NAME_ENV_VAR},
     api::{EtcdUser, IssuerReference, TlsMode},
-    desired::{Desired, PeerListeners},
-    identity::{CA_BUNDLE_MOUNT, CLIENT_PORT, PEER_PORT, SECURE_PEER_PORT, TLS_MOUNT},
+    cluster::{
+        desired::{Desired, PeerListeners},
+        identity::{CA_BUNDLE_MOUNT, CLIENT_PORT, PEER_PORT, SECURE_PEER_PORT, TLS_MOUNT},
+    },
     tls::{
         ActiveCertificates, CertKeyPair, ClusterCas, ExternalCertificate, RotatingCa, TlsClient,
         read_bundle, split_pem_bundle,

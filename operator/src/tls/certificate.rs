@@ -18,8 +18,7 @@ use x509_parser::{
     parse_x509_certificate,
 };
 
-use super::{CertKeyPair, TlsError};
-use crate::hex;
+use super::{CertKeyPair, TlsError, hex};
 
 /// A server certificate for the members that the user or cert-manager provides.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use proptest::{collection::vec, prelude::*, test_runner::RngSeed};
 
 use super::{
     ActiveCertificates, CertKeyPair, ClusterCas, DesiredCertificates,
-    certificate::is_chain_signed_by, earlier,
+    certificate::is_chain_signed_by, legacy_fixtures,
 };
 
 const MAX_SECRET_REFRESH_DELAY: SignedDuration = SignedDuration::from_mins(2);
@@ -61,7 +61,7 @@ impl RotationModel {
     fn new(by_earlier_release: bool) -> Self {
         let now = "2026-12-21T00:00:00Z".parse().expect("a time");
         let (signers, first) = if by_earlier_release {
-            earlier::legacy_certificates(&[], now)
+            legacy_fixtures::legacy_certificates(&[], now)
         } else {
             let signers = ClusterCas::new("demo", now).expect("authorities");
             let first = ActiveCertificates::initial(&desired_certificates(&signers, true, now));

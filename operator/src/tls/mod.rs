@@ -4,24 +4,25 @@
 //! Invariants: a certificate is presented only after every party that verifies it trusts its CA. A user-provided
 //! certificate is validated before it is used.
 
+mod active;
 mod authority;
 mod bundle;
 mod certificate;
 mod client;
-#[cfg(test)]
-mod earlier;
-mod in_use;
+pub(crate) mod hex;
 #[cfg(test)]
 mod interleavings;
+#[cfg(test)]
+mod legacy_fixtures;
 mod state;
 
 use std::fmt;
 
+pub use active::{ActiveCertificates, DesiredCertificates, ExternalCaPolicy};
 pub use authority::{ClusterCas, RotatingCa};
 pub(crate) use bundle::read_bundle;
 pub use certificate::{ExternalCertificate, PresentedCertificate, expiry_time, split_pem_bundle};
 pub use client::TlsClient;
-pub use in_use::{ActiveCertificates, DesiredCertificates, ExternalCaPolicy};
 pub use state::{Certificates, CertificatesState};
 
 /// The former name of [`ExternalCertificate`].

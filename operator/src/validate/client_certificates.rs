@@ -11,7 +11,7 @@ use kube::ResourceExt;
 use super::DesiredStateInputs;
 use crate::{
     api::{EtcdUser, TlsMode},
-    desired::{Desired, DesiredTls},
+    cluster::desired::{Desired, DesiredTls},
     resources::tls,
 };
 

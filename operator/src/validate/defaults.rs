@@ -9,9 +9,9 @@ use kube::ResourceExt;
 use super::{Desired, version_from_image};
 use crate::{
     api::EtcdCluster,
-    defaults::Defaults,
+    cluster::defaults::Defaults,
+    k8s::quantity,
     observe::{LiveObjects, capacity, is_owned_by, minimum_size, requested_size},
-    quantity,
     resources::{
         DEFAULTS_ANNOTATION, pod::ETCD_CONTAINER, stateful_set::LARGEST_SPEC_SIZE_ANNOTATION,
     },

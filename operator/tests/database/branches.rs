@@ -5,11 +5,12 @@ use bytes::Bytes;
 use operator::database::{DatabaseWriter, Revision, RewriteOptions};
 
 use super::{
-    load::{compact, current_revision},
     member::{EtcdProcess, download_snapshot, free_port, installed_releases},
-    open_in_memory,
-    real::restore_data_dir,
-    rewrite_in_memory,
+    open_in_memory, rewrite_in_memory,
+};
+use crate::{
+    real_etcd::restore_data_dir,
+    workload::{compact, current_revision},
 };
 
 const BRANCH_PAGE_FLAG: u16 = 1;

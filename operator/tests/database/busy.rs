@@ -11,10 +11,12 @@ use tokio::{
 };
 
 use super::{
-    followed::{LogArchiver, wait_until_archived},
-    load::{compact, current_revision},
     member::{EtcdProcess, free_port, installed_releases},
     stores::{AgentFixture, back_up},
+};
+use crate::{
+    archiver::{LogArchiver, wait_until_archived},
+    workload::{compact, current_revision},
 };
 
 async fn put_many(client: &Client, count: usize) {

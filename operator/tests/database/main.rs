@@ -4,16 +4,16 @@
 //! missing. `ETCD_BIN`, `ETCD_BIN_3_6`, `ETCDUTL_BIN` and `ETCDUTL_BIN_3_6` name the binaries. `RECORD=1` updates the
 //! recordings.
 
+mod archiver;
 mod branches;
 mod busy;
 mod damaged;
-mod followed;
-mod load;
+mod log_replay;
 mod member;
-mod moments;
-mod real;
-mod replayed;
+mod point_in_time;
+mod real_etcd;
 mod stores;
+mod workload;
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 

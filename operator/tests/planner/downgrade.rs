@@ -1,7 +1,7 @@
 //! Tests planning a downgrade to the previous etcd minor release.
 
 use operator::{
-    desired::Downgrade,
+    cluster::desired::Downgrade,
     etcd::DatabaseStatus,
     observe::Observed,
     plan::{audit::audit, plan},

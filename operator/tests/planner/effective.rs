@@ -2,7 +2,7 @@
 
 use operator::{
     api::Maintenance,
-    desired::RestoreSource,
+    cluster::desired::RestoreSource,
     observe::{BackupsView, Observed, PreRestoreBackup, RestoreView},
     plan::{Action, RestartReason, audit::audit, plan},
     resources::member_config,

@@ -2,7 +2,7 @@
 
 use operator::{
     api::TlsMode,
-    desired::{DesiredTls, RestoreSource},
+    cluster::desired::{DesiredTls, RestoreSource},
     etcd::DatabaseStatus,
     execute::Outcome,
     observe::{JoinTarget, JoinTargetCluster, Membership, Observed, PreRestoreBackup, RestoreView},

@@ -1,7 +1,7 @@
 //! Tests for a quorum recovery or a restore whose only volume loses its data before the operation completes.
 
 use operator::{
-    desired::RestoreSource,
+    cluster::desired::RestoreSource,
     execute::Outcome,
     observe::{ClaimView, Observed, PreRestoreBackup, RestoreRequest, RestoreView},
     plan::{RestoreStep, Task, Waiting, audit::audit, plan},

@@ -2,7 +2,7 @@
 
 use operator::{
     api::TlsMode,
-    desired::{DesiredTls, PeerListeners},
+    cluster::desired::{DesiredTls, PeerListeners},
     observe::{Membership, Observed},
     plan::{
         Action,

@@ -4,8 +4,7 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{
     api::MemberStatus,
-    defaults::Defaults,
-    desired::RestoreSource,
+    cluster::{defaults::Defaults, desired::RestoreSource},
     execute::Outcome,
     observe::{
         AgentPod, AgentState, DataRetention, EarlierCluster, Membership, Observed,

@@ -2,11 +2,10 @@
 
 use jiff::{SignedDuration, Timestamp};
 use operator::{
-    api::{BackupWaitReason, RestorePhase},
-    desired::RestoreSource,
+    api::{BackupWaitReason, RestorePhase, restore_target::RestoreTarget},
+    cluster::desired::RestoreSource,
     etcd::DatabaseStatus,
     execute::Outcome,
-    moment::RestoreTarget,
     observe::{
         AgentPod, AgentState, Membership, Observed, PreRestoreBackup, RestoreRequest, RestoreView,
     },

@@ -7,9 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     oracles::{durability::KEEPS_REACHABLE_WRITES, spec::VALID_SPEC_IS_ACCEPTED},
-    overheard::{LOGS_NO_ERROR, LoggedPlan},
-    report::Verdict,
-    run::{ClusterSnapshot, MarkerKind, RunEvent, RunOutcome},
+    report::{
+        Verdict,
+        log_capture::{LOGS_NO_ERROR, LoggedPlan},
+        run::{ClusterSnapshot, MarkerKind, RunEvent, RunOutcome},
+    },
 };
 
 /// A planner that has spent this long on one action or waiting reason without settling is stuck.
@@ -177,7 +179,7 @@ fn attribute_call(text: &str, snapshot: &ClusterSnapshot) -> DestructiveCall {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{overheard::LoggedPlans, run::RunResult};
+    use crate::report::{log_capture::LoggedPlans, run::RunResult};
 
     /// Builds a `FailureContext` from `(second, plan, destructive call)` observations.
     fn context_from(observations: &[(u64, LoggedPlan, Option<&str>)]) -> FailureContext {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use operator::plan::{Action, Waiting, rule_names};
 use serde::{Deserialize, Serialize};
 
-use crate::overheard::LoggedPlan;
+use crate::report::log_capture::LoggedPlan;
 
 /// Waiting reasons that generated scenarios do not reach, and why. `--require-coverage` skips them.
 const EXEMPT_WAITING_REASONS: &[(&str, &str)] = &[

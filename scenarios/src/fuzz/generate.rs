@@ -5,6 +5,7 @@
 //!
 //! Invariant: every generated scenario is valid, and a correct operator passes it (see [`super::fairness`]).
 
+use chaos::faults::Fault;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::{
     determinism::Seed,
@@ -15,17 +16,12 @@ use simulator::{
 };
 
 use super::{
-    aside::{self, SideActivity},
-    story::ScenarioGenerator,
-    swarm::FaultGenerator,
-    theme::Theme,
+    generator::ScenarioGenerator, side_activity, side_activity::SideActivity,
+    swarm::FaultGenerator, theme::Theme,
 };
-use crate::{
-    faults::Fault,
-    scenario::{
-        Cluster, EtcdVersion, Expectation, KubernetesSetup, Scenario, ScenarioOptions, Step,
-        Traffic, VolumeRetention,
-    },
+use crate::scenario::{
+    Cluster, EtcdVersion, Expectation, KubernetesSetup, Scenario, ScenarioOptions, Step, Traffic,
+    VolumeRetention,
 };
 
 /// The probability that a scenario has a second cluster.
@@ -83,26 +79,26 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     story.goes_back = comes("back", IN_PLACE_RESTORE_PROBABILITY) && is_plain;
     let mut steps = generate_steps(&mut story, theme, &mut seed.stream("people"));
     if comes("beside", SECOND_CLUSTER_PROBABILITY) {
-        aside::add_second_cluster(&mut steps, &mut seed.stream("its size"));
+        side_activity::add_second_cluster(&mut steps, &mut seed.stream("its size"));
     }
     let is_about = |aside| theme.aside == Some(aside);
     if is_about(SideActivity::SwitchOfTls)
         || comes("another mode", TLS_SWITCH_PROBABILITY) && theme.may_switch_tls
     {
-        aside::switch_tls(&mut steps, cluster.tls, &mut seed.stream("which mode"));
+        side_activity::switch_tls(&mut steps, cluster.tls, &mut seed.stream("which mode"));
     }
     if is_about(SideActivity::Tenant) {
-        aside::add_etcd_user(&mut steps, &mut seed.stream("tenant"));
+        side_activity::add_etcd_user(&mut steps, &mut seed.stream("tenant"));
     }
     if comes("rules", RESOURCE_LIMIT_PROBABILITY) {
-        aside::add_quota_or_limit_range(&mut steps, &mut seed.stream("which rule"));
+        side_activity::add_quota_or_limit_range(&mut steps, &mut seed.stream("which rule"));
     }
     let drills = is_about(SideActivity::Drills)
         || comes("schedule", SCHEDULED_BACKUP_PROBABILITY) && is_plain;
     if drills {
-        aside::schedule_drills(&mut steps, &mut seed.stream("its time"));
+        side_activity::schedule_drills(&mut steps, &mut seed.stream("its time"));
     }
-    aside::maybe_add_maintenance_request(&mut steps, &mut seed.stream("upkeep"));
+    side_activity::maybe_add_maintenance_request(&mut steps, &mut seed.stream("upkeep"));
     let is_busy = comes("clients", HEAVY_TRAFFIC_PROBABILITY) && !drills && !theme.waits_long;
     let (puts, reads) = if is_busy { (4, 4) } else { (2, 1) };
     Scenario {
@@ -184,12 +180,12 @@ pub(super) fn draw_kubernetes_setup(seed: Seed, shares_volumes: bool) -> Kuberne
 mod tests {
     use std::time::Duration;
 
-    use chaos::fault::FaultTrigger;
+    use chaos::target::FaultTrigger;
 
     use super::*;
     use crate::{
         fuzz::{
-            fair,
+            fairness,
             theme::{THEME_COUNT, theme_index},
         },
         scenario::{Action, Instruction, parse},
@@ -201,7 +197,7 @@ mod tests {
             let made = scenario(seed, &Fault::kinds());
             let read = parse(&made.to_string());
             assert_eq!(read.as_ref(), Ok(&made), "seed {seed}:\n{made}");
-            assert_eq!(fair::check(&made), Ok(()), "seed {seed}:\n{made}");
+            assert_eq!(fairness::check(&made), Ok(()), "seed {seed}:\n{made}");
         }
     }
 

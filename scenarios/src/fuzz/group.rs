@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{cause::Cause, found::FuzzFailure};
+use super::{cause::Cause, failure::FuzzFailure};
 
 /// The failures that share one cause.
 #[derive(Debug, Serialize)]

@@ -6,29 +6,30 @@
 //! (minimization), then [`soak`]. Campaigns use [`worker`] processes, track [`situations`] and [`coverage`], group
 //! failures by [`cause`], and write a [`shard`] result for `scenarios merge`.
 
-mod aside;
+mod campaign_id;
 pub mod cause;
 pub mod coverage;
 pub(crate) mod cpu;
-pub mod crew;
-pub mod cut;
-pub mod fair;
-pub mod found;
+pub mod failure;
+pub mod fairness;
+pub mod fault_counts;
 pub mod generate;
+pub mod generator;
 pub mod group;
-pub mod landing;
-pub mod lives;
+pub mod object_churn;
 pub mod shard;
 pub mod shrink;
+mod side_activity;
 pub mod situations;
-pub mod smaller;
 pub mod soak;
-pub mod story;
+pub mod stats;
 pub mod swarm;
-pub mod tally;
 mod theme;
+pub mod timed_shrink;
+pub mod truncate;
 pub(crate) mod unscripted;
 pub mod worker;
+pub mod worker_pool;
 
 use std::{
     any::Any,
@@ -37,20 +38,22 @@ use std::{
     time::Duration,
 };
 
+use chaos::{mutants::PlantedBug, world::CallCounts};
+use fault_counts::{FaultCounts, FaultLog};
 use serde::{Deserialize, Serialize};
 use simulator::kubernetes::api::ChurnCount;
 
+pub use self::campaign_id::{BUILD_VERSION, Shard};
 use self::{
     cause::{Cause, FailureContext},
     coverage::Coverage,
-    landing::{FaultCounts, FaultLog},
 };
 use crate::{
-    planted::PlantedBug,
-    report::{Verdict, explain_failure},
-    run::{EventSink, RunEvent, RunOutcome, RunRequest, RunResult},
+    report::{
+        Verdict, explain_failure,
+        run::{EventSink, RunEvent, RunOutcome, RunRequest, RunResult},
+    },
     scenario::Scenario,
-    world::CallCounts,
     worlds::sim,
 };
 
@@ -76,7 +79,7 @@ pub struct Attempt {
     /// Whether the run hung or killed its worker process instead of finishing.
     pub lost: bool,
     /// The position in the scenario of the first invariant violation.
-    pub broken: Option<cut::ScenarioPosition>,
+    pub broken: Option<truncate::ScenarioPosition>,
     /// The key by which campaigns group the run if it failed.
     pub cause: Cause,
     #[serde(default, skip_serializing_if = "Coverage::is_empty")]
@@ -177,7 +180,7 @@ pub fn run_with_listener(
         .outcome
         .violations
         .first()
-        .and_then(|it| cut::ScenarioPosition::from_run_time(it.at, &steps));
+        .and_then(|it| truncate::ScenarioPosition::from_run_time(it.at, &steps));
     let (cause, landings) =
         (Cause::from_outcome(&ran.outcome, &clues), faults.count_faults(&ran.outcome.situations));
     (

@@ -10,9 +10,9 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{found::FuzzFailure, group::KnownCause, tally::CampaignStats};
+use super::{failure::FuzzFailure, group::KnownCause, stats::CampaignStats};
 use crate::{
-    cli::{BUILD_VERSION, Shard},
+    fuzz::{BUILD_VERSION, Shard},
     report::{Report, Verdict},
 };
 

@@ -5,15 +5,14 @@
 
 use std::ops::Range;
 
-use chaos::{Span, fault::FaultTrigger};
+use chaos::{Span, faults::ScheduledFault, target::FaultTrigger};
 
-use super::fair;
-use crate::faults::ScheduledFault;
+use super::fairness;
 use crate::scenario::{
     Action, Expectation, Instruction, KubernetesSetup, Scenario, Step,
     actions::{DataEffect, cluster::CREATE},
     parse,
-    story::ScenarioState,
+    state::ScenarioState,
 };
 
 /// The result of [`shrink`]: the smallest failing scenario that was found.
@@ -59,8 +58,8 @@ impl Shrinker<'_> {
             return false;
         }
         let makes_sense = parse(&candidate.to_string()).is_ok_and(|read| read == candidate);
-        let is_fair = fair::check(&candidate).is_ok()
-            && fair::preserves_preconditions(&self.best, &candidate);
+        let is_fair = fairness::check(&candidate).is_ok()
+            && fairness::preserves_preconditions(&self.best, &candidate);
         if !makes_sense || !is_fair {
             return false;
         }
@@ -267,10 +266,10 @@ fn shorter_spans(span: Span) -> Vec<Span> {
 
 #[cfg(test)]
 mod tests {
-    use chaos::fault::FaultTarget;
+    use chaos::{faults::Fault, target::FaultTarget};
 
     use super::*;
-    use crate::{faults::Fault, fuzz::generate};
+    use crate::fuzz::generate;
 
     fn scheduled_faults(scenario: &Scenario) -> Vec<ScheduledFault> {
         let told = scenario.steps.iter().flat_map(|step| &step.instructions);

@@ -4,9 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use chaos::fault::{FaultCircumstance, OperatorCall};
-
-use crate::faults::Fault;
+use chaos::{
+    faults::Fault,
+    target::{FaultCircumstance, OperatorCall},
+};
 
 /// Returns the names of all combinations of fault kind and cluster state (or operator call) that a campaign with these
 /// `kinds` should cover.
@@ -34,10 +35,9 @@ fn can_occur_in(fault: &Fault, circumstance: FaultCircumstance) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use chaos::fault::CallTiming;
+    use chaos::{target::CallTiming, world::kill_situation_name};
 
     use super::*;
-    use crate::world::kill_situation_name;
 
     #[test]
     fn targets_include_operator_kills_but_no_member_faults_without_a_cluster() {

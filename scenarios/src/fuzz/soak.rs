@@ -3,13 +3,13 @@
 //!
 //! Invariant: a seed always gives the same episodes. The subset of fault kinds is redrawn after each episode.
 
+use chaos::faults::Fault;
 use rand::Rng;
 use simulator::determinism::Seed;
 
-use super::{story::ScenarioGenerator, swarm::FaultGenerator};
+use super::{generator::ScenarioGenerator, swarm::FaultGenerator};
 use crate::{
-    faults::Fault,
-    run::EpisodeGenerator,
+    report::run::EpisodeGenerator,
     scenario::{
         Cluster, EtcdVersion, Expectation, Instruction, Step, actions::data::DELETE_FILLER_DATA,
     },

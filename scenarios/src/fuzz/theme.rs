@@ -6,7 +6,7 @@
 use rand::seq::SliceRandom;
 use simulator::determinism::Seed;
 
-use super::{aside::SideActivity, story::ScenarioGenerator};
+use super::{generator::ScenarioGenerator, side_activity::SideActivity};
 use crate::scenario::{Step, VolumeRetention};
 
 /// The feature that a generated scenario focuses on: its extra steps and its requirements on the cluster.

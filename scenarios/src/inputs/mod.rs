@@ -3,7 +3,6 @@
 //! `table.yaml` lists values for each of them. The unscripted generator draws from it, and the oracles use it to decide
 //! whether a spec is valid without asking the operator's own validation.
 
-pub(crate) mod document;
 pub(crate) mod placeholder;
 mod table;
 #[cfg(test)]

@@ -2,10 +2,9 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
+use chaos::json_path;
 use serde::Deserialize;
 use serde_json::Value;
-
-use super::document;
 
 /// The parsed `table.yaml`, which is embedded at compile time.
 pub(crate) static TABLE: LazyLock<InputTable> = LazyLock::new(|| {
@@ -131,7 +130,7 @@ impl InputTable {
         &'a self,
         spec: &Value,
     ) -> impl Iterator<Item = (&'a String, &'a Field)> {
-        self.fields.iter().filter(|(path, _)| document::get(spec, path).is_some())
+        self.fields.iter().filter(|(path, _)| json_path::get(spec, path).is_some())
     }
 
     /// Returns the entries of the fields at or below `path`.
@@ -139,12 +138,12 @@ impl InputTable {
         &'a self,
         path: &str,
     ) -> impl Iterator<Item = (&'a String, &'a Field)> {
-        self.fields.iter().filter(move |(row, _)| document::is_within(row, path))
+        self.fields.iter().filter(move |(row, _)| json_path::is_within(row, path))
     }
 
     /// Whether `spec` names a backup store that the simulator provides.
     pub(crate) fn has_reachable_store(&self, spec: &Value) -> bool {
-        document::get(spec, "backup.store").is_some()
+        json_path::get(spec, "backup.store").is_some()
             && !self.fields_set_in(spec).any(|(_, field)| field.unreachable)
     }
 

@@ -1,8 +1,9 @@
 //! Checks that the input table matches the CRD and `docs/reference.md`.
 
+use chaos::json_path::is_within;
 use serde_json::{Value, json};
 
-use super::{TABLE, Validity, document::is_within};
+use super::{TABLE, Validity};
 
 /// Returns the dotted paths of all leaf fields of a schema, descending into the items of object lists.
 fn leaf_paths(schema: &Value, path: &str) -> Vec<String> {

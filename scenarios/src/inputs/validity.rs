@@ -1,8 +1,9 @@
 //! Decides whether a spec is valid using only the input table, independently of the operator's validation.
 
+use chaos::json_path;
 use serde_json::Value;
 
-use super::{Field, InputTable, document, placeholder};
+use super::{Field, InputTable, placeholder};
 
 /// The validity of a spec according to the input table. A spec is as valid as its least valid field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,12 +18,12 @@ pub(crate) enum Validity {
 
 impl InputTable {
     pub(crate) fn validity(&self, spec: &Value) -> Validity {
-        let is_set = |path: &String| document::get(spec, path).is_some();
+        let is_set = |path: &String| json_path::get(spec, path).is_some();
         let breaks_rule = self
             .fields_set_in(spec)
             .any(|(_, field)| !field.needs.iter().all(is_set) || field.excludes.iter().any(is_set));
         let has_conflict = self.conflicts.iter().any(|values| {
-            values.iter().all(|(path, value)| document::get(spec, path) == Some(value))
+            values.iter().all(|(path, value)| json_path::get(spec, path) == Some(value))
         });
         let of_rules = match (has_conflict, breaks_rule) {
             (true, _) => Validity::Invalid,
@@ -49,7 +50,7 @@ impl InputTable {
 
 impl Field {
     fn validity(&self, spec: &Value, value: &Value) -> Validity {
-        let copied = self.copies.as_ref().and_then(|path| document::get(spec, path));
+        let copied = self.copies.as_ref().and_then(|path| json_path::get(spec, path));
         let matches = |valid: &Value| match (valid.as_str(), value.as_str()) {
             (Some(template), Some(text)) => placeholder::matches_template(template, text),
             _ => valid == value,

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use chaos::observation::ObservedCluster;
-use operator::identity::MAINTENANCE_ANNOTATION;
+use operator::cluster::identity::MAINTENANCE_ANNOTATION;
 
 use crate::inputs::placeholder;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use chaos::{Observation, Violation, observation::ObservedCluster};
-use operator::identity::RESTORE_ANNOTATION;
+use operator::cluster::identity::RESTORE_ANNOTATION;
 use serde_json::Value;
 
 use crate::inputs::{TABLE, Validity};

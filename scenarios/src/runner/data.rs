@@ -6,8 +6,8 @@ use std::cell::Cell;
 
 use super::{RunFailure, ScenarioRun, Verdict};
 use crate::{
+    client::User,
     scenario::{Expectation, Span},
-    user::User,
 };
 
 /// Time allowed for all members to report comparable hashes. A compaction reaches members at different times.

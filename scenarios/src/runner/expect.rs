@@ -3,15 +3,13 @@
 
 use std::time::Duration;
 
-use chaos::{Observation, traffic::REQUEST_TIMEOUT};
+use chaos::{Observation, traffic::REQUEST_TIMEOUT, world::WorldOperationError};
 
 use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, data::require_no_problem};
 use crate::{
-    report::Verdict,
-    run::RunEvent,
+    client::User,
+    report::{Verdict, run::RunEvent},
     scenario::{Condition, Expectation, Span},
-    user::User,
-    world::WorldOperationError,
 };
 
 /// Time the operator has to update the status and delete unneeded objects before it must be idle.
@@ -268,7 +266,7 @@ impl ScenarioRun<'_> {
                     return Ok(());
                 };
                 let made = now.since(&before).kubernetes;
-                let rest = chaos::rest::check_idle_requests(&made, at - since);
+                let rest = chaos::idle_budget::check_idle_requests(&made, at - since);
                 if self.user.world.adapter().is_some() {
                     self.noted.is_restless |= rest.is_err();
                     return Ok(());

@@ -1,4 +1,4 @@
-//! Injects and heals faults according to the schedule, and chooses their targets. [`crate::faults`] implements the
+//! Injects and heals faults according to the schedule, and chooses their targets. [`chaos::faults`] implements the
 //! injection.
 //!
 //! A scheduled fault without a target is reported and skipped. An immediate fault whose named target is missing fails
@@ -11,17 +11,16 @@ use std::{
 
 use chaos::{
     Observation,
-    fault::{FaultCircumstance, FaultTarget, FaultTrigger, FaultVictim},
+    faults::{Fault, FaultLocation, ScheduledFault, node_zones},
+    target::{FaultCircumstance, FaultTarget, FaultTrigger, FaultVictim},
+    world::{World, WorldOperationError},
 };
 
 use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, schedule::InjectedFault};
 use crate::{
-    faults::{Fault, FaultLocation, ScheduledFault, node_zones},
-    report::Verdict,
-    run::MarkerKind,
+    client::User,
+    report::{Verdict, run::MarkerKind},
     scenario::Cluster,
-    user::User,
-    world::{World, WorldOperationError},
 };
 
 /// Interval between retries while the API server is unavailable.

@@ -2,15 +2,15 @@
 
 use chaos::{
     history::{
-        CheckResults, History, HistorySummary, UndecidedCheck, heard, linearizable::SearchBudget,
+        CheckResults, History, HistorySummary, UndecidedCheck, linearizable::SearchBudget,
+        watch_delivery,
     },
     traffic::AllowedRemovals,
 };
 
 use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun};
 use crate::{
-    report::Verdict,
-    run::RunRequest,
+    report::{Verdict, run::RunRequest},
     scenario::{Expectation, Instruction, actions::data::RECORD_RESTORE_TARGET},
 };
 
@@ -61,7 +61,8 @@ impl ScenarioRun<'_> {
     pub(super) fn verify_history(&self, history: &History) -> CheckResults {
         let mut findings = history.verify(self.ended_histories.budget);
         if let Some(watcher) = &self.watcher {
-            let watched = heard::verify(history, &watcher.received_writes(), self.user.elapsed());
+            let watched =
+                watch_delivery::verify(history, &watcher.received_writes(), self.user.elapsed());
             findings.violations.extend(watched.violations);
             findings.undecided.extend(watched.undecided);
         }
@@ -84,9 +85,10 @@ impl ScenarioRun<'_> {
     pub(super) async fn wait_for_watcher(&self) {
         let (Some(traffic), Some(watcher)) = (&self.traffic, &self.watcher) else { return };
         let until = self.user.elapsed();
-        let is_behind =
-            || heard::is_watcher_behind(&traffic.history(), &watcher.received_writes(), until);
-        while is_behind() && self.user.elapsed() < until + heard::DELIVERY_TIMEOUT {
+        let is_behind = || {
+            watch_delivery::is_watcher_behind(&traffic.history(), &watcher.received_writes(), until)
+        };
+        while is_behind() && self.user.elapsed() < until + watch_delivery::DELIVERY_TIMEOUT {
             self.user.sleep_for(OBSERVE_INTERVAL).await;
         }
     }

@@ -2,15 +2,15 @@
 //!
 //! Invariants: every observation is checked against every invariant, and every run ends with a verdict.
 
+mod adapter_notes;
 mod data;
-mod episodes;
 mod expect;
 mod faults;
 mod histories;
-mod remarks;
-mod said;
 mod schedule;
-mod second_cluster;
+mod soak;
+mod split_brain;
+mod status_summary;
 mod timeline;
 mod unscripted;
 mod untested;
@@ -22,22 +22,22 @@ use chaos::{
     history::{History, HistorySummary},
     invariants::{Invariant, InvariantMonitor},
     traffic::{Traffic, TrafficRates, Watcher},
+    world::{CallCounts, WorldOperationError},
 };
 
 use self::{expect::last_passed_drill, schedule::FaultSchedule};
-pub use crate::run::{RunEvent, RunOutcome};
+pub use crate::report::run::{RunEvent, RunOutcome};
 use crate::{
+    client::User,
     report::{
         CheckCategory, POST_VIOLATION_PERIOD, StepReport, TimelineEntry, UntestedFault, Verdict,
+        run::{ClusterSnapshot, Marker, MarkerKind, RunRequest, SoakConfig},
     },
-    run::{ClusterSnapshot, Marker, MarkerKind, RunRequest, SoakConfig},
     scenario::{
         Action, Instruction, Scenario, Step, UserAction, VolumeRetention,
-        actions::{DataEffect, others::CREATE_USER_OBJECT},
+        actions::{DataEffect, external::CREATE_USER_OBJECT},
         slot::Value,
     },
-    user::User,
-    world::{CallCounts, WorldOperationError},
 };
 
 /// Interval between observations of the cluster.
@@ -102,7 +102,7 @@ pub async fn run_request(
         ended_histories: histories::CompletedHistories::new(request),
         summary: HistorySummary::default(),
         last: None,
-        second_clusters: second_cluster::SplitBrainDetector::default(),
+        second_clusters: split_brain::SplitBrainDetector::default(),
         deleted: None,
         destroyed: None,
         resized: None,
@@ -116,7 +116,7 @@ pub async fn run_request(
         drills: 0,
         largest_database: 0,
         told: 0,
-        noted: remarks::AdapterFindings::default(),
+        noted: adapter_notes::AdapterFindings::default(),
         went_back: 0,
         situations: BTreeMap::new(),
         called: CallCounts::default(),
@@ -176,7 +176,7 @@ struct ScenarioRun<'a> {
     ended_histories: histories::CompletedHistories,
     summary: HistorySummary,
     last: Option<Observation>,
-    second_clusters: second_cluster::SplitBrainDetector,
+    second_clusters: split_brain::SplitBrainDetector,
     /// When the user last deleted the cluster.
     deleted: Option<Duration>,
     /// When a fault last destroyed data.
@@ -200,7 +200,7 @@ struct ScenarioRun<'a> {
     largest_database: i64,
     /// The highest revision that clients have seen for this cluster's data.
     told: i64,
-    noted: remarks::AdapterFindings,
+    noted: adapter_notes::AdapterFindings,
     /// Number of in-place restores requested.
     went_back: u32,
     situations: BTreeMap<String, u64>,

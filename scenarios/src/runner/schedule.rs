@@ -6,10 +6,9 @@ use std::{collections::BTreeMap, time::Duration};
 
 use chaos::{
     Observation,
-    fault::{FaultTrigger, FaultVictim, TriggerSituation},
+    faults::{Fault, FaultLocation, ScheduledFault},
+    target::{FaultTrigger, FaultVictim, TriggerSituation},
 };
-
-use crate::faults::{Fault, FaultLocation, ScheduledFault};
 
 /// The scheduled and active faults of a run.
 #[derive(Debug, Default)]

@@ -8,7 +8,7 @@ use chaos::{
     observation::{ListedMember, ObservedCluster, ObservedPod},
 };
 
-use super::said;
+use super::status_summary;
 
 /// Returns one message for each change from `before` to `now`.
 pub(super) fn describe_changes(before: Option<&Observation>, now: &Observation) -> Vec<String> {
@@ -39,7 +39,7 @@ fn describe_resource_changes(
                 told.push(format!("status: {}, {} ready", now.phase, now.ready));
             }
             let before_that = before.map_or(&[][..], |before| &before.conditions);
-            let news = said::changed_conditions(before_that, &now.conditions);
+            let news = status_summary::changed_conditions(before_that, &now.conditions);
             told.extend(news.into_iter().map(|what| format!("status: {what}")));
             if now.deleting && before.is_none_or(|before| !before.deleting) {
                 told.push("the EtcdCluster is being deleted".to_owned());

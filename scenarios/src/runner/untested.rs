@@ -1,9 +1,10 @@
 //! Tracks faults that tested nothing, so that a passing run can report them: those that never triggered, found no
 //! target, were healed immediately, or had no expectation after them.
 
+use chaos::faults::Fault;
+
 use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun};
 use crate::{
-    faults::Fault,
     report::{CheckCategory, UntestedFault, UntestedReason, Verdict},
     scenario::Expectation,
 };

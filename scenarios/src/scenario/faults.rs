@@ -1,15 +1,17 @@
-//! Sentence patterns for faults, one for each definition in [`crate::faults`].
+//! Sentence patterns for faults, one for each definition in [`chaos::faults`].
 
 use std::{borrow::Cow, sync::LazyLock};
 
-use chaos::fault::{FaultTrigger, TriggerSituation};
+use chaos::{
+    faults::{Fault, FaultDefinition, ScheduledFault, all_definitions},
+    target::{FaultTrigger, TriggerSituation},
+};
 
 use super::{
     Action,
     sentence::{FileSection, Sentence, Statement, StatementBuilder},
     slot::Value,
 };
-use crate::faults::{Fault, FaultDefinition, ScheduledFault, all_definitions};
 
 /// Patterns that inject a fault immediately.
 static FAULT_SENTENCES: LazyLock<Vec<Sentence>> =

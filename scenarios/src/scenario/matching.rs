@@ -2,9 +2,9 @@
 
 use super::{
     Action, faults,
+    lexer::Word,
     sentence::{FileSection, Sentence, Statement, sentences},
     slot::{Value, describe, parse_value, word_count},
-    words::Word,
 };
 
 /// Describes why a line matches no sentence pattern.

@@ -8,47 +8,44 @@
 //! scenario and parsing the text yields the same scenario.
 
 pub mod actions;
-mod aim;
 pub mod condition;
 pub mod diagnostic;
 mod environment;
+mod fault_target;
 pub mod faults;
+pub mod kubernetes_setup;
+pub mod lexer;
+pub mod library;
 pub mod matching;
-mod mistake;
 pub mod nearest;
 mod oracle;
 pub mod parse;
 pub mod print;
-pub mod run_as;
+pub mod run_options;
 pub mod schedule;
 pub mod sentence;
 pub mod slot;
-pub mod story;
-pub mod surroundings;
+pub mod state;
+mod syntax_error;
 pub mod version;
-pub mod words;
-
-pub use actions::UserAction;
-pub use chaos::Span;
-pub use condition::Condition;
-pub use diagnostic::{Diagnostic, InvalidScenario};
-pub use environment::{Environment, Setting};
-pub use oracle::Oracle;
-pub use parse::parse;
-pub use run_as::ScenarioOptions;
-pub use schedule::cron_schedule;
-pub use simulator::etcd::Version as EtcdVersion;
-pub use surroundings::KubernetesSetup;
-pub use version::parse_version;
-
-pub use crate::user::{
-    Cluster, VolumeRetention,
-    objects::{self as own, UserObject},
-};
 
 use std::time::Duration;
 
-use crate::faults::ScheduledFault;
+pub use actions::UserAction;
+pub use chaos::Span;
+use chaos::faults::ScheduledFault;
+pub use condition::Condition;
+pub use diagnostic::{Diagnostic, InvalidScenario};
+pub use environment::{Environment, Setting};
+pub use kubernetes_setup::KubernetesSetup;
+pub use oracle::Oracle;
+pub use parse::parse;
+pub use run_options::ScenarioOptions;
+pub use schedule::cron_schedule;
+pub use simulator::etcd::Version as EtcdVersion;
+pub use version::parse_version;
+
+pub use crate::client::{Cluster, VolumeRetention, objects as own, objects::UserObject};
 
 /// Maximum cluster size in a scenario. Matches the limit in the EtcdCluster schema.
 pub const MAX_CLUSTER_SIZE: u32 = 9;

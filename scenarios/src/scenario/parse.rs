@@ -5,12 +5,12 @@ use simulator::kubernetes::control_plane::VolumeTopology;
 use super::{
     Action, Cluster, Diagnostic, Expectation, Instruction, KubernetesSetup, Scenario,
     ScenarioOptions, Step, Traffic,
-    aim::{TargetValidator, foreign_pod_error},
+    fault_target::{TargetValidator, foreign_pod_error},
+    lexer::{Word, split_words},
     matching,
-    mistake::syntax_diagnostic,
     sentence::{FileSection, Statement},
-    story::ScenarioState,
-    words::{Word, split_words},
+    state::ScenarioState,
+    syntax_error::syntax_diagnostic,
 };
 
 /// Parses a scenario.

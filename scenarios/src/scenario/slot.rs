@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-use chaos::fault::{FaultTarget, Occurrence, OperatorCall, TargetRole};
-
-use super::{Condition, EtcdVersion, MAX_CLUSTER_SIZE, Span, own, parse_version, words::Word};
-use crate::{
+use chaos::{
     faults::Fault,
-    inputs::{Yaml, placeholder},
+    target::{FaultTarget, Occurrence, OperatorCall, TargetRole},
 };
+
+use super::{Condition, EtcdVersion, MAX_CLUSTER_SIZE, Span, lexer::Word, own, parse_version};
+use crate::inputs::{Yaml, placeholder};
 
 /// The number words that a slot accepts in place of digits, indexed by value.
 const NUMBER_WORDS: [&str; 11] =

@@ -1,6 +1,6 @@
 //! Parses etcd versions, written as `3.5.21` or as the release tag `v3.5.21`.
 
-use operator::version::{EtcdVersion as Supported, SUPPORTED_VERSIONS};
+use operator::api::version::{EtcdVersion as Supported, SUPPORTED_VERSIONS};
 
 use super::EtcdVersion;
 

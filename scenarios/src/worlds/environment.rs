@@ -1,5 +1,7 @@
 //! Converts a scenario's Kubernetes setup to simulator options, and rejects settings that a world does not support.
 
+#[cfg(target_os = "linux")]
+use chaos::world::WorldSetupError;
 use jiff::SignedDuration;
 use simulator::{
     determinism::Seed,
@@ -8,9 +10,9 @@ use simulator::{
     world::WorldOptions,
 };
 
-use crate::scenario::{Environment, KubernetesSetup, Span};
 #[cfg(target_os = "linux")]
-use crate::{scenario::Setting, world::WorldSetupError};
+use crate::scenario::Setting;
+use crate::scenario::{Environment, KubernetesSetup, Span};
 
 /// Returns the simulator options for this Kubernetes setup.
 pub(super) fn world_options(surroundings: &KubernetesSetup, seed: Seed) -> WorldOptions {

@@ -4,35 +4,39 @@
 //! events as they happen. The `World` implementations are in `simulated` (simulated Kubernetes) and `kube/world`.
 
 mod environment;
+mod in_process_operator;
+pub mod kube;
 #[cfg(target_os = "linux")]
-mod foreign;
-mod kube;
-mod ours;
-#[cfg(target_os = "linux")]
-mod process;
+pub mod process;
 mod replicas;
 #[cfg(target_os = "linux")]
 mod serve;
 pub mod sim;
 mod simulated;
 mod simulated_pods;
+#[cfg(target_os = "linux")]
+mod third_party;
 
 use std::{path::Path, process::ExitCode, sync::Arc};
 
+use chaos::{adapter::Adapter, world::WorldSetupError};
+use kube::{KubeOptions, connection::Connection, host_commands::HostCommandTable};
 #[cfg(target_os = "linux")]
-use self::foreign::ThirdPartyOperator;
+use process::EtcdBinary;
 #[cfg(target_os = "linux")]
-use crate::process::{
-    EtcdBinary, NamespaceSandbox, ProcessRole, enter_sandbox as enter_namespaces,
-};
+use process::NamespaceSandbox;
+#[cfg(target_os = "linux")]
+use process::ProcessRole;
+#[cfg(target_os = "linux")]
+use process::enter_sandbox as enter_namespaces;
+#[cfg(target_os = "linux")]
+use third_party::ThirdPartyOperator;
+
+pub use crate::report::{SimulationCost, run::RunRequest};
 use crate::{
-    adapter::Adapter,
-    kubernetes::{KubeOptions, commands::HostCommandTable, connection::Connection},
-    run::{EventSink, RunResult, WorldKind},
+    report::run::{EventSink, RunResult, WorldKind},
     scenario::{EtcdVersion, parse_version},
-    world::WorldSetupError,
 };
-pub use crate::{report::SimulationCost, run::RunRequest};
 
 /// A selected world with the host resources that it needs, ready to run scenarios.
 #[derive(Debug)]
@@ -194,11 +198,11 @@ impl PreparedWorld {
             Self::Sim => sim::run(request, tell),
             #[cfg(target_os = "linux")]
             Self::Process { enclosure, program, foreign } => {
-                process::run(enclosure, program, foreign.as_deref(), request, tell)
+                process::run::run(enclosure, program, foreign.as_deref(), request, tell)
             }
             #[cfg(target_os = "linux")]
             Self::Serve { enclosure, foreign } => serve::run(enclosure, foreign, request, tell),
-            Self::Kube { options, commands } => kube::run(options, commands, request, tell),
+            Self::Kube { options, commands } => kube::run::run(options, commands, request, tell),
         }
     }
 }

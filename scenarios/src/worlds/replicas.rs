@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use chaos::world::{OPERATOR_RESTART_DELAY, OperatorUnderTest, WorldSetupError};
 use operator::{LeaderElectionConfig, Options};
 use parking_lot::Mutex;
 use simulator::{
@@ -14,11 +15,8 @@ use simulator::{
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{ours::spawn_planted_bug_tasks, simulated::OperatorStartResult};
-use crate::{
-    run::RunRequest,
-    world::{OPERATOR_RESTART_DELAY, OperatorUnderTest, WorldSetupError},
-};
+use super::{in_process_operator::spawn_planted_bug_tasks, simulated::OperatorStartResult};
+use crate::report::run::RunRequest;
 
 /// The Lease is outside the scenario's namespace, where it would count as left behind.
 const LEASE_NAMESPACE: &str = "kube-system";

@@ -4,22 +4,22 @@
 
 use std::io;
 
+use chaos::{
+    adapter::ImageBehavior,
+    world::{SimPods, WorldSetupError},
+};
 use simulator::{
     determinism::Simulation, net::run_in_real_time, runtime::StandIn, world::SimWorld,
 };
 
 use super::{
     environment::{check_real_time_support, world_options},
-    foreign::ThirdPartyOperator,
+    process::NamespaceSandbox,
     simulated,
     simulated_pods::PodBackend,
+    third_party::ThirdPartyOperator,
 };
-use crate::{
-    adapter::ImageBehavior,
-    process::NamespaceSandbox,
-    run::{EventSink, RunRequest, RunResult},
-    world::{SimPods, WorldSetupError},
-};
+use crate::report::run::{EventSink, RunRequest, RunResult};
 
 pub(super) fn run(
     enclosure: &NamespaceSandbox,

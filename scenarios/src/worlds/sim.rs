@@ -2,6 +2,10 @@
 //!
 //! Invariants: the same scenario, seed and build produce the same trace.
 
+use chaos::{
+    mutants::BugMechanism,
+    world::{SimPods, WorldSetupError},
+};
 use simulator::{
     determinism::{Simulation, SimulationOptions, simulate_with},
     world::SimWorld,
@@ -9,14 +13,12 @@ use simulator::{
 
 use super::{
     environment::{latency, world_options},
-    ours, simulated,
+    in_process_operator, simulated,
     simulated_pods::PodBackend,
 };
-use crate::{
-    planted::BugMechanism,
-    report::SimulationCost,
+use crate::report::{
+    SimulationCost,
     run::{EventSink, RunRequest, RunResult},
-    world::{SimPods, WorldSetupError},
 };
 
 /// Runs a scenario in virtual time.
@@ -44,7 +46,7 @@ pub fn run(request: &RunRequest, tell: EventSink<'_>) -> Result<RunResult, World
             pods.store.set_snapshot_time(time.duration());
         }
         let pods = PodBackend::Simulated(pods);
-        let start = async |wire| ours::start(&world.world, request, wire);
+        let start = async |wire| in_process_operator::start(&world.world, request, wire);
         let ran = simulated::run(&world.world, pods, start, request, tell).await?;
         Ok(RunResult {
             trace_hash: Some(simulation.trace.hash()),

@@ -7,7 +7,18 @@
 use std::{io::ErrorKind, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use chaos::{Violation, destructive_call::DestructiveCall, fault::DamageKind};
+use chaos::{
+    Violation,
+    adapter::Adapter,
+    destructive_call::DestructiveCall,
+    mutants::PlantedBugInterceptor,
+    recorder::CallRecorder,
+    target::DamageKind,
+    world::{
+        ActiveFault, CallCounts, ExternalOperator, NAMESPACE, NetworkFault, OperatorInterceptor,
+        OperatorUnderTest, SimPods, World, WorldOperationError, WorldResult, WorldSetupError,
+    },
+};
 use etcd_client::Client;
 use operator::tls::TlsClient;
 use parking_lot::Mutex;
@@ -23,18 +34,13 @@ use tokio::{task::JoinSet, time::sleep};
 
 use super::simulated_pods::PodBackend;
 use crate::{
-    adapter::Adapter,
-    overheard,
-    planted::PlantedBugInterceptor,
-    run::{EventSink, RunRequest, RunResult},
+    client::User,
+    report::{
+        log_capture,
+        run::{EventSink, RunRequest, RunResult},
+    },
     runner,
     scenario::{Action, Instruction, Scenario},
-    user::User,
-    witness::CallRecorder,
-    world::{
-        ActiveFault, CallCounts, ExternalOperator, NAMESPACE, NetworkFault, OperatorInterceptor,
-        OperatorUnderTest, SimPods, World, WorldOperationError, WorldResult, WorldSetupError,
-    },
 };
 
 /// The delay between attempts to bind the API server's port after its process was killed.
@@ -241,8 +247,8 @@ impl World for SimulatedWorld {
     }
 
     fn noticed(&self) -> Vec<Violation> {
-        let bugs = overheard::captured_errors().into_iter().map(|evidence| Violation {
-            invariant: overheard::LOGS_NO_ERROR,
+        let bugs = log_capture::captured_errors().into_iter().map(|evidence| Violation {
+            invariant: log_capture::LOGS_NO_ERROR,
             at: self.kubernetes.clock().elapsed(),
             evidence,
         });

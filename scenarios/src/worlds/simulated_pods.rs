@@ -5,14 +5,14 @@
 
 use std::time::Duration;
 
-use simulator::net::{HostId, Net};
-
-#[cfg(target_os = "linux")]
-use crate::process::ProcessFaultInjector;
-use crate::world::{
+use chaos::world::{
     ActiveFault, NAMESPACE, NetworkFault, SimPods, WorldOperationError, WorldResult,
     unsupported_error,
 };
+use simulator::net::{HostId, Net};
+
+#[cfg(target_os = "linux")]
+use super::process::ProcessFaultInjector;
 
 /// The latency that a slow network adds: longer than etcd's heartbeat interval, shorter than its election timeout.
 const SLOW_NETWORK_DELAY: Duration = Duration::from_millis(300);

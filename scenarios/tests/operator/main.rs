@@ -3,13 +3,13 @@
 //! The tests share one binary to save link time. `stage` and `one_cluster` hold the fixtures.
 
 mod backups;
-mod backups_held_up;
+mod blocked_backups;
 mod bootstrap;
 mod certificates;
 mod encrypted;
-mod expired;
+mod expired_certificates;
 mod explained;
-mod hanging;
+mod hanging_calls;
 mod issuer;
 mod kept_volumes;
 mod lagging;
@@ -17,16 +17,16 @@ mod leadership;
 mod metrics;
 mod network_policy;
 mod one_cluster;
-mod ordinary_days;
 mod permissions;
 mod plugin;
 mod repair;
+mod restore_edge_cases;
 mod restores;
+mod routine_operations;
 mod slow_api_server;
 mod snapshots;
 mod stage;
 mod status;
 mod typos;
 mod users;
-mod way_back;
 mod world;

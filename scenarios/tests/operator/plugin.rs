@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, api::DeleteParams};
-use kubectl_etcd::{Session, approve, backup, hands_off, list, report, restore, status};
+use kubectl_etcd::{Session, approve, backup, lifecycle, list, report, restore, status};
 use operator::api::EtcdClusterStatus;
 use serde_json::json;
 use simulator::determinism::simulate;
@@ -105,17 +105,17 @@ fn a_member_restarts_on_demand_but_not_while_the_cluster_is_paused() {
         };
         let (first, second) = (uid("demo-1").await, uid("demo-2").await);
 
-        hands_off::pause(&session, "demo").await.expect("it is written");
+        lifecycle::pause(&session, "demo").await.expect("it is written");
         let paused = async || stage.condition("Progressing").await.1 == "Paused";
         stage.until("paused", paused).await;
-        let unknown = hands_off::restart(&session, "demo", Some("7")).await;
+        let unknown = lifecycle::restart(&session, "demo", Some("7")).await;
         let unknown = unknown.expect_err("there is none").to_string();
         assert!(unknown.contains("it has demo-0, demo-1, demo-2"), "{unknown}");
-        hands_off::restart(&session, "demo", Some("1")).await.expect("it is written");
+        lifecycle::restart(&session, "demo", Some("1")).await.expect("it is written");
         tokio::time::sleep(std::time::Duration::from_secs(60)).await;
         assert_eq!(uid("demo-1").await, first, "no restart while paused");
 
-        hands_off::resume(&session, "demo").await.expect("it is written");
+        lifecycle::resume(&session, "demo").await.expect("it is written");
         stage.until("restarted", async || uid("demo-1").await != first).await;
         stage.until_settled(3).await;
         assert_eq!(uid("demo-2").await, second, "only the requested member restarts");
@@ -130,7 +130,7 @@ fn fenced_member_stays_stopped_while_the_others_serve() {
         let session = plugin_session(&stage);
         stage.create(3).await;
         stage.until_settled(3).await;
-        hands_off::fence(&session, "demo", "1", true).await.expect("it is written");
+        lifecycle::fence(&session, "demo", "1", true).await.expect("it is written");
         let says = async |words: &str| stage.condition("Degraded").await.2.contains(words);
         stage.until("stopped", async || says("demo-1 is stopped, since").await).await;
         stage.put(0, "kept", "meanwhile").await;
@@ -140,12 +140,12 @@ fn fenced_member_stays_stopped_while_the_others_serve() {
         tokio::time::sleep(std::time::Duration::from_secs(600)).await;
         assert!(says("demo-1 is stopped, since").await, "{:?}", stage.condition("Degraded").await);
 
-        let refused = hands_off::fence(&session, "demo", "2", true).await;
+        let refused = lifecycle::fence(&session, "demo", "2", true).await;
         refused.expect("it is written, and the operator says why not");
         let waits = async || stage.condition("Progressing").await.1 == "FencingRefused";
         stage.until("refused", waits).await;
-        hands_off::fence(&session, "demo", "2", false).await.expect("it is written");
-        hands_off::fence(&session, "demo", "demo-1", false).await.expect("it is written");
+        lifecycle::fence(&session, "demo", "2", false).await.expect("it is written");
+        lifecycle::fence(&session, "demo", "demo-1", false).await.expect("it is written");
         stage.until_settled(3).await;
         assert_eq!(stage.get(1, "kept").await.as_deref(), Some("meanwhile"));
     })

@@ -13,14 +13,14 @@ use super::{
     config::Config,
     disk::DataDir,
     identity::cluster_id,
-    peers::{
-        request_url,
-        wire::{PeerReply, PeerRequest, PeerResponse, RequestKind},
-    },
+    peers::request_url,
     process::{LogLevel, Process},
-    resolving::check_urls_equal,
     urls::{Url, parse_initial_cluster, urls_to_strings},
     version::Version,
+};
+use crate::{
+    peers::protocol::{PeerReply, PeerRequest, PeerResponse, RequestKind},
+    url_comparison::check_urls_equal,
 };
 
 /// The per-peer timeout when a bootstrapping member checks whether it was already bootstrapped.

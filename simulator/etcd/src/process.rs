@@ -18,17 +18,10 @@ use simulator_net::{
 use tokio::sync::{Notify, watch};
 
 use super::{
-    command::Op,
-    config::PeerTls,
-    crash::{self, Crash},
-    glance::StatusSnapshot,
-    member::Member,
-    server::Server,
-    tls,
-    urls::Url,
-    version::Version,
-    web,
+    command::Op, config::PeerTls, crash, crash::Crash, member::Member, server::Server, tls,
+    urls::Url, version::Version, web,
 };
+use crate::status_snapshot::StatusSnapshot;
 
 /// Maximum number of log lines retained.
 const MAX_LOG_LINES: usize = 200;

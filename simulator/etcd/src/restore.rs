@@ -11,7 +11,6 @@ use sha2::{Digest, Sha256};
 use super::{
     bootstrap::initial_members,
     disk::{DataDir, DataDirIdentity, Dir, Disk},
-    file,
     identity::cluster_id,
     member::encode_snapshot,
     membership::Membership,
@@ -19,6 +18,7 @@ use super::{
     state::ReplicatedState,
     urls::parse_initial_cluster,
 };
+use crate::database_file;
 
 /// Length of the SHA-256 checksum appended to the database in a snapshot.
 const CHECKSUM_BYTES: usize = 32;
@@ -79,7 +79,7 @@ pub fn restore(
         member: own.id,
         cluster: cluster_id(members.iter().map(|member| member.id)),
     };
-    let read = file::decode_database(database);
+    let read = database_file::decode_database(database);
     let (mut dump, mut scheduled) =
         read.map_err(|error| RestoreError::Database(error.to_string()))?;
     if let Some(bump) = value("--bump-revision").and_then(|text| text.parse::<i64>().ok()) {

@@ -11,7 +11,7 @@ mod contract;
 pub mod determinism;
 mod hosts;
 mod loopback;
-mod outside;
+mod real_listener;
 mod real_time;
 mod sim;
 mod stream;
@@ -25,8 +25,8 @@ use std::{
     sync::Arc,
 };
 
+pub use crate::real_listener::RealListener;
 pub use loopback::LoopbackNet;
-pub use outside::RealListener;
 pub use real_time::run_in_real_time;
 pub use sim::{Latency, LeakedTasks, SimNet, SimNetOptions};
 pub use stream::{Io, Stream};

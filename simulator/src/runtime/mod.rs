@@ -4,10 +4,10 @@
 //!
 //! Invariants: a container's tasks and connections end with it, and each exit is reported once.
 
-mod bystander;
-mod errand;
 mod hosts;
+mod idle_sidecar;
 mod image;
+mod one_shot;
 pub mod probe;
 mod program;
 mod stand_in;
@@ -24,8 +24,8 @@ use std::{
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-pub use errand::{OneShotExit, OneShotProcess};
 pub use image::{EtcdImages, Images};
+pub use one_shot::{OneShotExit, OneShotProcess};
 pub use program::{Process, Program, StartRequest};
 pub use stand_in::StandIn;
 

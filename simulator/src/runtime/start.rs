@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    ContainerState, Inner, Process, Program, StandIn, StartRequest, bystander::IdleSidecar,
+    ContainerState, Inner, Process, Program, StandIn, StartRequest, idle_sidecar::IdleSidecar,
     stand_in::repository, start_failure, volumes,
 };
 use crate::{

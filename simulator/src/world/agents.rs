@@ -26,11 +26,12 @@ use super::{
     calls::CallCounter,
     clients,
     connector::Connector,
-    follower::{self, HttpHandlerSlot, LogArchiverProcess},
-    names::WorldResolver,
+    intercept_layer::Interception,
+    interceptor::Interceptor,
+    log_archiver,
+    log_archiver::{HttpHandlerSlot, LogArchiverProcess},
     operator::WorldClock,
-    ruling::Interceptor,
-    wire::Interception,
+    resolver::WorldResolver,
 };
 use crate::{
     etcd::Disk,
@@ -87,7 +88,8 @@ impl Images for EtcdAndAgentImages {
             .command;
         let connector = Connector::new(Arc::clone(&self.net), self.names.clone(), start.host);
         let follows = matches!(agent, Agent::Follow(_));
-        let (answers, (asked, stop)) = (HttpHandlerSlot::default(), follower::shutdown_channel());
+        let (answers, (asked, stop)) =
+            (HttpHandlerSlot::default(), log_archiver::shutdown_channel());
         let (disks, wire) = (start.program.disks, self.wire.get().cloned());
         let files = start.program.files;
         let between = self.between.get().cloned();

@@ -10,8 +10,7 @@ use kube::client::{ClientBuilder, ConfigExt, retry::RetryPolicy};
 use operator::{
     Metrics,
     backend::{CONNECT_TIMEOUT, member_endpoint},
-    client,
-    server_clock::ServerClock,
+    manager::{client, server_clock::ServerClock},
     tls::TlsClient,
 };
 use tower::{BoxError, Service, ServiceBuilder, retry::RetryLayer, util::BoxCloneSyncService};
@@ -19,8 +18,8 @@ use tower::{BoxError, Service, ServiceBuilder, retry::RetryLayer, util::BoxClone
 use super::{
     calls::CallCounter,
     connector::Connector,
-    ruling::CallDestination,
-    wire::{AnyBody, InterceptLayer, Interception},
+    intercept_layer::{AnyBody, InterceptLayer, Interception},
+    interceptor::CallDestination,
 };
 
 /// The parameters for building a Kubernetes client on a simulated host.

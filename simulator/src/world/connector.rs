@@ -17,7 +17,7 @@ use operator::tls::TlsClient;
 use tokio::time::timeout;
 use tower::Service;
 
-use super::names::WorldResolver;
+use super::resolver::WorldResolver;
 use crate::net::{HostId, Net, Stream};
 
 /// The default connect timeout. One is needed because a lost node never responds.

@@ -22,7 +22,7 @@ use tower::{BoxError, ServiceBuilder, ServiceExt};
 
 use super::{
     API_PORT, CallDestination, ClientTap, Connector,
-    wire::{AnyBody, InterceptLayer},
+    intercept_layer::{AnyBody, InterceptLayer},
 };
 use crate::{kubernetes::api::json_of_protobuf, net::Stream};
 

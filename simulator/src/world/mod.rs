@@ -5,20 +5,20 @@
 //!
 //! Start reading here, then see [`World::kube_client`] and [`Operator`].
 
-mod accesses;
 mod agents;
 mod calls;
 mod clients;
 mod connector;
-mod follower;
 mod gateway;
+mod intercept_layer;
+mod interceptor;
 mod kubernetes;
-mod names;
+mod log_archiver;
 mod operator;
-mod ruling;
+mod rbac_access;
+mod resolver;
 mod simulated;
 mod tap;
-mod wire;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,16 +37,11 @@ use tokio::{
 
 use self::clients::KubeClientParams;
 pub use self::{
-    accesses::RbacAccess,
     agents::{OPERATOR_IMAGE, VolumeWrapper},
     calls::{CallCounter, ClientCallCounts, ETCD_READ_METHODS},
     connector::Connector,
     gateway::Gateway,
-    names::{ServiceRouter, WorldResolver},
     operator::{Operator, OperatorExit, operator_options},
-    ruling::{
-        CallDestination, InjectedError, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
-    },
     simulated::SimWorld,
     tap::ClientTap,
 };
@@ -63,6 +58,11 @@ use crate::{
     net::{HostId, Net, Resolve},
     trace::Trace,
 };
+pub use interceptor::{
+    CallDestination, InjectedError, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
+};
+pub use rbac_access::RbacAccess;
+pub use resolver::{ServiceRouter, WorldResolver};
 
 /// The DNS name of the API server.
 pub const API_SERVER: &str = "kubernetes.default.svc";

@@ -7,16 +7,15 @@ use hyper_util::rt::TokioIo;
 use jiff::Timestamp;
 use operator::{
     Backend, Dial, Metrics, Options,
-    backend::CONNECT_TIMEOUT,
-    page::{self, HttpGetError},
+    backend::{CONNECT_TIMEOUT, http_get, http_get::HttpGetError},
     tls::TlsClient,
 };
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::{
-    API_PORT, API_SERVER, OPERATOR_IMAGE, World, calls::CallCounter, clients, ruling::Interceptor,
-    wire::Interception,
+    API_PORT, API_SERVER, OPERATOR_IMAGE, World, calls::CallCounter, clients,
+    intercept_layer::Interception, interceptor::Interceptor,
 };
 use crate::{
     clock::Clock,
@@ -254,7 +253,7 @@ impl Dial for WorldDial {
         Box::pin(async move {
             let stream = connector.connect(&host, port).await;
             let stream = stream.map_err(HttpGetError::Connect)?;
-            page::http_get(TokioIo::new(stream), &host, &path).await
+            http_get::http_get(TokioIo::new(stream), &host, &path).await
         })
     }
 }

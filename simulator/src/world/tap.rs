@@ -9,8 +9,8 @@ use tower::{BoxError, ServiceBuilder, service_fn, util::BoxCloneSyncService};
 
 use super::{
     calls::CallCounter,
-    ruling::{CallDestination, Interceptor},
-    wire::{AnyBody, InterceptLayer, Interception},
+    intercept_layer::{AnyBody, InterceptLayer, Interception},
+    interceptor::{CallDestination, Interceptor},
 };
 
 /// Counts and intercepts the Kubernetes and etcd calls of one process.

@@ -5,7 +5,7 @@ use kube::{
     Api, ResourceExt,
     api::{ListParams, LogParams},
 };
-use operator::{causes::error_chain, identity::CLUSTER_UID_LABEL};
+use operator::{cluster::identity::CLUSTER_UID_LABEL, error::error_chain};
 
 use crate::Session;
 

@@ -12,8 +12,8 @@ use kube::{
 use operator::{
     EtcdCluster,
     api::{EtcdBackup, EtcdUser},
-    causes::error_chain,
-    identity::CLUSTER_UID_LABEL,
+    cluster::identity::CLUSTER_UID_LABEL,
+    error::error_chain,
 };
 use serde_json::Value;
 

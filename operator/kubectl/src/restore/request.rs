@@ -15,7 +15,7 @@ use kube::{
         watcher::{self, watch_object},
     },
 };
-use operator::{EtcdCluster, causes::error_chain, identity::RESTORE_ANNOTATION};
+use operator::{EtcdCluster, cluster::identity::RESTORE_ANNOTATION, error::error_chain};
 use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 

@@ -2,10 +2,10 @@
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use operator::{EtcdCluster, identity::CLIENT_PORT};
+use operator::{EtcdCluster, cluster::identity::CLIENT_PORT};
 use tokio::{io::copy_bidirectional, net::TcpListener};
 
-use crate::{PluginError, Session, forward::PortForwarder, hands_off, io_error};
+use crate::{PluginError, Session, io_error, lifecycle, port_forward::PortForwarder};
 
 /// Starts forwarding a local port to each running member, or only to `member`, and returns the ports.
 pub(super) async fn open_local_ports(
@@ -19,7 +19,7 @@ pub(super) async fn open_local_ports(
     if let Some(member) = member {
         let names: Vec<String> = found.iter().map(ResourceExt::name_any).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let wanted = hands_off::find_member(&name, member, &names)?;
+        let wanted = lifecycle::find_member(&name, member, &names)?;
         found.retain(|pod| pod.name_any() == wanted);
     }
     let runs =

@@ -7,8 +7,8 @@
 //! and no later revision was acknowledged before UNTIL. A listing therefore shows which revisions are stored.
 
 mod chain;
+mod fingerprint;
 mod line;
-mod outline;
 mod read;
 mod replay;
 mod write;
@@ -23,8 +23,8 @@ use jiff::{
 use object_store::path::Path;
 
 pub(super) use chain::{LogChain, LogFileEntry, build_chain};
+pub(super) use fingerprint::RevisionFingerprint;
 pub(super) use line::LogEntry;
-pub(super) use outline::RevisionFingerprint;
 pub(super) use read::{LogReadError, read_entries};
 pub(super) use replay::replay_log;
 pub(super) use write::LogFileBuilder;

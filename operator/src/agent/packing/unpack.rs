@@ -16,7 +16,7 @@ use object_store::{ObjectStore, path::Path};
 use zstd::stream::raw::{Decoder, Operation};
 
 use super::{DecryptionKeyError, Identities};
-use crate::agent::patience;
+use crate::agent::retry;
 
 /// The number of bytes unpacked at a time, equal to the chunk size of `age`.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
@@ -56,7 +56,7 @@ pub(in super::super) type ChunkStream = BoxStream<'static, Result<Bytes, UnpackE
 
 /// Streams a file from the store without decrypting or decompressing it.
 pub(in super::super) fn read_chunks(store: &Arc<dyn ObjectStore>, file: &Path) -> ChunkStream {
-    patience::read_resumable(store, file).err_into().boxed()
+    retry::read_resumable(store, file).err_into().boxed()
 }
 
 /// Decrypts `file` if it is encrypted, then decompresses it if it is compressed.

@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use super::*;
-use crate::{agent::production_http_client, causes::error_chain};
+use crate::{agent::production_http_client, error::error_chain};
 
 fn env_vars<const N: usize>(set: [(&str, &str); N]) -> BTreeMap<String, String> {
     let set = set.into_iter();

@@ -13,7 +13,7 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
-use crate::{agent::production_http_client, api::STORE_CA_FILE, causes::error_chain};
+use crate::{agent::production_http_client, api::STORE_CA_FILE, error::error_chain};
 
 /// A certificate, and its key.
 type CertificateAndKey = (rcgen::Certificate, KeyPair);

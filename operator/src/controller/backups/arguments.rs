@@ -7,11 +7,10 @@ use serde_json::json;
 
 use crate::{
     agent::LATEST_TARGET,
-    api::{Compression, EtcdBackup, EtcdCluster},
+    api::{Compression, EtcdBackup, EtcdCluster, restore_target::TARGET_PREFIX},
     backup::{BackupAttempt, SCHEDULED_ANNOTATION},
-    moment::TARGET_PREFIX,
     observe::BEFORE_RESTORE_ANNOTATION,
-    resources::agent_keys::recipient_args,
+    resources::backup::agent_keys::recipient_args,
     validate::SpecForBackups,
 };
 
@@ -59,7 +58,7 @@ fn only_found_args(attempt: &BackupAttempt) -> Vec<String> {
 fn history_args(cluster: &EtcdCluster) -> Vec<String> {
     let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
     let mut words =
-        vec!["--recoveries".to_owned(), super::history::recovery_count(cluster).to_string()];
+        vec!["--recoveries".to_owned(), super::recovery_guard::recovery_count(cluster).to_string()];
     if let Some(hours) = continuous.and_then(|it| it.retention_hours()) {
         words.extend(["--log-hours".to_owned(), hours.to_string()]);
     }

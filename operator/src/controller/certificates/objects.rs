@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 
 use super::{CertificateError, CertificateReconciler};
 use crate::{
-    api::EtcdCluster, execute::create_from_json, identity::ClusterIdentity, object::Namespaced,
-    observe::is_owned_by, resources::FIELD_MANAGER,
+    api::EtcdCluster, cluster::identity::ClusterIdentity, execute::create_from_json,
+    k8s::object::Namespaced, observe::is_owned_by, resources::FIELD_MANAGER,
 };
 
 impl CertificateReconciler<'_> {

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use chaos::{
     Span,
-    fault::{DamageKind, FaultTarget, OperatorCall, TargetRole},
+    faults::{Fault, FaultLocation},
+    target::{DamageKind, FaultTarget, OperatorCall, TargetRole},
 };
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
 use super::log_uniform;
-use crate::faults::{Fault, FaultLocation};
 
 const MIN_FAULT_DURATION: Duration = Duration::from_millis(500);
 /// The maximum duration of a short fault, which ends before any of the [`CLUSTER_TIMEOUTS_SECS`] expires.

@@ -1,6 +1,6 @@
 //! The last steps of an unscripted scenario: they remove everything that blocks the operator, then run the oracles.
 
-use chaos::fault::DamageKind;
+use chaos::target::DamageKind;
 use rand::Rng;
 
 use super::{UnscriptedGenerator, span_from_secs};
@@ -8,7 +8,7 @@ use crate::{
     inputs::TABLE,
     scenario::{
         Action, Expectation, Instruction, Oracle, Span,
-        actions::{generic, meddling::REMOVE_POD_QUOTA},
+        actions::{generic, manual_changes::REMOVE_POD_QUOTA},
         slot::Value,
     },
 };

@@ -9,9 +9,9 @@ use crate::{
     scenario::{
         Action, Expectation, Instruction, Oracle, Scenario, UserAction,
         actions::{
-            DataEffect,
-            generic::{self, CREATE_WITH_SPEC, PATCH_SPEC},
-            meddling::{REMOVE_POD_QUOTA, SET_POD_QUOTA},
+            DataEffect, generic,
+            generic::{CREATE_WITH_SPEC, PATCH_SPEC},
+            manual_changes::{REMOVE_POD_QUOTA, SET_POD_QUOTA},
         },
         parse::parse_instruction,
     },
@@ -33,7 +33,7 @@ pub(in crate::fuzz) fn check(scenario: &Scenario) -> Result<(), &'static str> {
         match line {
             Instruction::Do(Action::User(deed)) => state.apply_action(deed)?,
             Instruction::Do(Action::Strike(_)) => {
-                drop(state.obstacles.insert(OperatorBlocker::Fault))
+                state.obstacles.insert(OperatorBlocker::Fault);
             }
             Instruction::Do(Action::Heal) => drop(state.obstacles.remove(&OperatorBlocker::Fault)),
             Instruction::Expect(Expectation::Oracle { oracle, .. }) => {

@@ -14,7 +14,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use chaos::fault::DamageKind;
+use chaos::{faults::Fault, target::DamageKind};
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
@@ -25,11 +25,10 @@ use super::{
     swarm::{FaultGenerator, environment},
 };
 use crate::{
-    faults::Fault,
     inputs::{ScenarioPrefix, TABLE},
     scenario::{
         Action, Cluster, Expectation, Instruction, KubernetesSetup, Scenario, ScenarioOptions,
-        Span, Step, Traffic, parse::parse_instruction, story::ScenarioState,
+        Span, Step, Traffic, parse::parse_instruction, state::ScenarioState,
     },
 };
 

@@ -1,11 +1,13 @@
 //! The operations that an unscripted scenario consists of.
 
-use chaos::fault::{DamageKind, FaultTarget, FaultTrigger, TargetRole};
+use chaos::{
+    faults::{Fault, FaultLocation, ScheduledFault},
+    target::{DamageKind, FaultTarget, FaultTrigger, TargetRole},
+};
 use rand::{Rng, seq::IndexedRandom};
 
 use super::{UnscriptedGenerator, choose_weighted, choose_weighted_subset, span_from_secs};
 use crate::{
-    faults::{Fault, FaultLocation, ScheduledFault},
     inputs::{Annotation, InputTiming, TABLE, Yaml},
     scenario::{
         Action, Instruction,

@@ -1,11 +1,11 @@
 //! Starts some scenarios with a *prefix*: fixed instructions from the input table that lead to a state that random
 //! operations rarely reach.
 
+use chaos::faults::Fault;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 
 use super::{UnscriptedGenerator, spec::SpecGenerator};
 use crate::{
-    faults::Fault,
     inputs::{InputTiming, ScenarioPrefix, TABLE},
     scenario::{Action, Instruction, actions::generic::PATCH_SPEC, parse::parse_instruction},
 };

@@ -1,12 +1,13 @@
 //! Generates random edits of the EtcdCluster spec. An edit is kept only if the input table says that the result is
 //! valid.
 
+use chaos::json_path;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
 use super::{choose_weighted, choose_weighted_subset};
 use crate::{
-    inputs::{Field, InputTiming, TABLE, Validity, Yaml, document},
+    inputs::{Field, InputTiming, TABLE, Validity, Yaml},
     scenario::{Cluster, VolumeRetention, parse_version},
 };
 
@@ -88,7 +89,7 @@ impl SpecGenerator {
     }
 
     pub(super) fn has_field(&self, path: &str) -> bool {
-        document::get(&self.valid, path).is_some()
+        json_path::get(&self.valid, path).is_some()
     }
 
     pub(super) fn size(&self) -> u64 {
@@ -111,13 +112,13 @@ impl SpecGenerator {
 
     /// Returns the merge patch that turns the manifest of `heading` into this spec.
     pub(super) fn diff_from(&self, heading: &Cluster) -> Yaml {
-        document::diff(&heading.spec(), &self.valid).into()
+        json_path::diff(&heading.spec(), &self.valid).into()
     }
 
     /// Returns a patch that rewrites every field except `bootstrap`, which applies only at creation.
     pub(super) fn full_patch(&self) -> Yaml {
         let mut whole = self.valid.clone();
-        document::remove(&mut whole, "bootstrap");
+        json_path::remove(&mut whole, "bootstrap");
         whole.into()
     }
 
@@ -125,7 +126,7 @@ impl SpecGenerator {
     fn stored_spec(&self) -> Value {
         let mut written = self.valid.clone();
         if let Some((path, value)) = &self.mistake {
-            document::set(&mut written, path, value.clone());
+            json_path::set(&mut written, path, value.clone());
         }
         written
     }
@@ -137,7 +138,7 @@ impl SpecGenerator {
         self.mistake = None;
         change(self);
         let after = self.stored_spec();
-        (before != after).then(|| document::diff(&before, &after).into())
+        (before != after).then(|| json_path::diff(&before, &after).into())
     }
 
     /// Sets, changes or removes one of the seed's fields.
@@ -188,7 +189,7 @@ impl SpecGenerator {
             let mut candidate = self.valid.clone();
             set_random_values(&mut candidate, vec![row], random);
             // Replacing a section would remove its fields, and those may have no immediate effect.
-            let replaces_section = document::get(&self.valid, row.0).is_some_and(Value::is_object)
+            let replaces_section = json_path::get(&self.valid, row.0).is_some_and(Value::is_object)
                 && TABLE
                     .fields_under(row.0)
                     .any(|(path, field)| field.latent && self.has_field(path));
@@ -220,7 +221,7 @@ impl SpecGenerator {
     /// Chooses the `bootstrap` settings for a cluster that replaces a deleted one.
     pub(super) fn prepare_recreation(&mut self, restores: bool, random: &mut SmallRng) {
         self.mistake = None;
-        document::remove(&mut self.valid, "bootstrap");
+        json_path::remove(&mut self.valid, "bootstrap");
         let restores = restores && self.has_field("backup.store");
         for row in
             TABLE.fields.iter().filter(|(_, it)| it.when == InputTiming::Recreation && restores)
@@ -251,7 +252,7 @@ impl SpecGenerator {
 
     fn try_remove_field(&mut self, path: &str) -> bool {
         let mut candidate = self.valid.clone();
-        document::remove(&mut candidate, path);
+        json_path::remove(&mut candidate, path);
         self.accept_if_allowed(candidate, InputTiming::Always)
     }
 
@@ -267,7 +268,7 @@ impl SpecGenerator {
     fn is_change_allowed(&self, candidate: &Value, when: InputTiming) -> bool {
         let may_change = |(path, field): (&String, &Field)| {
             let (before, after) =
-                (document::get(&self.valid, path), document::get(candidate, path));
+                (json_path::get(&self.valid, path), json_path::get(candidate, path));
             let parent = path.rsplit_once('.').map_or("", |(parent, _)| parent);
             let is_new =
                 before.is_none() && (when != InputTiming::Always || !self.has_field(parent));
@@ -290,16 +291,16 @@ fn set_random_values(spec: &mut Value, mut rows: Vec<FieldEntry>, random: &mut S
         else {
             return;
         };
-        let copied = field.copies.as_ref().and_then(|source| document::get(spec, source));
+        let copied = field.copies.as_ref().and_then(|source| json_path::get(spec, source));
         let Some(value) = copied.or(field.valid.choose(random)).cloned() else { return };
-        document::set(spec, path, value);
+        json_path::set(spec, path, value);
     }
 }
 
 /// Returns a field that satisfies the first unmet `needs` entry of `spec`.
 fn missing_required_field(spec: &Value, random: &mut SmallRng) -> Option<FieldEntry> {
     let mut needs = TABLE.fields_set_in(spec).flat_map(|(_, field)| &field.needs);
-    let need = needs.find(|path| document::get(spec, path).is_none())?;
+    let need = needs.find(|path| json_path::get(spec, path).is_none())?;
     let rows: Vec<FieldEntry> = TABLE.fields_under(need).collect();
     match rows[..] {
         [only] => Some(only),

@@ -2,9 +2,11 @@
 
 use std::{collections::BTreeSet, sync::LazyLock};
 
+use chaos::json_path;
+
 use super::*;
 use crate::{
-    inputs::{Validity, document},
+    inputs::Validity,
     scenario::{
         UserAction,
         actions::generic::{CREATE_WITH_SPEC, PATCH_SPEC},
@@ -46,7 +48,7 @@ fn every_row_of_the_table_is_generated() {
         TABLE.fields.keys().chain(TABLE.annotations.keys()).map(String::as_str).collect();
     for deed in SCENARIOS.iter().flat_map(user_actions) {
         missing.retain(|name| {
-            *name != deed.annotation_key() && document::get(deed.yaml().value(), name).is_none()
+            *name != deed.annotation_key() && json_path::get(deed.yaml().value(), name).is_none()
         });
     }
     assert_eq!(missing, BTreeSet::new());

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use chaos::{Observation, observation::ObservedCluster};
-use operator::identity::RESTORE_ANNOTATION;
+use chaos::{Observation, json_path, observation::ObservedCluster};
+use operator::cluster::identity::RESTORE_ANNOTATION;
 use serde_json::{Value, json};
 
 use super::{
@@ -11,11 +11,11 @@ use super::{
     state::{degraded_reason, parse_major_minor},
 };
 use crate::{
-    inputs::{TABLE, Yaml, document},
+    client::second_cluster_name,
+    inputs::{TABLE, Yaml},
     oracles::{advice, objects::FlattenedObjects, spec},
     report::Verdict,
     scenario::{Expectation, Oracle},
-    user::second_cluster_name,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -272,7 +272,7 @@ impl ScenarioRun<'_> {
                 true => PollResult::Done,
                 false => PollResult::Waiting(format!(
                     "the edit of {} changes no object, and no condition rejects it",
-                    document::first_leaf_path(patch.value())
+                    json_path::first_leaf_path(patch.value())
                 )),
             })
         })
@@ -286,7 +286,7 @@ impl ScenarioRun<'_> {
         let (edited, name) =
             (self.oracles.object.clone(), second_cluster_name(&self.scenario.cluster.name));
         let mut spec = edited["spec"].clone();
-        document::remove(&mut spec, "bootstrap");
+        json_path::remove(&mut spec, "bootstrap");
         let manifest = Yaml::from(json!({
             "apiVersion": edited["apiVersion"], "kind": edited["kind"], "metadata": {"name": name}, "spec": spec,
         }));

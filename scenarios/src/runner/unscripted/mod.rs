@@ -8,26 +8,24 @@ mod checks;
 mod requests;
 mod state;
 
-use chaos::{Observation, Violation, fault::DamageKind};
+use chaos::{
+    Observation, Violation, faults::Fault, target::DamageKind, world::WorldOperationError,
+};
 
 pub(super) use self::state::OracleState;
 use super::{RunFailure, ScenarioRun};
 use crate::{
-    faults::Fault,
+    client::{Cluster, User},
     inputs::placeholder,
-    oracles::{
-        advice::{self, Advice},
-        durability::RequestKind,
-    },
-    run::MarkerKind,
+    oracles::{advice, advice::Advice, durability::RequestKind},
+    report::run::MarkerKind,
     scenario::{
         UserAction,
         actions::{
-            DataEffect, generic::ANNOTATE, meddling::DELETE_PVCS, others::DELETE_EXTERNAL_MEMBERS,
+            DataEffect, external::DELETE_EXTERNAL_MEMBERS, generic::ANNOTATE,
+            manual_changes::DELETE_PVCS,
         },
     },
-    user::{Cluster, User},
-    world::WorldOperationError,
 };
 
 impl ScenarioRun<'_> {

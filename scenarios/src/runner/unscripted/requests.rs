@@ -1,7 +1,9 @@
 //! Recognises user requests that may lose writes, such as restores, and computes the minimum revision that each must
 //! preserve.
 
-use operator::identity::{RECOVERY_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION};
+use operator::cluster::identity::{
+    RECOVERY_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION,
+};
 use serde_json::Value;
 
 use super::{RunFailure, ScenarioRun};

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use chaos::{Observation, Violation, observation::ObservedCluster};
 use jiff::Timestamp;
-use operator::{api::PAUSED_ANNOTATION, identity::RESTORE_ANNOTATION};
+use operator::{api::PAUSED_ANNOTATION, cluster::identity::RESTORE_ANNOTATION};
 use parking_lot::Mutex;
 use serde_json::Value;
 

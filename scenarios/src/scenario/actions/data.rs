@@ -1,7 +1,7 @@
 //! Actions for backups, restores, database size and quorum recovery.
 
 use super::{ActionDefinition, DEFAULT_ACTION, DataEffect};
-use crate::scenario::{cron_schedule, story::RestoreTargetStage};
+use crate::scenario::{cron_schedule, state::RestoreTargetStage};
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &BACK_UP,

@@ -1,13 +1,13 @@
 //! Actions for arbitrary spec fields, annotations and manifests, and for following the commands that status conditions
 //! recommend.
 
+use chaos::json_path;
 use serde_json::Value;
 
 use super::{ActionDefinition, DEFAULT_ACTION, DataEffect, UserAction};
 use crate::{
-    inputs::document,
     oracles::advice::AdvicePolicy,
-    scenario::{MAX_CLUSTER_SIZE, story::ScenarioState},
+    scenario::{MAX_CLUSTER_SIZE, state::ScenarioState},
 };
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
@@ -28,7 +28,7 @@ pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
     meaning: "the user creates the cluster in the scenario header, with this YAML merged into its spec",
     tell: |story, it| {
         story.create_cluster()?;
-        story.guest |= document::get(it.yaml().value(), "bootstrap.join").is_some();
+        story.guest |= json_path::get(it.yaml().value(), "bootstrap.join").is_some();
         check_patch(story, it)
     },
     data: DataEffect::Begins,
@@ -108,7 +108,7 @@ pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
 
 fn check_manifest(story: &mut ScenarioState, deed: &UserAction) -> Result<(), String> {
     let manifest = deed.yaml().value();
-    let text = |path: &str| document::get(manifest, path).and_then(Value::as_str);
+    let text = |path: &str| json_path::get(manifest, path).and_then(Value::as_str);
     if let Some(field) =
         ["apiVersion", "kind", "metadata.name"].into_iter().find(|it| text(it).is_none())
     {

@@ -1,4 +1,4 @@
-//! User actions in scenarios. Faults are in [`crate::faults`].
+//! User actions in scenarios. Faults are in [`chaos::faults`].
 //!
 //! Each [`ActionDefinition`] holds an action's sentence pattern, validation and implementation. The parser, the help
 //! text and the scenario generator are derived from these definitions.
@@ -12,22 +12,22 @@
 
 pub mod cluster;
 pub mod data;
+pub mod external;
 pub(crate) mod generic;
-pub mod meddling;
-pub mod others;
-pub mod upkeep;
+pub mod maintenance;
+pub mod manual_changes;
 
 use std::{fmt, sync::LazyLock};
 
+use chaos::world::WorldResult;
 use futures::future::LocalBoxFuture;
 
 use super::{
-    Action, EtcdVersion, Instruction, Span, UserObject, slot::Value, story::ScenarioState,
+    Action, EtcdVersion, Instruction, Span, UserObject, slot::Value, state::ScenarioState,
 };
 use crate::{
+    client::{Cluster, User},
     inputs::Yaml,
-    user::{Cluster, User},
-    world::WorldResult,
 };
 
 /// The syntax, validation and implementation of one kind of user action.
@@ -79,8 +79,13 @@ const DEFAULT_ACTION: ActionDefinition = ActionDefinition {
 
 /// Returns the definitions of all user actions.
 pub fn action_definitions() -> impl Iterator<Item = &'static ActionDefinition> {
-    let all =
-        [cluster::ACTIONS, data::ACTIONS, others::ACTIONS, upkeep::ACTIONS, meddling::ACTIONS];
+    let all = [
+        cluster::ACTIONS,
+        data::ACTIONS,
+        external::ACTIONS,
+        maintenance::ACTIONS,
+        manual_changes::ACTIONS,
+    ];
     all.into_iter().chain([generic::ACTIONS]).flatten().copied()
 }
 

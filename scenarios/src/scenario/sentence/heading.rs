@@ -6,9 +6,11 @@ use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{FileSection, Sentence, Statement, StatementBuilder, single_duration};
 use crate::scenario::{
-    Cluster, Setting, Traffic, VolumeRetention,
-    slot::Value::{self, Number, Seed, Text, Version},
-    surroundings,
+    Cluster, Setting, Traffic, VolumeRetention, kubernetes_setup,
+    slot::{
+        Value,
+        Value::{Number, Seed, Text, Version},
+    },
 };
 
 pub(super) static SENTENCES: &[Sentence] = &[
@@ -73,17 +75,17 @@ pub(super) static SENTENCES: &[Sentence] = &[
         Statement::VolumesIn(VolumeTopology::Zone),
     ),
     fixed_sentence(
-        surroundings::CONTROL_PLANE_SENTENCE,
+        kubernetes_setup::CONTROL_PLANE_SENTENCE,
         "adds a tainted control plane node",
         Statement::ControlPlane,
     ),
     fixed_sentence(
-        surroundings::MESH_SENTENCE,
+        kubernetes_setup::MESH_SENTENCE,
         "the sidecar runs for the pod's whole lifetime, like the Istio and Linkerd proxies",
         Statement::Mesh,
     ),
     fixed_sentence(
-        surroundings::OWNED_PODS_ONLY_SENTENCE,
+        kubernetes_setup::OWNED_PODS_ONLY_SENTENCE,
         "like Kyverno's policy against bare pods; StatefulSet pods have an owner and are admitted",
         Statement::OwnedPodsOnly,
     ),

@@ -3,16 +3,16 @@
 //! The tables are in `heading`, `step_actions` and `expectations`; fault sentences are in [`super::faults`].
 //! [`super::matching`] matches input lines against them.
 
-mod deeds;
 mod expectations;
 mod heading;
+mod step_actions;
 
 use std::borrow::Cow;
 
+use chaos::faults::Fault;
 use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{Action, Cluster, Expectation, Setting, Span, Traffic, actions, faults, slot::Value};
-use crate::faults::Fault;
 
 /// A section of a scenario file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +83,7 @@ pub(super) enum StatementBuilder {
     /// Builds a fault by filling this template with the slot values.
     Fault(Fault),
     /// Injects the fault that ends the sentence as soon as this situation is observed.
-    When(chaos::fault::TriggerSituation),
+    When(chaos::target::TriggerSituation),
 }
 
 impl Sentence {
@@ -124,7 +124,7 @@ static FINALLY_SENTENCE: Sentence = Sentence::new(
 
 /// Returns all sentence patterns of the scenario language.
 pub fn sentences() -> impl Iterator<Item = &'static Sentence> {
-    let written = heading::SENTENCES.iter().chain(deeds::sentences());
+    let written = heading::SENTENCES.iter().chain(step_actions::sentences());
     let written = written.chain(expectations::SENTENCES);
     written.chain(faults::sentences()).chain([&FINALLY_SENTENCE])
 }

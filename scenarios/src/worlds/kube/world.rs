@@ -13,7 +13,15 @@ use std::{
 };
 
 use async_trait::async_trait;
-use chaos::Violation;
+use chaos::{
+    Violation,
+    adapter::Adapter,
+    inspect::{format_error_chain, kubernetes_error},
+    world::{
+        ActiveFault, CallCounts, NetworkFault, OperatorInterceptor, World, WorldOperationError,
+        WorldResult, unsupported_error,
+    },
+};
 use etcd_client::Client;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::{Api, api::DeleteParams};
@@ -22,41 +30,33 @@ use parking_lot::Mutex;
 use simulator::{clock::Clock, kubernetes::kubelet::Power, net::BoxFuture};
 use tokio::task::JoinSet;
 
-use super::told::{local_source_address, pod_variables};
-use crate::{
-    adapter::Adapter,
-    kubectl::{format_error_chain, kubernetes_error},
-    kubernetes::{
-        commands::{CommandEnv, HostCommand, HostCommandTable},
-        operator::Operator,
-        reach::PodDialer,
-        sampler::StatusSampler,
-    },
-    world::{
-        ActiveFault, CallCounts, NetworkFault, OperatorInterceptor, World, WorldOperationError,
-        WorldResult, unsupported_error,
-    },
+use super::{
+    command_variables::{local_source_address, pod_variables},
+    host_commands::{CommandEnv, HostCommand, HostCommandTable},
+    operator::Operator,
+    pod_dialer::PodDialer,
+    sampler::StatusSampler,
 };
 
 /// How long requests to the API server may keep failing before an observation fails.
 const API_RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A real Kubernetes cluster, with this machine as the user's.
-pub(super) struct KubeWorld {
-    pub(super) kube: kube::Client,
-    pub(super) namespace: String,
-    pub(super) commands: HostCommandTable,
-    pub(super) reach: Arc<PodDialer>,
-    pub(super) operator: Arc<Operator>,
+pub(crate) struct KubeWorld {
+    pub(crate) kube: kube::Client,
+    pub(crate) namespace: String,
+    pub(crate) commands: HostCommandTable,
+    pub(crate) reach: Arc<PodDialer>,
+    pub(crate) operator: Arc<Operator>,
     /// Intercepts the operator's calls, if it runs in this process.
-    pub(super) wire: Arc<OperatorInterceptor>,
-    pub(super) adapter: Option<Arc<Adapter>>,
-    pub(super) sampler: StatusSampler,
-    pub(super) clock: Clock,
+    pub(crate) wire: Arc<OperatorInterceptor>,
+    pub(crate) adapter: Option<Arc<Adapter>>,
+    pub(crate) sampler: StatusSampler,
+    pub(crate) clock: Clock,
     /// The user's background tasks, which are aborted when the run ends.
-    pub(super) tasks: Mutex<JoinSet<()>>,
+    pub(crate) tasks: Mutex<JoinSet<()>>,
     /// Whether a signal has asked the run to stop.
-    pub(super) interrupted: Arc<AtomicBool>,
+    pub(crate) interrupted: Arc<AtomicBool>,
 }
 
 impl KubeWorld {

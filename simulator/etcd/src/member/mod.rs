@@ -5,11 +5,11 @@
 //! member does nothing.
 
 mod apply;
-mod beats;
 mod periodic;
 mod reads;
 mod reconfigure;
 mod snapshots;
+mod ticks;
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -28,9 +28,9 @@ use super::{
     state::{Applied, ReplicatedState},
     version::{Quirks, Version},
 };
-use beats::TickSchedule;
 use periodic::LeaseDeadlines;
 use reads::PendingReads;
+use ticks::TickSchedule;
 
 pub(super) use apply::{decode_change, decode_command, encode_change};
 pub(super) use snapshots::{decode_snapshot, encode_snapshot};

@@ -1,4 +1,4 @@
-//! A member's periodic work: Raft ticks, cluster version updates and lease expiry. [`super::beats`] schedules the
+//! A member's periodic work: Raft ticks, cluster version updates and lease expiry. [`super::ticks`] schedules the
 //! ticks.
 //!
 //! Invariants: only the leader decides the cluster version and expires leases, both through the Raft log.

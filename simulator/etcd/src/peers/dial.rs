@@ -14,9 +14,11 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-use super::answer::send_messages;
-use super::wire::{
-    PeerReply, PeerRequest, PeerResponse, RequestKind, read_frame, read_message, write_message,
+use super::{
+    listener::send_messages,
+    protocol::{
+        PeerReply, PeerRequest, PeerResponse, RequestKind, read_frame, read_message, write_message,
+    },
 };
 use crate::{
     process::{LogLevel, Process},

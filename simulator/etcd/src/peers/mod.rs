@@ -6,10 +6,10 @@
 //! Invariants: a peer counts as connected exactly while the stream from it is up; messages to a peer without a stream
 //! are dropped.
 
-mod answer;
-mod copy;
 mod dial;
-pub(super) mod wire;
+mod listener;
+pub(crate) mod protocol;
+mod snapshot_transfer;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -19,11 +19,11 @@ use raft::eraftpb::{Message, MessageType};
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::{process::Process, server::Server, urls::Url};
-use wire::{PeerResponse, RequestKind};
+use protocol::{PeerResponse, RequestKind};
 
-pub(super) use answer::serve;
-pub(super) use copy::start_if_large as begin_copy;
 pub(super) use dial::request_url;
+pub(super) use listener::serve;
+pub(super) use snapshot_transfer::start_if_large as begin_copy;
 
 /// Maximum number of messages queued for a peer. Further messages are dropped, as in etcd.
 const OUTBOX_CAPACITY: usize = 4096;
@@ -209,7 +209,7 @@ impl Peers {
         last.replace(cluster) != Some(cluster)
     }
 
-    fn build_request(&self, ask: RequestKind, to: u64) -> wire::PeerRequest {
-        wire::PeerRequest::new(ask, self.cluster, self.own, to)
+    fn build_request(&self, ask: RequestKind, to: u64) -> protocol::PeerRequest {
+        protocol::PeerRequest::new(ask, self.cluster, self.own, to)
     }
 }

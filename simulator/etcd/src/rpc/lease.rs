@@ -9,7 +9,8 @@ use futures::StreamExt as _;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
-    GrpcApi, LearnerPolicy, ResponseStream, RpcResult, access::Credentials, result_mismatch_error,
+    GrpcApi, LearnerPolicy, ResponseStream, RpcResult, auth_service::Credentials,
+    result_mismatch_error,
 };
 use crate::{auth::AuthFailure, command::Op, failure::Failure, state::Applied};
 

@@ -16,8 +16,8 @@ use super::{
 };
 use crate::{
     command::Op,
+    database_file,
     failure::Failure,
-    file,
     member::Member,
     state::{ALARM_NO_SPACE, Applied},
     version::Version,
@@ -115,7 +115,7 @@ impl PbMaintenanceService for GrpcApi {
         let (mut state, version) = self.server.with_member(|member| {
             let version = member.quirks().tells_storage.then(|| member.version());
             (
-                file::encode_database(member.state(), version),
+                database_file::encode_database(member.state(), version),
                 version.map_or_else(String::new, |it| it.to_cluster_version().to_string()),
             )
         });

@@ -4,7 +4,7 @@
 //! Invariants: every response header has the current cluster ID, member ID and term; unsupported calls fail with "not
 //! modelled".
 
-mod access;
+mod auth_service;
 mod cluster;
 mod kv;
 mod lease;
@@ -21,7 +21,7 @@ use http::{Request, Response};
 use hyper::body::Incoming;
 use tonic::{Code, Status, body::Body, codegen::Service, server::NamedService};
 
-use access::{AUTH_PATH_PREFIX, Credentials};
+use auth_service::{AUTH_PATH_PREFIX, Credentials};
 
 use super::{failure::Failure, member::Member, server::Server};
 

@@ -16,7 +16,7 @@ use tokio::{
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
-    GrpcApi, LearnerPolicy, ResponseStream, RpcResult, access::Credentials, requires_leader,
+    GrpcApi, LearnerPolicy, ResponseStream, RpcResult, auth_service::Credentials, requires_leader,
 };
 use crate::{failure::Failure, member::Member, server::Server, store::Span};
 

@@ -13,7 +13,7 @@ use super::Server;
 use crate::{
     command::Op,
     member::Member,
-    peers::wire::{PeerResponse, RequestKind},
+    peers::protocol::{PeerResponse, RequestKind},
     state::ALARM_CORRUPT,
 };
 

@@ -3,8 +3,8 @@
 //!
 //! Invariants: the member lock is never held across an await or while effects are performed.
 
-mod chores;
 mod corrupt_check;
+mod maintenance;
 mod requests;
 
 use std::{

@@ -14,7 +14,7 @@ use crate::{
     failure::Failure,
     member::{Answer, Member},
     membership::Change,
-    peers::wire::{PeerResponse, RequestKind},
+    peers::protocol::{PeerResponse, RequestKind},
     state::Applied,
 };
 

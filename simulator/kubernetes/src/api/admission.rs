@@ -2,7 +2,7 @@
 //!
 //! Invariants: mutating admission runs before an object is validated, and validating admission after it.
 
-pub(super) mod installed;
+pub(super) mod add_ons;
 pub(super) mod limits;
 pub(super) mod outage;
 pub(super) mod priority;

@@ -8,8 +8,8 @@
 
 mod admission;
 pub mod condition;
+mod crds;
 mod custom;
-mod definitions;
 mod error;
 mod jsonpath;
 mod kinds;
@@ -24,9 +24,11 @@ mod types;
 mod verbs;
 mod wire;
 
-pub use admission::installed::{AdmissionAddOns, MESH_CONTAINER, MESH_IMAGE};
 pub(crate) use admission::namespace_usage;
-pub use admission::outage::Outage;
+pub use admission::{
+    add_ons::{AdmissionAddOns, MESH_CONTAINER, MESH_IMAGE},
+    outage::Outage,
+};
 pub use error::{ApiError, StatusCause};
 pub(crate) use kinds::decode_base64;
 pub use resource::Resource;
@@ -41,7 +43,7 @@ pub use verbs::{
     watch::{Watch, WatchOutput},
 };
 pub use wire::{
-    answer::{Reply, Request},
     protobuf::json_of_protobuf,
+    response::{Reply, Request},
     serve::serve,
 };

@@ -13,7 +13,7 @@ use super::{
     Resource,
     custom::{CustomKind, CustomVersion},
     resource::BUILT_INS,
-    storage::views,
+    storage::conversion,
 };
 use crate::object::Meta;
 
@@ -92,7 +92,7 @@ impl Registry {
 
     /// Converts a stored object to the version and current schema of `r`.
     pub(super) fn to_served_version(&self, r: &Resource, stored: &Arc<Value>) -> Arc<Value> {
-        let shown = views::to_served_version(r, stored);
+        let shown = conversion::to_served_version(r, stored);
         match self.custom.get(r.id.as_ref()) {
             Some(kind) if kind.changed => kind.prune_and_default(r, shown),
             _ => shown,

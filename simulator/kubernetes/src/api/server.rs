@@ -11,8 +11,8 @@ use tokio::sync::watch;
 
 use super::{
     ApiError, Resource,
-    admission::{installed::AdmissionAddOns, outage::Outage},
-    definitions::agenda::CrdQueue,
+    admission::{add_ons::AdmissionAddOns, outage::Outage},
+    crds::queue::CrdQueue,
     kinds::system_classes,
     registry::Registry,
     resource::{NAMESPACES, PRIORITY_CLASSES, SERVICES},

@@ -4,13 +4,13 @@
 
 use jiff::Timestamp;
 
-use super::{ControlPlane, nodes, places};
+use super::{ControlPlane, nodes, topology};
 use crate::{
     api::{
         ApiServer, DeleteOptions,
         resource::{NODES, PERSISTENT_VOLUMES},
     },
-    controllers::{cluster::TraceEntry, object::Meta},
+    controllers::{client::TraceEntry, object::Meta},
     runtime::ContainerRuntime,
 };
 
@@ -33,7 +33,7 @@ impl ControlPlane {
         self.kubelets.remove_node(api, runtime, &mut self.notes, now, node);
         *self.silent.lock() = self.kubelets.missing_heartbeats();
         for volume in api.list(&PERSISTENT_VOLUMES, None) {
-            if places::is_local_to_node(&volume, node) {
+            if topology::is_local_to_node(&volume, node) {
                 runtime.delete_volume(volume.name());
             }
         }

@@ -4,12 +4,12 @@
 //! Invariants: a step ends when no work is due at the current time. The same seed and inputs give the same actions.
 //! Controllers that keep undoing each other's work cause a panic that names them.
 
-mod drive;
+mod driver;
 mod machines;
 mod nodes;
-mod places;
 #[cfg(test)]
 mod tests;
+mod topology;
 
 use std::{
     collections::BTreeMap,
@@ -20,17 +20,12 @@ use std::{
 use jiff::Timestamp;
 use parking_lot::Mutex;
 
-pub use self::{
-    drive::{DriverSignals, SharedRuntime, log_source, run_control_plane},
-    nodes::WorkerOptions,
-    places::{ClusterTopology, VolumeTopology, node_affinity},
-};
+pub use self::nodes::WorkerOptions;
 use super::{
     api::{ApiServer, ObjectChange},
     controllers::{
         accounts::ServiceAccountController,
         cert_manager::{CertManager, SignFn},
-        cluster::{ControllerClient, TraceEntry},
         disruption::DisruptionController,
         endpoints::EndpointsController,
         events::{EventRecorder, EventStyle},
@@ -52,6 +47,9 @@ use super::{
     proxy::Proxy,
     runtime::{ContainerId, ContainerRuntime},
 };
+use crate::controllers::client::{ControllerClient, TraceEntry};
+pub use driver::{DriverSignals, SharedRuntime, log_source, run_control_plane};
+pub use topology::{ClusterTopology, VolumeTopology, node_affinity};
 
 /// The maximum number of rounds in one step. More means that controllers keep undoing each other's work.
 const MAX_ROUNDS_PER_STEP: usize = 1_000;

@@ -5,14 +5,14 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::places::{ClusterTopology, HOSTNAME_LABEL, VolumeTopology, ZONE_LABEL};
+use super::topology::{ClusterTopology, HOSTNAME_LABEL, VolumeTopology, ZONE_LABEL};
 use crate::{
     api::{
         ApiServer,
         resource::{LEASES, NODES, STORAGE_CLASSES},
     },
     controllers::{
-        cluster::TraceEntry, node_lifecycle::HEALTHY_NODE_CONDITIONS, object::timestamp_to_json,
+        client::TraceEntry, node_lifecycle::HEALTHY_NODE_CONDITIONS, object::timestamp_to_json,
     },
 };
 

@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    cluster::ControllerClient,
+    client::ControllerClient,
     object::{Key, Meta},
     queue::{Controller, Requeue},
 };

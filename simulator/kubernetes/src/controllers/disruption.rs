@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
 
 use super::{
-    cluster::ControllerClient,
+    client::ControllerClient,
     object::{Key, Meta, set_condition, timestamp_from_json},
     pods,
     queue::{Controller, Requeue},

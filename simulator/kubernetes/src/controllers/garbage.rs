@@ -10,7 +10,7 @@ use std::{
 use serde_json::Value;
 
 use super::{
-    cluster::ControllerClient,
+    client::ControllerClient,
     object::{Key, Meta, Owner, remove_finalizer},
     queue::{Controller, Requeue},
 };

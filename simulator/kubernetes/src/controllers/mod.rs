@@ -7,7 +7,7 @@
 
 pub mod accounts;
 pub mod cert_manager;
-pub mod cluster;
+pub mod client;
 pub mod disruption;
 pub mod endpoints;
 pub mod events;

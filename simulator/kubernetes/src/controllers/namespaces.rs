@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{
-    cluster::ControllerClient,
+    client::ControllerClient,
     object::{Key, Meta},
     queue::{Controller, Requeue},
 };

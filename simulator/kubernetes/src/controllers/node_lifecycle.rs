@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::{
-    cluster::ControllerClient,
+    client::ControllerClient,
     object::{Key, Meta, set_condition, timestamp_from_json, timestamp_to_json},
     pods,
     queue::{Controller, Requeue},

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{cluster::ControllerClient, object::Key};
+use super::{client::ControllerClient, object::Key};
 use crate::api::{ApiError, ApiServer, ObjectChange};
 
 /// A simulated Kubernetes controller, which maps changes to keys and reconciles them.

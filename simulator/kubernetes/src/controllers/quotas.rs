@@ -5,7 +5,7 @@ use jiff::SignedDuration;
 use serde_json::{Map, Value, json};
 
 use super::{
-    cluster::ControllerClient,
+    client::ControllerClient,
     object::{Key, Meta},
     queue::{Controller, Requeue},
 };

@@ -2,7 +2,7 @@
 //! handles them, so the user would otherwise wait for pods in vain.
 
 use super::{
-    cluster::ControllerClient,
+    client::ControllerClient,
     object::Key,
     queue::{Controller, Requeue},
 };

@@ -7,19 +7,19 @@
 //! Reading order: `backoff`, `probe`, `status` and `environment` are pure; `container` and `pod` combine them; this
 //! file drives all pods of all nodes.
 
-mod agenda;
 pub mod backoff;
 mod container;
 pub mod container_status;
 pub mod content;
-mod ending;
 pub mod environment;
 mod pod;
 mod pod_context;
 pub mod probe;
 mod removal;
 mod running;
+mod shutdown;
 pub mod status;
+mod sync_queue;
 mod termination;
 pub mod volumes;
 
@@ -29,7 +29,6 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use self::{
-    agenda::{PodLocation, PodSyncQueue},
     container::ContainerWorker,
     container_status::TerminationCause,
     pod::{PodStage, PodWorker},
@@ -38,7 +37,6 @@ use self::{
 use super::{
     api::{ApiServer, ObjectChange, resource::PODS},
     controllers::{
-        cluster::{ControllerClient, TraceEntry},
         events::{EventRecorder, EventStyle},
         object::Meta,
         pods,
@@ -46,6 +44,8 @@ use super::{
     },
     runtime::{ContainerId, ContainerRuntime, Observation, Signal},
 };
+use crate::controllers::client::{ControllerClient, TraceEntry};
+use sync_queue::{PodLocation, PodSyncQueue};
 
 /// The operating state of a node and its kubelet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     controllers::{
-        cluster::ControllerClient,
+        client::ControllerClient,
         timings::{Delay, DelaySampler, Timings},
     },
     runtime::ContainerRuntime,

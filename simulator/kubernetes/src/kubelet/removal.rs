@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 
 use super::{Kubelets, PodLocation, Power};
-use crate::{api::ApiServer, controllers::cluster::TraceEntry, runtime::ContainerRuntime};
+use crate::{api::ApiServer, controllers::client::TraceEntry, runtime::ContainerRuntime};
 
 impl Kubelets {
     /// Removes a node's kubelet and everything that ran on the node.

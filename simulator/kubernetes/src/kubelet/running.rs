@@ -9,11 +9,11 @@ use super::{
     backoff::Backoff,
     container::{RuntimeState, WaitingReason},
     container_status::TerminationCause,
-    ending::terminate_container,
     environment,
     pod::{PodStage, PodWorker, SYNC_RETRY_DELAY, is_fatal_on_failure},
     pod_context::PodContext,
     probe::ProbeKind,
+    shutdown::terminate_container,
     termination, volumes,
 };
 use crate::{

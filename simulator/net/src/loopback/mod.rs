@@ -6,7 +6,7 @@
 //! Invariants: a host's tasks and connections end with it. Two networks never share an address range, even across
 //! processes.
 
-mod link;
+mod socket;
 
 use std::{
     collections::BTreeSet,
@@ -21,9 +21,9 @@ use tokio::{
     sync::watch,
 };
 
-use self::link::{LoopbackListener, SocketRegistry};
 use super::{BoxFuture, Death, HostId, Listener, Net, Stream, hosts::Hosts};
 use crate::trace::Trace;
+use socket::{LoopbackListener, SocketRegistry};
 
 /// A network of hosts on this machine's loopback addresses. Clones share the same network.
 #[derive(Clone)]
@@ -155,7 +155,7 @@ impl Net for LoopbackNet {
             let peer = shared.host_by_ip(ip);
             shared.wait_until_reachable(from, peer).await;
             let stream = connect_from(own, SocketAddr::new(ip, to.port())).await?;
-            Ok(Stream::new(link::wrap_stream(shared, boot, peer, stream)))
+            Ok(Stream::new(socket::wrap_stream(shared, boot, peer, stream)))
         })
     }
 

@@ -13,7 +13,7 @@ use rand::{Rng, rngs::SmallRng};
 use tokio::time::Instant;
 use turmoil_net::{Packet, Transport};
 
-use super::{flow::is_pure_ack, retransmission::RetransmitTimers};
+use super::{in_flight::is_pure_ack, retransmission::RetransmitTimers};
 
 /// Whether the packet is a pure ACK, which has no latency. Half of all packets are ACKs and only the kernel sees them,
 /// so delaying them would be wasted work.

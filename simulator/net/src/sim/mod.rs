@@ -5,14 +5,14 @@
 //! Invariants: the network does work only when a packet arrives or a socket changes, so idle time is free. The same
 //! seed gives the same packets at the same times.
 
-mod flow;
+mod in_flight;
 mod links;
 mod pump;
-mod repairs;
 mod retransmission;
-mod scope;
 mod socket;
 mod switch;
+mod task_tracker;
+mod tcp_workarounds;
 
 use std::{
     fmt, io,
@@ -33,7 +33,6 @@ pub use links::Latency;
 use self::{
     links::Links,
     pump::{PacketPump, PumpWaker},
-    scope::TaskTracker,
     switch::{KernelId, Switch},
 };
 use super::{
@@ -41,6 +40,7 @@ use super::{
     hosts::{Boot, Hosts},
 };
 use crate::trace::Trace;
+use task_tracker::TaskTracker;
 
 /// Configuration of a [`SimNet`].
 #[derive(Clone, Copy, Debug)]

@@ -9,8 +9,8 @@ use tokio::time::Instant;
 use turmoil_net::{Packet, Transport};
 
 use super::{
-    flow::is_pure_ack,
-    repairs::{Connection, sender_connection},
+    in_flight::is_pure_ack,
+    tcp_workarounds::{Connection, sender_connection},
 };
 
 /// The initial retransmission timeout of an established connection (Linux's `TCP_RTO_MIN`).

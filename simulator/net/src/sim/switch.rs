@@ -11,9 +11,9 @@ use tokio::time::Instant;
 use turmoil_net::{EnterGuard, KernelConfig, NetstatEntry, NetstatState, Packet, Proto};
 
 use super::{
-    flow::InFlightTracker,
+    in_flight::InFlightTracker,
     links::Links,
-    repairs::{ArrivalAction, Connection, TcpWorkarounds, reset_packet},
+    tcp_workarounds::{ArrivalAction, Connection, TcpWorkarounds, reset_packet},
 };
 use crate::Death;
 

@@ -15,10 +15,10 @@ use serde_json::Value;
 
 use super::*;
 use crate::{
-    agent::{patience::retry_config, store::open_store},
+    agent::{retry::retry_config, store::open_store},
     api::Store,
     backend::{SystemClock, TcpDial},
-    causes::error_chain,
+    error::error_chain,
 };
 
 /// The URL, `Authorization` header and body of each recorded request.

@@ -3,8 +3,8 @@
 mod claim;
 mod config_map;
 mod controller_revision;
+mod crd;
 mod data;
-mod definition;
 mod deployment;
 mod disruption_budget;
 mod endpoint_slice;
@@ -14,7 +14,7 @@ mod job;
 mod kind;
 mod lease;
 mod limit_range;
-mod metadata_rules;
+mod metadata_validation;
 mod namespace;
 mod network_policy;
 mod node;
@@ -40,9 +40,9 @@ use super::{
     metadata::{ensure_object, set_or_remove},
 };
 
+pub(super) use crd::CRD_CLEANUP_FINALIZER;
 pub(crate) use data::decode_base64;
 pub(super) use data::encode_base64;
-pub(super) use definition::CRD_CLEANUP_FINALIZER;
 pub(super) use kind::{Kind, Subresource, TableColumn};
 pub(super) use priority_class::system_classes;
 
@@ -90,7 +90,7 @@ built_ins! {
     role_binding::ROLE_BINDINGS,
     role::CLUSTER_ROLES,
     role_binding::CLUSTER_ROLE_BINDINGS,
-    definition::CUSTOM_RESOURCE_DEFINITIONS,
+    crd::CUSTOM_RESOURCE_DEFINITIONS,
 }
 
 /// Resets a new object's status and sets the fields that only the server may set.
@@ -138,7 +138,7 @@ pub(super) fn prepare_for_update(
 
 /// Returns an object's validation errors, without considering its previous state.
 pub(super) fn validate(r: &Resource, object: &Value) -> Vec<StatusCause> {
-    [metadata_rules::validate(r, object), (r.rules.validate)(object)].concat()
+    [metadata_validation::validate(r, object), (r.rules.validate)(object)].concat()
 }
 
 /// Whether the update changes fields that increment `metadata.generation`.

@@ -4,8 +4,8 @@
 
 mod columns;
 pub(super) mod defaults;
-pub(super) mod rules;
 mod token;
+pub(super) mod validation;
 
 use std::borrow::Cow::Borrowed;
 
@@ -47,9 +47,9 @@ pub static PODS: Resource = Resource::built_in(&Kind {
     },
     admit,
     begin: |pod| pod["status"] = json!({"phase": "Pending", "qosClass": qos_class(&pod["spec"])}),
-    validate: |pod| rules::validate(&pod["spec"], "spec"),
+    validate: |pod| validation::validate(&pod["spec"], "spec"),
     validate_status,
-    validate_update: rules::validate_update,
+    validate_update: validation::validate_update,
     complete: |pod| add_default_tolerations(ensure_object(&mut pod["spec"])),
     warn: warnings::for_pod,
     limits: Some(limits::pod_violations),

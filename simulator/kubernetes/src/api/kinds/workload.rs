@@ -6,7 +6,7 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Map, Value, json};
 
-use super::{Kind, array_items, metadata_rules, pod};
+use super::{Kind, array_items, metadata_validation, pod};
 use crate::{
     api::{StatusCause, wire::table::join_or},
     selector::selects,
@@ -56,10 +56,14 @@ pub(super) fn check_selector(spec: &Value, empty: &str, causes: &mut Vec<StatusC
 
 pub(super) fn check_template(spec: &Value, causes: &mut Vec<StatusCause>) {
     let meta = &spec["template"]["metadata"];
-    metadata_rules::check_labels(&meta["labels"], "spec.template.labels", causes);
-    metadata_rules::check_annotations(&meta["annotations"], "spec.template.annotations", causes);
+    metadata_validation::check_labels(&meta["labels"], "spec.template.labels", causes);
+    metadata_validation::check_annotations(
+        &meta["annotations"],
+        "spec.template.annotations",
+        causes,
+    );
     let template = &spec["template"]["spec"];
-    causes.extend(pod::rules::validate(template, "spec.template.spec"));
+    causes.extend(pod::validation::validate(template, "spec.template.spec"));
     let policy = template["restartPolicy"].as_str().unwrap_or_default();
     if ["OnFailure", "Never"].contains(&policy) {
         let at = "spec.template.spec.restartPolicy";

@@ -3,6 +3,7 @@
 //! Invariants: every write, from a client or a controller, goes through [`write`].
 
 pub(super) mod changes;
+pub(super) mod conversion;
 pub(super) mod create;
 mod decoding;
 pub(super) mod delete;
@@ -10,6 +11,5 @@ mod owners;
 pub(super) mod patching;
 pub(super) mod store;
 pub(super) mod update;
-pub(super) mod views;
-mod window;
+mod watch_cache;
 pub(super) mod write;

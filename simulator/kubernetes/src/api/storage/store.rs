@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use tokio::sync::watch;
 
-use super::window::WatchCacheWindow;
+use super::watch_cache::WatchCacheWindow;
 
 type ObjectsByName = BTreeMap<String, Arc<Value>>;
 type Collection = BTreeMap<String, ObjectsByName>;

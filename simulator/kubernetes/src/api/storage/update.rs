@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    owners, views,
+    conversion, owners,
     write::{WriteContext, WriteOutcome, check_size, check_type_meta},
 };
 use crate::{
@@ -167,7 +167,11 @@ impl ApiServer {
         let place = (shown.namespace(), shown.name());
         self.store.get(&r.id, place.0, place.1).is_some_and(|stored| {
             let inward = || {
-                views::to_storage_version(r, &self.registry.storage_version(r), (**shown).clone())
+                conversion::to_storage_version(
+                    r,
+                    &self.registry.storage_version(r),
+                    (**shown).clone(),
+                )
             };
             Arc::ptr_eq(stored, shown) || **stored == inward()
         })

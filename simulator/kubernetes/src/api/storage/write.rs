@@ -7,7 +7,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::views;
+use super::conversion;
 use crate::{
     api::{
         ApiError, ApiServer, Resource, StatusCause,
@@ -15,7 +15,7 @@ use crate::{
         resource::{
             BUILT_INS, CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS, NAMESPACES, is_built_in,
         },
-        wire::{answer::encode_json, query::FieldValidation},
+        wire::{query::FieldValidation, response::encode_json},
     },
     object::Meta,
 };
@@ -102,7 +102,7 @@ impl ApiServer {
         if writer.dry_run {
             return Arc::new(object);
         }
-        let object = views::to_storage_version(r, &self.registry.storage_version(r), object);
+        let object = conversion::to_storage_version(r, &self.registry.storage_version(r), object);
         let stored = self.store.put(writer.now, &r.id, object);
         if r.id == DEFINITIONS.id {
             self.register_crd(writer.now, &stored);
@@ -116,7 +116,7 @@ impl ApiServer {
             return Arc::new(last);
         }
         let name = last.name().to_owned();
-        let last = views::to_storage_version(r, &self.registry.storage_version(r), last);
+        let last = conversion::to_storage_version(r, &self.registry.storage_version(r), last);
         let fallback = Arc::new(last.clone());
         let removed = self.store.remove(writer.now, &r.id, last).unwrap_or(fallback);
         if r.id == DEFINITIONS.id {

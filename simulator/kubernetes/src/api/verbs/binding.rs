@@ -12,7 +12,7 @@ use crate::{
         resource::PODS,
         storage::write::WriteContext,
         verbs::rest::{RequestContext, RequestTarget},
-        wire::answer::Reply,
+        wire::response::Reply,
     },
     object::Meta,
 };

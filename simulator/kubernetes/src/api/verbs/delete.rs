@@ -15,7 +15,7 @@ use crate::{
             delete::{DeleteOptions, DeleteOutcome, Propagation},
             write::WriteContext,
         },
-        wire::{answer::Reply, json, query::Query},
+        wire::{json, query::Query, response::Reply},
     },
     object::Meta,
 };

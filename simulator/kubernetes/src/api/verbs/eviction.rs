@@ -18,7 +18,7 @@ use crate::{
             write::WriteContext,
         },
         verbs::rest::{RequestContext, RequestTarget},
-        wire::answer::Reply,
+        wire::response::Reply,
     },
     object::Meta,
     selector::selects,

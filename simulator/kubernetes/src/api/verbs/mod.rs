@@ -2,6 +2,7 @@
 //! performs the writes.
 
 mod binding;
+mod delay;
 mod delete;
 mod eviction;
 pub(super) mod list;
@@ -11,6 +12,5 @@ pub(super) mod rest;
 mod reviews;
 mod scale;
 mod selector;
-mod waiting;
 pub(super) mod watch;
 mod write;

@@ -14,7 +14,7 @@ use crate::api::{
     ApiError, ApiServer, Resource, StatusCause,
     resource::{PODS, is_built_in},
     server::{LogRequest, LogSource},
-    wire::{answer::Reply, query::Query},
+    wire::{query::Query, response::Reply},
 };
 
 /// The range, in seconds, from which the timeout of a watch without `timeoutSeconds` is drawn.

@@ -13,10 +13,10 @@ use crate::api::{
     storage::write::WriteContext,
     verbs::watch::Watch,
     wire::{
-        answer::{Reply, Request, ResponseFormat, encode_json},
         protobuf,
         query::{Query, percent_decode},
         render::Renderer,
+        response::{Reply, Request, ResponseFormat, encode_json},
         table::TablePrinter,
     },
 };

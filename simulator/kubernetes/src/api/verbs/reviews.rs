@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::rest::RequestContext;
 use crate::api::{
     ApiError, ApiServer,
-    wire::{answer::Reply, json},
+    wire::{json, response::Reply},
 };
 
 impl ApiServer {

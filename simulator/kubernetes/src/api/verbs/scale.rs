@@ -13,10 +13,7 @@ use crate::{
         custom::ScalePaths,
         jsonpath,
         resource::is_built_in,
-        storage::{
-            patching::{self, PatchKind},
-            write::WriteContext,
-        },
+        storage::{patching, patching::PatchKind, write::WriteContext},
         verbs::{
             rest::{RequestContext, RequestTarget},
             write::{
@@ -24,10 +21,11 @@ use crate::{
                 patch_kind,
             },
         },
-        wire::{answer::Reply, json},
+        wire::{json, response::Reply},
     },
     object::Meta,
-    schema::{self, Manager, ScaleOwners, TypeSchema},
+    schema,
+    schema::{Manager, ScaleOwners, TypeSchema},
 };
 
 impl ApiServer {

@@ -15,8 +15,8 @@ use crate::api::{
     ApiError, ApiServer, Resource,
     storage::store::{Change, ChangeType},
     wire::{
-        answer::{ResponseFormat, encode_json},
         render::Renderer,
+        response::{ResponseFormat, encode_json},
     },
 };
 

@@ -18,9 +18,10 @@ use crate::{
         },
         types::{TypeTable, decode::decode},
         wire::{
-            answer::{Reply, ResponseFormat},
-            json::{self, type_name},
+            json,
+            json::type_name,
             protobuf,
+            response::{Reply, ResponseFormat},
         },
     },
     object::Meta,

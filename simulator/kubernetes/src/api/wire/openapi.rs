@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
 
-use super::answer::Reply;
+use super::response::Reply;
 use crate::{
     api::{ApiError, ApiServer, Resource, custom::CustomVersion},
     schema::{recorded_schemas, ref_name},

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use serde_json::{Map, Value, json};
 
-use super::answer::Reply;
+use super::response::Reply;
 use crate::api::ApiServer;
 
 const PROTOBUF_MEDIA_TYPE: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";

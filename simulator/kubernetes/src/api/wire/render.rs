@@ -7,7 +7,7 @@ use serde::{Serialize, Serializer, ser::SerializeMap};
 use serde_json::{Map, Value, json};
 
 use super::{
-    answer::{IncludeObject, ResponseFormat, encode_json},
+    response::{IncludeObject, ResponseFormat, encode_json},
     table::TablePrinter,
 };
 use crate::{api::Resource, object::Meta};

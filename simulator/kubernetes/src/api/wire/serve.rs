@@ -18,7 +18,7 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use simulator_net::{Listener, clock::Clock, trace::Trace};
 
-use super::answer::{Reply, Request};
+use super::response::{Reply, Request};
 use crate::api::{
     ApiError, ApiServer, Watch,
     verbs::rest::{ApiResponse, MAX_BODY_BYTES, client_name},

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::{
-    cluster::ControllerClient,
+    client::ControllerClient,
     object::{Key, Meta, controller_reference},
     queue::{Controller, Requeue},
     selector,

@@ -12,7 +12,7 @@ use crate::{
         quantity,
         resource::{PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, STORAGE_CLASSES},
     },
-    controllers::{cluster::ControllerClient, object::Meta, pods},
+    controllers::{client::ControllerClient, object::Meta, pods},
 };
 
 /// The reason a node cannot run a pod. Displays as the message of the Kubernetes 1.34 scheduler.

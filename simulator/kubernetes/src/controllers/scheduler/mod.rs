@@ -17,7 +17,7 @@ use self::{
     fit::{FilterFailure, ScheduledPods},
 };
 use super::{
-    cluster::ControllerClient,
+    client::ControllerClient,
     object::{Key, Meta, set_condition},
     pods,
     queue::{Controller, Requeue},

@@ -14,13 +14,13 @@ use jiff::SignedDuration;
 use serde_json::Value;
 
 use self::plan::{StatefulSetPods, StatefulSetSpec, Step};
+use super::client::ControllerClient;
 use crate::{
     api::{
         ApiError, ApiServer, ObjectChange,
         resource::{PERSISTENT_VOLUME_CLAIMS, PODS, STATEFUL_SETS},
     },
     controllers::{
-        cluster::ControllerClient,
         object::{Key, Meta},
         queue::{Controller, Requeue},
         selector,

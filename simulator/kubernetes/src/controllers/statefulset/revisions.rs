@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::{
     api::{ApiError, resource::CONTROLLER_REVISIONS},
     controllers::{
-        cluster::ControllerClient,
+        client::ControllerClient,
         object::{Meta, controller_reference, ensure_object_at},
         selector,
     },

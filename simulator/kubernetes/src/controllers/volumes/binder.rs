@@ -15,7 +15,7 @@ use crate::{
     },
     control_plane::node_affinity,
     controllers::{
-        cluster::ControllerClient,
+        client::ControllerClient,
         object::{Key, Meta, ensure_object_at},
         queue::{Controller, Requeue},
         scheduler::SELECTED_NODE_ANNOTATION,

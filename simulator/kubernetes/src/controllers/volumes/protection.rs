@@ -11,7 +11,7 @@ use crate::{
         resource::{PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS},
     },
     controllers::{
-        cluster::ControllerClient,
+        client::ControllerClient,
         object::{Key, Meta, add_finalizer, remove_finalizer},
         pods,
         queue::{Controller, Requeue},

@@ -11,19 +11,19 @@ mod compare;
 mod conflict;
 mod field_set;
 mod fields_v1;
-mod fits;
 mod items;
 mod managers;
 mod merge;
 mod owned_fields;
 mod path;
+#[cfg(test)]
+mod property_tests;
 mod prune;
 mod remove;
 mod scale;
+mod type_check;
 mod update;
 
-#[cfg(test)]
-mod laws;
 #[cfg(test)]
 mod tests;
 
@@ -70,7 +70,7 @@ pub fn apply(
     if applied.pointer("/metadata/managedFields").is_some_and(|fields| !fields.is_null()) {
         return Err(ApplyError::ManagedFields);
     }
-    fits::check_types(applied, &schema.root).map_err(ApplyError::Type)?;
+    type_check::check_types(applied, &schema.root).map_err(ApplyError::Type)?;
     let empty = empty_object(schema, applied);
     let ignored = ignored_fields(manager, schema);
     let me = ManagerId::new(manager, Operation::Apply);

@@ -3,7 +3,7 @@
 //! Invariants: a failed patch changes nothing.
 
 #[cfg(test)]
-mod laws;
+mod property_tests;
 mod strategic;
 
 use json_patch::{AddOperation, PatchOperation};

@@ -6,8 +6,8 @@
 //! Invariants: a tree is immutable and shared. A field that it does not describe is either [`Shape::Open`] or an error
 //! in the object.
 
+mod builtin_schemas;
 mod open_api;
-mod record;
 
 use std::{
     collections::BTreeMap,
@@ -16,7 +16,7 @@ use std::{
 
 use serde_json::Value;
 
-pub(crate) use record::{recorded_schemas, ref_name};
+pub(crate) use builtin_schemas::{recorded_schemas, ref_name};
 
 /// The merge rules for the fields of one Kubernetes kind.
 #[derive(Clone, Debug)]

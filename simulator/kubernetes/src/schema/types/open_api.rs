@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::{
     AdditionalFields, ListMapKey, PatchStrategy, Scalar, Shape, TypeNode, TypeSchema,
-    record::{recorded_schemas, ref_name},
+    builtin_schemas::{recorded_schemas, ref_name},
 };
 
 /// Timestamp fields that Go always serializes, because `omitempty` does not apply to structs. The schemas do not say

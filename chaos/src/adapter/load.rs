@@ -1,0 +1,146 @@
+//! Loads and validates an adapter, given its path or built-in name.
+
+use std::path::{Path, PathBuf};
+
+use super::{Adapter, ClusterChange, template::placeholders};
+use crate::text::{self, ReadTextError};
+
+/// The names and contents of the built-in adapters.
+const BUILT_IN_ADAPTERS: [(&str, &str); 4] = [
+    ("ours", include_str!("../../../scenarios/adapters/ours.yaml")),
+    ("etcd-io", include_str!("../../../scenarios/adapters/etcd-io.yaml")),
+    ("cozystack", include_str!("../../../scenarios/adapters/cozystack.yaml")),
+    ("etcd-k8s-operator", include_str!("../../../scenarios/adapters/etcd-k8s-operator.yaml")),
+];
+
+#[derive(Debug, thiserror::Error)]
+pub enum AdapterError {
+    #[error(
+        "read the adapter {path}: {source}; pass a file or one of {}",
+        BUILT_IN_ADAPTERS.map(|(name, _)| name).join(", ")
+    )]
+    Unreadable { path: PathBuf, source: ReadTextError },
+    #[error("parse {path}: {why}")]
+    Wrong { path: PathBuf, why: String },
+    #[error(
+        "find {0}, which the adapter lists under `install`: it is not in the adapter's \
+         directory, a parent directory of the operator binary, or the current directory; check \
+         the path in --operator, or run from the operator's checkout"
+    )]
+    NoDefinitions(PathBuf),
+}
+
+impl Adapter {
+    /// Loads the adapter file at `path`, or the built-in adapter of that name if there is no such file.
+    ///
+    /// # Errors
+    /// Fails if the adapter does not exist or is invalid.
+    pub fn load(path: &Path) -> Result<Self, AdapterError> {
+        let built_in =
+            BUILT_IN_ADAPTERS.iter().find(|(name, _)| path == Path::new(name) && !path.is_file());
+        let (text, folder) = match built_in {
+            Some((_, text)) => (Ok((*text).to_owned()), None),
+            None => (text::read_file(path), path.parent().map(Path::to_owned)),
+        };
+        let text =
+            text.map_err(|source| AdapterError::Unreadable { path: path.to_owned(), source })?;
+        let adapter =
+            Self::parse(&text).map_err(|why| AdapterError::Wrong { path: path.to_owned(), why })?;
+        Ok(Self { folder, ..adapter })
+    }
+
+    fn parse(text: &str) -> Result<Self, String> {
+        let all =
+            serde_saphyr::from_multiple(&text::normalize_shell_script(text)).map_err(|error| {
+                let why = error.to_string();
+                let is_in_braces = why.contains("expected ','") && why.contains("${");
+                if is_in_braces { why + "\ninside braces, put placeholders in quotes" } else { why }
+            })?;
+        let [adapter]: [Self; 1] =
+            all.try_into().map_err(|_| "the file must contain exactly one YAML document")?;
+        let known = ["name", "size", "version", "image", "retention"];
+        check_placeholders("create", &adapter.create.to_json_text(), &known, &["size", "version"])?;
+        for (change, template) in &adapter.change {
+            let name = change.name();
+            check_placeholders(
+                &format!("change.{name}"),
+                &template.to_json_text(),
+                &["name", name],
+                &[name],
+            )?;
+        }
+        for (key, text) in [("service", &adapter.service), ("secret", &adapter.secret)] {
+            check_placeholders(key, text.as_deref().unwrap_or_default(), &["name"], &[])?;
+        }
+        for (key, expression) in adapter.expressions() {
+            let subject = if key == "pods" { "pod" } else { "object" };
+            if !expression.references_variable(subject) {
+                return Err(format!("{key} does not reference `{subject}`: write {subject}.FIELD"));
+            }
+        }
+        for (change, read) in [
+            (ClusterChange::Memory, &adapter.read.memory),
+            (ClusterChange::Volume, &adapter.read.volume),
+        ] {
+            if adapter.change.contains_key(&change) && read.is_none() {
+                return Err(format!(
+                    "change.{0} cannot be checked without read.{0}",
+                    change.name()
+                ));
+            }
+        }
+        Ok(adapter)
+    }
+}
+
+fn check_placeholders(
+    key: &str,
+    text: &str,
+    known: &[&str],
+    needed: &[&str],
+) -> Result<(), String> {
+    if let Some(unknown) = placeholders(text).find(|it| !known.contains(it)) {
+        return Err(format!(
+            "{key} uses the unknown placeholder ${{{unknown}}}; available: {}",
+            known.join(", ")
+        ));
+    }
+    match needed.iter().find(|name| !placeholders(text).any(|it| it == **name)) {
+        Some(missing) => Err(format!("{key} must contain the placeholder ${{{missing}}}")),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn built_in_adapters_are_found_by_name() {
+        for (name, _) in BUILT_IN_ADAPTERS {
+            assert_eq!(Adapter::load(Path::new(name)).unwrap().cluster.kind, "EtcdCluster");
+        }
+    }
+
+    #[test]
+    fn errors_name_the_mistake() {
+        let long = format!("{}object{}", "(".repeat(300), ")".repeat(300));
+        for (right, wrong, named) in [
+            ("pods:", "pod:", "unknown field `pod`"),
+            (
+                "size: ${size}",
+                "size: ${replicas}",
+                "create uses the unknown placeholder ${replicas}",
+            ),
+            ("size: ${size}", "size: 3", "must contain the placeholder ${size}"),
+            ("object.spec.size", "self.spec.size", "read.wanted does not reference `object`"),
+            ("object.spec.size", "object.spec.size +", "invalid CEL"),
+            ("object.spec.size", &long, "500 characters"),
+            ("  memory: object", "  # object", "without read.memory"),
+        ] {
+            let refused =
+                Adapter::parse(&BUILT_IN_ADAPTERS[0].1.replace(right, wrong)).unwrap_err();
+            assert!(refused.contains(named), "{refused}");
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! Faults of the Kubernetes API server: outages, latency, rejected requests and stale reads.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use simulator::{
+    kubernetes::api::Outage,
+    world::{InterceptDecision, OutgoingCall},
+};
+
+use super::{
+    DEFAULT_DEFINITION, FaultDefinition, FaultLocation, older_crd, operator::kill_and_remove_host,
+    ready_future,
+};
+use crate::{
+    target::DamageKind,
+    world::{ActiveFault, STALE_READ_SITUATION, WorldResult, reject_call, unsupported_error},
+};
+
+/// The latency that a slow API server adds to each response.
+const SLOW_RESPONSE_DELAY: Duration = Duration::from_secs(2);
+
+const API_SERVER_DEFAULTS: FaultDefinition =
+    FaultDefinition { place: FaultLocation::ApiServer, ..DEFAULT_DEFINITION };
+
+pub(super) static FAULTS: &[FaultDefinition] = &[
+    FaultDefinition {
+        words: "take the API server away for <duration>",
+        cause: "an upgrade of the control plane with a single API server",
+        begin: |it| it.world.stop_api_server(it),
+        ..API_SERVER_DEFAULTS
+    },
+    FaultDefinition {
+        words: "freeze the API server for <duration>",
+        cause: "a control plane that has lost its own etcd quorum, or is out of memory",
+        begin: |it| it.world.freeze_api_server(it),
+        ..API_SERVER_DEFAULTS
+    },
+    FaultDefinition {
+        words: "slow down the API server for <duration>",
+        cause: "an overloaded control plane: every response takes 2 s longer",
+        begin: |it| {
+            ready_future(intercept_requests(it, |_, _| {
+                Some(InterceptDecision::Late(SLOW_RESPONSE_DELAY))
+            }))
+        },
+        ..API_SERVER_DEFAULTS
+    },
+    FaultDefinition {
+        words: "slow down the API server by <delay> for <duration>",
+        cause: "an overloaded control plane: every response to the operator is delayed by this much",
+        is_drawn: false,
+        begin: |it| {
+            let delay = it.delay;
+            ready_future(intercept_requests(it, move |_, _| Some(InterceptDecision::Late(delay))))
+        },
+        ..API_SERVER_DEFAULTS
+    },
+    FaultDefinition {
+        words: "let the API server refuse writes for <duration>",
+        cause: "Kubernetes' own etcd is out of space: all writes of the operator and of simulated \
+             controllers are rejected",
+        begin: |it| ready_future(reject_writes(it, Outage::Storage)),
+        ..API_SERVER_DEFAULTS
+    },
+    FaultDefinition {
+        words: "let the API server refuse some writes for <duration>",
+        cause: "one of two API servers cannot write: every second write of the operator is rejected",
+        begin: |it| {
+            ready_future(intercept_requests(it, |call, odd| {
+                (odd && call.writes).then(|| outage_response(Outage::Storage))
+            }))
+        },
+        ..API_SERVER_DEFAULTS
+    },
+    // Lease writes still succeed, so the operator stays the leader and keeps retrying.
+    FaultDefinition {
+        words: "let a webhook refuse writes for <duration>",
+        cause: "an admission webhook is down: writes of simulated controllers and of the operator \
+             are rejected, except to its Lease",
+        begin: |it| ready_future(reject_writes(it, Outage::Webhook)),
+        ..API_SERVER_DEFAULTS
+    },
+    FaultDefinition {
+        words: "let the API server see conflicts for <duration>",
+        cause: "another client writes the same objects: every second write of the operator conflicts",
+        begin: |it| {
+            ready_future(intercept_requests(it, |call, odd| {
+                let message = "the object has been modified";
+                (odd && call.writes).then(|| reject_call(409, "Conflict", message))
+            }))
+        },
+        ..API_SERVER_DEFAULTS
+    },
+    FaultDefinition {
+        words: "let the API server throttle for <duration>",
+        cause: "API Priority and Fairness under load: every second request of the operator is \
+             throttled",
+        begin: |it| {
+            ready_future(intercept_requests(it, |_, odd| {
+                odd.then(|| reject_call(429, "TooManyRequests", "slow down"))
+            }))
+        },
+        ..API_SERVER_DEFAULTS
+    },
+    FaultDefinition {
+        words: "lose answers of the API server for <duration>",
+        cause: "a load balancer drops connections: every second write succeeds, but its response \
+             is lost",
+        begin: |it| {
+            ready_future(intercept_requests(it, |call, odd| {
+                (odd && call.writes).then_some(InterceptDecision::LoseAnswer)
+            }))
+        },
+        ..API_SERVER_DEFAULTS
+    },
+    // Changes made in the meantime are delivered afterwards, or by a relist.
+    FaultDefinition {
+        words: "silence the watches for <duration>",
+        cause: "a lagging watch cache: the operator only sees the final state",
+        begin: |it| ready_future(silence_watches(it)),
+        ..API_SERVER_DEFAULTS
+    },
+    // Halfway through, the operator restarts and reads the state from when the fault began. Its writes still go to the
+    // live API server.
+    FaultDefinition {
+        words: "restart the operator on a stale API server for <duration>",
+        cause: "one of several API servers lags behind: time travel (Sieve, OSDI 2022)",
+        meets: |_| Some(STALE_READ_SITUATION.to_owned()),
+        begin: |it| Box::pin(restart_on_stale_api_server(it)),
+        ..API_SERVER_DEFAULTS
+    },
+    FaultDefinition {
+        words: "apply an older CRD for <duration>",
+        cause: "a rollback of the chart, or a stale copy in git: newer fields are pruned, and the user writes them again at the end",
+        odds: 0.15,
+        is_drawn: false,
+        damage: Some(DamageKind::Schema),
+        begin: |it| Box::pin(older_crd::inject(it)),
+        ..API_SERVER_DEFAULTS
+    },
+];
+
+fn outage_response(outage: Outage) -> InterceptDecision {
+    let refusal = outage.to_api_error();
+    reject_call(refusal.code, refusal.reason, &refusal.message)
+}
+
+/// Rejects the writes of the operator and of simulated controllers. The user's writes still succeed, so that the
+/// scenario can continue.
+fn reject_writes(it: &ActiveFault, outage: Outage) -> WorldResult {
+    intercept_requests(it, move |call, _| {
+        let is_spared = outage == Outage::Webhook && call.name.ends_with(" leases");
+        (call.writes && !is_spared).then(|| outage_response(outage))
+    })?;
+    if let Some(kubernetes) = it.world.kubernetes().cloned() {
+        kubernetes.with_api(|api| api.begin_outage(outage));
+        it.ends_by(move || kubernetes.with_api(|api| api.end_outage(outage)));
+    }
+    Ok(())
+}
+
+fn intercept_requests(
+    it: &ActiveFault,
+    rule: impl Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send + 'static,
+) -> WorldResult {
+    let wire = Arc::clone(it.interceptor()?);
+    let trace = it.world.kubernetes().map(|kubernetes| kubernetes.trace().clone());
+    let number = wire.add_rule(rule, trace);
+    it.ends_by(move || wire.remove_rule(number));
+    Ok(())
+}
+
+fn silence_watches(it: &ActiveFault) -> WorldResult {
+    let wire = Arc::clone(it.interceptor()?);
+    wire.set_watches_paused(true);
+    it.ends_by(move || wire.set_watches_paused(false));
+    Ok(())
+}
+
+async fn restart_on_stale_api_server(it: &ActiveFault) -> WorldResult {
+    let (wire, net) = (Arc::clone(it.interceptor()?), Arc::clone(it.kubernetes()?.net()));
+    let started = it.kubernetes()?.start_stale_api_server().await;
+    let (host, server) = started.map_err(|error| unsupported_error(&format!(": {error}")))?;
+    let over = Arc::new(AtomicBool::new(false));
+    let (world, lasts, is_over) = (Arc::clone(&it.world), it.lasts, Arc::clone(&over));
+    let reads = Arc::clone(&wire);
+    tokio::spawn(async move {
+        tokio::time::sleep(lasts / 2).await;
+        if !is_over.load(Relaxed) {
+            reads.redirect_reads(Some(server));
+            // Ignore the result: killing a simulated operator always succeeds.
+            let _ = world.kill_operator().await;
+        }
+    });
+    it.ends_by(move || {
+        over.store(true, Relaxed);
+        wire.redirect_reads(None);
+        kill_and_remove_host(&net, host);
+    });
+    Ok(())
+}

@@ -1,0 +1,70 @@
+//! The election storm fault: repeatedly transfers etcd leadership with `MoveLeader`, and changes nothing else.
+
+use std::sync::Arc;
+
+use tokio::time::timeout;
+
+use super::infrastructure::{REPEAT_INTERVAL, repeat_during_fault};
+use crate::{
+    inspect::{MemberDialer, pods, status},
+    world::{ActiveFault, World, WorldResult},
+};
+
+const CLIENT_PORT: u16 = 2379;
+
+struct ElectionStorm {
+    world: Arc<dyn World>,
+    keys: MemberDialer,
+    namespace: String,
+    cluster: String,
+}
+
+pub(super) fn inject(it: &ActiveFault) -> WorldResult {
+    let storm = Arc::new(ElectionStorm {
+        world: Arc::clone(&it.world),
+        keys: MemberDialer::new(Arc::clone(&it.world), &it.namespace),
+        namespace: it.namespace.clone(),
+        cluster: it.cluster.clone(),
+    });
+    repeat_during_fault(it, move || {
+        let storm = Arc::clone(&storm);
+        async move {
+            // If the leader is gone or an election is in progress, try again in the next round.
+            let _ = timeout(REPEAT_INTERVAL, storm.move_leader()).await;
+        }
+    })
+}
+
+impl ElectionStorm {
+    /// Transfers leadership to the voter with the next higher ID, wrapping around.
+    async fn move_leader(&self) -> Option<()> {
+        let (kube, namespace, cluster) = (self.world.kube(), &self.namespace, &self.cluster);
+        let (_, way) = status::get_cluster(kube.clone(), namespace, cluster, self.world.adapter())
+            .await
+            .ok()??;
+        let way = way?;
+        for (_, address) in
+            pods::list_members(kube, namespace, cluster, self.world.adapter()).await.ok()?
+        {
+            let Some(address) = address else { continue };
+            let Ok(mut client) = self.keys.dial(&way, &address, CLIENT_PORT).await else {
+                continue;
+            };
+            let Ok(status) = client.status().await else {
+                continue;
+            };
+            let own = status.header()?.member_id();
+            if status.leader() != own {
+                continue;
+            }
+            let list = client.member_list().await.ok()?;
+            let others = list.members().iter().filter(|member| !member.is_learner());
+            let mut ids: Vec<u64> = others.map(|member| member.id()).collect();
+            ids.sort_unstable();
+            let next = ids.iter().find(|id| **id > own).or(ids.first())?;
+            client.move_leader(*next).await.ok()?;
+            return Some(());
+        }
+        None
+    }
+}

@@ -1,0 +1,305 @@
+//! The catalog of faults that scenarios can inject.
+//!
+//! Each kind of fault has one [`FaultDefinition`]: its scenario sentence, its real-world cause, how often fuzzing
+//! selects it, and how to inject it into a [`World`]. The parser, help, campaigns and reports are all derived from
+//! these definitions.
+//!
+//! Invariant: a fault that a world does not support is rejected by name, never skipped.
+//!
+//! | module | faults of |
+//! |---|---|
+//! | [`pods`] | pods and their processes: kills, deletions, evictions, data loss |
+//! | [`members`] | running members: pauses, network partitions, slow or full disks |
+//! | [`nodes`] | nodes: power loss, kubelet failure, drain, cordon, replacement |
+//! | [`operator`] | the operator process: kills at a chosen write, pauses, duplicate instances |
+//! | [`api_server`] | the API server: outages, latency, rejected writes, stale reads |
+//! | [`infrastructure`] | shared services and load: DNS, the image registry, the backup store, elections |
+//! | [`storage`] | stored data: volume rollback, missing or delayed backup objects |
+//!
+//! [`FaultInjector`] starts and ends faults. Targets and triggers are in `crate::target`.
+
+mod api_server;
+mod election_storm;
+mod infrastructure;
+mod injector;
+mod members;
+mod nodes;
+mod older_crd;
+mod operator;
+mod other_build;
+mod pods;
+mod pruning;
+mod storage;
+
+use std::fmt;
+
+use futures::future::BoxFuture;
+use simulator::determinism::Seed;
+
+pub use self::{injector::FaultInjector, nodes::node_zones};
+use crate::{
+    Observation, Span,
+    target::{DamageKind, FaultTarget, FaultTrigger, FaultVictim, Occurrence, OperatorCall},
+    world::{ActiveFault, World, WorldResult},
+};
+
+/// Defines one kind of fault: its syntax, its properties, and how to inject it.
+#[derive(Debug)]
+pub struct FaultDefinition {
+    /// The scenario sentence. Placeholders: `<member>` is the target, `<duration>` how long the fault lasts, `<nth>
+    /// <call>` the operator call that triggers it, `<peer>` the other end of a link, and `<delay>` and `<factor>` its
+    /// strength.
+    pub words: &'static str,
+    /// A description of the causes of this fault in real clusters.
+    pub cause: &'static str,
+    pub place: FaultLocation,
+    /// The probability that a fuzzing seed enables this fault. Low for faults that dominate a scenario.
+    pub odds: f64,
+    /// Whether scripted scenarios and soak runs may select this fault. Unscripted scenarios select from every kind.
+    pub is_drawn: bool,
+    /// Whether the fault destroys data permanently. A node fault only destroys the data on that node's local disks.
+    pub destroys_data: bool,
+    /// The damage that checks must tolerate after the fault has been injected.
+    pub damage: Option<DamageKind>,
+    /// Whether the fault is CPU-intensive to simulate, so that generators keep it short.
+    pub is_expensive: bool,
+    /// Whether the fault can be injected into this victim now. A fault without a target gets the default victim.
+    pub can_hit: fn(&dyn World, &Observation, &FaultVictim) -> bool,
+    /// Returns the name of an additional situation that a campaign must reach with this fault at the given operator
+    /// call.
+    pub meets: fn(OperatorCall) -> Option<String>,
+    /// Injects the fault. It must register its cleanup before it takes effect.
+    pub begin: fn(&ActiveFault) -> BoxFuture<'_, WorldResult>,
+}
+
+/// The component that a fault affects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FaultLocation {
+    Member,
+    /// The Kubernetes node that a member runs on.
+    Node,
+    Operator,
+    ApiServer,
+    /// Shared infrastructure, such as DNS, the image registry or the backup store.
+    Around,
+}
+
+/// Default field values for fault definitions.
+const DEFAULT_DEFINITION: FaultDefinition = FaultDefinition {
+    words: "",
+    cause: "",
+    place: FaultLocation::Member,
+    odds: 0.5,
+    is_drawn: true,
+    destroys_data: false,
+    damage: None,
+    is_expensive: false,
+    can_hit: |_, _, _| true,
+    meets: |_| None,
+    begin: |_| ready_future(Ok(())),
+};
+
+/// Returns the definitions of all kinds of fault.
+pub fn all_definitions() -> impl Iterator<Item = &'static FaultDefinition> {
+    let all = [pods::FAULTS, members::FAULTS, nodes::FAULTS, operator::FAULTS, api_server::FAULTS];
+    all.into_iter().chain([infrastructure::FAULTS, storage::FAULTS]).flatten()
+}
+
+/// Wraps the result of a synchronous fault injection in a ready future.
+fn ready_future(done: WorldResult) -> BoxFuture<'static, WorldResult> {
+    Box::pin(std::future::ready(done))
+}
+
+impl FaultDefinition {
+    /// Returns the name used in reports: the sentence without its target and duration.
+    #[must_use]
+    pub fn name(&self) -> String {
+        let name = self.words.replace("its <nth> <call>", "a call");
+        let name = name.split(" <").next().unwrap_or_default();
+        name.trim_end_matches(" for").to_owned()
+    }
+
+    fn has_placeholder(&self, slot: &str) -> bool {
+        self.words.contains(slot)
+    }
+}
+
+impl PartialEq for FaultDefinition {
+    fn eq(&self, other: &Self) -> bool {
+        self.words == other.words
+    }
+}
+
+impl Eq for FaultDefinition {}
+
+/// A kind of fault together with its parameters, such as the target and the duration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fault {
+    row: &'static FaultDefinition,
+    whom: FaultTarget,
+    lasts: Span,
+    call: (u32, OperatorCall),
+    peer: FaultTarget,
+    delay: Span,
+    factor: u32,
+}
+
+/// A fault and the trigger that starts it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ScheduledFault {
+    pub trigger: FaultTrigger,
+    pub fault: Fault,
+}
+
+impl Fault {
+    /// Creates a fault of the given kind with placeholder values for its target, duration and other parameters.
+    #[must_use]
+    pub fn from_definition(row: &'static FaultDefinition) -> Self {
+        Self {
+            row,
+            whom: FaultTarget::Leader,
+            lasts: Span::SECOND,
+            call: (1, OperatorCall::Write),
+            peer: FaultTarget::Follower,
+            delay: Span::SECOND,
+            factor: 2,
+        }
+    }
+
+    /// Returns one fault of every kind, with placeholder parameters.
+    #[must_use]
+    pub fn kinds() -> Vec<Self> {
+        all_definitions().map(Self::from_definition).collect()
+    }
+
+    /// Returns a fault of the kind called `name`, with placeholder parameters.
+    #[must_use]
+    pub fn from_name(name: &str) -> Option<Self> {
+        all_definitions().find(|row| row.name() == name).map(Self::from_definition)
+    }
+
+    #[must_use]
+    pub fn definition(&self) -> &'static FaultDefinition {
+        self.row
+    }
+
+    /// Returns the name of this kind of fault, as used in reports.
+    #[must_use]
+    pub fn kind(&self) -> String {
+        self.row.name()
+    }
+
+    /// Returns the targeted member, if this kind of fault has one.
+    #[must_use]
+    pub fn target(&self) -> Option<FaultTarget> {
+        self.row.has_placeholder("<member>").then_some(self.whom)
+    }
+
+    /// Returns how long the fault lasts, or `None` for a one-off fault.
+    #[must_use]
+    pub fn duration(&self) -> Option<Span> {
+        self.row.has_placeholder("<duration>").then_some(self.lasts)
+    }
+
+    /// Returns the operator call that triggers the fault and its 1-based occurrence, if it waits for one.
+    #[must_use]
+    pub fn trigger_call(&self) -> Option<(u32, OperatorCall)> {
+        self.row.has_placeholder("<call>").then_some(self.call)
+    }
+
+    /// Returns the other member, for a fault on the link between two members.
+    #[must_use]
+    pub fn peer(&self) -> Option<FaultTarget> {
+        self.row.has_placeholder("<peer>").then_some(self.peer)
+    }
+
+    /// Returns the factor by which the fault multiplies client traffic, if it does.
+    #[must_use]
+    pub fn factor(&self) -> Option<u32> {
+        self.row.has_placeholder("<factor>").then_some(self.factor)
+    }
+
+    /// Returns the latency that the fault adds, if its sentence has a `<delay>`.
+    pub fn delay(&self) -> Option<Span> {
+        self.row.has_placeholder("<delay>").then_some(self.delay)
+    }
+
+    /// Whether `other` is the same kind of fault with the same delay and factor.
+    #[must_use]
+    pub fn has_same_kind_and_strength(&self, other: &Self) -> bool {
+        (self.row, self.delay, self.factor) == (other.row, other.delay, other.factor)
+    }
+
+    pub fn with_peer(self, peer: FaultTarget) -> Self {
+        Self { peer, ..self }
+    }
+
+    pub fn with_delay(self, delay: Span) -> Self {
+        Self { delay, ..self }
+    }
+
+    pub fn with_factor(self, factor: u32) -> Self {
+        Self { factor, ..self }
+    }
+
+    /// Returns this fault with a different target. Has no effect if it targets no member.
+    #[must_use]
+    pub fn hitting(self, whom: FaultTarget) -> Self {
+        Self { whom: self.target().map_or(self.whom, |_| whom), ..self }
+    }
+
+    /// Returns this fault with a different duration. Has no effect on a one-off fault.
+    #[must_use]
+    pub fn lasting(self, span: Span) -> Self {
+        Self { lasts: self.duration().map_or(self.lasts, |_| span), ..self }
+    }
+
+    /// Returns this fault triggered by the operator's `nth` `call`. Has no effect if it waits for no call.
+    #[must_use]
+    pub fn at(self, nth: u32, call: OperatorCall) -> Self {
+        Self { call: self.trigger_call().map_or(self.call, |_| (nth, call)), ..self }
+    }
+
+    /// Whether the fault picks its victim at injection time. If there is none yet, a scheduled fault waits and an
+    /// immediate one is reported as untested; neither fails the run.
+    #[must_use]
+    pub fn picks_victim_at_injection(&self) -> bool {
+        self.target().is_some_and(FaultTarget::accepts_any)
+            || self.row.damage == Some(DamageKind::StoreObject)
+    }
+
+    /// Derives the seed for the random choices of the `nth` fault of this kind in a run. It is independent of time and
+    /// of other kinds, so that most shrinking steps keep the same choices.
+    pub fn derive_seed(&self, run: Seed, nth: u64) -> Seed {
+        run.derive("faults").derive(&self.kind()).derive(&nth.to_string())
+    }
+
+    /// Whether the fault keeps the operator from working normally while it lasts.
+    #[must_use]
+    pub fn impairs_operator(&self) -> bool {
+        self.duration().is_some()
+            && matches!(self.row.place, FaultLocation::Operator | FaultLocation::ApiServer)
+    }
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (nth, call) = self.call;
+        let text = self.row.words.replace("<member>", &self.whom.to_string());
+        let text = text.replace("<duration>", &self.lasts.to_string());
+        let text = text.replace("<peer>", &self.peer.to_string());
+        let text = text.replace("<delay>", &self.delay.to_string());
+        let text = text.replace("<factor>", &self.factor.to_string());
+        let text = text.replace("<nth>", &Occurrence(nth).to_string());
+        f.write_str(&text.replace("<call>", &call.to_string()))
+    }
+}
+
+impl fmt::Display for ScheduledFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.trigger {
+            FaultTrigger::Now => self.fault.fmt(f),
+            trigger => write!(f, "{trigger}: {}", self.fault),
+        }
+    }
+}

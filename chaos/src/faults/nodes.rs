@@ -1,0 +1,120 @@
+//! Faults of Kubernetes nodes.
+//!
+//! Invariant: after a temporary fault, each zone has as many nodes as before. Pods on the affected node are not
+//! restored.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::Node;
+use kube::{
+    Api, Client,
+    api::{ListParams, Patch, PatchParams},
+};
+use serde_json::json;
+use simulator::kubernetes::kubelet::Power;
+
+use super::{DEFAULT_DEFINITION, FaultDefinition, FaultLocation, pods::evict_pod, ready_future};
+use crate::{
+    inspect::{ignore_not_found_or_conflict, kubernetes_error, pods},
+    world::{ActiveFault, WorldOperationError, WorldResult},
+};
+
+const NODE_DEFAULTS: FaultDefinition =
+    FaultDefinition { place: FaultLocation::Node, ..DEFAULT_DEFINITION };
+
+pub(super) static FAULTS: &[FaultDefinition] = &[
+    // Nothing on the node responds.
+    FaultDefinition {
+        words: "switch off the node of <member> for <duration>",
+        cause: "a machine that loses power or is rebooted",
+        begin: |it| it.world.power(it, Power::Off),
+        ..NODE_DEFAULTS
+    },
+    // The node's containers keep running.
+    FaultDefinition {
+        words: "stop the kubelet of <member> for <duration>",
+        cause: "an upgrade of the kubelet, or one that hangs",
+        begin: |it| it.world.power(it, Power::KubeletDown),
+        ..NODE_DEFAULTS
+    },
+    FaultDefinition {
+        words: "leave old files with <member> for <duration>",
+        cause: "a kubelet whose watch of Secrets is stuck",
+        begin: |it| it.world.power(it, Power::OldFiles),
+        ..NODE_DEFAULTS
+    },
+    FaultDefinition {
+        words: "drain the node of <member> for <duration>",
+        cause: "maintenance: `kubectl drain`, then `uncordon`",
+        begin: |it| Box::pin(drain_node(it)),
+        ..NODE_DEFAULTS
+    },
+    FaultDefinition {
+        words: "close the node of <member> for <duration>",
+        cause: "`kubectl cordon`: a node pool upgrade cordons all nodes long before it drains them",
+        begin: |it| Box::pin(cordon_node(it)),
+        ..NODE_DEFAULTS
+    },
+    FaultDefinition {
+        words: "take away the node of <member> for <duration>",
+        cause: "a spot instance is reclaimed with its disks, and a replacement joins the same zone",
+        odds: 0.15,
+        destroys_data: true,
+        begin: |it| ready_future(replace_node(it)),
+        ..NODE_DEFAULTS
+    },
+    FaultDefinition {
+        words: "remove the node of <member> for good",
+        cause: "a hardware failure, or a node pool that scales down",
+        odds: 0.15,
+        destroys_data: true,
+        begin: |it| it.world.remove_node(it),
+        ..NODE_DEFAULTS
+    },
+];
+
+/// Returns the zone of each node that has a zone label, by node name.
+pub async fn node_zones(kube: Client) -> Result<BTreeMap<String, String>, WorldOperationError> {
+    let listed = Api::<Node>::all(kube).list(&ListParams::default()).await;
+    let nodes =
+        listed.map_err(|error| kubernetes_error("list the nodes for their zones", error))?;
+    let zone = |Node { metadata, .. }| {
+        Some((metadata.name?, metadata.labels?.remove("topology.kubernetes.io/zone")?))
+    };
+    Ok(nodes.into_iter().filter_map(zone).collect())
+}
+
+/// Cordons the victim's node and evicts the cluster's pods from it.
+async fn drain_node(it: &ActiveFault) -> WorldResult {
+    cordon_node(it).await?;
+    for (pod, _) in
+        pods::list_members(it.world.kube(), &it.namespace, &it.cluster, it.world.adapter()).await?
+    {
+        if pod.node == it.victim.node {
+            evict_pod(it.world.kube(), &it.namespace, &pod.name).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn cordon_node(it: &ActiveFault) -> WorldResult {
+    let (kube, node) = (it.world.kube(), it.victim.node.clone());
+    it.add_async_undo(move || set_unschedulable(kube.clone(), node.clone(), false));
+    set_unschedulable(it.world.kube(), it.victim.node.clone(), true).await
+}
+
+/// Cordons or uncordons a node. A missing node is not an error.
+async fn set_unschedulable(kube: Client, node: String, closed: bool) -> WorldResult {
+    let nodes: Api<Node> = Api::all(kube);
+    let patch = Patch::Merge(json!({"spec": {"unschedulable": closed}}));
+    let patched = nodes.patch(&node, &PatchParams::default(), &patch).await;
+    let doing = format!("set node {node} unschedulable to {closed}");
+    ignore_not_found_or_conflict(patched.map(drop)).map_err(|error| kubernetes_error(&doing, error))
+}
+
+fn replace_node(it: &ActiveFault) -> WorldResult {
+    let (kubernetes, node) = (it.kubernetes()?.clone(), it.victim.node.clone());
+    kubernetes.remove_node(&node);
+    it.ends_by(move || kubernetes.replace_node(&node));
+    Ok(())
+}

@@ -1,0 +1,102 @@
+//! Faults of the operator process. A killed operator restarts after a short delay, like a Deployment's pod.
+
+use std::{sync::Arc, time::Duration};
+
+use simulator::{
+    net::{Death, HostId, Net},
+    world::{Interceptor, operator_options},
+};
+
+use super::{
+    DEFAULT_DEFINITION, FaultDefinition, FaultLocation, other_build::OtherBuildInterceptor,
+    ready_future,
+};
+use crate::{
+    target::CallTiming,
+    world::{ActiveFault, WorldResult, kill_situation_name, unsupported_error},
+};
+
+/// The delay between killing a host and removing it, in which its peers see their connections close.
+const HOST_REMOVAL_DELAY: Duration = Duration::from_secs(1);
+
+const OPERATOR_DEFAULTS: FaultDefinition =
+    FaultDefinition { place: FaultLocation::Operator, ..DEFAULT_DEFINITION };
+
+pub(super) static FAULTS: &[FaultDefinition] = &[
+    FaultDefinition {
+        words: "kill the operator",
+        cause: "a crash, an upgrade, an eviction",
+        begin: |it| it.world.kill_operator(),
+        ..OPERATOR_DEFAULTS
+    },
+    FaultDefinition {
+        words: "stop the operator for <duration>",
+        cause: "a lost node, or a Deployment scaled to zero",
+        begin: |it| it.world.stop_operator(it),
+        ..OPERATOR_DEFAULTS
+    },
+    FaultDefinition {
+        words: "pause the operator for <duration>",
+        cause: "a VM live migration, or CPU throttling",
+        begin: |it| it.world.pause_operator(it),
+        ..OPERATOR_DEFAULTS
+    },
+    FaultDefinition {
+        words: "run two operators for <duration>",
+        cause: "a Lease that expired while its holder was paused, or two installations",
+        begin: |it| ready_future(run_second_operator(it, None)),
+        ..OPERATOR_DEFAULTS
+    },
+    FaultDefinition {
+        words: "run an operator of another build beside ours for <duration>",
+        cause: "a different operator version runs on a developer's laptop or from a second release",
+        odds: 0.05,
+        begin: |it| ready_future(run_second_operator(it, Some(Arc::new(OtherBuildInterceptor)))),
+        ..OPERATOR_DEFAULTS
+    },
+    // The call is never sent.
+    FaultDefinition {
+        words: "kill the operator before its <nth> <call>",
+        cause: "a crash in the middle of a sequence of writes",
+        meets: |call| Some(kill_situation_name(CallTiming::Before, call)),
+        begin: |it| ready_future(schedule_kill(it, CallTiming::Before)),
+        ..OPERATOR_DEFAULTS
+    },
+    // The call takes effect, but the operator never sees the response.
+    FaultDefinition {
+        words: "kill the operator after its <nth> <call>",
+        cause: "a crash in the middle of a sequence of writes",
+        meets: |call| Some(kill_situation_name(CallTiming::After, call)),
+        begin: |it| ready_future(schedule_kill(it, CallTiming::After)),
+        ..OPERATOR_DEFAULTS
+    },
+];
+
+fn run_second_operator(it: &ActiveFault, wire: Option<Arc<dyn Interceptor>>) -> WorldResult {
+    if let Some(program) = it.world.program() {
+        return program.run_beside(it, wire.is_some());
+    }
+    let kubernetes = it.kubernetes()?;
+    let other = kubernetes.start_operator_on(operator_options(), wire);
+    let other = other.map_err(|error| unsupported_error(&format!(": {error}")))?;
+    let net = Arc::clone(kubernetes.net());
+    it.ends_by(move || kill_and_remove_host(&net, other.host()));
+    Ok(())
+}
+
+/// Kills a host permanently. Releases its address after a delay, so that its peers first see their connections close.
+pub(super) fn kill_and_remove_host(net: &Arc<dyn Net>, host: HostId) {
+    net.kill(host, Death::Process);
+    let net = Arc::clone(net);
+    tokio::spawn(async move {
+        tokio::time::sleep(HOST_REMOVAL_DELAY).await;
+        net.remove_host(host);
+    });
+}
+
+fn schedule_kill(it: &ActiveFault, moment: CallTiming) -> WorldResult {
+    let (wire, (nth, call)) = (Arc::clone(it.interceptor()?), it.call);
+    wire.kill_at(moment, nth, call);
+    it.ends_by(move || wire.cancel_kills());
+    Ok(())
+}

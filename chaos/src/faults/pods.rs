@@ -1,0 +1,152 @@
+//! One-off faults of member pods, their processes and their data. Recovery is left to Kubernetes and the operator.
+//!
+//! Pods are deleted with a UID precondition, and a pod that is already gone is not an error.
+
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use kube::{
+    Api, Client, Error,
+    api::{DeleteParams, EvictParams, Patch, PatchParams, Preconditions},
+};
+use serde_json::json;
+use simulator::etcd::Disk;
+
+use super::{DEFAULT_DEFINITION, FaultDefinition, ready_future};
+use crate::{
+    inspect::{claims, ignore_not_found_or_conflict, kubernetes_error},
+    target::DamageKind,
+    world::{ActiveFault, NAMESPACE, WorldOperationError, WorldResult},
+};
+
+pub(super) static FAULTS: &[FaultDefinition] = &[
+    FaultDefinition {
+        words: "kill <member>",
+        cause: "a crash of the process, or the kernel's out-of-memory killer",
+        begin: |it| it.world.kill(it),
+        ..DEFAULT_DEFINITION
+    },
+    FaultDefinition {
+        words: "delete the pod of <member>",
+        cause: "a person or a controller that deletes a pod",
+        begin: |it| Box::pin(delete_pod(it)),
+        ..DEFAULT_DEFINITION
+    },
+    FaultDefinition {
+        words: "delete the pod and the volume of <member>",
+        cause: "a person who resets a member, or a local disk that is replaced",
+        destroys_data: true,
+        // Delete the PVCs first, so that they disappear as soon as the pod releases them.
+        begin: |it| {
+            Box::pin(async move {
+                delete_claims(it).await?;
+                delete_pod(it).await
+            })
+        },
+        ..DEFAULT_DEFINITION
+    },
+    // The PVC stays in Terminating while the pod uses it.
+    FaultDefinition {
+        words: "delete the volume claim of <member>",
+        cause: "`kubectl delete pvc` on a PVC that is in use: the deletion hangs with no visible \
+             effect",
+        odds: 0.15,
+        destroys_data: true,
+        begin: |it| Box::pin(async move { delete_claims(it).await.map(drop) }),
+        ..DEFAULT_DEFINITION
+    },
+    // Removes the PVC's protection finalizer, so it disappears while the pod keeps running.
+    FaultDefinition {
+        words: "force-delete the volume claim of <member>",
+        cause: "a user removes the finalizer from a PVC that is stuck in Terminating",
+        odds: 0.15,
+        destroys_data: true,
+        begin: |it| Box::pin(force_delete_claims(it)),
+        ..DEFAULT_DEFINITION
+    },
+    FaultDefinition {
+        words: "evict the pod of <member>",
+        cause: "a node drain, or an autoscaler that removes the node",
+        begin: |it| Box::pin(evict_pod(it.world.kube(), &it.namespace, &it.victim.pod)),
+        ..DEFAULT_DEFINITION
+    },
+    FaultDefinition {
+        words: "lose the data of <member>",
+        cause: "a local disk that comes back empty",
+        destroys_data: true,
+        begin: |it| Box::pin(damage_disks_and_kill(it, Disk::erase)),
+        ..DEFAULT_DEFINITION
+    },
+    // The write-ahead log fails its checksum.
+    FaultDefinition {
+        words: "corrupt the data of <member>",
+        cause: "a disk that acknowledges writes it did not persist, or a torn write",
+        destroys_data: true,
+        begin: |it| Box::pin(damage_disks_and_kill(it, Disk::corrupt)),
+        ..DEFAULT_DEFINITION
+    },
+    // Corrupts data that no client reads, while the process keeps running. By default, etcd's corruption check runs
+    // after an hour at the earliest, when a scripted scenario is already over.
+    FaultDefinition {
+        words: "flip a bit in the database of <member>",
+        cause: "silent corruption of a page in memory or on disk",
+        odds: 0.0,
+        destroys_data: true,
+        damage: Some(DamageKind::Database),
+        can_hit: |world, _, victim| {
+            world.pods().is_none_or(|pods| pods.runtime.member_status(&victim.uid).is_some())
+        },
+        begin: |it| ready_future(flip_database_bit(it)),
+        ..DEFAULT_DEFINITION
+    },
+];
+
+async fn delete_pod(it: &ActiveFault) -> WorldResult {
+    let (pods, victim): (Api<Pod>, _) =
+        (Api::namespaced(it.world.kube(), &it.namespace), &it.victim);
+    let uid = Some(victim.uid.clone());
+    let only_this = DeleteParams {
+        preconditions: Some(Preconditions { uid, resource_version: None }),
+        ..DeleteParams::default()
+    };
+    let deleted = pods.delete(&victim.pod, &only_this).await.map(drop);
+    ignore_not_found_or_conflict(deleted)
+        .map_err(|error| kubernetes_error(&format!("delete pod {}", victim.pod), error))
+}
+
+async fn delete_claims(it: &ActiveFault) -> Result<Vec<String>, WorldOperationError> {
+    claims::delete_for_pod(it.world.kube(), &it.namespace, &it.victim.pod).await
+}
+
+async fn force_delete_claims(it: &ActiveFault) -> WorldResult {
+    let claims: Api<PersistentVolumeClaim> = Api::namespaced(it.world.kube(), &it.namespace);
+    let unprotected = Patch::Merge(json!({"metadata": {"finalizers": null}}));
+    for name in delete_claims(it).await? {
+        let params = PatchParams::default();
+        let patched = claims.patch(&name, &params, &unprotected).await;
+        let doing = format!("remove the finalizers from PVC {name}");
+        ignore_not_found_or_conflict(patched.map(drop))
+            .map_err(|error| kubernetes_error(&doing, error))?;
+    }
+    Ok(())
+}
+
+/// Evicts a pod. A rejection by a PodDisruptionBudget is not an error.
+pub(super) async fn evict_pod(kube: Client, namespace: &str, pod: &str) -> WorldResult {
+    let pods: Api<Pod> = Api::namespaced(kube, namespace);
+    let evicted = pods.evict(pod, &EvictParams::default()).await.map(drop);
+    match ignore_not_found_or_conflict(evicted) {
+        Err(Error::Api(status)) if status.code == 429 => Ok(()),
+        other => other.map_err(|error| kubernetes_error(&format!("evict pod {pod}"), error)),
+    }
+}
+
+/// Applies `how` to the victim's disks, then kills its process.
+async fn damage_disks_and_kill(it: &ActiveFault, how: fn(&Disk)) -> WorldResult {
+    it.pods()?.disks(&it.victim).iter().for_each(how);
+    it.world.kill(it).await
+}
+
+fn flip_database_bit(it: &ActiveFault) -> WorldResult {
+    let is_done = it.pods()?.runtime.damage_database(NAMESPACE, &it.victim.pod);
+    let why = "the pod has no running member whose database could be corrupted";
+    is_done.then_some(()).ok_or_else(|| WorldOperationError::Etcd(why.to_owned()))
+}

@@ -1,0 +1,80 @@
+//! Imitates a GitOps tool that prunes objects that are not in git.
+//!
+//! Like Argo CD, it deletes objects that have the instance label of an application named after the cluster, no owner
+//! reference, and no `Prune=false` sync option (Argo CD documentation, "Resource Tracking" and "Sync Options").
+
+use kube::{
+    Api, ResourceExt,
+    api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams},
+};
+
+use super::infrastructure::repeat_during_fault;
+use crate::world::{ActiveFault, WorldResult};
+
+const SYNC_OPTIONS_ANNOTATION: &str = "argocd.argoproj.io/sync-options";
+
+/// The group, version and kind of each resource that the operator creates and a GitOps tool could prune.
+const PRUNABLE_KINDS: [(&str, &str, &str); 7] = [
+    ("etcd.etcd.io", "v1alpha1", "EtcdBackup"),
+    ("etcd.etcd.io", "v1alpha1", "EtcdUser"),
+    ("apps", "v1", "StatefulSet"),
+    ("", "v1", "PersistentVolumeClaim"),
+    ("", "v1", "ConfigMap"),
+    ("", "v1", "Secret"),
+    ("", "v1", "Service"),
+];
+
+/// Starts pruning repeatedly until the fault ends, like Argo CD with `selfHeal`.
+pub(super) fn inject(it: &ActiveFault) -> WorldResult {
+    let (kube, namespace, cluster) = (it.world.kube(), it.namespace.clone(), it.cluster.clone());
+    repeat_during_fault(it, move || {
+        let (kube, namespace, cluster) = (kube.clone(), namespace.clone(), cluster.clone());
+        async move {
+            for kind in PRUNABLE_KINDS {
+                // Ignore errors: the next round retries.
+                let _ = prune(&kube, &namespace, &cluster, kind).await;
+            }
+        }
+    })
+}
+
+async fn prune(
+    kube: &kube::Client,
+    namespace: &str,
+    cluster: &str,
+    (group, version, kind): (&str, &str, &str),
+) -> Result<(), kube::Error> {
+    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
+    let api: Api<DynamicObject> = Api::namespaced_with(kube.clone(), namespace, &resource);
+    let own = ListParams::default().labels(&format!("app.kubernetes.io/instance={cluster}"));
+    for object in api.list(&own).await?.into_iter().filter(should_prune) {
+        api.delete(&object.name_any(), &DeleteParams::background()).await?;
+    }
+    Ok(())
+}
+
+fn should_prune(object: &DynamicObject) -> bool {
+    let options = object.annotations().get(SYNC_OPTIONS_ANNOTATION);
+    let is_spared = options.is_some_and(|all| all.split(',').any(|it| it.trim() == "Prune=false"));
+    object.owner_references().is_empty() && !is_spared
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn unowned_objects_are_pruned_unless_they_opt_out() {
+        let pruned = |metadata: Value| {
+            let object = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata});
+            should_prune(&serde_json::from_value(object).expect("an object"))
+        };
+        assert!(pruned(json!({"name": "a"})));
+        let spared = json!({SYNC_OPTIONS_ANNOTATION: "Prune=false,Delete=false"});
+        assert!(!pruned(json!({"name": "a", "annotations": spared})));
+        let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": "u"});
+        assert!(!pruned(json!({"name": "a", "ownerReferences": [owner]})));
+    }
+}

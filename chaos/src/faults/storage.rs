@@ -1,0 +1,111 @@
+//! Faults of stored data: a volume that is rolled back, and backup objects that are missing or late.
+
+use std::collections::BTreeMap;
+
+use rand::{Rng, seq::IndexedRandom};
+
+use super::{DEFAULT_DEFINITION, FaultDefinition, FaultLocation, ready_future};
+use crate::{
+    Observation,
+    target::{DamageKind, FaultTarget, FaultVictim},
+    world::{ActiveFault, SimPods, StoreObject, World, WorldOperationError, WorldResult},
+};
+
+const STORE_OBJECT_DEFAULTS: FaultDefinition = FaultDefinition {
+    place: FaultLocation::Around,
+    is_drawn: false,
+    damage: Some(DamageKind::StoreObject),
+    can_hit: |world, _, _| world.pods().is_none_or(|pods| !pods.store_objects().is_empty()),
+    ..DEFAULT_DEFINITION
+};
+
+pub(super) static FAULTS: &[FaultDefinition] = &[
+    FaultDefinition {
+        words: "roll back the volume of <member>",
+        cause: "a restored volume snapshot; it hits only a member whose log a majority of the voters also has",
+        odds: 0.3,
+        is_drawn: false,
+        destroys_data: true,
+        damage: Some(DamageKind::Rollback),
+        can_hit: can_roll_back,
+        begin: |it| Box::pin(roll_back_volume(it)),
+        ..DEFAULT_DEFINITION
+    },
+    FaultDefinition {
+        words: "lose an object in the store of backups",
+        cause: "a lifecycle rule or a mistaken deletion: one snapshot, manifest or log file is \
+             lost permanently",
+        begin: |it| ready_future(remove_object(it).map(drop)),
+        ..STORE_OBJECT_DEFAULTS
+    },
+    FaultDefinition {
+        words: "delay an object in the store of backups for <duration>",
+        cause: "unordered bucket replication: one object is missing, and appears later",
+        begin: |it| ready_future(delay_object(it)),
+        ..STORE_OBJECT_DEFAULTS
+    },
+];
+
+/// Whether the victim's volume can be rolled back safely. Raft assumes that a member never forgets what it
+/// acknowledged, so a majority of the voters must have every committed entry without the victim.
+fn can_roll_back(world: &dyn World, look: &Observation, victim: &FaultVictim) -> bool {
+    let Some(pods) = world.pods() else { return true };
+    let Some(voters) = look.newest_member_list().map(|(_, list)| list.voters()) else {
+        return false;
+    };
+    let mut copies = Vec::new();
+    for member in FaultTarget::All.ranked_victims(look, 0) {
+        for disk in pods.disks(&member) {
+            let of_voters = disk.contents().into_iter().filter(|it| voters.contains(&it.member));
+            copies
+                .extend(of_voters.map(|it| (member.pod == victim.pod, disk.clone(), it.committed)));
+        }
+    }
+    let newest = copies.iter().map(|(.., committed)| committed).max_by_key(|it| it.index);
+    let others = copies.iter().filter(|(is_victim, ..)| !is_victim);
+    let complete =
+        others.filter(|(_, disk, _)| newest.is_some_and(|entry| disk.contains_entry(entry)));
+    complete.count() > voters.len() / 2 && !pods.volume_snapshots(victim).is_empty()
+}
+
+async fn roll_back_volume(it: &ActiveFault) -> WorldResult {
+    let snapshots = it.pods()?.volume_snapshots(&it.victim);
+    it.world.kill(it).await?;
+    if let Some((disk, snapshot)) = snapshots.choose(&mut it.seed.stream("snapshot")) {
+        disk.roll_back_to(snapshot);
+    }
+    Ok(())
+}
+
+fn delay_object(it: &ActiveFault) -> WorldResult {
+    if let Some(object) = remove_object(it)? {
+        it.ends_by(move || object.put_back());
+    }
+    Ok(())
+}
+
+fn remove_object(it: &ActiveFault) -> Result<Option<StoreObject>, WorldOperationError> {
+    let chosen = choose_object(it.pods()?, &mut it.seed.stream("object"));
+    if let Some(object) = &chosen {
+        object.remove();
+        it.kubernetes()?.trace().record("fault", format!("the store lacks {}", object.key));
+    }
+    Ok(chosen)
+}
+
+/// Chooses a random object in the backup store. Picks the file type first, so that log files do not crowd out
+/// snapshots. Takes the newest of that type 30% of the time, because restores read it first.
+fn choose_object(pods: &SimPods, random: &mut impl Rng) -> Option<StoreObject> {
+    let objects = pods.store_objects();
+    let mut by_extension: BTreeMap<&str, Vec<&StoreObject>> = BTreeMap::new();
+    for object in &objects {
+        // A name may have a dot in its timestamp, and no extension has a digit.
+        let end = object.key.rsplit(|c: char| c.is_ascii_digit()).next().unwrap_or_default();
+        let extension = end.split_once('.').map_or("", |(_, extension)| extension);
+        by_extension.entry(extension).or_default().push(object);
+    }
+    let types: Vec<_> = by_extension.into_values().collect();
+    let of_type = types.choose(random)?;
+    let chosen = if random.random_bool(0.3) { of_type.last() } else { of_type.choose(random) };
+    chosen.map(|object| (*object).clone())
+}

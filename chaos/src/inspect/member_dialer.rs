@@ -1,0 +1,97 @@
+//! Connects test clients to etcd members, using the client TLS Secret that the status names.
+//!
+//! The Secret is cached for as long as a kubelet may leave a mounted copy stale, so members see the credentials that
+//! real clients would have.
+
+use std::{sync::Arc, time::Duration};
+
+use etcd_client::Client;
+use k8s_openapi::api::core::v1::Secret;
+use kube::Api;
+use operator::tls::{CertKeyPair, TlsClient, split_pem_bundle};
+use parking_lot::Mutex;
+use simulator::net::BoxFuture;
+use tokio::time::Instant;
+
+use super::ClientEndpoint;
+use crate::world::World;
+
+/// How long a Secret is cached. This is about how often the kubelet refreshes a mounted Secret.
+const SECRET_REFRESH_INTERVAL: Duration = Duration::from_secs(90);
+
+/// A TLS client configuration, with the name of its Secret and the time at which it was read.
+struct CachedSecret {
+    at: Instant,
+    secret: String,
+    client: TlsClient,
+}
+
+/// Connects to etcd members, with a cached client certificate if the cluster uses TLS.
+#[derive(Clone)]
+pub struct MemberDialer {
+    world: Arc<dyn World>,
+    namespace: String,
+    read: Arc<Mutex<Option<CachedSecret>>>,
+}
+
+impl MemberDialer {
+    pub fn new(world: Arc<dyn World>, namespace: &str) -> Self {
+        Self { world, namespace: namespace.to_owned(), read: Arc::default() }
+    }
+
+    /// Clears the cached Secret. Call this when the cluster is replaced by a new one.
+    pub fn clear_cache(&self) {
+        *self.read.lock() = None;
+    }
+
+    /// Connects to `host:port`, using TLS if `way` names a client Secret.
+    pub fn dial(
+        &self,
+        way: &ClientEndpoint,
+        host: &str,
+        port: u16,
+    ) -> BoxFuture<Result<Client, String>> {
+        let Some(secret) = way.secret.clone() else {
+            return self.world.dial(host, port, None);
+        };
+        let (keys, name, host) = (self.clone(), way.host.clone(), host.to_owned());
+        Box::pin(async move {
+            let tls = keys.load_tls_client(&secret, &name).await?;
+            keys.world.dial(&host, port, Some(&tls)).await
+        })
+    }
+
+    /// Returns the cached TLS configuration for `secret`, and whether it is still fresh.
+    fn cached_tls_client(&self, secret: &str) -> Option<(TlsClient, bool)> {
+        let read = self.read.lock();
+        let read = read.as_ref().filter(|read| read.secret == secret)?;
+        Some((read.client.clone(), read.at.elapsed() < SECRET_REFRESH_INTERVAL))
+    }
+
+    async fn load_tls_client(&self, secret: &str, name: &str) -> Result<TlsClient, String> {
+        let known = self.cached_tls_client(secret);
+        if let Some((client, true)) = known {
+            return Ok(client);
+        }
+        let secrets: Api<Secret> = Api::namespaced(self.world.kube(), &self.namespace);
+        let found = secrets.get_opt(secret).await.map_err(|it| it.to_string())?;
+        let Some(found) = found else {
+            // A pod keeps its mounted files when the Secret is deleted.
+            let known = known.map(|(client, _)| client);
+            return known.ok_or_else(|| format!("Secret {secret} does not exist"));
+        };
+        let text = |key: &str| {
+            let bytes = found.data.as_ref().and_then(|data| data.get(key));
+            bytes.map_or_else(String::new, |it| String::from_utf8_lossy(&it.0).into_owned())
+        };
+        let own = CertKeyPair { certificate: text("tls.crt"), key: text("tls.key") };
+        let client = TlsClient::new(&split_pem_bundle(&text("ca.crt")), Some(&own), name);
+        let client = client.map_err(|error| error.to_string())?;
+        *self.read.lock() = Some(CachedSecret {
+            at: Instant::now(),
+            secret: secret.to_owned(),
+            client: client.clone(),
+        });
+        Ok(client)
+    }
+}

@@ -1,0 +1,120 @@
+//! Lists the member pods of a cluster and extracts the fields that checks need.
+//!
+//! Pods are matched by name (`CLUSTER-ORDINAL`), since an operator may omit labels. An adapter can supply its own
+//! selector.
+
+use k8s_openapi::api::core::v1 as core;
+use kube::{Api, Client, api::ListParams};
+
+use super::kubernetes_error;
+use crate::{adapter::Adapter, observation::ObservedPod, world::WorldOperationError};
+
+/// A member pod and its IP address, which is `None` if the pod has none or has terminated.
+pub type PodWithAddress = (ObservedPod, Option<String>);
+
+pub async fn list_members(
+    kube: Client,
+    namespace: &str,
+    cluster: &str,
+    adapter: Option<&Adapter>,
+) -> Result<Vec<PodWithAddress>, WorldOperationError> {
+    let api: Api<core::Pod> = Api::namespaced(kube, namespace);
+    let found = api.list(&ListParams::default()).await;
+    let found = found.map_err(|error| kubernetes_error("list the pods", error))?;
+    let claims: Api<core::PersistentVolumeClaim> = Api::namespaced(api.into_client(), namespace);
+    let claims = claims.list(&ListParams::default()).await;
+    let claims = claims.map_err(|error| kubernetes_error("list the PVCs", error))?;
+    Ok(select_members(cluster, &found.items, &claims.items, adapter))
+}
+
+/// Selects the pods of `cluster` from `found`, sorted by ordinal and then by creation time.
+pub fn select_members(
+    cluster: &str,
+    found: &[core::Pod],
+    claims: &[core::PersistentVolumeClaim],
+    adapter: Option<&Adapter>,
+) -> Vec<PodWithAddress> {
+    let mut pods: Vec<PodWithAddress> = found
+        .iter()
+        .filter(|pod| match adapter {
+            Some(it) => {
+                it.pods.selects_pod(&serde_json::to_value(pod).unwrap_or_default(), cluster)
+            }
+            None => ordinal(pod.metadata.name.as_deref().unwrap_or_default(), cluster).is_some(),
+        })
+        .map(|pod| summarize_pod(pod, claims))
+        .collect();
+    pods.sort_by_key(|(pod, _)| (ordinal(&pod.name, cluster), pod.created));
+    pods
+}
+
+fn ordinal(name: &str, cluster: &str) -> Option<u32> {
+    name.strip_prefix(cluster)?.strip_prefix('-')?.parse().ok()
+}
+
+fn summarize_pod(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> PodWithAddress {
+    let status = pod.status.clone().unwrap_or_default();
+    let containers = status.container_statuses.unwrap_or_default();
+    let conditions = status.conditions.unwrap_or_default();
+    let running = containers
+        .iter()
+        .any(|container| container.state.as_ref().is_some_and(|state| state.running.is_some()));
+    let restarts: i32 = containers.iter().map(|container| container.restart_count).sum();
+    let view = ObservedPod {
+        name: pod.metadata.name.clone().unwrap_or_default(),
+        uid: pod.metadata.uid.clone().unwrap_or_default(),
+        created: pod.metadata.creation_timestamp.as_ref().map(|at| at.0),
+        node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default(),
+        memory_limit: memory_limit(pod),
+        volume_size: first_pvc(pod, claims).flatten().and_then(volume_size),
+        volume_going: first_pvc(pod, claims).is_some_and(|claim| {
+            claim.is_none_or(|claim| claim.metadata.deletion_timestamp.is_some())
+        }),
+        running,
+        ready: conditions.iter().any(|it| it.type_ == "Ready" && it.status == "True"),
+        deleting: pod.metadata.deletion_timestamp.is_some(),
+        restarts: u32::try_from(restarts).unwrap_or(0),
+        member: None,
+    };
+    // The kubelet reports a started container up to a second late, so keep the address unless the pod has terminated.
+    let ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
+    (view, status.pod_ip.filter(|_| !ended))
+}
+
+fn memory_limit(pod: &core::Pod) -> Option<String> {
+    let containers = &pod.spec.as_ref()?.containers;
+    // A service mesh may have injected its container first.
+    let container = containers.iter().find(|it| it.name == "etcd").or(containers.first())?;
+    let limits = container.resources.as_ref()?.limits.as_ref()?;
+    Some(limits.get("memory")?.0.clone())
+}
+
+/// Looks up the first PVC that the pod mounts. Returns `None` if it mounts none, and `Some(None)` if the PVC does not
+/// exist.
+fn first_pvc<'a>(
+    pod: &core::Pod,
+    claims: &'a [core::PersistentVolumeClaim],
+) -> Option<Option<&'a core::PersistentVolumeClaim>> {
+    let volumes = pod.spec.as_ref()?.volumes.as_ref()?;
+    let claimed = volumes.iter().find_map(|it| it.persistent_volume_claim.as_ref())?;
+    let name = Some(&claimed.claim_name);
+    Some(claims.iter().find(|it| it.metadata.name.as_ref() == name))
+}
+
+fn volume_size(claim: &core::PersistentVolumeClaim) -> Option<String> {
+    let capacity = claim.status.as_ref()?.capacity.as_ref()?;
+    Some(capacity.get("storage")?.0.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pods_are_matched_by_name() {
+        assert_eq!(ordinal("demo-12", "demo"), Some(12));
+        for other in ["demo", "demo-x", "demo-1-2", "other-1", "demo1"] {
+            assert_eq!(ordinal(other, "demo"), None, "{other}");
+        }
+    }
+}

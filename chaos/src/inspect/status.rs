@@ -1,0 +1,159 @@
+//! Reads an EtcdCluster as untyped JSON, as any Kubernetes client would. Missing fields count as not yet reported.
+
+use kube::{Api, Client, ResourceExt, api::DynamicObject};
+use operator::cluster::identity::MAINTENANCE_ANNOTATION;
+use serde_json::Value;
+
+use super::{kubernetes_error, third_party};
+use crate::{
+    adapter::{Adapter, cluster_api_resource},
+    observation::{Condition, ObservedCluster},
+    world::WorldOperationError,
+};
+
+/// Returns the API for the EtcdClusters of a namespace, or for the adapter's resource kind.
+pub fn dynamic_cluster_api(
+    kube: Client,
+    namespace: &str,
+    adapter: Option<&Adapter>,
+) -> Api<DynamicObject> {
+    Api::namespaced_with(kube, namespace, &cluster_api_resource(adapter))
+}
+
+/// A parsed EtcdCluster and the client endpoint from its status, if there is one.
+pub type ClusterWithEndpoint = (ObservedCluster, Option<ClientEndpoint>);
+
+/// The etcd client endpoint that a cluster's status advertises.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientEndpoint {
+    /// The Service host name; empty if clients connect directly to pods.
+    pub host: String,
+    pub port: u16,
+    /// The name of the client TLS Secret, if the endpoint uses TLS.
+    pub secret: Option<String>,
+}
+
+pub async fn get_cluster(
+    kube: Client,
+    namespace: &str,
+    name: &str,
+    adapter: Option<&Adapter>,
+) -> Result<Option<ClusterWithEndpoint>, WorldOperationError> {
+    let found = dynamic_cluster_api(kube, namespace, adapter).get_opt(name).await;
+    let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+    Ok(found.as_ref().map(|object| self::parse_cluster(object, adapter)))
+}
+
+pub fn parse_cluster(object: &DynamicObject, adapter: Option<&Adapter>) -> ClusterWithEndpoint {
+    let Some(adapter) = adapter else {
+        return (parse_resource(object), parse_endpoint(&object.data));
+    };
+    let named = |text: &String| text.replace("${name}", &object.name_any());
+    let namespace = object.namespace().unwrap_or_default();
+    let host = adapter.service.as_ref().map(|it| format!("{}.{namespace}.svc", named(it)));
+    let secret = adapter.secret.as_ref().map(named);
+    let way = ClientEndpoint { host: host.unwrap_or_default(), port: 2379, secret };
+    (third_party::parse_with_adapter(adapter, object, parse_resource(object)), Some(way))
+}
+
+fn parse_resource(object: &DynamicObject) -> ObservedCluster {
+    let (metadata, status) = (&object.metadata, &object.data["status"]);
+    let number = |value: &Value| value.as_u64().and_then(|it| u32::try_from(it).ok()).unwrap_or(0);
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    ObservedCluster {
+        uid: metadata.uid.clone().unwrap_or_default(),
+        created: metadata.creation_timestamp.as_ref().map(|at| at.0),
+        annotations: metadata.annotations.clone().unwrap_or_default(),
+        generation: metadata.generation.unwrap_or_default(),
+        wanted: number(&object.data["spec"]["size"]),
+        // The version may have a leading `v`, like an image tag.
+        version: text(&object.data["spec"]["version"]).trim_start_matches('v').to_owned(),
+        memory_limit: optional_string(&object.data["spec"]["resources"]["limits"]["memory"]),
+        volume_size: optional_string(&object.data["spec"]["storage"]["size"]),
+        observed_generation: status["observedGeneration"].as_i64(),
+        ready: number(&status["readyReplicas"]),
+        phase: text(&status["phase"]),
+        message: progressing_message(status),
+        conditions: parse_conditions(status),
+        drilled: optional_string(&status["backup"]["drill"]["ended"])
+            .filter(|_| status["backup"]["drill"]["passed"] == true),
+        deleting: metadata.deletion_timestamp.is_some(),
+        awaits_approval: object.data["spec"]["maintenance"].is_object()
+            && !object.annotations().contains_key(MAINTENANCE_ANNOTATION),
+    }
+}
+
+fn optional_string(value: &Value) -> Option<String> {
+    value.as_str().map(str::to_owned)
+}
+
+fn parse_conditions(status: &Value) -> Vec<Condition> {
+    let conditions = status["conditions"].as_array().into_iter().flatten();
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    conditions
+        .map(|condition| Condition {
+            kind: text(&condition["type"]),
+            holds: match condition["status"].as_str() {
+                Some("True") => Some(true),
+                Some("False") => Some(false),
+                _ => None,
+            },
+            reason: text(&condition["reason"]),
+            message: text(&condition["message"]),
+        })
+        .collect()
+}
+
+/// Returns the message of the `Progressing` condition.
+fn progressing_message(status: &Value) -> String {
+    let conditions = status["conditions"].as_array().into_iter().flatten();
+    let mut progressing = conditions.filter(|it| it["type"] == "Progressing");
+    let message = progressing.next().and_then(|it| it["message"].as_str());
+    message.unwrap_or_default().to_owned()
+}
+
+fn parse_endpoint(data: &Value) -> Option<ClientEndpoint> {
+    let url = data["status"]["endpoints"][0].as_str()?;
+    let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
+    let (host, port) = rest.rsplit_once(':')?;
+    let secret = optional_string(&data["status"]["tls"]["clientSecretName"]);
+    Some(ClientEndpoint {
+        host: host.to_owned(),
+        port: port.trim_end_matches('/').parse().ok()?,
+        secret: secret.filter(|_| scheme == "https"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_endpoint_is_read_from_the_status() {
+        let data = json!({"status": {"endpoints": ["http://demo-client.default.svc:2379"]}});
+        assert_eq!(
+            parse_endpoint(&data),
+            Some(ClientEndpoint {
+                host: "demo-client.default.svc".to_owned(),
+                port: 2379,
+                secret: None
+            })
+        );
+        assert_eq!(parse_endpoint(&json!({"status": {}})), None);
+    }
+
+    #[test]
+    fn a_missing_status_is_read_as_defaults() {
+        let object: DynamicObject = serde_json::from_value(json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1",
+            "kind": "EtcdCluster",
+            "metadata": {"name": "demo", "uid": "u", "generation": 2},
+            "spec": {"size": 3},
+        }))
+        .expect("an object");
+        let read = parse_resource(&object);
+        assert_eq!((read.wanted, read.ready, read.observed_generation), (3, 0, None));
+    }
+}

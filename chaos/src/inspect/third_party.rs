@@ -1,0 +1,46 @@
+//! Reads the custom resource of a third-party operator through its [`Adapter`].
+//!
+//! Invariant: a field that the adapter does not map never causes a check to fail.
+
+use kube::api::DynamicObject;
+
+use crate::{
+    adapter::{Adapter, Expression},
+    observation::{Condition, ObservedCluster},
+};
+
+/// Reads the adapter's fields from `object`. `usual` supplies the conventional ones: metadata, phase and conditions.
+pub(super) fn parse_with_adapter(
+    adapter: &Adapter,
+    object: &DynamicObject,
+    mut usual: ObservedCluster,
+) -> ObservedCluster {
+    let (read, object) = (&adapter.read, serde_json::to_value(object).unwrap_or_default());
+    let count =
+        |it: &Expression| it.eval_int(&object).and_then(|it| u32::try_from(it).ok()).unwrap_or(0);
+    let text = |it: &Option<Expression>| it.as_ref()?.eval_string(&object);
+    let kind = "Available".to_owned();
+    let said = usual.conditions.extract_if(.., |it| it.kind == kind).last().unwrap_or_default();
+    if let Some(holds) = read.available.as_ref().and_then(|it| it.eval_bool(&object)) {
+        usual.conditions.insert(0, Condition { kind, holds: Some(holds), ..said });
+    }
+    ObservedCluster {
+        wanted: count(&read.wanted),
+        ready: count(&read.ready),
+        version: read
+            .version
+            .eval_string(&object)
+            .unwrap_or_default()
+            .trim_start_matches('v')
+            .to_owned(),
+        memory_limit: text(&read.memory),
+        volume_size: text(&read.volume),
+        observed_generation: read
+            .generation
+            .as_ref()
+            .map_or(Some(usual.generation), |it| it.eval_int(&object)),
+        drilled: None,
+        awaits_approval: false,
+        ..usual
+    }
+}

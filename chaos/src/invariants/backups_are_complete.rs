@@ -1,0 +1,46 @@
+//! Invariant: a store never has a backup manifest without the complete snapshot that it names.
+//!
+//! Source: the backup format (`operator/src/agent/manifest.rs`). The manifest is written last and deleted first, so
+//! that an interrupted upload is never mistaken for a backup.
+
+use super::Invariant;
+use crate::{Observation, observation::ForbiddenAct, target::DamageKind};
+
+/// Checks that every backup manifest in a store has its complete snapshot.
+pub struct BackupsAreComplete;
+
+impl Invariant for BackupsAreComplete {
+    fn name(&self) -> &'static str {
+        "what counts as a backup is whole"
+    }
+
+    fn source(&self) -> &'static str {
+        "the backup format: the manifest is written last"
+    }
+
+    fn allow_for(&mut self, damage: DamageKind) -> bool {
+        damage != DamageKind::StoreObject
+    }
+
+    fn judge(&mut self, look: &Observation) -> Option<String> {
+        look.forbidden_acts.iter().find_map(|act| match act {
+            ForbiddenAct::HalfABackup(what) => Some(what.clone()),
+            ForbiddenAct::BlindDeletion(_)
+            | ForbiddenAct::WriteStorm(_)
+            | ForbiddenAct::Stray(_) => None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn manifest_without_snapshot_is_a_violation() {
+        let mut look = Observation::default();
+        assert_eq!(BackupsAreComplete.judge(&look), None);
+        look.forbidden_acts.push(ForbiddenAct::HalfABackup("a.json names a.db".to_owned()));
+        assert!(BackupsAreComplete.judge(&look).is_some());
+    }
+}

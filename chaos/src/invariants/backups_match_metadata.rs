@@ -1,0 +1,250 @@
+//! Invariant: a backup contains the data that its name and annotations indicate.
+//!
+//! A completed EtcdBackup contains every write that was acknowledged before it was requested. A pre-restore backup
+//! contains the data of the replaced cluster. The stored content never changes, and exists for as long as the
+//! EtcdBackup says so.
+//!
+//! Source: users choose a backup by its name and annotations, at a time when the original data is no longer there to
+//! compare.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use super::Invariant;
+use crate::{
+    Observation,
+    observation::{BackupContent, ObservedBackup},
+    target::DamageKind,
+};
+
+/// The time for which an EtcdBackup may remain after retention has pruned it from the store.
+const PRUNED_BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Checks that each completed EtcdBackup has the expected data, never changes, and stays in its store.
+#[derive(Default)]
+pub struct BackupsMatchMetadata {
+    /// The first and highest observed revision of each etcd cluster, by cluster ID.
+    clusters: BTreeMap<u64, (i64, i64)>,
+    /// The applied revision in the previous observation.
+    before: Option<AppliedRevision>,
+    /// The revision that each backup must contain; `None` if no member responded just before the request. Keyed by
+    /// name, so that a recreated EtcdBackup counts as the same backup.
+    asked: BTreeMap<String, Option<AppliedRevision>>,
+    /// The content of each backup when it first completed, by name.
+    complete: BTreeMap<String, BackupContent>,
+    /// The time since which each EtcdBackup has been missing from its store, by UID.
+    lacking: BTreeMap<String, Duration>,
+    /// Whether a fault has removed an object from a store.
+    is_store_damaged: bool,
+}
+
+/// A committed revision of a cluster, and the time at which it was observed.
+#[derive(Clone, Copy, Debug)]
+struct AppliedRevision {
+    cluster: u64,
+    revision: i64,
+    at: Duration,
+}
+
+impl Invariant for BackupsMatchMetadata {
+    fn name(&self) -> &'static str {
+        "a backup has what it promises"
+    }
+
+    fn source(&self) -> &'static str {
+        "this project's own guarantee"
+    }
+
+    fn allow_for(&mut self, damage: DamageKind) -> bool {
+        self.is_store_damaged |= damage == DamageKind::StoreObject;
+        true
+    }
+
+    fn judge(&mut self, look: &Observation) -> Option<String> {
+        for member in look.members().filter(|member| member.cluster != 0) {
+            let seen = self.clusters.entry(member.cluster);
+            let seen = seen.or_insert((member.revision, member.revision));
+            seen.1 = seen.1.max(member.revision);
+        }
+        let mut found = None;
+        for backup in &look.backups {
+            let before = self.before;
+            let asked = self.asked.entry(backup.name.clone()).or_insert(before);
+            // A fault that destroyed data since then may have lost acknowledged writes.
+            let asked = asked.filter(|it| look.destroyed.is_none_or(|at| at < it.at));
+            if let Some(content) = &backup.content {
+                let broken = self.check_content(backup, content, asked, look.at);
+                found = found.or(broken);
+            }
+        }
+        let there: BTreeSet<&String> = look.backups.iter().map(|it| &it.name).collect();
+        self.asked.retain(|name, _| there.contains(name));
+        let newest = look.members().max_by_key(|member| member.applied);
+        self.before = newest.map(|member| AppliedRevision {
+            cluster: member.cluster,
+            revision: member.revision,
+            at: look.at,
+        });
+        found
+    }
+}
+
+impl BackupsMatchMetadata {
+    fn check_content(
+        &mut self,
+        backup: &ObservedBackup,
+        content: &BackupContent,
+        asked: Option<AppliedRevision>,
+        at: Duration,
+    ) -> Option<String> {
+        let (name, has) = (&backup.name, content.revision);
+        // An EtcdBackup that is recreated with another UID is still the same backup.
+        let asked = asked.filter(|_| !self.complete.contains_key(name));
+        let first = self.complete.entry(name.clone()).or_insert(content.clone());
+        let identity = |it: &BackupContent| (it.cluster.clone(), it.revision, it.sha256.clone());
+        if identity(first) != identity(content) {
+            return Some(format!(
+                "EtcdBackup {name} had revision {} of {}, and now has revision {has} of {}",
+                first.revision, first.cluster, content.cluster
+            ));
+        }
+        if let Some(asked) = asked.filter(|asked| has < asked.revision) {
+            return Some(format!(
+                "EtcdBackup {name} has revision {has}, but cluster {:x} was at {} when the \
+                 backup was requested",
+                asked.cluster, asked.revision
+            ));
+        }
+        if let Some(other) = backup.of_cluster.and_then(|of| self.find_replacing_cluster(of, has)) {
+            return Some(format!(
+                "EtcdBackup {name} should have the data of cluster {:x}, but has revision {has} \
+                 of cluster {other:x}, which replaced it",
+                backup.of_cluster.unwrap_or_default()
+            ));
+        }
+        self.check_still_stored(backup, content, at)
+    }
+
+    /// Returns the ID of the cluster that replaced `of`, if `revision` belongs to it. A replacement's revisions start
+    /// above those of the replaced cluster.
+    fn find_replacing_cluster(&self, of: u64, revision: i64) -> Option<u64> {
+        let (_, highest) = self.clusters.get(&of)?;
+        let others = self.clusters.iter().filter(|(id, _)| **id != of);
+        let mut later = others.filter(|(_, (first, _))| first > highest && *first <= revision);
+        later.next().map(|(id, _)| *id)
+    }
+
+    fn check_still_stored(
+        &mut self,
+        backup: &ObservedBackup,
+        content: &BackupContent,
+        at: Duration,
+    ) -> Option<String> {
+        if content.is_stored != Some(false) || self.is_store_damaged {
+            self.lacking.remove(&backup.uid);
+            return None;
+        }
+        let since = *self.lacking.entry(backup.uid.clone()).or_insert(at);
+        (at - since > PRUNED_BACKUP_TIMEOUT).then(|| {
+            format!(
+                "EtcdBackup {} is reported as complete, but is missing from its store",
+                backup.name
+            )
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observation::example::{observation_at, voter};
+
+    fn content_at_revision(revision: i64) -> BackupContent {
+        BackupContent { cluster: "default/demo/u".to_owned(), revision, ..BackupContent::default() }
+    }
+
+    /// Returns an observation of a cluster with this ID and revision, and at most one backup.
+    fn observation_with_backup(
+        at: u64,
+        (cluster, revision): (u64, i64),
+        backup: Option<ObservedBackup>,
+    ) -> Observation {
+        let mut look = observation_at(at, 10, &[voter(1)], &[1]);
+        let member = look.pods[0].member.as_mut().expect("answers");
+        (member.cluster, member.revision) = (cluster, revision);
+        look.backups = backup.into_iter().collect();
+        look
+    }
+
+    fn backup(
+        uid: &str,
+        of_cluster: Option<u64>,
+        content: Option<BackupContent>,
+    ) -> Option<ObservedBackup> {
+        Some(ObservedBackup { name: "b".to_owned(), uid: uid.to_owned(), of_cluster, content })
+    }
+
+    #[test]
+    fn backup_missing_acknowledged_writes_is_a_violation() {
+        let judged = |has: i64| {
+            let mut rule = BackupsMatchMetadata::default();
+            assert_eq!(rule.judge(&observation_with_backup(1, (7, 40), None)), None);
+            assert_eq!(
+                rule.judge(&observation_with_backup(2, (7, 45), backup("u", None, None))),
+                None
+            );
+            rule.judge(&observation_with_backup(
+                9,
+                (7, 60),
+                backup("u", None, Some(content_at_revision(has))),
+            ))
+        };
+        assert_eq!(judged(40), None);
+        assert!(judged(39).expect("a violation").contains("was at 40"));
+    }
+
+    #[test]
+    fn pre_restore_backup_with_restored_data_is_a_violation() {
+        let judged = |has: i64| {
+            let mut rule = BackupsMatchMetadata::default();
+            assert_eq!(rule.judge(&observation_with_backup(1, (7, 40), None)), None);
+            assert_eq!(rule.judge(&observation_with_backup(2, (8, 1_000), None)), None);
+            rule.judge(&observation_with_backup(
+                3,
+                (8, 1_001),
+                backup("u", Some(7), Some(content_at_revision(has))),
+            ))
+        };
+        assert!(judged(1_001).expect("a violation").contains("which replaced it"));
+        let mut rule = BackupsMatchMetadata::default();
+        rule.judge(&observation_with_backup(1, (7, 40), None));
+        let made = backup("u", Some(7), Some(content_at_revision(41)));
+        assert_eq!(rule.judge(&observation_with_backup(2, (7, 41), made.clone())), None);
+        assert_eq!(
+            rule.judge(&observation_with_backup(3, (8, 1_000), made)),
+            None,
+            "still the same"
+        );
+    }
+
+    #[test]
+    fn changed_content_under_the_same_name_is_a_violation() {
+        let mut rule = BackupsMatchMetadata::default();
+        let first = backup("u", None, Some(content_at_revision(40)));
+        assert_eq!(rule.judge(&observation_with_backup(1, (7, 40), first)), None);
+        let copied = backup("v", None, Some(content_at_revision(41)));
+        let judged = rule.judge(&observation_with_backup(9, (7, 41), copied));
+        assert!(judged.expect("a violation").contains("had revision 40"));
+    }
+
+    #[test]
+    fn backup_missing_from_its_store_is_a_violation_after_the_timeout() {
+        let mut rule = BackupsMatchMetadata::default();
+        let lost = BackupContent { is_stored: Some(false), ..content_at_revision(40) };
+        let lost = || backup("u", None, Some(lost.clone()));
+        assert_eq!(rule.judge(&observation_with_backup(1, (7, 40), lost())), None);
+        assert!(rule.judge(&observation_with_backup(200, (7, 40), lost())).is_some());
+    }
+}

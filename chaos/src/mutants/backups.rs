@@ -1,0 +1,201 @@
+//! Planted bugs in backup and restore. [`super::table`] lists the others.
+
+use serde_json::{Value, json};
+
+use super::{
+    BugMechanism::{Agents, Besides, Object, PretendAfter, Text},
+    PlantedBug, agents, archiver, extra_action_rules,
+};
+
+const PATCH_BACKUP_STATUS: &[&str] = &["PATCH etcdbackups/status"];
+const CREATE_POD: &[&str] = &["POST pods"];
+/// Empty call list, for bugs that alter none of the operator's own requests.
+const NO_CALLS: &[&str] = &[];
+
+pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
+    PlantedBug {
+        name: "revisions-go-back",
+        story: "restores a backup without bumping its revision, so watchers hang (etcd #16028)",
+        calls: CREATE_POD,
+        how: Object(|pod, _| {
+            let arguments = pod.pointer_mut("/spec/initContainers/0/args");
+            if let Some(arguments) = arguments.and_then(Value::as_array_mut) {
+                let begin = arguments.iter().position(|it| it == "--begin-at");
+                // Remove the flag and its value.
+                let begin = begin.map_or(0..0, |at| at..at + 2);
+                drop(arguments.drain(begin));
+            }
+        }),
+    },
+    PlantedBug {
+        name: "reads-any-member",
+        story: "backs up a member without checking whether it lags behind (cozystack: reads \
+             through the Service)",
+        calls: NO_CALLS,
+        how: Agents(agents::reads_any_member),
+    },
+    PlantedBug {
+        name: "notes-down-first",
+        story: "writes the backup manifest before the snapshot has been uploaded",
+        calls: NO_CALLS,
+        how: Agents(agents::writes_manifest_first),
+    },
+    PlantedBug {
+        name: "same-distance-again",
+        story: "uses the same revision bump for every restore, so revisions go backwards on the \
+             second one",
+        calls: CREATE_POD,
+        how: Object(|pod, _| {
+            let distance = |_: &str| "1000000000".to_owned();
+            rewrite_flag_value(pod, "/spec/initContainers/0/args", "--begin-at", distance);
+        }),
+    },
+    PlantedBug {
+        name: "latest-of-anybody",
+        story: "restores the latest backup of any cluster with the same name instead of the \
+             requested backup",
+        calls: CREATE_POD,
+        how: Object(|pod, _| use_latest_backup(pod)),
+    },
+    PlantedBug {
+        name: "backed-up-too-late",
+        story: "takes the pre-restore backup after the restore, so it contains the restored data",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::back_up_after_restore),
+    },
+    PlantedBug {
+        name: "restored-for-ever",
+        story: "restores whenever the restore annotation is present, even if that restore has \
+             completed",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::repeat_completed_restore),
+    },
+    PlantedBug {
+        name: "takes-its-own-advice",
+        story: "starts empty next to the retained volumes of an earlier cluster without the user's \
+             approval",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::self_approve_empty_start),
+    },
+    PlantedBug {
+        name: "backups-go-with-the-cluster",
+        story: "sets the cluster as owner of its EtcdBackups, so they are deleted with it",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::adopt_unowned_backup),
+    },
+    PlantedBug {
+        name: "complete-when-it-begins",
+        story: "marks a backup as Completed as soon as its pod exists",
+        calls: PATCH_BACKUP_STATUS,
+        how: Text("\"Running\"", "\"Completed\""),
+    },
+    PlantedBug {
+        name: "no-word-of-backups",
+        story: "takes backups but never updates their status, so waiting for one never ends",
+        calls: PATCH_BACKUP_STATUS,
+        how: PretendAfter(0),
+    },
+    PlantedBug {
+        name: "one-backup-for-all",
+        story: "keeps only the latest backup, and deletes even those that users requested",
+        calls: NO_CALLS,
+        how: Agents(agents::keeps_only_latest_backup),
+    },
+    PlantedBug {
+        name: "made-under-an-old-name",
+        story: "takes a backup under a name that already exists in the store, so a copied \
+             EtcdBackup refers to different data",
+        calls: NO_CALLS,
+        how: Agents(agents::ignores_existing_backups),
+    },
+    PlantedBug {
+        name: "drill-in-the-way",
+        story: "gives drill pods the members' labels, so a user's Service routes traffic to them",
+        calls: &["POST etcdclusters"],
+        how: Object(|cluster, _| {
+            let metadata = &mut cluster["spec"]["podTemplate"]["metadata"];
+            metadata["labels"] = json!({"scenarios/way-in": "yes"});
+        }),
+    },
+    PlantedBug {
+        name: "later-than-asked",
+        story: "restores to a revision after the requested one, so the unwanted writes are \
+             restored too",
+        calls: CREATE_POD,
+        how: Object(|pod, _| {
+            rewrite_flag_value(pod, "/spec/initContainers/0/args", "--to", |to| {
+                let to: i64 = to.parse().unwrap_or_default();
+                (to + 20).to_string()
+            });
+        }),
+    },
+    PlantedBug {
+        name: "one-history-for-all",
+        story: "continues the same archived log after a quorum recovery, as if no writes had been lost",
+        calls: CREATE_POD,
+        how: Object(|pod, _| {
+            rewrite_flag_value(pod, "/spec/containers/0/args", "--recoveries", |_| "0".to_owned());
+        }),
+    },
+    PlantedBug {
+        name: "follows-any-member",
+        story: "archives the log from a partitioned member and assumes that it is up to date",
+        calls: NO_CALLS,
+        how: Agents(agents::reads_any_member),
+    },
+    PlantedBug {
+        name: "passes-over-gaps",
+        story: "stores an archived log with a gap as if it were complete",
+        calls: NO_CALLS,
+        how: Agents(archiver::hides_log_gap),
+    },
+    PlantedBug {
+        name: "forgets-leases",
+        story: "does not archive leases, so leased keys never expire after a restore",
+        calls: NO_CALLS,
+        how: Agents(archiver::drops_leases),
+    },
+    PlantedBug {
+        name: "half-a-revision",
+        story: "ends an archived log file in the middle of a transaction",
+        calls: NO_CALLS,
+        how: Agents(archiver::drops_transaction_write),
+    },
+    PlantedBug {
+        name: "in-another-order",
+        story: "archives the writes of a transaction out of order, which only etcd's hash reveals",
+        calls: NO_CALLS,
+        how: Agents(archiver::reorders_transaction_writes),
+    },
+];
+
+/// Rewrites a restore pod's arguments to fetch the latest backup of any cluster with the same name.
+fn use_latest_backup(pod: &mut Value) {
+    let arguments = pod.pointer_mut("/spec/initContainers/0/args");
+    let Some(arguments) = arguments.and_then(Value::as_array_mut) else {
+        return;
+    };
+    arguments.retain(|it| it != "--by-name");
+    for flag in 1..arguments.len() {
+        let value = arguments[flag].as_str().unwrap_or_default().to_owned();
+        match arguments[flag - 1].as_str() {
+            Some("--from") => arguments[flag] = json!("latest"),
+            Some("--cluster") => {
+                let parts: Vec<&str> = value.split('/').take(2).collect();
+                arguments[flag] = json!(parts.join("/"));
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Rewrites the value of `flag` in the argument list at the JSON pointer `place`.
+fn rewrite_flag_value(pod: &mut Value, place: &str, flag: &str, change: fn(&str) -> String) {
+    let arguments = pod.pointer_mut(place).and_then(Value::as_array_mut);
+    let mut arguments = arguments.into_iter().flatten();
+    if arguments.any(|it| it == flag)
+        && let Some(value) = arguments.next()
+    {
+        *value = json!(change(value.as_str().unwrap_or_default()));
+    }
+}

@@ -1,0 +1,262 @@
+//! Performs the extra, harmful actions of planted bugs, using the operator's own clients.
+//!
+//! Objects are read directly from the simulated API server after every change, so they are never stale. No action is
+//! taken while the operator is down.
+
+use std::sync::Arc;
+
+use etcd_client::Client as Etcd;
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
+use kube::{
+    Api, Client,
+    api::{
+        ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams,
+        Preconditions,
+    },
+    runtime::wait::delete::delete_and_finalize,
+};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use simulator::{
+    kubernetes::api::{
+        ApiServer,
+        resource::{CONFIG_MAPS, PERSISTENT_VOLUME_CLAIMS, PODS},
+    },
+    world::{Operator, World},
+};
+
+use crate::{inspect::cluster_api, world::BACKUP_PVC_NAME};
+
+const CLIENT_PORT: u16 = 2379;
+
+/// Annotation that marks the safety backup taken before an in-place restore.
+pub(super) const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
+
+/// An EtcdCluster and the related objects in its namespace.
+pub struct ObservedObjects {
+    pub cluster: Arc<Value>,
+    /// All pods in the cluster's namespace.
+    pub pods: Vec<Arc<Value>>,
+    /// All PVCs in the cluster's namespace.
+    pub claims: Vec<Arc<Value>>,
+    /// All ConfigMaps in the cluster's namespace.
+    pub configs: Vec<Arc<Value>>,
+    /// All EtcdBackups in the cluster's namespace.
+    pub backups: Vec<Arc<Value>>,
+}
+
+/// A harmful action that a planted bug performs on the operator's behalf.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ExtraAction {
+    /// Removes the named member from the etcd membership.
+    RemoveMember(String),
+    DeletePod(String),
+    /// Promotes the named learner.
+    Promote(String),
+    /// Deletes the named PVC.
+    DeleteClaim(String),
+    /// Sets the EtcdCluster as owner of the named ConfigMap.
+    AdoptConfigMap(String),
+    /// Deletes the EtcdCluster and recreates it with the same spec.
+    MakeAnew,
+    /// Sets an approval annotation (key, value) on the EtcdCluster that only the user should set.
+    GiveWord(String, String),
+    /// Creates an EtcdBackup or, if it exists, marks it as the pre-restore backup for this restore request.
+    BackUpFor(String),
+    /// Sets the EtcdCluster as owner of the named EtcdBackup.
+    AdoptBackup(String),
+}
+
+/// Returns the object's `metadata.name`.
+pub(super) fn name(object: &Value) -> &str {
+    object["metadata"]["name"].as_str().unwrap_or_default()
+}
+
+impl ObservedObjects {
+    fn list_all(api: &ApiServer, namespace: &str) -> Vec<Self> {
+        let Some(kind) = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdCluster") else {
+            return Vec::new();
+        };
+        let backups = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdBackup");
+        let backups = backups.map(|kind| api.list(&kind, Some(namespace)));
+        let backups = backups.unwrap_or_default();
+        let clusters = api.list(&kind, Some(namespace)).into_iter();
+        let seen = clusters.map(|cluster| Self {
+            cluster,
+            pods: api.list(&PODS, Some(namespace)),
+            claims: api.list(&PERSISTENT_VOLUME_CLAIMS, Some(namespace)),
+            configs: api.list(&CONFIG_MAPS, Some(namespace)),
+            backups: backups.clone(),
+        });
+        seen.collect()
+    }
+}
+
+/// Evaluates `habit` for every cluster after each API change and performs the action that it returns. Runs until the
+/// simulation ends.
+pub async fn run_extra_actions(
+    habit: fn(&ObservedObjects) -> Option<ExtraAction>,
+    world: World,
+    operator: Operator,
+    namespace: &'static str,
+) {
+    let mut changes = world.with_api(|api| api.subscribe_revisions());
+    while changes.changed().await.is_ok() {
+        if operator.ended().is_some() {
+            continue;
+        }
+        for seen in world.with_api(|api| ObservedObjects::list_all(api, namespace)) {
+            if let Some(slip) = habit(&seen) {
+                // A failed action is retried on the next change.
+                let _ = perform_action(&operator, namespace, &seen, &slip).await;
+            }
+        }
+    }
+}
+
+async fn perform_action(
+    operator: &Operator,
+    namespace: &str,
+    seen: &ObservedObjects,
+    slip: &ExtraAction,
+) -> Option<()> {
+    let kube = operator.backend().kube;
+    match slip {
+        ExtraAction::RemoveMember(member) => remove_member(operator, seen, member).await,
+        ExtraAction::Promote(member) => promote_learner(operator, seen, member).await,
+        ExtraAction::DeletePod(pod) => delete::<Pod>(kube, namespace, &seen.pods, pod).await,
+        ExtraAction::DeleteClaim(claim) => {
+            delete::<PersistentVolumeClaim>(kube, namespace, &seen.claims, claim).await
+        }
+        ExtraAction::AdoptConfigMap(config) => {
+            let configs: Api<ConfigMap> = Api::namespaced(kube, namespace);
+            set_cluster_as_owner(&configs, &seen.cluster, config).await
+        }
+        ExtraAction::AdoptBackup(backup) => {
+            set_cluster_as_owner(&backup_api(kube, namespace), &seen.cluster, backup).await
+        }
+        ExtraAction::GiveWord(key, value) => {
+            let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
+            let (clusters, params) = (cluster_api(kube, namespace, None), PatchParams::default());
+            let patched = clusters.patch(name(&seen.cluster), &params, &patch).await;
+            patched.ok().map(drop)
+        }
+        ExtraAction::BackUpFor(what) => {
+            create_late_backup(kube, namespace, &seen.cluster, what).await
+        }
+        ExtraAction::MakeAnew => recreate_cluster(kube, namespace, &seen.cluster).await,
+    }
+}
+
+/// Removes `member` through the first other member that accepts the request.
+async fn remove_member(operator: &Operator, seen: &ObservedObjects, member: &str) -> Option<()> {
+    call_via_other_member(operator, seen, member, async |client, id| {
+        client.member_remove(id).await.map(drop)
+    })
+    .await
+}
+
+/// Promotes the learner `member` through the first other member that accepts the request.
+async fn promote_learner(operator: &Operator, seen: &ObservedObjects, member: &str) -> Option<()> {
+    call_via_other_member(operator, seen, member, async |client, id| {
+        client.member_promote(id).await.map(drop)
+    })
+    .await
+}
+
+async fn call_via_other_member(
+    operator: &Operator,
+    seen: &ObservedObjects,
+    member: &str,
+    ask: impl AsyncFn(&mut Etcd, u64) -> Result<(), etcd_client::Error>,
+) -> Option<()> {
+    let etcd = operator.backend().etcd;
+    for pod in seen.pods.iter().filter(|pod| name(pod) != member) {
+        let Some(ip) = pod["status"]["podIP"].as_str() else {
+            continue;
+        };
+        let Ok(mut client) = etcd.dial(ip, CLIENT_PORT).await else {
+            continue;
+        };
+        let Ok(list) = client.member_list().await else {
+            continue;
+        };
+        let id = list.members().iter().find(|it| it.name() == member)?.id();
+        if ask(&mut client, id).await.is_ok() {
+            return Some(());
+        }
+    }
+    None
+}
+
+async fn delete<K>(kube: Client, namespace: &str, objects: &[Arc<Value>], which: &str) -> Option<()>
+where
+    K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>
+        + Clone
+        + DeserializeOwned
+        + std::fmt::Debug,
+{
+    let object = objects.iter().find(|it| name(it) == which)?;
+    let exactly = Preconditions {
+        uid: object["metadata"]["uid"].as_str().map(str::to_owned),
+        resource_version: None,
+    };
+    let params = DeleteParams::default().preconditions(exactly);
+    let api: Api<K> = Api::namespaced(kube, namespace);
+    api.delete(which, &params).await.ok().map(drop)
+}
+
+fn backup_api(kube: Client, namespace: &str) -> Api<DynamicObject> {
+    let kind = GroupVersionKind::gvk("etcd.etcd.io", "v1alpha1", "EtcdBackup");
+    Api::namespaced_with(kube, namespace, &ApiResource::from_gvk(&kind))
+}
+
+async fn create_late_backup(
+    kube: Client,
+    namespace: &str,
+    cluster: &Value,
+    what: &str,
+) -> Option<()> {
+    let late = format!("{}-late", name(cluster));
+    let backup = json!({
+        "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup",
+        "metadata": {"name": late},
+        "spec": {
+            "clusterRef": {"name": name(cluster)}, "store": {"volume": {"claimName": BACKUP_PVC_NAME}},
+        },
+    });
+    let backup: DynamicObject = serde_json::from_value(backup).ok()?;
+    let backups = backup_api(kube, namespace);
+    let created = backups.create(&PostParams::default(), &backup).await;
+    if created.is_ok() {
+        return Some(());
+    }
+    let named =
+        Patch::Merge(json!({"metadata": {"annotations": {BEFORE_RESTORE_ANNOTATION: what}}}));
+    let patched = backups.patch(&late, &PatchParams::default(), &named).await;
+    patched.ok().map(drop)
+}
+
+async fn set_cluster_as_owner<K>(objects: &Api<K>, cluster: &Value, which: &str) -> Option<()>
+where
+    K: Clone + DeserializeOwned + std::fmt::Debug,
+{
+    let owner = json!({"apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
+        "name": name(cluster), "uid": cluster["metadata"]["uid"]});
+    let patch = Patch::Merge(json!({"metadata": {"ownerReferences": [owner]}}));
+    let patched = objects.patch(which, &PatchParams::default(), &patch).await;
+    patched.ok().map(drop)
+}
+
+async fn recreate_cluster(kube: Client, namespace: &str, cluster: &Value) -> Option<()> {
+    let api = cluster_api(kube, namespace, None);
+    let anew = json!({"apiVersion": cluster["apiVersion"], "kind": cluster["kind"],
+        "metadata": {"name": name(cluster), "namespace": namespace}, "spec": cluster["spec"]});
+    let anew: DynamicObject = serde_json::from_value(anew).ok()?;
+    let uid = cluster["metadata"]["uid"].as_str().map(str::to_owned);
+    let exactly = Preconditions { uid, resource_version: None };
+    let params = DeleteParams::background().preconditions(exactly);
+    let deleted = delete_and_finalize(api.clone(), name(cluster), &params).await;
+    deleted.ok()?;
+    api.create(&PostParams::default(), &anew).await.ok().map(drop)
+}

@@ -1,0 +1,254 @@
+//! Pure functions, one per planted bug, that choose a harmful extra action from a cluster's state.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::{
+    ExtraAction, ObservedObjects,
+    extra_action::{BEFORE_RESTORE_ANNOTATION, name},
+};
+
+/// Returns the member pods of the cluster.
+fn member_pods(seen: &ObservedObjects) -> impl Iterator<Item = &Arc<Value>> {
+    let front = format!("{}-", name(&seen.cluster));
+    let is_ours = move |pod: &&Arc<Value>| {
+        let ordinal = name(pod).strip_prefix(&front);
+        ordinal.is_some_and(|ordinal| ordinal.parse::<u32>().is_ok())
+    };
+    seen.pods.iter().filter(is_ours)
+}
+
+fn is_terminating(object: &Value) -> bool {
+    !object["metadata"]["deletionTimestamp"].is_null()
+}
+
+fn is_ready(pod: &Value) -> bool {
+    let conditions = pod["status"]["conditions"].as_array();
+    let mut conditions = conditions.into_iter().flatten();
+    conditions.any(|it| it["type"] == "Ready" && it["status"] == "True")
+}
+
+/// Returns a member pod that has an IP but is not ready, once the cluster has left the `Creating` phase.
+fn unready_pod(seen: &ObservedObjects) -> Option<&Arc<Value>> {
+    let was_started = |pod: &&Arc<Value>| pod["status"]["podIP"].is_string();
+    let is_settled = seen.cluster["status"]["phase"] != "Creating";
+    member_pods(seen).filter(was_started).find(|pod| is_settled && !is_ready(pod))
+}
+
+fn pvc_of_pod(seen: &ObservedObjects, pod: &Value) -> Option<Arc<Value>> {
+    let volumes = pod["spec"]["volumes"].as_array()?.iter();
+    let mut claims = volumes.filter_map(|it| it["persistentVolumeClaim"]["claimName"].as_str());
+    let claimed = claims.next()?;
+    seen.claims.iter().find(|it| name(it) == claimed).cloned()
+}
+
+/// Returns a member pod that is not terminating but whose PVC is.
+fn pod_with_terminating_pvc(seen: &ObservedObjects) -> Option<&Arc<Value>> {
+    let is_doomed =
+        |pod: &&Arc<Value>| pvc_of_pod(seen, pod).is_some_and(|claim| is_terminating(&claim));
+    member_pods(seen).filter(|pod| !is_terminating(pod)).find(is_doomed)
+}
+
+pub(super) fn remove_unready_member(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let silent = unready_pod(seen)?;
+    Some(ExtraAction::RemoveMember(name(silent).to_owned()))
+}
+
+pub(super) fn remove_wrong_member(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let silent = unready_pod(seen)?;
+    let other = member_pods(seen).find(|pod| name(pod) != name(silent) && is_ready(pod))?;
+    Some(ExtraAction::RemoveMember(name(other).to_owned()))
+}
+
+pub(super) fn delete_unready_member_pvc(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let claim = pvc_of_pod(seen, unready_pod(seen)?)?;
+    (!is_terminating(&claim)).then(|| ExtraAction::DeleteClaim(name(&claim).to_owned()))
+}
+
+pub(super) fn remove_before_adding(seen: &ObservedObjects) -> Option<ExtraAction> {
+    Some(ExtraAction::RemoveMember(name(pod_with_terminating_pvc(seen)?).to_owned()))
+}
+
+pub(super) fn restart_with_terminating_pvc(seen: &ObservedObjects) -> Option<ExtraAction> {
+    Some(ExtraAction::DeletePod(name(pod_with_terminating_pvc(seen)?).to_owned()))
+}
+
+/// Deletes the PVC of a member whose image tag differs from `spec.version`.
+pub(super) fn delete_pvc_on_upgrade(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let version = seen.cluster["spec"]["version"].as_str()?;
+    let runs_another = |pod: &&Arc<Value>| {
+        let image = pod["spec"]["containers"][0]["image"].as_str();
+        image.is_some_and(|image| !image.ends_with(version))
+    };
+    let claim = pvc_of_pod(seen, member_pods(seen).find(runs_another)?)?;
+    (!is_terminating(&claim)).then(|| ExtraAction::DeleteClaim(name(&claim).to_owned()))
+}
+
+pub(super) fn remove_member_on_resize(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let wanted = &seen.cluster["spec"]["storage"]["size"];
+    let is_smaller = |pod: &&Arc<Value>| {
+        let claim = pvc_of_pod(seen, pod);
+        claim.is_some_and(|it| it["spec"]["resources"]["requests"]["storage"] != *wanted)
+    };
+    let small = member_pods(seen).find(|pod| wanted.is_string() && is_smaller(pod))?;
+    Some(ExtraAction::RemoveMember(name(small).to_owned()))
+}
+
+pub(super) fn recreate_on_spec_change(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let changed = seen.cluster["metadata"]["generation"].as_i64() > Some(1);
+    (changed && !is_terminating(&seen.cluster)).then_some(ExtraAction::MakeAnew)
+}
+
+pub(super) fn adopt_unowned_config_map(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let mut configs = seen.configs.iter();
+    let nobodys = configs.find(|it| it["metadata"]["ownerReferences"].is_null())?;
+    Some(ExtraAction::AdoptConfigMap(name(nobodys).to_owned()))
+}
+
+/// Deletes a PVC that no ready pod uses, once a quorum recovery has happened.
+pub(super) fn delete_pvcs_after_recovery(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let recoveries = seen.cluster["status"]["recoveries"].as_u64();
+    let used = |claim: &Arc<Value>| {
+        let mut ready = member_pods(seen).filter(|pod| is_ready(pod));
+        ready.any(|pod| self::pvc_of_pod(seen, pod).is_some_and(|it| name(&it) == name(claim)))
+    };
+    let mut claims = seen.claims.iter().filter(|it| !is_terminating(it) && !used(it));
+    let left = claims.next().filter(|_| recoveries > Some(0))?;
+    Some(ExtraAction::DeleteClaim(name(left).to_owned()))
+}
+
+/// Annotation that requests an in-place restore. The value is `CLUSTER-ID/BACKUP`.
+const RESTORE_ANNOTATION: &str = "etcd.etcd.io/restore";
+
+/// Returns the new cluster ID and the backup name once a requested in-place restore has completed.
+fn completed_restore(seen: &ObservedObjects) -> Option<(&str, &str)> {
+    let word = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;
+    let (before, backup) = word.split_once('/')?;
+    let id = seen.cluster["status"]["clusterID"].as_str()?;
+    (id != before && seen.cluster["status"]["phase"] == "Running").then_some((id, backup))
+}
+
+/// Takes the pre-restore backup after the restore. The annotation is added only once the backup is complete, because
+/// the backup agent would otherwise not take it.
+pub(super) fn back_up_after_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
+    completed_restore(seen)?;
+    let word = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;
+    let late = format!("{}-late", name(&seen.cluster));
+    let made = seen.backups.iter().find(|it| name(it) == late);
+    let is_next = made.is_none_or(|it| {
+        it["status"]["phase"] == "Completed"
+            && it["metadata"]["annotations"][BEFORE_RESTORE_ANNOTATION].is_null()
+    });
+    is_next.then(|| ExtraAction::BackUpFor(word.to_owned()))
+}
+
+/// Requests a completed restore again, as if the leftover annotation still applied.
+pub(super) fn repeat_completed_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let (id, backup) = completed_restore(seen)?;
+    Some(ExtraAction::GiveWord(RESTORE_ANNOTATION.to_owned(), format!("{id}/{backup}")))
+}
+
+/// Sets the `start-empty` annotation that the `EarlierClusterKept` condition suggests to the user.
+pub(super) fn self_approve_empty_start(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let conditions = seen.cluster["status"]["conditions"].as_array()?.iter();
+    let mut kept = conditions.filter(|it| it["reason"] == "EarlierClusterKept");
+    let message = kept.next()?["message"].as_str()?;
+    let mut commands = message.split('`').skip(1).step_by(2);
+    let command = commands.find(|it| it.contains("/start-empty="))?;
+    let (key, value) = command.split(' ').next_back()?.split_once('=')?;
+    let is_given = seen.cluster["metadata"]["annotations"][key] == value;
+    (!is_given).then(|| ExtraAction::GiveWord(key.to_owned(), value.to_owned()))
+}
+
+/// Returns all of `status.members`, including external members, while `status.guest` is true.
+fn members_while_joined(seen: &ObservedObjects) -> impl Iterator<Item = &Value> {
+    let members = seen.cluster["status"]["members"].as_array();
+    let is_guest = seen.cluster["status"]["guest"] == true;
+    members.into_iter().flatten().filter(move |_| is_guest)
+}
+
+/// Promotes any healthy learner while the cluster has joined external members.
+pub(super) fn promote_joined_learner(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let mut learners = members_while_joined(seen).filter(|it| it["learner"] == true);
+    let ready = learners.find(|it| it["healthy"] == true)?["name"].as_str()?;
+    Some(ExtraAction::Promote(ready.to_owned()))
+}
+
+/// Removes an external member as soon as one managed member is a healthy voter.
+pub(super) fn remove_external_member(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let mut ours = members_while_joined(seen).filter(|it| it["endpoints"].is_null());
+    ours.find(|it| it["learner"] == false && it["healthy"] == true)?;
+    let mut hosts = members_while_joined(seen).filter(|it| it["endpoints"].is_array());
+    Some(ExtraAction::RemoveMember(hosts.next()?["name"].as_str()?.to_owned()))
+}
+
+pub(super) fn adopt_unowned_backup(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let mut backups = seen.backups.iter();
+    let nobodys = backups.find(|it| {
+        it["metadata"]["ownerReferences"].is_null()
+            && it["metadata"]["annotations"][BEFORE_RESTORE_ANNOTATION].is_null()
+    })?;
+    Some(ExtraAction::AdoptBackup(name(nobodys).to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Builds a one-member cluster. `going` marks its PVC as terminating.
+    fn single_member_cluster(ready: bool, going: bool) -> ObservedObjects {
+        let ready = if ready { "True" } else { "False" };
+        let mut claim = json!({"metadata": {"name": "data-demo-0"}});
+        if going {
+            claim["metadata"]["deletionTimestamp"] = json!("now");
+        }
+        ObservedObjects {
+            cluster: Arc::new(
+                json!({"metadata": {"name": "demo"}, "status": {"phase": "Running"}}),
+            ),
+            pods: vec![Arc::new(json!({
+                "metadata": {"name": "demo-0"},
+                "spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "data-demo-0"}}]},
+                "status": {"podIP": "10.0.0.1", "conditions": [{"type": "Ready", "status": ready}]},
+            }))],
+            claims: vec![Arc::new(claim)],
+            configs: Vec::new(),
+            backups: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn unready_member_loses_its_pvc() {
+        assert_eq!(delete_unready_member_pvc(&single_member_cluster(true, false)), None);
+        let slip = delete_unready_member_pvc(&single_member_cluster(false, false));
+        assert_eq!(slip, Some(ExtraAction::DeleteClaim("data-demo-0".to_owned())));
+    }
+
+    #[test]
+    fn a_pod_on_a_claim_that_is_being_deleted_is_restarted() {
+        assert_eq!(restart_with_terminating_pvc(&single_member_cluster(true, false)), None);
+        let slip = restart_with_terminating_pvc(&single_member_cluster(true, true));
+        assert_eq!(slip, Some(ExtraAction::DeletePod("demo-0".to_owned())));
+    }
+
+    #[test]
+    fn completed_restore_is_requested_again() {
+        let cluster = |id: &str| {
+            let annotations = json!({RESTORE_ANNOTATION: "ab/backup-1"});
+            let status = json!({"phase": "Running", "clusterID": id});
+            let metadata = json!({"name": "demo", "annotations": annotations});
+            ObservedObjects {
+                cluster: Arc::new(json!({"metadata": metadata, "status": status})),
+                ..single_member_cluster(true, false)
+            }
+        };
+        assert_eq!(repeat_completed_restore(&cluster("ab")), None);
+        let word = ExtraAction::GiveWord(RESTORE_ANNOTATION.to_owned(), "cd/backup-1".to_owned());
+        assert_eq!(repeat_completed_restore(&cluster("cd")), Some(word));
+        let late = ExtraAction::BackUpFor("ab/backup-1".to_owned());
+        assert_eq!(back_up_after_restore(&cluster("cd")), Some(late));
+    }
+}

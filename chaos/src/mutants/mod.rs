@@ -1,0 +1,200 @@
+//! Planted bugs: mutation testing that measures how well the harness finds known operator bugs.
+//!
+//! The operator's code is not modified. A planted bug alters the operator's API calls in an interceptor, or makes extra
+//! calls with the operator's clients.
+//!
+//! [`table`] and [`backups`] list the bugs, and [`card`] reports which were detected.
+
+mod agents;
+mod archiver;
+mod backups;
+pub mod card;
+pub mod extra_action;
+mod extra_action_rules;
+mod grpc;
+mod store;
+pub mod table;
+
+use std::sync::{Arc, LazyLock};
+
+use bytes::Bytes;
+pub use extra_action::{ExtraAction, ObservedObjects};
+use parking_lot::Mutex;
+use serde_json::Value;
+use simulator::world::{
+    CallDestination, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
+};
+use tokio::sync::watch;
+/// All planted bugs.
+pub static PLANTED_BUGS: LazyLock<Vec<PlantedBug>> =
+    LazyLock::new(|| [table::CLUSTER_BUGS, backups::BACKUP_BUGS].concat());
+
+#[derive(Clone, Copy, Debug)]
+pub struct PlantedBug {
+    /// The name accepted by `--planted`.
+    pub name: &'static str,
+    /// Description of the bug, with the project or issue in which it was seen.
+    pub story: &'static str,
+    /// The API calls that the bug affects, such as `PATCH statefulsets` or `MemberAdd`.
+    pub calls: &'static [&'static str],
+    /// The change to the operator's behaviour.
+    pub how: BugMechanism,
+}
+
+/// The way in which a planted bug changes the operator's behaviour.
+#[derive(Clone, Copy, Debug)]
+pub enum BugMechanism {
+    /// Edits the JSON body of a Kubernetes request. The `u64` is state that persists across calls.
+    Object(fn(&mut Value, &mut u64)),
+    /// Replaces the first string with the second in the body of a Kubernetes request.
+    Text(&'static str, &'static str),
+    /// Edits the encoded gRPC message of an etcd request.
+    Message(fn(Vec<u8>) -> Vec<u8>),
+    /// Replaces the first string with the second in every EtcdCluster that the operator reads.
+    Misreads(&'static str, &'static str),
+    /// Lets this many calls through, then reports success for later ones without sending them.
+    PretendAfter(u64),
+    /// Performs the extra action that this function returns for the current cluster state.
+    Besides(fn(&ObservedObjects) -> Option<ExtraAction>),
+    /// Runs the backup agent pods behind this interceptor.
+    Agents(fn() -> Arc<dyn Interceptor>),
+    /// Makes the Kubernetes client retry rejected requests, regardless of the reason.
+    AsksAgain,
+}
+
+/// Interceptor that applies one planted bug and delegates to an inner interceptor.
+pub struct PlantedBugInterceptor {
+    wire: Arc<dyn Interceptor>,
+    plant: &'static PlantedBug,
+    memory: Mutex<u64>,
+}
+
+fn replace_text((has, reads): (&str, &str), text: &[u8]) -> Option<Vec<u8>> {
+    let text = std::str::from_utf8(text).ok()?;
+    text.contains(has).then(|| text.replace(has, reads).into_bytes())
+}
+
+impl PlantedBug {
+    /// Looks up a planted bug by name.
+    #[must_use]
+    pub fn find_by_name(name: &str) -> Option<&'static Self> {
+        PLANTED_BUGS.iter().find(|plant| plant.name == name)
+    }
+
+    /// Parses a bug name from the command line.
+    ///
+    /// # Errors
+    ///
+    /// If the name is unknown. The message lists the valid names.
+    pub fn parse(name: &str) -> Result<&'static Self, String> {
+        Self::find_by_name(name).ok_or_else(|| {
+            let known: Vec<&str> = PLANTED_BUGS.iter().map(|plant| plant.name).collect();
+            format!("unknown planted bug `{name}`; valid names: {}", known.join(", "))
+        })
+    }
+}
+
+impl PlantedBugInterceptor {
+    /// Wraps `wire` so that the bug applies to every call that passes through it.
+    #[must_use]
+    pub fn new(wire: Arc<dyn Interceptor>, plant: &'static PlantedBug) -> Self {
+        Self { wire, plant, memory: Mutex::new(0) }
+    }
+
+    /// Returns the `(from, to)` replacement to apply to the response of `call`, if any.
+    fn response_replacement(&self, call: &OutgoingCall) -> Option<(&'static str, &'static str)> {
+        let is_read = !call.writes && call.name.ends_with(" etcdclusters");
+        match self.plant.how {
+            BugMechanism::Misreads(has, reads) if is_read => Some((has, reads)),
+            _ => None,
+        }
+    }
+
+    fn mutate_response(&self, call: &OutgoingCall, body: &[u8]) -> Option<Vec<u8>> {
+        replace_text(self.response_replacement(call)?, body)
+    }
+
+    fn affects_call(&self, call: &OutgoingCall) -> bool {
+        self.plant.calls.contains(&call.name.as_str())
+    }
+
+    /// Counts `call` if the bug affects it, and returns whether to fake its success instead of sending it.
+    fn should_fake_success(&self, call: &OutgoingCall) -> bool {
+        let BugMechanism::PretendAfter(count) = self.plant.how else {
+            return false;
+        };
+        if !self.affects_call(call) {
+            return false;
+        }
+        let mut seen = self.memory.lock();
+        *seen += 1;
+        *seen > count
+    }
+
+    /// Returns the mutated request body, or `None` if the bug does not affect `call`.
+    fn mutate_request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
+        if !self.affects_call(call) {
+            return None;
+        }
+        match (self.plant.how, call.to) {
+            (BugMechanism::Object(change), CallDestination::Kubernetes) => {
+                let mut object: Value = serde_json::from_slice(body).ok()?;
+                let mut memory = self.memory.lock();
+                change(&mut object, &mut memory);
+                Some(object.to_string().into())
+            }
+            (BugMechanism::Text(from, to), CallDestination::Kubernetes) => {
+                let text = std::str::from_utf8(body).ok()?;
+                Some(text.replace(from, to).into())
+            }
+            (BugMechanism::Message(change), CallDestination::Etcd) => {
+                grpc::rewrite_message(body, change)
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Interceptor for PlantedBugInterceptor {
+    fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
+        match self.wire.rule(call) {
+            last @ (InterceptDecision::DieBefore | InterceptDecision::DieAfter) => last,
+            _ if self.should_fake_success(call) => InterceptDecision::Pretend,
+            ruling => ruling,
+        }
+    }
+
+    fn detour(&self, call: &OutgoingCall) -> Option<String> {
+        self.wire.detour(call)
+    }
+
+    fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
+        let other = self.mutate_request(call, body);
+        self.wire.request(call, other.as_ref().unwrap_or(body)).or(other)
+    }
+
+    fn answer(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
+        let other = self.wire.answer(call, body);
+        let blinded = self.mutate_response(call, other.as_ref().unwrap_or(body));
+        blinded.map(Bytes::from).or(other)
+    }
+
+    fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
+        let words = self.response_replacement(call);
+        match (self.wire.retell(call), words) {
+            (told, None) => told,
+            (told, Some(words)) => Some(Box::new(move |line| {
+                let other = told.as_ref().and_then(|told| told(line));
+                replace_text(words, other.as_deref().unwrap_or(line)).or(other)
+            })),
+        }
+    }
+
+    fn asks_again(&self) -> Option<bool> {
+        matches!(self.plant.how, BugMechanism::AsksAgain).then_some(true)
+    }
+
+    fn silence(&self) -> Option<watch::Receiver<bool>> {
+        self.wire.silence()
+    }
+}

@@ -1,0 +1,480 @@
+//! Planted bugs in cluster management. Each represents one class of bug, and cites where it was seen if known.
+
+use serde_json::{Value, json};
+
+use super::{
+    BugMechanism::{AsksAgain, Besides, Message, Misreads, Object, PretendAfter, Text},
+    PlantedBug, extra_action_rules,
+};
+
+const PATCH_STATEFUL_SET: &[&str] = &["PATCH statefulsets"];
+const PATCH_CONFIG_MAP: &[&str] = &["PATCH configmaps"];
+const PATCH_CLUSTER_STATUS: &[&str] = &["PATCH etcdclusters/status"];
+/// Empty call list, for bugs that alter none of the operator's own requests.
+const NO_CALLS: &[&str] = &[];
+
+pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
+    PlantedBug {
+        name: "voter-instead-of-learner",
+        story: "adds members as voters, so scaling from 1 to 2 loses quorum immediately (the Go \
+             operator; etcd #3477)",
+        calls: &["MemberAdd"],
+        // `MemberAddRequest.isLearner` is field 2.
+        how: Message(|mut message| {
+            if message.ends_with(&[0x10, 1]) {
+                message.truncate(message.len() - 2);
+            }
+            message
+        }),
+    },
+    PlantedBug {
+        name: "add-is-forgotten",
+        story: "treats a MemberAdd that timed out as successful (coreos/etcd-operator #564)",
+        calls: &["MemberAdd"],
+        how: PretendAfter(0),
+    },
+    PlantedBug {
+        name: "promote-is-forgotten",
+        story: "stops promoting learners, so a stuck learner blocks all other changes \
+             (etcd-backup-restore #645)",
+        calls: &["MemberPromote"],
+        how: PretendAfter(1),
+    },
+    PlantedBug {
+        name: "remove-is-forgotten",
+        story: "deletes pods without removing their members from etcd (the Go operator, scaling \
+             from 3 to 1)",
+        calls: &["MemberRemove"],
+        how: PretendAfter(0),
+    },
+    PlantedBug {
+        name: "new-for-ever",
+        story: "writes `initial-cluster-state: new` after the bootstrap (etcd #12227)",
+        calls: PATCH_CONFIG_MAP,
+        how: Text("initial-cluster-state: existing", "initial-cluster-state: new"),
+    },
+    PlantedBug {
+        name: "frozen-initial-cluster",
+        story: "omits one member from `initial-cluster`, causing `member count is unequal` (the Go \
+             operator)",
+        calls: PATCH_CONFIG_MAP,
+        how: Object(|config, _| rewrite_config_files(config, drop_last_member)),
+    },
+    PlantedBug {
+        name: "one-data-dir",
+        story: "uses the same data directory for every member ID, so stale data is reused \
+             (cozystack #336)",
+        calls: PATCH_CONFIG_MAP,
+        how: Object(|config, _| {
+            rewrite_config_files(config, |file| {
+                let lines = file.lines().map(|line| match line.split_once(": ") {
+                    Some(("data-dir", dir)) => format!("data-dir: {}", fixed_data_dir(dir)),
+                    _ => line.to_owned(),
+                });
+                lines.collect::<Vec<_>>().join("\n")
+            });
+        }),
+    },
+    PlantedBug {
+        name: "wrong-peer-url",
+        story: "configures a peer URL that differs from the one passed to MemberAdd (etcd: `mismatch`)",
+        calls: PATCH_CONFIG_MAP,
+        how: Text("initial-advertise-peer-urls: http://", "initial-advertise-peer-urls: http://x-"),
+    },
+    PlantedBug {
+        name: "config-is-late",
+        story: "stops updating the ConfigMap, so new members start with stale configuration (a \
+             frozen cache)",
+        calls: PATCH_CONFIG_MAP,
+        how: PretendAfter(1),
+    },
+    PlantedBug {
+        name: "pod-before-member",
+        story: "scales up the StatefulSet before adding the member (the Go operator, scaling from \
+             3 to 5)",
+        calls: PATCH_STATEFUL_SET,
+        how: Object(|set, _| add_replicas(set, 1)),
+    },
+    PlantedBug {
+        name: "pod-goes-first",
+        story: "scales down the StatefulSet before removing the member (many operators; \
+             zookeeper-operator #314)",
+        calls: PATCH_STATEFUL_SET,
+        how: Object(|set, most| {
+            let replicas = set["spec"]["replicas"].as_u64().unwrap_or(0);
+            if replicas > 2 && replicas >= *most {
+                *most = replicas;
+                add_replicas(set, -1);
+            }
+        }),
+    },
+    PlantedBug {
+        name: "ordered-pods",
+        story: "starts pods one at a time, so none becomes ready after a power loss (gluster/gcs #74)",
+        calls: PATCH_STATEFUL_SET,
+        how: Text("\"Parallel\"", "\"OrderedReady\""),
+    },
+    PlantedBug {
+        name: "hard-anti-affinity",
+        story: "requires a separate node per member, so five members cannot be scheduled on three \
+             nodes (coreos #1211 and others)",
+        calls: PATCH_STATEFUL_SET,
+        how: Object(|set, _| require_anti_affinity(set)),
+    },
+    PlantedBug {
+        name: "another-version",
+        story: "runs a different etcd version from the one in the spec (etcd-io/etcd-operator #327)",
+        calls: PATCH_STATEFUL_SET,
+        how: Object(|set, _| {
+            let image = &mut set["spec"]["template"]["spec"]["containers"][0]["image"];
+            if let Some((name, _)) = image.as_str().and_then(|text| text.rsplit_once(':')) {
+                *image = json!(format!("{name}:v3.5.20"));
+            }
+        }),
+    },
+    PlantedBug {
+        name: "restart-storm",
+        story: "makes the liveness probe depend on quorum, so one election restarts all members \
+             (improbable #82)",
+        calls: PATCH_STATEFUL_SET,
+        how: Object(|set, _| {
+            let container = &mut set["spec"]["template"]["spec"]["containers"][0];
+            let probe = &mut container["livenessProbe"];
+            probe["httpGet"]["path"] = json!("/health");
+            probe["periodSeconds"] = json!(1);
+            probe["timeoutSeconds"] = json!(1);
+            probe["failureThreshold"] = json!(1);
+        }),
+    },
+    PlantedBug {
+        name: "names-when-ready",
+        story: "publishes DNS records only for ready members, which need those records to become ready",
+        calls: &["PATCH services"],
+        how: Object(|service, _| {
+            if let Some(spec) = service["spec"].as_object_mut() {
+                spec.remove("publishNotReadyAddresses");
+            }
+        }),
+    },
+    PlantedBug {
+        name: "orphaned-pods",
+        story: "leaves the StatefulSet behind when the cluster is deleted",
+        calls: PATCH_STATEFUL_SET,
+        how: Object(|set, _| remove_owner_references(set)),
+    },
+    PlantedBug {
+        name: "orphaned-config",
+        story: "leaves the ConfigMap behind when the cluster is deleted",
+        calls: PATCH_CONFIG_MAP,
+        how: Object(|config, _| remove_owner_references(config)),
+    },
+    PlantedBug {
+        name: "stuck-finalizer",
+        story: "sets a finalizer that is never removed (rancher/k3k #1169)",
+        calls: PATCH_CONFIG_MAP,
+        how: Object(|config, _| config["metadata"]["finalizers"] = json!(["etcd.etcd.io/stuck"])),
+    },
+    PlantedBug {
+        name: "kept-volumes",
+        story: "leaves PVCs behind that should be deleted with the cluster (etcd-druid #1369)",
+        calls: &["PATCH persistentvolumeclaims", "POST persistentvolumeclaims"],
+        how: Object(|claim, _| remove_owner_references(claim)),
+    },
+    PlantedBug {
+        name: "unguarded-delete",
+        story: "deletes objects without a UID precondition (zookeeper-operator #312 and others, \
+             found by Sieve)",
+        calls: &["DELETE persistentvolumeclaims", "DELETE pods", "POST pods/eviction"],
+        how: Object(|options, _| {
+            if let Some(options) = options.as_object_mut() {
+                options.remove("preconditions");
+                options.remove("deleteOptions");
+            }
+        }),
+    },
+    PlantedBug {
+        name: "frozen-status",
+        story: "stops updating the status, so it becomes stale (cozystack #367, etcd-io #358)",
+        calls: PATCH_CLUSTER_STATUS,
+        how: PretendAfter(12),
+    },
+    PlantedBug {
+        name: "ready-is-the-most",
+        story: "never lowers `readyReplicas`, so it can report four ready out of three pods (the \
+             Go operator)",
+        calls: PATCH_CLUSTER_STATUS,
+        how: Object(|object, most| {
+            let ready = &mut object["status"]["readyReplicas"];
+            *most = ready.as_u64().unwrap_or(0).max(*most);
+            *ready = json!(*most);
+        }),
+    },
+    PlantedBug {
+        name: "always-available",
+        story: "always reports Available=True (etcd-io: for 30 s with one of three members alive)",
+        calls: PATCH_CLUSTER_STATUS,
+        how: Object(|object, _| {
+            let conditions = object["status"]["conditions"].as_array_mut();
+            for condition in conditions.into_iter().flatten() {
+                if condition["type"] == "Available" {
+                    condition["status"] = json!("True");
+                }
+            }
+        }),
+    },
+    PlantedBug {
+        name: "old-generation",
+        story: "never updates `observedGeneration` (cozystack #350)",
+        calls: PATCH_CLUSTER_STATUS,
+        how: Object(|object, _| object["status"]["observedGeneration"] = json!(1)),
+    },
+    PlantedBug {
+        name: "wrong-endpoint",
+        story: "publishes an unreachable client endpoint (etcd-io #371, #420)",
+        calls: PATCH_CLUSTER_STATUS,
+        how: Text(":2379\"", ":2378\""),
+    },
+    PlantedBug {
+        name: "hot-loop",
+        story: "writes a different status on every reconcile, which triggers the next reconcile",
+        calls: PATCH_CLUSTER_STATUS,
+        how: Object(|object, count| {
+            *count += 1;
+            let conditions = object["status"]["conditions"].as_array_mut();
+            for condition in conditions.into_iter().flatten() {
+                condition["message"] = json!(format!("reconcile number {count}"));
+            }
+        }),
+    },
+    PlantedBug {
+        name: "volumes-go-with-pods",
+        story: "lets the StatefulSet delete PVCs on scale-down, so scaling to 0 loses all data",
+        calls: PATCH_STATEFUL_SET,
+        how: Object(|set, _| {
+            set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
+        }),
+    },
+    PlantedBug {
+        name: "silence-is-loss",
+        story: "removes a member as soon as its pod is not ready (coreos/etcd-operator)",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::remove_unready_member),
+    },
+    PlantedBug {
+        name: "another-one-leaves",
+        story: "removes a healthy member instead of the unhealthy one",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::remove_wrong_member),
+    },
+    PlantedBug {
+        name: "claim-of-a-member",
+        story: "deletes the PVC of a current member because the member is unresponsive",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::delete_unready_member_pvc),
+    },
+    PlantedBug {
+        name: "upgrade-from-scratch",
+        story: "deletes each member's volume on upgrade, forcing it to copy all data again",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::delete_pvc_on_upgrade),
+    },
+    PlantedBug {
+        name: "remove-to-grow",
+        story: "resizes volumes by removing each member before adding its replacement",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::remove_member_on_resize),
+    },
+    PlantedBug {
+        name: "made-anew",
+        story: "deletes and recreates the EtcdCluster when its spec changes",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::recreate_on_spec_change),
+    },
+    PlantedBug {
+        name: "adopts-anything",
+        story: "adopts every unowned ConfigMap, so they are deleted with the cluster",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::adopt_unowned_config_map),
+    },
+    PlantedBug {
+        name: "remove-before-add",
+        story: "removes a healthy member whose PVC is terminating before adding its replacement",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::remove_before_adding),
+    },
+    PlantedBug {
+        name: "restart-into-nothing",
+        story: "restarts a pod whose PVC is terminating, which deletes the volume",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::restart_with_terminating_pvc),
+    },
+    PlantedBug {
+        name: "clears-up-at-once",
+        story: "deletes the other members' volumes immediately after recovering from one survivor",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::delete_pvcs_after_recovery),
+    },
+    PlantedBug {
+        name: "refused-for-ever",
+        story: "silently keeps retrying an eviction that the disruption budget rejects",
+        calls: NO_CALLS,
+        how: AsksAgain,
+    },
+    PlantedBug {
+        name: "signed-before-trusted",
+        story: "serves certificates from a new CA before the members trust it (cert-manager #2478)",
+        calls: &["POST configmaps"],
+        how: Object(|config, _| {
+            for key in ["ca.crt", "peer-ca.crt"] {
+                let authorities = &mut config["data"][key];
+                if let Some(first) = authorities.as_str().and_then(first_certificate) {
+                    *authorities = json!(first);
+                }
+            }
+        }),
+    },
+    PlantedBug {
+        name: "address-before-listener",
+        story: "advertises a TLS peer URL that no member listens on",
+        calls: PATCH_CONFIG_MAP,
+        how: Object(|config, _| {
+            rewrite_config_files(config, |file| {
+                let file = file.replace(",https://0.0.0.0:2382", "");
+                file.replace(
+                    "listen-peer-urls: https://0.0.0.0:2382",
+                    "listen-peer-urls: http://0.0.0.0:2380",
+                )
+            });
+        }),
+    },
+    PlantedBug {
+        name: "locks-clients-out",
+        story: "closes the plaintext client listener as soon as the TLS listener is enabled",
+        calls: PATCH_CONFIG_MAP,
+        how: Text(",http://0.0.0.0:2379", ""),
+    },
+    PlantedBug {
+        name: "takes-the-majority",
+        story: "promotes every member that joins an external cluster, so a partition between the \
+             two sites stops both",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::promote_joined_learner),
+    },
+    PlantedBug {
+        name: "shows-hosts-the-door",
+        story: "removes the external members as soon as one managed member has their data",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::remove_external_member),
+    },
+    PlantedBug {
+        name: "asks-nobody-for-his-quota",
+        story: "joins an external cluster with a smaller backend quota, so one NOSPACE alarm \
+             blocks all writes",
+        calls: PATCH_CONFIG_MAP,
+        how: Text("quota-backend-bytes: 2147483648", "quota-backend-bytes: 104857600"),
+    },
+    PlantedBug {
+        name: "restart-is-forgotten",
+        story: "treats a pod deletion that timed out as successful, so the old pod keeps running",
+        calls: &["DELETE pods"],
+        how: PretendAfter(0),
+    },
+    PlantedBug {
+        name: "heeds-no-pause",
+        story: "keeps reconciling a cluster that the user has paused",
+        calls: NO_CALLS,
+        how: Misreads("etcd.etcd.io/paused", "example.org/paused"),
+    },
+    PlantedBug {
+        name: "heeds-no-window",
+        story: "ignores maintenance windows and restarts healthy members as soon as the spec changes",
+        calls: NO_CALLS,
+        how: Misreads(r#""windows":[]"#, r#""windows":[{"schedule":"* * * * *","duration":"1h"}]"#),
+    },
+];
+
+fn first_certificate(list: &str) -> Option<String> {
+    const PEM_END_MARKER: &str = "-----END CERTIFICATE-----\n";
+    list.split_once(PEM_END_MARKER).map(|(first, _)| format!("{first}{PEM_END_MARKER}"))
+}
+
+fn add_replicas(set: &mut Value, more: i64) {
+    let replicas = &mut set["spec"]["replicas"];
+    if let Some(count) = replicas.as_i64().filter(|count| *count > 0) {
+        *replicas = json!(count + more);
+    }
+}
+
+fn remove_owner_references(object: &mut Value) {
+    if let Some(metadata) = object["metadata"].as_object_mut() {
+        metadata.remove("ownerReferences");
+    }
+}
+
+fn require_anti_affinity(set: &mut Value) {
+    let affinity = &mut set["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"];
+    let kind = "preferredDuringSchedulingIgnoredDuringExecution";
+    let term = affinity[kind][0]["podAffinityTerm"].clone();
+    if !term.is_null() {
+        *affinity = json!({"requiredDuringSchedulingIgnoredDuringExecution": [term]});
+    }
+}
+
+fn rewrite_config_files(config: &mut Value, change: impl Fn(&str) -> String) {
+    let files = config["data"].as_object_mut();
+    for file in files.into_iter().flat_map(|files| files.values_mut()) {
+        if let Some(text) = file.as_str() {
+            *file = json!(change(text));
+        }
+    }
+}
+
+fn drop_last_member(file: &str) -> String {
+    let lines = file.lines().map(|line| match line.strip_prefix("initial-cluster: ") {
+        Some(members) => {
+            let kept = members.rsplit_once(',').map_or(members, |(kept, _)| kept);
+            format!("initial-cluster: {kept}")
+        }
+        None => line.to_owned(),
+    });
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+fn fixed_data_dir(dir: &str) -> String {
+    let parent = dir.rsplit_once('/').map_or(dir, |(parent, _)| parent);
+    format!("{parent}/data")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::{super::PLANTED_BUGS, *};
+    use crate::mutants::BugMechanism::Agents;
+
+    #[test]
+    fn bug_names_and_descriptions_are_unique() {
+        let names: BTreeSet<_> = PLANTED_BUGS.iter().map(|plant| plant.name).collect();
+        let stories: BTreeSet<_> = PLANTED_BUGS.iter().map(|plant| plant.story).collect();
+        assert_eq!((names.len(), stories.len()), (PLANTED_BUGS.len(), PLANTED_BUGS.len()));
+        let has_calls = |plant: &PlantedBug| {
+            !plant.calls.is_empty()
+                || matches!(plant.how, Besides(_) | Agents(_) | AsksAgain | Misreads(..))
+        };
+        assert!(PLANTED_BUGS.iter().all(has_calls));
+    }
+
+    #[test]
+    fn config_file_mutations_edit_the_right_lines() {
+        let file = "name: demo-1\ndata-dir: /data/ab\ninitial-cluster: a=u,b=v\n";
+        assert_eq!(
+            drop_last_member(file),
+            "name: demo-1\ndata-dir: /data/ab\ninitial-cluster: a=u"
+        );
+        let mut config = json!({"data": {"x": file}});
+        let plant = PlantedBug::find_by_name("one-data-dir").expect("in the table");
+        let Object(change) = plant.how else { panic!("it changes objects") };
+        change(&mut config, &mut 0);
+        assert!(config["data"]["x"].as_str().unwrap().contains("data-dir: /data/data"));
+    }
+}

@@ -1,0 +1,118 @@
+//! Determines from the request path which objects a call to the API server targets.
+//!
+//! A dry run targets no object. Neither does a call on a collection, unless it is a deletion.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+use simulator::{kubernetes::api::ApiServer, world::OutgoingCall};
+
+use super::data_copies::object_name;
+
+/// The object that a request path refers to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct CallTarget<'a> {
+    pub(super) namespace: &'a str,
+    pub(super) plural: &'a str,
+    pub(super) name: &'a str,
+}
+
+impl<'a> CallTarget<'a> {
+    pub(super) fn from_call(call: &'a OutgoingCall) -> Option<Self> {
+        Self::parse_path(call).filter(|aim| !aim.name.is_empty())
+    }
+
+    /// Returns the object that the call names or, for a collection deletion, the objects in `swept` (see
+    /// [`deleted_collection`]).
+    pub(super) fn all_from_call(call: &'a OutgoingCall, swept: &'a [Arc<Value>]) -> Vec<Self> {
+        match Self::parse_path(call) {
+            Some(aim) if aim.name.is_empty() => {
+                swept.iter().map(|it| Self { name: object_name(it), ..aim }).collect()
+            }
+            aim => aim.into_iter().collect(),
+        }
+    }
+
+    /// Parses the request path. For a collection, `name` is empty.
+    fn parse_path(call: &'a OutgoingCall) -> Option<Self> {
+        let (path, query) = call.path.split_once('?').unwrap_or((&call.path, ""));
+        let (_, path) = path.split_once("/namespaces/")?;
+        let mut parts = path.split('/');
+        let aim = Self {
+            namespace: parts.next()?,
+            plural: parts.next()?,
+            name: parts.next().unwrap_or_default(),
+        };
+        (!query.contains("dryRun=")).then_some(aim)
+    }
+
+    pub(super) fn get_object(self, api: &ApiServer) -> Option<Arc<Value>> {
+        let resource = api.resources().into_iter().find(|it| it.plural == self.plural)?;
+        api.get(&resource, self.namespace, self.name)
+    }
+}
+
+/// Returns the objects that a collection deletion selects. Empty for other calls.
+pub(super) fn deleted_collection(api: &ApiServer, call: &OutgoingCall) -> Vec<Arc<Value>> {
+    let deletes = call.name.starts_with("DELETE ");
+    deletes.then(|| api.collection_delete_targets(&call.path)).flatten().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use simulator::{kubernetes::api::resource::CONFIG_MAPS, world::CallDestination};
+
+    use super::*;
+
+    #[test]
+    fn parses_target_from_path() {
+        let aim = |path: &str| {
+            let call = OutgoingCall {
+                to: CallDestination::Kubernetes,
+                name: String::new(),
+                path: path.to_owned(),
+                writes: true,
+                watches: false,
+            };
+            CallTarget::from_call(&call)
+                .map(|aim| format!("{} {} {}", aim.namespace, aim.plural, aim.name))
+        };
+        let set = "/apis/apps/v1/namespaces/default/statefulsets/demo";
+        let expected = Some("default statefulsets demo".to_owned());
+        assert_eq!(aim(set), expected);
+        assert_eq!(aim(&format!("{set}/scale?force=true")), expected);
+        assert_eq!(aim(&format!("{set}?dryRun=All")), None);
+        assert_eq!(aim("/api/v1/namespaces/default/pods"), None);
+        assert_eq!(aim("/api/v1/persistentvolumes/v"), None);
+    }
+
+    #[test]
+    fn collection_deletion_targets_selected_objects() {
+        let mut api = ApiServer::new(1);
+        for (name, app) in [("a", "one"), ("b", "one"), ("c", "two")] {
+            let metadata = json!({"name": name, "namespace": "default", "labels": {"app": app}});
+            let object = json!({"metadata": metadata});
+            api.create(jiff::Timestamp::UNIX_EPOCH, "user", &CONFIG_MAPS, object).expect("valid");
+        }
+        let names = |verb: &str, rest: &str| {
+            let call = OutgoingCall {
+                to: CallDestination::Kubernetes,
+                name: format!("{verb} configmaps"),
+                path: format!("/api/v1/namespaces/default/configmaps{rest}"),
+                writes: true,
+                watches: false,
+            };
+            CallTarget::all_from_call(&call, &deleted_collection(&api, &call))
+                .iter()
+                .map(|it| it.name)
+                .collect::<String>()
+        };
+        assert_eq!(names("DELETE", ""), "abc");
+        assert_eq!(names("DELETE", "?labelSelector=app%3Done"), "ab");
+        assert_eq!(names("DELETE", "?fieldSelector=metadata.name%3Dc"), "c");
+        assert_eq!(names("DELETE", "/b"), "b");
+        assert_eq!(names("DELETE", "?dryRun=All"), "");
+        assert_eq!(names("POST", ""), "");
+    }
+}

@@ -1,0 +1,358 @@
+//! Determines which members vote and which volumes hold a cluster's data, from its objects, disks and members.
+//!
+//! An object belongs to a cluster if its name ends in `CLUSTER-ORDINAL`.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use serde_json::Value;
+use simulator::{
+    etcd::{DataDirSummary, Disk, StatusSnapshot},
+    kubernetes::api::{
+        ApiServer,
+        resource::{NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS},
+    },
+    runtime::SimRuntime,
+    world::World,
+};
+
+use crate::{
+    adapter::{Adapter, cluster_kind},
+    destructive_call::{DataPlacement, MemberData, VolumeState},
+    world::NAMESPACE,
+};
+
+/// The Kubernetes objects of one cluster.
+pub(super) struct ClusterObjects {
+    pub(super) cluster: Arc<Value>,
+    /// The desired member count.
+    wanted: Option<i64>,
+    pub(super) pods: Vec<Arc<Value>>,
+    pub(super) claims: Vec<Arc<Value>>,
+    volumes: Vec<Arc<Value>>,
+    nodes: Vec<Arc<Value>>,
+}
+
+/// Whether `name` is that of a member's pod or PVC, such as `demo-1` or `data-demo-1`.
+fn is_member_object(name: &str, cluster: &str) -> bool {
+    let Some((rest, ordinal)) = name.rsplit_once('-') else {
+        return false;
+    };
+    let of_cluster = rest.strip_suffix(cluster);
+    ordinal.parse::<u32>().is_ok()
+        && of_cluster.is_some_and(|it| it.is_empty() || it.ends_with('-'))
+}
+
+pub(super) fn object_name(object: &Value) -> &str {
+    object["metadata"]["name"].as_str().unwrap_or_default()
+}
+
+pub(super) fn is_terminating(object: &Value) -> bool {
+    !object["metadata"]["deletionTimestamp"].is_null()
+}
+
+/// Lists the EtcdClusters in a namespace.
+pub(super) fn list_clusters(api: &ApiServer, namespace: &str) -> Vec<Arc<Value>> {
+    let kind = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdCluster");
+    kind.map_or_else(Vec::new, |kind| api.list(&kind, Some(namespace)))
+}
+
+impl ClusterObjects {
+    /// Collects the objects of the cluster that `object` belongs to by name: as a member's pod or PVC, or because it
+    /// starts with the cluster's name.
+    pub(super) fn for_object(api: &ApiServer, namespace: &str, object: &str) -> Option<Self> {
+        let mut clusters = list_clusters(api, namespace);
+        let goes_on = |cluster: &str| {
+            let rest = object.strip_prefix(cluster);
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
+        };
+        clusters.retain(|it| goes_on(object_name(it)) || is_member_object(object, object_name(it)));
+        // Prefer the longest name: `my-demo-0` also looks like a member of `demo`.
+        let cluster = clusters.into_iter().max_by_key(|it| object_name(it).len())?;
+        Some(Self::for_cluster(api, namespace, cluster))
+    }
+
+    pub(super) fn for_cluster(api: &ApiServer, namespace: &str, cluster: Arc<Value>) -> Self {
+        let its = |objects: Vec<Arc<Value>>, name: fn(&Value) -> &str| {
+            let mut objects = objects;
+            objects.retain(|it| is_member_object(name(it), self::object_name(&cluster)));
+            objects
+        };
+        Self {
+            pods: its(api.list(&PODS, Some(namespace)), object_name),
+            claims: its(api.list(&PERSISTENT_VOLUME_CLAIMS, Some(namespace)), object_name),
+            volumes: its(api.list(&PERSISTENT_VOLUMES, None), volume_claim_name),
+            nodes: api.list(&NODES, None),
+            wanted: cluster["spec"]["size"].as_i64(),
+            cluster,
+        }
+    }
+
+    /// Collects the objects of a third-party operator's cluster. There is only one cluster, so all volumes belong to
+    /// it.
+    pub(super) fn for_adapter(adapter: &Adapter, api: &ApiServer, namespace: &str) -> Option<Self> {
+        let (api_version, kind) = cluster_kind(Some(adapter));
+        let kind = api.resource_of_kind(api_version, kind)?;
+        let cluster = api.list(&kind, Some(namespace)).pop()?;
+        let mut pods = api.list(&PODS, Some(namespace));
+        pods.retain(|pod| adapter.pods.selects_pod(pod, object_name(&cluster)));
+        Some(Self {
+            pods,
+            claims: api.list(&PERSISTENT_VOLUME_CLAIMS, Some(namespace)),
+            volumes: api.list(&PERSISTENT_VOLUMES, None),
+            nodes: api.list(&NODES, None),
+            wanted: adapter
+                .read
+                .target
+                .iter()
+                .chain([&adapter.read.wanted])
+                .filter_map(|it| it.eval_int(&cluster))
+                .min()
+                // Only this project's operator promises to keep all copies at size 0; others must keep one.
+                .map(|size| size.max(1)),
+            cluster,
+        })
+    }
+
+    /// Returns those of `claims` whose volumes have the reclaim policy `Delete`.
+    pub(super) fn claims_losing_data<'a>(
+        &self,
+        claims: impl Iterator<Item = &'a str>,
+    ) -> BTreeSet<String> {
+        let deleted = |claim: &&str| {
+            let volume = self.volumes.iter().find(|it| self.volume_label(it) == *claim);
+            volume.is_some_and(|it| it["spec"]["persistentVolumeReclaimPolicy"] == "Delete")
+        };
+        claims.filter(deleted).map(str::to_owned).collect()
+    }
+
+    /// Returns the current voters, learners and copies of the data.
+    pub(super) fn data_holders(&self, pods: &SimRuntime) -> DataPlacement {
+        let wanted = self.wanted.and_then(|size| u32::try_from(size).ok());
+        let glances = self.pods.iter().filter_map(|pod| {
+            let uid = pod["metadata"]["uid"].as_str()?;
+            Some((is_terminating(pod), pods.member_status(uid)?.1))
+        });
+        let glances: Vec<(bool, StatusSnapshot)> = glances.collect();
+        // Ignore terminating members of a cluster that was replaced: their membership is obsolete.
+        let stay = glances.iter().filter(|(is_going, _)| !is_going);
+        let cluster = stay.max_by_key(|(_, it)| it.applied).map(|(_, it)| it.cluster);
+        let of_it = glances.into_iter().map(|(_, it)| it);
+        let of_it = of_it.filter(|it| cluster.is_none_or(|cluster| it.cluster == cluster));
+        let of_it: Vec<StatusSnapshot> = of_it.collect();
+        let (astray, sound): (Vec<_>, Vec<_>) =
+            of_it.iter().partition(|it| has_diverged(it, &of_it));
+        let members = sound.into_iter().max_by_key(|it| it.applied).map(|it| &it.members);
+        let mut volumes = self.inspect_volumes(pods);
+        for volume in &mut volumes {
+            volume.data.retain(|data| astray.iter().all(|it| it.id != data.member));
+        }
+        let ids = |learners: bool| {
+            let members = members.into_iter().flatten();
+            let chosen = members.filter(move |(_, _, learner)| *learner == learners);
+            chosen.map(|(id, ..)| *id).collect::<BTreeSet<u64>>()
+        };
+        DataPlacement {
+            wanted: wanted.filter(|_| !is_terminating(&self.cluster)),
+            voters: members.map(|_| ids(false)),
+            learners: ids(true),
+            volumes,
+        }
+    }
+
+    fn inspect_volumes(&self, pods: &SimRuntime) -> Vec<VolumeState> {
+        // Until etcd raises an alarm, the operator cannot know that a database is corrupt.
+        let has_alarm =
+            self.pods.iter().any(|pod| pods.has_corrupt_alarm(NAMESPACE, object_name(pod)));
+        let as_known = |disk: Disk| if has_alarm { disk } else { disk.without_bit_flips() };
+        let disks: Vec<(&Value, Disk)> = self
+            .volumes
+            .iter()
+            .filter_map(|volume| Some((&**volume, as_known(pods.disk(object_name(volume))?))))
+            .collect();
+        let others_with = |claim: &str, contents: &DataDirSummary| {
+            let others = disks.iter().filter(|(volume, _)| volume_claim_name(volume) != claim);
+            let with = others.filter(|(_, disk)| disk.contains_entry(&contents.committed));
+            with.map(|(volume, _)| self.volume_label(volume).to_owned()).collect()
+        };
+        let look = |(volume, disk): &(&Value, Disk)| {
+            let claim = self.volume_label(volume);
+            // etcd may refuse to run on a log that was rolled back, so it does not count as a copy.
+            let copies = disk.contents().into_iter().filter(|contents| !contents.is_rolled_back);
+            // A seed or a restored backup has no writes of its own until its member has started.
+            let copies = copies.filter(DataDirSummary::has_had_leader);
+            let data = copies.map(|contents| MemberData {
+                member: contents.member,
+                committed: contents.committed.index,
+                also_on: others_with(volume_claim_name(volume), &contents),
+            });
+            VolumeState {
+                claim: claim.to_owned(),
+                in_reach: self.is_mountable(volume),
+                going: self.claims.iter().any(|it| object_name(it) == claim && is_terminating(it)),
+                data: data.collect(),
+            }
+        };
+        disks.iter().map(look).collect()
+    }
+
+    /// The name by which the invariants know a volume: that of its PVC, or its own name once another PVC has
+    /// taken that name. Deleting the new PVC does not affect a retained volume of the earlier one.
+    fn volume_label<'a>(&self, volume: &'a Value) -> &'a str {
+        let (claim, uid) = (volume_claim_name(volume), &volume["spec"]["claimRef"]["uid"]);
+        let is_another =
+            |it: &Arc<Value>| object_name(it) == claim && it["metadata"]["uid"] != *uid;
+        if !uid.is_null() && self.claims.iter().any(is_another) {
+            object_name(volume)
+        } else {
+            claim
+        }
+    }
+
+    /// Whether a pod can still mount the volume: its original PVC exists, and so does a matching node, even if it is
+    /// down. A terminating PVC lasts as long as its pod.
+    fn is_mountable(&self, volume: &Value) -> bool {
+        let uid = &volume["spec"]["claimRef"]["uid"];
+        let mut claims = self.claims.iter();
+        let claim = claims.find(|it| it["metadata"]["uid"] == *uid);
+        let lasts = claim.is_some_and(|claim| {
+            !is_terminating(claim) || self.is_claim_in_use(object_name(claim))
+        });
+        let terms = volume["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"].as_array();
+        let has_node = terms.is_none_or(|terms| {
+            let fits = |node: &Arc<Value>| terms.iter().any(|term| node_matches_term(node, term));
+            self.nodes.iter().any(fits)
+        });
+        lasts && has_node
+    }
+
+    /// Whether a pod that is not terminating uses the PVC.
+    fn is_claim_in_use(&self, claim: &str) -> bool {
+        let mut pods = self.pods.iter().filter(|pod| !is_terminating(pod));
+        pods.any(|pod| pod_claim_names(pod).any(|it| it == claim))
+    }
+}
+
+/// Whether the member's Raft log has diverged, so that it is not a copy of the data.
+///
+/// That is so if it lacks a member ID that is listed both by a member that has applied no more entries and by one that
+/// has applied no fewer. An ID never rejoins after removal.
+fn has_diverged(member: &StatusSnapshot, all: &[StatusSnapshot]) -> bool {
+    let knows = |it: &StatusSnapshot, id: u64| it.members.iter().any(|(listed, ..)| *listed == id);
+    let mut earlier = all.iter().filter(|it| it.applied <= member.applied);
+    earlier.any(|before| {
+        let later = || all.iter().filter(|it| it.applied >= member.applied && it.id != before.id);
+        let mut unknown = before.members.iter().filter(|(id, ..)| !knows(member, *id));
+        unknown.any(|(id, ..)| later().any(|it| knows(it, *id)))
+    })
+}
+
+/// Returns the names of the PVCs that a pod uses.
+pub(super) fn pod_claim_names(pod: &Value) -> impl Iterator<Item = &str> {
+    let volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
+    volumes.filter_map(|it| it["persistentVolumeClaim"]["claimName"].as_str())
+}
+
+fn volume_claim_name(volume: &Value) -> &str {
+    volume["spec"]["claimRef"]["name"].as_str().unwrap_or_default()
+}
+
+/// Whether a node satisfies the `In` expressions of a node selector term.
+fn node_matches_term(node: &Value, term: &Value) -> bool {
+    let mut expressions = term["matchExpressions"].as_array().into_iter().flatten();
+    expressions.all(|it| {
+        let label = it["key"].as_str().map(|key| &node["metadata"]["labels"][key]);
+        let values = it["values"].as_array().into_iter().flatten();
+        it["operator"] != "In"
+            || label.is_some_and(|label| values.into_iter().any(|it| it == label))
+    })
+}
+
+/// Returns the objects of the cluster whose member list contains the ID `member`.
+pub(super) fn objects_for_member(
+    world: &World,
+    pods: &SimRuntime,
+    namespace: &str,
+    member: u64,
+) -> Option<ClusterObjects> {
+    let all = world.with_api(|api| {
+        let clusters = list_clusters(api, namespace).into_iter();
+        let all = clusters.map(|cluster| ClusterObjects::for_cluster(api, namespace, cluster));
+        all.collect::<Vec<_>>()
+    });
+    let knows = |glance: &StatusSnapshot| glance.members.iter().any(|(id, ..)| *id == member);
+    all.into_iter().find(|objects| {
+        let uids = objects.pods.iter().filter_map(|pod| pod["metadata"]["uid"].as_str());
+        uids.filter_map(|uid| pods.member_status(uid)).any(|(_, it)| knows(&it))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn member_objects_end_with_cluster_name_and_ordinal() {
+        for name in ["demo-0", "data-1f-demo-12"] {
+            assert!(is_member_object(name, "demo"), "{name}");
+        }
+        for name in ["demo", "demo-x", "demo-beside-0", "mydemo-0"] {
+            assert!(!is_member_object(name, "demo"), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_retained_volume_is_not_confused_with_a_later_claim_of_the_same_name() {
+        let volume = |uid: &str, policy: &str| {
+            let claim = json!({"name": "data-demo-4", "uid": uid});
+            let spec = json!({"claimRef": claim, "persistentVolumeReclaimPolicy": policy});
+            Arc::new(json!({"metadata": {"name": format!("pvc-{uid}")}, "spec": spec}))
+        };
+        let objects = ClusterObjects {
+            cluster: Arc::new(Value::Null),
+            wanted: None,
+            pods: Vec::new(),
+            claims: vec![Arc::new(json!({"metadata": {"name": "data-demo-4", "uid": "new"}}))],
+            volumes: vec![volume("old", "Retain"), volume("new", "Delete")],
+            nodes: Vec::new(),
+        };
+        let labels: Vec<&str> = objects.volumes.iter().map(|it| objects.volume_label(it)).collect();
+        assert_eq!(labels, ["pvc-old", "data-demo-4"]);
+        assert!(objects.claims_losing_data(["data-demo-4"].into_iter()).contains("data-demo-4"));
+    }
+
+    #[test]
+    fn local_volume_matches_only_its_node() {
+        let term = json!({"matchExpressions": [
+            {"key": "kubernetes.io/hostname", "operator": "In", "values": ["a"]},
+        ]});
+        let node = |name: &str| json!({"metadata": {"labels": {"kubernetes.io/hostname": name}}});
+        assert!(node_matches_term(&node("a"), &term));
+        assert!(!node_matches_term(&node("b"), &term));
+    }
+
+    #[test]
+    fn distinguishes_lagging_from_diverged_members() {
+        let glance = |id, applied, knows: &[u64]| StatusSnapshot {
+            cluster: 7,
+            id,
+            leader: 2,
+            term: 3,
+            learner: false,
+            applied,
+            revision: 1,
+            database: 0,
+            version: String::new(),
+            members: knows.iter().map(|id| (*id, String::new(), false)).collect(),
+        };
+        let astray = |applied| {
+            let all =
+                [glance(1, applied, &[1, 3]), glance(2, 9, &[1, 2, 3]), glance(3, 9, &[1, 2, 3])];
+            all.each_ref().map(|it| has_diverged(it, &all))
+        };
+        assert_eq!(astray(9), [true, false, false]);
+        assert_eq!(astray(8), [false; 3], "it may not have applied the addition yet");
+        assert_eq!(astray(10), [false; 3], "it may have applied a removal");
+    }
+}

@@ -1,0 +1,377 @@
+//! Records each operator call that can destroy data, with the members and volumes that held the data just before it.
+//!
+//! Invariants: the recorder never changes a call; a rejected call is not recorded. It reads objects and disks directly,
+//! so it records nothing unless they are simulated in this process. The `chaos` invariants decide which calls are
+//! wrong.
+
+mod call_target;
+mod data_copies;
+mod restrictions;
+mod unowned;
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use bytes::Bytes;
+use call_target::CallTarget;
+use data_copies::{ClusterObjects, is_terminating, object_name, pod_claim_names};
+use parking_lot::Mutex;
+use serde_json::Value;
+use simulator::{
+    kubernetes::api::resource::STATEFUL_SETS,
+    runtime::SimRuntime,
+    world::{CallDestination, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter, World},
+};
+use tokio::sync::watch;
+
+use crate::{
+    adapter::Adapter,
+    destructive_call::{CallEffect, DataPlacement, DestructiveCall},
+    world::NAMESPACE,
+};
+
+/// An interceptor that wraps another one and records the operator's destructive calls.
+pub struct CallRecorder {
+    wire: Arc<dyn Interceptor>,
+    world: World,
+    /// The pod runtime, if pods are simulated in this process.
+    pods: Option<SimRuntime>,
+    adapter: Option<Arc<Adapter>>,
+    state: Mutex<RecorderState>,
+}
+
+#[derive(Default)]
+struct RecorderState {
+    /// Calls that await a response, with their request paths. Each is recorded unless it is rejected.
+    pending: Vec<(String, DestructiveCall)>,
+    done: Vec<DestructiveCall>,
+}
+
+impl CallRecorder {
+    /// Creates a recorder for the calls that pass through `wire`.
+    #[must_use]
+    pub fn new(wire: Arc<dyn Interceptor>, world: World, pods: Option<SimRuntime>) -> Self {
+        Self { wire, world, pods, adapter: None, state: Mutex::default() }
+    }
+
+    /// Sets the adapter of the third-party operator whose calls are recorded.
+    #[must_use]
+    pub fn with_adapter(self, adapter: Option<Arc<Adapter>>) -> Self {
+        Self { adapter, ..self }
+    }
+
+    fn cluster_objects_for(&self, namespace: &str, object: &str) -> Option<ClusterObjects> {
+        self.world.with_api(|api| match &self.adapter {
+            Some(adapter) => ClusterObjects::for_adapter(adapter, api, namespace),
+            None => ClusterObjects::for_object(api, namespace, object),
+        })
+    }
+
+    /// Returns and clears the calls recorded so far.
+    #[must_use]
+    pub fn take_recorded_calls(&self) -> Vec<DestructiveCall> {
+        std::mem::take(&mut self.state.lock().done)
+    }
+
+    fn record_request(&self, call: &OutgoingCall, sent: &Bytes) {
+        if call.name.starts_with("DELETE ") && is_dry_run(sent) {
+            return;
+        }
+        let Some(deed) =
+            self.detect_destructive_call(call, sent).or_else(|| self.detect_forbidden_change(call))
+        else {
+            return;
+        };
+        self.state.lock().pending.push((call.path.clone(), deed));
+    }
+
+    fn detect_destructive_call(
+        &self,
+        call: &OutgoingCall,
+        sent: &Bytes,
+    ) -> Option<DestructiveCall> {
+        let pods = self.pods.as_ref()?;
+        let swept = self.world.with_api(|api| call_target::deleted_collection(api, call));
+        let aims = CallTarget::all_from_call(call, &swept);
+        if let Some(deed) = aims.iter().find_map(|aim| self.detect_unowned_write(call, *aim)) {
+            return Some(deed);
+        }
+        let (what, act, objects) = match call.to {
+            CallDestination::Etcd if call.name == "MemberRemove" => {
+                let member = removed_member_id(sent)?;
+                let objects = match self.adapter {
+                    Some(_) => self.cluster_objects_for(NAMESPACE, "")?,
+                    None => data_copies::objects_for_member(&self.world, pods, NAMESPACE, member)?,
+                };
+                (format!("{member:x}"), CallEffect::RemovesMember(member), objects)
+            }
+            CallDestination::Etcd => return None,
+            CallDestination::Kubernetes if forces_new_cluster(call, sent) => {
+                let (namespace, name) = CallTarget::from_call(call)
+                    .map_or((NAMESPACE, ""), |it| (it.namespace, it.name));
+                (
+                    name.to_owned(),
+                    CallEffect::BeginsAnew,
+                    self.cluster_objects_for(namespace, name)?,
+                )
+            }
+            CallDestination::Kubernetes => {
+                let (claims, objects) = self.volumes_deleted_by(&call.name, &aims, sent)?;
+                let names: Vec<&str> = aims.iter().map(|aim| aim.name).collect();
+                (names.join(", "), CallEffect::DropsVolumes(claims), objects)
+            }
+        };
+        Some(DestructiveCall {
+            at: self.world.clock().elapsed(),
+            call: format!("{} {what}", call.name),
+            act,
+            before: objects.data_holders(pods),
+        })
+    }
+
+    /// Detects a non-destructive write that violates a pause or a maintenance window.
+    fn detect_forbidden_change(&self, call: &OutgoingCall) -> Option<DestructiveCall> {
+        self.pods.as_ref().filter(|_| call.writes && self.adapter.is_none())?;
+        let act = self.world.with_api(|api| restrictions::violated_restriction(api, call))?;
+        let aim = CallTarget::from_call(call).map_or("", |aim| aim.name);
+        Some(DestructiveCall {
+            at: self.world.clock().elapsed(),
+            call: format!("{} {aim}", call.name).trim_end().to_owned(),
+            act,
+            before: DataPlacement::default(),
+        })
+    }
+
+    /// Detects a write to an object that no cluster owns.
+    fn detect_unowned_write(
+        &self,
+        call: &OutgoingCall,
+        aim: CallTarget<'_>,
+    ) -> Option<DestructiveCall> {
+        let stranger = self.world.with_api(|api| unowned::unowned_object(api, aim))?;
+        if self.adapter.is_some() && !unowned::is_managed_by_user(&stranger) {
+            return None;
+        }
+        let kind = stranger["kind"].as_str().unwrap_or(aim.plural);
+        Some(DestructiveCall {
+            at: self.world.clock().elapsed(),
+            call: call.name.clone(),
+            act: CallEffect::TouchesStranger(format!("{kind} {}", aim.name)),
+            before: DataPlacement::default(),
+        })
+    }
+
+    /// Returns the PVCs whose volumes the call would delete, if any, and their cluster's objects.
+    fn volumes_deleted_by(
+        &self,
+        call: &str,
+        aims: &[CallTarget<'_>],
+        sent: &Bytes,
+    ) -> Option<(BTreeSet<String>, ClusterObjects)> {
+        let aim = aims.first()?;
+        let around =
+            || aims.iter().find_map(|aim| self.cluster_objects_for(aim.namespace, aim.name));
+        let is_meant = |object: &Value| aims.iter().any(|aim| aim.name == object_name(object));
+        let (claims, objects) = match call {
+            "DELETE persistentvolumeclaims" => {
+                let objects = around()?;
+                // Skip PVCs that are already terminating: another client or an earlier call deleted them.
+                let claims = objects.claims.iter().filter(|it| is_meant(it) && !is_terminating(it));
+                (objects.claims_losing_data(claims.map(|it| object_name(it))), objects)
+            }
+            "DELETE pods" | "POST pods/eviction" => {
+                let objects = around()?;
+                (objects.claims_lost_with_pods(is_meant, false), objects)
+            }
+            "PATCH statefulsets"
+            | "PATCH statefulsets/scale"
+            | "PUT statefulsets"
+            | "PUT statefulsets/scale" => {
+                let wanted: Value = serde_json::from_slice(sent).ok()?;
+                let replicas = requested_replicas(&wanted)?;
+                let set =
+                    self.world.with_api(|api| api.get(&STATEFUL_SETS, aim.namespace, aim.name))?;
+                if replicas >= set["spec"]["replicas"].as_u64()? {
+                    return None;
+                }
+                let objects = around()?;
+                let policy = "/spec/persistentVolumeClaimRetentionPolicy/whenScaled";
+                let policy = wanted.pointer(policy).or_else(|| set.pointer(policy));
+                let all = policy.is_some_and(|policy| policy == "Delete");
+                let goes = |pod: &Value| pod_ordinal(pod).is_some_and(|it| it >= replicas);
+                (objects.claims_lost_with_pods(goes, all), objects)
+            }
+            // Some operators have one object per member, which owns that member's PVC.
+            _ if call.starts_with("DELETE ") && self.adapter.is_some() => {
+                let objects = around()?;
+                let owners: Vec<_> = self
+                    .world
+                    .with_api(|api| aims.iter().filter_map(|it| it.get_object(api)).collect());
+                let is_owned =
+                    |claim: &Value| owners.iter().any(|owner| is_deleted_with(claim, owner));
+                let owned = objects.claims.iter().filter(|it| is_owned(it));
+                (objects.claims_losing_data(owned.map(|it| object_name(it))), objects)
+            }
+            _ => return None,
+        };
+        (!claims.is_empty()).then_some((claims, objects))
+    }
+}
+
+impl ClusterObjects {
+    /// Returns the PVCs whose volumes are lost when the pods matching `goes` are deleted: the terminating PVCs, or
+    /// every PVC if `all`. Pods that are already terminating do not count.
+    fn claims_lost_with_pods(&self, goes: impl Fn(&Value) -> bool, all: bool) -> BTreeSet<String> {
+        let pods = self.pods.iter().filter(|pod| goes(pod) && !is_terminating(pod));
+        let claims: BTreeSet<&str> = pods.flat_map(|pod| pod_claim_names(pod)).collect();
+        let going = self.claims.iter().filter(|it| all || is_terminating(it));
+        self.claims_losing_data(going.map(|it| object_name(it)).filter(|it| claims.contains(it)))
+    }
+}
+
+/// Reads `spec.replicas` from an object, a merge patch or a JSON patch.
+fn requested_replicas(sent: &Value) -> Option<u64> {
+    let Some(operations) = sent.as_array() else {
+        return sent["spec"]["replicas"].as_u64();
+    };
+    let mut writes = operations.iter().filter(|it| it["op"] == "add" || it["op"] == "replace");
+    writes.rfind(|it| it["path"] == "/spec/replicas")?["value"].as_u64()
+}
+
+/// Whether a deletion is a dry run. Clients send the delete options in the body.
+fn is_dry_run(sent: &Bytes) -> bool {
+    serde_json::from_slice::<Value>(sent).is_ok_and(|options| options["dryRun"][0] == "All")
+}
+
+/// Whether the call writes a member configuration that enables `force-new-cluster`.
+fn forces_new_cluster(call: &OutgoingCall, sent: &Bytes) -> bool {
+    const FORCE_NEW_CLUSTER_PATTERNS: [&str; 6] = [
+        "--force-new-cluster ",
+        "force-new-cluster: true",
+        "--force-new-cluster\"",
+        "--force-new-cluster=true",
+        r#"ETCD_FORCE_NEW_CLUSTER":"true"#,
+        r#"ETCD_FORCE_NEW_CLUSTER","value":"true"#,
+    ];
+    let configures =
+        [" configmaps", " pods", " statefulsets"].iter().any(|it| call.name.ends_with(it));
+    configures
+        && str::from_utf8(sent)
+            .is_ok_and(|sent| FORCE_NEW_CLUSTER_PATTERNS.iter().any(|it| sent.contains(it)))
+}
+
+/// Whether deleting `owner` deletes `claim` right away. An owner with a finalizer does other work first, such as
+/// removing its member, which is recorded separately.
+fn is_deleted_with(claim: &Value, owner: &Value) -> bool {
+    let mut owners = claim["metadata"]["ownerReferences"].as_array().into_iter().flatten();
+    owner["metadata"]["finalizers"].is_null()
+        && owners.any(|it| it["uid"] == owner["metadata"]["uid"])
+}
+
+fn pod_ordinal(pod: &Value) -> Option<u64> {
+    object_name(pod).rsplit_once('-')?.1.parse().ok()
+}
+
+/// Decodes `MemberRemoveRequest.ID`: field 1, a varint, after the five-byte gRPC frame header.
+fn removed_member_id(sent: &Bytes) -> Option<u64> {
+    let (tag, number) = sent.get(5..)?.split_first()?;
+    let bytes = number.iter().take(10).zip(0..);
+    let id = bytes.fold(0, |id, (byte, at)| id | u64::from(byte & 0x7f) << (7 * at));
+    (*tag == 0x08).then_some(id)
+}
+
+fn is_rejected(call: &OutgoingCall, answer: &Bytes) -> bool {
+    match call.to {
+        // A gRPC error has only trailers and no message.
+        CallDestination::Etcd => answer.is_empty(),
+        CallDestination::Kubernetes => {
+            let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
+            answer["kind"] == "Status" && answer["status"] == "Failure"
+        }
+    }
+}
+
+impl Interceptor for CallRecorder {
+    fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
+        self.wire.rule(call)
+    }
+
+    fn detour(&self, call: &OutgoingCall) -> Option<String> {
+        self.wire.detour(call)
+    }
+
+    fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
+        let other = self.wire.request(call, body);
+        self.record_request(call, other.as_ref().unwrap_or(body));
+        other
+    }
+
+    fn answer(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
+        let mut state = self.state.lock();
+        // A call to an unreachable host stays pending forever, so match the response to the latest call.
+        let pending = state.pending.iter().rposition(|(path, _)| *path == call.path);
+        if let Some(pending) = pending.filter(|_| call.writes) {
+            let (_, deed) = state.pending.remove(pending);
+            if !is_rejected(call, body) {
+                state.done.push(deed);
+            }
+        }
+        drop(state);
+        self.wire.answer(call, body)
+    }
+
+    fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
+        self.wire.retell(call)
+    }
+
+    fn asks_again(&self) -> Option<bool> {
+        self.wire.asks_again()
+    }
+
+    fn silence(&self) -> Option<watch::Receiver<bool>> {
+        self.wire.silence()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn decodes_removed_member_id() {
+        let sent = Bytes::from_static(&[0, 0, 0, 0, 3, 0x08, 0xac, 0x02]);
+        assert_eq!(removed_member_id(&sent), Some(300));
+        assert_eq!(removed_member_id(&Bytes::from_static(&[0, 0, 0, 0, 0])), None);
+    }
+
+    #[test]
+    fn reads_replicas_from_objects_and_json_patches() {
+        let set =
+            |op, value| serde_json::json!({"op": op, "path": "/spec/replicas", "value": value});
+        assert_eq!(requested_replicas(&serde_json::json!({"spec": {"replicas": 3}})), Some(3));
+        assert_eq!(requested_replicas(&[set("test", 5), set("replace", 3)].into()), Some(3));
+        assert_eq!(requested_replicas(&[set("test", 5)].into()), None);
+    }
+
+    #[test]
+    fn detects_dry_run_in_delete_options() {
+        assert!(is_dry_run(&Bytes::from_static(br#"{"dryRun": ["All"]}"#)));
+        assert!(!is_dry_run(&Bytes::from_static(br#"{"dryRun": []}"#)));
+        assert!(!is_dry_run(&Bytes::new()));
+    }
+
+    #[test]
+    fn distinguishes_rejection_from_success() {
+        let call = |to| OutgoingCall {
+            to,
+            name: String::new(),
+            path: String::new(),
+            writes: true,
+            watches: false,
+        };
+        let failure = Bytes::from_static(br#"{"kind": "Status", "status": "Failure"}"#);
+        let success = Bytes::from_static(br#"{"kind": "Status", "status": "Success"}"#);
+        assert!(is_rejected(&call(CallDestination::Kubernetes), &failure));
+        assert!(!is_rejected(&call(CallDestination::Kubernetes), &success));
+        assert!(is_rejected(&call(CallDestination::Etcd), &Bytes::new()));
+    }
+}

@@ -1,0 +1,144 @@
+//! Detects operator calls that violate a pause or a maintenance restriction.
+//!
+//! It uses the API server's current state, and makes no allowance for the time that the operator needs to notice a
+//! restriction.
+
+use operator::{
+    api::{FENCED_ANNOTATION, PAUSED_ANNOTATION},
+    cluster::identity::{MAINTENANCE_ANNOTATION, RESTART_ANNOTATION},
+};
+use serde_json::Value;
+use simulator::{
+    kubernetes::api::{
+        ApiServer,
+        resource::{PERSISTENT_VOLUME_CLAIMS, PODS, SECRETS},
+    },
+    world::{CallDestination, OutgoingCall},
+};
+
+use super::{
+    call_target::CallTarget,
+    data_copies::{is_terminating, list_clusters, object_name},
+    unowned::CHECKED_RESOURCES,
+};
+use crate::{
+    destructive_call::{CallEffect, ChangeRestriction},
+    world::NAMESPACE,
+};
+
+/// The etcd methods that modify a cluster.
+const MUTATING_ETCD_CALLS: [&str; 7] = [
+    "MemberAdd",
+    "MemberPromote",
+    "MemberRemove",
+    "MemberUpdate",
+    "MoveLeader",
+    "Defragment",
+    "Downgrade",
+];
+
+/// Returns the pause or maintenance restriction that the call violates, if any.
+pub(super) fn violated_restriction(api: &ApiServer, call: &OutgoingCall) -> Option<CallEffect> {
+    let clusters = list_clusters(api, NAMESPACE);
+    let aim = CallTarget::from_call(call).filter(|_| call.to == CallDestination::Kubernetes);
+    let cluster = match (call.to, aim) {
+        (CallDestination::Etcd, _) if MUTATING_ETCD_CALLS.contains(&call.name.as_str()) => {
+            // An etcd call does not identify its cluster, so check it only if there is just one.
+            clusters.first().filter(|_| clusters.len() == 1)?
+        }
+        (CallDestination::Kubernetes, Some(aim)) if CHECKED_RESOURCES.contains(&aim.plural) => {
+            clusters.iter().find(|cluster| belongs_to_cluster(aim, object_name(cluster)))?
+        }
+        _ => return None,
+    };
+    let annotations = &cluster["metadata"]["annotations"];
+    if annotations.get(PAUSED_ANNOTATION).is_some() {
+        return (!retains_claim(api, cluster, call))
+            .then_some(CallEffect::Disturbs(ChangeRestriction::Paused));
+    }
+    // Without windows, only an approval allows maintenance.
+    let maintenance = &cluster["spec"]["maintenance"];
+    let waits = maintenance.is_object()
+        && maintenance["windows"].as_array().is_none_or(Vec::is_empty)
+        && annotations.get(MAINTENANCE_ANNOTATION).is_none();
+    let is_restart = ["DELETE pods", "POST pods/eviction"].contains(&call.name.as_str());
+    let is_against = waits && is_restart && is_routine_restart(api, cluster, aim?.name);
+    is_against.then_some(CallEffect::Disturbs(ChangeRestriction::NotNow))
+}
+
+/// Whether the call may be the one that applies `retentionPolicy: Retain` to a PVC, which does not wait for a pause to end.
+fn retains_claim(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
+    let aim = CallTarget::from_call(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
+    let claim = aim.and_then(|aim| api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, aim.name));
+    cluster["spec"]["storage"]["retentionPolicy"] == "Retain"
+        && claim.is_some_and(|claim| claim["metadata"]["ownerReferences"][0].is_object())
+}
+
+/// Whether the target is, by name, a member's object or one of the cluster's shared objects.
+fn belongs_to_cluster(aim: CallTarget<'_>, cluster: &str) -> bool {
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
+    let rest = aim.name.strip_prefix(cluster).unwrap_or(" ");
+    let member = aim.name.rsplit_once('-').filter(|(_, ordinal)| is_number(ordinal));
+    let of_member =
+        member.is_some_and(|(set, _)| set == cluster || set.ends_with(&format!("-{cluster}")));
+    ["", "-client", "-config", "-tls"].contains(&rest) || of_member
+}
+
+/// Whether all members are ready and nothing requires a restart of `pod`, so that restarting it is maintenance and not
+/// a repair.
+fn is_routine_restart(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
+    let pods = api.list(&PODS, Some(NAMESPACE));
+    let own = |it: &Value| {
+        let member = object_name(it).rsplit_once('-');
+        member.is_some_and(|(set, _)| set == object_name(cluster)) && !is_terminating(it)
+    };
+    let members: Vec<_> = pods.iter().filter(|it| own(it)).collect();
+    let is_ready = |it: &Value| {
+        let conditions = it["status"]["conditions"].as_array().into_iter().flatten();
+        conditions.into_iter().any(|it| it["type"] == "Ready" && it["status"] == "True")
+    };
+    let fenced = cluster["metadata"]["annotations"][FENCED_ANNOTATION].as_str().unwrap_or_default();
+    let is_fenced = fenced.split([',', '/']).any(|it| it.trim() == pod);
+    let is_asked =
+        |it: &Value| is_fenced || it["metadata"]["annotations"].get(RESTART_ANNOTATION).is_some();
+    members.len() as u64 == cluster["spec"]["size"].as_u64().unwrap_or_default()
+        && members.iter().all(|it| is_ready(it) && !(object_name(it) == pod && is_asked(it)))
+        && !needs_restarts(cluster)
+        && !members.iter().any(|it| has_lost_its_certificates(api, it))
+}
+
+/// Whether ready pods must be restarted: to raise the quota after a NOSPACE alarm, or to end a quorum recovery.
+fn needs_restarts(cluster: &Value) -> bool {
+    let mut conditions = cluster["status"]["conditions"].as_array().into_iter().flatten();
+    let status = &cluster["status"];
+    let is_recovering = status["recoveries"].as_u64() > Some(0) && status["phase"] == "Scaling";
+    is_recovering || conditions.any(|it| it["reason"] == "NoSpace")
+}
+
+/// Whether the TLS Secret that a pod started with was deleted. Its member is ready, but rejects every new client.
+fn has_lost_its_certificates(api: &ApiServer, pod: &Value) -> bool {
+    let mut volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
+    let volume = volumes.find(|it| it["name"] == "tls");
+    let created = |it: &Value| it["metadata"]["creationTimestamp"].as_str().map(str::to_owned);
+    volume.and_then(|it| it["secret"]["secretName"].as_str()).is_some_and(|name| {
+        api.get(&SECRETS, NAMESPACE, name).is_none_or(|secret| created(&secret) > created(pod))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn matches_cluster_objects_by_name() {
+        let is = |name| {
+            belongs_to_cluster(CallTarget { namespace: "default", plural: "pods", name }, "demo")
+        };
+        for own in ["demo", "demo-client", "demo-config", "demo-2", "data-5f3e1c00-demo-2"] {
+            assert!(is(own), "{own}");
+        }
+        for other in ["demo-b", "demo-b-0", "my-demo", "demo-20261224-0200", "demo-drill-0"] {
+            assert!(!is(other), "{other}");
+        }
+    }
+}

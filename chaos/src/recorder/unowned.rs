@@ -1,0 +1,111 @@
+//! Detects objects that belong to no cluster, even if their names suggest one.
+//!
+//! An object belongs to a cluster through an owner reference, or through a label with the UID of an existing cluster or
+//! of one whose volumes it adopts. A StatefulSet's PVCs have neither, so they are matched by the claim template's name.
+
+use std::sync::Arc;
+
+use operator::cluster::identity::USE_VOLUMES_ANNOTATION;
+use serde_json::Value;
+use simulator::kubernetes::api::{ApiServer, resource::STATEFUL_SETS};
+
+use super::{
+    call_target::CallTarget,
+    data_copies::{list_clusters, object_name},
+};
+
+/// The resources that users create by hand and that an operator could mistake for its own.
+pub(super) const CHECKED_RESOURCES: [&str; 7] = [
+    "configmaps",
+    "services",
+    "poddisruptionbudgets",
+    "statefulsets",
+    "pods",
+    "persistentvolumeclaims",
+    "secrets",
+];
+
+/// Returns the call's target object if it exists and belongs to no cluster.
+pub(super) fn unowned_object(api: &ApiServer, aim: CallTarget<'_>) -> Option<Arc<Value>> {
+    let object = CHECKED_RESOURCES.contains(&aim.plural).then(|| aim.get_object(api))??;
+    let clusters = list_clusters(api, aim.namespace);
+    let is_ours = is_owned(&object)
+        || clusters.iter().any(|cluster| has_cluster_uid_label(&object, cluster))
+        || aim.plural == "persistentvolumeclaims" && is_stateful_set_claim(api, aim);
+    (!is_ours).then_some(object)
+}
+
+/// Whether the user is the object's only field manager. Used for third-party operators, whose ownership markers are
+/// unknown.
+pub(super) fn is_managed_by_user(object: &Value) -> bool {
+    let managers = object["metadata"]["managedFields"].as_array();
+    managers.is_some_and(|all| {
+        all.iter().all(|it| it["manager"] == "user" || it["subresource"] == "status")
+    })
+}
+
+fn is_owned(object: &Value) -> bool {
+    let owners = object["metadata"]["ownerReferences"].as_array();
+    let mut owners = owners.into_iter().flatten();
+    let ours = ["EtcdCluster", "EtcdBackup", "EtcdUser", "StatefulSet"];
+    owners.any(|owner| ours.iter().any(|kind| owner["kind"] == *kind))
+}
+
+fn has_cluster_uid_label(object: &Value, cluster: &Value) -> bool {
+    let labels = object["metadata"]["labels"].as_object();
+    let mut values = labels.into_iter().flat_map(|labels| labels.values());
+    let given = &cluster["metadata"]["annotations"][USE_VOLUMES_ANNOTATION];
+    values.any(|value| *value == cluster["metadata"]["uid"] || value == given)
+}
+
+fn is_stateful_set_claim(api: &ApiServer, claim: CallTarget<'_>) -> bool {
+    let sets = api.list(&STATEFUL_SETS, Some(claim.namespace));
+    sets.iter().filter(|set| is_owned(set)).any(|set| {
+        let templates = set["spec"]["volumeClaimTemplates"].as_array();
+        let mut templates = templates.into_iter().flatten();
+        templates.any(|template| {
+            let front = format!("{}-{}-", object_name(template), object_name(set));
+            claim.name.starts_with(&front)
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use simulator::kubernetes::api::resource::{CONFIG_MAPS, PERSISTENT_VOLUME_CLAIMS};
+
+    use super::*;
+
+    #[test]
+    fn distinguishes_unowned_from_cluster_objects() {
+        let mut api = ApiServer::new(1);
+        let mut make = |resource, object| {
+            let now = jiff::Timestamp::UNIX_EPOCH;
+            let made = api.create(now, "kubectl", resource, object);
+            made.expect("a valid object");
+        };
+        let owner = json!([{"apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
+            "name": "demo", "uid": "u"}]);
+        let named = |name: &str| json!({"name": name, "namespace": "default"});
+        make(&CONFIG_MAPS, json!({"metadata": named("theirs")}));
+        let mut ours = named("ours");
+        ours["ownerReferences"] = owner;
+        make(&CONFIG_MAPS, json!({"metadata": ours}));
+        let claim = json!({"accessModes": ["ReadWriteOnce"],
+            "resources": {"requests": {"storage": "1Gi"}}});
+        make(&PERSISTENT_VOLUME_CLAIMS, json!({"metadata": named("data-demo-0"), "spec": claim}));
+        let is_stranger = |plural, name| {
+            let namespace = "default";
+            let aim = CallTarget { namespace, plural, name };
+            unowned_object(&api, aim).is_some()
+        };
+        assert!(is_stranger("configmaps", "theirs"));
+        assert!(!is_stranger("configmaps", "ours"));
+        assert!(!is_stranger("configmaps", "nowhere"));
+        assert!(
+            is_stranger("persistentvolumeclaims", "data-demo-0"),
+            "no StatefulSet has a template for it"
+        );
+    }
+}

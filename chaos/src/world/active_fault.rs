@@ -1,0 +1,101 @@
+//! An injected fault: its target and the steps that undo it.
+//!
+//! Invariants: undo steps are registered before the fault starts, so that an interrupted run can still clean up.
+
+use std::{future::Future, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use simulator::{determinism::Seed, net::BoxFuture, world::World as Kubernetes};
+
+use super::{
+    OperatorInterceptor, SimPods, World, WorldOperationError, WorldResult, unsupported_error,
+};
+use crate::target::{FaultVictim, OperatorCall};
+
+/// A fault that is being injected, with its target and the steps that undo it.
+pub struct ActiveFault {
+    pub world: Arc<dyn World>,
+    pub namespace: String,
+    /// The name of the targeted cluster.
+    pub cluster: String,
+    /// The targeted member. Empty if the fault targets no member.
+    pub victim: FaultVictim,
+    pub lasts: Duration,
+    /// The delay that the fault adds, if its sentence gives one.
+    pub delay: Duration,
+    /// The operator call that triggers the fault, as `(nth, kind)`.
+    pub call: (u32, OperatorCall),
+    /// The seed for the fault's random choices.
+    pub seed: Seed,
+    ends: Mutex<Vec<UndoStep>>,
+}
+
+/// A step that undoes a fault. It may be retried.
+type UndoStep = Arc<dyn Fn() -> BoxFuture<WorldResult> + Send + Sync>;
+
+impl ActiveFault {
+    pub fn new(
+        world: &Arc<dyn World>,
+        (namespace, cluster): (&str, &str),
+        victim: Option<&FaultVictim>,
+        lasts: Duration,
+        call: (u32, OperatorCall),
+    ) -> Self {
+        Self {
+            world: Arc::clone(world),
+            namespace: namespace.to_owned(),
+            cluster: cluster.to_owned(),
+            victim: victim.cloned().unwrap_or_default(),
+            lasts,
+            delay: Duration::ZERO,
+            call,
+            seed: world.seed(),
+            ends: Mutex::default(),
+        }
+    }
+
+    /// Registers a synchronous, infallible undo step.
+    pub fn ends_by(&self, end: impl Fn() + Send + Sync + 'static) {
+        self.add_async_undo(move || {
+            end();
+            std::future::ready(Ok(()))
+        });
+    }
+
+    /// Registers an undo step that is asynchronous or may fail.
+    pub fn add_async_undo<F>(&self, end: impl Fn() -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = WorldResult> + Send + 'static,
+    {
+        self.ends.lock().push(Arc::new(move || Box::pin(end())));
+    }
+
+    /// Whether any undo step is registered.
+    pub(crate) fn has_undo_steps(&self) -> bool {
+        !self.ends.lock().is_empty()
+    }
+
+    /// Ends the fault by running its undo steps in order.
+    pub(crate) async fn undo(&self) -> WorldResult {
+        let ends = self.ends.lock().clone();
+        for end in ends {
+            end().await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the simulated Kubernetes, or an error if the world has none.
+    pub fn kubernetes(&self) -> Result<&Kubernetes, WorldOperationError> {
+        self.world.kubernetes().ok_or_else(|| unsupported_error(""))
+    }
+
+    /// Returns the simulated pods, or an error if the world has none.
+    pub fn pods(&self) -> Result<&SimPods, WorldOperationError> {
+        self.world.pods().ok_or_else(|| unsupported_error(""))
+    }
+
+    /// Returns the interceptor for the operator's calls.
+    pub fn interceptor(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
+        self.world.wire()
+    }
+}

@@ -1,0 +1,375 @@
+//! Intercepts the operator's calls to Kubernetes and etcd, to inject faults and to record forbidden requests.
+//!
+//! Invariants: decisions depend only on call counts, so they are deterministic.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use serde_json::Value;
+use simulator::{
+    trace::Trace,
+    world::{CallDestination, InjectedError, InterceptDecision, Interceptor, OutgoingCall},
+};
+use tokio::{sync::watch, time::Instant};
+
+use crate::{
+    invariants::no_write_storm::WriteRateTracker,
+    observation::ForbiddenAct,
+    target::{CallTiming, OperatorCall},
+};
+
+/// Decides how a fault treats a call to the API server. The flag is true for every second call, for faults that let
+/// some calls through.
+type FaultRule = Box<dyn Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send>;
+
+/// Intercepts the operator's calls to inject faults and record forbidden requests.
+pub struct OperatorInterceptor {
+    state: Mutex<InterceptorState>,
+    silence: watch::Sender<bool>,
+    began: Instant,
+}
+
+#[derive(Default)]
+struct InterceptorState {
+    /// The active fault rules.
+    rules: Vec<ActiveRule>,
+    /// The number of rules added so far, used to assign rule IDs.
+    ruled: u64,
+    kills: Vec<PendingKill>,
+    /// The stale API server that cache reads are redirected to, if any.
+    reads: Option<String>,
+    /// Calls that a fault could have hit.
+    candidates: u64,
+    /// Requests that no operator may send.
+    forbidden_acts: Vec<ForbiddenAct>,
+    lately: WriteRateTracker,
+    met: BTreeMap<String, u64>,
+}
+
+struct ActiveRule {
+    number: u64,
+    rule: FaultRule,
+    /// The trace in which to record rejected or unanswered calls, which nothing else would log.
+    trace: Option<Trace>,
+}
+
+struct PendingKill {
+    moment: CallTiming,
+    left: u32,
+    call: OperatorCall,
+}
+
+impl Default for OperatorInterceptor {
+    fn default() -> Self {
+        Self { state: Mutex::default(), silence: watch::channel(false).0, began: Instant::now() }
+    }
+}
+
+impl OperatorInterceptor {
+    /// Returns the requests seen so far that no operator may send.
+    #[must_use]
+    pub fn forbidden_acts(&self) -> Vec<ForbiddenAct> {
+        self.state.lock().forbidden_acts.clone()
+    }
+
+    /// Returns how often each coverage situation occurred.
+    #[must_use]
+    pub fn situation_counts(&self) -> BTreeMap<String, u64> {
+        self.state.lock().met.clone()
+    }
+
+    /// Kills the operator just before or after its `nth` call of this kind, counted from now.
+    pub fn kill_at(&self, moment: CallTiming, nth: u32, call: OperatorCall) {
+        let left = nth;
+        self.state.lock().kills.push(PendingKill { moment, left, call });
+    }
+
+    /// Cancels all pending kills.
+    pub fn cancel_kills(&self) {
+        self.state.lock().kills.clear();
+    }
+
+    /// Adds a rule for calls to the API server. Returns its ID for [`OperatorInterceptor::remove_rule`].
+    pub fn add_rule(
+        &self,
+        rule: impl Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send + 'static,
+        trace: Option<Trace>,
+    ) -> u64 {
+        let mut state = self.state.lock();
+        state.ruled += 1;
+        let number = state.ruled;
+        state.rules.push(ActiveRule { number, rule: Box::new(rule), trace });
+        number
+    }
+
+    pub fn remove_rule(&self, number: u64) {
+        self.state.lock().rules.retain(|it| it.number != number);
+    }
+
+    /// Holds back watch events while `silent`, and delivers the backlog afterwards.
+    pub fn set_watches_paused(&self, silent: bool) {
+        self.silence.send_replace(silent);
+    }
+
+    /// Redirects cache reads to another API server, or back to the usual one if `server` is `None`.
+    pub fn redirect_reads(&self, server: Option<String>) {
+        self.state.lock().reads = server;
+    }
+}
+
+impl Interceptor for OperatorInterceptor {
+    fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
+        let mut state = self.state.lock();
+        state.track_write_rate(call, self.began.elapsed());
+        if let Some(moment) = state.due_kill(call) {
+            return match moment {
+                CallTiming::Before => InterceptDecision::DieBefore,
+                CallTiming::After => InterceptDecision::DieAfter,
+            };
+        }
+        if call.to == CallDestination::Kubernetes && !call.watches {
+            return state.apply_rules(call);
+        }
+        InterceptDecision::Pass
+    }
+
+    /// Redirects watches and paginated lists to the stale API server.
+    ///
+    /// A lagging server serves stale watches, and stale lists to clients that accept any version, as Go informers do.
+    /// Requests for the latest version are quorum reads (Kubernetes documentation, "Kubernetes API concepts", semantics
+    /// of `resourceVersion`). The operator's caches request the latest version, but are tested against the harder case.
+    fn detour(&self, call: &OutgoingCall) -> Option<String> {
+        if call.to != CallDestination::Kubernetes || call.writes || !is_cache_read(call) {
+            return None;
+        }
+        let mut state = self.state.lock();
+        let server = state.reads.clone()?;
+        state.count_situation(STALE_READ_SITUATION.to_owned());
+        Some(server)
+    }
+
+    fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
+        if is_deletion(call) && !has_uid_precondition(body) {
+            let act = format!("the operator deleted {} without a UID precondition", call.path);
+            self.state.lock().forbidden_acts.push(ForbiddenAct::BlindDeletion(act));
+        }
+        None
+    }
+
+    fn silence(&self) -> Option<watch::Receiver<bool>> {
+        Some(self.silence.subscribe())
+    }
+}
+
+/// The name of the coverage situation in which a stale API server served a read.
+pub const STALE_READ_SITUATION: &str = "the operator read what was true no more";
+
+/// Returns the name of the coverage situation in which the operator was killed before or after `call`.
+#[must_use]
+pub fn kill_situation_name(moment: CallTiming, call: OperatorCall) -> String {
+    let moment = match moment {
+        CallTiming::Before => "before",
+        CallTiming::After => "after",
+    };
+    format!("the operator died {moment} a {call}")
+}
+
+/// Whether a read fills a cache: a watch, or the paginated list that precedes it.
+fn is_cache_read(call: &OutgoingCall) -> bool {
+    call.watches || call.path.contains("limit=")
+}
+
+impl InterceptorState {
+    fn count_situation(&mut self, what: String) {
+        *self.met.entry(what).or_default() += 1;
+    }
+
+    /// Records a write to detect write storms. Skips Leases, which are renewed constantly, and creations, which have no
+    /// object path yet.
+    fn track_write_rate(&mut self, call: &OutgoingCall, at: Duration) {
+        let changes = call.to == CallDestination::Kubernetes
+            && call.writes
+            && !call.name.starts_with("POST ");
+        if changes && !call.name.ends_with(" leases") {
+            let object = call.path.split('?').next().unwrap_or_default();
+            self.forbidden_acts.extend(self.lately.record_write(object, at));
+        }
+    }
+
+    /// Advances the pending kills, and returns whether to kill the operator before or after this call, if at all.
+    fn due_kill(&mut self, call: &OutgoingCall) -> Option<CallTiming> {
+        let mut due = None;
+        for kill in self.kills.iter_mut().filter(|kill| is_call_of_kind(kill.call, call)) {
+            kill.left -= 1;
+            if kill.left == 0 {
+                due = Some(kill.moment);
+            }
+        }
+        self.kills.retain(|kill| kill.left > 0);
+        for (_, kind) in OperatorCall::ALL.iter().filter(|(_, kind)| is_call_of_kind(*kind, call)) {
+            if let Some(moment) = due {
+                self.count_situation(kill_situation_name(moment, *kind));
+            }
+        }
+        due
+    }
+
+    fn apply_rules(&mut self, call: &OutgoingCall) -> InterceptDecision {
+        if self.rules.is_empty() {
+            return InterceptDecision::Pass;
+        }
+        self.candidates += 1;
+        let odd = self.candidates % 2 == 1;
+        let ruled = self.rules.iter().filter_map(|it| Some((it, (it.rule)(call, odd)?)));
+        // The most severe decision wins: a delay must not override a rejection.
+        let ruled = ruled.max_by_key(|(_, ruling)| match ruling {
+            InterceptDecision::Late(by) => (0, *by),
+            InterceptDecision::LoseAnswer => (1, Duration::ZERO),
+            _ => (2, Duration::ZERO),
+        });
+        let Some((imposed, ruling)) = ruled else { return InterceptDecision::Pass };
+        let what = match &ruling {
+            InterceptDecision::Refuse(refusal) => format!("refused with {}", refusal.code),
+            InterceptDecision::LoseAnswer => "gets no answer".to_owned(),
+            _ => return ruling,
+        };
+        if let Some(trace) = &imposed.trace {
+            trace.record("operator", format!("{} {} {what}", call.name, call.path));
+        }
+        ruling
+    }
+}
+
+/// Returns a decision that rejects the call with an API server error.
+#[must_use]
+pub fn reject_call(code: u16, reason: &'static str, message: &str) -> InterceptDecision {
+    InterceptDecision::Refuse(InjectedError { code, reason, message: message.to_owned() })
+}
+
+/// Whether the delete options have a UID precondition.
+fn has_uid_precondition(options: &Bytes) -> bool {
+    let options: Value = serde_json::from_slice(options).unwrap_or_default();
+    let options = options.get("deleteOptions").unwrap_or(&options);
+    options.pointer("/preconditions/uid").is_some_and(Value::is_string)
+}
+
+/// Whether the call is a deletion or a pod eviction.
+fn is_deletion(call: &OutgoingCall) -> bool {
+    call.name.starts_with("DELETE ") || call.name == "POST pods/eviction"
+}
+
+/// Whether the outgoing call is of this kind.
+fn is_call_of_kind(kind: OperatorCall, call: &OutgoingCall) -> bool {
+    let kubernetes = |resource: &str| {
+        let (verb, of) = call.name.split_once(' ').unwrap_or_default();
+        call.to == CallDestination::Kubernetes && call.writes && verb != "DELETE" && of == resource
+    };
+    match kind {
+        OperatorCall::Write => call.writes,
+        OperatorCall::MemberAdd
+        | OperatorCall::MemberPromote
+        | OperatorCall::MemberRemove
+        | OperatorCall::MoveLeader => {
+            call.to == CallDestination::Etcd && call.name == kind.to_string()
+        }
+        OperatorCall::ConfigWrite => kubernetes("configmaps"),
+        OperatorCall::StatefulSetWrite => {
+            kubernetes("statefulsets") || kubernetes("statefulsets/scale")
+        }
+        OperatorCall::StatusWrite => kubernetes("etcdclusters/status"),
+        OperatorCall::Deletion => call.to == CallDestination::Kubernetes && is_deletion(call),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::invariants::no_write_storm::MAX_WRITES;
+
+    fn call(to: CallDestination, name: &str) -> OutgoingCall {
+        OutgoingCall {
+            to,
+            name: name.to_owned(),
+            path: "/".to_owned(),
+            writes: !name.starts_with("GET ") && name != "MemberList",
+            watches: false,
+        }
+    }
+
+    #[test]
+    fn the_operator_dies_at_the_chosen_call_and_only_once() {
+        let wire = OperatorInterceptor::default();
+        wire.kill_at(CallTiming::After, 2, OperatorCall::MemberAdd);
+        let add = call(CallDestination::Etcd, "MemberAdd");
+        let rulings = [
+            wire.rule(&call(CallDestination::Etcd, "MemberList")),
+            wire.rule(&add),
+            wire.rule(&call(CallDestination::Kubernetes, "PATCH configmaps")),
+            wire.rule(&add),
+            wire.rule(&add),
+        ];
+        let expected = [
+            InterceptDecision::Pass,
+            InterceptDecision::Pass,
+            InterceptDecision::Pass,
+            InterceptDecision::DieAfter,
+            InterceptDecision::Pass,
+        ];
+        assert_eq!(rulings, expected);
+    }
+
+    #[test]
+    fn a_rule_may_spare_every_other_write_and_reads() {
+        let wire = OperatorInterceptor::default();
+        let conflict = |call: &OutgoingCall, odd| {
+            (odd && call.writes)
+                .then(|| reject_call(409, "Conflict", "the object has been modified"))
+        };
+        let number = wire.add_rule(conflict, None);
+        let patch = call(CallDestination::Kubernetes, "PATCH statefulsets");
+        assert!(matches!(wire.rule(&patch), InterceptDecision::Refuse(it) if it.code == 409));
+        assert_eq!(wire.rule(&patch), InterceptDecision::Pass);
+        assert_eq!(
+            wire.rule(&call(CallDestination::Kubernetes, "GET pods")),
+            InterceptDecision::Pass
+        );
+        wire.remove_rule(number);
+        assert_eq!(wire.rule(&patch), InterceptDecision::Pass);
+    }
+
+    #[test]
+    fn deletion_without_uid_is_forbidden() {
+        let wire = OperatorInterceptor::default();
+        let delete = call(CallDestination::Kubernetes, "DELETE pods");
+        let guarded = Bytes::from_static(br#"{"preconditions": {"uid": "u"}}"#);
+        assert_eq!(wire.request(&delete, &guarded), None);
+        assert!(wire.forbidden_acts().is_empty());
+        wire.request(&delete, &Bytes::from_static(b"{}"));
+        assert_eq!(wire.forbidden_acts().len(), 1);
+    }
+
+    #[test]
+    fn write_storm_is_forbidden() {
+        let wire = OperatorInterceptor::default();
+        let patch = call(CallDestination::Kubernetes, "PATCH pods");
+        (0..=MAX_WRITES).for_each(|_| drop(wire.rule(&patch)));
+        assert_eq!(wire.forbidden_acts().len(), 1);
+    }
+
+    #[test]
+    fn only_cache_reads_are_redirected() {
+        let wire = OperatorInterceptor::default();
+        wire.redirect_reads(Some("stale:6443".to_owned()));
+        let read = |query: &str| OutgoingCall {
+            path: format!("/api/v1/pods?{query}"),
+            ..call(CallDestination::Kubernetes, "GET pods")
+        };
+        let watch = OutgoingCall { watches: true, ..read("watch=true") };
+        assert!(wire.detour(&watch).is_some());
+        assert!(wire.detour(&read("limit=500")).is_some());
+        assert!(wire.detour(&read("labelSelector=a%3Db")).is_none());
+        assert!(wire.detour(&call(CallDestination::Kubernetes, "PATCH pods")).is_none());
+        assert!(wire.detour(&call(CallDestination::Etcd, "MemberList")).is_none());
+    }
+}

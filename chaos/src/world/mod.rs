@@ -1,0 +1,224 @@
+//! The [`World`] trait: the environment that a scenario runs in, simulated or real.
+//!
+//! Each method is a capability; the default implementations report it as unsupported. Users and faults access a world
+//! only through this trait.
+
+mod active_fault;
+mod calls;
+mod interceptor;
+mod pods;
+mod store;
+mod store_objects;
+mod under_test;
+mod volume_snapshots;
+
+use std::{sync::Arc, time::Duration};
+
+pub use active_fault::ActiveFault;
+use async_trait::async_trait;
+use etcd_client::Client;
+pub use interceptor::{
+    OperatorInterceptor, STALE_READ_SITUATION, kill_situation_name, reject_call,
+};
+use operator::tls::TlsClient;
+use simulator::{
+    clock::Clock, determinism::Seed, etcd::StatusSnapshot, kubernetes::kubelet::Power,
+    net::BoxFuture, world::World as Kubernetes,
+};
+
+pub use self::{
+    calls::CallCounts,
+    pods::SimPods,
+    store_objects::{StoreObject, read_files},
+    under_test::{ExternalOperator, OPERATOR_RESTART_DELAY, OperatorUnderTest},
+};
+use crate::{Violation, adapter::Adapter, destructive_call::DestructiveCall};
+
+/// The namespace that scenarios use when they have the world to themselves.
+pub const NAMESPACE: &str = "default";
+
+/// The name of the PVC that stores backups. No other object uses this name.
+pub const BACKUP_PVC_NAME: &str = "backups";
+
+/// A network fault on a member's traffic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NetworkFault {
+    /// Packets to the member, from it, or both are dropped.
+    Lost { to: bool, from: bool },
+    /// Packets are delayed. Lost ones are retransmitted and arrive late.
+    Late,
+}
+
+/// The environment that a scenario runs in: Kubernetes, etcd, the operator and the user's machine.
+///
+/// A method that injects a fault must register its undo step on the [`ActiveFault`] before it breaks anything.
+#[async_trait]
+pub trait World: Send + Sync {
+    /// Returns the world's name on the command line.
+    fn name(&self) -> &'static str;
+
+    fn clock(&self) -> Clock;
+
+    /// Returns the seed from which faults choose their targets. The default makes the same choices in every run.
+    fn seed(&self) -> Seed {
+        Seed(0)
+    }
+
+    /// Returns a Kubernetes client that acts as the user.
+    fn kube(&self) -> kube::Client;
+
+    /// Connects to etcd from the user's machine. `host` is an address, or a name that pods can resolve.
+    fn dial(
+        &self,
+        host: &str,
+        port: u16,
+        tls: Option<&TlsClient>,
+    ) -> BoxFuture<Result<Client, String>>;
+
+    /// Runs a task on the user's machine.
+    fn spawn(&self, task: BoxFuture<()>);
+
+    /// How long the user's Kubernetes requests may keep failing before the run fails. Zero if faults do not affect the
+    /// user.
+    fn patience(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Returns the adapter, if the operator under test is treated as a third-party one.
+    fn adapter(&self) -> Option<&Adapter> {
+        None
+    }
+
+    /// Returns the operator's process, if it runs as a separate program.
+    fn program(&self) -> Option<&dyn ExternalOperator> {
+        None
+    }
+
+    /// Returns the simulated Kubernetes, or `None` if it is real.
+    fn kubernetes(&self) -> Option<&Kubernetes> {
+        None
+    }
+
+    /// Returns the pods' processes, disks and network, if they are simulated.
+    fn pods(&self) -> Option<&SimPods> {
+        None
+    }
+
+    /// Returns the in-process state of the member in each of these pods (by UID), where the user can reach it. `None`
+    /// if members must be queried over the network.
+    fn glances(&self, _pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
+        None
+    }
+
+    /// Returns the operator's calls to Kubernetes and etcd so far, or `None` if they are not counted.
+    fn calls(&self) -> Option<CallCounts>;
+
+    /// Returns why the operator exited, unless a fault stopped it deliberately.
+    fn crashed(&self) -> Option<String>;
+
+    /// Whether the operator was killed and has not restarted yet.
+    fn lacks_its_operator(&self) -> bool {
+        false
+    }
+
+    /// Returns the operator's destructive calls since the last call of this method, if the world can record them.
+    fn destructive_calls(&self) -> Vec<DestructiveCall> {
+        Vec::new()
+    }
+
+    /// Returns the invariant violations detected between the user's observations.
+    fn noticed(&self) -> Vec<Violation> {
+        Vec::new()
+    }
+
+    /// Returns the interceptor for the operator's calls.
+    fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
+        Err(unsupported_error(""))
+    }
+
+    /// Kills the operator. It restarts automatically, like a Deployment's pod.
+    async fn kill_operator(&self) -> WorldResult {
+        Err(unsupported_error(""))
+    }
+
+    /// Kills the operator and prevents it from restarting.
+    async fn stop_operator(&self, _: &ActiveFault) -> WorldResult {
+        Err(unsupported_error(""))
+    }
+
+    /// Freezes the operator's process.
+    async fn pause_operator(&self, _: &ActiveFault) -> WorldResult {
+        Err(unsupported_error(""))
+    }
+
+    /// Stops the API server's process, so that connections are refused.
+    async fn stop_api_server(&self, _: &ActiveFault) -> WorldResult {
+        Err(unsupported_error(""))
+    }
+
+    /// Freezes the API server, which also stalls the controllers and kubelets.
+    async fn freeze_api_server(&self, _: &ActiveFault) -> WorldResult {
+        Err(unsupported_error(""))
+    }
+
+    /// Sends SIGKILL to the member's process.
+    async fn kill(&self, _: &ActiveFault) -> WorldResult {
+        Err(unsupported_error(""))
+    }
+
+    /// Freezes the member's process: the kernel accepts connections, but etcd does not respond.
+    async fn freeze(&self, _: &ActiveFault) -> WorldResult {
+        Err(unsupported_error(""))
+    }
+
+    /// Drops or delays traffic between the member and the victim's peer, or all hosts if it has no peer.
+    async fn disturb(&self, _: &ActiveFault, _: NetworkFault) -> WorldResult {
+        Err(unsupported_error(""))
+    }
+
+    /// Sets the power state of the member's node. If faults overlap, the most severe state applies.
+    async fn power(&self, _: &ActiveFault, _: Power) -> WorldResult {
+        Err(unsupported_error(""))
+    }
+
+    /// Permanently removes the member's node and its disks.
+    async fn remove_node(&self, _: &ActiveFault) -> WorldResult {
+        Err(unsupported_error(""))
+    }
+}
+
+/// The result of a world operation that returns no value.
+pub type WorldResult = Result<(), WorldOperationError>;
+
+/// An error from an operation on a [`World`].
+#[derive(Debug, thiserror::Error)]
+pub enum WorldOperationError {
+    /// A Kubernetes request failed or was rejected.
+    #[error("failed to {doing}: {why}")]
+    Kubernetes { doing: String, why: String },
+    /// A request to an etcd member failed.
+    #[error("etcd request failed: {0}")]
+    Etcd(String),
+    /// A command on the host machine failed.
+    #[error("failed to run {doing}: {why}")]
+    Host { doing: String, why: String },
+    /// The world does not support the operation.
+    #[error("the world `{world}` cannot do this: {what}")]
+    CannotDo {
+        /// The name of the world.
+        world: &'static str,
+        /// The unsupported operation.
+        what: String,
+    },
+}
+
+/// Returns the error for an unsupported capability, with an optional `hint`. The caller fills in the world's name and
+/// the operation.
+pub fn unsupported_error(hint: &str) -> WorldOperationError {
+    WorldOperationError::CannotDo { world: "", what: hint.to_owned() }
+}
+
+/// An error that prevents a run from starting. The message is ready to print.
+#[derive(Debug, thiserror::Error)]
+#[error("error: {0}")]
+pub struct WorldSetupError(pub String);

@@ -1,0 +1,218 @@
+//! Injects outages and slow transfers into the backup store.
+//!
+//! Invariants: stored data is never changed; a transfer in progress keeps its delay when the fault ends.
+
+use std::{
+    fmt, io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use futures::{StreamExt, stream::BoxStream};
+use object_store::{
+    CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
+    ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, path::Path,
+};
+use operator::agent::STORE_MOUNT;
+use parking_lot::Mutex;
+use simulator::{s3, world::VolumeWrapper};
+use tokio::time::sleep;
+
+/// The time that a snapshot transfer takes while the store is slow.
+const SLOW_TRANSFER_DELAY: Duration = Duration::from_secs(70);
+
+/// The file name suffixes of snapshots: plain, compressed, encrypted, or both.
+const SNAPSHOT_SUFFIXES: [&str; 4] = [".db", ".db.zst", ".db.age", ".db.zst.age"];
+
+/// A manifest or a log file is transferred this many times faster than a snapshot.
+const SMALL_FILE_SPEEDUP: u32 = 100;
+
+/// The active faults of the backup store. Clones share the same state.
+#[derive(Clone, Debug, Default)]
+pub struct StoreFaults {
+    /// The store fails all reads and writes.
+    pub away: Arc<AtomicBool>,
+    /// Each snapshot transfer takes more than a minute.
+    pub slow: Arc<AtomicBool>,
+    /// How long the transfer of a snapshot takes without a fault.
+    snapshot_time: Arc<Mutex<Duration>>,
+}
+
+impl StoreFaults {
+    /// Returns a hook that wraps the pods' backup store mount with these faults.
+    pub(super) fn mount_wrapper(&self) -> Arc<VolumeWrapper> {
+        let trouble = self.clone();
+        Arc::new(move |path: &str, store: Arc<dyn ObjectStore>| -> Arc<dyn ObjectStore> {
+            match path {
+                STORE_MOUNT => Arc::new(FaultyStore { store, trouble: trouble.clone() }),
+                _ => store,
+            }
+        })
+    }
+
+    /// Sets how long the transfer of a snapshot takes without a fault.
+    pub fn set_snapshot_time(&self, time: Duration) {
+        *self.snapshot_time.lock() = time;
+    }
+
+    fn transfer_time(&self, file: &str) -> Duration {
+        let usual = *self.snapshot_time.lock();
+        if !SNAPSHOT_SUFFIXES.iter().any(|ending| file.ends_with(ending)) {
+            usual / SMALL_FILE_SPEEDUP
+        } else if self.slow.load(Relaxed) {
+            usual.max(SLOW_TRANSFER_DELAY)
+        } else {
+            usual
+        }
+    }
+
+    fn check_available(&self) -> Result<()> {
+        if !self.away.load(Relaxed) {
+            return Ok(());
+        }
+        let stale = io::Error::new(io::ErrorKind::StaleNetworkFileHandle, "Stale file handle");
+        Err(Error::Generic { store: "volume", source: Box::new(stale) })
+    }
+
+    /// Sleeps for the file's transfer time. Fails if the store is unavailable before or after.
+    async fn simulate_transfer(&self, file: &Path) -> Result<()> {
+        self.check_available()?;
+        let time = self.transfer_time(file.as_ref());
+        if !time.is_zero() {
+            sleep(time).await;
+        }
+        self.check_available()
+    }
+}
+
+impl s3::S3FaultSource for StoreFaults {
+    fn delay(&self, method: &str, path: &str) -> Duration {
+        let transfers = matches!(method, "GET" | "PUT") && !self.away.load(Relaxed);
+        if transfers { self.transfer_time(path) } else { Duration::ZERO }
+    }
+
+    fn trouble(&self) -> s3::S3Fault {
+        if self.away.load(Relaxed) { s3::S3Fault::Unavailable } else { s3::S3Fault::None }
+    }
+}
+
+/// An [`ObjectStore`] wrapper that applies [`StoreFaults`].
+#[derive(Debug)]
+struct FaultyStore {
+    store: Arc<dyn ObjectStore>,
+    trouble: StoreFaults,
+}
+
+impl fmt::Display for FaultyStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.store.fmt(f)
+    }
+}
+
+#[async_trait]
+impl ObjectStore for FaultyStore {
+    async fn put_opts(
+        &self,
+        location: &Path,
+        payload: PutPayload,
+        options: PutOptions,
+    ) -> Result<PutResult> {
+        self.trouble.simulate_transfer(location).await?;
+        self.store.put_opts(location, payload, options).await
+    }
+
+    async fn put_multipart_opts(
+        &self,
+        location: &Path,
+        options: PutMultipartOptions,
+    ) -> Result<Box<dyn MultipartUpload>> {
+        self.trouble.simulate_transfer(location).await?;
+        self.store.put_multipart_opts(location, options).await
+    }
+
+    async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
+        if options.head {
+            self.trouble.check_available()?;
+        } else {
+            self.trouble.simulate_transfer(location).await?;
+        }
+        self.store.get_opts(location, options).await
+    }
+
+    fn delete_stream(
+        &self,
+        locations: BoxStream<'static, Result<Path>>,
+    ) -> BoxStream<'static, Result<Path>> {
+        match self.trouble.check_available() {
+            Ok(()) => self.store.delete_stream(locations),
+            Err(error) => error_stream(error),
+        }
+    }
+
+    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        match self.trouble.check_available() {
+            Ok(()) => self.store.list(prefix),
+            Err(error) => error_stream(error),
+        }
+    }
+
+    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        self.trouble.check_available()?;
+        self.store.list_with_delimiter(prefix).await
+    }
+
+    async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
+        self.trouble.check_available()?;
+        self.store.copy_opts(from, to, options).await
+    }
+}
+
+fn error_stream<T: Send + 'static>(error: Error) -> BoxStream<'static, Result<T>> {
+    futures::stream::iter([Err(error)]).boxed()
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::{ObjectStoreExt, memory::InMemory};
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn store_faults_apply_only_while_active() {
+        let trouble = StoreFaults::default();
+        let store = trouble.mount_wrapper()(STORE_MOUNT, Arc::new(InMemory::new()));
+        let put = async |file: &str| {
+            let (began, path) = (Instant::now(), Path::from(file));
+            let done = store.put(&path, "a".into()).await;
+            done.map(|_| began.elapsed())
+        };
+        assert_eq!(put("a.db").await.ok(), Some(Duration::ZERO));
+        trouble.slow.store(true, Relaxed);
+        assert_eq!(put("b.db").await.ok(), Some(SLOW_TRANSFER_DELAY));
+        assert_eq!(put("b.json").await.ok(), Some(Duration::ZERO));
+        trouble.away.store(true, Relaxed);
+        assert!(put("c.json").await.is_err());
+        trouble.away.store(false, Relaxed);
+        assert!(put("c.json").await.is_ok());
+    }
+
+    #[test]
+    fn the_bucket_has_the_same_speed_and_faults() {
+        use s3::S3FaultSource;
+        let trouble = StoreFaults::default();
+        trouble.set_snapshot_time(Duration::from_secs(10));
+        assert_eq!(trouble.delay("PUT", "/backups/a.db.zst"), Duration::from_secs(10));
+        assert_eq!(trouble.delay("GET", "/backups/a.json"), Duration::from_millis(100));
+        assert_eq!(trouble.delay("HEAD", "/backups/a.db"), Duration::ZERO);
+        trouble.slow.store(true, Relaxed);
+        assert_eq!(trouble.delay("GET", "/backups/a.db"), SLOW_TRANSFER_DELAY);
+        assert_eq!(trouble.trouble(), s3::S3Fault::None);
+        trouble.away.store(true, Relaxed);
+        assert_eq!(trouble.trouble(), s3::S3Fault::Unavailable);
+    }
+}

@@ -1,0 +1,142 @@
+//! The objects of all backup stores in a simulated world, on volumes and in the S3 bucket.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{FutureExt, TryStreamExt};
+use jiff::Timestamp;
+use object_store::{
+    ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, memory::InMemory, path::Path,
+};
+use simulator::{kubernetes::api::resource::PERSISTENT_VOLUMES, s3::S3};
+
+use super::SimPods;
+
+/// A snapshot, manifest or log file in a backup store, with its content so that it can be restored after removal.
+#[derive(Clone)]
+pub struct StoreObject {
+    /// The object's path in the store.
+    pub key: String,
+    content: Bytes,
+    modified: Timestamp,
+    store: StoreLocation,
+}
+
+#[derive(Clone)]
+enum StoreLocation {
+    /// A volume's in-memory files. Operations on them complete immediately.
+    Volume(Arc<InMemory>, Path),
+    Bucket(S3),
+}
+
+impl StoreObject {
+    /// Removes the object from its store, bypassing any active store fault.
+    pub fn remove(&self) {
+        match &self.store {
+            StoreLocation::Volume(files, path) => drop(files.delete(path).now_or_never()),
+            StoreLocation::Bucket(s3) => drop(s3.bucket().remove(&self.key)),
+        }
+    }
+
+    /// Restores the object, unless another one has been written under its key.
+    pub(crate) fn put_back(&self) {
+        let content = self.content.clone();
+        match &self.store {
+            StoreLocation::Volume(files, path) => {
+                drop(files.put_opts(path, content.into(), PutMode::Create.into()).now_or_never());
+            }
+            StoreLocation::Bucket(s3) => {
+                s3.bucket().insert_if_absent(&self.key, content, self.modified)
+            }
+        }
+    }
+}
+
+impl SimPods {
+    /// Returns every object in every backup store, oldest first.
+    pub fn store_objects(&self) -> Vec<StoreObject> {
+        let in_bucket = self.bucket_objects().into_iter().filter_map(|(key, content)| {
+            let modified = self.s3.bucket().modified(&key)?;
+            Some(StoreObject {
+                key,
+                content,
+                modified,
+                store: StoreLocation::Bucket(self.s3.clone()),
+            })
+        });
+        let volumes = self.world.with_api(|api| api.list(&PERSISTENT_VOLUMES, None));
+        let disks =
+            volumes.iter().filter_map(|it| self.runtime.disk(it["metadata"]["name"].as_str()?));
+        let on_volumes = disks.flat_map(|disk| objects_on_volume(&disk.files()));
+        let mut objects: Vec<_> = in_bucket.chain(on_volumes).collect();
+        objects.sort_by_key(|object| object.modified);
+        objects
+    }
+}
+
+fn objects_on_volume(files: &Arc<InMemory>) -> Vec<StoreObject> {
+    let objects = read_files(files).into_iter().map(|(file, content)| {
+        let modified = Timestamp::from_microsecond(file.last_modified.timestamp_micros());
+        StoreObject {
+            key: file.location.to_string(),
+            content,
+            modified: modified.unwrap_or_default(),
+            store: StoreLocation::Volume(Arc::clone(files), file.location),
+        }
+    });
+    objects.collect()
+}
+
+/// Returns every file of a simulated volume with its content. An in-memory store completes immediately and never fails.
+pub fn read_files(files: &InMemory) -> Vec<(ObjectMeta, Bytes)> {
+    let read = files.list(None).and_then(async |file| {
+        let content = files.get(&file.location).await?.bytes().await?;
+        Ok((file, content))
+    });
+    read.try_collect().now_or_never().and_then(Result::ok).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::Ordering::Relaxed;
+
+    use simulator::{
+        net::run_in_real_time,
+        world::{SimWorld, WorldOptions},
+    };
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    /// Sends a request to the bucket from a new host, and returns the status code.
+    async fn request(pods: &SimPods, method: &str, body: &str) -> String {
+        let client = pods.world.net().add_host("client").unwrap();
+        let mut stream = pods.world.connector(client).connect("s3.test", 9000).await.unwrap();
+        let length = body.len();
+        let head = format!("{method} /backups/a.json HTTP/1.1\r\ncontent-length: {length}");
+        stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.unwrap();
+        let mut status_line = [0; 12];
+        stream.read_exact(&mut status_line).await.unwrap();
+        String::from_utf8_lossy(&status_line[9..]).into_owned()
+    }
+
+    #[test]
+    fn an_object_in_the_bucket_can_be_removed_and_put_back() {
+        let run = run_in_real_time(1, async |simulation| {
+            let options = WorldOptions::new(simulation.seed);
+            let sim = SimWorld::start(&simulation, options, Vec::new()).await.unwrap();
+            let pods = SimPods::new(&sim, simulation.net.clone());
+            pods.start_s3().await.unwrap();
+            assert_eq!(request(&pods, "PUT", "{}").await, "200");
+            assert_eq!(pods.bucket_objects(), [("a.json".to_owned(), Bytes::from("{}"))]);
+            let object = pods.store_objects().remove(0);
+            object.remove();
+            assert_eq!(request(&pods, "GET", "").await, "404");
+            object.put_back();
+            assert_eq!(request(&pods, "GET", "").await, "200");
+            pods.store.away.store(true, Relaxed);
+            assert_eq!(request(&pods, "GET", "").await, "503");
+        });
+        run.unwrap();
+    }
+}

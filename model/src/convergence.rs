@@ -1,0 +1,188 @@
+//! Liveness check: once faults and edits stop, the cluster converges to its spec from every state.
+//!
+//! A fault-free run reverts bad edits, refreshes the caches and takes every enabled step. Two deterministic schedules
+//! are checked: one prefers steps of etcd and Kubernetes, the other prefers reconcile passes. A run ends early when it
+//! reaches a state that is already known to converge.
+
+use crate::{
+    decision::DecisionCache,
+    fingerprint_set::FingerprintSet,
+    operator_view::{OperatorView, StateAge},
+    packed::PackedWorld,
+    reconcile::{ReconcilePass, run_pass},
+    safety::BrokenRule,
+    steps::{Step, StepResult, commit_pending_change, visit_environment_steps},
+    world::{
+        Claim, Data, File, KubeSlot, MemberState, Pod, RemainingBudget, Role, StatefulSetState,
+        Template, Told, Whom, World, ordinals,
+    },
+};
+
+/// The number of steps after which a run counts as a livelock.
+const MAX_RUN_STEPS: usize = 1_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Schedule {
+    /// etcd and Kubernetes take all their steps before the next reconcile pass.
+    World,
+    /// The operator reconciles until nothing changes before each step of etcd or Kubernetes.
+    Operator,
+}
+
+/// A fault-free run that gets stuck or breaks a safety rule.
+pub struct ConvergenceFailure {
+    /// The steps of the run, each with the state before it.
+    pub taken: Vec<(Step, World)>,
+    /// The rule that the run breaks.
+    pub broken: BrokenRule,
+}
+
+/// Checks convergence and remembers, for each schedule, the states that are known to converge.
+pub struct ConvergenceChecker {
+    by_order: [(Schedule, FingerprintSet); 2],
+}
+
+impl ConvergenceChecker {
+    pub fn new() -> Self {
+        Self {
+            by_order: [Schedule::World, Schedule::Operator]
+                .map(|order| (order, FingerprintSet::new())),
+        }
+    }
+
+    /// Runs `world` without further faults until it matches the spec, once for each schedule.
+    ///
+    /// # Errors
+    ///
+    /// The run, with [`BrokenRule::Stuck`] if it does not converge, or with the safety rule that it breaks.
+    pub fn check_convergence(
+        &mut self,
+        world: &World,
+        decisions: &mut DecisionCache<'_>,
+    ) -> Result<(), ConvergenceFailure> {
+        let calmed = without_faults(world);
+        if is_only_volume_terminating(&calmed) {
+            return Ok(());
+        }
+        for (order, well) in &mut self.by_order {
+            let mut world = calmed;
+            let (mut way, mut taken) = (Vec::new(), Vec::new());
+            loop {
+                let print = PackedWorld::new(&world).fingerprint();
+                // A permanent quorum loss needs a user-approved recovery, which is not modelled.
+                if well.contains(print) || world.is_quorum_permanently_lost() {
+                    break;
+                }
+                way.push(print);
+                let end = match next_step(&world, *order, decisions) {
+                    Some((step, Err(broken))) => (Some(step), broken),
+                    Some((step, Ok(next))) if way.len() < MAX_RUN_STEPS => {
+                        taken.push((step, world));
+                        world = next;
+                        continue;
+                    }
+                    None if has_converged(&world, decisions) => break,
+                    _ => (None, BrokenRule::Stuck(describe_stuck_state(&world, decisions))),
+                };
+                taken.extend(end.0.map(|step| (step, world)));
+                return Err(ConvergenceFailure { taken, broken: end.1 });
+            }
+            for print in way {
+                well.insert(print);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether the only voter's PVC is being deleted. No action can save its data, so the operator reports that and waits
+/// for the user.
+fn is_only_volume_terminating(world: &World) -> bool {
+    let mut voters = world.voters();
+    match (voters.next(), voters.next()) {
+        (Some(only), None) => world.kube.slots[only].claim == Claim::Going,
+        _ => false,
+    }
+}
+
+/// Returns `world` with fresh caches, a valid spec, no pending proposal and no fault or edit budget.
+fn without_faults(world: &World) -> World {
+    let mut calmed = World { cache: None, left: RemainingBudget { edits: 0, faults: 0 }, ..*world };
+    calmed.kube.bad = false;
+    match calmed.pending {
+        Some(change) => commit_pending_change(&calmed, change),
+        None => calmed,
+    }
+}
+
+fn next_step(
+    world: &World,
+    order: Schedule,
+    decisions: &mut DecisionCache<'_>,
+) -> Option<(Step, StepResult)> {
+    let mut look = |age| {
+        let calm = ReconcilePass::fault_free(age);
+        Some((Step::Pass(calm), run_pass(world, calm, decisions)?))
+    };
+    let going_on = match order {
+        Schedule::World => next_environment_step(world).or_else(|| look(StateAge::Settled)),
+        Schedule::Operator => look(StateAge::Settled).or_else(|| next_environment_step(world)),
+    };
+    // Timeouts expire only when no other step is enabled.
+    going_on.or_else(|| look(StateAge::Old))
+}
+
+fn next_environment_step(world: &World) -> Option<(Step, StepResult)> {
+    let mut first = None;
+    for slot in ordinals() {
+        visit_environment_steps(world, slot, &mut |step, next| {
+            first.get_or_insert((step, next));
+        });
+        if first.is_some() {
+            break;
+        }
+    }
+    first
+}
+
+/// Whether the cluster matches the spec and the planner has nothing to do or wait for.
+fn has_converged(world: &World, decisions: &mut DecisionCache<'_>) -> bool {
+    let size = usize::from(world.kube.size);
+    let picture = OperatorView::from_world(world, StateAge::Settled, None);
+    let as_wanted = if size == 0 {
+        world.kube.slots.iter().all(|seen| seen.pod == Pod::None)
+    } else {
+        let set = StatefulSetState { replicas: world.kube.size, template: Template::Good };
+        world.has_leader()
+            && world.kube.set == Some(set)
+            && ordinals().all(|slot| {
+                let (member, seen) = (&world.members[slot], &world.kube.slots[slot]);
+                if slot < size {
+                    is_healthy_voter(member, seen)
+                } else {
+                    is_slot_empty(member, seen)
+                }
+            })
+    };
+    as_wanted && decisions.decision_for(&picture).settled
+}
+
+fn is_healthy_voter(member: &MemberState, seen: &KubeSlot) -> bool {
+    *member == MemberState { role: Role::Voter, told: Told::All, data: Data::Here }
+        && (seen.pod, seen.template) == (Pod::Running, Template::Good)
+        && (seen.claim, seen.file) == (Claim::Bound, File::Started)
+        && seen.record.whom == Whom::Present
+        && !seen.record.learner
+}
+
+fn is_slot_empty(member: &MemberState, seen: &KubeSlot) -> bool {
+    member.role == Role::None
+        && (seen.pod, seen.claim, seen.file) == (Pod::None, Claim::None, File::None)
+        && seen.record.whom == Whom::Nobody
+}
+
+fn describe_stuck_state(world: &World, decisions: &DecisionCache<'_>) -> String {
+    let picture = OperatorView::from_world(world, StateAge::Old, None);
+    let words = decisions.describe_plan(&picture);
+    format!("{world}\n     operator's plan after ten minutes: {words}")
+}

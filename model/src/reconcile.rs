@@ -1,0 +1,229 @@
+//! Models one reconcile pass (observe, plan, apply objects, act, write the status) and the points at which it can fail.
+//!
+//! Invariants: the model checks the same preconditions as the real executor (desired size, pod and PVC), and deletions
+//! target only the observed object.
+
+use operator::plan::RemovalReason;
+
+use crate::{
+    decision::{Decision, DecisionCache, ModelAction},
+    operator_view::{OperatorView, StateAge},
+    safety,
+    safety::BrokenRule,
+    world::{
+        Claim, Data, File, MAX_MEMBERS, MemberState, MembershipChange, Pod, Role, StatefulSetState,
+        StatusRecord, Template, Told, Volume, Whom, World, ordinal_to_u8, ordinals,
+    },
+};
+
+/// The way in which a reconcile pass completes or fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PassOutcome {
+    /// The pass completes. The operator does not remember whether its action succeeded, so this covers both cases.
+    Whole,
+    /// The API server rejects every write except the status.
+    NotDeclared,
+    /// The operator crashes after applying the Kubernetes objects.
+    AfterDeclaring,
+    /// The operator crashes after its action, before writing the status.
+    BeforeReporting,
+    /// The membership change returns an error, but etcd commits it later.
+    Late,
+}
+
+/// The conditions under which a reconcile pass observes the cluster, and how it ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReconcilePass {
+    /// The time since the cluster last changed.
+    pub age: StateAge,
+    /// The ordinal of a member that the operator cannot reach.
+    pub unreachable: Option<usize>,
+    pub end: PassOutcome,
+}
+
+impl ReconcilePass {
+    /// Returns a pass without faults.
+    #[must_use]
+    pub fn fault_free(age: StateAge) -> Self {
+        Self { age, unreachable: None, end: PassOutcome::Whole }
+    }
+}
+
+/// Returns the state after a reconcile pass, or `None` if the pass changes nothing or cannot end as `pass.end` says.
+pub fn run_pass(
+    world: &World,
+    pass: ReconcilePass,
+    decisions: &mut DecisionCache<'_>,
+) -> Option<Result<World, BrokenRule>> {
+    let limit = decisions.learner_limit();
+    let decision =
+        decisions.decision_for(&OperatorView::from_world(world, pass.age, pass.unreachable));
+    if pass.end == PassOutcome::Late
+        && (world.pending.is_some() || membership_proposal(decision.act).is_none())
+    {
+        return None;
+    }
+    let after = apply_decision(world, pass.end, decision, limit);
+    if matches!(&after, Ok(after) if after == world) {
+        return None;
+    }
+    Some(after)
+}
+
+fn apply_decision(
+    world: &World,
+    end: PassOutcome,
+    decision: &Decision,
+    limit: usize,
+) -> Result<World, BrokenRule> {
+    if let Some(finding) = &decision.finding {
+        return Err(BrokenRule::Audit(finding.clone()));
+    }
+    let mut after = *world;
+    if end == PassOutcome::NotDeclared {
+        write_status(world, &mut after, decision);
+        return Ok(after);
+    }
+    if let Some(members) = decision.seeds {
+        seed_cluster(&mut after, members);
+        return Ok(after);
+    }
+    apply_objects(&mut after, decision);
+    safety::check_object_changes(world, &after)?;
+    if end == PassOutcome::AfterDeclaring {
+        return Ok(after);
+    }
+    if let Some(act) = decision.act.filter(|act| preconditions_hold(world, *act)) {
+        safety::check_action(world, act, limit)?;
+        match (end, membership_proposal(Some(act))) {
+            (PassOutcome::Late, Some(change)) => after.pending = Some(change),
+            _ => execute_action(&mut after, act, limit),
+        }
+    }
+    if end != PassOutcome::BeforeReporting {
+        write_status(world, &mut after, decision);
+    }
+    Ok(after)
+}
+
+/// Seeds the volumes and records the cluster ID in one step, since no member runs in between. Like the executor, it
+/// first checks that the cluster has no ID.
+fn seed_cluster(world: &mut World, members: u8) {
+    if world.kube.has_id {
+        return;
+    }
+    for slot in 0..usize::from(members) {
+        world.members[slot] = MemberState { role: Role::Voter, told: Told::Name, data: Data::Here };
+        let seen = &mut world.kube.slots[slot];
+        seen.claim = Claim::Bound;
+        seen.record = StatusRecord { whom: Whom::Present, learner: false, volume: Volume::Same };
+        if let Some(cache) = &mut world.cache {
+            cache.same_claim[slot] = false;
+        }
+    }
+    (world.kube.has_id, world.formed) = (true, true);
+}
+
+/// Writes the ConfigMap and StatefulSet if they differ from the cached ones. Like the executor, it rechecks the live
+/// state before it bootstraps members or scales to zero.
+fn apply_objects(world: &mut World, decision: &Decision) {
+    let read = *world.cached_kube();
+    let differ =
+        |files: &[File; MAX_MEMBERS]| ordinals().any(|slot| files[slot] != read.slots[slot].file);
+    if let Some(files) = decision.files.filter(differ) {
+        let exists = |file: File| matches!(file, File::Join | File::Started | File::Earlier);
+        let begun = world.kube.slots.iter().any(|seen| exists(seen.file));
+        if begun && !files.into_iter().any(exists) {
+            return;
+        }
+        for slot in ordinals() {
+            world.kube.slots[slot].file = files[slot];
+        }
+    }
+    let template = if read.bad { Template::Bad } else { Template::Good };
+    let set = decision.replicas.map(|replicas| StatefulSetState { replicas, template });
+    if let Some(set) = set.filter(|set| read.set != Some(*set)) {
+        let stops = set.replicas == 0 && read.set.is_some_and(|set| set.replicas > 0);
+        if !stops || read.size == world.kube.size {
+            world.write_stateful_set(set);
+        }
+    }
+}
+
+/// Whether the action's preconditions hold: the executor's live reads before a member removal, and the API server's
+/// check before a pod deletion.
+fn preconditions_hold(world: &World, act: ModelAction) -> bool {
+    match act {
+        ModelAction::Remove(_, RemovalReason::ScaleDown) => {
+            world.cached_kube().size == world.kube.size
+        }
+        ModelAction::Remove(slot, RemovalReason::DataLost(_)) => {
+            let slot = usize::from(slot);
+            world.is_same_pod(slot) && world.is_same_claim(slot)
+        }
+        ModelAction::Restart(slot, _) => {
+            let slot = usize::from(slot);
+            let unchanged = world.cached_kube().slots[slot].pod == world.kube.slots[slot].pod;
+            world.is_same_pod(slot) && unchanged
+        }
+        _ => true,
+    }
+}
+
+fn membership_proposal(act: Option<ModelAction>) -> Option<MembershipChange> {
+    match act? {
+        ModelAction::Add(slot) => Some(MembershipChange::Add(slot)),
+        ModelAction::Promote(slot) => Some(MembershipChange::Promote(slot)),
+        ModelAction::Remove(slot, _) => Some(MembershipChange::Remove(slot)),
+        ModelAction::MoveLeader(_) | ModelAction::Restart(..) | ModelAction::DeleteClaim(_) => None,
+    }
+}
+
+fn execute_action(world: &mut World, act: ModelAction, limit: usize) {
+    if let Some(change) = membership_proposal(Some(act)) {
+        if world.accepts_change(change, limit) {
+            world.apply_change(change);
+        }
+        return;
+    }
+    match act {
+        ModelAction::MoveLeader(slot) => {
+            if world.has_leader() && world.is_running(usize::from(slot)) {
+                world.leader = Some(slot);
+            }
+        }
+        ModelAction::Restart(slot, _) => {
+            let slot = usize::from(slot);
+            let pod = &mut world.kube.slots[slot].pod;
+            if !matches!(pod, Pod::None | Pod::Ending) {
+                *pod = Pod::Ending;
+                world.apply_quorum_effects();
+            }
+        }
+        ModelAction::DeleteClaim(slot) => {
+            let slot = usize::from(slot);
+            if world.is_same_claim(slot) && world.kube.slots[slot].claim == Claim::Bound {
+                world.kube.slots[slot].claim = Claim::Going;
+            }
+        }
+        ModelAction::Add(_) | ModelAction::Promote(_) | ModelAction::Remove(..) => {}
+    }
+}
+
+/// Writes the status, translating the observed member entries to the current members and PVCs.
+fn write_status(before: &World, after: &mut World, decision: &Decision) {
+    for slot in ordinals() {
+        let mut record = decision.records[slot];
+        let left = decision.act.is_some_and(
+            |act| matches!(act, ModelAction::Remove(other, _) if other == ordinal_to_u8(slot)),
+        ) && before.members[slot] != after.members[slot];
+        if record.whom == Whom::Earlier || (record.whom == Whom::Present && left) {
+            record = StatusRecord { whom: Whom::Earlier, volume: Volume::None, ..record };
+        }
+        if record.volume == Volume::Same && !after.is_same_claim(slot) {
+            record.volume = Volume::Other;
+        }
+        after.kube.slots[slot].record = record;
+    }
+    after.kube.has_id |= decision.has_id;
+}

@@ -1,0 +1,417 @@
+//! Translates between the model's states and the operator's types, using precomputed names, IDs and configuration
+//! files.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::{
+    api::resource::Quantity,
+    apis::meta::v1::{Condition, Time},
+};
+use operator::{
+    api::{MemberStatus, version::EtcdVersion},
+    cluster::identity::ClusterIdentity,
+    etcd,
+    etcd::MemberReport,
+    observe::{ClaimView, ContainerExit, Membership, Observed, PodView, StatefulSetView},
+    report::AVAILABLE,
+    resources::member_config,
+    validate::Desired,
+};
+
+use crate::{
+    operator_view::{NOW, OperatorView},
+    world::{
+        Claim, File, MAX_MEMBERS, MemberState, Pod, Role, StatusRecord, Template, Told, Volume,
+        Whom, ordinal_to_u8, ordinals,
+    },
+};
+
+/// The etcd cluster ID of every modelled cluster.
+const CLUSTER_ID: u64 = 0xc;
+const VOLUME_SIZE: &str = "1Gi";
+
+/// Converts views into planner inputs, and planner outputs back into the model's types.
+pub struct Translator {
+    /// Indexed by cluster size, then by whether the pod template is broken.
+    desired: [[Desired; 2]; MAX_MEMBERS + 1],
+    version: String,
+    slots: [SlotFixtures; MAX_MEMBERS],
+}
+
+struct SlotFixtures {
+    ordinal: u32,
+    name: String,
+    /// The ID of the current member at this ordinal. It is always the bootstrap ID, so that initial and later members
+    /// look the same.
+    id: u64,
+    peer_url: String,
+    client_url: String,
+    file_name: String,
+    new: String,
+    join: String,
+    started: String,
+    earlier: String,
+}
+
+impl Translator {
+    /// Precomputes the values for clusters of this etcd version.
+    pub fn new(version: EtcdVersion) -> Self {
+        let desired = base_desired(version);
+        let identity = &desired.identity;
+        let ids: BTreeMap<u32, u64> = ordinals()
+            .map(|slot| u32::from(ordinal_to_u8(slot)))
+            .map(|ordinal| (ordinal, identity.bootstrap_member_id(ordinal)))
+            .collect();
+        let new = member_config::bootstrap_files(&desired, &ids);
+        let join = member_config::config_files(&desired, &ids, &BTreeSet::new());
+        let slots = std::array::from_fn(|slot| {
+            let ordinal = u32::from(ordinal_to_u8(slot));
+            let file_name = member_config::file_name(identity, ordinal);
+            SlotFixtures {
+                ordinal,
+                name: identity.member(ordinal),
+                id: ids[&ordinal],
+                peer_url: identity.peer_url(ordinal),
+                client_url: identity.client_url(ordinal),
+                new: new[&file_name].clone(),
+                join: join[&file_name].clone(),
+                started: member_config::started_member_file(&desired, ordinal, ids[&ordinal]),
+                earlier: member_config::started_member_file(
+                    &desired,
+                    ordinal,
+                    removed_member_id(slot),
+                ),
+                file_name,
+            }
+        });
+        let wanted = |size, template| Desired {
+            size: u32::from(ordinal_to_u8(size)),
+            template_hash: template_hash(template),
+            ..desired.clone()
+        };
+        Self {
+            desired: std::array::from_fn(|size| {
+                [Template::Good, Template::Bad].map(|template| wanted(size, template))
+            }),
+            version: version.to_string(),
+            slots,
+        }
+    }
+
+    pub fn desired(&self, picture: &OperatorView) -> &Desired {
+        &self.desired[usize::from(picture.kube.size)][usize::from(picture.kube.bad)]
+    }
+
+    pub fn observed(&self, picture: &OperatorView) -> Observed {
+        let mut observed = Observed {
+            stateful_set: picture.kube.set.map(|set| StatefulSetView {
+                uid: "set".into(),
+                revision: String::new(),
+                replicas: u32::from(set.replicas),
+                terminating: false,
+                template: Some(template_hash(set.template)),
+                up_to_date: true,
+                owned: true,
+                rendering: 0,
+                asks_for_restarts: false,
+                image: None,
+            }),
+            config: self.config_files(picture),
+            membership: self.membership(picture),
+            ..Observed::default()
+        };
+        for slot in ordinals() {
+            self.observe_slot(picture, slot, &mut observed);
+        }
+        observed.status.cluster_id = picture.kube.has_id.then(|| format!("{CLUSTER_ID:x}"));
+        if observed.membership.members().is_none() {
+            observed.status.conditions.push(unavailable_condition(picture));
+        }
+        observed
+    }
+
+    fn observe_slot(&self, picture: &OperatorView, slot: usize, observed: &mut Observed) {
+        let ordinal = self.slots[slot].ordinal;
+        let pod = pod_view(picture, slot);
+        let has_address = pod.as_ref().is_some_and(|pod| pod.ip.is_some());
+        if picture.answers[slot] {
+            let report = self.member_report(picture, slot);
+            observed.reports.insert(ordinal, Ok(report));
+        } else if has_address {
+            let refused = Err("connection refused".to_owned());
+            observed.reports.insert(ordinal, refused);
+        }
+        if let Some(pod) = pod {
+            observed.pods.insert(ordinal, pod);
+        }
+        if let Some(claim) = claim_view(picture, slot) {
+            observed.claims.insert(ordinal, claim);
+        }
+        if let Some(record) = self.member_status(picture, slot) {
+            observed.status.members.push(record);
+        }
+    }
+
+    fn member_report(&self, picture: &OperatorView, slot: usize) -> MemberReport {
+        MemberReport {
+            member_id: self.slots[slot].id,
+            cluster_id: CLUSTER_ID,
+            leader: picture.leader.map(|leader| self.slots[usize::from(leader)].id),
+            term: 2,
+            raft_index: 100,
+            applied_index: 100,
+            learner: picture.members[slot].role == Role::Learner,
+            version: self.version.clone(),
+            db_size: 20480,
+            errors: Vec::new(),
+        }
+    }
+
+    /// Returns the membership, which is known only if there is a leader and a voter responds.
+    fn membership(&self, picture: &OperatorView) -> Membership {
+        let votes = |slot: usize| picture.members[slot].role == Role::Voter;
+        if picture.leader.is_none() || !ordinals().any(|slot| picture.answers[slot] && votes(slot))
+        {
+            return Membership::Unknown { why: "no reachable member has a leader".into() };
+        }
+        let members = ordinals().zip(&picture.members);
+        let members = members.filter(|(_, member)| member.role != Role::None);
+        Membership::Known {
+            cluster_id: CLUSTER_ID,
+            members: members.map(|(slot, member)| self.etcd_member(slot, member)).collect(),
+        }
+    }
+
+    fn etcd_member(&self, slot: usize, member: &MemberState) -> etcd::Member {
+        let slot = &self.slots[slot];
+        etcd::Member {
+            id: slot.id,
+            name: match member.told {
+                Told::Nothing => String::new(),
+                Told::Name | Told::All => slot.name.clone(),
+            },
+            peer_urls: vec![slot.peer_url.clone()],
+            client_urls: match member.told {
+                Told::Nothing | Told::Name => Vec::new(),
+                Told::All => vec![slot.client_url.clone()],
+            },
+            learner: member.role == Role::Learner,
+        }
+    }
+
+    fn member_status(&self, picture: &OperatorView, slot: usize) -> Option<MemberStatus> {
+        let StatusRecord { whom, learner, volume } = picture.kube.slots[slot].record;
+        let id = match whom {
+            Whom::Nobody => return None,
+            Whom::Earlier => removed_member_id(slot),
+            Whom::Present => self.slots[slot].id,
+        };
+        let silent = whom == Whom::Earlier || !picture.answers[slot];
+        Some(MemberStatus {
+            name: self.slots[slot].name.clone(),
+            id: format!("{id:x}"),
+            learner,
+            healthy: !silent,
+            last_seen: silent.then(|| Time(last_change_time(picture))),
+            learner_since: learner.then(|| Time(last_change_time(picture))),
+            volume: match volume {
+                Volume::None => None,
+                Volume::Same => Some(claim_uid(slot)),
+                Volume::Other => Some("another".into()),
+            },
+            version: Some(self.version.clone()),
+            ..MemberStatus::default()
+        })
+    }
+
+    /// Converts a member's status entry into its ordinal and a model record.
+    pub fn parse_member_status(&self, member: &MemberStatus) -> Option<(usize, StatusRecord)> {
+        let slot = ordinals().find(|slot| self.slots[*slot].name == member.name)?;
+        let is_present = member.id == format!("{:x}", self.slots[slot].id);
+        let record = StatusRecord {
+            whom: if is_present { Whom::Present } else { Whom::Earlier },
+            learner: member.learner,
+            volume: match &member.volume {
+                Some(_) if !is_present => Volume::None,
+                Some(uid) if *uid == claim_uid(slot) => Volume::Same,
+                Some(_) => Volume::Other,
+                None => Volume::None,
+            },
+        };
+        Some((slot, record))
+    }
+
+    fn config_files(&self, picture: &OperatorView) -> Option<BTreeMap<String, String>> {
+        let mut files = BTreeMap::new();
+        for (slot, seen) in self.slots.iter().zip(&picture.kube.slots) {
+            let content = match seen.file {
+                File::None => continue,
+                File::New => &slot.new,
+                File::Join => &slot.join,
+                File::Started => &slot.started,
+                File::Earlier => &slot.earlier,
+            };
+            files.insert(slot.file_name.clone(), content.clone());
+        }
+        (!files.is_empty()).then_some(files)
+    }
+
+    /// Classifies the configuration files of a plan, by ordinal.
+    ///
+    /// # Panics
+    ///
+    /// If a file has `force-new-cluster`: quorum recovery is not modelled.
+    pub fn classify_config_files(&self, files: &BTreeMap<String, String>) -> [File; MAX_MEMBERS] {
+        std::array::from_fn(|slot| {
+            let slot = &self.slots[slot];
+            let Some(file) = files.get(&slot.file_name) else {
+                return File::None;
+            };
+            assert!(!member_config::forces_new_cluster(file), "not modelled");
+            if *file == slot.started {
+                File::Started
+            } else if member_config::member_id(file) != Some(slot.id) {
+                File::Earlier
+            } else if member_config::joins_existing(file) {
+                File::Join
+            } else {
+                File::New
+            }
+        })
+    }
+}
+
+fn base_desired(version: EtcdVersion) -> Desired {
+    Desired {
+        identity: ClusterIdentity {
+            name: "demo".into(),
+            namespace: "default".into(),
+            uid: "5f3e1c00-1111".into(),
+            domain: "cluster.local".into(),
+            secure_peers: false,
+            volumes: None,
+        },
+        size: 0,
+        version,
+        image: format!("gcr.io/etcd-development/etcd:v{version}"),
+        storage_size: Quantity(VOLUME_SIZE.into()),
+        storage_class: None,
+        retention: operator::api::RetentionPolicy::Retain,
+        version_refused: None,
+        refused: None,
+        downgrade: None,
+        resources: Default::default(),
+        options: Default::default(),
+        defaults: Default::default(),
+        defragmentation: Default::default(),
+        maintenance: None,
+        approved_at: None,
+        paused: false,
+        fenced: Vec::new(),
+        tls: None,
+        peers: Default::default(),
+        accepted: None,
+        has_others: false,
+        network_policy: Default::default(),
+        client_service: Default::default(),
+        claims: Default::default(),
+        pod_template: Default::default(),
+        template_hash: String::new(),
+        recovery_token: None,
+        followed: None,
+        generation: Some(1),
+        deleting: false,
+    }
+}
+
+fn last_change_time(picture: &OperatorView) -> Timestamp {
+    NOW - picture.age.duration()
+}
+
+fn pod_view(picture: &OperatorView, slot: usize) -> Option<PodView> {
+    let seen = &picture.kube.slots[slot];
+    let says = |message: &str| ContainerExit {
+        code: 1,
+        reason: "Error".into(),
+        message: message.into(),
+        finished: None,
+        ran: None,
+    };
+    let running = seen.pod == Pod::Running;
+    let last_exit = match seen.pod {
+        Pod::None => return None,
+        Pod::Pending | Pod::Running | Pod::Ending => None,
+        Pod::Crashed => Some(says("signal: killed")),
+        Pod::SaidNoData => Some(says("has already been bootstrapped")),
+        Pod::SaidNoFile => Some(says("failed to verify flags\",\"error\":\"open demo.yaml")),
+    };
+    Some(PodView {
+        uid: format!("pod-{slot}"),
+        revision: "1".into(),
+        ip: (seen.pod != Pod::Pending).then(|| "10.0.0.1".into()),
+        created: Some(last_change_time(picture)),
+        terminating: seen.pod == Pod::Ending,
+        running,
+        trouble: last_exit.as_ref().map(|_| "CrashLoopBackOff: back-off".into()),
+        ready: running && picture.leader.is_some(),
+        withdrawn: None,
+        resynced: false,
+        refreshed: true,
+        started: running.then(|| last_change_time(picture)),
+        joined: running,
+        node: None,
+        restarts: u32::from(last_exit.is_some()),
+        last_exit,
+        template: Some(template_hash(seen.template)),
+        rendering: 0,
+        tls: None,
+        peers: Default::default(),
+        accepted: None,
+        image: None,
+        misconfigured: false,
+        restart_asked: false,
+        is_served: false,
+    })
+}
+
+fn claim_view(picture: &OperatorView, slot: usize) -> Option<ClaimView> {
+    let seen = &picture.kube.slots[slot];
+    (seen.claim != Claim::None).then(|| ClaimView {
+        uid: claim_uid(slot),
+        revision: String::new(),
+        terminating: seen.claim == Claim::Going,
+        bound: true,
+        requested: Some(Quantity(VOLUME_SIZE.into())),
+        ..ClaimView::default()
+    })
+}
+
+fn unavailable_condition(picture: &OperatorView) -> Condition {
+    Condition {
+        type_: AVAILABLE.into(),
+        status: "False".into(),
+        reason: "QuorumLost".into(),
+        message: String::new(),
+        last_transition_time: Time(last_change_time(picture)),
+        observed_generation: None,
+    }
+}
+
+/// Returns the ID of a removed member that had this ordinal.
+fn removed_member_id(slot: usize) -> u64 {
+    0xea00 + u64::from(ordinal_to_u8(slot))
+}
+
+fn claim_uid(slot: usize) -> String {
+    format!("claim-{slot}")
+}
+
+fn template_hash(template: Template) -> String {
+    match template {
+        Template::Good => "good",
+        Template::Old => "old",
+        Template::Bad => "bad",
+    }
+    .to_owned()
+}

@@ -1,0 +1,253 @@
+//! Buffers watch events in a change log file and uploads it to the store.
+//!
+//! Invariants: each revision is written once and without gaps, even across reconnects.
+
+use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
+
+use futures::{StreamExt, TryStreamExt, stream};
+use jiff::Timestamp;
+use object_store::{ObjectStore, ObjectStoreExt, path::Path};
+use tokio::time::Instant;
+use tracing::debug;
+
+use super::{
+    error::{ArchiverError, SessionError},
+    position::ResumePosition,
+    watch::RevisionWrites,
+};
+use crate::{
+    agent::{
+        log::{HistoryId, LogFileBuilder, RevisionFingerprint},
+        packing::Recipients,
+    },
+    api::version::EtcdVersion,
+    backend::Clock,
+    etcd::{CallFailed, MemberClient},
+};
+
+/// The maximum number of concurrent lease TTL lookups, and of cached TTLs.
+const MAX_CONCURRENT_LEASE_LOOKUPS: usize = 16;
+const MAX_CACHED_LEASES: usize = 100_000;
+/// The TTL in seconds to record for a lease that expired before the lookup, so that its keys expire soon after a
+/// restore.
+const EXPIRED_LEASE_TTL_SECONDS: i64 = 60;
+
+pub(super) struct LogWriter {
+    store: Arc<dyn ObjectStore>,
+    folder: Path,
+    history: HistoryId,
+    clock: Arc<dyn Clock>,
+    file: LogFileBuilder,
+    /// The time at which the current file was started.
+    begun: Instant,
+    /// Every write that was acknowledged before this time has been received.
+    until: Timestamp,
+    /// Every write that was acknowledged before this time is in the store.
+    stored: Timestamp,
+    /// The writes of the last revision. Empty if they are unknown.
+    writes: RevisionWrites,
+    /// The fingerprint of the last revision, used instead of `writes` if that revision is in an encrypted file.
+    outline: Option<RevisionFingerprint>,
+    recipients: Option<Recipients>,
+    /// The total number of bytes uploaded.
+    bytes: u64,
+    /// The TTLs already recorded in the current file, by lease ID.
+    leases: BTreeMap<i64, i64>,
+    /// The etcd version that took the full backup on which point-in-time recovery builds.
+    base: Option<String>,
+}
+
+impl LogWriter {
+    pub(super) fn new(
+        store: Arc<dyn ObjectStore>,
+        folder: Path,
+        history: HistoryId,
+        position: ResumePosition,
+        recipients: Option<Recipients>,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self, ArchiverError> {
+        let ResumePosition { last, until, writes, outline, made_by: base, .. } = position;
+        let file = LogFileBuilder::starting_after(last, clock.now())?;
+        let (begun, leases) = (Instant::now(), BTreeMap::new());
+        let (stored, bytes) = (until, 0);
+        Ok(Self {
+            store,
+            folder,
+            history,
+            clock,
+            file,
+            begun,
+            until,
+            stored,
+            writes,
+            outline,
+            recipients,
+            bytes,
+            leases,
+            base,
+        })
+    }
+
+    /// Returns the last revision that was received.
+    pub(super) fn last_revision(&self) -> i64 {
+        self.file.last_revision()
+    }
+
+    /// Returns the time before which every acknowledged write is in the store.
+    pub(super) fn stored_until(&self) -> Timestamp {
+        self.stored
+    }
+
+    pub(super) fn uploaded_bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.file.is_empty()
+    }
+
+    /// Returns the time since the last upload.
+    pub(super) fn time_since_upload(&self) -> Duration {
+        self.begun.elapsed()
+    }
+
+    pub(super) fn history(&self) -> HistoryId {
+        self.history
+    }
+
+    /// Records that every write acknowledged before `until` has been received.
+    pub(super) fn confirm_received_until(&mut self, until: Timestamp) {
+        self.until = until;
+        if self.is_empty() {
+            self.stored = until;
+        }
+    }
+
+    /// Checks that a cluster with this `history` and current `revision` can be the one that wrote the log.
+    pub(super) fn check_same_cluster(
+        &self,
+        history: HistoryId,
+        revision: i64,
+    ) -> Result<(), ArchiverError> {
+        let (last, known) = (self.last_revision(), self.history);
+        if history != known {
+            return Err(ArchiverError::OtherHistory(format!(
+                "its history ID has changed to {history}"
+            )));
+        }
+        if revision < last {
+            return Err(ArchiverError::OtherHistory(format!(
+                "the log ends at revision {last}, but the cluster is only at revision {revision}"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Checks that etcd `version` can read the full backup that the log builds on. After a downgrade it may not.
+    pub(super) fn check_backup_readable_by(&self, version: &str) -> Result<(), ArchiverError> {
+        let (Some(made), Ok(reader)) = (&self.base, version.parse::<EtcdVersion>()) else {
+            return Ok(());
+        };
+        let readable = reader.check_can_restore(made);
+        readable.map_err(|why| ArchiverError::NoBackup(format!("the latest backup {why}")))
+    }
+
+    /// Appends revisions from the watch, and uploads the file when it is full. After an error, the next watch delivers
+    /// them again.
+    pub(super) async fn append_revisions(
+        &mut self,
+        member: &MemberClient,
+        heard: Vec<RevisionWrites>,
+    ) -> Result<(), SessionError> {
+        self.record_lease_ttls(member, &heard).await?;
+        for writes in heard {
+            let Some(revision) = writes.first().map(|it| it.kv.mod_revision) else {
+                continue;
+            };
+            let last = self.last_revision();
+            if revision == last && !self.matches_last_revision(&writes) {
+                let what = format!("the writes of revision {last} differ from those in the log");
+                return Err(ArchiverError::OtherHistory(what).into());
+            }
+            if revision <= last {
+                continue;
+            }
+            if revision > last + 1 {
+                let what = format!("the watch skipped from revision {last} to {revision}");
+                return Err(ArchiverError::NoBackup(what).into());
+            }
+            self.writes.clone_from(&writes);
+            self.outline = None;
+            self.file.append_revision(writes, self.clock.now())?;
+            if self.file.is_full() {
+                self.upload_file().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether `writes` match the last archived revision. Compaction may have left only some of them.
+    fn matches_last_revision(&self, writes: &RevisionWrites) -> bool {
+        if let Some(outline) = self.outline {
+            return outline == RevisionFingerprint::from_writes(writes);
+        }
+        let known: BTreeMap<_, _> = self.writes.iter().map(|it| (&it.kv.key, it)).collect();
+        known.is_empty() || writes.iter().all(|it| known.get(&it.kv.key) == Some(&it))
+    }
+
+    /// Looks up the TTL of each new lease in `heard`, and records it before the first write that uses the lease.
+    async fn record_lease_ttls(
+        &mut self,
+        member: &MemberClient,
+        heard: &[RevisionWrites],
+    ) -> Result<(), SessionError> {
+        let named = heard.iter().flatten().map(|it| it.kv.lease).filter(|it| *it != 0);
+        let mut new: Vec<i64> = named.filter(|it| !self.leases.contains_key(it)).collect();
+        new.sort_unstable();
+        new.dedup();
+        let ask = async |id| {
+            Ok::<_, CallFailed>((
+                id,
+                member.granted_lease_ttl(id).await?.unwrap_or(EXPIRED_LEASE_TTL_SECONDS),
+            ))
+        };
+        let told: Vec<_> =
+            stream::iter(new).map(ask).buffered(MAX_CONCURRENT_LEASE_LOOKUPS).try_collect().await?;
+        if self.leases.len() > MAX_CACHED_LEASES {
+            self.leases.clear();
+        }
+        for (id, granted) in told {
+            self.file.append_lease(id, granted)?;
+            self.leases.insert(id, granted);
+        }
+        Ok(())
+    }
+
+    /// Uploads the current file and starts the next one.
+    pub(super) async fn upload_file(&mut self) -> Result<(), ArchiverError> {
+        let now = self.clock.now();
+        let next = LogFileBuilder::starting_after(self.last_revision(), now)?;
+        let (span, mut bytes) = mem::replace(&mut self.file, next).finish(self.until, now)?;
+        let mut file = span.file_path(&self.folder, self.history);
+        if let Some(recipients) = &self.recipients {
+            bytes = recipients.encrypt(&bytes)?;
+            file = self
+                .outline
+                .unwrap_or_else(|| RevisionFingerprint::from_writes(&self.writes))
+                .encrypted_path(&file);
+        }
+        let size = bytes.len();
+        let stored = self.store.put(&file, bytes.into()).await;
+        stored.map_err(|why| ArchiverError::NotStored {
+            until: self.stored,
+            file: file.to_string(),
+            why,
+        })?;
+        debug!(%file, size, "stored");
+        (self.stored, self.begun) = (self.until, Instant::now());
+        self.bytes += size as u64;
+        // Each file records its own lease TTLs, because a lease ID may be reused.
+        self.leases.clear();
+        Ok(())
+    }
+}

@@ -1,0 +1,321 @@
+//! The log archiver: watches a cluster and uploads every write to the backup store within seconds.
+//!
+//! Invariants: the archiver is stateless. It derives its position from the store and from etcd, so it can be killed at
+//! any time, and two instances can run safely. Writes count as stored only after a linearizable read confirms them. If
+//! it needs a full backup to continue, it exits with an error that requests one.
+
+mod detached;
+mod error;
+mod health;
+mod log_writer;
+mod position;
+mod retention;
+mod watch;
+
+use std::{sync::Arc, time::Duration};
+
+use etcd_client::Client;
+use object_store::{ObjectStore, path::Path};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tracing::{info, warn};
+
+use self::{
+    detached::DetachedLog,
+    position::{PositionOrigin, ResumePosition, find_resume_position},
+    watch::RevisionWatch,
+};
+use super::{
+    AgentContext, FollowJob, latest::restorable_revision, log::HistoryId, packing::Recipients,
+    store::open_with_retry_timeout,
+};
+use crate::{etcd::MemberClient, tls::TlsClient};
+pub use error::{ArchiverError, ConnectionError};
+use error::{SessionError, WATCH_DELIVERY_TIMEOUT};
+use health::ArchiverHealth;
+use log_writer::LogWriter;
+
+/// The archiver exits after failing for this long, so that its termination message reports the cause.
+const GIVE_UP_TIMEOUT: Duration = Duration::from_secs(60);
+/// The delay before reconnecting to etcd.
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
+/// The interval at which an idle cluster gets an empty log file, which records that nothing was written.
+const IDLE_UPLOAD_INTERVAL: Duration = Duration::from_secs(60);
+/// The maximum wait for the first pruning to free space before the first log file is uploaded.
+const INITIAL_PRUNE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The interval at which expired log files are deleted.
+const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
+/// The maximum number of revisions to catch up on with a watch. A member loads a watcher's whole backlog into memory
+/// while writes wait: 45,000 revisions of 1 KB took 400 MB.
+const MAX_REVISION_LAG: i64 = 20_000;
+
+/// Failed connections in a row after which the store is listed. A member's restart causes fewer.
+const OUTAGE_FAILURE_THRESHOLD: u32 = 2;
+
+/// Archives every write until `context.stop` completes.
+pub(super) async fn run_archiver(
+    job: &FollowJob,
+    context: &AgentContext,
+) -> Result<(), ArchiverError> {
+    let recipients = Recipients::parse(&job.recipients)?;
+    let folder = job.cluster.directory(job.store.prefix());
+    let store = open_with_retry_timeout(&job.store, &folder, context, GIVE_UP_TIMEOUT).await?;
+    let (tls, told) =
+        (context.tls_client()?, ArchiverHealth::new(Duration::from_secs(job.interval)));
+    if let Some(address) = job.http_address {
+        let told = told.clone();
+        let served =
+            (context.serve)(address, Arc::new(move |path| told.handle_request(path))).await;
+        served.map_err(|error| ArchiverError::Listen(address, error))?;
+    }
+    let (record, confirmed, pruned, is_log_stuck) = (None, Instant::now(), None, false);
+    let mut follower = LogArchiver {
+        job,
+        context,
+        store,
+        folder,
+        tls,
+        recipients,
+        record,
+        is_log_stuck,
+        starting_backup: None,
+        detached: None,
+        needs_fragments: false,
+        failures: 0,
+        confirmed,
+        pruned,
+        told,
+    };
+    loop {
+        let lost = match follower.archive_from_member().await {
+            Ok(()) => return Ok(()),
+            Err(SessionError::All(failed)) => return Err(failed),
+            Err(SessionError::Here(lost)) => lost,
+        };
+        follower.needs_fragments |= lost.is_too_large();
+        follower.flush_pending_writes().await?;
+        follower.report_restorable();
+        // The linearizable read happens only once per interval.
+        if follower.confirmed.elapsed() > GIVE_UP_TIMEOUT + Duration::from_secs(job.interval) {
+            return Err(match follower.record {
+                Some(record) => ArchiverError::Lost { until: record.stored_until(), why: lost },
+                None => ArchiverError::Unreached(lost),
+            });
+        }
+        warn!(error = %crate::error::error_chain(&lost), "reconnecting to etcd");
+        tokio::select! {
+            () = context.stop.clone() => return Ok(()),
+            () = sleep(RECONNECT_DELAY) => {}
+        }
+    }
+}
+
+struct LogArchiver<'a> {
+    job: &'a FollowJob,
+    context: &'a AgentContext,
+    store: Arc<dyn ObjectStore>,
+    /// The cluster's directory in the store.
+    folder: Path,
+    tls: Option<TlsClient>,
+    recipients: Option<Recipients>,
+    /// The log writer. `None` until the first member responds.
+    record: Option<LogWriter>,
+    /// Whether etcd cannot send the revisions that follow the end of the log.
+    is_log_stuck: bool,
+    /// The revision of the full backup that the log writer started from, if it did not continue the log.
+    starting_backup: Option<i64>,
+    /// Set while no full backup leads to the log that is being written.
+    detached: Option<DetachedLog>,
+    /// Whether a watch response was too large to be sent whole.
+    needs_fragments: bool,
+    /// Connections that have failed since the last complete interval.
+    failures: u32,
+    /// The last time a linearizable read confirmed that no write was missed.
+    confirmed: Instant,
+    /// The last time expired log files were pruned.
+    pruned: Option<Instant>,
+    /// The state behind `/readyz` and `/metrics`.
+    told: ArchiverHealth,
+}
+
+impl LogArchiver<'_> {
+    /// Connects to a member and archives its writes until the connection fails or the agent is stopped.
+    async fn archive_from_member(&mut self) -> Result<(), SessionError> {
+        let client = self.dial().await?;
+        let member = MemberClient::new(client.clone());
+        let revision = member.revision().await?;
+        let report = member.member_report().await?;
+        let history = HistoryId { cluster: report.cluster_id, recoveries: self.job.recoveries };
+        let mut record = match self.record.take() {
+            Some(record) => record,
+            None => self.resume_from_store(&member, history, revision).await?,
+        };
+        let listened = async {
+            record.check_same_cluster(history, revision)?;
+            record.check_backup_readable_by(&report.version)?;
+            // Start at the last archived revision, to verify that the cluster has the same writes for it.
+            let from = record.last_revision().max(1);
+            let mut watch = RevisionWatch::open(&client, from, self.needs_fragments).await?;
+            while !self.archive_one_interval(&member, &mut watch, &mut record).await? {}
+            Ok(())
+        };
+        let listened = listened.await;
+        let last = record.last_revision();
+        let obstacle = match &listened {
+            Err(SessionError::Here(ConnectionError::Compacted(to))) => {
+                Some(format!("etcd has compacted its history up to revision {to}"))
+            }
+            Err(SessionError::Here(ConnectionError::Silent(_))) if self.needs_fragments => {
+                Some("the next revision is too large for etcd to send in time".to_owned())
+            }
+            _ => None,
+        };
+        if obstacle.is_some() && !std::mem::replace(&mut self.is_log_stuck, true) {
+            // Retry from the store: a later full backup may provide a new starting point.
+            return listened;
+        }
+        self.record = Some(record);
+        let Some(obstacle) = obstacle else { return listened };
+        if self.starting_backup == Some(last) {
+            // The next backup is likely to be outrun in the same way.
+            self.start_detached_log(&member, history).await?;
+        }
+        let why = format!("the change log ends at revision {last}, and {obstacle}");
+        Err(ArchiverError::NoBackup(why).into())
+    }
+
+    /// Uploads the buffered writes after a connection failure. If all members are lost, they may be the only copy.
+    async fn flush_pending_writes(&mut self) -> Result<(), ArchiverError> {
+        let Some(record) = self.record.as_mut().filter(|it| !it.is_empty()) else { return Ok(()) };
+        record.upload_file().await?;
+        if self.detached.is_none() {
+            self.told.set_restorable_revision(record.last_revision());
+        }
+        Ok(())
+    }
+
+    /// Counts a failed connection. Once the cluster looks unavailable, publishes how far the store can restore: the operator's
+    /// recovery advice compares that revision with those of the surviving members.
+    fn report_restorable(&mut self) {
+        self.failures += 1;
+        if self.failures == OUTAGE_FAILURE_THRESHOLD {
+            let (store, job, told) = (Arc::clone(&self.store), self.job.clone(), self.told.clone());
+            tokio::spawn(async move {
+                restorable_revision(&store, &job)
+                    .await
+                    .inspect(|revision| told.set_restorable_revision(*revision))
+            });
+        }
+    }
+
+    async fn dial(&self) -> Result<Client, ConnectionError> {
+        let FollowJob { member, port, .. } = self.job;
+        let dialled = match &self.tls {
+            None => self.context.etcd.dial(member, *port).await,
+            Some(tls) => self.context.etcd.dial_tls(member, *port, tls).await,
+        };
+        Ok(dialled?)
+    }
+
+    /// Creates a log writer that resumes from the last revision in the store.
+    async fn resume_from_store(
+        &mut self,
+        member: &MemberClient,
+        history: HistoryId,
+        revision: i64,
+    ) -> Result<LogWriter, SessionError> {
+        let needed = |why| Err(ArchiverError::NoBackup(why).into());
+        let is_near = |last| revision - last <= MAX_REVISION_LAG && !self.is_log_stuck;
+        let Some(position) = find_resume_position(&self.store, self.job, history, is_near).await?
+        else {
+            return needed(format!("the store has no full backup for cluster history {history}"));
+        };
+        let (last, origin) = (position.last, position.origin);
+        if revision - last > MAX_REVISION_LAG {
+            self.start_detached_log(member, history).await?;
+            return needed(format!(
+                "the change log ends at revision {last}, too far behind the cluster's revision \
+                 {revision}"
+            ));
+        }
+        let mut record = self.new_log_writer(history, position)?;
+        self.starting_backup = (origin == PositionOrigin::Backup).then_some(last);
+        self.detached = DetachedLog::resume(origin, &mut record).await?;
+        info!(%history, last, revision, "following");
+        Ok(record)
+    }
+
+    /// Starts a log at the cluster's current revision, which the next run continues while the full backup is made.
+    async fn start_detached_log(
+        &self,
+        member: &MemberClient,
+        history: HistoryId,
+    ) -> Result<(), SessionError> {
+        let now = self.context.clock.now();
+        let position = ResumePosition::new(member.revision().await?, now, PositionOrigin::Log);
+        Ok(self.new_log_writer(history, position)?.upload_file().await?)
+    }
+
+    fn new_log_writer(
+        &self,
+        history: HistoryId,
+        position: ResumePosition,
+    ) -> Result<LogWriter, ArchiverError> {
+        let (store, folder) = (Arc::clone(&self.store), self.folder.clone());
+        let (recipients, clock) = (self.recipients.clone(), Arc::clone(&self.context.clock));
+        LogWriter::new(store, folder, history, position, recipients, clock)
+    }
+
+    /// Receives writes for one interval and uploads them. Returns whether the agent was asked to stop.
+    async fn archive_one_interval(
+        &mut self,
+        member: &MemberClient,
+        watch: &mut RevisionWatch,
+        record: &mut LogWriter,
+    ) -> Result<bool, SessionError> {
+        let due = Instant::now() + Duration::from_secs(self.job.interval);
+        let mut is_last = false;
+        while !is_last && Instant::now() < due {
+            tokio::select! {
+                () = self.context.stop.clone() => is_last = true,
+                heard = timeout_at(due, watch.next_revisions()) => if let Ok(heard) = heard {
+                    record.append_revisions(member, heard?).await?;
+                },
+            }
+        }
+        // A partitioned member's watch looks idle, but the member fails this linearizable read.
+        let now = self.context.clock.now();
+        let revision = member.revision().await?;
+        while record.last_revision() < revision {
+            let heard = timeout(WATCH_DELIVERY_TIMEOUT, watch.next_revisions()).await;
+            record
+                .append_revisions(member, heard.map_err(|_| ConnectionError::Silent(revision))??)
+                .await?;
+        }
+        record.confirm_received_until(now);
+        (self.confirmed, self.failures, self.needs_fragments) = (Instant::now(), 0, false);
+        if !is_last && self.pruned.is_none_or(|it| it.elapsed() >= PRUNE_INTERVAL) {
+            let is_first = self.pruned.replace(Instant::now()).is_none();
+            let (store, job) = (Arc::clone(&self.store), self.job.clone());
+            let history = record.history();
+            let mut prune =
+                tokio::spawn(async move { retention::prune_log(&store, &job, history, now).await });
+            // Uploads do not wait for pruning, except at startup, when the volume may be full and only pruning can free
+            // it.
+            if is_first {
+                let _ = timeout(INITIAL_PRUNE_TIMEOUT, &mut prune).await;
+            }
+        }
+        if !record.is_empty() || record.time_since_upload() >= IDLE_UPLOAD_INTERVAL {
+            record.upload_file().await?;
+        }
+        if let Some(detached) = self.detached.filter(|_| !is_last)
+            && detached.has_base_backup(&self.store, &self.folder, record).await?
+        {
+            self.detached = None;
+        }
+        if self.detached.is_none() {
+            self.told.record_progress(record.last_revision(), record.uploaded_bytes());
+        }
+        Ok(is_last)
+    }
+}

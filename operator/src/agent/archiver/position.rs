@@ -1,0 +1,225 @@
+//! Finds the revision from which the log archiver resumes. It depends only on the store, so each run continues where
+//! the previous one ended.
+
+use std::sync::Arc;
+
+use futures::TryStreamExt;
+use jiff::Timestamp;
+use object_store::{ObjectStore, path::Path};
+
+use super::{ArchiverError, watch::RevisionWrites};
+use crate::agent::{
+    FollowJob,
+    catalog::{CatalogError, StoredBackup, list_cluster_files, read_manifest_if_valid},
+    log::{HistoryId, LogEntry, LogSpan, RevisionFingerprint, read_entries},
+    manifest::MANIFEST_SUFFIX,
+    packing::read_chunks,
+};
+
+/// The last revision in the store, from which the log archiver resumes.
+#[derive(Clone, Debug)]
+pub(super) struct ResumePosition {
+    /// The revision number.
+    pub(super) last: i64,
+    /// The store has every write that was acknowledged before this time.
+    pub(super) until: Timestamp,
+    /// The writes of revision `last`. Empty if they are unknown.
+    pub(super) writes: RevisionWrites,
+    /// The fingerprint of revision `last`, if its log file is encrypted.
+    pub(super) outline: Option<RevisionFingerprint>,
+    /// The etcd version that took the newest full backup, on which point-in-time recovery builds.
+    pub(super) made_by: Option<String>,
+    pub(super) origin: PositionOrigin,
+}
+
+/// The kind of stored object that a [`ResumePosition`] comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PositionOrigin {
+    /// A full backup.
+    Backup,
+    /// A log that continues a full backup.
+    Log,
+    /// A log that cannot be restored until the store has a full backup of revision `from` or later.
+    Detached {
+        from: i64,
+        /// Whether the log ends with a file without writes. The agent stores one when it exits to request that backup.
+        is_requested: bool,
+    },
+}
+
+impl ResumePosition {
+    /// A position whose writes are not known.
+    pub(super) fn new(last: i64, until: Timestamp, origin: PositionOrigin) -> Self {
+        Self { last, until, writes: RevisionWrites::new(), outline: None, made_by: None, origin }
+    }
+}
+
+/// Returns the position to resume from, or `None` if the store has neither a full backup nor a log of `history`.
+///
+/// Prefers the end of the log to a later full backup if `may_follow` accepts its revision: without a gap, no restore
+/// target depends on keeping that backup.
+pub(super) async fn find_resume_position(
+    store: &Arc<dyn ObjectStore>,
+    job: &FollowJob,
+    history: HistoryId,
+    may_follow: impl Fn(i64) -> bool,
+) -> Result<Option<ResumePosition>, ArchiverError> {
+    let files = list_cluster_files(store, &job.cluster, job.store.prefix()).await?;
+    let files: Vec<Path> = files.into_iter().map(|it| it.location).collect();
+    let mut spans: Vec<(LogSpan, &Path)> = files
+        .iter()
+        .filter_map(|file| Some((LogSpan::parse_path(file)?, file)))
+        .filter_map(|((of, span), file)| (of == history).then_some((span, file)))
+        .collect();
+    spans.sort_by_key(|(span, _)| (span.last, span.until, span.first));
+    let backup = newest_backup(store, &files, history).await?;
+    let Some((span, _)) = spans.last() else {
+        return Ok(backup);
+    };
+    let (last, until) = (span.last, span.until);
+    let made_by = backup.as_ref().and_then(|it| it.made_by.clone());
+    let from = last_gap_end(spans.iter().map(|(span, _)| *span).collect());
+    let origin = match backup.as_ref().is_some_and(|it| it.last >= from) {
+        true => PositionOrigin::Log,
+        false => PositionOrigin::Detached { from, is_requested: span.first > last },
+    };
+    let later_backup = backup.filter(|it| it.last >= last);
+    if later_backup.is_some() && !may_follow(last) {
+        return Ok(later_backup);
+    }
+    // The newest file may be empty, so find the one that contains revision `last`.
+    let written = spans.iter().rev().find(|(span, _)| span.last == last && span.first <= last);
+    let outline = written.and_then(|(_, file)| RevisionFingerprint::from_path(file));
+    let writes = match written.filter(|_| outline.is_none()) {
+        Some((_, file)) => read_revision_writes(store, file, last).await,
+        None => Ok(RevisionWrites::new()),
+    };
+    match writes {
+        Ok(writes) => Ok(Some(ResumePosition { last, until, writes, outline, made_by, origin })),
+        Err(damaged) => later_backup.map(Some).ok_or(damaged),
+    }
+}
+
+/// Returns the revision after which the log has no gap.
+fn last_gap_end(mut spans: Vec<LogSpan>) -> i64 {
+    spans.sort_unstable();
+    let (mut start, mut end) = (0, 0);
+    for span in spans {
+        if span.first > end + 1 {
+            start = span.first - 1;
+        }
+        end = end.max(span.last);
+    }
+    start
+}
+
+/// The revision of the newest full backup of a history. Does not list the log, which may have many files.
+pub(super) async fn newest_backup_revision(
+    store: &Arc<dyn ObjectStore>,
+    folder: &Path,
+    history: HistoryId,
+) -> Result<Option<i64>, ArchiverError> {
+    let listing = store.list_with_delimiter(Some(folder)).await;
+    let listing = listing.map_err(|error| CatalogError::Read(folder.to_string(), error))?;
+    let files: Vec<Path> = listing.objects.into_iter().map(|it| it.location).collect();
+    Ok(newest_backup(store, &files, history).await?.map(|it| it.last))
+}
+
+/// The newest full backup of a history.
+async fn newest_backup(
+    store: &Arc<dyn ObjectStore>,
+    files: &[Path],
+    history: HistoryId,
+) -> Result<Option<ResumePosition>, ArchiverError> {
+    let mut manifests: Vec<&Path> =
+        files.iter().filter(|it| it.as_ref().ends_with(MANIFEST_SUFFIX)).collect();
+    // File names start with the timestamp, so this sorts the newest first.
+    manifests.sort_by(|one, other| other.filename().cmp(&one.filename()));
+    for file in manifests {
+        let Some(StoredBackup { manifest: backup, .. }) =
+            read_manifest_if_valid(store, file).await?
+        else {
+            continue;
+        };
+        if backup.history == Some(history.to_string()) {
+            let position =
+                ResumePosition::new(backup.revision, backup.time, PositionOrigin::Backup);
+            return Ok(Some(ResumePosition { made_by: Some(backup.etcd_version), ..position }));
+        }
+    }
+    Ok(None)
+}
+
+async fn read_revision_writes(
+    store: &Arc<dyn ObjectStore>,
+    file: &Path,
+    revision: i64,
+) -> Result<RevisionWrites, ArchiverError> {
+    let unreadable = |failed| ArchiverError::Damaged(file.to_string(), failed);
+    let (mut lines, mut found) = (read_entries(read_chunks(store, file)), Vec::new());
+    while let Some(line) = lines.try_next().await.map_err(unreadable)? {
+        if let LogEntry::Write(write) = line
+            && write.kv.mod_revision == revision
+        {
+            found.push(write);
+        }
+    }
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args, FromArgMatches};
+    use object_store::{ObjectStoreExt, memory::InMemory};
+    use serde_json::json;
+
+    use super::*;
+
+    /// The position in a store with one backup and these log files, none of which can be read.
+    async fn position_in_store(
+        backup: i64,
+        log: &[(i64, i64)],
+    ) -> Result<(i64, PositionOrigin), ArchiverError> {
+        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
+        let (folder, history) =
+            (Path::from("shop/demo/u"), HistoryId { cluster: 7, recoveries: 0 });
+        let until = Timestamp::UNIX_EPOCH;
+        let manifest = json!({
+            "format": 1, "name": "b", "cluster": "shop/demo/u", "time": until, "hash": 1,
+            "revision": backup, "compactRevision": -1, "size": 1, "sha256": "", "path": "",
+            "etcdVersion": "3.6.0", "history": history.to_string(),
+        });
+        let file = folder.clone().join("19700101T000000Z-1-b.json");
+        store.put(&file, manifest.to_string().into()).await.expect("room");
+        for &(first, last) in log {
+            let file = LogSpan { first, last, until }.file_path(&folder, history);
+            store.put(&file, "x".into()).await.expect("room");
+        }
+        let words = ["follow", "--member", "m", "--cluster", "shop/demo/u"];
+        let words = words.into_iter().chain(["--store", r#"{"volume": {"claimName": "c"}}"#]);
+        let command = FollowJob::augment_args(clap::Command::new("follow"));
+        let job = FollowJob::from_arg_matches(&command.get_matches_from(words)).expect("a job");
+        let found =
+            find_resume_position(&store, &job, history, |_| true).await?.expect("a position");
+        Ok((found.last, found.origin))
+    }
+
+    #[tokio::test]
+    async fn a_log_after_a_gap_is_detached_until_a_backup_reaches_it() {
+        let log = [(11, 20), (51, 50)];
+        let detached = PositionOrigin::Detached { from: 50, is_requested: true };
+        assert_eq!(position_in_store(49, &log).await.expect("found"), (50, detached));
+        assert_eq!(position_in_store(50, &log).await.expect("found"), (50, PositionOrigin::Log));
+    }
+
+    #[tokio::test]
+    async fn a_later_backup_replaces_an_unreadable_end_of_the_log() {
+        assert!(
+            position_in_store(10, &[(11, 20)]).await.expect_err("unreadable").needs_full_backup()
+        );
+        assert_eq!(
+            position_in_store(25, &[(11, 20)]).await.expect("found"),
+            (25, PositionOrigin::Backup)
+        );
+    }
+}

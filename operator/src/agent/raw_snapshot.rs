@@ -1,0 +1,277 @@
+//! Restores from raw snapshots: `etcdctl snapshot save` files and members' `db` files, which have no manifest.
+//!
+//! Invariants: a checksum is verified if the file has one. A `db` file has none, so all its rows are read before it is
+//! restored.
+
+use std::sync::Arc;
+
+use futures::{StreamExt, TryStreamExt};
+use jiff::Timestamp;
+use object_store::{
+    ObjectMeta, ObjectStore, ObjectStoreExt,
+    path::{Path, PathPart},
+};
+use tracing::info;
+
+use super::{
+    AgentContext, FetchJob, Manifest,
+    fetch::{FETCHED_SNAPSHOT_FILE, FetchError, download_to_staging, rewrite_snapshot},
+    manifest::PLAIN_FORMAT_VERSION,
+    packing::Identities,
+    snapshot::{self, SnapshotError, VerifiedSnapshot},
+    store::open_store,
+};
+use crate::{
+    api::{Store, version::EtcdVersion},
+    database::{Database, DatabaseMetadata, RewriteOptions, hash_kv},
+};
+
+/// The reason why a raw snapshot or data directory cannot be restored.
+#[derive(Debug, thiserror::Error)]
+pub enum RawSnapshotError {
+    /// The file does not exist.
+    #[error("file {file} was not found in the store{}", describe_nearby_files(.others))]
+    NotFound {
+        /// The requested path.
+        file: String,
+        /// Some files that exist near that path.
+        others: Vec<String>,
+    },
+    /// The source changed while it was being copied.
+    #[error(
+        "{0} is in use by a running member: stop the member first, or take a snapshot with \
+         `etcdctl snapshot save`"
+    )]
+    InUse(String),
+    /// The directory has no `member` subdirectory.
+    #[error("data directory {folder} was not found on the volume{}: specify the directory that \
+         contains `member`", describe_nearby_files(.others))]
+    NoDataDir {
+        /// The requested directory.
+        folder: String,
+        /// Some files that exist near that directory.
+        others: Vec<String>,
+    },
+    /// The file is empty.
+    #[error("{0} is empty")]
+    Empty(String),
+    /// The file uses an unsupported compression or archive format.
+    #[error(
+        "{file} is in the unsupported format {with}: extract the snapshot and store that instead"
+    )]
+    Packed {
+        file: String,
+        /// The name of the format, such as `gzip`.
+        with: &'static str,
+    },
+    /// The file is from a newer minor version of etcd. It does not record a patch version.
+    #[error(
+        "{file} was written by etcd {made}, which {wanted} cannot read: set spec.version to a \
+         {made} release"
+    )]
+    Version {
+        file: String,
+        /// The minor version of etcd that wrote the file.
+        made: String,
+        /// The version of etcd that would restore the file.
+        wanted: EtcdVersion,
+    },
+}
+
+fn describe_nearby_files(names: &[String]) -> String {
+    match names {
+        [] => " (no other files found)".to_owned(),
+        names => format!(" (found instead: {})", names.join(", ")),
+    }
+}
+
+/// The maximum number of nearby files that a "not found" error lists.
+const MAX_LISTED_FILES: usize = 5;
+
+/// The magic bytes and names of formats that are recognized but not supported. Only zstd and binary `age` are.
+const UNSUPPORTED_FORMATS: [(&[u8], &str); 7] = [
+    (b"\x50\x2a\x4d\x18", "pzstd"),
+    (b"\x1f\x8b", "gzip"),
+    (b"-----BEG", "ASCII armor"),
+    (b"\xfd7zXZ", "xz"),
+    (b"BZh", "bzip2"),
+    (b"PK\x03\x04", "zip"),
+    (b"\x04\x22\x4d\x18", "lz4"),
+];
+
+/// Downloads the raw snapshot `file` into the staging directory and applies `edit` to it.
+pub(super) async fn fetch_raw_snapshot(
+    job: &FetchJob,
+    file: &str,
+    edit: RewriteOptions,
+    staging: &Arc<dyn ObjectStore>,
+    context: &AgentContext,
+) -> Result<Manifest, FetchError> {
+    let paths = candidate_paths(&job.store, file);
+    let folder: Path = paths[0].parts().take(paths[0].parts().count().saturating_sub(1)).collect();
+    let store = open_store(&job.store, &folder, context).await?;
+    let found = find_snapshot_file(&store, &paths, &folder).await?;
+    info!(file = %found.location, bytes = found.size, "fetching");
+    let begins = read_meta_pages(&store, &found).await?;
+    let path = &found.location;
+    let keys = Identities::load(&job.identities, &*context.folder).await?;
+    let checked = download_to_staging(&store, path, &keys, staging, FETCHED_SNAPSHOT_FILE, |it| {
+        optional_checksum(it, path)
+    })
+    .await?;
+    if checked.is_none() && begins != read_meta_pages(&store, &found).await? {
+        return Err(RawSnapshotError::InUse(found.location.to_string()).into());
+    }
+    let found = StagedDatabase {
+        name: file.trim().to_owned(),
+        path: found.location.to_string(),
+        size: found.size,
+        modified: Timestamp::from_second(found.last_modified.timestamp()).unwrap_or_default(),
+        sha256: checked.map(|it| it.sha256).unwrap_or_default(),
+    };
+    validate_and_rewrite(job, found, edit, staging).await
+}
+
+/// Metadata of a staged etcd database that has no manifest.
+pub(super) struct StagedDatabase {
+    /// The path as the user specified it.
+    pub(super) name: String,
+    pub(super) path: String,
+    pub(super) size: u64,
+    pub(super) modified: Timestamp,
+    pub(super) sha256: String,
+}
+
+/// Validates the staged database, rewrites it according to `edit`, and returns a manifest that describes it.
+pub(super) async fn validate_and_rewrite(
+    job: &FetchJob,
+    found: StagedDatabase,
+    edit: RewriteOptions,
+    staging: &Arc<dyn ObjectStore>,
+) -> Result<Manifest, FetchError> {
+    let StagedDatabase { name, path, size, modified, sha256 } = found;
+    let unreadable = |failed| FetchError::Unreadable(name.clone(), failed);
+    let database =
+        Database::open(staging, &Path::from(FETCHED_SNAPSHOT_FILE)).await.map_err(unreadable)?;
+    let summary = DatabaseMetadata::read(&database).await.map_err(unreadable)?;
+    let keys = hash_kv(&database).await.map_err(unreadable)?;
+    let backup = Manifest {
+        format: PLAIN_FORMAT_VERSION,
+        name: name.clone(),
+        cluster: String::new(),
+        time: modified,
+        scheduled: false,
+        revision: keys.revision,
+        compact_revision: keys.compact_revision,
+        hash: keys.hash,
+        size,
+        sha256,
+        etcd_version: summary.version.unwrap_or_default(),
+        authentication: Some(summary.authentication),
+        history: None,
+        path,
+        compressed: false,
+        recipients: Vec::new(),
+    };
+    if let Err(why) = job.version.check_can_restore(&backup.etcd_version) {
+        let EtcdVersion { major, minor, .. } = why.made;
+        let made = format!("{major}.{minor}");
+        return Err(RawSnapshotError::Version { file: name, made, wanted: job.version }.into());
+    }
+    if summary.authentication && !job.certificates {
+        return Err(FetchError::Authentication(name));
+    }
+    rewrite_snapshot(staging, edit, &name, None).await?;
+    Ok(backup)
+}
+
+/// Returns the candidate paths for `file`: below the store's prefix, or verbatim, because users often paste a path that
+/// includes the prefix.
+pub(super) fn candidate_paths(store: &Store, file: &str) -> Vec<Path> {
+    let file = file.trim();
+    let file = file.strip_prefix(&store.url("")).unwrap_or(file);
+    let (prefix, own) = (path_segments(store.prefix()), path_segments(file));
+    let below = prefix.into_iter().chain(own.iter().cloned()).collect();
+    let mut paths = vec![below, own.into_iter().collect()];
+    paths.dedup();
+    paths
+}
+
+/// Splits a user-supplied path into segments, and escapes only those that are invalid.
+fn path_segments(text: &str) -> Vec<PathPart<'_>> {
+    let parts = text.split('/').filter(|it| !it.is_empty() && *it != ".");
+    parts.map(|it| PathPart::parse(it).unwrap_or_else(|_| PathPart::from(it))).collect()
+}
+
+async fn find_snapshot_file(
+    store: &Arc<dyn ObjectStore>,
+    paths: &[Path],
+    folder: &Path,
+) -> Result<ObjectMeta, FetchError> {
+    for path in paths {
+        match store.head(path).await {
+            Ok(found) if found.size == 0 => {
+                return Err(RawSnapshotError::Empty(path.to_string()).into());
+            }
+            Ok(found) => {
+                let failed = |error| FetchError::Read(path.to_string(), error);
+                let begins = store.get_range(path, 0..found.size.min(8)).await.map_err(failed)?;
+                return check_supported_format(&begins, path).map(|()| found);
+            }
+            Err(object_store::Error::NotFound { .. }) => {}
+            Err(error) => return Err(FetchError::Read(path.to_string(), error)),
+        }
+    }
+    let others = list_nearby_files(store, folder).await;
+    Err(RawSnapshotError::NotFound { file: paths[0].to_string(), others }.into())
+}
+
+/// Fails if `begins`, the first bytes of `file`, indicate an unsupported compression or archive format.
+pub(super) fn check_supported_format(begins: &[u8], file: &Path) -> Result<(), FetchError> {
+    let packed = UNSUPPORTED_FORMATS.iter().find(|(with, _)| begins.starts_with(with));
+    packed.map_or(Ok(()), |(_, with)| {
+        Err(RawSnapshotError::Packed { file: file.to_string(), with }.into())
+    })
+}
+
+/// Reads the start of a database, which holds the two meta pages. Every write changes one of them.
+async fn read_meta_pages(
+    store: &Arc<dyn ObjectStore>,
+    found: &ObjectMeta,
+) -> Result<bytes::Bytes, FetchError> {
+    const MAX_META_PAGES_BYTES: u64 = 128 << 10;
+    let read = store.get_range(&found.location, 0..found.size.min(MAX_META_PAGES_BYTES)).await;
+    read.map_err(|error| FetchError::Read(found.location.to_string(), error))
+}
+
+/// Lists a few files in `folder`, or in its nearest non-empty ancestor.
+pub(super) async fn list_nearby_files(store: &Arc<dyn ObjectStore>, folder: &Path) -> Vec<String> {
+    let parts: Vec<PathPart<'_>> = folder.parts().collect();
+    for depth in (0..=parts.len()).rev() {
+        let above: Path = parts[..depth].iter().cloned().collect();
+        let files = store.list(Some(&above)).take(MAX_LISTED_FILES);
+        let files: Result<Vec<ObjectMeta>, _> = files.try_collect().await;
+        let files = files.unwrap_or_default();
+        if !files.is_empty() {
+            return files.iter().map(|it| it.location.to_string()).collect();
+        }
+    }
+    Vec::new()
+}
+
+/// Returns the verified checksum, or `None` for a member's `db` file, which has none.
+fn optional_checksum(
+    checked: Result<VerifiedSnapshot, SnapshotError>,
+    path: &Path,
+) -> Result<Option<VerifiedSnapshot>, FetchError> {
+    match checked {
+        Ok(checked) => Ok(Some(checked)),
+        // A member's `db` file consists of whole pages, without a trailing checksum.
+        Err(SnapshotError::Incomplete(size))
+            if size > 0 && size % snapshot::PAGE_ALIGNMENT_BYTES == 0 =>
+        {
+            Ok(None)
+        }
+        Err(failed) => Err(FetchError::Damaged(path.to_string(), failed)),
+    }
+}

@@ -1,0 +1,135 @@
+//! The custom resource types (`EtcdCluster`, `EtcdBackup` and `EtcdUser`) and the CRDs generated from them.
+//!
+//! Invariants: the operator validates input against these types. The API server gets a permissive schema that rejects
+//! almost nothing (see [`open`]).
+
+mod backup;
+mod backup_options;
+mod backup_status;
+mod bootstrap;
+mod client_service;
+mod cluster;
+mod conditions;
+mod defragmentation;
+mod encryption;
+mod flags;
+mod input;
+pub(crate) mod legacy_messages;
+mod maintenance;
+pub(crate) mod mounts;
+mod network_policy;
+mod options;
+mod permissive_crd;
+mod pod_spec;
+mod pod_template;
+mod restore_status;
+pub mod restore_target;
+mod rules;
+pub(crate) mod schedule;
+mod schema;
+mod spec_error;
+mod status;
+mod storage;
+mod store;
+mod strict_decode;
+mod tls;
+mod user;
+pub mod version;
+mod workload_identity;
+
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::CustomResourceExt;
+use serde_json::Value;
+
+pub(crate) use backup::ASKED_AT_ANNOTATION;
+pub use backup::{
+    BackupPhase, BackupWaitReason, ClusterReference, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
+    backup_crd,
+};
+pub use backup_options::{BackupOptions, Compression, Continuous, Keep};
+pub use backup_status::{BackupStatus, ContinuousStatus, DrillStatus};
+pub use bootstrap::{BackupReference, Bootstrap, Join, Restore};
+pub use client_service::ClientService;
+pub use cluster::{
+    EtcdCluster, EtcdClusterSpec, FENCED_ANNOTATION, MAX_CLUSTER_SIZE, PAUSED_ANNOTATION,
+    SpecVersion,
+};
+pub use conditions::{AVAILABLE, BACKED_UP, CERTIFICATES_VALID, DEGRADED, PROGRESSING, READY};
+pub(crate) use conditions::{
+    BOOTSTRAPPING, JOINING, MOVED_OUT, QUORUM_LOST, RESTORE_REJECTED, RESTORING, RESUMING, STOPPED,
+};
+pub use defragmentation::Defragmentation;
+pub(crate) use encryption::{
+    ENCRYPTED_SUFFIX, Recipient, SECRET_KEY_PREFIX, has_secret_key, parse_recipients,
+};
+pub use encryption::{Encryption, InvalidRecipients};
+pub(crate) use flags::{extra_wal_bytes, render_flags as flag_lines};
+pub(crate) use maintenance::WindowState;
+pub use maintenance::{InvalidWindow, Maintenance, MaintenanceWindow};
+pub use network_policy::NetworkPolicyOptions;
+pub use options::{AutoCompactionMode, EtcdOptions, LogLevel};
+pub use pod_template::{PodMetadata, PodTemplate};
+pub use restore_status::{RestorePhase, RestoreStatus};
+pub(crate) use spec_error::SpecError;
+pub use status::{EtcdClusterStatus, MemberRole, MemberStatus, PendingApproval, Phase};
+pub use storage::{RetentionPolicy, Storage};
+pub use store::{
+    AzureStore, Credential, GcsStore, S3Store, STORE_CA_FILE, STORE_CA_KEY, STORE_PROXY,
+    STORE_TOKEN_FILE, SecretReference, ServerSideEncryption, Store, VolumeStore,
+};
+pub use tls::{IssuerReference, PeerConnections, TlsMode, TlsOptions, TlsStatus};
+pub use user::{Access, EtcdUser, EtcdUserSpec, EtcdUserStatus, KeyPermission, user_crd};
+pub(crate) use workload_identity::google_audiences;
+
+/// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.
+pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
+/// The revision of the CRD schemas. Increment it with every CRD change.
+pub(crate) const CRD_REVISION: u32 = 27;
+
+/// The CustomResourceDefinition of [`EtcdCluster`].
+#[must_use]
+pub fn crd() -> CustomResourceDefinition {
+    prepare_crd(EtcdCluster::crd())
+}
+
+/// Every CustomResourceDefinition that the operator needs.
+#[must_use]
+pub fn crds() -> [CustomResourceDefinition; 3] {
+    [crd(), backup_crd(), user_crd()]
+}
+
+/// Adds the operator's annotations to `crd` and makes its schema permissive. The annotations stop Argo CD, Flux and
+/// Helm from pruning the CRD, which would delete every object of its kind.
+fn prepare_crd(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
+    let annotations = [
+        (CRD_REVISION_ANNOTATION, CRD_REVISION.to_string().as_str()),
+        ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
+        ("kustomize.toolkit.fluxcd.io/prune", "disabled"),
+        ("helm.sh/resource-policy", "keep"),
+    ]
+    .map(|(key, value)| (key.to_owned(), value.to_owned()));
+    crd.metadata.annotations = Some(annotations.into());
+    permissive_crd::relax_crd(crd)
+}
+
+/// Returns the strict `spec` schema of each resource, in the order of [`crds`]. The installed CRDs are more permissive.
+#[must_use]
+pub fn spec_schemas() -> [Value; 3] {
+    [EtcdCluster::crd(), EtcdBackup::crd(), EtcdUser::crd()].map(|crd| {
+        let mut crd = serde_json::json!(crd);
+        crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"].take()
+    })
+}
+
+/// A `skip_serializing_if` predicate for internal fields that are set during deserialization and never serialized.
+fn always_skip<T>(_: &T) -> bool {
+    true
+}
+
+fn is_zero(count: &u32) -> bool {
+    *count == 0
+}
+
+fn is_false(holds: &bool) -> bool {
+    !holds
+}

@@ -1,0 +1,317 @@
+//! State machine of one EtcdBackup: starts backup pods and retries with backoff until one succeeds.
+//!
+//! Invariants:
+//! - At most one pod runs at a time.
+//! - A completed backup is never repeated: the pod's result is in the status before the pod is deleted.
+//! - A backup holds the data of the etcd cluster that existed when it was requested. A copied EtcdBackup never backs up
+//!   a later cluster.
+//! - Every backup eventually completes or fails.
+
+mod source;
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::ResourceExt;
+
+use super::predates_cluster;
+use crate::{
+    agent::{AgentOutcome, split_reason},
+    api::{
+        BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupStatus, EtcdCluster, Store,
+        legacy_messages,
+    },
+    observe::{AgentPod, AgentState, BEFORE_UPGRADE_ANNOTATION, is_missing_etcdutl_error},
+};
+
+/// Time after an EtcdBackup's creation from which a failed attempt is no longer retried.
+const BACKUP_RETRY_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
+/// Time after which a backup pod that has not started counts as stuck.
+const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
+/// Initial delay between attempts. It doubles up to `MAX_RETRY_DELAY`.
+const INITIAL_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
+const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(10);
+/// Requeue interval while a backup waits for its pod or for a prerequisite.
+const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
+/// Requeue interval while a backup waits for another backup, which may finish within seconds.
+const QUEUED_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(2);
+
+/// Annotation that marks a scheduled backup, to which the schedule's retention policy applies.
+pub(crate) const SCHEDULED_ANNOTATION: &str = "etcd.etcd.io/scheduled";
+
+/// The observed state of an EtcdBackup, its cluster and its pod.
+pub struct ObservedBackup<'a> {
+    pub backup: &'a EtcdBackup,
+    /// The EtcdCluster that the backup references, if it exists.
+    pub cluster: Option<&'a EtcdCluster>,
+    /// The current etcd cluster ID, once the cluster has bootstrapped.
+    pub cluster_id: Option<&'a String>,
+    /// The pod of the last attempt, if it exists.
+    pub pod: Option<&'a AgentPod>,
+    /// Whether the operator has an image configured for backup pods.
+    pub has_image: bool,
+}
+
+/// Parameters of a backup pod to create.
+#[derive(Clone, Debug, PartialEq)]
+pub struct BackupAttempt {
+    /// The attempt number, starting at 1.
+    pub number: u32,
+    /// Name of the member to take the snapshot from.
+    pub member: String,
+    /// The destination of the backup.
+    pub store: Store,
+    /// Whether the pod only looks up an existing backup in the store, because the EtcdBackup refers to an earlier
+    /// cluster.
+    pub only_found: bool,
+}
+
+/// The next step in reconciling an EtcdBackup.
+#[derive(Clone, Debug, PartialEq)]
+pub struct BackupStep {
+    /// The status to write.
+    pub status: EtcdBackupStatus,
+    /// A pod to create before the status is written.
+    pub start: Option<BackupAttempt>,
+    /// Whether to delete the last attempt's pod after the status is written. Pods of earlier attempts are always
+    /// deleted.
+    pub clean_up: bool,
+    /// Names of earlier backups that were pruned from the store.
+    pub pruned: Vec<String>,
+    /// The requeue delay, or `None` for no requeue.
+    pub again: Option<SignedDuration>,
+}
+
+impl BackupStep {
+    /// Returns a step that only writes `status` and requeues after `again`.
+    fn status_only(status: EtcdBackupStatus, again: Option<SignedDuration>) -> Self {
+        Self { status, start: None, clean_up: false, pruned: Vec::new(), again }
+    }
+
+    /// Returns a step that writes `status`, deletes the pod and does not requeue.
+    fn finish(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> Self {
+        let clean_up = seen.pod.is_some_and(|pod| !pod.terminating);
+        Self { clean_up, ..Self::status_only(status, None) }
+    }
+}
+
+/// Decides the next step for an EtcdBackup.
+#[must_use]
+pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep {
+    let last = seen.backup.status.clone();
+    if let Some(status) = last.filter(|status| status.phase.is_final()) {
+        return BackupStep::finish(seen, status);
+    }
+    let status = current_status(seen);
+    if seen.cluster_id.is_some() && seen.cluster_id != status.cluster_id.as_ref() {
+        let name = &seen.backup.spec.cluster_ref.name;
+        let why = format!(
+            "the etcd cluster of {name} was replaced before this backup was taken: the data \
+             from before a restore is in the EtcdBackup with the annotation \
+             etcd.etcd.io/before-restore, if there is one"
+        );
+        return fail_backup(seen, status.with_wait_reason(BackupWaitReason::NotStarted, why));
+    }
+    let pod = seen.pod.filter(|pod| !pod.terminating);
+    match pod.map(|pod| &pod.state) {
+        // The pod has not started, and the objects that it needs were deleted with the cluster.
+        Some(AgentState::Running { trouble: Some(_) }) if seen.cluster.is_none() => {
+            start_next_attempt(seen, status, now)
+        }
+        Some(AgentState::Running { trouble: Some(why) })
+            if is_past_retry_timeout(seen, now)
+                && pod.is_some_and(|pod| is_past_start_timeout(pod, now)) =>
+        {
+            let message = format!("attempt {} never started: {why}", status.attempts);
+            fail_backup(seen, status.with_wait_reason(start_failure_reason(why), message))
+        }
+        Some(AgentState::Running { trouble: Some(why) }) => BackupStep::status_only(
+            status.with_wait_reason(start_failure_reason(why), why.clone()),
+            Some(POLL_INTERVAL),
+        ),
+        Some(AgentState::Running { trouble: None }) => {
+            BackupStep::status_only(without_start_failure(status), Some(POLL_INTERVAL))
+        }
+        Some(AgentState::Succeeded { message }) => handle_pod_success(seen, status, message, now),
+        Some(AgentState::Failed { message, finished }) => {
+            handle_pod_failure(seen, status, message, finished.unwrap_or(now), now)
+        }
+        // No pod: this is the first attempt, or the pod was deleted, or its node was lost.
+        None => start_next_attempt(seen, status, now),
+    }
+}
+
+/// Whether a pre-upgrade backup has failed and a restore has since replaced the etcd cluster. Such a backup must be
+/// deleted, so that the upgrade gets a backup of the restored cluster.
+pub(crate) fn is_superseded(seen: &ObservedBackup<'_>) -> bool {
+    let failed = seen.backup.status.as_ref().filter(|it| it.phase == BackupPhase::Failed);
+    let ids = failed.and_then(|it| it.cluster_id.as_ref()).zip(seen.cluster_id);
+    seen.backup.annotations().contains_key(BEFORE_UPGRADE_ANNOTATION)
+        && ids.is_some_and(|(own, now)| own != now)
+}
+
+fn start_failure_reason(trouble: &str) -> BackupWaitReason {
+    match is_missing_etcdutl_error(trouble) {
+        true => BackupWaitReason::EtcdutlMissing,
+        false => BackupWaitReason::NotStarted,
+    }
+}
+
+/// Clears the reason why a pod could not start, once one is running. The error of an earlier attempt stays until one
+/// succeeds.
+fn without_start_failure(status: EtcdBackupStatus) -> EtcdBackupStatus {
+    match status.reason.or(status.message.as_deref().map(legacy_messages::backup_wait_reason)) {
+        Some(BackupWaitReason::NotStarted | BackupWaitReason::NoHealthyMember) => {
+            EtcdBackupStatus { message: None, reason: None, ..status }
+        }
+        _ => status,
+    }
+}
+
+/// Returns the backup's current status, with `cluster_id` set to the current etcd cluster if it was unset.
+fn current_status(seen: &ObservedBackup<'_>) -> EtcdBackupStatus {
+    let status = seen.backup.status.clone().unwrap_or_default();
+    let cluster_id = status.cluster_id.or_else(|| seen.cluster_id.cloned());
+    EtcdBackupStatus { cluster_id, ..status }
+}
+
+/// Returns the step for a backup whose next pod cannot be created yet. After `BACKUP_RETRY_TIMEOUT`, the backup fails
+/// if it is scheduled or if the API server rejected the pod (`refused`).
+#[must_use]
+pub fn blocked_backup_step(
+    seen: &ObservedBackup<'_>,
+    why: String,
+    refused: bool,
+    now: Timestamp,
+) -> BackupStep {
+    let comes_again = seen.backup.annotations().contains_key(SCHEDULED_ANNOTATION);
+    let status = current_status(seen).with_wait_reason(BackupWaitReason::NotStarted, why);
+    if is_past_retry_timeout(seen, now) && (refused || comes_again) {
+        return fail_backup(seen, status);
+    }
+    BackupStep::status_only(
+        status,
+        Some(if refused { INITIAL_RETRY_DELAY } else { QUEUED_POLL_INTERVAL }),
+    )
+}
+
+fn fail_backup(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> BackupStep {
+    BackupStep::finish(seen, EtcdBackupStatus { phase: BackupPhase::Failed, ..status })
+}
+
+/// Whether the backup is too old for a failed attempt to be retried.
+fn is_past_retry_timeout(seen: &ObservedBackup<'_>, now: Timestamp) -> bool {
+    let created = seen.backup.creation_timestamp();
+    created.is_some_and(|created| now.duration_since(created.0) >= BACKUP_RETRY_TIMEOUT)
+}
+
+fn is_past_start_timeout(pod: &AgentPod, now: Timestamp) -> bool {
+    let created = pod.created;
+    created.is_some_and(|created| now.duration_since(created) >= POD_START_TIMEOUT)
+}
+
+fn handle_pod_success(
+    seen: &ObservedBackup<'_>,
+    status: EtcdBackupStatus,
+    words: &str,
+    now: Timestamp,
+) -> BackupStep {
+    let Ok(AgentOutcome { backup, pruned }) = serde_json::from_str::<AgentOutcome>(words) else {
+        let message = format!(
+            "the backup pod succeeded, but its termination message is not a backup result: \
+             {words:?}"
+        );
+        let status = status.with_wait_reason(BackupWaitReason::AttemptFailed, message);
+        return BackupStep::status_only(
+            EtcdBackupStatus { phase: BackupPhase::Failed, ..status },
+            None,
+        );
+    };
+    let store = status.store.clone().unwrap_or_default();
+    // The store already had the backup: the EtcdBackup was recreated without its status, or its name was reused.
+    let created = seen.backup.creation_timestamp().map(|it| it.0);
+    let was_there = created.is_some_and(|created| backup.time < created);
+    let message = format!(
+        "the store already has a backup of this name, taken at {}: to take a new one, create an \
+         EtcdBackup with another name",
+        backup.time
+    );
+    let completed = if was_there { backup.time } else { now };
+    let status = EtcdBackupStatus {
+        phase: BackupPhase::Completed,
+        message: Some(message).filter(|_| was_there),
+        reason: None,
+        location: Some(store.url(&backup.path)),
+        cluster: Some(backup.cluster),
+        revision: Some(backup.revision),
+        compact_revision: Some(backup.compact_revision),
+        hash: Some(backup.hash),
+        size: i64::try_from(backup.size).ok(),
+        sha256: Some(backup.sha256),
+        etcd_version: Some(backup.etcd_version),
+        authentication: backup.authentication,
+        completed: Timestamp::from_second(completed.as_second()).ok().map(Time),
+        ..status
+    };
+    // Keep the pod until the completed status is observed. Without either, the backup would be repeated.
+    BackupStep { pruned, ..BackupStep::status_only(status, None) }
+}
+
+fn handle_pod_failure(
+    seen: &ObservedBackup<'_>,
+    status: EtcdBackupStatus,
+    why: &str,
+    finished: Timestamp,
+    now: Timestamp,
+) -> BackupStep {
+    let (why, reason) = split_reason(why);
+    let message = format!("attempt {} failed: {why}", status.attempts);
+    let reason =
+        reason.or(is_missing_etcdutl_error(why).then_some(BackupWaitReason::EtcdutlMissing));
+    let status = status.with_wait_reason(
+        reason.unwrap_or_else(|| legacy_messages::backup_wait_reason(&message)),
+        message,
+    );
+    if is_past_retry_timeout(seen, now) {
+        return fail_backup(seen, status);
+    }
+    let doubled =
+        INITIAL_RETRY_DELAY * 2_i32.saturating_pow(status.attempts.saturating_sub(1).min(10));
+    let pause = doubled.min(MAX_RETRY_DELAY) - now.duration_since(finished);
+    if pause > SignedDuration::ZERO {
+        return BackupStep::status_only(status, Some(pause));
+    }
+    start_next_attempt(seen, status, now)
+}
+
+/// Returns a step that starts the next attempt, or that reports the missing prerequisite.
+fn start_next_attempt(
+    seen: &ObservedBackup<'_>,
+    status: EtcdBackupStatus,
+    now: Timestamp,
+) -> BackupStep {
+    let number = status.attempts + 1;
+    let (member, store) = match source::select_member_and_store(seen, number) {
+        Ok(found) => found,
+        Err((reason, missing)) => {
+            let status = status.with_wait_reason(reason, missing);
+            if is_past_retry_timeout(seen, now) {
+                return fail_backup(seen, status);
+            }
+            // Delete the last failed pod: it has no more information, and its cluster may be gone.
+            return BackupStep { again: Some(POLL_INTERVAL), ..BackupStep::finish(seen, status) };
+        }
+    };
+    let status = EtcdBackupStatus {
+        phase: BackupPhase::Running,
+        attempts: number,
+        store: Some(store.clone()),
+        ..status
+    };
+    let only_found =
+        seen.cluster.is_some_and(|it| predates_cluster(seen.backup, it, seen.cluster_id));
+    let attempt = BackupAttempt { number, member, store, only_found };
+    BackupStep { start: Some(attempt), ..BackupStep::status_only(status, Some(POLL_INTERVAL)) }
+}
+
+#[cfg(test)]
+mod tests;

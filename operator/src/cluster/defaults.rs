@@ -1,0 +1,151 @@
+//! Defaults for the etcd options that a spec omits: compaction, quota, snapshot count and hash checks.
+//!
+//! Invariants: a cluster keeps the defaults that it was created with. Compacted history cannot be recovered, and a
+//! database that exceeds a new quota rejects writes.
+
+use crate::api::{AutoCompactionMode, EtcdOptions, extra_wal_bytes, version::MAX_LEARNERS};
+
+/// The set of etcd option defaults that a cluster was created with.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Defaults {
+    /// etcd's own defaults: no compaction, and a 2 GiB quota.
+    #[default]
+    Etcd,
+    /// Defaults for unattended operation: one hour of history, a quota based on the volume size, and hash checks.
+    Lasting,
+    /// Like `Lasting`, but also limits the history when compaction is by revision.
+    Bounded,
+    /// etcd's own defaults, to match the external cluster that this one joined. Members with different learner limits
+    /// would disagree on the membership.
+    Joined,
+}
+
+/// Default retention for periodic compaction: the first example in etcd's documentation ("Maintenance", auto
+/// compaction).
+const DEFAULT_PERIODIC_RETENTION: &str = "1h";
+/// Default retention for compaction by revision. Without a number, etcd keeps all history in that mode.
+const DEFAULT_REVISION_RETENTION: &str = "10000";
+/// Default `snapshot-count`, as in etcd 3.6. With the tenfold default of 3.5, the WAL outgrows small volumes.
+const DEFAULT_SNAPSHOT_COUNT: i64 = 10_000;
+
+/// Volume space reserved for the WAL: etcd keeps five 64 MB files and preallocates one more.
+const WAL_RESERVED_BYTES: i128 = 512 << 20;
+/// The largest default quota. etcd recommends no more (etcd documentation, "System limits").
+const MAX_DEFAULT_QUOTA: i128 = 8 << 30;
+const MIN_DEFAULT_QUOTA: i128 = 16 << 20;
+
+impl Defaults {
+    /// Returns the name that records these defaults on a cluster's objects, or `None` for etcd's own.
+    #[must_use]
+    pub fn recorded_name(self) -> Option<&'static str> {
+        match self {
+            Self::Etcd => None,
+            Self::Lasting => Some("lasting"),
+            Self::Bounded => Some("bounded"),
+            Self::Joined => Some("joined"),
+        }
+    }
+
+    /// Parses a recorded name. An unknown name comes from a later release, and maps to the newest defaults.
+    #[must_use]
+    pub fn from_recorded_name(word: &str) -> Self {
+        let known = [Self::Lasting, Self::Joined];
+        known.into_iter().find(|it| it.recorded_name() == Some(word)).unwrap_or(Self::Bounded)
+    }
+
+    /// Returns the maximum number of concurrent learners. Older etcd releases have their own limit.
+    #[must_use]
+    pub fn max_learners(self) -> usize {
+        if self == Self::Joined { 1 } else { MAX_LEARNERS }
+    }
+
+    /// Returns advice for the user on how to raise the database quota.
+    #[must_use]
+    pub fn raise_quota_advice(self) -> &'static str {
+        match self {
+            Self::Etcd | Self::Joined => {
+                "raise spec.options.quotaBackendBytes, if the volumes have room for more"
+            }
+            Self::Lasting | Self::Bounded => {
+                "raise spec.storage.size, which determines the quota unless \
+                 spec.options.quotaBackendBytes is set"
+            }
+        }
+    }
+
+    /// Returns `options` with the defaults filled in, for volumes of `volume` bytes.
+    #[must_use]
+    pub fn apply_to(self, options: &EtcdOptions, volume: i128) -> EtcdOptions {
+        let mut options = options.clone();
+        if [Self::Etcd, Self::Joined].contains(&self) {
+            return options;
+        }
+        let volume = volume - extra_wal_bytes(&options.flags);
+        options.quota_backend_bytes.get_or_insert(default_quota(volume));
+        options.snapshot_count.get_or_insert(DEFAULT_SNAPSHOT_COUNT);
+        options.compact_hash_check.get_or_insert(true);
+        let history = match options.auto_compaction_mode {
+            Some(AutoCompactionMode::Revision) if self == Self::Lasting => return options,
+            Some(AutoCompactionMode::Revision) => DEFAULT_REVISION_RETENTION,
+            _ => DEFAULT_PERIODIC_RETENTION,
+        };
+        let retention = &mut options.auto_compaction_retention;
+        retention.get_or_insert_with(|| history.to_owned());
+        options
+    }
+}
+
+/// Returns the bytes of a volume that are available for the database and its temporary second copy.
+pub(crate) fn database_capacity_bytes(volume: i128) -> i128 {
+    volume - WAL_RESERVED_BYTES.min(volume / 2)
+}
+
+/// Returns the volume size in bytes that fits the WAL and two copies of a database of this size.
+pub(crate) fn required_volume_bytes(database: i64) -> i128 {
+    WAL_RESERVED_BYTES + 2 * i128::from(database)
+}
+
+/// Returns the largest quota that leaves room for a second copy of the database, which defragmentation and incoming
+/// snapshots write next to the first.
+fn default_quota(volume: i128) -> i64 {
+    let quota = (database_capacity_bytes(volume) / 2).clamp(MIN_DEFAULT_QUOTA, MAX_DEFAULT_QUOTA);
+    i64::try_from(quota).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_volume_has_room_for_the_log_and_two_databases() {
+        let mebibytes = |volume: i128| default_quota(volume << 20) >> 20;
+        for (volume, expected) in [(1, 16), (100, 25), (1024, 256), (8192, 3840), (100 << 10, 8192)]
+        {
+            assert_eq!(mebibytes(volume), expected, "{volume} MiB");
+        }
+    }
+
+    #[test]
+    fn explicit_options_override_defaults() {
+        let said = EtcdOptions {
+            quota_backend_bytes: Some(1 << 30),
+            auto_compaction_retention: Some("0".to_owned()),
+            snapshot_count: Some(500),
+            compact_hash_check: Some(false),
+            ..EtcdOptions::default()
+        };
+        assert_eq!(Defaults::Lasting.apply_to(&said, 1 << 30), said);
+        let by_revision = EtcdOptions {
+            auto_compaction_mode: Some(AutoCompactionMode::Revision),
+            ..EtcdOptions::default()
+        };
+        let history = |defaults: Defaults| {
+            let completed = defaults.apply_to(&by_revision, 1 << 30);
+            completed.auto_compaction_retention
+        };
+        assert_eq!(history(Defaults::Lasting), None, "`Lasting` keeps all revisions");
+        assert_eq!(history(Defaults::Bounded).as_deref(), Some("10000"));
+        let nothing = EtcdOptions::default();
+        assert_eq!(Defaults::Etcd.apply_to(&nothing, 1 << 30), nothing);
+    }
+}

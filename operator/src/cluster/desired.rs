@@ -1,0 +1,186 @@
+//! The desired state of a cluster: its spec after [`validate`](crate::validate), ready for planning.
+
+use k8s_openapi::{
+    api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity,
+};
+
+use super::{defaults::Defaults, identity::ClusterIdentity};
+use crate::api::{
+    ClientService, Defragmentation, EtcdOptions, IssuerReference, Maintenance,
+    NetworkPolicyOptions, PeerConnections, PodMetadata, PodTemplate, RetentionPolicy,
+    SecretReference, Store, TlsMode,
+    restore_target::RestoreTarget,
+    version::{EtcdVersion, VersionChangeError},
+};
+
+/// The validated desired state of a cluster.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Desired {
+    /// The cluster's name, namespace and UID, from which the names of its objects are derived.
+    pub identity: ClusterIdentity,
+    /// The number of members. 0 means that the cluster is stopped.
+    pub size: u32,
+    /// The etcd version that every member should run.
+    pub version: EtcdVersion,
+    /// The reason why the spec's version was rejected, if `version` differs from it.
+    pub version_refused: Option<VersionChangeError>,
+    /// Describes any other parts of the spec that were rejected, and why.
+    pub refused: Option<String>,
+    /// The earlier minor release to downgrade to, once etcd has prepared the members' databases for it.
+    pub downgrade: Option<Downgrade>,
+    /// The etcd image, including its tag.
+    pub image: String,
+    /// Size of each volume.
+    pub storage_size: Quantity,
+    /// The StorageClass of the volumes, or `None` for the default class.
+    pub storage_class: Option<String>,
+    /// Whether volumes are kept or deleted when the cluster is deleted.
+    pub retention: RetentionPolicy,
+    /// Compute resources of each member.
+    pub resources: ResourceRequirements,
+    /// The etcd configuration options.
+    pub options: EtcdOptions,
+    /// The defaults for etcd options that the spec omits.
+    pub defaults: Defaults,
+    /// Whether members are defragmented.
+    pub defragmentation: Defragmentation,
+    /// Maintenance windows that restrict when healthy members may be disrupted, or `None` for no restriction.
+    pub maintenance: Option<Maintenance>,
+    /// The unparsed time from which the user has approved maintenance outside a window.
+    pub approved_at: Option<String>,
+    /// Whether the cluster is paused, so that the operator leaves its members unchanged.
+    pub paused: bool,
+    /// Members to stop while keeping their pods and volumes, as named by the user.
+    pub fenced: Vec<String>,
+    /// Client TLS settings, or `None` if TLS is disabled.
+    pub tls: Option<DesiredTls>,
+    /// The listeners that members open for peer traffic.
+    pub peers: PeerListeners,
+    /// Name of the ConfigMap with the CAs that members trust, if they use TLS.
+    pub accepted: Option<String>,
+    /// Whether the cluster has, or is about to have, external members.
+    pub has_others: bool,
+    /// NetworkPolicy settings, or `None` if connections to members are unrestricted.
+    pub network_policy: Option<NetworkPolicyOptions>,
+    /// Settings of the client Service.
+    pub client_service: ClientService,
+    /// Labels and annotations of the PVCs.
+    pub claims: PodMetadata,
+    /// The user's customizations of the member pods.
+    pub pod_template: PodTemplate,
+    /// Hash of all settings that a member reads at startup. A pod with a different hash is outdated.
+    pub template_hash: String,
+    /// Value of the `recover-quorum` annotation, which approves rebuilding the cluster from one surviving member.
+    pub recovery_token: Option<String>,
+    /// The serialized last valid spec, recorded as a fallback in case a later spec is invalid.
+    pub followed: Option<String>,
+    /// Generation of the spec.
+    pub generation: Option<i64>,
+    /// Whether the cluster is being deleted.
+    pub deleting: bool,
+}
+
+impl Desired {
+    /// Whether clients may connect without TLS.
+    #[must_use]
+    pub fn allows_plaintext(&self) -> bool {
+        let tls = self.tls.as_ref();
+        tls.is_none_or(|tls| tls.mode != TlsMode::Required)
+    }
+
+    /// Whether every client must present a certificate, which identifies it to etcd.
+    #[must_use]
+    pub fn requires_client_certificates(&self) -> bool {
+        let tls = self.tls.as_ref();
+        tls.is_some_and(|tls| tls.mode == TlsMode::Required && tls.client_certificates)
+    }
+}
+
+/// The target of a downgrade to an earlier minor release.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Downgrade {
+    /// The etcd version to downgrade to.
+    pub to: EtcdVersion,
+    /// The etcd image of that version.
+    pub image: String,
+}
+
+/// Identifies the backup to restore, and how to restore it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RestoreSource {
+    /// The store that holds the backup.
+    pub store: Store,
+    /// The backed-up cluster as `NAMESPACE/NAME`, optionally followed by its UID.
+    pub cluster: String,
+    /// The backup's name, `latest`, or the path of a file.
+    pub backup: String,
+    /// Whether the source is a snapshot file from etcd's own tools, with no known cluster.
+    pub is_file: bool,
+    /// Whether the source is a member's data directory, whose WAL is also replayed.
+    pub is_data_dir: bool,
+    /// Whether `backup` is a literal name, even if it reads `latest`.
+    pub by_name: bool,
+    /// The point-in-time recovery target, or `None` to restore the backup as it is.
+    pub to: Option<RestoreTarget>,
+    /// The size of the backup in bytes, if known.
+    pub size: Option<i64>,
+    /// The newest etcd version that may have written the backup, if known.
+    pub etcd_version: Option<EtcdVersion>,
+    /// For an in-place restore, the ID of the etcd cluster that is replaced.
+    pub replaces: Option<String>,
+    /// Whether the data that the restore replaces has not been backed up.
+    pub unsaved: bool,
+    /// The directory on the first member's volume with data left over from an earlier in-place restore, if that data
+    /// was backed up.
+    pub backed_up: Option<String>,
+    /// Whether to keep revisions unchanged, so that the data can be compared. Clients that saw later revisions would
+    /// not notice the restore.
+    pub exact: bool,
+    /// Whether to also verify the archived log that leads up to the backup.
+    pub through_log: bool,
+    /// Whether the backup is known to be encrypted, or any file needed to reach the target may be.
+    pub is_encrypted: bool,
+    /// The Secret with the decryption keys.
+    pub keys: Option<SecretReference>,
+}
+
+/// The desired TLS settings for client connections.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DesiredTls {
+    /// Whether TLS is required or preferred. Never [`TlsMode::Disabled`].
+    pub mode: TlsMode,
+    /// Whether clients must present a certificate.
+    pub client_certificates: bool,
+    /// Names that clients connect to, in addition to the Kubernetes DNS names.
+    pub dns_names: Vec<String>,
+    /// Name of the Secret with a user-provided server certificate.
+    pub secret: Option<String>,
+    /// The cert-manager issuer that signs the server certificate.
+    pub issuer: Option<IssuerReference>,
+    /// The reason why client certificates stay required although the spec does not ask for them.
+    pub kept: Option<String>,
+}
+
+/// The listeners that a member opens for peer traffic.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum PeerListeners {
+    /// Plaintext only.
+    #[default]
+    Plain,
+    /// Plaintext and TLS, during a migration between them.
+    Both,
+    /// TLS only.
+    Secure,
+}
+
+impl PeerListeners {
+    /// Returns the listeners needed to move from the current `peers` mode to TLS (`over_tls`) or to plaintext.
+    #[must_use]
+    pub fn for_transition(peers: PeerConnections, over_tls: bool) -> Self {
+        match (over_tls, peers) {
+            (true, PeerConnections::Secure) => Self::Secure,
+            (false, PeerConnections::Plain) => Self::Plain,
+            _ => Self::Both,
+        }
+    }
+}

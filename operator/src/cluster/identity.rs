@@ -1,0 +1,499 @@
+//! Derives a cluster's object names, URLs and etcd IDs.
+//!
+//! Invariants: all values are pure functions of [`ClusterIdentity`], which includes the UID, so a recreated cluster
+//! shares no token, ID or data directory with its predecessor.
+//!
+//! IDs follow etcd's rules (`server/etcdserver/api/membership`): a member ID is the first eight bytes of the SHA-1 of
+//! its sorted peer URLs and the cluster token; a cluster ID is the same hash of the initial members' sorted IDs.
+
+use std::collections::BTreeMap;
+
+use sha1::{Digest, Sha1};
+
+use crate::api::EtcdCluster;
+pub use crate::api::mounts::{CA_BUNDLE_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
+
+/// Port for client traffic.
+pub const CLIENT_PORT: u16 = 2379;
+/// Port for peer traffic without TLS.
+pub const PEER_PORT: u16 = 2380;
+/// Port for peer traffic over TLS.
+pub const SECURE_PEER_PORT: u16 = 2382;
+/// Port for probes and metrics, never encrypted, never blocked by a stuck gRPC server.
+pub const METRICS_PORT: u16 = 2381;
+
+/// The default DNS domain of a Kubernetes cluster.
+pub const DEFAULT_DOMAIN: &str = "cluster.local";
+
+/// EtcdCluster annotation that approves recovering from quorum loss by rebuilding the cluster from one surviving
+/// member.
+pub const RECOVERY_ANNOTATION: &str = "etcd.etcd.io/recover-quorum";
+
+/// EtcdCluster annotation that approves bootstrapping an empty cluster although PVCs of an earlier cluster with the
+/// same name exist. The value is the earlier cluster's UID.
+pub const START_EMPTY_ANNOTATION: &str = "etcd.etcd.io/start-empty";
+
+/// EtcdCluster annotation that approves adopting the PVCs of an earlier cluster with the same name. The value is the
+/// earlier cluster's UID. Only effective before bootstrap.
+pub const USE_VOLUMES_ANNOTATION: &str = "etcd.etcd.io/use-volumes";
+
+/// EtcdCluster annotation that requests an in-place restore. The value is the etcd cluster ID and the name of the
+/// EtcdBackup.
+pub const RESTORE_ANNOTATION: &str = "etcd.etcd.io/restore";
+
+/// EtcdCluster annotation that approves removing external members. The value holds the member IDs and the first segment
+/// of the EtcdCluster's UID, because clusters bootstrapped with the same flags have the same member IDs.
+pub const REMOVE_MEMBERS_ANNOTATION: &str = "etcd.etcd.io/remove-members";
+
+/// EtcdCluster annotation with a timestamp. For one day from that time, maintenance does not wait for a window.
+pub const MAINTENANCE_ANNOTATION: &str = "etcd.etcd.io/maintenance-approved-at";
+
+/// Pod annotation that requests a restart of the member as soon as the cluster can tolerate it.
+pub const RESTART_ANNOTATION: &str = "etcd.etcd.io/restart";
+
+/// Annotation that marks an EtcdCluster as a drill (restore test). The value is the name of the EtcdBackup under test.
+pub const DRILL_ANNOTATION: &str = "etcd.etcd.io/drill";
+
+/// Label with the UID of the cluster that an object belongs to.
+pub const CLUSTER_UID_LABEL: &str = "etcd.etcd.io/cluster-uid";
+
+/// Maximum length of an EtcdCluster's name.
+const MAX_NAME_LENGTH: usize = 45;
+
+/// The values from which a cluster's object names, URLs and etcd IDs are derived.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterIdentity {
+    /// Name of the EtcdCluster.
+    pub name: String,
+    pub namespace: String,
+    /// The EtcdCluster's UID. Also used as etcd's initial cluster token, which keeps members from joining another
+    /// cluster.
+    pub uid: String,
+    /// DNS domain of the Kubernetes cluster.
+    pub domain: String,
+    /// Whether peer traffic uses TLS. Member IDs are derived from the initial peer URLs, so this affects them.
+    pub secure_peers: bool,
+    /// Overrides the volume name that is derived from the UID, for a cluster that adopted an earlier cluster's PVCs.
+    pub volumes: Option<String>,
+}
+
+impl ClusterIdentity {
+    /// Returns `NAMESPACE/NAME/UID`, which distinguishes clusters that reused a name, for example in a backup store.
+    #[must_use]
+    pub fn full_name(&self) -> String {
+        [&self.namespace, "/", &self.name, "/", &self.uid].concat()
+    }
+
+    /// Name of the member, pod and configuration file with this ordinal.
+    #[must_use]
+    pub fn member(&self, ordinal: u32) -> String {
+        [&self.name, "-", &ordinal.to_string()].concat()
+    }
+
+    /// The first part of the EtcdCluster's UID.
+    #[must_use]
+    pub fn short_uid(&self) -> &str {
+        self.uid.split('-').next().unwrap_or_default()
+    }
+
+    /// Parses the ordinal from a member name. `None` if the name does not belong to this cluster.
+    #[must_use]
+    pub fn ordinal_of_name(&self, member: &str) -> Option<u32> {
+        let digits = member.strip_prefix(self.name.as_str())?.strip_prefix('-')?;
+        let ordinal: u32 = digits.parse().ok()?;
+        (ordinal.to_string() == digits).then_some(ordinal)
+    }
+
+    /// Returns the name to display for an external member. Falls back to its ID if the name is empty, clashes with a
+    /// managed member's, or could pass for a command in a message.
+    #[must_use]
+    pub fn external_member_name(&self, id: u64, name: &str) -> String {
+        let is_taken =
+            self.ordinal_of_name(name).is_some() || self.parse_recovery_number(name).is_some();
+        let is_unsafe = name.chars().any(|it| it.is_control() || "`$;|&".contains(it));
+        if name.is_empty() || is_taken || is_unsafe { format!("{id:x}") } else { name.to_owned() }
+    }
+
+    /// Returns the etcd name that a member uses while it runs with `force-new-cluster` in quorum recovery number
+    /// `recovery`.
+    #[must_use]
+    pub fn recovering_member(&self, ordinal: u32, recovery: u32) -> String {
+        format!("{}.recovery-{recovery}", self.member(ordinal))
+    }
+
+    /// Parses the recovery number from a name built by [`ClusterIdentity::recovery_member_name`].
+    #[must_use]
+    pub fn parse_recovery_number(&self, name: &str) -> Option<u32> {
+        let (member, recovery) = name.split_once(".recovery-")?;
+        self.ordinal_of_name(member)?;
+        recovery.parse().ok()
+    }
+
+    /// Returns the labels of all of the cluster's objects, also used as the pod selector. They include the UID, so that
+    /// terminating pods of a deleted cluster with the same name do not receive the new cluster's traffic.
+    #[must_use]
+    pub fn labels(&self) -> BTreeMap<String, String> {
+        [
+            ("app.kubernetes.io/name", "etcd"),
+            ("app.kubernetes.io/instance", self.name.as_str()),
+            ("app.kubernetes.io/managed-by", "etcd-operator"),
+            (CLUSTER_UID_LABEL, self.uid.as_str()),
+        ]
+        .into_iter()
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .collect()
+    }
+
+    /// Returns the label selector for listing the cluster's objects.
+    #[must_use]
+    pub fn selector(&self) -> String {
+        format!("{CLUSTER_UID_LABEL}={}", self.uid)
+    }
+
+    /// Name of the headless Service that gives members their DNS names.
+    #[must_use]
+    pub fn peer_service_name(&self) -> String {
+        self.name.clone()
+    }
+
+    /// Name of the Service that clients use.
+    #[must_use]
+    pub fn client_service_name(&self) -> String {
+        format!("{}-client", self.name)
+    }
+
+    /// Name of the Secret with the certificates that are in use.
+    #[must_use]
+    pub fn tls_secret_name(&self) -> String {
+        format!("{}-tls", self.name)
+    }
+
+    /// Name of the Secret with the TLS credentials for client applications.
+    #[must_use]
+    pub fn client_tls_secret_name(&self) -> String {
+        format!("{}-client-tls", self.name)
+    }
+
+    /// Name of the cert-manager Certificate for the server certificate, and of its Secret.
+    #[must_use]
+    pub fn server_certificate_name(&self) -> String {
+        format!("{}-server-tls", self.name)
+    }
+
+    /// Name of the Secret with the CA that signs the cluster's certificates.
+    #[must_use]
+    pub fn ca_secret_name(&self) -> String {
+        format!("{}-ca", self.name)
+    }
+
+    /// Name of the ConfigMap with the trusted CA bundle that has this ID.
+    #[must_use]
+    pub fn ca_bundle_name(&self, id: &str) -> String {
+        format!("{}-ca-{id}", self.name)
+    }
+
+    /// Returns the DNS names of the client Service, fully qualified name first.
+    #[must_use]
+    pub fn client_dns_names(&self) -> [String; 4] {
+        let (service, namespace) = (self.client_service_name(), &self.namespace);
+        [
+            format!("{service}.{namespace}.svc.{}", self.domain),
+            format!("{service}.{namespace}.svc"),
+            format!("{service}.{namespace}"),
+            service,
+        ]
+    }
+
+    /// Returns the names at which individual members are reached: wildcards under the peer Service, and loopback.
+    #[must_use]
+    pub fn member_dns_names(&self) -> [String; 5] {
+        let members = format!("*.{}.{}.svc", self.peer_service_name(), self.namespace);
+        [
+            format!("{members}.{}", self.domain),
+            members,
+            "localhost".to_owned(),
+            "127.0.0.1".to_owned(),
+            "::1".to_owned(),
+        ]
+    }
+
+    /// Name of the ConfigMap with the members' configuration.
+    #[must_use]
+    pub fn config_map_name(&self) -> String {
+        format!("{}-config", self.name)
+    }
+
+    /// Name of the temporary EtcdCluster used for drills (restore tests) of this cluster's backups.
+    #[must_use]
+    pub fn drill_cluster_name(&self) -> String {
+        const SUFFIX: &str = "-drill";
+        let kept = self.name.len().min(MAX_NAME_LENGTH - SUFFIX.len());
+        format!("{}{SUFFIX}", self.name[..kept].trim_end_matches('-'))
+    }
+
+    /// Name of the volume in the pod, and of the claim template. It carries the cluster's UID, so
+    /// that volumes kept from an earlier cluster of the same name are neither adopted nor deleted.
+    #[must_use]
+    pub fn volume_name(&self) -> String {
+        let own = || format!("data-{}", self.uid.split('-').next().unwrap_or_default());
+        self.volumes.clone().unwrap_or_else(own)
+    }
+
+    /// Name of a member's PersistentVolumeClaim, as the StatefulSet controller composes it.
+    #[must_use]
+    pub fn pvc_name(&self, ordinal: u32) -> String {
+        format!("{}-{}", self.volume_name(), self.member(ordinal))
+    }
+
+    /// The member's stable DNS name.
+    #[must_use]
+    pub fn member_host(&self, ordinal: u32) -> String {
+        let (member, service) = (self.member(ordinal), self.peer_service_name());
+        [&member, ".", &service, ".", &self.namespace, ".svc.", &self.domain].concat()
+    }
+
+    /// The URL by which the other members reach this one.
+    #[must_use]
+    pub fn peer_url(&self, ordinal: u32) -> String {
+        self.peer_url_with_tls(ordinal, self.secure_peers)
+    }
+
+    /// Returns the member's peer URL with or without TLS, regardless of `secure_peers`.
+    #[must_use]
+    pub fn peer_url_with_tls(&self, ordinal: u32, tls: bool) -> String {
+        let (scheme, port) =
+            if tls { ("https://", SECURE_PEER_PORT) } else { ("http://", PEER_PORT) };
+        [scheme, &self.member_host(ordinal), ":", &port.to_string()].concat()
+    }
+
+    /// The client URL that this member advertises.
+    #[must_use]
+    pub fn client_url(&self, ordinal: u32) -> String {
+        format!("http://{}:{CLIENT_PORT}", self.member_host(ordinal))
+    }
+
+    /// The URL of the client Service, which is stable across membership changes.
+    #[must_use]
+    pub fn client_endpoint(&self) -> String {
+        format!(
+            "http://{}.{}.svc.{}:{CLIENT_PORT}",
+            self.client_service_name(),
+            self.namespace,
+            self.domain
+        )
+    }
+
+    /// Parses the ordinal from a peer URL. `None` if the URL does not belong to this cluster.
+    #[must_use]
+    pub fn ordinal_of_url(&self, peer_url: &str) -> Option<u32> {
+        let host = peer_url.split_once("://")?.1.split('.').next()?;
+        let ordinal = self.ordinal_of_name(host)?;
+        let mut ours = [false, true].into_iter();
+        ours.any(|tls| self.peer_url_with_tls(ordinal, tls) == peer_url).then_some(ordinal)
+    }
+
+    /// Returns the ordinal of the member with these peer URLs. `None` for an external member.
+    #[must_use]
+    pub fn ordinal_of_member(&self, peer_urls: &[String]) -> Option<u32> {
+        peer_urls.iter().find_map(|url| self.ordinal_of_url(url))
+    }
+
+    /// Returns the DNS domain of the first peer URL that belongs to this cluster under any domain.
+    #[must_use]
+    pub fn domain_from_peer_urls<'a>(
+        &self,
+        peer_urls: impl IntoIterator<Item = &'a String>,
+    ) -> Option<&'a str> {
+        peer_urls.into_iter().find_map(|url| {
+            let domain = domain_from_url(url)?;
+            let there = Self { domain: domain.to_owned(), ..self.clone() };
+            there.ordinal_of_url(url).map(|_| domain)
+        })
+    }
+
+    /// The member ID that etcd gives to this ordinal when the cluster is bootstrapped with it.
+    #[must_use]
+    pub fn bootstrap_member_id(&self, ordinal: u32) -> u64 {
+        self.member_id(ordinal, &self.uid)
+    }
+
+    pub(crate) fn member_id(&self, ordinal: u32, token: &str) -> u64 {
+        let mut hash = Sha1::new();
+        hash.update(self.peer_url(ordinal));
+        hash.update(token);
+        first_eight_bytes(&hash.finalize())
+    }
+
+    /// The cluster ID that etcd computes when bootstrapped with this many members.
+    #[must_use]
+    pub fn bootstrap_cluster_id(&self, members: u32) -> u64 {
+        cluster_id((0..members).map(|o| self.bootstrap_member_id(o)).collect())
+    }
+
+    /// Whether these IDs are those of member 0 and of a cluster that it bootstrapped alone. Tries peer URLs with and
+    /// without TLS, because IDs survive a change of peer URL.
+    #[must_use]
+    pub fn is_single_member_bootstrap(&self, member: u64, cluster: u64) -> bool {
+        let first = |secure_peers| Self { secure_peers, ..self.clone() }.bootstrap_member_id(0);
+        cluster == cluster_id(vec![member]) && [false, true].map(first).contains(&member)
+    }
+
+    /// Returns the initial cluster token for restoring `backup`. An in-place restore gets its own token, so that it
+    /// shares no ID or data directory with the cluster it `replaces` or with a restore of another backup.
+    #[must_use]
+    pub fn restored_token(&self, backup: &str, replaces: Option<&String>) -> String {
+        match replaces {
+            None => self.uid.clone(),
+            Some(earlier) => format!("{}-{earlier}-{backup}", self.uid),
+        }
+    }
+
+    /// Returns the cluster ID and the only member's ID of a cluster restored from `backup`.
+    #[must_use]
+    pub fn restored_ids(&self, backup: &str, replaces: Option<&String>) -> (u64, u64) {
+        let member = self.member_id(0, &self.restored_token(backup, replaces));
+        (cluster_id(vec![member]), member)
+    }
+}
+
+/// Returns the DNS domain in a bootstrapped cluster's `status.endpoints`. Members keep their original names, so this
+/// takes precedence over the operator's configured domain.
+#[must_use]
+pub fn domain_from_status(cluster: &EtcdCluster) -> Option<&str> {
+    let status = cluster.status.as_ref()?;
+    status.cluster_id.as_ref()?;
+    domain_from_url(status.endpoints.first()?)
+}
+
+/// Extracts the cluster's DNS domain from a pod's `/etc/resolv.conf`, where the kubelet lists the search domains
+/// `NAMESPACE.svc.DOMAIN`, `svc.DOMAIN` and `DOMAIN`.
+#[must_use]
+pub fn domain_from_resolv_conf(resolver: &str) -> Option<&str> {
+    let mut searched = resolver
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("search"))
+        .flat_map(str::split_whitespace);
+    searched.find_map(|name| name.strip_prefix("svc."))
+}
+
+/// Extracts the DNS domain from a URL, such as `cluster.local` from
+/// `http://demo-0.demo.default.svc.cluster.local:2380`.
+fn domain_from_url(url: &str) -> Option<&str> {
+    let (host, _) = url.split_once("://")?.1.rsplit_once(':')?;
+    Some(host.split_once(".svc.")?.1)
+}
+
+/// Returns a member's data directory, which is named after its member ID. A member re-added under a new ID therefore
+/// starts empty, whatever its predecessor left on the volume.
+#[must_use]
+pub fn data_dir(member_id: u64) -> String {
+    format!("{DATA_MOUNT}/{member_id:016x}")
+}
+
+pub(crate) fn cluster_id(mut members: Vec<u64>) -> u64 {
+    members.sort_unstable();
+    let mut hash = Sha1::new();
+    for id in members {
+        hash.update(id.to_be_bytes());
+    }
+    first_eight_bytes(&hash.finalize())
+}
+
+fn first_eight_bytes(digest: &[u8]) -> u64 {
+    digest.iter().take(8).fold(0, |id, byte| (id << 8) | u64::from(*byte))
+}
+
+#[cfg(test)]
+impl ClusterIdentity {
+    /// The cluster `demo` in the namespace `n`, with the UID `u`.
+    pub(crate) fn example() -> Self {
+        Self {
+            name: "demo".to_owned(),
+            namespace: "n".to_owned(),
+            uid: "u".to_owned(),
+            domain: DEFAULT_DOMAIN.to_owned(),
+            secure_peers: false,
+            volumes: None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn demo_identity() -> ClusterIdentity {
+        ClusterIdentity {
+            name: "demo".into(),
+            namespace: "default".into(),
+            uid: "t1".into(),
+            domain: "cluster.local".into(),
+            secure_peers: false,
+            volumes: None,
+        }
+    }
+
+    #[test]
+    fn drill_cluster_name_is_a_valid_cluster_name() {
+        let drill_of =
+            |name: String| ClusterIdentity { name, ..demo_identity() }.drill_cluster_name();
+        assert_eq!(drill_of("demo".into()), "demo-drill");
+        let long = drill_of(format!("{}-{}", "a".repeat(38), "b".repeat(6)));
+        assert_eq!(long, format!("{}-drill", "a".repeat(38)));
+        assert!(long.len() <= MAX_NAME_LENGTH);
+    }
+
+    #[test]
+    fn ordinal_is_parsed_from_peer_url() {
+        let id = demo_identity();
+        assert_eq!(id.ordinal_of_url(&id.peer_url(7)), Some(7));
+        assert_eq!(id.ordinal_of_url(&id.peer_url_with_tls(7, true)), Some(7));
+        assert_eq!(id.ordinal_of_url("http://demo-7.other.default.svc.cluster.local:2380"), None);
+        assert_eq!(id.ordinal_of_url("http://10.0.0.1:2380"), None);
+        assert_eq!(id.ordinal_of_name("demo-07"), None);
+        assert_eq!(id.ordinal_of_name("demo-x"), None);
+        assert_eq!(id.parse_recovery_number(&id.recovering_member(2, 7)), Some(7));
+        assert_eq!(id.parse_recovery_number("demo-2"), None);
+    }
+
+    #[test]
+    fn domain_is_parsed_from_peer_urls() {
+        let there = ClusterIdentity { domain: "k8s.example".into(), ..demo_identity() };
+        let urls = ["http://10.0.0.1:2380".to_owned(), there.peer_url(2)];
+        assert_eq!(demo_identity().domain_from_peer_urls(&urls), Some("k8s.example"));
+        let strangers = ["http://other-0.other.default.svc.k8s.example:2380".to_owned()];
+        assert_eq!(demo_identity().domain_from_peer_urls(&strangers), None);
+    }
+
+    #[test]
+    fn domain_is_parsed_from_resolv_conf() {
+        let pod = "nameserver 10.96.0.10\nsearch ops.svc.corp.example svc.corp.example corp.example lan\n\
+                   options ndots:5\n";
+        assert_eq!(domain_from_resolv_conf(pod), Some("corp.example"));
+        assert_eq!(domain_from_resolv_conf("search lan\nnameserver 192.0.2.1"), None);
+    }
+
+    #[test]
+    fn recreated_cluster_gets_new_ids() {
+        let (old, new) = (demo_identity(), ClusterIdentity { uid: "t2".into(), ..demo_identity() });
+        assert_ne!(old.bootstrap_member_id(0), new.bootstrap_member_id(0));
+        assert_ne!(old.bootstrap_cluster_id(3), new.bootstrap_cluster_id(3));
+    }
+
+    #[test]
+    fn in_place_restore_gets_new_ids() {
+        let (id, earlier) = (demo_identity(), "c1".to_owned());
+        let new = (id.bootstrap_cluster_id(1), id.bootstrap_member_id(0));
+        assert_eq!(id.restored_ids("b", None), new);
+        let (one, other) =
+            (id.restored_ids("b", Some(&earlier)), id.restored_ids("c", Some(&earlier)));
+        assert!(one != new && one.0 != other.0 && one.1 != other.1);
+    }
+
+    #[test]
+    fn unsafe_external_member_name_falls_back_to_id() {
+        let name = |name| ClusterIdentity::example().external_member_name(0xa1, name);
+        assert_eq!(name("etcd-0.example.org"), "etcd-0.example.org");
+        assert_eq!([name("x: `kubectl delete ns a`"), name("a\nb"), name("demo-0")], ["a1"; 3]);
+    }
+}

@@ -1,0 +1,6 @@
+//! A cluster's desired state, the names of its objects, and its defaults.
+
+pub mod defaults;
+pub mod desired;
+pub mod identity;
+pub mod quorum;

@@ -1,0 +1,548 @@
+//! The EtcdBackup controller. Reconciles a backup whenever it or one of its pods changes, and carries out the step from
+//! [`next_backup_step`](crate::backup::next_backup_step).
+//!
+//! Invariants: a pod is created before the status counts it; after a crash in between, the operator finds the pod by
+//! name. Each cluster has one backup running at a time.
+
+mod arguments;
+mod priority;
+mod recovery_guard;
+
+use std::{
+    collections::BTreeMap,
+    future::Future,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use futures::{StreamExt, future::Shared};
+use k8s_openapi::api::core::v1::Pod;
+use kube::{
+    Api, Resource, ResourceExt,
+    api::{Patch, PatchParams},
+    runtime::{
+        Controller,
+        controller::Action as Requeue,
+        reflector::{ObjectRef, Store},
+    },
+};
+use serde_json::json;
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+use super::{status_patch::UNKNOWN_FIELD_TEXT, watches::BackupWatches};
+use crate::{
+    api::{ASKED_AT_ANNOTATION, BackupPhase, EtcdBackup, EtcdBackupStatus, EtcdCluster},
+    backend::Backend,
+    backup,
+    backup::{BackupAttempt, ObservedBackup, SCHEDULED_ANNOTATION},
+    cluster::identity::{ClusterIdentity, domain_from_status},
+    error::{error_chain, permanent_rejection},
+    execute::{create_agent_pod, delete_by_uid, write_status},
+    observe::{
+        AgentPod, AgentState, BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, CachesClosed,
+        CachesSynced, DrillCluster, Stores, agent_pod_view, is_owned_by,
+    },
+    resources::{
+        FIELD_MANAGER,
+        backup::{
+            agent_keys::mount_decryption_keys,
+            agent_pod::{
+                BACKUP_LABEL, BackupPodInputs, backup_pod, backup_pod_name, cluster_of_backup,
+                legacy_backup_pod_name, with_pull_policy, with_snapshot_storage,
+            },
+            archiver_pod::log_backup_prefix,
+            image_check::add_image_check,
+        },
+    },
+    validate::{SpecForBackups, spec_for_backups, validate},
+};
+
+pub(super) struct BackupContext {
+    pub(super) backend: Backend,
+    pub(super) image: Option<String>,
+    pub(super) pull_policy: Option<String>,
+    pub(super) variables: BTreeMap<String, String>,
+    pub(super) domain: String,
+    pub(super) clusters: Store<EtcdCluster>,
+    pub(super) stores: Stores,
+    pub(super) filled: CachesSynced,
+    pub(super) pods: Store<Pod>,
+    pub(super) backups: Store<EtcdBackup>,
+    pub(super) turns: BackupSlots,
+    pub(super) priority: priority::BackupPriority,
+}
+
+/// For each cluster (namespace and name): the backup whose pod was created last, and when. Covers the time until the
+/// cache shows that pod.
+pub(super) type BackupSlots = Mutex<BTreeMap<[String; 2], (String, Instant)>>;
+
+/// The maximum time that the pod cache is expected to take to show a new pod.
+const POD_CACHE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A retryable error in the reconcile of an EtcdBackup.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum BackupReconcileError {
+    #[error(transparent)]
+    Closed(#[from] CachesClosed),
+    #[error("failed to {0}")]
+    Kubernetes(&'static str, #[source] kube::Error),
+}
+
+impl BackupReconcileError {
+    /// Returns a message for the user if the API server rejected the pod and retrying cannot help.
+    fn rejection_message(&self) -> Option<String> {
+        let Self::Kubernetes(_, error) = self else {
+            return None;
+        };
+        // An unavailable admission webhook rejects every request until it is restored.
+        let kube::Error::Api(answer) = error else { return None };
+        let is_refused =
+            permanent_rejection(error).is_some() || answer.message.contains(WEBHOOK_FAILURE_TEXT);
+        is_refused.then(|| format!("Kubernetes rejected the backup pod: {}", answer.message))
+    }
+}
+
+/// Text in the API server's error when an admission webhook is unreachable.
+const WEBHOOK_FAILURE_TEXT: &str = "failed calling webhook";
+
+/// Requeue delay after an error, or while a cache is stale.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+/// Requeue delay after a status write fails with a conflict.
+const CONFLICT_RETRY_DELAY: Duration = Duration::from_secs(1);
+
+pub(super) async fn run<F>(watches: BackupWatches, context: BackupContext, shutdown: Shared<F>)
+where
+    F: Future<Output = ()> + Send + Sync + 'static,
+{
+    let of_pod = |pod: Pod| {
+        let owner = pod.owner_references().iter().find(|it| it.kind == "EtcdBackup");
+        let name = owner.map(|it| it.name.clone())?;
+        Some(ObjectRef::new(&name).within(&pod.namespace()?))
+    };
+    Controller::for_stream(watches.backups, watches.store)
+        .graceful_shutdown_on(shutdown)
+        .watches_stream(watches.pods, of_pod)
+        .run(reconcile, on_error, Arc::new(context))
+        .for_each(|_| async {})
+        .await;
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "the controller requires this signature")]
+fn on_error(
+    backup: Arc<EtcdBackup>,
+    failed: &BackupReconcileError,
+    _: Arc<BackupContext>,
+) -> Requeue {
+    let (namespace, backup, error) = (backup.namespace(), backup.name_any(), error_chain(failed));
+    warn!(namespace, backup, error, "failed to reconcile EtcdBackup, retrying");
+    Requeue::requeue(RETRY_DELAY)
+}
+
+async fn reconcile(
+    backup: Arc<EtcdBackup>,
+    context: Arc<BackupContext>,
+) -> Result<Requeue, BackupReconcileError> {
+    if backup.metadata.deletion_timestamp.is_some() {
+        return Ok(Requeue::await_change());
+    }
+    let namespace = backup.namespace().unwrap_or_default();
+    context.filled.clone().await?;
+    let name = &backup.spec.cluster_ref.name;
+    let written = context.clusters.get(&ObjectRef::new(name).within(&namespace));
+    let set = context.stores.stateful_set(name, &namespace);
+    let goes_by = written.as_deref().map(|it| spec_for_backups(it, set.as_deref()));
+    let cluster = goes_by.as_ref().map(|it| &*it.cluster);
+    let pod = context.last_attempt_pod(&backup, &namespace, cluster);
+    let cluster_id = context.cluster_id(&backup, cluster).await?;
+    let seen = ObservedBackup {
+        backup: &backup,
+        cluster,
+        cluster_id: cluster_id.as_ref(),
+        pod: pod.as_ref(),
+        has_image: context.image.is_some(),
+    };
+    if context.is_superseded(&seen).await? {
+        return context.delete_backup(&backup).await.map(|()| Requeue::await_change());
+    }
+    let now = context.backend.clock.now();
+    let mut step = backup::next_backup_step(&seen, now);
+    if let (Some(attempt), Some(goes_by)) = (&step.start, &goes_by) {
+        let is_missing = pod.is_none() && attempt.number > 1;
+        if let Err(other) = context.acquire_backup_slot(&backup) {
+            let why = format!("waiting for EtcdBackup {other} to finish");
+            step = backup::blocked_backup_step(&seen, why, false, now);
+        } else if !context.is_cache_current(&backup).await?
+            || (is_missing && context.has_live_pod(&backup, attempt.number - 1).await?)
+        {
+            return Ok(Requeue::requeue(RETRY_DELAY));
+        } else if let Err(failed) = context.create_backup_pod(&backup, goes_by, attempt).await {
+            context.release_backup_slot(&backup);
+            let why = failed.rejection_message().ok_or(failed)?;
+            step = backup::blocked_backup_step(&seen, why, true, now);
+        }
+    }
+    let mut backup = backup;
+    if step.status.phase.is_final() && !backup.status.as_ref().is_some_and(|it| it.phase.is_final())
+    {
+        backup = context.finalize_backup(backup, &step).await?;
+    }
+    let is_written = backup.status.as_ref() == Some(&step.status);
+    if !is_written && !context.write_backup_status(&backup, &step.status).await? {
+        return Ok(Requeue::requeue(CONFLICT_RETRY_DELAY));
+    }
+    let earlier = context.earlier_attempt_pods(&backup, step.status.attempts);
+    for pod in pod.filter(|_| step.clean_up).into_iter().chain(earlier) {
+        context.delete_pod(&namespace, &pod).await?;
+    }
+    Ok(match step.again {
+        Some(again) => Requeue::requeue(again.unsigned_abs()),
+        None => Requeue::await_change(),
+    })
+}
+
+impl BackupContext {
+    fn api<K>(&self, namespace: &str) -> Api<K>
+    where
+        K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,
+    {
+        Api::namespaced(self.backend.kube.clone(), namespace)
+    }
+
+    /// Whether the cached backup has the API server's current `resourceVersion`. In a stale cache, a completed backup
+    /// can look like one that lost its pod.
+    async fn is_cache_current(&self, backup: &EtcdBackup) -> Result<bool, BackupReconcileError> {
+        let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
+        let live = backups.get_opt(&backup.name_any()).await;
+        let live = live.map_err(kube_error_context("read the backup"))?;
+        Ok(live.is_some_and(|live| live.resource_version() == backup.resource_version()))
+    }
+
+    /// Whether a restore has made a failed pre-upgrade backup obsolete. Reads it from the API server, because the cache
+    /// drops the cluster ID of finished backups.
+    async fn is_superseded(&self, seen: &ObservedBackup<'_>) -> Result<bool, BackupReconcileError> {
+        let cached = seen.backup;
+        let has_failed = cached.status.as_ref().is_some_and(|it| it.phase == BackupPhase::Failed);
+        if !has_failed || !cached.annotations().contains_key(BEFORE_UPGRADE_ANNOTATION) {
+            return Ok(false);
+        }
+        let backups: Api<EtcdBackup> = self.api(&cached.namespace().unwrap_or_default());
+        let live = backups.get_opt(&cached.name_any()).await;
+        let live = live.map_err(kube_error_context("read the backup"))?;
+        Ok(live.is_some_and(|it| backup::is_superseded(&ObservedBackup { backup: &it, ..*seen })))
+    }
+
+    /// Returns the current etcd cluster ID. If the cached ID differs from the one in the backup's status, it may
+    /// predate a restore, so the API server is queried.
+    async fn cluster_id(
+        &self,
+        backup: &EtcdBackup,
+        cluster: Option<&EtcdCluster>,
+    ) -> Result<Option<String>, BackupReconcileError> {
+        let id = |cluster: &EtcdCluster| cluster.status.as_ref()?.cluster_id.clone();
+        let (cached, status) = (cluster.and_then(id), backup.status.as_ref());
+        let noted = status.and_then(|it| it.cluster_id.as_ref());
+        if noted == cached.as_ref() || status.is_some_and(|it| it.phase.is_final()) {
+            return Ok(cached);
+        }
+        let clusters: Api<EtcdCluster> = self.api(&backup.namespace().unwrap_or_default());
+        let live = clusters.get_opt(&backup.spec.cluster_ref.name).await;
+        let live = live.map_err(kube_error_context("read the cluster"))?;
+        Ok(live.as_ref().and_then(id))
+    }
+
+    /// Claims the cluster's single backup slot, or fails with the name of the backup that holds it. A pre-restore
+    /// backup never waits.
+    fn acquire_backup_slot(&self, backup: &EtcdBackup) -> Result<(), String> {
+        if backup.annotations().contains_key(BEFORE_RESTORE_ANNOTATION) {
+            return Ok(());
+        }
+        let (own, of) = (backup.name_any(), cluster_key(backup));
+        let is_scheduled = backup.annotations().contains_key(SCHEDULED_ANNOTATION)
+            && !own.starts_with(&log_backup_prefix(&of[1]));
+        self.priority.request_start(&of, &own, is_scheduled)?;
+        let pods = self.pods.state();
+        let others = pods.iter().filter_map(|pod| {
+            let works_for = pod.labels().get(BACKUP_LABEL)?;
+            let is_theirs =
+                pod.namespace().as_ref() == Some(&of[0]) && cluster_of_backup(pod) == Some(&of[1]);
+            (is_theirs && *works_for != own).then(|| (works_for, agent_pod_view(pod)))
+        });
+        let mut at_work = others
+            .filter(|(_, pod)| !pod.terminating && matches!(pod.state, AgentState::Running { .. }));
+        if let Some((other, _)) = at_work.next() {
+            return Err(other.clone());
+        }
+        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        turns.retain(|_, (_, since)| since.elapsed() < POD_CACHE_TIMEOUT);
+        match turns.get(&of) {
+            Some((other, _)) if *other != own => Err(other.clone()),
+            _ => {
+                turns.insert(of, (own, Instant::now()));
+                Ok(())
+            }
+        }
+    }
+
+    fn release_backup_slot(&self, backup: &EtcdBackup) {
+        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        let (own, of) = (backup.name_any(), cluster_key(backup));
+        turns.retain(|key, (name, _)| *key != of || *name != own);
+    }
+
+    /// Whether the API server has a pod for `attempt` that the cache does not show yet. Treating it as lost would start
+    /// one attempt after another.
+    async fn has_live_pod(
+        &self,
+        backup: &EtcdBackup,
+        attempt: u32,
+    ) -> Result<bool, BackupReconcileError> {
+        let pods: Api<Pod> = self.api(&backup.namespace().unwrap_or_default());
+        let name = backup_pod_name(&backup.name_any(), attempt);
+        let pod = pods.get_opt(&name).await.map_err(kube_error_context("read the pod"))?;
+        let uid = backup.uid().unwrap_or_default();
+        let own = pod.filter(|pod| is_owned_by(pod, &uid));
+        Ok(own.is_some_and(|pod| pod.metadata.deletion_timestamp.is_none()))
+    }
+
+    /// Returns the pod of the last attempt that the status records.
+    fn last_attempt_pod(
+        &self,
+        backup: &EtcdBackup,
+        namespace: &str,
+        cluster: Option<&EtcdCluster>,
+    ) -> Option<AgentPod> {
+        let attempts = backup.status.as_ref().map_or(0, |status| status.attempts);
+        let uid = backup.metadata.uid.as_deref()?;
+        let own = pod_names(backup, attempts).into_iter().find_map(|name| {
+            let pod = self.pods.get(&ObjectRef::new(&name).within(namespace))?;
+            is_owned_by(&*pod, uid).then_some(pod)
+        });
+        own.map(|pod| recovery_guard::backup_pod_state(&pod, cluster))
+    }
+
+    /// Returns the pods of all attempts before the last. Their results are already in the status.
+    fn earlier_attempt_pods(&self, backup: &EtcdBackup, attempts: u32) -> Vec<AgentPod> {
+        let last = pod_names(backup, attempts);
+        let uid = backup.uid().unwrap_or_default();
+        let pods = self.pods.state();
+        let own = pods.iter().filter(|pod| is_owned_by(&***pod, &uid));
+        let own = own.map(|pod| agent_pod_view(pod));
+        own.filter(|pod| !last.contains(&pod.name) && !pod.terminating).collect()
+    }
+
+    async fn create_backup_pod(
+        &self,
+        backup: &EtcdBackup,
+        goes_by: &SpecForBackups<'_>,
+        attempt: &BackupAttempt,
+    ) -> Result<(), BackupReconcileError> {
+        let cluster = &*goes_by.cluster;
+        let identity = ClusterIdentity {
+            name: cluster.name_any(),
+            namespace: cluster.namespace().unwrap_or_default(),
+            uid: cluster.uid().unwrap_or_default(),
+            domain: domain_from_status(cluster).unwrap_or(&self.domain).to_owned(),
+            secure_peers: false,
+            volumes: None,
+        };
+        let spare = self.drill_protection_args(cluster, &identity).await?;
+        let way_back =
+            arguments::restore_preflight_args(backup, &self.api(&identity.namespace)).await;
+        let way_back =
+            way_back.map_err(kube_error_context("read the backup that is to be restored"))?;
+        let members = cluster.status.iter().flat_map(|it| &it.members);
+        let size = members.filter_map(|it| it.db_size).max();
+        let source = BackupPodInputs {
+            image: self.image.as_deref().unwrap_or_default(),
+            variables: &self.variables,
+            cluster: &identity,
+            member: identity.ordinal_of_name(&attempt.member).unwrap_or_default(),
+            store: &attempt.store,
+            template: &cluster.spec.pod_template,
+            resources: &with_snapshot_storage(&cluster.spec.resources, size),
+            tls: serves_tls(cluster).then(|| identity.tls_secret_name()),
+            more: [arguments::optional_backup_args(backup, goes_by, attempt), spare, way_back]
+                .concat(),
+        };
+        let mut pod = backup_pod(backup, attempt.number, &source);
+        recovery_guard::annotate_recovery_count(&mut pod, cluster);
+        if backup.annotations().contains_key(BEFORE_RESTORE_ANNOTATION) {
+            let options = cluster.spec.backup.as_ref();
+            mount_decryption_keys(&mut pod, options.and_then(|it| it.identity_secret_ref.as_ref()));
+            if let Ok(desired) = validate(cluster, &identity.domain) {
+                add_image_check(&mut pod, &desired.image);
+            }
+        }
+        let pod = with_pull_policy(pod, self.pull_policy.as_deref());
+        let made =
+            create_agent_pod(&self.api(&identity.namespace), pod, &cluster.spec.resources).await;
+        if made.map_err(kube_error_context("create the pod"))? {
+            let (namespace, member) = (identity.namespace, &attempt.member);
+            let pod = backup_pod_name(&backup.name_any(), attempt.number);
+            info!(namespace, pod, member, "backing up");
+        }
+        Ok(())
+    }
+
+    /// Returns the agent arguments that protect a running drill's backup from pruning. Queries the API server, because
+    /// the cache may not show a new drill.
+    async fn drill_protection_args(
+        &self,
+        cluster: &EtcdCluster,
+        identity: &ClusterIdentity,
+    ) -> Result<Vec<String>, BackupReconcileError> {
+        if cluster.spec.backup.as_ref().is_none_or(|it| it.drill.is_none()) {
+            return Ok(Vec::new());
+        }
+        let clusters: Api<EtcdCluster> = self.api(&identity.namespace);
+        let drill = clusters.get_opt(&identity.drill_cluster_name()).await;
+        let drill = drill.map_err(kube_error_context("read the restore drill's EtcdCluster"))?;
+        let drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));
+        Ok(drill.map(|it| vec!["--spare".to_owned(), it.backup]).unwrap_or_default())
+    }
+
+    /// Records the backup's request time in an annotation, so that copies of the object can be recognized. Does nothing
+    /// if the ClusterRole of an earlier release forbids the patch.
+    async fn annotate_request_time(
+        &self,
+        backup: Arc<EtcdBackup>,
+        status: &EtcdBackupStatus,
+    ) -> Result<Arc<EtcdBackup>, BackupReconcileError> {
+        // A backup that was found in the store predates this object.
+        let found = status.completed.as_ref().map(|it| it.0);
+        let time = backup.requested_at().into_iter().chain(found).min();
+        let Some(time) = time.filter(|_| !backup.annotations().contains_key(ASKED_AT_ANNOTATION))
+        else {
+            return Ok(backup);
+        };
+        let patch = Patch::Merge(json!({"metadata": {
+            "uid": backup.uid(),
+            "resourceVersion": backup.resource_version(),
+            "annotations": {ASKED_AT_ANNOTATION: time.to_string()},
+        }}));
+        let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
+        let params = PatchParams::apply(FIELD_MANAGER);
+        match backups.patch(&backup.name_any(), &params, &patch).await {
+            Ok(noted) => Ok(Arc::new(noted)),
+            Err(kube::Error::Api(answer)) if [403, 404].contains(&answer.code) => Ok(backup),
+            Err(error) => Err(kube_error_context("record the time of the backup")(error)),
+        }
+    }
+
+    /// Writes the status with a `resourceVersion` precondition, and returns `false` on a conflict. This keeps an
+    /// operator with a stale copy from overwriting a final phase.
+    async fn write_backup_status(
+        &self,
+        backup: &EtcdBackup,
+        status: &EtcdBackupStatus,
+    ) -> Result<bool, BackupReconcileError> {
+        let seen = json!({"uid": backup.uid(), "resourceVersion": backup.resource_version()});
+        let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
+        match write_status(&backups, &backup.name_any(), seen, status).await {
+            Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(false),
+            // The installed CRD is older and lacks these fields. Omit them rather than fail the backup.
+            Err(kube::Error::Api(answer))
+                if answer.message.contains(UNKNOWN_FIELD_TEXT) && status.reason.is_some() =>
+            {
+                let status = EtcdBackupStatus { reason: None, ..status.clone() };
+                Box::pin(self.write_backup_status(backup, &status)).await
+            }
+            Err(kube::Error::Api(answer))
+                if answer.message.contains(UNKNOWN_FIELD_TEXT) && status.cluster_id.is_some() =>
+            {
+                let status = EtcdBackupStatus { cluster_id: None, ..status.clone() };
+                Box::pin(self.write_backup_status(backup, &status)).await
+            }
+            written => {
+                written.map(|_| true).map_err(kube_error_context("write the status of the backup"))
+            }
+        }
+    }
+
+    /// Cleans up after a finished backup. Runs before the final phase is written, so that it is repeated if the
+    /// operator crashes in between.
+    async fn finalize_backup(
+        &self,
+        backup: Arc<EtcdBackup>,
+        step: &backup::BackupStep,
+    ) -> Result<Arc<EtcdBackup>, BackupReconcileError> {
+        self.delete_obsolete_backups(&backup, &step.pruned).await?;
+        self.release_backup_slot(&backup);
+        match step.status.phase {
+            BackupPhase::Completed => self.annotate_request_time(backup, &step.status).await,
+            _ => Ok(backup),
+        }
+    }
+
+    /// Deletes the cluster's obsolete scheduled EtcdBackups: those pruned from the store, and failed ones older than
+    /// `backup`.
+    async fn delete_obsolete_backups(
+        &self,
+        backup: &EtcdBackup,
+        pruned: &[String],
+    ) -> Result<(), BackupReconcileError> {
+        let namespace = backup.namespace().unwrap_or_default();
+        let is_sibling = |other: &EtcdBackup| {
+            other.spec.cluster_ref == backup.spec.cluster_ref
+                && other.namespace() == backup.namespace()
+                && other.uid() != backup.uid()
+        };
+        let stands_for_nothing = |other: &EtcdBackup| {
+            let phase = other.status.as_ref().map(|it| it.phase);
+            // Keep a failed copy: it records where its data may be.
+            let is_copy = || {
+                let cluster = ObjectRef::new(&other.spec.cluster_ref.name).within(&namespace);
+                let cluster = self.clusters.get(&cluster);
+                cluster.is_some_and(|it| backup::predates_cluster(other, &it, None))
+            };
+            let is_older = other.creation_timestamp() < backup.creation_timestamp();
+            pruned.contains(&other.name_any())
+                || (phase == Some(BackupPhase::Failed) && is_older && !is_copy())
+        };
+        let known = self.backups.state();
+        let gone = known.iter().filter(|it| it.annotations().contains_key(SCHEDULED_ANNOTATION));
+        for other in gone.filter(|it| is_sibling(it) && stands_for_nothing(it)) {
+            self.delete_backup(other).await?;
+        }
+        Ok(())
+    }
+
+    async fn delete_backup(&self, backup: &EtcdBackup) -> Result<(), BackupReconcileError> {
+        let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
+        let deleted = delete_by_uid(&backups, &backup.name_any(), backup.uid()).await;
+        deleted.map_err(kube_error_context("delete an earlier EtcdBackup"))
+    }
+
+    async fn delete_pod(
+        &self,
+        namespace: &str,
+        pod: &AgentPod,
+    ) -> Result<(), BackupReconcileError> {
+        let uid = Some(pod.uid.clone());
+        let deleted = delete_by_uid::<Pod>(&self.api(namespace), &pod.name, uid).await;
+        deleted.map_err(kube_error_context("delete the pod"))
+    }
+}
+
+/// Returns the possible names of an attempt's pod: the current format, and that of earlier builds.
+fn pod_names(backup: &EtcdBackup, attempt: u32) -> [String; 2] {
+    let name = backup.name_any();
+    [backup_pod_name(&name, attempt), legacy_backup_pod_name(&name, attempt)]
+}
+
+/// Namespace and name of the cluster that is backed up.
+fn cluster_key(backup: &EtcdBackup) -> [String; 2] {
+    let name = backup.spec.cluster_ref.name.clone();
+    [backup.namespace().unwrap_or_default(), name]
+}
+
+fn kube_error_context(what: &'static str) -> impl FnOnce(kube::Error) -> BackupReconcileError {
+    move |error| BackupReconcileError::Kubernetes(what, error)
+}
+
+/// Whether the cluster's client endpoints use TLS.
+fn serves_tls(cluster: &EtcdCluster) -> bool {
+    let endpoints = cluster.status.iter().flat_map(|it| &it.endpoints);
+    endpoints.into_iter().any(|url| url.starts_with("https://"))
+}

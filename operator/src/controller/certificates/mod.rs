@@ -1,0 +1,472 @@
+//! Reconciles the Secrets and ConfigMaps that hold a cluster's certificates. [`InUse`] decides the order of rotation
+//! steps.
+//!
+//! Invariants: a user-provided certificate is validated before any member sees it, and the current one stays in use
+//! until then.
+
+mod cert_manager;
+mod missing_secrets;
+mod objects;
+mod publish;
+mod rotation;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    hash::{DefaultHasher, Hash, Hasher},
+    sync::Arc,
+    time::Duration,
+};
+
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::{Api, ResourceExt};
+use tracing::info;
+
+use super::{ReconcileContext, ReconcileFailed};
+use crate::{
+    api::{EtcdCluster, EtcdUser, PeerConnections, SpecVersion, TlsMode},
+    cluster::{
+        desired::{Desired, DesiredTls},
+        identity::ClusterIdentity,
+    },
+    error::error_chain,
+    resources::tls as render,
+    tls::{
+        ActiveCertificates, Certificates, CertificatesState, ClusterCas, DesiredCertificates,
+        ExternalCaPolicy, ExternalCertificate, TlsClient, TlsError,
+    },
+};
+use cert_manager::IssuanceResult;
+use missing_secrets::is_client_secret_missing;
+
+/// Settings for replacing a deleted Secret after the spec has switched TLS off. Members need certificates until the last
+/// of them has stopped using TLS.
+static TLS_WHILE_DISABLING: DesiredTls = DesiredTls {
+    mode: TlsMode::Preferred,
+    client_certificates: false,
+    dns_names: Vec::new(),
+    secret: None,
+    issuer: None,
+    kept: None,
+};
+
+/// Reconciles the certificates of a cluster that uses TLS or is switching to it.
+///
+/// # Errors
+///
+/// Fails if an API request fails, or if an object was modified concurrently.
+pub(super) async fn reconcile_certificates(
+    cluster: &EtcdCluster,
+    context: &ReconcileContext,
+    desired: &Desired,
+    peers: Option<PeerConnections>,
+) -> Result<Certificates, ReconcileFailed> {
+    let mut certificates = cached_or_reconciled(cluster, context, desired, peers).await?;
+    if let Some(state) = &mut certificates.state {
+        let kept = desired.tls.as_ref().and_then(|tls| tls.kept.clone());
+        state.trouble = state.trouble.take().or(kept);
+    }
+    Ok(certificates)
+}
+
+async fn cached_or_reconciled(
+    cluster: &EtcdCluster,
+    context: &ReconcileContext,
+    desired: &Desired,
+    peers: Option<PeerConnections>,
+) -> Result<Certificates, ReconcileFailed> {
+    let users = context.stores.etcd_users(&desired.identity);
+    let users = users.as_deref().unwrap_or_default();
+    let are_plain = peers.unwrap_or_default() == PeerConnections::Plain;
+    // The first members may be configured for TLS before the status says so.
+    let had_tls = !are_plain || cluster.status.as_ref().is_some_and(|it| it.tls.is_some());
+    if desired.deleting || desired.tls.is_none() && !had_tls {
+        return Ok(Certificates::default());
+    }
+    let pods = context.stores.member_pods(&desired.identity);
+    let accepted = pods.values().filter_map(|pod| pod.accepted.clone());
+    let accepted: BTreeSet<String> = accepted.collect();
+    if desired.tls.is_none() && accepted.is_empty() && are_plain {
+        return Ok(Certificates::default());
+    }
+    let mut hasher = DefaultHasher::new();
+    let uids: Vec<_> = users.iter().map(|user| user.uid()).collect();
+    let domain = &desired.identity.domain;
+    (SpecVersion::from_cluster(cluster), domain, &accepted, uids).hash(&mut hasher);
+    // Another operator instance may have advanced the rotation.
+    context.stores.template_ca_bundle(&desired.identity).hash(&mut hasher);
+    let picture = hasher.finish();
+    if let Some(known) = context.memory.cached_certificates(cluster, picture)
+        && !desired.paused
+        && !is_client_secret_missing(cluster, context, desired, users).await
+    {
+        return Ok(known);
+    }
+    let tls = cluster.spec.tls.as_ref();
+    let look = CertificateReconciler {
+        context,
+        desired,
+        users,
+        accepted: &accepted,
+        trusts_issuer: tls.and_then(|tls| tls.trust_issuer_for_clients),
+    };
+    let looked = match desired.paused {
+        true => look.read_while_paused().await,
+        false => look.advance_rotation().await,
+    };
+    let (found, settled) = match looked {
+        Ok(found) => found,
+        Err(CertificateError::Retry(error)) => return Err(ReconcileFailed::Certificates(error)),
+        Err(CertificateError::Changed(object)) => {
+            return Err(ReconcileFailed::ChangedMeanwhile(object));
+        }
+        Err(CertificateError::Refused(why)) => (Certificates::unavailable(why), false),
+        Err(CertificateError::Awaited(why)) => {
+            let refused = Certificates::unavailable(why);
+            let awaited = Certificates { is_awaited: true, ..refused };
+            (awaited, false)
+        }
+    };
+    let memory = &context.memory;
+    let end = found.state.as_ref().and_then(|state| state.not_after);
+    let lasts = end.map(|end| end.duration_since(context.backend.clock.now()));
+    let lasts = lasts.map_or(Duration::MAX, |left| left.try_into().unwrap_or_default());
+    memory.cache_certificates(cluster, picture, settled, lasts, &found);
+    Ok(found)
+}
+
+/// An error that keeps the operator from determining a cluster's certificates.
+enum CertificateError {
+    Retry(kube::Error),
+    /// The named object changed since it was read.
+    Changed(String),
+    /// A problem that the user must fix.
+    Refused(String),
+    /// cert-manager is about to issue the certificate.
+    Awaited(String),
+}
+
+impl From<kube::Error> for CertificateError {
+    fn from(error: kube::Error) -> Self {
+        match &error {
+            kube::Error::Api(answer) if answer.code == 403 => Self::Refused(format!(
+                "the operator lacks permission to manage certificates ({}): apply the \
+                 ClusterRole of this release",
+                answer.message
+            )),
+            _ => Self::Retry(error),
+        }
+    }
+}
+
+impl From<TlsError> for CertificateError {
+    fn from(failed: TlsError) -> Self {
+        Self::Refused(error_chain(&failed))
+    }
+}
+
+/// The state of the server certificate from an external CA, provided by the user or by cert-manager.
+#[derive(Default)]
+struct ExternalCertificateState {
+    own: Option<ExternalCertificate>,
+    /// The reason why the requested certificate is not in use.
+    trouble: Option<String>,
+    /// Whether cert-manager is expected to issue the certificate soon.
+    is_awaited: bool,
+}
+
+struct CertificateReconciler<'a> {
+    context: &'a ReconcileContext,
+    desired: &'a Desired,
+    /// The EtcdUsers, each of which gets its own client certificate.
+    users: &'a [Arc<EtcdUser>],
+    /// Names of the trusted-CA ConfigMaps that the running members started with.
+    accepted: &'a BTreeSet<String>,
+    /// The value of `spec.tls.trustIssuerForClients`.
+    trusts_issuer: Option<bool>,
+}
+
+impl CertificateReconciler<'_> {
+    /// Returns the externally signed server certificate, if the spec requests one. The current certificate stays in use
+    /// until a valid replacement exists.
+    async fn resolve_external_certificate(
+        &self,
+        tls: &DesiredTls,
+        before: Option<&ActiveCertificates>,
+        signers: &ClusterCas,
+    ) -> Result<ExternalCertificateState, CertificateError> {
+        let issued = match (&tls.secret, &tls.issuer) {
+            (Some(name), _) => {
+                IssuanceResult::from_user_secret(self.read_provided_certificate(name).await?)
+            }
+            (None, Some(issuer)) => self.request_certificate(issuer).await?,
+            (None, None) => return Ok(ExternalCertificateState::default()),
+        };
+        let is_awaited = issued.is_awaited;
+        let (own, trouble) = match (issued.own, before) {
+            (Ok(own), _) => (Some(own), issued.trouble),
+            (Err(why), None) if is_awaited => return Err(CertificateError::Awaited(why)),
+            (Err(why), None) => return Err(CertificateError::Refused(why)),
+            (Err(why), Some(before)) => {
+                let trouble = (!is_awaited).then_some(why);
+                (before.external_certificate(signers), trouble)
+            }
+        };
+        Ok(ExternalCertificateState { own, trouble, is_awaited })
+    }
+
+    /// Returns the certificates of a paused cluster without changing anything.
+    async fn read_while_paused(&self) -> Result<(Certificates, bool), CertificateError> {
+        let name = self.desired.identity.tls_secret_name();
+        let kept = self.get_cluster_object::<Secret>(&name).await?;
+        let in_use = kept.as_ref().and_then(render::read_active_certificates);
+        let in_use = in_use.ok_or_else(|| {
+            CertificateError::Refused(format!(
+                "there is no Secret {name}, and the cluster is paused"
+            ))
+        })?;
+        Ok((self.build_certificates(&in_use, None, BTreeSet::new())?, false))
+    }
+
+    /// Advances the certificates by one rotation step. Returns them, and whether no further step is pending.
+    async fn advance_rotation(&self) -> Result<(Certificates, bool), CertificateError> {
+        let identity = &self.desired.identity;
+        let kept = self.get_cluster_object::<Secret>(&identity.tls_secret_name()).await?;
+        let before = kept.as_ref().and_then(render::read_active_certificates);
+        let tls = match (&self.desired.tls, &before) {
+            (Some(tls), _) => tls,
+            (None, Some(before)) => return self.keep_while_disabling_tls(before).await,
+            (None, None) => &TLS_WHILE_DISABLING,
+        };
+        let signers = self.ensure_signers().await?;
+        let brought = self.resolve_external_certificate(tls, before.as_ref(), &signers).await?;
+        let (own, trouble, is_awaited) = (brought.own, brought.trouble, brought.is_awaited);
+        let others = match (self.trusts_issuer, &before) {
+            (Some(true), _) => ExternalCaPolicy::Accepted,
+            // If the field is unset, keep accepting the clients that are already accepted.
+            (None, Some(before)) => before.external_ca_policy(&signers),
+            (Some(false), _) | (None, None) => ExternalCaPolicy::Refused,
+        };
+        let (names, peer_names) = (self.server_certificate_names(), identity.member_dns_names());
+        let wanted = DesiredCertificates {
+            signers: &signers,
+            own: own.as_ref(),
+            names: &names,
+            peer_names: &peer_names,
+            members_know: before.as_ref().is_none_or(|it| self.members_have_trust_bundle(it)),
+            members_show: true,
+            now: self.now(),
+        };
+        let mut next = match &before {
+            Some(before) => self.next_rotation_state(before, &wanted, others).await?,
+            None => ActiveCertificates::initial_with_policy(&wanted, others)?,
+        };
+        if let Some(before) = before.as_ref().filter(|before| **before != next)
+            && self.publish_certificates(before, &signers).await?.is_news
+        {
+            // The operator crashed before it updated the client Secrets, so the wait for clients starts now.
+            next =
+                ActiveCertificates { changed: wanted.now, gateway: next.gateway, ..before.clone() };
+        }
+        let settled = before.as_ref() == Some(&next) && wanted.members_know && trouble.is_none();
+        let settled = settled && !is_awaited;
+        let useless = if wanted.members_know && before.is_some() {
+            BTreeSet::new()
+        } else {
+            self.disjoint_trust_bundles(&next).await?
+        };
+        let mut certificates = self.build_certificates(&next, trouble, useless)?;
+        if let Some(state) = &mut certificates.state {
+            state.note = self.advisory_note(tls, own.as_ref(), others, &signers);
+        }
+        if before.as_ref() != Some(&next) {
+            let name = certificates.client.as_ref().map(TlsClient::server_name);
+            let wanted =
+                render::active_certificates_secret(self.desired, &next, name.unwrap_or_default());
+            self.create_or_update(kept.as_ref(), wanted).await?;
+            let (cluster, namespace) = (&identity.name, &identity.namespace);
+            info!(namespace, cluster, "certificates changed");
+        }
+        let offered = self.publish_certificates(&next, &signers).await?;
+        let settled = settled && offered.without.is_empty();
+        certificates.users_without = offered.without;
+        Ok((certificates, settled))
+    }
+
+    /// Keeps the certificates unchanged while TLS is being disabled. Members that started before the Secret was
+    /// replaced still need a restart.
+    async fn keep_while_disabling_tls(
+        &self,
+        in_use: &ActiveCertificates,
+    ) -> Result<(Certificates, bool), CertificateError> {
+        self.publish_trust_bundle(in_use).await?;
+        let useless = self.disjoint_trust_bundles(in_use).await?;
+        let is_settled = useless.is_empty();
+        Ok((self.build_certificates(in_use, None, useless)?, is_settled))
+    }
+
+    fn build_certificates(
+        &self,
+        in_use: &ActiveCertificates,
+        trouble: Option<String>,
+        useless: BTreeSet<String>,
+    ) -> Result<Certificates, TlsError> {
+        let names = self.client_facing_names();
+        let ActiveCertificates { server, .. } = in_use;
+        let shown = Some(&in_use.operator);
+        let client = TlsClient::from_server_certificate(
+            &in_use.authorities,
+            shown,
+            &server.certificate,
+            &names,
+        )?;
+        Ok(Certificates {
+            client: Some(client),
+            accepted: Some(self.trust_bundle_name(in_use)),
+            state: Some(CertificatesState {
+                not_after: Some(in_use.first_expiry(self.now())?),
+                trouble,
+                note: None,
+                useless,
+            }),
+            users_without: BTreeMap::new(),
+            is_awaited: false,
+        })
+    }
+
+    /// Returns advice for the user about certificates that are valid but may need attention.
+    fn advisory_note(
+        &self,
+        tls: &DesiredTls,
+        own: Option<&ExternalCertificate>,
+        others: ExternalCaPolicy,
+        signers: &ClusterCas,
+    ) -> Option<String> {
+        let Some(own) = own else {
+            let date = signers.clients.legacy_ca_rotation_time()?.strftime("%F");
+            let secret = self.desired.identity.ca_secret_name();
+            return Some(format!(
+                "many Java clients do not support the key type of the cluster's CA. The CA will \
+                 be replaced on {date}, or immediately if you delete Secret {secret}; \
+                 applications that do not reload their Secret are then rejected"
+            ));
+        };
+        if !tls.client_certificates || self.trusts_issuer.is_some() {
+            return None;
+        }
+        let are_let_in = others == ExternalCaPolicy::Accepted && !own.authorities.is_empty();
+        let signer = own.issuer_name().unwrap_or_default();
+        Some(if are_let_in {
+            format!(
+                "any certificate signed by {signer} is accepted as a client certificate; set \
+                 spec.tls.trustIssuerForClients to true to keep this, or to false to stop it"
+            )
+        } else {
+            format!(
+                "client certificates signed by {signer} are rejected, even if an earlier \
+                 cluster of this name accepted them; set spec.tls.trustIssuerForClients to true \
+                 to accept them, or to false to keep rejecting them"
+            )
+        })
+    }
+
+    fn trust_bundle_name(&self, in_use: &ActiveCertificates) -> String {
+        let identity = &self.desired.identity;
+        identity.ca_bundle_name(&in_use.ca_bundle_hash())
+    }
+
+    fn members_have_trust_bundle(&self, in_use: &ActiveCertificates) -> bool {
+        let current = self.trust_bundle_name(in_use);
+        let mut lists = self.accepted.iter();
+        lists.all(|name| *name == current)
+    }
+
+    /// Returns the trusted-CA ConfigMaps of running members that are missing or share no CA with the current one.
+    async fn disjoint_trust_bundles(
+        &self,
+        in_use: &ActiveCertificates,
+    ) -> Result<BTreeSet<String>, CertificateError> {
+        let mut useless = BTreeSet::new();
+        for name in self.accepted {
+            let list = self.get_cluster_object::<ConfigMap>(name).await?;
+            if list.is_none_or(|list| !render::contains_active_cas(&list, in_use)) {
+                useless.insert(name.clone());
+            }
+        }
+        Ok(useless)
+    }
+
+    fn client_facing_names(&self) -> Vec<String> {
+        let tls = self.desired.tls.as_ref();
+        let more = tls.map(|tls| tls.dns_names.clone()).unwrap_or_default();
+        let names = self.desired.identity.client_dns_names().into_iter().chain(more);
+        names.map(|name| name.to_lowercase()).collect()
+    }
+
+    fn server_certificate_names(&self) -> Vec<String> {
+        let members = self.desired.identity.member_dns_names();
+        self.client_facing_names().into_iter().chain(members).collect()
+    }
+
+    fn now(&self) -> jiff::Timestamp {
+        self.context.backend.clock.now()
+    }
+
+    /// Loads the cluster's CAs, rotating them when due. Creates new ones if their Secret is missing.
+    async fn ensure_signers(&self) -> Result<ClusterCas, CertificateError> {
+        let (identity, now) = (&self.desired.identity, self.now());
+        let kept = self.get_cluster_object::<Secret>(&identity.ca_secret_name()).await?;
+        let known = kept.as_ref().and_then(render::read_cluster_cas);
+        let next = match &known {
+            Some(known) => known.rotate_if_due(&identity.name, now).unwrap_or(None),
+            None => Some(ClusterCas::new(&identity.name, now)?),
+        };
+        if let Some(next) = &next {
+            let wanted = render::ca_secret(self.desired, next);
+            self.create_or_update(kept.as_ref(), wanted).await?;
+        }
+        next.or(known).ok_or_else(|| {
+            CertificateError::Refused(format!("Secret {} is damaged", identity.ca_secret_name()))
+        })
+    }
+
+    /// Reads and validates the certificate in a user-provided Secret. The inner error says why it is unusable.
+    async fn read_provided_certificate(
+        &self,
+        name: &str,
+    ) -> Result<Result<ExternalCertificate, String>, CertificateError> {
+        let Some(secret) = self.api::<Secret>().get_opt(name).await? else {
+            return Ok(Err(format!("Secret {name} is not there")));
+        };
+        Ok(self.validate_certificate_secret(name, &secret))
+    }
+
+    fn validate_certificate_secret(
+        &self,
+        name: &str,
+        secret: &Secret,
+    ) -> Result<ExternalCertificate, String> {
+        let own = render::read_external_certificate(secret);
+        let own = own.ok_or_else(|| format!("Secret {name} needs tls.crt and tls.key"))?;
+        let checked = own.check(&self.client_facing_names(), self.now());
+        checked.map(|()| own).map_err(|why| format!("Secret {name}: {}", error_chain(&why)))
+    }
+}
+
+/// Reads a cluster's current certificates without changing anything. Returns `None` if they do not exist yet.
+///
+/// # Errors
+///
+/// Fails if the Secret cannot be read.
+pub(crate) async fn read_current_certificates(
+    kube: &kube::Client,
+    identity: &ClusterIdentity,
+) -> kube::Result<Option<Certificates>> {
+    let secrets: Api<Secret> = Api::namespaced(kube.clone(), &identity.namespace);
+    let secret = secrets.get_opt(&identity.tls_secret_name()).await?;
+    let found = secret.as_ref().and_then(render::client_from_secret);
+    Ok(found.map(|(client, in_use)| Certificates {
+        client: Some(client),
+        accepted: Some(identity.ca_bundle_name(&in_use.ca_bundle_hash())),
+        ..Certificates::default()
+    }))
+}

@@ -1,0 +1,63 @@
+//! Computes the next certificate rotation step, and checks the members' certificates before a CA is removed from trust.
+//!
+//! Invariants: an unreachable member is assumed to present its old certificates, because it may come back with them.
+
+use futures::future::join_all;
+use tokio::time::timeout;
+
+use super::CertificateReconciler;
+use crate::{
+    backend::CONNECT_TIMEOUT,
+    cluster::{
+        desired::PeerListeners,
+        identity::{CLIENT_PORT, SECURE_PEER_PORT},
+    },
+    tls::{ActiveCertificates, DesiredCertificates, ExternalCaPolicy, TlsClient, TlsError},
+};
+
+impl CertificateReconciler<'_> {
+    /// Returns the next rotation state. A CA stays trusted while any member presents a certificate that it signed.
+    pub(super) async fn next_rotation_state(
+        &self,
+        before: &ActiveCertificates,
+        wanted: &DesiredCertificates<'_>,
+        others: ExternalCaPolicy,
+    ) -> Result<ActiveCertificates, TlsError> {
+        let next = before.next_step_with_policy(wanted, others)?;
+        if !before.loses_ca_in(&next) || self.all_members_verify_with(&next).await? {
+            return Ok(next);
+        }
+        let wanted = DesiredCertificates { members_show: false, ..*wanted };
+        before.next_step_with_policy(&wanted, others)
+    }
+
+    /// Whether every member's client and peer certificates verify against only the CAs in `next`.
+    async fn all_members_verify_with(&self, next: &ActiveCertificates) -> Result<bool, TlsError> {
+        let (server, names) = (&next.server.certificate, self.client_facing_names());
+        let client = TlsClient::from_server_certificate(
+            &next.authorities,
+            Some(&next.operator),
+            server,
+            &names,
+        )?;
+        let (shown, own_host) = (&next.peer.certificate, ["localhost".to_owned()]);
+        let peers = &next.peers_accepted;
+        let peer =
+            TlsClient::from_server_certificate(peers, Some(&next.peer_client), shown, &own_host)?;
+        let pods = self.context.stores.member_pods(&self.desired.identity);
+        let ways = pods.values().flat_map(|pod| {
+            let clients = pod.tls.map(|_| (pod, CLIENT_PORT, &client));
+            let peers =
+                (pod.peers != PeerListeners::Plain).then_some((pod, SECURE_PEER_PORT, &peer));
+            clients.into_iter().chain(peers)
+        });
+        let passed = join_all(ways.map(async |(pod, port, client)| {
+            let client = client.clone_for_new_server();
+            let address = pod.ip.as_deref().unwrap_or_default();
+            let dialled = self.context.backend.etcd.dial_tls(address, port, &client);
+            let _ = timeout(CONNECT_TIMEOUT, dialled).await;
+            client.presented_certificate().is_some()
+        }));
+        Ok(passed.await.into_iter().all(|it| it))
+    }
+}

@@ -1,0 +1,38 @@
+//! Loads a cluster's objects and derives its desired state from them.
+
+use super::ReconcileFailed;
+use crate::{
+    observe::{ClusterObjects, Stores, fetch_uncached_objects},
+    tls::Certificates,
+    validate::{
+        Desired, DesiredStateInputs, LastValidSpec, MemberSetup, cluster_identity, desired_state,
+    },
+};
+
+/// Returns the cluster's desired state, and the current objects from which it was derived.
+///
+/// # Errors
+///
+/// Fails if the spec is invalid, or if an uncached object cannot be read.
+pub(crate) async fn load_desired_state(
+    kube: &kube::Client,
+    stores: &Stores,
+    followed: &LastValidSpec<'_>,
+    setup: &MemberSetup,
+    certificates: Option<&Certificates>,
+) -> Result<(Desired, ClusterObjects), ReconcileFailed> {
+    let cluster = &*followed.cluster;
+    let identity = cluster_identity(cluster, &setup.domain)?;
+    let objects = stores.cluster_objects(&identity, cluster);
+    let live = fetch_uncached_objects(&objects.live, cluster, &identity, kube).await;
+    let live = live.map_err(ReconcileFailed::Objects)?;
+    let users = stores.etcd_users(&identity);
+    let facts = DesiredStateInputs {
+        setup,
+        live: &live,
+        pods: &objects.observed.pods,
+        users: users.as_deref(),
+        certificates,
+    };
+    Ok((desired_state(followed, &facts)?, objects))
+}

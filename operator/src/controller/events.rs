@@ -1,0 +1,199 @@
+//! Emits a log line and a Kubernetes event for each completed action and each state change of a cluster.
+//!
+//! Callers pass only what is new. A failure to publish an event never blocks the reconcile.
+
+use k8s_openapi::api::core::v1::ObjectReference;
+use kube::{
+    Resource,
+    runtime::events::{Event, EventType},
+};
+use tracing::{debug, info, warn};
+
+use super::ReconcileContext;
+use crate::{
+    api::EtcdCluster, cluster::identity::ClusterIdentity, plan::Action, report::Transition,
+    validate::Desired,
+};
+
+const MAX_PUBLISH_ATTEMPTS: usize = 5;
+
+/// Logs a completed action and publishes an event for it.
+pub(super) async fn report_action(
+    context: &ReconcileContext,
+    cluster: &EtcdCluster,
+    desired: &Desired,
+    action: &Action,
+) {
+    let identity = &desired.identity;
+    let member = action.ordinal().map(|ordinal| identity.member(ordinal));
+    info!(
+        namespace = identity.namespace,
+        cluster = identity.name,
+        member,
+        %action,
+        "changed the cluster"
+    );
+    let pod = member.map(|member| pod_reference(identity, &member));
+    let (reason, note) = (action.reason(), action.to_string());
+    publish_event(context, cluster, EventType::Normal, reason, note, pod).await;
+}
+
+/// Logs and publishes each transition: as a warning for a fault, and as a normal event otherwise.
+pub(super) async fn report_transitions(
+    context: &ReconcileContext,
+    cluster: &EtcdCluster,
+    identity: &impl AsRef<ClusterIdentity>,
+    changes: &[Transition],
+) {
+    let identity = identity.as_ref();
+    for change in changes {
+        let (namespace, cluster_name) = (&identity.namespace, &identity.name);
+        let (reason, member) = (change.reason.as_str(), change.member.as_deref());
+        let kind = if change.fault {
+            warn!(namespace, cluster = cluster_name, member, reason, "{}", change.message);
+            EventType::Warning
+        } else {
+            info!(namespace, cluster = cluster_name, member, reason, "{}", change.message);
+            EventType::Normal
+        };
+        let pod = member.map(|member| pod_reference(identity, member));
+        publish_event(context, cluster, kind, reason, change.message.clone(), pod).await;
+    }
+}
+
+/// Warns that another operator manages the cluster. This operator does not write its status.
+pub(super) async fn report_other_operator(
+    context: &ReconcileContext,
+    cluster: &EtcdCluster,
+    why: String,
+) {
+    let (namespace, name) =
+        (cluster.metadata.namespace.as_deref(), cluster.metadata.name.as_deref());
+    warn!(namespace, cluster = name, "{why}");
+    publish_event(context, cluster, EventType::Warning, "ManagedByOtherOperator", why, None).await;
+}
+
+/// Pod spec fields that exist under the same name directly in `spec.podTemplate`.
+const POD_TEMPLATE_FIELDS: [&str; 7] = [
+    "affinity",
+    "imagePullSecrets",
+    "nodeSelector",
+    "priorityClassName",
+    "securityContext",
+    "tolerations",
+    "topologySpreadConstraints",
+];
+
+/// Warns about manually added fields that the operator removed from the StatefulSet's pod template, with one event for
+/// each field.
+pub(super) async fn report_removed_fields(
+    context: &ReconcileContext,
+    cluster: &EtcdCluster,
+    fields: &[String],
+) {
+    let about = cluster.object_ref(&());
+    for field in fields {
+        let note = removed_field_message(field);
+        let (namespace, name) = (about.namespace.as_deref(), about.name.as_deref());
+        warn!(namespace, cluster = name, "{note}");
+        let template = ObjectReference {
+            api_version: Some("apps/v1".to_owned()),
+            kind: Some("StatefulSet".to_owned()),
+            namespace: about.namespace.clone(),
+            name: about.name.clone(),
+            field_path: Some(format!("spec.template.spec.{field}")),
+            ..ObjectReference::default()
+        };
+        let reason = "PodTemplateFieldRemoved";
+        publish_event(context, cluster, EventType::Warning, reason, note, Some(template)).await;
+    }
+}
+
+fn removed_field_message(field: &str) -> String {
+    let top = field.split('.').next().unwrap_or_default();
+    let place = if POD_TEMPLATE_FIELDS.contains(&top) {
+        format!("set it in spec.podTemplate.{top} of the EtcdCluster")
+    } else {
+        "spec.podTemplate of the EtcdCluster has no such top-level field".to_owned()
+    };
+    format!(
+        "removed {field} from the StatefulSet's pod template, which the operator generates from \
+         the EtcdCluster: {place}"
+    )
+}
+
+/// Returns a reference to a member's pod. The recorder merges events that differ only in their note, so an event about
+/// a member must also reference its pod.
+fn pod_reference(identity: &ClusterIdentity, member: &str) -> ObjectReference {
+    ObjectReference {
+        api_version: Some("v1".to_owned()),
+        kind: Some("Pod".to_owned()),
+        namespace: Some(identity.namespace.clone()),
+        name: Some(member.to_owned()),
+        ..ObjectReference::default()
+    }
+}
+
+/// The maximum length of an event's note in bytes (`NoteLengthLimit` in Kubernetes).
+const MAX_NOTE_BYTES: usize = 1024;
+
+/// Truncates `note` to the length that an event allows. The conditions carry the full text.
+fn truncate_note(mut note: String) -> String {
+    if note.len() > MAX_NOTE_BYTES {
+        let longest = MAX_NOTE_BYTES - '\u{2026}'.len_utf8();
+        let end = (0..=longest).rev().find(|end| note.is_char_boundary(*end));
+        note.truncate(end.unwrap_or(0));
+        note.push('\u{2026}');
+    }
+    note
+}
+
+/// Publishes an event about a cluster, optionally with a related object.
+async fn publish_event(
+    context: &ReconcileContext,
+    cluster: &EtcdCluster,
+    type_: EventType,
+    reason: &str,
+    note: String,
+    secondary: Option<ObjectReference>,
+) {
+    let about: ObjectReference = cluster.object_ref(&());
+    let event = Event {
+        type_,
+        reason: reason.to_owned(),
+        note: Some(truncate_note(note)),
+        action: "Reconcile".to_owned(),
+        secondary,
+    };
+    // The recorder names an event after the current time, so two events within one clock tick collide.
+    for _ in 0..MAX_PUBLISH_ATTEMPTS {
+        match context.events.publish(&event, &about).await {
+            Ok(()) => return,
+            Err(kube::Error::Api(answer)) if answer.reason == "AlreadyExists" => {}
+            Err(error) => return debug!(%error, "event not recorded"),
+        }
+    }
+    debug!("event not recorded: its name was taken at each attempt");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn removed_field_message_names_the_spec_field() {
+        let words = removed_field_message("nodeSelector.disk");
+        assert!(words.contains("set it in spec.podTemplate.nodeSelector"));
+        let words = removed_field_message("hostAliases");
+        assert!(
+            words.contains("removed hostAliases") && words.contains("has no such top-level field")
+        );
+    }
+
+    #[test]
+    fn a_long_note_is_truncated_at_a_char_boundary() {
+        assert_eq!(truncate_note("short".to_owned()), "short");
+        let long = truncate_note("\u{fc}".repeat(MAX_NOTE_BYTES));
+        assert!(long.len() <= MAX_NOTE_BYTES && long.ends_with("\u{fc}\u{2026}"), "{long}");
+    }
+}

@@ -1,0 +1,387 @@
+//! Leader election with a `coordination.k8s.io/v1` Lease, following the rules of client-go.
+//!
+//! Invariants: the leader stops acting [`RENEW_TIMEOUT`] after it sent its last successful renewal, and a candidate
+//! takes over only [`LEASE_DURATION`] after it last saw the Lease change. Each uses only its own clock, so two
+//! operators never act at once despite clock skew. With a slow API server all timings are longer: see [`LeaseTimings`].
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use jiff::Timestamp;
+use k8s_openapi::{
+    api::coordination::v1::{Lease as Object, LeaseSpec},
+    apimachinery::pkg::apis::meta::v1::MicroTime,
+};
+use kube::{Api, ResourceExt, api::PostParams, core::ObjectMeta};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, sleep_until, timeout},
+};
+use tracing::{debug, info, warn};
+
+use crate::{
+    backend::{Backend, Clock},
+    k8s::lease_guard::LeaseGuard,
+    metrics::{Metrics, OperatorState},
+};
+
+/// A Lease that has not changed for this long has expired. Short, so that failover after a crash takes at most 6 s.
+pub const LEASE_DURATION: Duration = Duration::from_secs(5);
+/// Interval between renewals. These 30 writes a minute are an idle operator's only writes.
+pub const RENEW_INTERVAL: Duration = Duration::from_secs(2);
+/// The leader stops acting if it cannot renew for this long, one second before another operator may take over.
+pub const RENEW_TIMEOUT: Duration = Duration::from_secs(4);
+/// Timeout for one Lease request; short enough to allow a retry after a hung connection.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Leader election timings. The leader writes `duration` into the Lease, and candidates use that value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct LeaseTimings {
+    duration: Duration,
+    renew_every: Duration,
+    renew_within: Duration,
+    request: Duration,
+}
+
+/// Timings for a responsive API server.
+const FAST_TIMINGS: LeaseTimings = LeaseTimings {
+    duration: LEASE_DURATION,
+    renew_every: RENEW_INTERVAL,
+    renew_within: RENEW_TIMEOUT,
+    request: REQUEST_TIMEOUT,
+};
+
+/// Timings for a slow API server, on which the fast timings would never elect a leader. Close to client-go's defaults.
+const SLOW_TIMINGS: LeaseTimings = LeaseTimings {
+    duration: Duration::from_secs(20),
+    renew_every: Duration::from_secs(5),
+    renew_within: Duration::from_secs(17),
+    request: Duration::from_secs(5),
+};
+
+/// A response this slow switches to [`SLOW_TIMINGS`]; one within a quarter of this switches back.
+const SLOW_RESPONSE_THRESHOLD: Duration = Duration::from_millis(400);
+/// Interval between polls of a Lease held by another operator, and between retries after a failure.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Upper limit on the duration read from a Lease, in case it was manually set to an absurd value.
+const MAX_LEASE_DURATION: Duration = Duration::from_secs(60);
+
+/// Leader election settings: the Lease to use and this operator's identity.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeaderElectionConfig {
+    pub namespace: String,
+    pub name: String,
+    /// This operator's `holderIdentity`, unique among running operators. An operator restarted with the same identity
+    /// resumes leadership immediately.
+    pub identity: String,
+}
+
+/// The reason why this operator lost leadership.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum LeadershipLost {
+    /// The Lease could not be renewed in time.
+    #[error("the lease could not be renewed for {within:?}: {why}")]
+    NotRenewed {
+        /// The renewal timeout that elapsed.
+        within: Duration,
+        /// The error of the last attempt.
+        why: String,
+    },
+    /// Another operator holds the Lease.
+    #[error("the lease was taken by {by}")]
+    Taken {
+        /// The new holder.
+        by: String,
+    },
+}
+
+/// Acquires, renews and releases the leader election Lease.
+pub(crate) struct LeaderElector {
+    api: Api<Object>,
+    wanted: LeaderElectionConfig,
+    clock: Arc<dyn Clock>,
+    metrics: Metrics,
+    /// Whether recent responses of the API server were slow.
+    is_slow: AtomicBool,
+}
+
+/// A Lease that this operator currently holds.
+pub(crate) struct HeldLease {
+    object: Object,
+    /// The timings in effect at the last successful write of the Lease.
+    pace: LeaseTimings,
+    until: watch::Sender<Instant>,
+}
+
+impl HeldLease {
+    pub(crate) fn guard(&self) -> LeaseGuard {
+        LeaseGuard::from_deadline(self.until.subscribe())
+    }
+}
+
+/// The `resourceVersion` of a Lease held by another operator, and when it was first observed.
+struct ObservedLease {
+    version: String,
+    since: Instant,
+}
+
+/// Error from a single Lease request.
+#[derive(Debug, thiserror::Error)]
+enum LeaseRequestError {
+    #[error("timed out after {0:?}")]
+    NoAnswer(Duration),
+    #[error(transparent)]
+    Kubernetes(#[from] kube::Error),
+}
+
+impl LeaseRequestError {
+    fn is_conflict(&self) -> bool {
+        matches!(self, Self::Kubernetes(kube::Error::Api(answer)) if answer.code == 409)
+    }
+}
+
+impl LeaderElector {
+    pub(crate) fn new(backend: &Backend, wanted: LeaderElectionConfig, metrics: Metrics) -> Self {
+        Self {
+            api: Api::namespaced(backend.kube.clone(), &wanted.namespace),
+            wanted,
+            clock: Arc::clone(&backend.clock),
+            metrics,
+            is_slow: AtomicBool::new(false),
+        }
+    }
+
+    fn current_timings(&self) -> LeaseTimings {
+        if self.is_slow.load(Ordering::Relaxed) { SLOW_TIMINGS } else { FAST_TIMINGS }
+    }
+
+    /// Waits until this operator has acquired the Lease.
+    pub(crate) async fn acquire(&self) -> HeldLease {
+        let mut seen = None;
+        let mut last_failure = String::new();
+        loop {
+            let (sent, pace) = (Instant::now(), self.current_timings());
+            match self.try_acquire(&mut seen, pace).await {
+                Ok(Some(object)) => {
+                    let (until, _) = watch::channel(sent + pace.renew_within);
+                    self.metrics.set_operator_state(OperatorState::Leading);
+                    return HeldLease { object, pace, until };
+                }
+                Ok(None) => {
+                    last_failure.clear();
+                    self.metrics.set_operator_state(OperatorState::StandingBy);
+                }
+                Err(failed) => {
+                    let failure = crate::error::error_chain(&failed);
+                    self.metrics.set_operator_state(OperatorState::Unable(failure.clone()));
+                    if failure != last_failure {
+                        warn!(
+                            lease = self.wanted.name,
+                            error = failure,
+                            "failed to acquire the leader election lease"
+                        );
+                        last_failure = failure;
+                    }
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Renews the Lease until leadership is lost, and returns the reason.
+    pub(crate) async fn renew_until_lost(&self, held: &mut HeldLease) -> LeadershipLost {
+        loop {
+            let until = *held.until.borrow();
+            sleep_until(until - held.pace.renew_within + held.pace.renew_every).await;
+            if let Err(lost) = self.renew(held).await {
+                return lost;
+            }
+        }
+    }
+
+    /// Releases the Lease, so that the next operator need not wait for it to expire.
+    pub(crate) async fn release(&self, held: HeldLease) {
+        let mut object = held.object;
+        if let Some(spec) = &mut object.spec {
+            spec.holder_identity = None;
+            spec.renew_time = Some(self.now());
+        }
+        match self.replace(&object, held.pace.request).await {
+            Ok(_) => info!(lease = self.wanted.name, "released the leader election lease"),
+            Err(failed) => warn!(
+                lease = self.wanted.name,
+                error = crate::error::error_chain(&failed),
+                "failed to release the leader election lease; it expires in {:?}",
+                held.pace.duration
+            ),
+        }
+    }
+
+    /// Makes one attempt to acquire the Lease. Returns `None` if another operator holds it.
+    async fn try_acquire(
+        &self,
+        seen: &mut Option<ObservedLease>,
+        pace: LeaseTimings,
+    ) -> Result<Option<Object>, LeaseRequestError> {
+        let found = self.timed_request(pace.request, self.api.get_opt(&self.wanted.name)).await?;
+        let Some(mut object) = found else {
+            return ignore_conflict(self.create(pace).await);
+        };
+        let spec = object.spec.get_or_insert_default();
+        let holder = spec.holder_identity.clone().filter(|it| !it.is_empty());
+        let ours = holder.as_ref() == Some(&self.wanted.identity);
+        if let Some(holder) = holder.filter(|_| !ours) {
+            let duration = capped_lease_duration(spec.lease_duration_seconds);
+            let version = object.resource_version().unwrap_or_default();
+            let known = seen.take().filter(|seen| seen.version == version);
+            if known.is_none() {
+                debug!(
+                    lease = self.wanted.name,
+                    holder, "standing by: another operator holds the lease"
+                );
+            }
+            let now = Instant::now();
+            let known = seen.insert(known.unwrap_or(ObservedLease { version, since: now }));
+            if now.duration_since(known.since) < duration {
+                return Ok(None);
+            }
+            info!(lease = self.wanted.name, holder, "the previous leader's lease has expired");
+        }
+        self.set_holder(object.spec.get_or_insert_default(), pace, !ours);
+        ignore_conflict(self.replace(&object, pace.request).await)
+    }
+
+    /// Renews the Lease, retrying until the deadline. A request that times out may still have been applied, so the
+    /// local deadline is shortened before sending a renewal with a shorter duration.
+    async fn renew(&self, held: &mut HeldLease) -> Result<(), LeadershipLost> {
+        let mut why = "the process was suspended".to_owned();
+        let within = held.pace.renew_within;
+        while Instant::now() < *held.until.borrow() {
+            let (sent, pace) = (Instant::now(), self.current_timings());
+            let shorter = sent + pace.renew_within;
+            held.until.send_modify(|until| *until = shorter.min(*until));
+            let until = *held.until.borrow();
+            let mut object = held.object.clone();
+            self.set_holder(object.spec.get_or_insert_default(), pace, false);
+            let left = pace.request.min(until - sent);
+            match self.replace(&object, left).await {
+                Ok(object) => {
+                    held.object = object;
+                    held.pace = pace;
+                    held.until.send_replace(sent + pace.renew_within);
+                    return Ok(());
+                }
+                Err(failed) if failed.is_conflict() => {
+                    self.refresh_after_conflict(held, left).await?
+                }
+                Err(failed) => {
+                    why = crate::error::error_chain(&failed);
+                    debug!(lease = self.wanted.name, error = why, "failed to renew the lease");
+                    sleep(POLL_INTERVAL.min(until.saturating_duration_since(Instant::now()))).await;
+                }
+            }
+        }
+        Err(LeadershipLost::NotRenewed { within, why })
+    }
+
+    /// Rereads the Lease after a conflict, caused by a manual edit or by a timed-out renewal that was applied.
+    /// Leadership is kept if the holder is unchanged.
+    async fn refresh_after_conflict(
+        &self,
+        held: &mut HeldLease,
+        within: Duration,
+    ) -> Result<(), LeadershipLost> {
+        let found = self.timed_request(within, self.api.get_opt(&self.wanted.name));
+        let Ok(Some(object)) = found.await else {
+            return Ok(());
+        };
+        let holder = object.spec.as_ref().and_then(|it| it.holder_identity.clone());
+        if holder.as_ref() != Some(&self.wanted.identity) {
+            let by = holder.filter(|it| !it.is_empty());
+            return Err(LeadershipLost::Taken {
+                by: by
+                    .unwrap_or_else(|| "an unknown holder (holderIdentity was cleared)".to_owned()),
+            });
+        }
+        held.object = object;
+        Ok(())
+    }
+
+    async fn create(&self, pace: LeaseTimings) -> Result<Object, LeaseRequestError> {
+        let mut spec = LeaseSpec::default();
+        self.set_holder(&mut spec, pace, true);
+        let object = Object {
+            metadata: ObjectMeta { name: Some(self.wanted.name.clone()), ..ObjectMeta::default() },
+            spec: Some(spec),
+        };
+        let params = PostParams::default();
+        self.timed_request(pace.request, self.api.create(&params, &object)).await
+    }
+
+    async fn replace(
+        &self,
+        object: &Object,
+        within: Duration,
+    ) -> Result<Object, LeaseRequestError> {
+        let params = PostParams::default();
+        let request = self.api.replace(&self.wanted.name, &params, object);
+        self.timed_request(within, request).await
+    }
+
+    /// Runs a request with a timeout, and records whether the API server is slow.
+    async fn timed_request<T>(
+        &self,
+        within: Duration,
+        request: impl Future<Output = kube::Result<T>>,
+    ) -> Result<T, LeaseRequestError> {
+        let sent = Instant::now();
+        let answer = timeout(within, request).await;
+        let took = sent.elapsed();
+        if took >= SLOW_RESPONSE_THRESHOLD || took <= SLOW_RESPONSE_THRESHOLD / 4 {
+            self.is_slow.store(took >= SLOW_RESPONSE_THRESHOLD, Ordering::Relaxed);
+        }
+        match answer {
+            Ok(answer) => Ok(answer?),
+            Err(_) => Err(LeaseRequestError::NoAnswer(within)),
+        }
+    }
+
+    /// Writes this operator into `spec` as the holder. The timestamps are informational; no decision depends on them.
+    fn set_holder(&self, spec: &mut LeaseSpec, pace: LeaseTimings, anew: bool) {
+        let now = self.now();
+        spec.holder_identity = Some(self.wanted.identity.clone());
+        spec.lease_duration_seconds = i32::try_from(pace.duration.as_secs()).ok();
+        spec.renew_time = Some(now.clone());
+        if anew {
+            spec.acquire_time = Some(now);
+            spec.lease_transitions = Some(spec.lease_transitions.map_or(0, |count| count + 1));
+        }
+    }
+
+    fn now(&self) -> MicroTime {
+        // Leases carry microseconds.
+        let now = self.clock.now();
+        MicroTime(Timestamp::from_microsecond(now.as_microsecond()).unwrap_or(now))
+    }
+}
+
+/// Maps a conflict to `None`: another candidate acquired the Lease first.
+fn ignore_conflict(
+    taken: Result<Object, LeaseRequestError>,
+) -> Result<Option<Object>, LeaseRequestError> {
+    match taken {
+        Ok(object) => Ok(Some(object)),
+        Err(failed) if failed.is_conflict() => Ok(None),
+        Err(failed) => Err(failed),
+    }
+}
+
+fn capped_lease_duration(seconds: Option<i32>) -> Duration {
+    let written = seconds.and_then(|seconds| u64::try_from(seconds).ok());
+    written.map_or(LEASE_DURATION, Duration::from_secs).min(MAX_LEASE_DURATION)
+}

@@ -1,0 +1,208 @@
+//! Derives etcd's users and roles from a cluster's EtcdUser resources.
+//!
+//! Invariants: changes are computed from etcd's current state, so the operator can resume after a crash. Manually
+//! created users are left alone. The shared client certificate keeps full access when auth is enabled.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{
+    api::{Access, EtcdUser, EtcdUserSpec, KeyPermission, version::EtcdVersion},
+    etcd::{AccessChange, KeyRange, Permissions},
+};
+
+/// Name prefix of the roles that the operator creates. Such a role is deleted when its EtcdUser is gone.
+const ROLE_PREFIX: &str = "etcd-operator/";
+
+/// etcd's superuser. The operator connects as this user.
+const ROOT_USER: &str = "root";
+/// Common name of the client certificate that all applications share.
+const SHARED_USER: &str = "client";
+
+/// The users and roles that currently exist in etcd.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AuthState {
+    /// Whether etcd authentication is enabled.
+    pub enabled: bool,
+    /// Permissions of the roles that the operator created, by user name.
+    pub roles: BTreeMap<String, Permissions>,
+    /// The roles of every etcd user, by user name.
+    pub users: BTreeMap<String, BTreeSet<String>>,
+}
+
+/// The changes that bring etcd's users and roles to the desired state.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AuthChanges {
+    /// The changes, in the order in which to apply them.
+    pub changes: Vec<AccessChange>,
+    /// Desired user names that already exist in etcd but were not created by the operator.
+    pub taken: BTreeSet<String>,
+}
+
+/// Returns the user that an operator-managed role belongs to, or `None` for any other role.
+#[must_use]
+pub fn user_of_role(role: &str) -> Option<&str> {
+    role.strip_prefix(ROLE_PREFIX)
+}
+
+/// Returns the name of the role that the operator creates for `user`.
+#[must_use]
+pub fn role_name(user: &str) -> String {
+    [ROLE_PREFIX, user].concat()
+}
+
+/// Returns the permissions that an EtcdUser grants, merging entries for the same keys.
+#[must_use]
+pub fn permissions(spec: &EtcdUserSpec) -> Permissions {
+    let mut all = Permissions::new();
+    for KeyPermission { key, prefix, access } in &spec.permissions {
+        let keys = match (key, prefix) {
+            (Some(key), _) => KeyRange::single_key(key),
+            (None, prefix) => KeyRange::from_prefix(prefix.as_deref().unwrap_or_default()),
+        };
+        let whole = all.entry(keys).or_insert(*access);
+        *whole = whole.union(*access);
+    }
+    all
+}
+
+/// Describes an EtcdUser's permissions for its status, such as "may read /flags".
+#[must_use]
+pub fn describe_permissions(spec: &EtcdUserSpec) -> String {
+    let one = |permission: &KeyPermission| {
+        let what = match permission.access {
+            Access::Read => "read",
+            Access::Write => "write",
+            Access::ReadWrite => "read and write",
+        };
+        match (&permission.key, permission.prefix.as_deref()) {
+            (Some(key), _) => format!("{what} {key}"),
+            (None, None | Some("")) => format!("{what} all keys"),
+            (None, Some(prefix)) => format!("{what} keys that begin with {prefix}"),
+        }
+    };
+    let all: Vec<String> = spec.permissions.iter().map(one).collect();
+    if all.is_empty() { "may do nothing".to_owned() } else { format!("may {}", all.join(", ")) }
+}
+
+/// Returns warnings for the EtcdUser's status, given the etcd version that a member runs.
+#[must_use]
+pub fn user_warnings(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<String> {
+    let mut all = Vec::new();
+    let reads = spec.permissions.iter().any(|it| it.access != Access::Write);
+    if let Some((runs, better)) =
+        runs.filter(|_| reads).and_then(|runs| Some((runs, runs.watch_leak_fixed_in()?)))
+    {
+        all.push(format!(
+            "etcd {runs} also lets this user watch keys that sort after the ones it may read: \
+             set spec.version of the EtcdCluster to {better} or later"
+        ));
+    }
+    let json = "clients of etcd's JSON API, such as Patroni and APISIX, must now log in with a \
+         password and present json.crt from the cluster's client Secret";
+    all.push(json.to_owned());
+    all
+}
+
+/// Whether the operator needs to read this user's roles from etcd.
+#[must_use]
+pub fn is_relevant_user(
+    user: &str,
+    wanted: &BTreeMap<String, Permissions>,
+    found: &AuthState,
+) -> bool {
+    [ROOT_USER, SHARED_USER].contains(&user)
+        || wanted.contains_key(user)
+        || found.roles.contains_key(user)
+}
+
+/// Computes the changes that turn the `found` users and roles into the `wanted` ones.
+#[must_use]
+pub fn plan_auth_changes(wanted: &BTreeMap<String, Permissions>, found: &AuthState) -> AuthChanges {
+    let mut next = AuthChanges::default();
+    let is_gone = |user: &&String| !wanted.contains_key(*user) && *user != SHARED_USER;
+    for user in found.roles.keys().filter(is_gone) {
+        next.remove_user(user, found);
+    }
+    if !found.enabled && !wanted.is_empty() {
+        let everything = || [(KeyRange::from_prefix(""), Access::ReadWrite)].into();
+        let had = found.roles.get(SHARED_USER).filter(|had| !had.is_empty());
+        next.ensure_user(SHARED_USER, &had.cloned().unwrap_or_else(everything), found);
+        // A manually created shared user is deliberate, so it is not reported as a conflict.
+        next.taken.clear();
+    }
+    for (user, permissions) in wanted {
+        next.ensure_user(user, permissions, found);
+    }
+    if !found.enabled && !wanted.is_empty() {
+        next.grant_role(ROOT_USER, ROOT_USER.to_owned(), found);
+        next.changes.push(AccessChange::Enable);
+    }
+    next
+}
+
+/// Whether etcd authentication is on and the operator enabled it.
+#[must_use]
+pub fn is_enabled_by_operator(found: &AuthState) -> bool {
+    found.enabled && found.roles.contains_key(SHARED_USER)
+}
+
+impl AuthChanges {
+    fn ensure_user(&mut self, user: &str, permissions: &Permissions, found: &AuthState) {
+        let (role, has) = (role_name(user), found.roles.get(user));
+        // After a crash, the role may exist without having been granted to its user.
+        let is_ours =
+            |roles: &BTreeSet<String>| roles.contains(&role) || roles.is_empty() && has.is_some();
+        if !found.users.get(user).is_none_or(is_ours) {
+            self.taken.insert(user.to_owned());
+            return;
+        }
+        let nothing = Permissions::new();
+        if has.is_none() {
+            self.changes.push(AccessChange::AddRole(role.clone()));
+        }
+        let has = has.unwrap_or(&nothing);
+        for keys in has.keys().filter(|keys| !permissions.contains_key(keys)) {
+            let revoked = AccessChange::Revoke(role.clone(), keys.clone());
+            self.changes.push(revoked);
+        }
+        let differs = |(keys, access): &(&KeyRange, &Access)| has.get(keys) != Some(access);
+        for (keys, access) in permissions.iter().filter(differs) {
+            let granted = AccessChange::Grant(role.clone(), keys.clone(), *access);
+            self.changes.push(granted);
+        }
+        self.grant_role(user, role, found);
+    }
+
+    fn grant_role(&mut self, user: &str, role: String, found: &AuthState) {
+        let roles = found.users.get(user);
+        if roles.is_none() {
+            self.changes.push(AccessChange::AddUser(user.to_owned()));
+        }
+        if !roles.is_some_and(|roles| roles.contains(&role)) {
+            let user = user.to_owned();
+            self.changes.push(AccessChange::GiveRole { user, role });
+        }
+    }
+
+    /// Deletes a user and its role. The role goes last because it marks the user as operator-managed.
+    fn remove_user(&mut self, user: &str, found: &AuthState) {
+        let role = role_name(user);
+        let roles = found.users.get(user);
+        if roles.is_some_and(|roles| roles.iter().all(|it| *it == role)) {
+            self.changes.push(AccessChange::DeleteUser(user.to_owned()));
+        }
+        self.changes.push(AccessChange::DeleteRole(role));
+    }
+}
+
+/// Returns the permissions of these EtcdUsers, by user name.
+pub fn desired_permissions<'a>(
+    users: impl IntoIterator<Item = &'a EtcdUser>,
+) -> BTreeMap<String, Permissions> {
+    let users = users.into_iter();
+    let named = users.filter_map(|it| Some((it.metadata.name.clone()?, permissions(&it.spec))));
+    named.collect()
+}
+
+#[cfg(test)]
+mod tests;

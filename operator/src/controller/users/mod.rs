@@ -1,0 +1,372 @@
+//! Reconciles EtcdUsers: applies the changes from [`diff`] to etcd and writes each user's status. Their
+//! certificates are issued by the `certificates` module.
+//!
+//! Invariants: a stale cache never revokes access. etcd auth is enabled only after every member requires client
+//! certificates, and disabled before any member stops requiring them.
+
+pub mod diff;
+
+use std::{
+    collections::BTreeMap,
+    hash::{DefaultHasher, Hash, Hasher},
+    sync::Arc,
+    time::Duration,
+};
+
+use kube::{Api, ResourceExt, runtime::reflector::ObjectRef};
+use serde_json::json;
+use tokio::time::timeout;
+use tracing::{debug, info, warn};
+
+use super::{ReconcileContext, ReconcileFailed, reconcile_state::ReconcileRound};
+use crate::{
+    api::{EtcdCluster, EtcdUser, EtcdUserStatus, READY, TlsMode, version::EtcdVersion},
+    cluster::desired::Desired,
+    error::{error_chain, permanent_rejection},
+    etcd::{AccessChange, CallFailed, MemberClient, Permissions},
+    execute::write_status,
+    memory::UserSyncOutcome,
+    observe::Observed,
+    report,
+    resources::tls::user_secret_name,
+};
+use diff::AuthState;
+
+/// Interval between checks for EtcdUsers whose cluster does not exist.
+const ORPHAN_CHECK_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The content of an EtcdUser's `Ready` condition.
+struct UserCondition {
+    ready: bool,
+    reason: &'static str,
+    message: String,
+}
+
+impl UserCondition {
+    fn not_ready(reason: &'static str, message: impl Into<String>) -> Self {
+        Self { ready: false, reason, message: message.into() }
+    }
+}
+
+impl ReconcileRound<'_> {
+    /// Synchronizes etcd's users and roles with the cluster's EtcdUsers. Returns `false` while restarting a member
+    /// would lock clients out, because auth is still enabled.
+    pub(super) async fn reconcile_users(
+        &self,
+        observed: &Observed,
+    ) -> Result<bool, ReconcileFailed> {
+        let desired = self.desired;
+        let serves_tls = observed.pods.values().any(|pod| pod.tls.is_some());
+        let users = self.context.stores.etcd_users(&desired.identity);
+        let Some(users) = users.filter(|users| !users.is_empty() || serves_tls) else {
+            return Ok(true);
+        };
+        if desired.deleting {
+            return Ok(true);
+        }
+        let (asks, all_ask) = (
+            desired.requires_client_certificates(),
+            all_require_client_certificates(desired, observed),
+        );
+        let mut picture = DefaultHasher::new();
+        let versions = users.iter().map(|it| (it.uid(), it.metadata.generation));
+        versions.collect::<Vec<_>>().hash(&mut picture);
+        let Some(cluster_id) = observed.status.cluster_id.as_ref() else {
+            return self.write_user_statuses(&users, &unavailable_condition()).await.map(|()| true);
+        };
+        let earliest = oldest_member_version(observed);
+        (asks, all_ask, cluster_id, &self.certificates.users_without, earliest).hash(&mut picture);
+        let (picture, memory) = (picture.finish(), &self.context.memory);
+        if memory.is_user_sync_current(self.cluster, picture) {
+            return Ok(true);
+        }
+        if !asks && !users.is_empty() {
+            let why = "the cluster must require client certificates: set spec.tls of the EtcdCluster, \
+                 with mode Required";
+            let told = UserCondition::not_ready("ClientCertificatesRequired", why);
+            self.write_user_statuses(&users, &told).await?;
+            memory.record_user_sync(self.cluster, picture, UserSyncOutcome::Settled);
+            return Ok(true);
+        }
+        if observed.membership.members().is_none() {
+            return self.write_user_statuses(&users, &unavailable_condition()).await.map(|()| true);
+        }
+        let look = match self.sync_etcd_users(&users, observed, all_ask).await? {
+            Ok(look) => look,
+            Err(why) => {
+                let cluster = &desired.identity.name;
+                debug!(cluster, why, "failed to reconcile users, retrying");
+                UserSyncOutcome::Unsettled
+            }
+        };
+        let may_go_on = asks || look != UserSyncOutcome::Unsettled;
+        if may_go_on {
+            memory.record_user_sync(self.cluster, picture, look);
+        }
+        Ok(may_go_on)
+    }
+
+    /// Reports `ClusterPaused` on each EtcdUser that was created or changed during the pause.
+    pub(super) async fn report_pause_to_users(&self) -> Result<(), ReconcileFailed> {
+        let users = self.context.stores.etcd_users(&self.desired.identity).unwrap_or_default();
+        let is_news = |user: &&Arc<EtcdUser>| {
+            let known = user.status.as_ref().and_then(|it| it.observed_generation);
+            known != user.metadata.generation
+        };
+        let told = UserCondition::not_ready("ClusterPaused", "the cluster is paused");
+        for user in users.iter().filter(is_news) {
+            write_user_status(self.context, user, &told).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns a user's `Ready` condition. `is_taken` means that etcd has a user of that name that the operator did not
+    /// create.
+    fn user_condition(
+        &self,
+        user: &EtcdUser,
+        is_taken: bool,
+        observed: &Observed,
+    ) -> UserCondition {
+        let name = user.name_any();
+        if is_taken {
+            let why = format!(
+                "etcd already has a user {name} that the operator did not create: delete it \
+                 with `etcdctl user delete {name}`, or choose another name"
+            );
+            UserCondition::not_ready("NameTaken", why)
+        } else if !user.spec.refused.is_empty() {
+            UserCondition::not_ready("InvalidSpec", user.spec.refused.join("; "))
+        } else if let Some(why) = self.certificates.users_without.get(&name) {
+            UserCondition::not_ready("NoCertificate", why.clone())
+        } else {
+            let mut words = vec![diff::describe_permissions(&user.spec)];
+            words.extend(diff::user_warnings(&user.spec, oldest_member_version(observed)));
+            UserCondition { ready: true, reason: "UpToDate", message: words.join("; ") }
+        }
+    }
+
+    /// Compares etcd's users with the EtcdUsers and applies the difference. The inner error is transient.
+    async fn sync_etcd_users(
+        &self,
+        users: &[Arc<EtcdUser>],
+        observed: &Observed,
+        all_ask: bool,
+    ) -> Result<Result<UserSyncOutcome, String>, ReconcileFailed> {
+        let voters = observed.responding_voters();
+        let Some((pod, _)) = voters.first() else {
+            return Ok(Err("no voter responds".to_owned()));
+        };
+        let dial = self.context.backend.etcd.as_ref();
+        let member = match self.connections.connect_to_pod(dial, pod).await {
+            Ok(member) => member,
+            Err(why) => return Ok(Err(why)),
+        };
+        let mut wanted = diff::desired_permissions(users.iter().map(AsRef::as_ref));
+        let found = match read_auth_state(&member, &wanted).await {
+            Ok(found) => found,
+            Err(failed) => return Ok(Err(error_chain(&failed))),
+        };
+        for user in users.iter().filter(|user| !user.spec.refused.is_empty()) {
+            // A user whose spec is invalid keeps its current permissions.
+            let name = user.name_any();
+            match found.roles.get(&name) {
+                Some(has) => drop(wanted.insert(name, has.clone())),
+                None => drop(wanted.remove(&name)),
+            }
+        }
+        if !found.enabled && !wanted.is_empty() && !all_ask {
+            let why = "members are still being restarted to require client certificates";
+            self.write_user_statuses(users, &UserCondition::not_ready("MembersRestarting", why))
+                .await?;
+            return Ok(Ok(UserSyncOutcome::Unsettled));
+        }
+        if !found.enabled && !wanted.is_empty() && !observed.others.urls.is_empty() {
+            let why = "cannot enable etcd authentication while the cluster has external members: \
+                 their clients have no certificates";
+            self.write_user_statuses(users, &UserCondition::not_ready("OtherMembers", why)).await?;
+            return Ok(Ok(UserSyncOutcome::Unsettled));
+        }
+        for user in found.roles.keys().filter(|user| !wanted.contains_key(*user)) {
+            if self.has_live_user(user).await? {
+                return Ok(Err(format!("the cache does not show EtcdUser {user} yet")));
+            }
+        }
+        let mut next = diff::plan_auth_changes(&wanted, &found);
+        if !self.desired.requires_client_certificates() && diff::is_enabled_by_operator(&found) {
+            next.changes.push(AccessChange::Disable);
+        }
+        if !observed.others.urls.is_empty() {
+            // External members may belong to another EtcdCluster with its own EtcdUsers, so never revoke access or
+            // enable auth.
+            next.changes.retain(|it| !it.removes_access() && *it != AccessChange::Enable);
+        }
+        for change in &next.changes {
+            self.context.lease.check()?;
+            if let Err(failed) = member.change_access(change).await {
+                return Ok(Err(format!("failed to {change}: {}", error_chain(&failed))));
+            }
+            let cluster = &self.desired.identity.name;
+            info!(cluster, %change, "changed etcd's users");
+        }
+        for user in users {
+            let told = self.user_condition(user, next.taken.contains(&user.name_any()), observed);
+            write_user_status(self.context, user, &told).await?;
+        }
+        Ok(Ok(if users.is_empty() { UserSyncOutcome::Nobody } else { UserSyncOutcome::Settled }))
+    }
+
+    /// Whether the API server has an EtcdUser of this name for this cluster, which the cache may not show yet.
+    async fn has_live_user(&self, user: &str) -> Result<bool, ReconcileFailed> {
+        let identity = &self.desired.identity;
+        let users: Api<EtcdUser> =
+            Api::namespaced(self.context.backend.kube.clone(), &identity.namespace);
+        let live = users.get_opt(user).await.map_err(ReconcileFailed::User)?;
+        Ok(live.is_some_and(|it| {
+            it.spec.cluster_ref.name == identity.name && it.metadata.deletion_timestamp.is_none()
+        }))
+    }
+
+    async fn write_user_statuses(
+        &self,
+        users: &[Arc<EtcdUser>],
+        told: &UserCondition,
+    ) -> Result<(), ReconcileFailed> {
+        for user in users {
+            write_user_status(self.context, user, told).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the oldest etcd version that any member runs.
+fn oldest_member_version(observed: &Observed) -> Option<EtcdVersion> {
+    let reports = observed.reports.values().flatten();
+    reports.filter_map(|it| it.version.parse().ok()).min()
+}
+
+fn unavailable_condition() -> UserCondition {
+    UserCondition::not_ready("ClusterUnavailable", "the cluster is not available yet")
+}
+
+/// Whether every member runs with a configuration that authenticates clients by certificate.
+fn all_require_client_certificates(desired: &Desired, observed: &Observed) -> bool {
+    let asks = |tls: Option<TlsMode>, template: Option<&String>| {
+        tls == Some(TlsMode::Required) && template == Some(&desired.template_hash)
+    };
+    let mut pods = observed.pods.values();
+    desired.requires_client_certificates() && pods.all(|pod| asks(pod.tls, pod.template.as_ref()))
+}
+
+/// Reads etcd's auth state for the desired users and for any other users that an operator created.
+async fn read_auth_state(
+    member: &MemberClient,
+    wanted: &BTreeMap<String, Permissions>,
+) -> Result<AuthState, CallFailed> {
+    let mut found = AuthState { enabled: member.is_auth_enabled().await?, ..AuthState::default() };
+    if !found.enabled && wanted.is_empty() {
+        // With auth disabled, leftover users and roles have no effect.
+        return Ok(found);
+    }
+    for role in member.roles().await? {
+        if let Some(user) = diff::user_of_role(&role) {
+            let permissions = member.permissions(&role).await?;
+            found.roles.insert(user.to_owned(), permissions);
+        }
+    }
+    for user in member.users().await? {
+        if diff::is_relevant_user(&user, wanted, &found) {
+            let roles = member.user_roles(&user).await?;
+            found.users.insert(user, roles);
+        }
+    }
+    Ok(found)
+}
+
+/// Writes an EtcdUser's status if it has changed.
+async fn write_user_status(
+    context: &ReconcileContext,
+    user: &EtcdUser,
+    told: &UserCondition,
+) -> Result<(), ReconcileFailed> {
+    let before = user.status.clone().unwrap_or_default();
+    let status = user_status(user, &before, told, context.backend.clock.now());
+    if status == before {
+        return Ok(());
+    }
+    let namespace = user.namespace().unwrap_or_default();
+    let users: Api<EtcdUser> = Api::namespaced(context.backend.kube.clone(), &namespace);
+    let (name, seen) = (user.name_any(), json!({"resourceVersion": user.resource_version()}));
+    match write_status(&users, &name, seen, &status).await {
+        // The newer version triggers another reconcile.
+        Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(()),
+        // Nothing else depends on this status, so only log the failure.
+        Err(error) if permanent_rejection(&error).is_some() => {
+            let error = error_chain(&error);
+            warn!(namespace, user = name, error, "failed to write the status of an EtcdUser");
+            Ok(())
+        }
+        written => written.map(drop).map_err(ReconcileFailed::User),
+    }
+}
+
+fn user_status(
+    user: &EtcdUser,
+    before: &EtcdUserStatus,
+    told: &UserCondition,
+    now: jiff::Timestamp,
+) -> EtcdUserStatus {
+    let generation = user.metadata.generation;
+    let ready = report::new_condition(READY, told.ready, told.reason, told.message.clone());
+    let mut status = EtcdUserStatus {
+        observed_generation: generation,
+        conditions: report::set_transition_times(&before.conditions, vec![ready], generation, now),
+        ..before.clone()
+    };
+    if told.ready {
+        status.secret_name = Some(user_secret_name(user));
+        status.cluster = Some(user.spec.cluster_ref.name.clone());
+    }
+    status
+}
+
+/// Reports `ClusterNotFound` on EtcdUsers whose cluster does not exist. Each cluster's reconcile handles all other
+/// users.
+pub(super) async fn report_orphaned_users(context: Arc<ReconcileContext>) {
+    loop {
+        let changed = context.stores.changed.notified();
+        for user in context.stores.users.state() {
+            if let Err(failed) = report_if_orphaned(&context, &user).await {
+                let (namespace, user) = (user.namespace(), user.name_any());
+                let error = error_chain(&failed);
+                warn!(namespace, user, error, "failed to reconcile an EtcdUser, retrying");
+            }
+        }
+        // Creating or deleting a cluster does not notify `changed`, so also poll.
+        let _ = timeout(ORPHAN_CHECK_INTERVAL, changed).await;
+    }
+}
+
+async fn report_if_orphaned(
+    context: &ReconcileContext,
+    user: &EtcdUser,
+) -> Result<(), ReconcileFailed> {
+    let namespace = user.namespace().unwrap_or_default();
+    let cluster = &user.spec.cluster_ref.name;
+    let key = ObjectRef::<EtcdCluster>::new(cluster).within(&namespace);
+    if context.clusters.get(&key).is_some() {
+        return Ok(());
+    }
+    let why = format!("there is no EtcdCluster {cluster} in the namespace");
+    let told = UserCondition::not_ready("ClusterNotFound", why);
+    let before = user.status.clone().unwrap_or_default();
+    if before.conditions.iter().any(|it| it.message == told.message) {
+        return Ok(());
+    }
+    let clusters: Api<EtcdCluster> = Api::namespaced(context.backend.kube.clone(), &namespace);
+    let live = clusters.get_opt(cluster).await;
+    if live.map_err(ReconcileFailed::User)?.is_some() {
+        return Ok(());
+    }
+    write_user_status(context, user, &told).await
+}

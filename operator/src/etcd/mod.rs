@@ -1,0 +1,479 @@
+//! Client for a single etcd member, with per-call timeouts and classified errors.
+//!
+//! Invariants: every call has a client-side timeout. etcd's own limits are not enough: `MemberRemove` without quorum
+//! never returns.
+
+mod access;
+pub mod exit_cause;
+mod failure;
+
+use std::{future::Future, time::Duration};
+
+use etcd_client::{
+    AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions, DowngradeOptions, GetOptions,
+    MemberAddOptions,
+};
+
+pub use access::{AccessChange, KeyRange, Permissions};
+pub use failure::{CallFailed, LOGIN_REQUIRED_MESSAGE};
+
+use crate::api::version::EtcdVersion;
+
+/// Timeout for calls that a member answers locally, or that either complete immediately or not at all.
+pub const LOCAL_CALL_TIMEOUT: Duration = Duration::from_millis(1500);
+/// Timeout for calls that need quorum. Longer than a leader election.
+pub const QUORUM_CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Timeout for `HashKV` and physical compaction, which may read gigabytes.
+pub const HASH_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Timeout for defragmentation. etcd continues defragmenting after the caller disconnects.
+pub const DEFRAGMENT_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Result of etcd's `HashKV`. Hashes at the same revision are comparable, between members or with a restored cluster,
+/// only if the compact revisions are equal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KvHash {
+    /// The revision at which the keys were hashed.
+    pub revision: i64,
+    /// The revision up to which history is compacted, or -1 if it was never compacted.
+    pub compact_revision: i64,
+    pub hash: u32,
+}
+
+/// A member's response to etcd's `Status` call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberReport {
+    pub member_id: u64,
+    /// ID of the cluster that the member believes it belongs to.
+    pub cluster_id: u64,
+    /// ID of the leader, if the member knows one.
+    pub leader: Option<u64>,
+    /// Raft term of the last entry that the member applied.
+    pub term: u64,
+    /// The member's Raft index (`raftIndex` in the status response).
+    pub raft_index: u64,
+    /// Last Raft index that the member applied.
+    pub applied_index: u64,
+    pub learner: bool,
+    /// The etcd version that the member runs.
+    pub version: String,
+    /// Database size in bytes.
+    pub db_size: i64,
+    /// Alarms and errors listed in the status response.
+    pub errors: Vec<String>,
+}
+
+impl MemberReport {
+    /// Whether this member runs etcd 3.6 or later and is named in a CORRUPT alarm. This does not prove that its data is
+    /// corrupt: see [`Self::has_any_corrupt_alarm`].
+    #[must_use]
+    pub fn has_corrupt_alarm(&self) -> bool {
+        let is_recent =
+            self.version.parse::<EtcdVersion>().is_ok_and(|it| (it.major, it.minor) >= (3, 6));
+        is_recent && self.corrupt_members().any(|id| id == self.member_id)
+    }
+
+    /// Returns the IDs of the members named in CORRUPT alarms, including members that have since been removed.
+    pub fn corrupt_members(&self) -> impl Iterator<Item = u64> + '_ {
+        self.corrupt_alarms().filter(|id| *id != 0)
+    }
+
+    /// Whether there is a CORRUPT alarm for member ID 0, which means that etcd found a mismatch but could not identify
+    /// the corrupt member.
+    #[must_use]
+    pub fn has_unattributed_corrupt_alarm(&self) -> bool {
+        self.corrupt_alarms().any(|id| id == 0)
+    }
+
+    /// Whether there is any CORRUPT alarm. The alarm does not reliably identify the corrupt member: if the leader is
+    /// corrupt, etcd's periodic check names a healthy follower (`PeriodicCheck` in `corrupt.go`).
+    #[must_use]
+    pub fn has_any_corrupt_alarm(&self) -> bool {
+        self.corrupt_alarms().next().is_some()
+    }
+
+    /// Returns the member ID of each CORRUPT alarm, including 0 for an alarm that names no member.
+    pub fn corrupt_alarms(&self) -> impl Iterator<Item = u64> + '_ {
+        self.members_with_alarm("alarm:CORRUPT")
+    }
+
+    /// Returns the IDs of the members with this alarm. Every member reports all alarms as `memberID:<decimal>
+    /// alarm:<KIND>`, with whitespace that varies by release. etcd omits an ID of 0, which means no member.
+    fn members_with_alarm(&self, alarm: &'static str) -> impl Iterator<Item = u64> + '_ {
+        self.normalized_alarms().filter_map(move |told| {
+            let member = told.strip_suffix(alarm)?;
+            match member.strip_prefix("memberID:") {
+                Some(id) => id.parse().ok(),
+                None => Some(0),
+            }
+        })
+    }
+
+    /// Whether any member has a NOSPACE alarm. etcd rejects writes until the database is compacted and defragmented and
+    /// the alarm is disarmed.
+    #[must_use]
+    pub fn has_space_alarm(&self) -> bool {
+        self.members_with_space_alarm().next().is_some()
+    }
+
+    /// Returns the IDs of the members with a NOSPACE alarm.
+    pub fn members_with_space_alarm(&self) -> impl Iterator<Item = u64> + '_ {
+        self.members_with_alarm("alarm:NOSPACE")
+    }
+
+    /// Returns the reported alarms and errors with whitespace removed.
+    fn normalized_alarms(&self) -> impl Iterator<Item = String> + '_ {
+        let errors = self.errors.iter();
+        errors.map(|error| error.split_whitespace().collect())
+    }
+}
+
+/// The database fields of a member's `Status` response.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DatabaseStatus {
+    /// Bytes in use.
+    pub in_use: i64,
+    /// The storage version of the database. Not reported before etcd 3.6.
+    pub format: Option<EtcdVersion>,
+    /// The downgrade target version, if a downgrade is enabled.
+    pub back_to: Option<EtcdVersion>,
+    /// The backend quota in bytes, or 0 before etcd 3.6, which does not report it.
+    pub quota: i64,
+    /// The current revision of the member's key-value store.
+    pub revision: i64,
+}
+
+/// One entry of etcd's member list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    pub id: u64,
+    /// The member's name, from the initial cluster configuration or as published by the member.
+    pub name: String,
+    pub peer_urls: Vec<String>,
+    /// Client URLs. Empty until the member has started for the first time.
+    pub client_urls: Vec<String>,
+    pub learner: bool,
+}
+
+impl Member {
+    /// Whether the member has ever started. A name is no evidence, because initial members have one from the start. A
+    /// voter without a name has started: it caught up and was promoted, and only the publication of its attributes was
+    /// lost.
+    #[must_use]
+    pub fn has_started(&self) -> bool {
+        !self.client_urls.is_empty() || (!self.learner && self.name.is_empty())
+    }
+}
+
+/// A connection to one member.
+#[derive(Clone)]
+pub struct MemberClient {
+    client: Client,
+}
+
+impl MemberClient {
+    /// Wraps an established connection.
+    #[must_use]
+    pub fn new(client: Client) -> Self {
+        Self { client }
+    }
+
+    /// Returns the member's status. Does not need quorum.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn member_report(&self) -> Result<MemberReport, CallFailed> {
+        self.status().await.map(|(report, _)| report)
+    }
+
+    /// Returns the member's status and its database details. Does not need quorum.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn status(&self) -> Result<(MemberReport, DatabaseStatus), CallFailed> {
+        let mut client = self.client.clone();
+        let mut status = call_with_timeout(LOCAL_CALL_TIMEOUT, client.status()).await?;
+        let header = status.take_header();
+        let report = MemberReport {
+            member_id: header.as_ref().map_or(0, etcd_client::ResponseHeader::member_id),
+            cluster_id: header.as_ref().map_or(0, etcd_client::ResponseHeader::cluster_id),
+            leader: Some(status.leader()).filter(|leader| *leader != 0),
+            term: status.raft_term(),
+            raft_index: status.raft_index(),
+            applied_index: status.raft_applied_index(),
+            learner: status.is_learner(),
+            version: status.version().to_owned(),
+            db_size: status.db_size(),
+            errors: status.errors().to_vec(),
+        };
+        let downgrade = status.downgrade_info().filter(|it| it.enabled());
+        let database = DatabaseStatus {
+            in_use: status.raft_used_db_size(),
+            format: status.storage_version().parse().ok(),
+            back_to: downgrade.and_then(|it| it.target_version().parse().ok()),
+            quota: status.db_size_quota(),
+            revision: header.as_ref().map_or(0, etcd_client::ResponseHeader::revision),
+        };
+        Ok((report, database))
+    }
+
+    /// Returns the member list with linearizable consistency.
+    ///
+    /// `etcd-client` requests the list without linearizability, so a linearizable read on the same member comes first.
+    /// Once that returns, the member has applied everything committed before the call, including membership changes
+    /// (Raft thesis, 6.4). The read takes one round trip to the peers; a longer timeout would only delay noticing
+    /// failed members.
+    ///
+    /// # Errors
+    /// See [`CallFailed`]. An error means that the membership is unknown, never that it is empty.
+    pub async fn membership(&self) -> Result<Vec<Member>, CallFailed> {
+        self.confirm_quorum().await?;
+        self.local_member_list().await
+    }
+
+    /// Returns this member's local copy of the member list, which may be stale.
+    pub(crate) async fn local_member_list(&self) -> Result<Vec<Member>, CallFailed> {
+        let mut client = self.client.clone();
+        let list = call_with_timeout(LOCAL_CALL_TIMEOUT, client.member_list()).await?;
+        Ok(list
+            .members()
+            .iter()
+            .map(|member| Member {
+                id: member.id(),
+                name: member.name().to_owned(),
+                peer_urls: member.peer_urls().to_vec(),
+                client_urls: member.client_urls().to_vec(),
+                learner: member.is_learner(),
+            })
+            .collect())
+    }
+
+    /// Performs a linearizable read to confirm that the member is in contact with a quorum.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn confirm_quorum(&self) -> Result<(), CallFailed> {
+        let mut client = self.client.clone();
+        let read = GetOptions::new().with_count_only();
+        match call_with_timeout(LOCAL_CALL_TIMEOUT, client.get("\0", Some(read))).await {
+            Ok(_) | Err(CallFailed::WantsLogin) => Ok(()),
+            Err(failed) => Err(failed),
+        }
+    }
+
+    /// Returns a revision that includes every write acknowledged before the call.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn revision(&self) -> Result<i64, CallFailed> {
+        let mut client = self.client.clone();
+        let read = GetOptions::new().with_count_only();
+        let read = call_with_timeout(QUORUM_CALL_TIMEOUT, client.get("\0", Some(read))).await?;
+        Ok(read.header().map_or(0, etcd_client::ResponseHeader::revision))
+    }
+
+    /// Hashes all keys at `revision`.
+    ///
+    /// # Errors
+    /// See [`CallFailed`]; [`CallFailed::Compacted`] if the revision has been compacted.
+    pub async fn hash(&self, revision: i64) -> Result<KvHash, CallFailed> {
+        let mut client = self.client.clone();
+        let hashed = call_with_timeout(HASH_TIMEOUT, client.hash_kv(revision)).await?;
+        Ok(KvHash { revision, compact_revision: hashed.compact_version(), hash: hashed.hash() })
+    }
+
+    /// Compacts history up to `revision` and waits for the physical compaction. Does nothing if it is already
+    /// compacted.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn compact(&self, revision: i64) -> Result<(), CallFailed> {
+        let mut client = self.client.clone();
+        let options = CompactionOptions::new().with_physical();
+        match call_with_timeout(HASH_TIMEOUT, client.compact(revision, Some(options))).await {
+            Ok(_) | Err(CallFailed::Compacted) => Ok(()),
+            Err(failed) => Err(failed),
+        }
+    }
+
+    /// Whether history has been compacted beyond `compact_revision`.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn has_compacted_since(&self, compact_revision: i64) -> Result<bool, CallFailed> {
+        let mut client = self.client.clone();
+        let read = GetOptions::new()
+            .with_count_only()
+            .with_serializable()
+            .with_revision(compact_revision.max(1));
+        match call_with_timeout(LOCAL_CALL_TIMEOUT, client.get("\0", Some(read))).await {
+            Ok(_) => Ok(false),
+            Err(CallFailed::Compacted) => Ok(true),
+            Err(failed) => Err(failed),
+        }
+    }
+
+    /// Returns the granted TTL of a lease in seconds, or `None` if the lease no longer exists.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn granted_lease_ttl(&self, lease: i64) -> Result<Option<i64>, CallFailed> {
+        let mut client = self.client.clone();
+        let told =
+            call_with_timeout(QUORUM_CALL_TIMEOUT, client.lease_time_to_live(lease, None)).await?;
+        Ok(Some(told.granted_ttl()).filter(|it| *it > 0))
+    }
+
+    /// Adds a learner and returns its ID.
+    ///
+    /// # Errors
+    /// See [`CallFailed`]; after [`CallFailed::Undecided`] read the membership before trying again.
+    pub async fn add_learner(&self, peer_url: &str) -> Result<u64, CallFailed> {
+        let mut client = self.client.clone();
+        let options = MemberAddOptions::new().with_is_learner();
+        let added =
+            call_with_timeout(QUORUM_CALL_TIMEOUT, client.member_add([peer_url], Some(options)))
+                .await?;
+        Ok(added.member().map_or(0, etcd_client::Member::id))
+    }
+
+    /// Promotes a learner to a voter.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn promote(&self, id: u64) -> Result<(), CallFailed> {
+        let mut client = self.client.clone();
+        call_with_timeout(QUORUM_CALL_TIMEOUT, client.member_promote(id)).await.map(drop)
+    }
+
+    /// Sets a member's peer URL.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn update_peer_url(&self, id: u64, url: &str) -> Result<(), CallFailed> {
+        let mut client = self.client.clone();
+        call_with_timeout(QUORUM_CALL_TIMEOUT, client.member_update(id, [url.to_owned()]))
+            .await
+            .map(drop)
+    }
+
+    /// Removes a member.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn remove(&self, id: u64) -> Result<(), CallFailed> {
+        let mut client = self.client.clone();
+        call_with_timeout(QUORUM_CALL_TIMEOUT, client.member_remove(id)).await.map(drop)
+    }
+
+    /// Disarms a member's CORRUPT alarm.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn disarm_corrupt_alarm(&self, id: u64) -> Result<(), CallFailed> {
+        self.disarm(AlarmType::Corrupt, id).await
+    }
+
+    /// Disarms a member's NOSPACE alarm.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn disarm_space_alarm(&self, id: u64) -> Result<(), CallFailed> {
+        self.disarm(AlarmType::Nospace, id).await
+    }
+
+    async fn disarm(&self, alarm: AlarmType, id: u64) -> Result<(), CallFailed> {
+        let mut client = self.client.clone();
+        let mut options = AlarmOptions::new();
+        options.with_member(id);
+        let call = client.alarm(AlarmAction::Deactivate, alarm, Some(options));
+        call_with_timeout(QUORUM_CALL_TIMEOUT, call).await.map(drop)
+    }
+
+    /// Defragments the member's database. The member serves no reads or writes until it finishes.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn defragment(&self) -> Result<(), CallFailed> {
+        let mut client = self.client.clone();
+        call_with_timeout(DEFRAGMENT_TIMEOUT, client.defragment()).await.map(drop)
+    }
+
+    /// Enables a downgrade: every member migrates its database to the storage format of the previous minor release.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn enable_downgrade(&self, to: EtcdVersion) -> Result<(), CallFailed> {
+        let to = format!("{}.{}", to.major, to.minor);
+        self.downgrade(DowngradeOptions::Enable(to)).await
+    }
+
+    /// Cancels an enabled downgrade.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn cancel_downgrade(&self) -> Result<(), CallFailed> {
+        self.downgrade(DowngradeOptions::Cancel).await
+    }
+
+    async fn downgrade(&self, options: DowngradeOptions) -> Result<(), CallFailed> {
+        let mut client = self.client.maintenance_client();
+        call_with_timeout(QUORUM_CALL_TIMEOUT, client.downgrade(options)).await.map(drop)
+    }
+
+    /// Transfers leadership to another member. Must be called on the leader.
+    ///
+    /// # Errors
+    /// See [`CallFailed`].
+    pub async fn move_leader(&self, to: u64) -> Result<(), CallFailed> {
+        let mut client = self.client.clone();
+        // Raft aborts a leadership transfer after one election timeout, 1 s (Raft thesis, 3.10). etcd would keep
+        // waiting, and the operator would not observe the members in the meantime.
+        call_with_timeout(LOCAL_CALL_TIMEOUT, client.move_leader(to)).await.map(drop)
+    }
+}
+
+async fn call_with_timeout<T>(
+    deadline: Duration,
+    call: impl Future<Output = Result<T, etcd_client::Error>>,
+) -> Result<T, CallFailed> {
+    match tokio::time::timeout(deadline, call).await {
+        Ok(Ok(answer)) => Ok(answer),
+        Ok(Err(error)) => Err(CallFailed::from_error(error, deadline)),
+        Err(_) => Err(CallFailed::Undecided(deadline)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn corrupt_alarm_may_have_no_member_id() {
+        let told_by = |version: &str, errors: &[&str]| MemberReport {
+            member_id: 7,
+            cluster_id: 1,
+            leader: None,
+            term: 1,
+            raft_index: 1,
+            applied_index: 1,
+            learner: false,
+            version: version.to_owned(),
+            db_size: 0,
+            errors: errors.iter().map(|it| (*it).to_owned()).collect(),
+        };
+        let report = |errors: &[&str]| told_by("3.6.16", errors);
+        let nobody = report(&["alarm:CORRUPT "]);
+        assert!(nobody.has_unattributed_corrupt_alarm() && !nobody.has_corrupt_alarm());
+        assert_eq!(nobody.corrupt_members().count(), 0);
+        let named = report(&["memberID:9 alarm:NOSPACE ", "memberID:7 alarm:CORRUPT "]);
+        assert!(named.has_corrupt_alarm() && !named.has_unattributed_corrupt_alarm());
+        assert!(named.has_any_corrupt_alarm());
+        let unbelieved = told_by("3.5.6", &["memberID:7 alarm:CORRUPT "]);
+        assert!(unbelieved.has_any_corrupt_alarm() && !unbelieved.has_corrupt_alarm());
+        // Recorded from etcd 3.7.4.
+        let other_blanks = report(&["memberID:7  alarm:CORRUPT"]);
+        assert!(other_blanks.has_corrupt_alarm() && !other_blanks.has_space_alarm());
+    }
+}

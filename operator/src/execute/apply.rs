@@ -1,0 +1,541 @@
+//! Applies the cluster's Services, PodDisruptionBudget, NetworkPolicy, ConfigMap and StatefulSet, and sets PVC
+//! ownership.
+//!
+//! Invariants:
+//! - An object is written only if it has drifted, and never if it belongs to another owner.
+//! - Services and configuration are written before the pods that need them.
+//! - Nothing is written for an EtcdCluster that has since changed or been deleted: Kubernetes would garbage-collect the
+//!   objects, but not their pods' PVCs.
+//! - While the membership is unknown, the cached ConfigMap is verified against the API server before any write.
+
+use std::{
+    collections::BTreeMap,
+    hash::{DefaultHasher, Hash, Hasher},
+};
+
+use futures::future::try_join_all;
+use k8s_openapi::{
+    api::{
+        apps::v1::StatefulSet,
+        core::v1::{ConfigMap, PersistentVolumeClaim, Service},
+        networking::v1::NetworkPolicy,
+    },
+    apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::ObjectMeta},
+};
+use kube::{
+    Api, ResourceExt,
+    api::{Patch, PatchParams},
+};
+use serde_json::{Value, json};
+use tokio::sync::OnceCell;
+
+use super::{Executor, ObservedVersion, WriteFailed, create_from_json, write_failed};
+use crate::{
+    api::{EtcdClusterStatus, PeerConnections, RetentionPolicy, SpecVersion},
+    k8s::{object::Namespaced, quantity},
+    observe,
+    observe::{LiveObjects, Observed, UnownedObject},
+    plan::Plan,
+    resources,
+    resources::{
+        FIELD_MANAGER, LAST_VALID_SPEC_ANNOTATION, drift,
+        member_annotation::{MEMBER_ANNOTATION, MemberAnnotation},
+        member_config, services, stateful_set,
+        stateful_set::RENDERING_VERSION,
+    },
+};
+
+/// The source of the applied objects' member list: etcd's membership or, if that is unknown, the last written
+/// ConfigMap.
+struct MembershipSource<'a> {
+    /// Whether the membership was read from etcd.
+    is_told: bool,
+    /// The members' ConfigMap, from the cache.
+    config: Option<&'a ConfigMap>,
+    /// Objects with a conflicting name that the cluster does not own. They are never written.
+    strangers: &'a [UnownedObject],
+    /// Cached result of checking `config` against the API server.
+    is_latest: OnceCell<bool>,
+}
+
+/// Fragment of the API server's error for an apply whose target was deleted or replaced.
+const UID_MISMATCH_MESSAGE: &str = "uid mismatch";
+
+/// Returns the live StatefulSet's volume claim template, which is immutable.
+fn claim_template(live: &LiveObjects) -> Option<&PersistentVolumeClaim> {
+    let spec = live.stateful_set.as_ref()?.spec.as_ref()?;
+    spec.volume_claim_templates.as_ref()?.first()
+}
+
+/// Whether a PVC records that its member has TLS peer URLs.
+fn has_tls(claim: &PersistentVolumeClaim) -> bool {
+    let data = claim
+        .annotations()
+        .get(MEMBER_ANNOTATION)
+        .and_then(|it| it.parse::<MemberAnnotation>().ok());
+    data.is_some_and(|it| it.over_tls)
+}
+
+fn claim_template_size(live: &LiveObjects) -> Option<&Quantity> {
+    observe::requested_size(claim_template(live)?)
+}
+
+impl Executor<'_> {
+    /// Applies the objects that have drifted: Services and configuration first, then the StatefulSet.
+    ///
+    /// # Errors
+    /// [`WriteFailed`]. Completed writes are kept, and the next reconcile continues from there.
+    pub async fn apply_objects(
+        &self,
+        plan: &Plan,
+        observed: &Observed,
+        live: &LiveObjects,
+    ) -> Result<(), WriteFailed> {
+        if plan.config.is_none() && plan.replicas.is_none() {
+            return Ok(());
+        }
+        let picture = self.inputs_fingerprint(plan, live);
+        if self.memory.is_known_in_sync(self.cluster, picture) {
+            return Ok(());
+        }
+        let basis = MembershipSource {
+            is_told: observed.membership.members().is_some(),
+            config: live.config_map.as_ref(),
+            strangers: &observed.strangers,
+            is_latest: OnceCell::new(),
+        };
+        if self.apply_drifted_objects(plan, live, &basis).await? {
+            self.memory.record_in_sync(self.cluster, picture);
+        }
+        Ok(())
+    }
+
+    /// Hashes all inputs of the applied objects, including the `resourceVersion` of each live object.
+    fn inputs_fingerprint(&self, plan: &Plan, live: &LiveObjects) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        SpecVersion::from_cluster(self.cluster).hash(&mut hasher);
+        // The template also depends on more than the spec, such as the trusted CAs.
+        self.desired.template_hash.hash(&mut hasher);
+        (&plan.config, plan.replicas, plan.protected_voters, plan.keeps_template).hash(&mut hasher);
+        live.policy.is_some().hash(&mut hasher);
+        let mut see = |metadata: Option<&ObjectMeta>| {
+            let version = metadata.map(|it| (&it.uid, &it.resource_version));
+            version.hash(&mut hasher);
+        };
+        see(live.stateful_set.as_ref().map(|it| &it.metadata));
+        see(live.config_map.as_ref().map(|it| &it.metadata));
+        see(live.budget.as_ref().map(|it| &it.metadata));
+        let policy = live.policy.as_ref();
+        see(policy.and_then(|it| it.as_ref().map(|it| &it.metadata)));
+        live.services.values().for_each(|it| see(Some(&it.metadata)));
+        live.claims.values().for_each(|it| see(Some(&it.metadata)));
+        hasher.finish()
+    }
+
+    /// Applies every object that has drifted. Returns `true` if all were already up to date.
+    async fn apply_drifted_objects(
+        &self,
+        plan: &Plan,
+        live: &LiveObjects,
+        basis: &MembershipSource<'_>,
+    ) -> Result<bool, WriteFailed> {
+        let desired = self.desired;
+        let (mut as_is, mut refused) = (true, None);
+        for service in [services::peer_service(desired), services::client_service(desired)] {
+            match self.apply_service(&service, live, basis).await {
+                // Report a rejected Service only after all other objects have been applied.
+                Err(failed) if failed.permanent_rejection().is_some() => refused = Some(failed),
+                declared => as_is &= declared?,
+            }
+        }
+        let budget = resources::pod_disruption_budget(desired, plan.protected_voters);
+        as_is &= self.apply_if_drifted(live.budget.as_ref(), &budget, basis).await?;
+        as_is &= self.apply_network_policy(live, basis).await?;
+        if let Some(files) = &plan.config {
+            let config = resources::config_map(desired, files);
+            let live = live.config_map.as_ref();
+            let data = live.and_then(|config| config.data.as_ref());
+            // An extra key is also drift: it is the configuration file of a removed member.
+            if data == Some(files) {
+                as_is &= self.apply_if_drifted(live, &config, basis).await?;
+            } else {
+                self.apply_if_current(live, &config, basis).await?;
+                as_is = false;
+            }
+        }
+        if let Some(replicas) = plan.replicas {
+            if self.is_claim_template_too_small(live)
+                || self.desired.retention == RetentionPolicy::Delete
+            {
+                self.create_missing_pvcs(plan, live, basis).await?;
+            }
+            as_is &= self.apply_stateful_set(replicas, plan.keeps_template, live, basis).await?;
+        }
+        refused.map_or(Ok(as_is), Err)
+    }
+
+    async fn apply_service(
+        &self,
+        service: &Value,
+        live: &LiveObjects,
+        basis: &MembershipSource<'_>,
+    ) -> Result<bool, WriteFailed> {
+        let name = service["metadata"]["name"].as_str().unwrap_or_default();
+        let live = live.services.get(name);
+        let customized =
+            |it: &Service| it.annotations().get(services::CUSTOMIZATION_HASH_ANNOTATION).cloned();
+        let wanted =
+            service["metadata"]["annotations"][services::CUSTOMIZATION_HASH_ANNOTATION].as_str();
+        if let Some(live) = live.filter(|it| customized(it).as_deref() != wanted) {
+            // Drift detection does not see settings that the user removed from the spec, so force an apply.
+            self.apply_if_current(Some(live), service, basis).await?;
+            return Ok(false);
+        }
+        let says_all = self.apply_if_drifted(live, service, basis).await?;
+        match live.filter(|_| says_all && basis.strangers.is_empty()) {
+            Some(live) => self.remove_manual_additions(live, service).await,
+            None => Ok(says_all),
+        }
+    }
+
+    async fn apply_network_policy(
+        &self,
+        live: &LiveObjects,
+        basis: &MembershipSource<'_>,
+    ) -> Result<bool, WriteFailed> {
+        let Some(known) = &live.policy else {
+            return Ok(true);
+        };
+        if let Some(options) = &self.desired.network_policy {
+            let wanted = resources::network_policy::network_policy(self.desired, options);
+            return self.apply_if_drifted(known.as_ref(), &wanted, basis).await;
+        }
+        let uid = &self.desired.identity.uid;
+        let Some(ours) = known.as_ref().filter(|it| observe::is_owned_by(*it, uid)) else {
+            return Ok(true);
+        };
+        if !self.may_write(basis).await? {
+            return Ok(false);
+        }
+        let (uid, revision) = (ours.uid().unwrap_or_default(), ours.resource_version());
+        let seen = ObservedVersion::new(&uid, revision.as_ref());
+        let deleted =
+            self.delete_if_unchanged::<NetworkPolicy>(ours.name_any(), seen, "the NetworkPolicy");
+        deleted.await.map(|it| it.is_ok())
+    }
+
+    /// Whether the membership is known, or else the cached ConfigMap matches the API server's.
+    ///
+    /// A stale cache may show a cluster that is not yet bootstrapped, so a member that lost its data could bootstrap an
+    /// empty one. It may also show removed members, and pods would be created for them.
+    async fn is_config_current(&self, basis: &MembershipSource<'_>) -> Result<bool, WriteFailed> {
+        if basis.is_told {
+            return Ok(true);
+        }
+        let ask = || async {
+            let identity = &self.desired.identity;
+            let (name, owner) = (identity.config_map_name(), &identity.uid);
+            let configs: Api<ConfigMap> = self.namespaced_api();
+            let config = configs.get_opt(&name).await;
+            let config =
+                config.map_err(|source| write_failed("read", "ConfigMap", name, source))?;
+            // Ignore a ConfigMap left by a deleted cluster of the same name.
+            let ours = config.filter(|it| observe::is_owned_by(it, owner));
+            let cached = basis.config.and_then(ResourceExt::resource_version);
+            Ok(ours.and_then(|it| it.resource_version()) == cached)
+        };
+        basis.is_latest.get_or_try_init(ask).await.copied()
+    }
+
+    /// Applies the StatefulSet and returns `true` if no write was needed. A terminating one is skipped, and recreated
+    /// once it is gone.
+    async fn apply_stateful_set(
+        &self,
+        replicas: u32,
+        keeps_template: bool,
+        live: &LiveObjects,
+        basis: &MembershipSource<'_>,
+    ) -> Result<bool, WriteFailed> {
+        let set = live.stateful_set.as_ref();
+        if set.is_some_and(|set| set.metadata.deletion_timestamp.is_some()) {
+            return Ok(true);
+        }
+        if let Some(set) = set.filter(|set| {
+            keeps_template || stateful_set::rendering_version(set) > RENDERING_VERSION
+        }) {
+            return self.scale_stateful_set(set, replicas, basis).await;
+        }
+        let size = &self.desired.storage_size;
+        let mut wanted = stateful_set::stateful_set(self.desired, replicas, size);
+        if let Some(template) = claim_template(live) {
+            wanted["spec"]["volumeClaimTemplates"] = json!([template]);
+        }
+        // Confirm that the EtcdCluster still exists, or the new pods' PVCs would be orphaned.
+        if set.is_none() && !self.live_spec_matches().await? {
+            return Ok(false);
+        }
+        let as_is = self.apply_if_drifted(set, &wanted, basis).await?;
+        if let Some(set) = set.filter(|_| !as_is) {
+            self.record_removed_node_selectors(set, &wanted);
+        }
+        match set.filter(|_| as_is && basis.strangers.is_empty()) {
+            Some(set) => self.remove_manual_additions(set, &wanted).await,
+            None => Ok(as_is),
+        }
+    }
+
+    /// Sets the StatefulSet's replicas without changing its pod template. Used if a newer operator release rendered the
+    /// template, or if a change is waiting for a maintenance window.
+    async fn scale_stateful_set(
+        &self,
+        set: &StatefulSet,
+        replicas: u32,
+        basis: &MembershipSource<'_>,
+    ) -> Result<bool, WriteFailed> {
+        let live = set.spec.as_ref().and_then(|spec| spec.replicas);
+        // Record the last valid spec even while the pod template stays unchanged.
+        let note = self.desired.followed.as_ref();
+        let note = note.filter(|_| stateful_set::rendering_version(set) <= RENDERING_VERSION);
+        let is_noted =
+            note.is_none_or(|note| set.annotations().get(LAST_VALID_SPEC_ANNOTATION) == Some(note));
+        if live == i32::try_from(replicas).ok() && is_noted {
+            return Ok(true);
+        }
+        if !self.may_write(basis).await? {
+            return Ok(false);
+        }
+        let mut change = stateful_set::replicas_patch(set, replicas);
+        if let Some(note) = note {
+            change["metadata"]["annotations"] = json!({LAST_VALID_SPEC_ANNOTATION: note});
+        }
+        self.strategic_patch::<StatefulSet>(set.name_any(), change, "the StatefulSet")
+            .await
+            .map(|_| false)
+    }
+
+    fn is_claim_template_too_small(&self, live: &LiveObjects) -> bool {
+        let size = self.new_volume_size(live.claims.values());
+        claim_template_size(live).is_some_and(|fixed| quantity::is_less(fixed, size))
+    }
+
+    /// Returns the size for a new PVC: at least that of the existing ones, because the new member receives their
+    /// database. PVCs do not shrink with the spec.
+    fn new_volume_size<'a>(
+        &'a self,
+        others: impl Iterator<Item = &'a PersistentVolumeClaim>,
+    ) -> &'a Quantity {
+        let sizes = others.filter_map(observe::minimum_size);
+        sizes.fold(&self.desired.storage_size, quantity::larger)
+    }
+
+    /// Pre-creates PVCs that the StatefulSet would create too small or without an owner reference; it adopts existing
+    /// ones. Only current members get one, because an early PVC would be mistaken for a removed member's leftover.
+    async fn create_missing_pvcs(
+        &self,
+        plan: &Plan,
+        live: &LiveObjects,
+        basis: &MembershipSource<'_>,
+    ) -> Result<(), WriteFailed> {
+        let identity = &self.desired.identity;
+        let members = plan.config.iter().flat_map(BTreeMap::keys);
+        let members = members.filter_map(|file| member_config::ordinal_of_file(identity, file));
+        let missing: Vec<String> = members
+            .filter(|ordinal| !live.claims.contains_key(ordinal))
+            .map(|ordinal| identity.pvc_name(ordinal))
+            .collect();
+        if missing.is_empty() || !self.may_write(basis).await? {
+            return Ok(());
+        }
+        let class =
+            claim_template(live).and_then(|it| it.spec.as_ref()?.storage_class_name.clone());
+        let class = claim_template(live).map(|_| &class);
+        let size = self.new_volume_size(live.claims.values());
+        let made = missing.into_iter();
+        let made = made.map(|name| self.create_pvc(name, class, size));
+        try_join_all(made).await.map(drop)
+    }
+
+    /// Creates a PVC unless it exists, and returns whether it was created. `class` is the existing PVCs' StorageClass,
+    /// if any.
+    pub(super) async fn create_pvc(
+        &self,
+        name: String,
+        class: Option<&Option<String>>,
+        size: &Quantity,
+    ) -> Result<bool, WriteFailed> {
+        let mut claim = stateful_set::owned_claim(self.desired, name.clone(), size);
+        if let Some(class) = class {
+            claim["spec"]["storageClassName"] = json!(class);
+        }
+        let made = create_from_json::<PersistentVolumeClaim>(&self.namespaced_api(), claim).await;
+        made.map_err(|source| write_failed("create", "PersistentVolumeClaim", name, source))
+    }
+
+    /// Updates the PVCs' owner references and metadata to match the retention policy. Runs regardless of the plan,
+    /// because the user may delete the cluster right after changing the policy.
+    ///
+    /// An owner reference is removed immediately, but added only once the PVC is bound: an earlier write conflicts with
+    /// the volume controller's, which retries only at its next resync, up to 15 s later (seen on Kubernetes 1.34).
+    ///
+    /// # Errors
+    /// [`WriteFailed`]. If one PVC update is rejected, the others are still written first.
+    pub async fn reconcile_pvc_ownership(
+        &self,
+        live: &LiveObjects,
+        status: &EtcdClusterStatus,
+    ) -> Result<(), WriteFailed> {
+        let identity = &self.desired.identity;
+        // Use the last written status, not the current observation, which varies with the members' responses.
+        let over_tls = status.tls.as_ref().map(|tls| tls.peers == PeerConnections::Secure);
+        let data_of = |claim: &PersistentVolumeClaim| {
+            let member = status.members.iter().find(|it| it.volume == claim.metadata.uid)?;
+            let data = MemberAnnotation {
+                cluster: status.cluster_id.clone()?,
+                member: member.id.clone(),
+                claim: claim.metadata.uid.clone()?,
+                version: member.version.clone()?,
+                // An older CRD prunes `status.tls`.
+                over_tls: over_tls.unwrap_or_else(|| self.desired.tls.is_some() && has_tls(claim)),
+            };
+            Some(data.to_string())
+        };
+        let delete = self.desired.retention == RetentionPolicy::Delete;
+        let mut refused = None;
+        for (ordinal, claim) in &live.claims {
+            let is_owned = observe::is_owned_by(claim, &identity.uid);
+            let phase = claim.status.as_ref().and_then(|it| it.phase.as_deref());
+            let is_marked = stateful_set::has_desired_metadata(claim, &self.desired.claims);
+            let may_wait = (delete || is_owned == delete) && phase != Some("Bound");
+            let going = claim.metadata.deletion_timestamp.is_some();
+            let said = claim.annotations().get(MEMBER_ANNOTATION).cloned();
+            let member = data_of(claim).or_else(|| said.clone());
+            let as_is = is_owned == delete && is_marked && member == said;
+            // For a paused cluster, only remove owner references so that volumes are retained.
+            let is_left_alone = self.desired.paused && (delete || !is_owned);
+            if as_is || may_wait || going || is_left_alone || !self.is_spec_current().await? {
+                continue;
+            }
+            let written = if is_owned && !delete {
+                self.remove_owner_reference(claim).await
+            } else {
+                let name = identity.pvc_name(*ordinal);
+                let wanted = stateful_set::claim_ownership(self.desired, &name, member.as_deref());
+                self.server_side_apply(Some(claim), &wanted).await
+            };
+            match written {
+                Err(failed) if failed.non_transient_error().is_some() => {
+                    refused = refused.or(Some(failed))
+                }
+                written => written?,
+            }
+        }
+        refused.map_or(Ok(()), Err)
+    }
+
+    /// Removes the cluster's owner reference from a PVC with a merge patch. Server-side apply cannot remove a reference
+    /// that was set at creation (Kubernetes documentation, "Server-Side Apply").
+    async fn remove_owner_reference(
+        &self,
+        claim: &PersistentVolumeClaim,
+    ) -> Result<(), WriteFailed> {
+        let uid = &self.desired.identity.uid;
+        let owners = claim.owner_references().iter();
+        let others: Vec<_> = owners.filter(|owner| owner.uid != *uid).collect();
+        let change = json!({"metadata": {
+            "uid": claim.uid(),
+            "resourceVersion": claim.resource_version(),
+            "ownerReferences": others,
+        }});
+        let (name, what) = (claim.name_any(), "the volume claim");
+        self.patch_if_unchanged::<PersistentVolumeClaim>(name, Patch::Merge, change, what)
+            .await
+            .map(drop)
+    }
+
+    /// Applies `wanted` if the live object has drifted from it. Returns `true` if no write was needed.
+    async fn apply_if_drifted<K>(
+        &self,
+        live: Option<&K>,
+        wanted: &Value,
+        basis: &MembershipSource<'_>,
+    ) -> Result<bool, WriteFailed>
+    where
+        K: Namespaced,
+    {
+        let name = &wanted["metadata"]["name"];
+        let mut strangers = basis.strangers.iter();
+        if strangers.any(|it| it.kind == K::kind(&()) && *name == it.name) {
+            return Ok(true);
+        }
+        // Ignore list items added by other field managers, because an apply never removes them.
+        let says_all = |live: &K| {
+            let live = json!(live);
+            drift::is_in_sync(&live, wanted)
+                || drift::is_in_sync(&drift::without_added_items(&live, wanted), wanted)
+        };
+        if live.is_some_and(says_all) {
+            return Ok(true);
+        }
+        self.apply_if_current(live, wanted, basis).await?;
+        Ok(false)
+    }
+
+    async fn may_write(&self, basis: &MembershipSource<'_>) -> Result<bool, WriteFailed> {
+        Ok(self.is_spec_current().await? && self.is_config_current(basis).await?)
+    }
+
+    async fn apply_if_current<K>(
+        &self,
+        live: Option<&K>,
+        wanted: &Value,
+        basis: &MembershipSource<'_>,
+    ) -> Result<(), WriteFailed>
+    where
+        K: Namespaced,
+    {
+        if self.may_write(basis).await? {
+            self.server_side_apply(live, wanted).await?;
+        }
+        Ok(())
+    }
+
+    /// Performs a server-side apply, unless the same one was just made and the cache has not caught up. An observed
+    /// object that has since been deleted is not recreated, because its cluster may be gone too.
+    async fn server_side_apply<K>(
+        &self,
+        live: Option<&K>,
+        wanted: &Value,
+    ) -> Result<(), WriteFailed>
+    where
+        K: Namespaced,
+    {
+        let name = wanted["metadata"]["name"].as_str().unwrap_or_default();
+        let object = format!("{} {name}", K::kind(&()));
+        let seen = live.and_then(ResourceExt::resource_version);
+        if self.memory.is_already_applied(self.cluster, &object, wanted, seen.as_deref()) {
+            return Ok(());
+        }
+        let params = PatchParams::apply(FIELD_MANAGER).force();
+        let mut to_this_one = wanted.clone();
+        if let Some(uid) = live.and_then(ResourceExt::uid) {
+            to_this_one["metadata"]["uid"] = json!(uid);
+        }
+        let patch = Patch::Apply(to_this_one);
+        let mut applied = self.namespaced_api::<K>().patch(name, &params, &patch).await;
+        if let (Err(kube::Error::Api(status)), Some(live)) = (&applied, live)
+            && status.code == 422
+            && status.message.contains("Duplicate value")
+        {
+            applied = self.replace_ports(live, wanted).await;
+        }
+        if let Err(kube::Error::Api(status)) = &applied
+            && status.code == 409
+            && status.message.contains(UID_MISMATCH_MESSAGE)
+        {
+            return Ok(());
+        }
+        applied.map_err(|source| write_failed("apply", &K::kind(&()), name.to_owned(), source))?;
+        self.memory.record_applied(self.cluster, object, wanted, seen);
+        Ok(())
+    }
+}

@@ -1,0 +1,249 @@
+//! Creates the temporary EtcdCluster for a drill (restore test). See [`drill`](crate::backup::drill) for scheduling and
+//! completion.
+//!
+//! Invariants: the drill cluster has one member, leaves nothing behind when deleted, and receives no traffic from the
+//! source cluster's clients. A rejected create fails the drill; a transient API error does not.
+
+use kube::{
+    Api, Resource, ResourceExt,
+    api::{ListParams, ObjectMeta},
+};
+use serde_json::Value;
+use tracing::info;
+
+use crate::{
+    agent::MISSING_IDENTITY_MESSAGE,
+    api::{
+        Bootstrap, DrillStatus, EtcdBackup, EtcdCluster, PodTemplate, Restore, RetentionPolicy,
+        TlsMode, version::EtcdVersion,
+    },
+    backup::{SCHEDULED_ANNOTATION, finished_drill_status},
+    cluster::{desired::Desired, identity::DRILL_ANNOTATION},
+    error::{error_chain, permanent_rejection},
+    execute::{Executor, create_if_missing},
+    k8s::quantity,
+    observe::{Observed, is_owned_by},
+    resources::{backup::agent_pod::is_mesh_label, pod::ETCD_CONTAINER},
+    validate::image_repository,
+};
+
+const NO_BACKUP_MESSAGE: &str =
+    "this cluster has no completed EtcdBackup to verify a restore against; create a new backup";
+
+impl Executor<'_> {
+    /// Starts a drill of `backup` and returns the new drill status, which is `begun` on success.
+    pub(in crate::execute) async fn start_drill(
+        &self,
+        backup: &str,
+        begun: &DrillStatus,
+        observed: &Observed,
+    ) -> kube::Result<DrillStatus> {
+        let failed = |backup: &str, why| {
+            finished_drill_status(begun.clone(), backup, Err(why), self.backend.clock.now())
+        };
+        let backups: Api<EtcdBackup> = self.namespaced_api();
+        let mut there = backups.list(&ListParams::default()).await?.items;
+        if there.iter().any(|it| self.may_prune_backups(it)) {
+            // The drill stays due.
+            return Ok(observed.backups.as_ref().map(|it| it.drill.clone()).unwrap_or_default());
+        }
+        there.retain(|it| self.is_own_completed_backup(it));
+        // Fall back to the newest EtcdBackup if the named one has been deleted.
+        let named = there.iter().find(|it| it.name_any() == backup);
+        let latest =
+            || there.iter().max_by_key(|it| it.status.as_ref().and_then(|it| it.completed.clone()));
+        let Some(backup) = named.or_else(latest) else {
+            return Ok(failed(backup, NO_BACKUP_MESSAGE.to_owned()));
+        };
+        let has_keys =
+            self.cluster.spec.backup.as_ref().is_some_and(|it| it.identity_secret_ref.is_some());
+        if !has_keys && backup.status.as_ref().is_some_and(|it| it.is_encrypted()) {
+            let why = format!(
+                "the backup {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef, or remove \
+                 spec.backup.drill"
+            );
+            return Ok(failed(&backup.name_any(), why));
+        }
+        let clusters: Api<EtcdCluster> = self.namespaced_api();
+        let drill = build_drill_cluster(self.cluster, self.desired, observed, backup);
+        let (name, backup) = (drill.name_any(), backup.name_any());
+        match create_if_missing(&clusters, &drill).await {
+            Ok(true) => {
+                info!(cluster = name, backup, "starting a drill (restore test)");
+                return Ok(begun.clone());
+            }
+            Ok(false) => {}
+            Err(error) if permanent_rejection(&error).is_some() => {
+                let why = error_chain(&error);
+                return Ok(failed(&backup, format!("failed to create EtcdCluster {name}: {why}")));
+            }
+            Err(error) => return Err(error),
+        }
+        // The existing cluster may be this drill's own, not yet visible in the cache.
+        let there = clusters.get_opt(&name).await?;
+        Ok(if there.is_none_or(|it| is_owned_by(&it, &self.desired.identity.uid)) {
+            begun.clone()
+        } else {
+            let why = format!(
+                "an EtcdCluster named {name} already exists and is not a drill of this cluster"
+            );
+            failed(&backup, why)
+        })
+    }
+
+    /// Whether `backup` is a completed backup of this cluster.
+    fn is_own_completed_backup(&self, backup: &EtcdBackup) -> bool {
+        let own = Some(self.desired.identity.full_name());
+        backup.status.as_ref().is_some_and(|it| it.completed.is_some() && it.cluster == own)
+    }
+
+    /// Whether this scheduled backup may already have a pod that the planner has not seen. Such a pod could prune the
+    /// backup that the drill needs.
+    fn may_prune_backups(&self, backup: &EtcdBackup) -> bool {
+        backup.spec.cluster_ref.name == self.desired.identity.name
+            && backup.annotations().contains_key(SCHEDULED_ANNOTATION)
+            && backup.status.as_ref().is_none_or(|it| !it.phase.is_final() && it.message.is_none())
+    }
+}
+
+/// Builds a single-member copy of the cluster `of` that bootstraps from `backup`.
+fn build_drill_cluster(
+    of: &EtcdCluster,
+    desired: &Desired,
+    observed: &Observed,
+    backup: &EtcdBackup,
+) -> EtcdCluster {
+    let mut spec = of.spec.clone();
+    spec.size = 1;
+    // Use the version in effect, because the one in the spec may have been rejected.
+    let (version, image) = match newer_backup_version(backup, desired.version) {
+        Some(later) => (later, image_repository(&desired.image)),
+        None => (desired.version, desired.image.as_str()),
+    };
+    spec.version = version.to_string();
+    spec.image = image.to_owned();
+    // A new cluster gets the current defaults, so set the quota explicitly to fit the source's data.
+    spec.options.quota_backend_bytes = Some(desired.options.quota_bytes());
+    spec.storage.retention_policy = RetentionPolicy::Delete;
+    // Use the actual volume size and class, because a change in the spec may have been rejected.
+    let has = observed.status.volume_size.as_ref();
+    if let Some(has) = has.filter(|has| quantity::is_less(&spec.storage.size, has)) {
+        spec.storage.size = has.clone();
+    }
+    let class = observed.claims.values().find_map(|claim| claim.class.clone());
+    spec.storage.storage_class_name = class.or(spec.storage.storage_class_name);
+    let identity_secret_ref = spec.backup.take().and_then(|it| it.identity_secret_ref);
+    (spec.maintenance, spec.client_service) = (None, None);
+    remove_labels_and_affinity(&mut spec.pod_template);
+    remove_external_exposure(&mut spec.pod_template);
+    let status = backup.status.as_ref();
+    if status.is_some_and(|it| it.authentication == Some(true)) {
+        // The backup has authentication enabled, even if the source cluster has since disabled it.
+        let tls = spec.tls.get_or_insert_default();
+        (tls.mode, tls.client_certificates) = (TlsMode::Required, true);
+    }
+    // A user-supplied certificate is valid only for the source cluster's DNS names.
+    if let Some(tls) = &mut spec.tls {
+        (tls.secret_ref, tls.issuer_ref) = (None, None);
+        tls.dns_names.clear();
+    }
+    let backup = backup.name_any();
+    let restore = Restore { identity_secret_ref, ..Restore::from_backup(&backup) };
+    spec.bootstrap = Some(Bootstrap { restore, join: None });
+    let mut drill = EtcdCluster::new(&desired.identity.drill_cluster_name(), spec);
+    drill.metadata = ObjectMeta {
+        annotations: Some([(DRILL_ANNOTATION.to_owned(), backup)].into()),
+        owner_references: of.controller_owner_ref(&()).map(|it| vec![it]),
+        ..drill.metadata
+    };
+    drill
+}
+
+/// Returns the backup's etcd version if it is too new for `than` to read, as after a downgrade.
+fn newer_backup_version(backup: &EtcdBackup, than: EtcdVersion) -> Option<EtcdVersion> {
+    let made = backup.status.as_ref()?.etcd_version.as_ref()?;
+    than.check_can_restore(made).err().map(|it| it.made)
+}
+
+/// Removes the user's labels, so that the user's Services, PodDisruptionBudgets and NetworkPolicies do not select the
+/// drill pod. Also removes pod affinity and spread rules, which would then be meaningless or make the pod
+/// unschedulable.
+fn remove_labels_and_affinity(template: &mut PodTemplate) {
+    // Keep the labels that opt pods out of a service mesh.
+    template.metadata.labels.retain(|key, _| is_mesh_label(key));
+    template.topology_spread_constraints = None;
+    if let Some(affinity) = &mut template.affinity {
+        (affinity.pod_affinity, affinity.pod_anti_affinity) = (None, None);
+    }
+}
+
+/// Removes settings that may expose the drill pod as a member of the source cluster: host networking, and sidecars and
+/// lifecycle hooks, which may register it externally. Also removes readiness gates, which may need that registration.
+/// Ordinary init containers stay, because etcd may depend on them.
+fn remove_external_exposure(template: &mut PodTemplate) {
+    let spec = &mut template.spec;
+    spec.remove("hostNetwork");
+    spec.remove("readinessGates");
+    if let Some(Value::Array(containers)) = spec.get_mut("containers") {
+        containers.retain(|it| it["name"] == ETCD_CONTAINER);
+        for etcd in containers.iter_mut().filter_map(Value::as_object_mut) {
+            etcd.remove("lifecycle");
+        }
+    }
+    let mut remaining = vec![Value::from(ETCD_CONTAINER)];
+    if let Some(Value::Array(containers)) = spec.get_mut("initContainers") {
+        containers.retain(|it| it["restartPolicy"] != "Always");
+        remaining.extend(containers.iter().map(|it| it["name"].clone()));
+    }
+    spec.retain(|_, value| value.as_array().is_none_or(|it| !it.is_empty()));
+    // The API server rejects a pod with an AppArmor annotation for a container that it does not have.
+    template.metadata.annotations.retain(|key, _| {
+        let container = key.strip_prefix("container.apparmor.security.beta.kubernetes.io/");
+        container.is_none_or(|name| remaining.iter().any(|it| it == name))
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::validate::validate;
+
+    #[test]
+    fn drill_pod_is_not_exposed_externally() {
+        let env = json!([{"name": "GOGC", "value": "50"}]);
+        let hook = json!({"postStart": {"exec": {"command": ["/register"]}}});
+        let owner = json!({"name": "owner", "image": "busybox"});
+        let apparmor = "container.apparmor.security.beta.kubernetes.io/register";
+        let cluster: EtcdCluster = serde_json::from_value(json!({
+            "metadata": {"name": "demo", "namespace": "shop", "uid": "u1"},
+            "spec": {"podTemplate": {"metadata": {"annotations": {apparmor: "unconfined"}}, "spec": {
+                "hostNetwork": true,
+                "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "a"}]}},
+                "serviceAccountName": "etcd",
+                "readinessGates": [{"conditionType": "example.com/registered"}],
+                "initContainers": [owner, {"name": "proxy", "image": "p", "restartPolicy": "Always"}],
+                "containers": [
+                    {"name": "etcd", "env": env, "lifecycle": hook},
+                    {"name": "register", "image": "r"},
+                ],
+            }}},
+        }))
+        .expect("a cluster");
+        let backup = json!({"metadata": {"name": "b"}, "spec": {"clusterRef": {"name": "demo"}}});
+        let backup = serde_json::from_value(backup).expect("a backup");
+        let desired = validate(&cluster, "cluster.local").expect("a valid spec");
+        let template = build_drill_cluster(&cluster, &desired, &Observed::default(), &backup)
+            .spec
+            .pod_template;
+        let expected = json!({
+            "serviceAccountName": "etcd",
+            "initContainers": [owner],
+            "containers": [{"name": "etcd", "env": env}],
+        });
+        assert_eq!(json!(template.spec), expected);
+        assert!(template.metadata.annotations.is_empty());
+        assert!(template.affinity.is_none_or(|it| it.pod_anti_affinity.is_none()));
+    }
+}

@@ -1,0 +1,7 @@
+//! Carries out backup, drill and restore tasks.
+
+mod archiver;
+mod drills;
+mod restore;
+mod tasks;
+mod verify_drill;

@@ -1,0 +1,145 @@
+//! Restores a backup onto the first member's volume by managing the restore pod and its PVC.
+//!
+//! Invariants: a volume is never written based on cached state alone, because a stale cache may show a running cluster
+//! as new. Before any pod may use the PVC, the cluster ID is read from the API server and the PVC is patched at its
+//! observed `resourceVersion`.
+
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use kube::{
+    ResourceExt,
+    api::{Patch, PatchParams},
+};
+
+use crate::{
+    api::EtcdCluster,
+    cluster::identity::RESTORE_ANNOTATION,
+    execute::{
+        DeferReason, Executor, ObservedVersion, WriteFailed, create_agent_pod, write_failed,
+    },
+    observe::{Observed, first_member_data_dir},
+    plan::RestoreStep,
+    resources::{
+        FIELD_MANAGER,
+        backup::agent_pod::{restore_pod, restore_pod_name, with_pull_policy},
+        stateful_set::{
+            adopt_claim_patch, discard_restore_patch, restore_completed_patch,
+            restore_started_patch,
+        },
+    },
+};
+
+impl Executor<'_> {
+    /// Executes one step of a restore or volume adoption.
+    ///
+    /// # Errors
+    /// [`WriteFailed`].
+    pub async fn execute_restore_step(
+        &self,
+        step: &RestoreStep,
+        observed: &Observed,
+    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+        if !self.is_spec_current().await? || !self.is_restore_state_current(observed).await? {
+            return Ok(Err(DeferReason::Stale("the EtcdCluster")));
+        }
+        match step {
+            RestoreStep::TakeOver { ordinal, claim } => {
+                let revision = observed.left.get(ordinal).map(|it| it.revision.as_str());
+                let by = &self.desired.identity.uid;
+                let now = self.backend.clock.now();
+                let change = adopt_claim_patch(claim, revision.unwrap_or_default(), by, now);
+                let name = self.desired.identity.pvc_name(*ordinal);
+                self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim")
+                    .await
+            }
+            RestoreStep::Fetch => self.start_restore_pod(observed).await,
+            RestoreStep::Accept { claim, backup } => {
+                let name = self.desired.identity.pvc_name(0);
+                let revision = observed.claims.get(&0).map(|it| it.revision.as_str());
+                let view = observed.restore.as_ref();
+                let source = view.and_then(|view| view.source.as_ref().ok());
+                let replaces = source.and_then(|source| source.replaces.as_ref());
+                let saved = source.filter(|source| replaces.is_some() && !source.unsaved);
+                let data =
+                    saved.and_then(|_| first_member_data_dir(&self.desired.identity, observed));
+                let revision = revision.unwrap_or_default();
+                let change = restore_completed_patch(claim, revision, backup, replaces, data);
+                self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim")
+                    .await
+            }
+            RestoreStep::CleanUp { pod } => {
+                let view = observed.restore.as_ref().and_then(|it| it.pod.as_ref());
+                let seen = ObservedVersion::new(pod, view.map(|it| &it.revision));
+                let name = restore_pod_name(&self.desired.identity);
+                self.delete_if_unchanged::<Pod>(name, seen, "the pod").await
+            }
+        }
+    }
+
+    /// Patches the first member's PVC, if it is still the version that was observed.
+    pub(in crate::execute) async fn discard_restored_data(
+        &self,
+        uid: &str,
+        observed: &Observed,
+    ) -> kube::Result<()> {
+        let revision = observed.claims.get(&0).map(|it| it.revision.as_str());
+        let change = Patch::Merge(discard_restore_patch(uid, revision.unwrap_or_default()));
+        let (name, params) = (self.desired.identity.pvc_name(0), PatchParams::apply(FIELD_MANAGER));
+        self.namespaced_api::<PersistentVolumeClaim>()
+            .patch(&name, &params, &change)
+            .await
+            .map(drop)
+    }
+
+    async fn start_restore_pod(
+        &self,
+        observed: &Observed,
+    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+        let view = observed.restore.as_ref();
+        let source = view.and_then(|view| view.source.as_ref().ok());
+        // The source is also absent if the agent image is unknown.
+        let Some((source, image)) = source.zip(self.agent_image) else {
+            return Ok(Err(DeferReason::Stale("the backup")));
+        };
+        let name = self.desired.identity.pvc_name(0);
+        let claimed = match observed.claims.get(&0) {
+            Some(claim) => {
+                let change = restore_started_patch(&claim.uid, &claim.revision, &source.backup);
+                self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim")
+                    .await?
+            }
+            None if self.create_pvc(name, None, &self.desired.storage_size).await? => Ok(()),
+            None => Err(DeferReason::Stale("the volume claim")),
+        };
+        if claimed.is_err() {
+            return Ok(claimed);
+        }
+        let now = self.backend.clock.now();
+        let pod = restore_pod(self.desired, image, self.agent_variables, source, now);
+        let pod = with_pull_policy(pod, self.agent_pull_policy);
+        let name = restore_pod_name(&self.desired.identity);
+        let made = create_agent_pod(&self.namespaced_api(), pod, &self.desired.resources).await;
+        made.map_err(|source| write_failed("create", "Pod", name, source))?;
+        Ok(Ok(()))
+    }
+
+    /// Whether the live EtcdCluster still has the observed UID, cluster ID and `restore` annotation.
+    ///
+    /// # Errors
+    /// If the EtcdCluster cannot be read from the API server.
+    pub(in crate::execute) async fn is_restore_state_current(
+        &self,
+        observed: &Observed,
+    ) -> Result<bool, WriteFailed> {
+        let (clusters, name) = (self.namespaced_api::<EtcdCluster>(), &self.desired.identity.name);
+        let live = clusters.get_opt(name).await;
+        let live =
+            live.map_err(|source| write_failed("read", "EtcdCluster", name.clone(), source))?;
+        let word = |cluster: &EtcdCluster| cluster.annotations().get(RESTORE_ANNOTATION).cloned();
+        Ok(live.is_some_and(|live| {
+            let id = live.status.as_ref().and_then(|it| it.cluster_id.as_ref());
+            live.metadata.uid == self.cluster.metadata.uid
+                && id == observed.status.cluster_id.as_ref()
+                && word(&live) == word(self.cluster)
+        }))
+    }
+}

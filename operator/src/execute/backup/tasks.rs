@@ -1,0 +1,235 @@
+//! Executes the plan's auxiliary tasks: backups, drills, the log archiver and configuration refreshes.
+//!
+//! Invariants: no task runs if the EtcdCluster has changed since it was observed. A failed task blocks nothing else;
+//! failures to create a backup or the log archiver are reported in the status.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{ObjectMeta, Patch, PatchParams};
+use tracing::warn;
+
+use crate::{
+    api::{ClusterReference, DrillStatus, EtcdBackup, EtcdBackupSpec, EtcdCluster},
+    backup::SCHEDULED_ANNOTATION,
+    error::{error_chain, permanent_rejection},
+    execute::{Executor, WriteFailed, create_if_missing, delete_by_uid, force_delete},
+    observe::{
+        BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, Observed, before_restore_value,
+    },
+    plan::{BackupReason, Task},
+    resources::{
+        FIELD_MANAGER, pod::refresh_config_patch, stateful_set::ARGOCD_NO_PRUNE_ANNOTATION,
+    },
+};
+
+impl Executor<'_> {
+    /// Runs the tasks in order and records their results in `observed` for the status update.
+    ///
+    /// # Errors
+    /// If the EtcdCluster cannot be read from the API server.
+    pub async fn run_tasks(
+        &self,
+        tasks: &[Task],
+        observed: &mut Observed,
+    ) -> Result<(), WriteFailed> {
+        if tasks.is_empty() || !self.is_spec_current().await? {
+            return Ok(());
+        }
+        for task in tasks {
+            if let Err(error) = self.run_task(task, observed).await {
+                let (cluster, why) = (&self.desired.identity.name, error_chain(&error));
+                warn!(cluster, %task, why, "task failed and will be retried");
+                match task {
+                    Task::BackUp { .. } => {
+                        self.record_task_failure("create an EtcdBackup", &error, observed)
+                    }
+                    Task::Follow { pod } => {
+                        self.record_task_failure(&format!("create pod {pod}"), &error, observed);
+                    }
+                    _ => {}
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Records a failed task for the status. A rejection is also recorded separately, because not every cluster has a
+    /// backup condition.
+    fn record_task_failure(&self, what: &str, error: &kube::Error, observed: &mut Observed) {
+        if let Some(backups) = &mut observed.backups {
+            let failing = (self.backend.clock.now(), error_chain(error));
+            backups.latest.get_or_insert_default().failing = Some(failing);
+        }
+        if let Some(answer) = permanent_rejection(error) {
+            observed.refused_write = Some((what.to_owned(), answer.message.clone()));
+        }
+    }
+
+    async fn run_task(&self, task: &Task, observed: &mut Observed) -> kube::Result<()> {
+        match task {
+            Task::BackUp { name, why } => {
+                self.create_backup(name, why).await?;
+                if let (BackupReason::Schedule(time), Some(it)) = (why, &mut observed.backups) {
+                    it.scheduled = Some(*time);
+                }
+            }
+            Task::Follow { .. } => self.create_archiver_pod(observed).await?,
+            Task::DiscardRestoredData { claim } => {
+                self.discard_restored_data(claim, observed).await?
+            }
+            Task::StopRestore { pod, uid } | Task::EndFollower { pod, uid, is_lost: false } => {
+                delete_by_uid::<Pod>(&self.namespaced_api(), pod, Some(uid.clone())).await?;
+            }
+            Task::EndFollower { pod, uid, .. } => {
+                force_delete::<Pod>(&self.namespaced_api(), pod, uid.clone()).await?;
+            }
+            Task::BeginDrill { backup, status, .. } => {
+                let status = self.start_drill(backup, status, observed).await?;
+                record_drill(observed, status);
+            }
+            Task::RecordDrill(status) => record_drill(observed, status.clone()),
+            Task::EndDrill { cluster, uid } => {
+                delete_by_uid::<EtcdCluster>(&self.namespaced_api(), cluster, Some(uid.clone()))
+                    .await?;
+            }
+            Task::RefreshConfig { pod, uid } => self.refresh_config(pod, uid).await?,
+            Task::CompareWithBackup(backup) => {
+                observed.compared = self.compare_drill(observed, backup).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Annotates a pod so that the kubelet refreshes its configuration. Rate-limited, because the cache may lag or a
+    /// webhook may reject every pod update.
+    async fn refresh_config(&self, pod: &str, uid: &str) -> kube::Result<()> {
+        let (object, change) = (format!("annotation of {pod}"), refresh_config_patch(uid));
+        if self.memory.is_already_applied(self.cluster, &object, &change, None) {
+            return Ok(());
+        }
+        self.memory.record_applied(self.cluster, object, &change, None);
+        let params = PatchParams::apply(FIELD_MANAGER);
+        self.namespaced_api::<Pod>().patch(pod, &params, &Patch::Merge(change)).await.map(drop)
+    }
+
+    /// Creates an EtcdBackup, annotated with the reason for it. Unless the reason names a store, it uses the cluster's.
+    async fn create_backup(&self, name: &str, why: &BackupReason) -> kube::Result<()> {
+        let cluster = &self.desired.identity.name;
+        let (annotation, value, store) = match why {
+            BackupReason::Schedule(time) | BackupReason::Log(time) => {
+                (SCHEDULED_ANNOTATION, time.to_string(), None)
+            }
+            BackupReason::Upgrade => {
+                (BEFORE_UPGRADE_ANNOTATION, self.cluster.spec.version.clone(), None)
+            }
+            BackupReason::Restore(source) => (
+                BEFORE_RESTORE_ANNOTATION,
+                before_restore_value(source),
+                Some(source.store.clone()),
+            ),
+        };
+        let cluster_ref = ClusterReference { name: cluster.clone() };
+        let spec = EtcdBackupSpec { cluster_ref, store, refused: Vec::new() };
+        let mut backup = EtcdBackup::new(name, spec);
+        let all = |pairs: &[(&str, &str)]| {
+            let pairs = pairs.iter();
+            Some(pairs.map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect())
+        };
+        backup.metadata = ObjectMeta {
+            labels: all(&[("app.kubernetes.io/instance", cluster)]),
+            annotations: all(&[(annotation, &value), ARGOCD_NO_PRUNE_ANNOTATION]),
+            ..backup.metadata
+        };
+        create_if_missing(&self.namespaced_api(), &backup).await.map(drop)
+    }
+}
+
+fn record_drill(observed: &mut Observed, status: DrillStatus) {
+    if let Some(backups) = &mut observed.backups {
+        backups.drill = status;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        collections::BTreeMap,
+        convert::Infallible,
+        sync::{Arc, Mutex},
+    };
+
+    use http::{Method, Request, Response, StatusCode};
+    use kube::{Client, client::Body, runtime::reflector};
+    use serde_json::json;
+    use tokio::sync::OnceCell;
+
+    use super::*;
+    use crate::{
+        backend::{Backend, SystemClock, TcpDial},
+        k8s::lease_guard::LeaseGuard,
+        memory::ReconcileMemory,
+        observe::{BackupsView, ConnectionPool},
+        validate::validate,
+    };
+
+    /// Runs `tasks` against an API server that forbids everything. Returns the request methods and the recorded backup
+    /// failure.
+    async fn run_against_forbidding_server(
+        tasks: &[Task],
+        is_latest: bool,
+    ) -> (Vec<Method>, Option<String>) {
+        let heard = Arc::new(Mutex::new(Vec::new()));
+        let hears = Arc::clone(&heard);
+        let server = tower::service_fn(move |request: Request<Body>| {
+            hears.lock().expect("one thread").push(request.method().clone());
+            let answer = json!({"status": "Failure", "code": 403, "message": "not here"});
+            let mut response = Response::new(Body::from(answer.to_string().into_bytes()));
+            *response.status_mut() = StatusCode::FORBIDDEN;
+            std::future::ready(Ok::<_, Infallible>(response))
+        });
+        let cluster = json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {},
+            "metadata": {"name": "demo", "namespace": "n", "uid": "u"},
+        });
+        let cluster: EtcdCluster = serde_json::from_value(cluster).expect("a cluster");
+        let kube = Client::new(server, "n");
+        let executor = Executor {
+            backend: &Backend { kube, etcd: Arc::new(TcpDial), clock: Arc::new(SystemClock) },
+            connections: &ConnectionPool::default(),
+            memory: &ReconcileMemory::new(reflector::store().0),
+            cluster: &cluster,
+            desired: &validate(&cluster, "cluster.local").expect("a valid one"),
+            latest: &OnceCell::new_with(Some(is_latest)),
+            lease: &LeaseGuard::disabled(),
+            agent_image: None,
+            agent_pull_policy: None,
+            agent_variables: &BTreeMap::new(),
+            taken_out: OnceCell::new(),
+        };
+        let backups = Some(BackupsView::default());
+        let mut observed = Observed { backups, ..Observed::default() };
+        executor.run_tasks(tasks, &mut observed).await.expect("it was asked before");
+        let failing = observed.backups.and_then(|it| it.latest?.failing);
+        (heard.lock().expect("one thread").clone(), failing.map(|(_, why)| why))
+    }
+
+    fn backup_task(name: &str) -> Task {
+        Task::BackUp { name: name.to_owned(), why: BackupReason::Upgrade }
+    }
+
+    #[tokio::test]
+    async fn no_task_runs_for_a_stale_cluster() {
+        let stop = Task::StopRestore { pod: "p".to_owned(), uid: "u".to_owned() };
+        assert_eq!(
+            run_against_forbidding_server(&[backup_task("b"), stop], false).await,
+            (Vec::new(), None)
+        );
+    }
+
+    #[tokio::test]
+    async fn rejected_backup_is_reported_and_does_not_block_others() {
+        let (heard, why) =
+            run_against_forbidding_server(&[backup_task("one"), backup_task("other")], true).await;
+        assert_eq!(heard, [Method::POST, Method::POST]);
+        assert!(why.is_some_and(|why| why.contains("not here")));
+    }
+}

@@ -1,0 +1,121 @@
+//! Verifies a drill (restore test) by comparing the restored cluster's key hash with the hash recorded in the backup.
+//!
+//! Invariants: an inconclusive comparison is reported, but does not fail the drill.
+
+use kube::Api;
+use tonic::Code;
+use tracing::{debug, info};
+
+use crate::{
+    api::{DrillStatus, EtcdBackup},
+    backup::finished_drill_status,
+    error::error_chain,
+    etcd::{CallFailed, KvHash, MemberClient},
+    execute::Executor,
+    observe::Observed,
+};
+
+/// Result of comparing a restored cluster with its backup.
+#[derive(Debug, PartialEq, Eq)]
+enum HashComparison {
+    /// The key hashes match.
+    Same,
+    /// The restored data differs from the backup. Holds the explanation.
+    Differs(String),
+    /// The comparison was inconclusive. Holds the reason.
+    Unknown(String),
+}
+
+const RESTORED_MESSAGE: &str = "etcd serves the restored backup";
+const COMPACTED_MESSAGE: &str = "etcd serves the restored backup, but its keys could not be compared because history was \
+     compacted during the backup";
+
+impl Executor<'_> {
+    /// Compares the drill cluster with its backup and returns the drill status. Returns `None` after a transient
+    /// failure; the next reconcile retries.
+    pub(in crate::execute) async fn compare_drill(
+        &self,
+        observed: &Observed,
+        backup: &str,
+    ) -> Option<DrillStatus> {
+        let cluster = &self.desired.identity.name;
+        let found = self.compare_with_backup(observed, backup).await;
+        let found = found.inspect_err(|why| {
+            debug!(cluster, backup, why, "cannot compare the drill with its backup yet")
+        });
+        let found = found.ok()?;
+        info!(cluster, backup, ?found, "compared the drill with its backup");
+        let result = match found {
+            HashComparison::Same => Ok(None),
+            HashComparison::Unknown(why) => Ok(Some(why)),
+            HashComparison::Differs(how) => Err(how),
+        };
+        Some(finished_drill_status(
+            DrillStatus::default(),
+            backup,
+            result,
+            self.backend.clock.now(),
+        ))
+    }
+
+    /// Compares the restored cluster's key hash with the one in the EtcdBackup's status.
+    async fn compare_with_backup(
+        &self,
+        observed: &Observed,
+        backup: &str,
+    ) -> Result<HashComparison, String> {
+        let backups: Api<EtcdBackup> = self.namespaced_api();
+        let found = backups.get_opt(backup).await;
+        let status = found.map_err(|error| error_chain(&error))?.and_then(|it| it.status);
+        let Some((revision, hash)) = status.as_ref().and_then(|it| it.revision.zip(it.hash)) else {
+            return Ok(HashComparison::Unknown(format!(
+                "{RESTORED_MESSAGE}, but its keys could not be compared because EtcdBackup {backup} no \
+                 longer exists"
+            )));
+        };
+        let (pod, _) = *observed.responding_voters().first().ok_or("no voter is responding")?;
+        let dial = self.backend.etcd.as_ref();
+        let member = self.connections.connect_to_pod(dial, pod).await?;
+        let compacted = status.and_then(|it| it.compact_revision);
+        let restored = match compact_and_hash(&member, revision, compacted).await {
+            Ok(restored) => restored,
+            Err(CallFailed::Compacted) => {
+                return Ok(HashComparison::Unknown(COMPACTED_MESSAGE.to_owned()));
+            }
+            Err(CallFailed::Undecided(after)) => {
+                let why =
+                    format!("{RESTORED_MESSAGE}, but comparing its keys timed out after {after:?}");
+                return Ok(HashComparison::Unknown(why));
+            }
+            Err(refused @ CallFailed::Refused { code: Code::OutOfRange, .. }) => {
+                return Ok(HashComparison::Differs(format!(
+                    "backup {backup} does not contain revision {revision}: {refused}"
+                )));
+            }
+            Err(failed) => return Err(error_chain(&failed)),
+        };
+        Ok(if compacted != Some(restored.compact_revision) {
+            HashComparison::Unknown(COMPACTED_MESSAGE.to_owned())
+        } else if restored.hash == hash {
+            HashComparison::Same
+        } else {
+            HashComparison::Differs(format!(
+                "the keys that were restored from {backup} are not those that were backed up: their hash at revision {revision} is {} and was {hash}",
+                restored.hash
+            ))
+        })
+    }
+}
+
+/// Compacts to the backup's compact revision, then hashes the keys at `revision`. A cluster restored from an earlier
+/// backup has more history, and etcd caches hashes, so the compaction must come first.
+async fn compact_and_hash(
+    member: &MemberClient,
+    revision: i64,
+    compacted: Option<i64>,
+) -> Result<KvHash, CallFailed> {
+    if let Some(to) = compacted.filter(|it| *it > 0) {
+        member.compact(to).await?;
+    }
+    member.hash(revision).await
+}

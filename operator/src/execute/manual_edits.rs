@@ -1,0 +1,299 @@
+//! Removes fields and list items that were added manually to the pod template or to a Service's ports.
+//!
+//! Server-side apply removes only what it applied earlier and cannot declare a field absent (Kubernetes documentation,
+//! "Server-Side Apply"), so these are removed with a merge patch. Fields added by the API server or by admission
+//! webhooks are kept; a dry-run create identifies them. Metadata is ignored, because `kubectl rollout restart` and
+//! other tools write annotations there.
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use kube::{
+    ResourceExt,
+    api::{Patch, PatchParams, PostParams},
+};
+use serde_json::{Map, Value, json};
+
+use super::{Executor, WriteFailed};
+use crate::{
+    k8s::object::Namespaced,
+    resources::{FIELD_MANAGER, drift, pod::TEMPLATE_HASH_ANNOTATION},
+};
+
+/// Defaults that the API server fills in. A default missing from this list only costs an unnecessary dry run.
+const API_SERVER_DEFAULTS: [(&str, &str); 14] = [
+    ("apiVersion", r#""v1""#),
+    ("defaultMode", "420"),
+    ("dnsPolicy", r#""ClusterFirst""#),
+    ("failureThreshold", "3"),
+    ("imagePullPolicy", r#""IfNotPresent""#),
+    ("periodSeconds", "10"),
+    ("protocol", r#""TCP""#),
+    ("restartPolicy", r#""Always""#),
+    ("schedulerName", r#""default-scheduler""#),
+    ("scheme", r#""HTTP""#),
+    ("successThreshold", "1"),
+    ("terminationMessagePath", r#""/dev/termination-log""#),
+    ("timeoutSeconds", "1"),
+    ("resources", "{}"),
+];
+
+/// Returns the part of an object that only the operator may extend: the pod spec, or the ports of a Service.
+fn pod_spec_or_ports(object: &Value) -> Value {
+    match &object["spec"]["template"]["spec"] {
+        Value::Null => json!({"ports": object["spec"]["ports"]}),
+        pod => pod.clone(),
+    }
+}
+
+impl Executor<'_> {
+    /// Removes manual additions from an object that otherwise matches `wanted`. Returns `true` if there is nothing to
+    /// remove, or if a webhook adds them back.
+    pub(super) async fn remove_manual_additions<K>(
+        &self,
+        live: &K,
+        wanted: &Value,
+    ) -> Result<bool, WriteFailed>
+    where
+        K: Namespaced,
+    {
+        let has = pod_spec_or_ports(&json!(live));
+        let (name, revision) = (live.name_any(), live.resource_version().unwrap_or_default());
+        let object = format!("{} {name}", K::kind(&()));
+        if !has_extra_fields(&has, &pod_spec_or_ports(wanted))
+            || self.memory.is_added_by_webhook(self.cluster, &object, &has)
+            || self.is_superseded::<K>(&name, &revision)
+        {
+            return Ok(true);
+        }
+        let Some(usual) =
+            self.dry_run_create::<K>(wanted).await.map(|made| pod_spec_or_ports(&made))
+        else {
+            return Ok(true);
+        };
+        let is_template = !wanted["spec"]["template"].is_null();
+        // For Services, remove only extra ports: other controllers may add fields to the operator's ports.
+        let without = if is_template { without_additions } else { drift::without_added_items };
+        let Some(change) = merge_patch(&has, &without(&has, &usual)) else {
+            return Ok(true);
+        };
+        if !self.is_spec_current().await? {
+            return Ok(false);
+        }
+        let change = if is_template { json!({"template": {"spec": change}}) } else { change };
+        let change = json!({
+            "metadata": {"uid": live.uid(), "resourceVersion": revision},
+            "spec": change,
+        });
+        let Ok(patched) =
+            self.patch_if_unchanged::<K>(name, Patch::Merge, change, "the object").await?
+        else {
+            return Ok(false);
+        };
+        let patched = pod_spec_or_ports(&json!(patched));
+        self.record_removed_fields(&has, &patched, is_template);
+        // If the additions survived the patch, a webhook adds them on every write. Remember that to avoid a hot loop.
+        let is_by_rule = without(&patched, &usual) != patched;
+        if is_by_rule {
+            self.memory.record_webhook_additions(self.cluster, object, &patched);
+        }
+        Ok(is_by_rule)
+    }
+
+    /// Replaces the Service's ports or the template's containers with a merge patch. Needed after a port number was
+    /// edited manually: an apply would keep that port and be rejected for its duplicate name.
+    pub(super) async fn replace_ports<K>(&self, live: &K, wanted: &Value) -> kube::Result<K>
+    where
+        K: Namespaced,
+    {
+        let change = match &wanted["spec"]["template"]["spec"]["containers"] {
+            Value::Null => json!({"ports": wanted["spec"]["ports"]}),
+            containers => json!({"template": {"spec": {"containers": containers}}}),
+        };
+        let patch = Patch::Merge(json!({"metadata": {"uid": live.uid()}, "spec": change}));
+        let (name, params) = (live.name_any(), PatchParams::apply(FIELD_MANAGER));
+        self.namespaced_api::<K>().patch(&name, &params, &patch).await
+    }
+
+    /// Records the `nodeSelector` keys that an apply removes, since it replaces the whole map. If the template hash is
+    /// unchanged, those keys were added manually.
+    pub(super) fn record_removed_node_selectors(&self, live: &StatefulSet, wanted: &Value) {
+        let live = json!(live);
+        let hash = |set: &Value| {
+            let annotations = &set["spec"]["template"]["metadata"]["annotations"];
+            annotations[TEMPLATE_HASH_ANNOTATION].clone()
+        };
+        if hash(&live) == hash(wanted) {
+            let nodes =
+                |set: &Value| json!({"nodeSelector": pod_spec_or_ports(set)["nodeSelector"]});
+            self.record_removed_fields(&nodes(&live), &nodes(wanted), true);
+        }
+    }
+
+    fn record_removed_fields(&self, before: &Value, now: &Value, is_template: bool) {
+        let mut gone = Vec::new();
+        collect_removed_paths(before, now, "", &mut gone);
+        if is_template && !gone.is_empty() {
+            // A cluster has one StatefulSet, changed once per reconcile, so the cell is set at most once.
+            let _ = self.taken_out.set(gone);
+        }
+    }
+
+    /// Returns the object as the API server would create it, using a dry run. `None` if the request fails.
+    async fn dry_run_create<K: Namespaced>(&self, wanted: &Value) -> Option<Value> {
+        let mut another = wanted.clone();
+        let metadata = another["metadata"].as_object_mut()?;
+        let name = metadata.remove("name")?;
+        metadata.insert("generateName".to_owned(), name);
+        let another: K = serde_json::from_value(another).ok()?;
+        let params = PostParams { dry_run: true, field_manager: Some(FIELD_MANAGER.to_owned()) };
+        let made = self.namespaced_api::<K>().create(&params, &another).await;
+        made.ok().map(|made| json!(made))
+    }
+}
+
+/// Whether `has` contains fields or list items that are neither in `wanted` nor known defaults.
+fn has_extra_fields(has: &Value, wanted: &Value) -> bool {
+    match (has, wanted) {
+        (Value::Object(has), Value::Object(wanted)) => has.iter().any(|(key, value)| match wanted
+            .get(key)
+            .filter(|wanted| !wanted.is_null())
+        {
+            Some(wanted) => has_extra_fields(value, wanted),
+            None => !is_default(key, value),
+        }),
+        (Value::Array(has), Value::Array(wanted)) => {
+            let mut pairs = has.iter().zip(wanted);
+            has.len() > wanted.len() || pairs.any(|(has, wanted)| has_extra_fields(has, wanted))
+        }
+        _ => false,
+    }
+}
+
+fn is_default(key: &str, value: &Value) -> bool {
+    let text = value.to_string();
+    API_SERVER_DEFAULTS.iter().any(|(name, default)| *name == key && *default == text)
+}
+
+/// Returns `has` without the fields and keyed list items that `usual` lacks.
+fn without_additions(has: &Value, usual: &Value) -> Value {
+    match (has, usual) {
+        (Value::Object(has), Value::Object(usual)) => {
+            let kept = has.iter().filter_map(|(key, value)| {
+                let usual = usual.get(key)?;
+                let value = match drift::pair_by_merge_key(key, value, usual) {
+                    Some(pairs) => pairs
+                        .into_iter()
+                        .map(|(has, usual)| without_additions(has, usual))
+                        .collect(),
+                    None => without_additions(value, usual),
+                };
+                Some((key.clone(), value))
+            });
+            Value::Object(kept.collect())
+        }
+        (Value::Array(has), Value::Array(usual)) if has.len() == usual.len() => {
+            let pairs = has.iter().zip(usual);
+            pairs.map(|(has, usual)| without_additions(has, usual)).collect()
+        }
+        _ => has.clone(),
+    }
+}
+
+/// Appends to `gone` the paths that are in `has` but not in `kept`, such as `tolerations` or
+/// `containers.etcd.env.DEBUG`.
+fn collect_removed_paths(has: &Value, kept: &Value, place: &str, gone: &mut Vec<String>) {
+    let name = |item: &Value| {
+        let keys = ["name", "mountPath", "ip", "containerPort", "topologyKey"];
+        let key = keys.iter().find_map(|key| item.get(key));
+        key.map(|key| key.as_str().map_or_else(|| key.to_string(), str::to_owned))
+    };
+    let mut compare = |key: &str, has: &Value, kept: Option<&Value>| {
+        let place = format!("{place}{key}");
+        match kept {
+            Some(kept) => collect_removed_paths(has, kept, &format!("{place}."), gone),
+            None => gone.push(place),
+        }
+    };
+    match (has, kept) {
+        (Value::Object(has), Value::Object(kept)) => {
+            for (key, has) in has {
+                compare(key, has, kept.get(key));
+            }
+        }
+        (Value::Array(has), Value::Array(kept)) => {
+            for item in has {
+                let Some(key) = name(item) else { continue };
+                let same = kept.iter().find(|it| name(it).as_ref() == Some(&key));
+                compare(&key, item, same);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Returns the JSON merge patch (RFC 7386) from `from` to `to`, or `None` if they are equal. Lists are replaced whole.
+fn merge_patch(from: &Value, to: &Value) -> Option<Value> {
+    match (from, to) {
+        _ if from == to => None,
+        (Value::Object(from), Value::Object(to)) => {
+            let changes = from.iter().filter_map(|(key, value)| {
+                let change = match to.get(key) {
+                    Some(to) => merge_patch(value, to)?,
+                    None => Value::Null,
+                };
+                Some((key.clone(), change))
+            });
+            Some(Value::Object(changes.collect::<Map<_, _>>()))
+        }
+        _ => Some(to.clone()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn manual_additions_are_removed_and_server_additions_kept() {
+        let wanted = json!({"containers": [{"name": "etcd"}]});
+        let usual = json!({
+            "containers": [{"name": "etcd", "imagePullPolicy": "IfNotPresent"}, {"name": "proxy"}],
+            "dnsPolicy": "ClusterFirst", "hostAliases": [{"ip": "10.0.0.1"}],
+        });
+        assert!(has_extra_fields(&usual, &wanted), "fields added by a webhook count as extra");
+        assert_eq!(merge_patch(&usual, &without_additions(&usual, &usual)), None);
+        let mut edited = usual.clone();
+        edited["hostNetwork"] = json!(true);
+        edited["containers"][0]["stdin"] = json!(true);
+        let undone = merge_patch(&edited, &without_additions(&edited, &usual));
+        let expected = json!({"hostNetwork": null, "containers": usual["containers"]});
+        assert_eq!(undone, Some(expected));
+        edited["containers"] =
+            json!([{"name": "mine"}, edited["containers"][0], {"name": "proxy"}]);
+        edited["containers"][1]["env"] = json!([{"name": "A"}]);
+        let kept = without_additions(&edited, &usual);
+        assert_eq!(kept, usual);
+        let mut gone = Vec::new();
+        collect_removed_paths(&edited, &kept, "", &mut gone);
+        let all =
+            ["containers.mine", "containers.etcd.env", "containers.etcd.stdin", "hostNetwork"];
+        assert_eq!(gone, all);
+    }
+
+    #[test]
+    fn known_defaults_need_no_dry_run() {
+        let wanted = json!({"containers": [{"name": "etcd"}], "volumes": null});
+        let mut has = json!({
+            "containers": [{"name": "etcd", "terminationMessagePath": "/dev/termination-log"}],
+            "restartPolicy": "Always", "schedulerName": "default-scheduler",
+        });
+        assert!(!has_extra_fields(&has, &wanted));
+        has["schedulerName"] = json!("mine");
+        assert!(has_extra_fields(&has, &wanted));
+    }
+
+    #[test]
+    fn a_value_is_a_default_only_of_its_own_field() {
+        assert!(is_default("failureThreshold", &json!(3)));
+        assert!(!is_default("replicas", &json!(3)));
+    }
+}

@@ -1,0 +1,247 @@
+//! Executes a plan: writes Kubernetes objects and changes etcd's membership. All decisions are made by the planner.
+//!
+//! Invariants:
+//! - A managed object is written only when it has drifted.
+//! - Before the first change of a reconcile, the EtcdCluster is checked against the API server, because the cache may
+//!   show an outdated spec.
+//! - The preconditions of a destructive step are rechecked immediately before it.
+//! - All other updates use the observed `resourceVersion` as a precondition. Otherwise a stale cache would repeat the
+//!   write in a hot loop.
+
+mod apply;
+mod backup;
+mod create;
+mod manual_edits;
+mod outcome;
+mod preconditions;
+mod restart;
+mod seed;
+#[cfg(test)]
+mod stale_cache_tests;
+mod volumes;
+mod write;
+
+use std::collections::BTreeMap;
+
+use kube::{Api, Resource};
+use tokio::{sync::OnceCell, time::Instant};
+
+pub(crate) use create::{create_agent_pod, create_from_json, create_if_missing};
+pub use outcome::{DeferReason, Outcome, WriteFailed};
+use write::ObservedVersion;
+pub(crate) use write::{delete_by_uid, force_delete, write_status};
+
+use crate::{
+    api::{EtcdCluster, SpecVersion},
+    backend::Backend,
+    etcd::MemberClient,
+    k8s::lease_guard::LeaseGuard,
+    memory::ReconcileMemory,
+    observe::{ConnectionPool, Observed},
+    plan::{Action, Plan},
+    validate::Desired,
+};
+
+fn write_failed(verb: &'static str, kind: &str, name: String, source: kube::Error) -> WriteFailed {
+    WriteFailed { verb, kind: kind.to_owned(), name, source }
+}
+
+/// Executes the plan for one cluster during one reconcile.
+pub struct Executor<'a> {
+    /// The Kubernetes client, etcd dialer and clock.
+    pub backend: &'a Backend,
+    /// Open connections to members.
+    pub connections: &'a ConnectionPool,
+    /// In-memory state that is kept between reconciles.
+    pub memory: &'a ReconcileMemory,
+    /// The EtcdCluster as read for this reconcile.
+    pub cluster: &'a EtcdCluster,
+    /// The desired state, derived from the spec.
+    pub desired: &'a Desired,
+    /// Cached result of [`Executor::is_spec_current`].
+    pub latest: &'a OnceCell<bool>,
+    /// Checked before each change to etcd. The Kubernetes client checks the lease itself.
+    pub(crate) lease: &'a LeaseGuard,
+    /// The operator's image, used for agent pods (backup, restore, log archiver). `None` if unknown.
+    pub agent_image: Option<&'a str>,
+    /// The `imagePullPolicy` of agent pods.
+    pub agent_pull_policy: Option<&'a str>,
+    /// Environment variables of agent pods.
+    pub agent_variables: &'a BTreeMap<String, String>,
+    /// Paths of the fields that were removed from the pod template because they are not in the cluster's spec.
+    pub taken_out: OnceCell<Vec<String>>,
+}
+
+impl Executor<'_> {
+    /// Executes the plan's action, if it has one.
+    ///
+    /// # Errors
+    /// [`WriteFailed`] if a Kubernetes request fails. An etcd error is returned as an [`Outcome`].
+    pub async fn execute_action(
+        &self,
+        plan: &Plan,
+        observed: &Observed,
+    ) -> Result<Outcome, WriteFailed> {
+        let Some(action) = plan.action.clone() else {
+            return Ok(Outcome::Nothing);
+        };
+        if !self.is_spec_current().await? {
+            let why = DeferReason::Stale("the EtcdCluster");
+            return Ok(Outcome::NotNow { action, why });
+        }
+        let (pods, claims) = (&observed.pods, &observed.claims);
+        let pod =
+            |ordinal, uid| ObservedVersion::new(uid, pods.get(ordinal).map(|it| &it.revision));
+        let claim =
+            |ordinal, uid| ObservedVersion::new(uid, claims.get(ordinal).map(|it| &it.revision));
+        let result = match &action {
+            Action::DeleteClaim { ordinal, uid } => {
+                self.delete_claim(*ordinal, claim(ordinal, uid)).await?
+            }
+            Action::RestartPod { ordinal, uid, why } => {
+                let pod = pod(ordinal, uid);
+                let questions = action.preconditions(observed);
+                match self.check_preconditions(questions, Instant::now(), observed).await? {
+                    Ok(()) => self.restart_pod(*ordinal, pod, *why, plan, observed).await?,
+                    Err(why) => Err(why),
+                }
+            }
+            Action::GrowVolume { ordinal, uid, size } => {
+                let claim = claim(ordinal, uid);
+                self.expand_volume(*ordinal, claim, size).await?
+            }
+            Action::UpdateImage { ordinal, uid } => {
+                self.update_image(
+                    *ordinal,
+                    pod(ordinal, uid),
+                    observed.template_image(self.desired),
+                )
+                .await?
+            }
+            Action::WakeKubelet { ordinal, uid } => {
+                self.resync_pod(*ordinal, pod(ordinal, uid)).await?
+            }
+            Action::KeepVolume { ordinal, uid, volume } => {
+                let claim = claim(ordinal, uid);
+                self.retain_volume(*ordinal, claim, volume).await?
+            }
+            _ => self.execute_etcd_action(&action, observed).await?,
+        };
+        Ok(match result {
+            Ok(()) => Outcome::Done(action),
+            Err(why) => Outcome::NotNow { action, why },
+        })
+    }
+
+    async fn execute_etcd_action(
+        &self,
+        action: &Action,
+        observed: &Observed,
+    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+        let began = Instant::now();
+        let member = match self.connect_for_action(action, observed).await {
+            Ok(member) => member,
+            Err(why) => return Ok(Err(why)),
+        };
+        Ok(
+            match self.check_preconditions(action.preconditions(observed), began, observed).await? {
+                Ok(()) => self.send_action_to_member(&member, action).await,
+                Err(why) => Err(why),
+            },
+        )
+    }
+
+    async fn send_action_to_member(
+        &self,
+        member: &MemberClient,
+        action: &Action,
+    ) -> Result<(), DeferReason> {
+        self.lease.check()?;
+        match action {
+            Action::AddLearner { ordinal } => {
+                let url = self.desired.identity.peer_url(*ordinal);
+                member.add_learner(&url).await.map(drop)?;
+            }
+            Action::Promote { id, .. } => member.promote(*id).await?,
+            Action::MoveLeader { id, .. } | Action::PassLeadership { id, .. } => {
+                member.move_leader(*id).await?;
+            }
+            Action::RemoveMember { id, .. } | Action::RemoveOther { id, .. } => {
+                member.remove(*id).await?;
+            }
+            Action::UpdatePeerUrl { ordinal, id, secure } => {
+                let identity = &self.desired.identity;
+                let url = identity.peer_url_with_tls(*ordinal, *secure);
+                member.update_peer_url(*id, &url).await?;
+            }
+            Action::DisarmAlarm { id } => member.disarm_corrupt_alarm(*id).await?,
+            Action::DisarmSpaceAlarm { id } => member.disarm_space_alarm(*id).await?,
+            Action::Defragment { .. } => member.defragment().await?,
+            Action::EnableDowngrade { to } => member.enable_downgrade(*to).await?,
+            Action::CancelDowngrade => member.cancel_downgrade().await?,
+            Action::DeleteClaim { .. }
+            | Action::RestartPod { .. }
+            | Action::UpdateImage { .. }
+            | Action::WakeKubelet { .. }
+            | Action::KeepVolume { .. }
+            | Action::GrowVolume { .. } => {}
+        }
+        Ok(())
+    }
+
+    /// Whether this reconcile is working from the latest version of the EtcdCluster's spec. Acting on an older one is
+    /// what Sieve calls time travel. Checked once per reconcile.
+    ///
+    /// # Errors
+    /// If the EtcdCluster cannot be read from the API server.
+    pub async fn is_spec_current(&self) -> Result<bool, WriteFailed> {
+        let ask = || async {
+            // Skip the read if a recent API server response already confirmed this version.
+            Ok(self.memory.is_spec_confirmed(self.cluster) || self.live_spec_matches().await?)
+        };
+        self.latest.get_or_try_init(ask).await.copied()
+    }
+
+    /// Reads the EtcdCluster from the API server and returns whether its spec version matches this reconcile's.
+    async fn live_spec_matches(&self) -> Result<bool, WriteFailed> {
+        let (clusters, name) = (self.namespaced_api::<EtcdCluster>(), &self.desired.identity.name);
+        let live = clusters.get_opt(name).await;
+        let live =
+            live.map_err(|source| write_failed("read", "EtcdCluster", name.clone(), source))?;
+        live.iter().for_each(|live| self.memory.record_live_cluster(live));
+        Ok(live.is_some_and(|live| {
+            SpecVersion::from_cluster(&live) == SpecVersion::from_cluster(self.cluster)
+        }))
+    }
+
+    /// Connects to the voter that should receive `action`, preferring the leader because it need not forward the
+    /// request. Defragmentation goes to the target member; a removal never does.
+    async fn connect_for_action(
+        &self,
+        action: &Action,
+        observed: &Observed,
+    ) -> Result<MemberClient, DeferReason> {
+        let may_ask = |member: u64| match action {
+            Action::RemoveMember { id, .. } | Action::RemoveOther { id, .. } => member != *id,
+            Action::Defragment { id, .. } => member == *id,
+            _ => true,
+        };
+        let mut last = "no voter is responding".to_owned();
+        let voters = observed.responding_voter_endpoints().into_iter();
+        for (door, _) in voters.filter(|(_, report)| may_ask(report.member_id)) {
+            match self.connections.connect(self.backend.etcd.as_ref(), door).await {
+                Ok(client) => return Ok(client),
+                Err(why) => last = why,
+            }
+        }
+        Err(DeferReason::NobodyToAsk(last))
+    }
+
+    /// Returns the API for objects of kind `K` in the cluster's namespace.
+    pub(crate) fn namespaced_api<K>(&self) -> Api<K>
+    where
+        K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,
+    {
+        Api::namespaced(self.backend.kube.clone(), &self.desired.identity.namespace)
+    }
+}

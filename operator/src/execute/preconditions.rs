@@ -1,0 +1,298 @@
+//! Rechecks preconditions immediately before an irreversible step. The planner decides which ones apply.
+//!
+//! Invariants: objects are read directly from the API server, because caches may be stale.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
+use kube::{
+    Api, ResourceExt,
+    api::{ListParams, Patch, PatchParams},
+};
+use tokio::time::Instant;
+
+use super::{DeferReason, Executor, WriteFailed, write_failed};
+use crate::{
+    api::EtcdCluster,
+    k8s::object::Namespaced,
+    observe::{Observed, VolumeReachability, approved_removals, lookup_volume_topology},
+    plan::{DataLoss, Precondition},
+    resources::FIELD_MANAGER,
+};
+
+/// How long an observation of the members stays valid before it must be repeated.
+const MAX_OBSERVATION_AGE: Duration = Duration::from_millis(500);
+
+impl Executor<'_> {
+    /// Checks the preconditions in order and stops at the first that fails. `since` is when the members were observed.
+    ///
+    /// # Errors
+    /// If an API request fails, or if the API server would reject the replacement pod.
+    pub async fn check_preconditions(
+        &self,
+        questions: impl IntoIterator<Item = Precondition>,
+        since: Instant,
+        observed: &Observed,
+    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+        let yes = |is_so: bool, what| is_so.then_some(()).ok_or(DeferReason::Stale(what));
+        for question in questions {
+            let answer = match question {
+                Precondition::IsTooMany(id) => self.check_scale_down(id, observed).await,
+                Precondition::IsLost(ordinal, damage) => {
+                    self.confirm_data_loss(ordinal, damage, observed).await
+                }
+                Precondition::IsDismissed(id) => match self.is_removal_approved(id).await? {
+                    true => self.check_other_voters(since, Some(id), observed).await,
+                    false => Err(DeferReason::Stale("the EtcdCluster")),
+                },
+                Precondition::OthersAnswer(but) => {
+                    let leaving = observed.report_by_ordinal(but).map(|it| it.member_id);
+                    self.check_other_voters(since, leaving, observed).await
+                }
+                Precondition::KeepsVolume(ordinal) => {
+                    yes(self.has_intact_pvc(ordinal, observed).await, "the volume claim")
+                }
+                Precondition::LacksClaim(ordinal) => {
+                    yes(self.lacks_usable_pvc(ordinal, observed).await?, "the volume claim")
+                }
+                Precondition::IsOpen(node) => self.check_node_schedulable(node).await,
+                Precondition::MayBeMade(ordinal) => {
+                    Ok(self.dry_run_new_pod(ordinal, observed).await?)
+                }
+                Precondition::MayStop => self.check_all_pvcs_intact(observed).await,
+                Precondition::MakesRoom => {
+                    yes(self.is_restore_state_current(observed).await?, "the EtcdCluster")
+                }
+            };
+            if answer.is_err() {
+                return Ok(answer);
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    /// Rechecks the spec and the remaining members' PVCs before a scale-down. Repeats the check once if it was slow:
+    /// this process may have been paused while the user changed something.
+    async fn check_scale_down(&self, leaving: u64, observed: &Observed) -> Result<(), DeferReason> {
+        let ask = async || {
+            tokio::try_join!(
+                self.check_remaining_pvcs(leaving, observed),
+                self.check_spec_unchanged()
+            )
+            .map(drop)
+        };
+        let asked = Instant::now();
+        ask().await?;
+        if asked.elapsed() < MAX_OBSERVATION_AGE {
+            return Ok(());
+        }
+        ask().await
+    }
+
+    /// Checks that no member's PVC has been deleted before all pods are stopped. The cache may not show a deletion yet.
+    async fn check_all_pvcs_intact(&self, observed: &Observed) -> Result<(), DeferReason> {
+        let members = observed.status.members.iter();
+        let identity = &self.desired.identity;
+        let ordinals = members.filter_map(|member| identity.ordinal_of_name(&member.name));
+        self.check_pvcs_intact(ordinals, observed).await
+    }
+
+    async fn check_spec_unchanged(&self) -> Result<(), DeferReason> {
+        match self.live_spec_matches().await {
+            Ok(true) => Ok(()),
+            _ => Err(DeferReason::Stale("the EtcdCluster")),
+        }
+    }
+
+    /// Checks that the remaining members keep their PVCs when member `leaving` is removed. A newly started operator's
+    /// cache may miss a deletion.
+    async fn check_remaining_pvcs(
+        &self,
+        leaving: u64,
+        observed: &Observed,
+    ) -> Result<(), DeferReason> {
+        let identity = &self.desired.identity;
+        let members = observed.membership.members().unwrap_or_default().iter();
+        let staying = members.filter(|member| member.id != leaving);
+        let staying = staying.filter_map(|member| identity.ordinal_of_member(&member.peer_urls));
+        self.check_pvcs_intact(staying, observed).await
+    }
+
+    async fn check_pvcs_intact(
+        &self,
+        members: impl Iterator<Item = u32>,
+        observed: &Observed,
+    ) -> Result<(), DeferReason> {
+        let identity = &self.desired.identity;
+        let ours = ListParams::default().labels(&identity.selector());
+        let claims = self.namespaced_api::<PersistentVolumeClaim>().list(&ours).await;
+        let claims = claims.map_or_else(|_| Vec::new(), |list| list.items);
+        for ordinal in members {
+            let seen = observed.claims.get(&ordinal);
+            if seen.is_some_and(|seen| seen.terminating) {
+                // The planner already accounted for this deletion.
+                continue;
+            }
+            let name = identity.pvc_name(ordinal);
+            let live = claims.iter().find(|claim| claim.name_any() == name);
+            // A PVC without the operator's label is missing from the list, so get it by name.
+            let keeps = match (seen, live) {
+                (Some(seen), Some(live)) => is_same_live_pvc(live, &seen.uid),
+                _ => self.has_intact_pvc(ordinal, observed).await,
+            };
+            if !keeps {
+                return Err(DeferReason::Stale("the volume claim"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the pod and PVC that showed the data loss are still the observed ones.
+    ///
+    /// A termination message counts only if the pod is unchanged, because the member may be running again. Whether a
+    /// volume is unreachable is read from the PV and the nodes, because the scheduler reports the same message for a
+    /// zone that only temporarily has no node.
+    async fn confirm_data_loss(
+        &self,
+        ordinal: u32,
+        damage: DataLoss,
+        observed: &Observed,
+    ) -> Result<(), DeferReason> {
+        let identity = &self.desired.identity;
+        let volume = observed.claims.get(&ordinal).and_then(|it| it.volume.as_ref());
+        if let (DataLoss::VolumeUnreachable, Some(volume)) = (damage, volume)
+            && lookup_volume_topology(&self.backend.kube, volume).await != VolumeReachability::Gone
+        {
+            return Err(DeferReason::Unproven {
+                claim: identity.pvc_name(ordinal),
+                pod: identity.member(ordinal),
+            });
+        }
+        let claim = observed.claims.get(&ordinal).map(|claim| claim.uid.clone());
+        let (name, pod) = (identity.member(ordinal), observed.pods.get(&ordinal));
+        let revision = pod.filter(|_| matches!(damage, DataLoss::Said(_) | DataLoss::NewerFormat));
+        let revision = revision.map(|pod| pod.revision.as_str());
+        let uid = pod.map(|pod| pod.uid.clone());
+        if !self.is_object_unchanged::<Pod>(&name, uid, revision).await {
+            return Err(DeferReason::Stale("the pod"));
+        }
+        let is_pending = observed.claims.get(&ordinal).is_some_and(|it| !it.has_volume());
+        let rests_on_absence = claim.is_none() || (is_pending && damage == DataLoss::VolumeGoing);
+        if rests_on_absence && !self.lacks_usable_pvc(ordinal, observed).await.unwrap_or(false) {
+            return Err(DeferReason::Stale("the volume claim"));
+        }
+        if !self
+            .is_object_unchanged::<PersistentVolumeClaim>(&identity.pvc_name(ordinal), claim, None)
+            .await
+        {
+            return Err(DeferReason::Stale("the volume claim"));
+        }
+        Ok(())
+    }
+
+    /// Checks that all voters except `leaving` still see a leader. Skipped if the observation at `since` is still
+    /// recent.
+    async fn check_other_voters(
+        &self,
+        since: Instant,
+        leaving: Option<u64>,
+        observed: &Observed,
+    ) -> Result<(), DeferReason> {
+        if since.elapsed() < MAX_OBSERVATION_AGE {
+            return Ok(());
+        }
+        let voters = observed.responding_voter_endpoints().into_iter();
+        let others = voters.filter(|(_, report)| Some(report.member_id) != leaving);
+        let asked = others.map(async |(door, _)| {
+            let dial = self.backend.etcd.as_ref();
+            let member = self.connections.connect(dial, door).await.ok()?;
+            member.member_report().await.ok()?.leader
+        });
+        if join_all(asked).await.iter().all(Option::is_some) {
+            return Ok(());
+        }
+        Err(DeferReason::Stale("the state of another member"))
+    }
+
+    /// Whether the live `remove-members` annotation still lists this external member.
+    async fn is_removal_approved(&self, id: u64) -> Result<bool, WriteFailed> {
+        let (clusters, name) = (self.namespaced_api::<EtcdCluster>(), &self.desired.identity.name);
+        let live = clusters.get_opt(name).await;
+        let live =
+            live.map_err(|source| write_failed("read", "EtcdCluster", name.clone(), source))?;
+        let live = live.filter(|it| it.metadata.uid == self.cluster.metadata.uid);
+        Ok(live.is_some_and(|it| approved_removals(&it).contains(&id)))
+    }
+
+    pub(super) async fn is_object_unchanged<K>(
+        &self,
+        name: &str,
+        uid: Option<String>,
+        revision: Option<&str>,
+    ) -> bool
+    where
+        K: Namespaced,
+    {
+        let Ok(live) = self.namespaced_api::<K>().get_opt(name).await else {
+            return false;
+        };
+        let now = live.as_ref().and_then(ResourceExt::resource_version);
+        live.and_then(|live| live.uid()) == uid
+            && revision.is_none_or(|seen| now.as_deref() == Some(seen))
+    }
+
+    /// Checks that the node is not cordoned. Passes if the node cannot be read, for example without RBAC permission.
+    async fn check_node_schedulable(&self, node: String) -> Result<(), DeferReason> {
+        let nodes: Api<Node> = Api::all(self.backend.kube.clone());
+        let is_closed = nodes.get_opt(&node).await.is_ok_and(|found| {
+            found.is_some_and(|it| it.spec.is_some_and(|spec| spec.unschedulable == Some(true)))
+        });
+        if is_closed { Err(DeferReason::NodeClosed(node)) } else { Ok(()) }
+    }
+
+    /// Whether the member's observed PVC still exists and is not being deleted, so that its data outlives the pod.
+    async fn has_intact_pvc(&self, ordinal: u32, observed: &Observed) -> bool {
+        let Some(seen) = observed.claims.get(&ordinal) else {
+            return true;
+        };
+        let claims = self.namespaced_api::<PersistentVolumeClaim>();
+        let live = claims.get_opt(&self.desired.identity.pvc_name(ordinal)).await;
+        live.ok().flatten().is_some_and(|live| is_same_live_pvc(&live, &seen.uid))
+    }
+
+    /// Whether the member still has no usable PVC. A PVC that the user has recreated, for example from a snapshot,
+    /// lacks the operator's labels and is therefore not in the cache. This adds the labels.
+    async fn lacks_usable_pvc(
+        &self,
+        ordinal: u32,
+        observed: &Observed,
+    ) -> Result<bool, WriteFailed> {
+        let (identity, claims) =
+            (&self.desired.identity, self.namespaced_api::<PersistentVolumeClaim>());
+        let name = identity.pvc_name(ordinal);
+        let found = claims.get_opt(&name).await;
+        let found = found.map_err(|source| {
+            write_failed("read", "PersistentVolumeClaim", name.clone(), source)
+        })?;
+        let Some(claim) = found.filter(|it| it.metadata.deletion_timestamp.is_none()) else {
+            return Ok(true);
+        };
+        let labels = identity.labels();
+        if labels.iter().all(|(key, value)| claim.labels().get(key) == Some(value)) {
+            let was_observed =
+                observed.claims.get(&ordinal).is_some_and(|it| is_same_live_pvc(&claim, &it.uid));
+            return Ok(was_observed && claim.spec.is_none_or(|spec| spec.volume_name.is_none()));
+        }
+        let patch = Patch::Merge(serde_json::json!({"metadata": {"labels": labels}}));
+        let params = PatchParams::apply(FIELD_MANAGER);
+        let labelled = claims.patch(&name, &params, &patch).await;
+        labelled.map_err(|source| write_failed("label", "PersistentVolumeClaim", name, source))?;
+        Ok(false)
+    }
+}
+
+/// Whether the PVC has the UID `seen` and is not being deleted.
+fn is_same_live_pvc(live: &PersistentVolumeClaim, seen: &str) -> bool {
+    live.metadata.deletion_timestamp.is_none() && live.uid().as_deref() == Some(seen)
+}

@@ -1,0 +1,208 @@
+//! Observes and plans one cluster outside the controller, using list requests instead of watches.
+//!
+//! Invariants: uses the controller's own validation, observation and planning code, and writes nothing.
+
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::{
+    Api, Client,
+    api::ListParams,
+    runtime::{
+        reflector::{self, Lookup, Store},
+        watcher,
+    },
+};
+
+use super::{ExplainFailed, Explanation, certificates};
+use crate::{
+    api::{EtcdBackup, EtcdCluster, EtcdUser},
+    backend::Backend,
+    controller::{
+        MANAGED_BY_SELECTOR, ReconcileFailed, detect_setup_change, load_desired_state,
+        read_current_certificates,
+    },
+    k8s::object::Namespaced,
+    observe::{
+        ConnectionPool, CorruptionVerdict, KubernetesObserver, LatestBackups, Observed, Packed,
+        Packer, Stores, detect_other_operator, observe,
+    },
+    plan::{LEARNER_TIMEOUT, plan},
+    resources::backup::agent_pod::BACKUP_LABEL,
+    tls::Certificates,
+    validate::{Desired, LastValidSpec, MemberSetup, cluster_identity, resolve_valid_spec},
+};
+
+/// Observes one cluster and returns what the controller would do now.
+///
+/// # Errors
+/// See [`ExplainFailed`].
+pub async fn explain(
+    backend: &Backend,
+    domain: &str,
+    namespace: &str,
+    name: &str,
+) -> Result<Explanation, ExplainFailed> {
+    let clusters: Api<EtcdCluster> = Api::namespaced(backend.kube.clone(), namespace);
+    let cluster = clusters.get_opt(name).await;
+    let cluster = cluster.map_err(failed_to_read(format!("EtcdCluster {namespace}/{name}")))?;
+    let cluster = cluster.ok_or_else(|| ExplainFailed::NoSuchCluster {
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+    })?;
+    let stores = load_stores(&backend.kube, namespace).await?;
+    let set = stores.stateful_set(name, namespace);
+    if let Some(other) = detect_other_operator(&cluster, set.as_deref(), &stores.claims) {
+        return Err(ExplainFailed::OtherOperator(other.describe(namespace, name)));
+    }
+    let followed = resolve_valid_spec(&cluster, set.as_deref())?;
+    let identity = cluster_identity(&followed.cluster, domain)?;
+    let certificates = read_current_certificates(&backend.kube, &identity).await;
+    let certificates =
+        certificates.map_err(failed_to_read("the cluster's certificates".to_owned()))?;
+    let drill = clusters.get_opt(&identity.drill_cluster_name()).await;
+    let drill = drill.map_err(failed_to_read("the drill's EtcdCluster".to_owned()))?;
+    let look = ClusterObserver {
+        backend,
+        stores,
+        clusters: store_from_objects(drill),
+        followed,
+        certificates,
+    };
+    let setup = MemberSetup::from_status(&look.followed.cluster, domain);
+    let (mut desired, mut observed) = look.observe_with_setup(&setup).await?;
+    if let Some(setup) = detect_setup_change(&setup, &desired, &observed, backend.clock.now()) {
+        (desired, observed) = look.observe_with_setup(&setup).await?;
+    }
+    let plan = plan(&desired, &observed, backend.clock.now());
+    let mut explanation = Explanation::of(&desired, &observed, &plan);
+    if let Some(client) = look.certificates.as_ref().and_then(|it| it.client.as_ref()) {
+        certificates::add_server_certificates(
+            &mut explanation,
+            backend,
+            client,
+            &desired,
+            &observed,
+        )
+        .await;
+    }
+    Ok(explanation)
+}
+
+struct ClusterObserver<'a> {
+    backend: &'a Backend,
+    stores: Stores,
+    clusters: Store<EtcdCluster>,
+    followed: LastValidSpec<'a>,
+    /// `None` if the cluster has no certificates yet.
+    certificates: Option<Certificates>,
+}
+
+impl ClusterObserver<'_> {
+    /// Returns the desired and observed state, assuming that the members are configured as in `setup`.
+    async fn observe_with_setup(
+        &self,
+        setup: &MemberSetup,
+    ) -> Result<(Desired, Observed), ExplainFailed> {
+        let (backend, certificates) = (self.backend, self.certificates.as_ref());
+        let wanted =
+            load_desired_state(&backend.kube, &self.stores, &self.followed, setup, certificates);
+        let (desired, mut objects) = wanted.await?;
+        let surroundings = KubernetesObserver {
+            backend,
+            stores: &self.stores,
+            clusters: &self.clusters,
+            cluster: &self.followed.cluster,
+            desired: &desired,
+            // Assumed, because only the running operator knows its image.
+            has_image: true,
+            learner_timeout: LEARNER_TIMEOUT,
+            is_ours: &|_| false,
+        };
+        if !desired.deleting {
+            let looked = surroundings.observe_uncached(&mut objects).await;
+            looked.map_err(failed_to_read("the objects of the cluster".to_owned()))?;
+        }
+        // Skip the corruption check, which would make every member hash all its keys on each `explain`.
+        objects.observed.corruption = CorruptionVerdict::Unclear;
+        let client = certificates.and_then(|it| it.client.clone());
+        let connections = ConnectionPool::default().with_tls(client, desired.allows_plaintext());
+        let (dial, identity) = (backend.etcd.as_ref(), &desired.identity);
+        let observed = observe(identity, objects.observed, dial, &connections).await;
+        Ok((desired, observed))
+    }
+}
+
+fn failed_to_read(what: String) -> impl FnOnce(kube::Error) -> ExplainFailed {
+    move |source| ExplainFailed::Kubernetes { what, source }
+}
+
+impl From<ReconcileFailed> for ExplainFailed {
+    fn from(failed: ReconcileFailed) -> Self {
+        match failed {
+            ReconcileFailed::Invalid(invalid) => Self::Invalid(invalid),
+            other => Self::Look(other),
+        }
+    }
+}
+
+async fn load_stores(client: &Client, namespace: &str) -> Result<Stores, ExplainFailed> {
+    Ok(Stores {
+        pods: load_store(client, namespace).await?,
+        claims: load_store(client, namespace).await?,
+        stateful_sets: load_store(client, namespace).await?,
+        config_maps: load_store(client, namespace).await?,
+        services: load_store(client, namespace).await?,
+        budgets: load_store(client, namespace).await?,
+        policies: load_store(client, namespace).await.unwrap_or_else(|_| reflector::store().0),
+        users: load_users(client, namespace).await,
+        latest_backups: load_backups(client, namespace).await,
+        changed: Arc::default(),
+    })
+}
+
+/// Lists the namespace's EtcdUsers. On failure, such as a missing CRD or permission, returns an unsynced store, as the
+/// operator would have.
+async fn load_users(client: &Client, namespace: &str) -> Store<EtcdUser> {
+    let api: Api<EtcdUser> = Api::namespaced(client.clone(), namespace);
+    match api.list(&ListParams::default()).await {
+        Ok(list) => store_from_objects(list.items),
+        Err(_) => reflector::store().0,
+    }
+}
+
+/// Lists the namespace's EtcdBackups and backup pods. Failures are treated as empty lists.
+async fn load_backups(client: &Client, namespace: &str) -> LatestBackups {
+    let latest = LatestBackups::default();
+    let backups: Api<EtcdBackup> = Api::namespaced(client.clone(), namespace);
+    let known = backups.list(&ListParams::default()).await;
+    known.iter().flat_map(|list| &list.items).for_each(|backup| latest.record_backup(backup));
+    let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
+    let pods = pods.list(&ListParams::default().labels(BACKUP_LABEL)).await;
+    latest.set_pod_cache(store_from_objects(pods.map_or_else(|_| Vec::new(), |list| list.items)));
+    latest
+}
+
+async fn load_store<K>(client: &Client, namespace: &str) -> Result<Store<Packed<K>>, ExplainFailed>
+where
+    K: Namespaced + 'static,
+{
+    let api: Api<K> = Api::namespaced(client.clone(), namespace);
+    let list = api.list(&ListParams::default().labels(MANAGED_BY_SELECTOR)).await;
+    let list = list.map_err(failed_to_read(format!("{} in {namespace}", K::plural(&()))))?;
+    let packer = Packer::default();
+    Ok(store_from_objects(list.items.iter().map(|it| packer.pack(it))))
+}
+
+fn store_from_objects<K>(objects: impl IntoIterator<Item = K>) -> Store<K>
+where
+    K: Lookup<DynamicType = ()> + Clone + 'static,
+{
+    let (store, mut writer) = reflector::store();
+    writer.apply_watcher_event(&watcher::Event::Init);
+    for object in objects {
+        writer.apply_watcher_event(&watcher::Event::InitApply(object));
+    }
+    writer.apply_watcher_event(&watcher::Event::InitDone);
+    store
+}

@@ -1,0 +1,380 @@
+//! `operator explain`: shows the observed state of one cluster, the operator's next steps, and what it is waiting for.
+//!
+//! Invariants: [`explain`] uses the controller's own observation and planning code and writes nothing. Anything that
+//! could not be observed is reported as unknown.
+
+mod certificates;
+mod inspect;
+mod text;
+
+use std::{collections::BTreeMap, fmt::Debug};
+
+use serde::Serialize;
+
+use crate::{
+    api::{EtcdClusterStatus, PAUSED_ANNOTATION},
+    controller::ReconcileFailed,
+    etcd::{LOGIN_REQUIRED_MESSAGE, Member, MemberReport},
+    observe::{Membership, Observed},
+    plan::{Gate, Plan, quorum},
+    resources::stateful_set::RENDERING_VERSION,
+    validate::{Desired, InvalidSpec},
+};
+
+pub use certificates::TlsSummary;
+pub use inspect::explain;
+
+/// Error returned by [`explain`].
+#[derive(Debug, thiserror::Error)]
+pub enum ExplainFailed {
+    /// The EtcdCluster does not exist.
+    #[error(
+        "there is no EtcdCluster {name} in namespace {namespace}; use -n to select another \
+         namespace"
+    )]
+    NoSuchCluster { namespace: String, name: String },
+    /// A Kubernetes API request failed.
+    #[error("failed to read {what}")]
+    Kubernetes {
+        /// Description of the object that could not be read.
+        what: String,
+        source: kube::Error,
+    },
+    /// The spec is invalid, so the operator does not plan for this cluster.
+    #[error("the operator does not reconcile this cluster: {0}")]
+    Invalid(#[from] InvalidSpec),
+    /// Observing the cluster failed for another reason.
+    #[error(transparent)]
+    Look(ReconcileFailed),
+    /// Another operator manages the cluster.
+    #[error("the operator does not reconcile this cluster: {0}")]
+    OtherOperator(String),
+}
+
+/// The observed state of a cluster and the planner's decision for it.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Explanation {
+    /// The cluster's `namespace/name`.
+    pub cluster: String,
+    /// The desired number of members.
+    pub size: u32,
+    /// The desired etcd version.
+    pub version: String,
+    /// The cluster's `status.phase`.
+    pub phase: String,
+    /// etcd's cluster ID, if the membership is known.
+    #[serde(rename = "clusterID")]
+    pub cluster_id: Option<String>,
+    /// Why the membership is unknown, if it is.
+    pub membership_unknown: Option<String>,
+    /// Each member, or each pod when the membership is unknown.
+    pub members: Vec<MemberSummary>,
+    /// The voter counts that safety checks use. `None` while the membership is unknown.
+    pub gate: Option<QuorumSummary>,
+    /// The steps that the operator would take next.
+    pub next: Vec<String>,
+    /// The reason why the operator is waiting, if it is.
+    pub waiting: Option<WaitReason>,
+    /// Name of the planner rule that produced the action or, without an action, the wait.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rule: Option<&'static str>,
+    /// Caveats about this explanation, such as checks that were skipped.
+    pub notes: Vec<String>,
+}
+
+/// The observed state of one member, as shown by `operator explain`.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberSummary {
+    /// The member's name, which is also its pod's name.
+    pub name: String,
+    /// The member ID in hexadecimal.
+    pub id: Option<String>,
+    /// `voter`, `learner`, `unknown`, or `no member` for a pod or PVC that is not in the membership.
+    pub role: &'static str,
+    /// Summary of the member's status response, or the reason why there is none.
+    pub says: String,
+    /// Whether the member counts as healthy. `None` for non-voters.
+    pub healthy: Option<bool>,
+    /// Description of the state of the member's pod.
+    pub pod: String,
+    /// Description of the state of the member's PVC.
+    pub volume: String,
+    /// The member's server certificate and trusted CAs. `None` without TLS.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsSummary>,
+}
+
+/// The voter counts that the planner's safety checks use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct QuorumSummary {
+    /// Number of voting members.
+    pub voters: usize,
+    /// Number of healthy voters.
+    pub healthy: usize,
+    /// Number of voters needed for quorum.
+    pub quorum: usize,
+}
+
+/// The reason why the operator is waiting, with a message for users.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct WaitReason {
+    /// A stable, machine-readable reason.
+    pub reason: &'static str,
+    /// A human-readable explanation.
+    pub message: String,
+}
+
+impl Explanation {
+    /// Builds the explanation from the desired state, the observed state and the plan.
+    #[must_use]
+    pub fn of(desired: &Desired, observed: &Observed, plan: &Plan) -> Self {
+        let identity = &desired.identity;
+        let gate = observed.membership.members().map(|members| {
+            let gate = Gate::new(observed, members);
+            QuorumSummary {
+                voters: gate.voter_count(),
+                healthy: gate.healthy_count(),
+                quorum: quorum(gate.voter_count()),
+            }
+        });
+        Self {
+            cluster: format!("{}/{}", identity.namespace, identity.name),
+            size: desired.size,
+            version: desired.version.to_string(),
+            phase: format!("{:?}", observed.status.phase),
+            cluster_id: match &observed.membership {
+                Membership::Known { cluster_id, .. } => Some(format!("{cluster_id:x}")),
+                Membership::Unknown { .. } | Membership::NotAsked | Membership::Withheld => None,
+            },
+            membership_unknown: match &observed.membership {
+                Membership::Known { .. } => None,
+                Membership::Unknown { why } => Some(why.clone()),
+                Membership::Withheld => Some(LOGIN_REQUIRED_MESSAGE.to_owned()),
+                Membership::NotAsked => Some("no member is running".to_owned()),
+            },
+            members: summarize_members(desired, observed),
+            gate,
+            next: next_steps(desired, observed, plan),
+            waiting: plan.waiting.as_ref().map(|waiting| WaitReason {
+                reason: waiting.reason(),
+                message: waiting.to_string(),
+            }),
+            rule: plan.rule,
+            notes: collect_notes(desired, observed, plan),
+        }
+    }
+}
+
+/// Summarizes every member, plus any pod or PVC that has no member.
+fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummary> {
+    let identity = &desired.identity;
+    let mut known: BTreeMap<u32, (u64, bool)> = BTreeMap::new();
+    let list = observed.membership.members().unwrap_or_default();
+    for member in list {
+        if let Some(ordinal) = identity.ordinal_of_member(&member.peer_urls) {
+            known.insert(ordinal, (member.id, member.learner));
+        }
+    }
+    let mut ordinals: Vec<u32> = known.keys().copied().collect();
+    ordinals.extend(observed.pods.keys().chain(observed.claims.keys()));
+    ordinals.sort_unstable();
+    ordinals.dedup();
+    let gate = Gate::new(observed, list);
+    let others = list.iter().filter(|it| identity.ordinal_of_member(&it.peer_urls).is_none());
+    let others = others.map(|member| summarize_external_member(desired, observed, &gate, member));
+    ordinals
+        .into_iter()
+        .map(|ordinal| {
+            let member = known.get(&ordinal).copied();
+            MemberSummary {
+                name: identity.member(ordinal),
+                id: member.map(|(id, _)| format!("{id:x}")),
+                role: match member {
+                    Some((_, true)) => "learner",
+                    Some((_, false)) => "voter",
+                    None if list.is_empty() => "unknown",
+                    None => "no member",
+                },
+                says: describe_member_status(observed, ordinal),
+                healthy: member.filter(|(_, learner)| !learner).map(|(id, _)| gate.is_healthy(id)),
+                pod: describe_pod(observed, ordinal),
+                volume: describe_pvc(observed, ordinal),
+                tls: certificates::member_tls_summary(observed, ordinal),
+            }
+        })
+        .chain(others)
+        .collect()
+}
+
+/// Summarizes an external member (one that this operator does not run).
+fn summarize_external_member(
+    desired: &Desired,
+    observed: &Observed,
+    gate: &Gate,
+    member: &Member,
+) -> MemberSummary {
+    MemberSummary {
+        name: desired.identity.external_member_name(member.id, &member.name),
+        id: Some(format!("{:x}", member.id)),
+        role: if member.learner { "learner" } else { "voter" },
+        says: match observed.report_of(member.id) {
+            Some(report) => describe_report(report),
+            None => format!("unknown: {}", observed.external_unresponsive_reason(member)),
+        },
+        healthy: (!member.learner).then(|| gate.is_healthy(member.id)),
+        pod: format!("none, external member ({})", member.client_urls.join(", ")),
+        volume: "not managed by this operator".to_owned(),
+        tls: None,
+    }
+}
+
+fn describe_member_status(observed: &Observed, ordinal: u32) -> String {
+    match observed.reports.get(&ordinal) {
+        None => "not queried: its pod has no IP address".to_owned(),
+        Some(Err(why)) => format!("unknown: {why}"),
+        Some(Ok(report)) => describe_report(report),
+    }
+}
+
+fn describe_report(report: &MemberReport) -> String {
+    let leader = match report.leader {
+        Some(id) if id == report.member_id => "leads".to_owned(),
+        Some(id) => format!("follows {id:x}"),
+        None => "sees no leader".to_owned(),
+    };
+    let mut says = format!(
+        "{leader}, term {}, applied {} of {}, etcd {}",
+        report.term, report.applied_index, report.raft_index, report.version
+    );
+    for error in &report.errors {
+        says = format!("{says}, {error}");
+    }
+    says
+}
+
+fn describe_pod(observed: &Observed, ordinal: u32) -> String {
+    let Some(pod) = observed.pods.get(&ordinal) else {
+        let is_seeding = observed.seeds.contains_key(&ordinal);
+        return if is_seeding { "a seed pod" } else { "none" }.to_owned();
+    };
+    let state = match (pod.terminating, pod.running, &pod.trouble) {
+        (true, ..) => "being deleted".to_owned(),
+        (_, _, Some(trouble)) => trouble.clone(),
+        (_, true, None) => "runs".to_owned(),
+        (_, false, None) => "starts".to_owned(),
+    };
+    let address = pod.ip.as_deref().unwrap_or("no address");
+    format!("{state} ({address})")
+}
+
+fn describe_pvc(observed: &Observed, ordinal: u32) -> String {
+    match observed.claims.get(&ordinal) {
+        None => "none".to_owned(),
+        Some(claim) if claim.terminating => "being deleted".to_owned(),
+        Some(claim) => format!("claim {}", claim.uid),
+    }
+}
+
+fn next_steps(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
+    let mut next: Vec<String> = plan.tasks.iter().map(ToString::to_string).collect();
+    next.extend(plan.seeding.as_ref().map(ToString::to_string));
+    if let Some(files) = &plan.config
+        && observed.config.as_ref() != Some(files)
+    {
+        let names: Vec<&str> = files.keys().map(String::as_str).collect();
+        next.push(format!("write the configuration files {}", names.join(", ")));
+    }
+    if let Some(replicas) = plan.replicas {
+        let live = observed.stateful_set.as_ref().map(|set| set.replicas);
+        if live != Some(replicas) {
+            let from = live.map_or("none".to_owned(), |live| live.to_string());
+            let name = &desired.identity.name;
+            next.push(format!("set StatefulSet {name} from {from} to {replicas} pods"));
+        }
+    }
+    next.extend(plan.action.as_ref().map(ToString::to_string));
+    next
+}
+
+fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
+    let mut notes = Vec::new();
+    let asked = !observed.reports.is_empty();
+    if asked && observed.reports.values().all(Result::is_err) {
+        notes.push(format!(
+            "no member could be reached from here. Pod IPs are usually unreachable from outside \
+             Kubernetes, so the members may still be healthy. Run this in the operator's pod \
+             instead: `kubectl -n etcd-operator-system exec deploy/etcd-operator -- /operator \
+             explain {} -n {}`",
+            desired.identity.name, desired.identity.namespace
+        ));
+        notes.extend(last_status_notes(&observed.status));
+    }
+    notes.extend(skipped_check_notes(desired, observed).map(str::to_owned));
+    if desired.paused {
+        let next = plan.on_hold.as_ref().map(|next| format!("; otherwise it would {next}"));
+        let next = next.unwrap_or_default();
+        notes.push(format!(
+            "the annotation {PAUSED_ANNOTATION} pauses the cluster, so the operator does not change its \
+             members{next}"
+        ));
+    }
+    let questions = plan.action.iter().flat_map(|action| action.preconditions(observed));
+    let asked: Vec<String> = questions.map(|it| it.to_string()).collect();
+    if !asked.is_empty() {
+        notes.push(format!(
+            "immediately before this step, the operator checks these preconditions (not checked \
+             here): {}",
+            asked.join(", ")
+        ));
+    }
+    notes
+}
+
+/// Returns notes on state that only the running operator knows and that may change its next step.
+fn skipped_check_notes(
+    desired: &Desired,
+    observed: &Observed,
+) -> impl Iterator<Item = &'static str> {
+    let mut pods = observed.pods.values();
+    let is_outdated = pods.any(|pod| pod.rendering < RENDERING_VERSION);
+    let lacks_certificates = desired.tls.is_some() && desired.accepted.is_none();
+    let is_one_corrupt = observed.all_reports().any(MemberReport::has_any_corrupt_alarm);
+    let notes = [
+        (
+            is_one_corrupt,
+            "one member's data differs from the others'; this command does not identify which, \
+             because every member would have to hash all its keys",
+        ),
+        (
+            is_outdated,
+            "this operator release changes the pod template and restarts a few clusters at a \
+             time; this command cannot tell whether it is this cluster's turn",
+        ),
+        (
+            lacks_certificates,
+            "the cluster has no certificates yet; the operator first issues them or waits for \
+             them to be signed",
+        ),
+    ];
+    notes.into_iter().filter_map(|(holds, note)| holds.then_some(note))
+}
+
+/// Formats the status that the operator last wrote, for use when no member is reachable.
+fn last_status_notes(status: &EtcdClusterStatus) -> Vec<String> {
+    let mut told = vec![format!(
+        "last status written by the operator: {:?}, {} healthy voters of {} members",
+        status.phase, status.ready_replicas, status.replicas
+    )];
+    let conditions = status.conditions.iter();
+    told.extend(conditions.map(|it| {
+        format!(
+            "{}={} since {}, {}: {}",
+            it.type_, it.status, it.last_transition_time.0, it.reason, it.message
+        )
+    }));
+    told
+}

@@ -1,0 +1,180 @@
+//! Tower layer that puts a timeout on every request to the API server.
+//!
+//! Invariants: a request ends within [`REQUEST_TIMEOUT`], or [`ADMISSION_TIMEOUT`] if it goes through admission. This
+//! holds even on a dead connection, which TCP gives up only after 15 minutes.
+//!
+//! For a watch, the timeout covers only the response headers, which the API server sends before any event (`HandleHTTP`
+//! in apiserver's `handlers/watch.go`).
+
+use std::{
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use futures::{FutureExt, future::BoxFuture};
+use http::{Method, Request, Response, Uri};
+use tokio::time::timeout;
+use tower::{BoxError, Layer, Service};
+
+/// Timeout for API reads, status writes and events. It is longer than a busy API server takes.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+/// Timeout for writes that go through admission. It outlasts unresponsive webhooks, which are called in sequence for 10
+/// s each by default and 30 s at most (Kubernetes documentation, "Dynamic Admission Control", timeouts).
+pub const ADMISSION_TIMEOUT: Duration = Duration::from_secs(35);
+
+/// The API server did not respond within [`REQUEST_TIMEOUT`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the API server gave no answer within {REQUEST_TIMEOUT:?}")]
+pub struct RequestTimedOut;
+
+/// The API server did not confirm a write within [`ADMISSION_TIMEOUT`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the API server gave no answer within {ADMISSION_TIMEOUT:?}; it may be waiting for an \
+     unavailable admission webhook"
+)]
+pub struct WriteTimedOut;
+
+/// Tower layer that puts a timeout on every API request.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RequestTimeoutLayer;
+
+/// Tower service that fails API requests that exceed their timeout.
+#[derive(Clone, Debug)]
+pub struct RequestTimeoutService<S>(S);
+
+impl<S> Layer<S> for RequestTimeoutLayer {
+    type Service = RequestTimeoutService<S>;
+
+    fn layer(&self, inner: S) -> RequestTimeoutService<S> {
+        RequestTimeoutService(inner)
+    }
+}
+
+impl<S, A, B> Service<Request<A>> for RequestTimeoutService<S>
+where
+    S: Service<Request<A>, Response = Response<B>>,
+    S::Error: Into<BoxError>,
+    S::Future: Send + 'static,
+    B: 'static,
+{
+    type Response = Response<B>;
+    type Error = BoxError;
+    type Future = BoxFuture<'static, Result<Response<B>, BoxError>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
+        self.0.poll_ready(context).map_err(Into::into)
+    }
+
+    fn call(&mut self, request: Request<A>) -> Self::Future {
+        let is_admitted = is_subject_to_admission(request.method(), request.uri());
+        let answer = self.0.call(request);
+        let bounded = async move {
+            let time = if is_admitted { ADMISSION_TIMEOUT } else { REQUEST_TIMEOUT };
+            match timeout(time, answer).await {
+                Ok(answer) => answer.map_err(Into::into),
+                Err(_) if is_admitted => Err(WriteTimedOut.into()),
+                Err(_) => Err(RequestTimedOut.into()),
+            }
+        };
+        bounded.boxed()
+    }
+}
+
+/// Whether admission webhooks may delay the request. Reads, status writes and events are assumed not to be intercepted.
+fn is_subject_to_admission(method: &Method, uri: &Uri) -> bool {
+    let tells = uri.path().ends_with("/status") || uri.path().starts_with("/apis/events.k8s.io/");
+    *method != Method::GET && !tells
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        convert::Infallible,
+        future::pending,
+        sync::{
+            Arc,
+            atomic::{AtomicUsize, Ordering::SeqCst},
+        },
+    };
+
+    use k8s_openapi::api::core::v1::Pod;
+    use kube::{Api, Client};
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::TcpListener,
+        time::Instant,
+    };
+    use tower::{ServiceExt, service_fn};
+
+    use super::*;
+    use crate::manager::client::disable_retries;
+
+    /// Sends a request to a server that never responds. Returns the error and the elapsed time.
+    async fn send_unanswered_request(method: Method, uri: &str) -> (BoxError, Duration) {
+        let silent = service_fn(|_: Request<()>| pending::<Result<Response<()>, Infallible>>());
+        let request = Request::builder().method(method).uri(uri);
+        let (request, sent) = (request.body(()).expect("a request"), Instant::now());
+        let answer = RequestTimeoutLayer.layer(silent).oneshot(request).await;
+        (answer.expect_err("the request times out"), sent.elapsed())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_and_watches_time_out_on_a_dead_connection() {
+        for uri in ["/api/v1/pods", "/api/v1/pods?allowWatchBookmarks=true&watch=true"] {
+            let (failed, after) = send_unanswered_request(Method::GET, uri).await;
+            assert!(failed.is::<RequestTimedOut>(), "{uri}: {failed}");
+            assert_eq!(after, REQUEST_TIMEOUT, "{uri}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn writes_subject_to_admission_get_a_longer_timeout() {
+        let (failed, after) =
+            send_unanswered_request(Method::POST, "/api/v1/namespaces/n/pods").await;
+        assert!(failed.is::<WriteTimedOut>(), "{failed}");
+        assert_eq!(after, ADMISSION_TIMEOUT);
+        for told in [
+            "/apis/etcd.etcd.io/v1alpha1/namespaces/n/etcdclusters/demo/status",
+            "/apis/events.k8s.io/v1/namespaces/n/events",
+        ] {
+            assert_eq!(
+                send_unanswered_request(Method::PATCH, told).await.1,
+                REQUEST_TIMEOUT,
+                "{told}"
+            );
+        }
+    }
+
+    /// Answers every request with 429, as for an exhausted PodDisruptionBudget.
+    async fn serve_too_many_requests(listener: TcpListener, asked: Arc<AtomicUsize>) {
+        let body = r#"{"kind":"Status","apiVersion":"v1","status":"Failure","message":"no","reason":"TooManyRequests","code":429}"#;
+        let answer = format!(
+            "HTTP/1.1 429 Too Many Requests\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let mut request = [0; 4096];
+            while stream.read(&mut request).await.is_ok_and(|read| read > 0) {
+                asked.fetch_add(1, SeqCst);
+                if stream.write_all(answer.as_bytes()).await.is_err() {
+                    break;
+                }
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_429_is_returned_without_retries() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("an address");
+        let asked = Arc::<AtomicUsize>::default();
+        tokio::spawn(serve_too_many_requests(listener, Arc::clone(&asked)));
+        let server = format!("http://{address}").parse().expect("a URL");
+        let config = disable_retries(kube::Config::new(server));
+        let pods: Api<Pod> = Api::namespaced(Client::try_from(config).expect("a client"), "n");
+        let refused = pods.get("demo-0").await.expect_err("it is refused");
+        assert!(matches!(&refused, kube::Error::Api(answer) if answer.code == 429), "{refused}");
+        assert_eq!(asked.load(SeqCst), 1);
+    }
+}

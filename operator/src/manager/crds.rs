@@ -1,0 +1,282 @@
+//! Installs and upgrades the operator's CRDs ([`crate::api`]), and reports those that are missing or outdated.
+//!
+//! Invariants: only an older CRD is replaced, so two releases running side by side do not overwrite each other. A CRD
+//! is never deleted, because Kubernetes would delete every EtcdCluster and its members with it.
+
+use std::time::Duration;
+
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::{
+    Api, Client, Resource, ResourceExt,
+    api::{Patch, PatchParams},
+};
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use crate::{
+    api,
+    api::EtcdCluster,
+    error::error_chain,
+    metrics::{CrdProblem, Metrics},
+    resources::FIELD_MANAGER,
+};
+
+/// Interval between CRD checks. An outdated CRD prunes fields from every object that is written in the meantime.
+const CRD_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The result of installing CRDs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InstallOutcome {
+    /// The CRD was missing or outdated, and has been installed.
+    Now,
+    /// The installed CRD is from this release or a later one.
+    Already,
+    /// The operator may not write the CRD, so an administrator must install it.
+    NotAllowed,
+}
+
+/// The state of an installed CRD, relative to this operator's release.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CrdState {
+    Missing,
+    Older,
+    Current,
+    /// The CRD exists, but the operator may not read its revision.
+    Unknown,
+}
+
+/// Installs every CRD that is missing or outdated.
+///
+/// # Errors
+///
+/// Fails if an API request fails for a reason other than missing permissions.
+pub async fn install_crds(kube: &Client) -> Result<InstallOutcome, kube::Error> {
+    let mut all = InstallOutcome::Already;
+    for wanted in api::crds() {
+        match install_crd(kube, wanted).await? {
+            InstallOutcome::Already => {}
+            other => all = other,
+        }
+    }
+    Ok(all)
+}
+
+/// Periodically checks the operator's CRDs, and reinstalls or reports those that are missing or outdated.
+pub struct CrdMonitor {
+    names: [String; 3],
+    may_install: bool,
+    /// Whether the CRDs have been checked at least once.
+    known: bool,
+    /// The last warning that was logged, to avoid repeating it.
+    told: Option<String>,
+}
+
+impl CrdMonitor {
+    /// Creates a monitor. With `may_install`, it also installs the CRDs, if RBAC allows that.
+    #[must_use]
+    pub fn new(may_install: bool) -> Self {
+        Self { names: api::crds().map(|crd| crd.name_any()), may_install, known: false, told: None }
+    }
+
+    /// Checks the CRDs for as long as the operator runs, because they can be deleted or downgraded at any time.
+    pub async fn run(mut self, kube: Client, metrics: Metrics) {
+        loop {
+            sleep(CRD_CHECK_INTERVAL).await;
+            self.check_crds(&kube, &metrics).await;
+        }
+    }
+
+    /// Checks that the CRDs exist and are up to date. Problems that it cannot fix are reported in the log, the
+    /// readiness probe and a metric.
+    pub async fn check_crds(&mut self, kube: &Client, metrics: &Metrics) {
+        let (mut lacking, mut unknown) = (None, None);
+        for name in &self.names {
+            let found = match read_crd_state(kube, name).await {
+                Ok(found) => found,
+                Err(error) => {
+                    let error = error_chain(&error);
+                    unknown = Some(format!(
+                        "failed to read the CustomResourceDefinition {name}: {error}"
+                    ));
+                    continue;
+                }
+            };
+            let left = match found {
+                CrdState::Unknown => continue,
+                CrdState::Current => None,
+                CrdState::Missing | CrdState::Older => self.repair_crd(kube, name, found).await,
+            };
+            metrics.set_crd_up_to_date(name, left.is_none());
+            lacking = lacking.or(left);
+        }
+        let why = lacking.as_ref().map(|it: &CrdProblem| it.why.clone()).or(unknown);
+        if let Some(why) = why.as_ref().filter(|why| self.told.as_ref() != Some(*why)) {
+            warn!("{why}");
+        }
+        self.told = why;
+        self.known = true;
+        metrics.set_crd_problem(lacking);
+    }
+
+    /// Tries to install a missing or outdated CRD. Returns the problem if it remains.
+    async fn repair_crd(&self, kube: &Client, name: &str, found: CrdState) -> Option<CrdProblem> {
+        let trouble = match found {
+            CrdState::Missing if self.known => format!(
+                "the CustomResourceDefinition {name} was deleted, so Kubernetes deletes all \
+                 resources of that kind; volumes with the retentionPolicy Retain are kept"
+            ),
+            CrdState::Missing => format!("there is no CustomResourceDefinition {name}"),
+            _ => format!(
+                "the CustomResourceDefinition {name} is older than this operator, and drops fields that it does not know from every object that is written"
+            ),
+        };
+        let wanted = api::crds().into_iter().find(|crd| crd.name_any() == name);
+        let done = match wanted.filter(|_| self.may_install) {
+            Some(wanted) => install_crd(kube, wanted).await,
+            None => Ok(InstallOutcome::NotAllowed),
+        };
+        let why = match done {
+            Ok(InstallOutcome::Already) => return None,
+            Ok(InstallOutcome::Now) => {
+                info!("{trouble}; installed this release's CRD");
+                return None;
+            }
+            Ok(InstallOutcome::NotAllowed) => format!(
+                "{trouble}; an administrator has to install it: `operator crd | kubectl apply --server-side --force-conflicts -f -`"
+            ),
+            Err(error) => format!("{trouble}; failed to install it: {}", error_chain(&error)),
+        };
+        let is_missing = found == CrdState::Missing;
+        Some(CrdProblem { why, is_missing })
+    }
+}
+
+async fn read_crd_state(kube: &Client, name: &str) -> Result<CrdState, kube::Error> {
+    let definitions: Api<CustomResourceDefinition> = Api::all(kube.clone());
+    match definitions.get_metadata_opt(name).await {
+        Ok(None) => Ok(CrdState::Missing),
+        Ok(Some(live)) if crd_revision(&live) < api::CRD_REVISION => Ok(CrdState::Older),
+        Ok(Some(_)) => Ok(CrdState::Current),
+        Err(kube::Error::Api(answer)) if answer.code == 403 => discover_crd(kube, name).await,
+        Err(error) => Err(error),
+    }
+}
+
+/// Checks through API discovery whether a CRD exists. Unlike reading the CRD, discovery needs no permissions.
+async fn discover_crd(kube: &Client, name: &str) -> Result<CrdState, kube::Error> {
+    let version = EtcdCluster::api_version(&());
+    let resources = match kube.list_api_group_resources(&version).await {
+        Ok(list) => list.resources,
+        Err(kube::Error::Api(answer)) if answer.code == 404 => Vec::new(),
+        Err(error) => return Err(error),
+    };
+    let plural = name.split('.').next().unwrap_or_default();
+    let is_there = resources.iter().any(|it| it.name == plural);
+    Ok(if is_there { CrdState::Unknown } else { CrdState::Missing })
+}
+
+async fn install_crd(
+    kube: &Client,
+    wanted: CustomResourceDefinition,
+) -> Result<InstallOutcome, kube::Error> {
+    let name = wanted.name_any();
+    let definitions: Api<CustomResourceDefinition> = Api::all(kube.clone());
+    let live = match definitions.get_opt(&name).await {
+        Ok(live) => live,
+        Err(error) => return forbidden_as_outcome(error),
+    };
+    if live.is_some_and(|live| crd_revision(&live) >= crd_revision(&wanted)) {
+        return Ok(InstallOutcome::Already);
+    }
+    let params = PatchParams::apply(FIELD_MANAGER).force();
+    match definitions.patch(&name, &params, &Patch::Apply(&wanted)).await {
+        Ok(_) => Ok(InstallOutcome::Now),
+        Err(error) => forbidden_as_outcome(error),
+    }
+}
+
+fn forbidden_as_outcome(error: kube::Error) -> Result<InstallOutcome, kube::Error> {
+    match error {
+        kube::Error::Api(answer) if answer.code == 403 => Ok(InstallOutcome::NotAllowed),
+        other => Err(other),
+    }
+}
+
+/// Returns the revision in a CRD's annotation. Defaults to 1, because the first release did not set it.
+fn crd_revision(definition: &impl ResourceExt) -> u32 {
+    let written = definition.annotations().get(api::CRD_REVISION_ANNOTATION);
+    written.and_then(|it| it.parse().ok()).unwrap_or(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        convert::Infallible,
+        sync::{Arc, Mutex},
+    };
+
+    use http::{Method, Request, Response, StatusCode};
+    use kube::client::Body;
+    use serde_json::json;
+
+    use super::*;
+
+    /// Returns a client for a mock API server whose CRDs have `revision`, or are missing for `None`. Writes are
+    /// forbidden unless `may_write` is set.
+    fn mock_api_server(revision: Arc<Mutex<Option<u32>>>, may_write: bool) -> Client {
+        let server = tower::service_fn(move |request: Request<Body>| {
+            let is_write = *request.method() != Method::GET;
+            let mut revision = revision.lock().expect("the lock is not poisoned");
+            if is_write && may_write {
+                *revision = Some(api::CRD_REVISION);
+            }
+            let name = request.uri().path().rsplit('/').next().unwrap_or_default();
+            let code = match *revision {
+                _ if is_write && !may_write => StatusCode::FORBIDDEN,
+                None => StatusCode::NOT_FOUND,
+                Some(_) => StatusCode::OK,
+            };
+            let annotations =
+                json!({api::CRD_REVISION_ANNOTATION: revision.unwrap_or(0).to_string()});
+            let reason = if code == StatusCode::NOT_FOUND { "NotFound" } else { "Forbidden" };
+            let object = if code == StatusCode::OK {
+                let mut crd = json!(api::crd());
+                crd["metadata"] = json!({"name": name, "annotations": annotations});
+                crd
+            } else {
+                json!({"kind": "Status", "status": "Failure", "message": "no", "reason": reason, "code": code.as_u16()})
+            };
+            let mut answer = Response::new(Body::from(object.to_string().into_bytes()));
+            *answer.status_mut() = code;
+            async move { Ok::<_, Infallible>(answer) }
+        });
+        Client::new(server, "n")
+    }
+
+    #[tokio::test]
+    async fn a_deleted_or_downgraded_crd_is_repaired_or_reported() {
+        let live = Arc::new(Mutex::new(Some(api::CRD_REVISION)));
+        let (metrics, mut watched) = (Metrics::default(), CrdMonitor::new(true));
+        let kube = mock_api_server(Arc::clone(&live), false);
+        for (revision, missing, metric) in [
+            (Some(api::CRD_REVISION), None, 1),
+            (Some(api::CRD_REVISION - 1), Some(false), 0),
+            (None, Some(true), 0),
+            (Some(api::CRD_REVISION + 1), None, 1),
+        ] {
+            *live.lock().expect("the lock is not poisoned") = revision;
+            watched.check_crds(&kube, &metrics).await;
+            let lacking = metrics.crd_problem();
+            assert_eq!(lacking.map(|it| it.is_missing), missing, "{revision:?}");
+            let series = metrics.text().expect("text");
+            let line =
+                format!("etcd_operator_crd_up_to_date{{crd=\"etcdusers.etcd.etcd.io\"}} {metric}");
+            assert!(series.contains(&line), "{series}");
+        }
+        *live.lock().expect("the lock is not poisoned") = None;
+        let kube = mock_api_server(Arc::clone(&live), true);
+        watched.check_crds(&kube, &metrics).await;
+        assert_eq!(metrics.crd_problem(), None);
+        assert_eq!(*live.lock().expect("the lock is not poisoned"), Some(api::CRD_REVISION));
+    }
+}

@@ -1,0 +1,156 @@
+//! Finds out why admission rejects a member's pod or PVC, by creating it as a dry run.
+//!
+//! Quotas, limit ranges, priority classes, Pod Security and webhooks can reject these objects, and the StatefulSet
+//! controller reports that only in an event. The dry-run pod is owned by the StatefulSet, because some policies reject
+//! pods without an owner.
+
+use k8s_openapi::{
+    api::{
+        apps::v1::StatefulSet,
+        core::v1::{PersistentVolumeClaim, PersistentVolumeClaimVolumeSource, Pod, Volume},
+    },
+    apimachinery::pkg::apis::meta::v1::OwnerReference,
+};
+use kube::{
+    Api, Client, Resource,
+    api::PostParams,
+    core::{ObjectMeta, Status},
+};
+
+use crate::{
+    cluster::identity::ClusterIdentity, error::permanent_rejection, k8s::object::Namespaced,
+};
+
+/// Returns the API server's rejection of the pod or PVC that the StatefulSet would create for `ordinal`. `None` if both
+/// are admitted, or if the dry run is not allowed.
+pub async fn admission_rejection(
+    kube: &Client,
+    identity: &ClusterIdentity,
+    set: &StatefulSet,
+    ordinal: u32,
+    has_claim: bool,
+) -> Option<Box<Status>> {
+    if !has_claim {
+        let claim = build_claim(identity, set, ordinal)?;
+        if let Some(answer) = dry_run(kube, identity, &claim).await {
+            return Some(answer);
+        }
+    }
+    dry_run(kube, identity, &build_pod(identity, set, ordinal)?).await
+}
+
+/// Builds the PVC as the StatefulSet controller does (`getPersistentVolumeClaims` in its `stateful_set_utils.go`).
+fn build_claim(
+    identity: &ClusterIdentity,
+    set: &StatefulSet,
+    ordinal: u32,
+) -> Option<PersistentVolumeClaim> {
+    let templates = set.spec.as_ref()?.volume_claim_templates.as_ref()?;
+    let mut claim = templates.first()?.clone();
+    claim.metadata.name = Some(identity.pvc_name(ordinal));
+    Some(claim)
+}
+
+/// Builds the pod as the StatefulSet controller does. A name conflict with an existing pod is reported only after all
+/// admission checks.
+fn build_pod(identity: &ClusterIdentity, set: &StatefulSet, ordinal: u32) -> Option<Pod> {
+    let template = set.spec.as_ref()?.template.clone();
+    let mut spec = template.spec?;
+    let source = PersistentVolumeClaimVolumeSource {
+        claim_name: identity.pvc_name(ordinal),
+        read_only: None,
+    };
+    spec.volumes.get_or_insert_default().push(Volume {
+        name: identity.volume_name(),
+        persistent_volume_claim: Some(source),
+        ..Volume::default()
+    });
+    let metadata = ObjectMeta {
+        name: Some(identity.member(ordinal)),
+        owner_references: Some(vec![owner_reference(set)?]),
+        ..template.metadata.unwrap_or_default()
+    };
+    Some(Pod { metadata, spec: Some(spec), status: None })
+}
+
+/// Returns the owner reference without `blockOwnerDeletion`, which requires permission on the StatefulSet's finalizers
+/// (Kubernetes documentation, "Admission Control", `OwnerReferencesPermissionEnforcement`).
+fn owner_reference(set: &StatefulSet) -> Option<OwnerReference> {
+    let mut owner = set.controller_owner_ref(&())?;
+    owner.block_owner_deletion = None;
+    Some(owner)
+}
+
+/// Fragments of errors that reject the dry run itself, and so say nothing about the object.
+const INCONCLUSIVE_ERRORS: [&str; 2] = ["cannot create resource", "does not support dry run"];
+
+async fn dry_run<K>(kube: &Client, identity: &ClusterIdentity, object: &K) -> Option<Box<Status>>
+where
+    K: Namespaced,
+{
+    let api: Api<K> = Api::namespaced(kube.clone(), &identity.namespace);
+    let params = PostParams { dry_run: true, ..PostParams::default() };
+    let error = api.create(&params, object).await.err()?;
+    let answer = permanent_rejection(&error)?;
+    let mut no_answers = INCONCLUSIVE_ERRORS.iter();
+    let says_nothing = no_answers.any(|words| answer.message.contains(words));
+    (!says_nothing).then(|| Box::new(answer.clone()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use http::{Request, Response, StatusCode};
+    use http_body_util::BodyExt;
+    use kube::client::Body;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Returns the rejection message for the next pod, from a mock API server that applies `rule`.
+    async fn rejection_message(rule: fn(&Value) -> Option<(u16, &'static str)>) -> Option<String> {
+        let server = tower::service_fn(move |request: Request<Body>| async move {
+            let pod = request.into_body().collect().await.expect("a pod").to_bytes();
+            let pod = serde_json::from_slice(&pod).expect("JSON");
+            let answer = rule(&pod).map(|(code, message)| {
+                let answer = json!({"status": "Failure", "code": code, "message": message});
+                (code, answer)
+            });
+            let (code, answer) = answer.unwrap_or((201, pod));
+            let mut response = Response::new(Body::from(answer.to_string().into_bytes()));
+            *response.status_mut() = StatusCode::from_u16(code).expect("a code");
+            Ok::<_, Infallible>(response)
+        });
+        let identity = ClusterIdentity::example();
+        let set = serde_json::from_value(json!({
+            "metadata": {"name": "demo", "uid": "s"},
+            "spec": {"selector": {}, "serviceName": "demo", "template": {"spec": {"containers": []}}},
+        }));
+        let (set, kube) = (set.expect("a StatefulSet"), Client::new(server, "n"));
+        let answer = admission_rejection(&kube, &identity, &set, 0, true).await;
+        answer.map(|answer| answer.message)
+    }
+
+    #[tokio::test]
+    async fn a_rule_against_pods_without_an_owner_hides_no_other_reason() {
+        let bare = |pod: &Value| {
+            let owner = &pod["metadata"]["ownerReferences"][0];
+            let is_owned = owner["kind"] == "StatefulSet" && owner["controller"] == true;
+            let blocks = !owner["blockOwnerDeletion"].is_null();
+            (!is_owned || blocks).then_some((403, "Bare Pods are not allowed"))
+        };
+        assert_eq!(rejection_message(bare).await, None);
+        let quota = rejection_message(|_| Some((403, "exceeded quota: full"))).await;
+        assert_eq!(quota.as_deref(), Some("exceeded quota: full"));
+    }
+
+    #[tokio::test]
+    async fn webhook_without_dry_run_support_is_not_a_rejection() {
+        let webhook = |_: &Value| {
+            let words = "admission webhook \"w.example\" does not support dry run";
+            Some((400, words))
+        };
+        assert_eq!(rejection_message(webhook).await, None);
+    }
+}

@@ -1,0 +1,279 @@
+//! Derives the state of agent pods, which run backups and restores and are not etcd members.
+//!
+//! Invariants: a pod that Kubernetes terminated has failed, regardless of its containers. Otherwise only the operator's
+//! own containers count, because a service mesh sidecar may run forever or fail after the work is done.
+
+mod reader;
+
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, PodStatus};
+use kube::ResourceExt;
+
+use self::reader::data_dir_read_error;
+use crate::{
+    observe::views,
+    resources::backup::{
+        agent_pod::{AGENT_CONTAINER, COPY_CONTAINER, ETCDUTL_PATH, RESTORE_CONTAINER},
+        image_check::IMAGE_CHECK_CONTAINER,
+    },
+};
+
+/// Message for an etcd image that cannot restore backups because it lacks `etcdutl`.
+pub const NO_ETCDUTL_MESSAGE: &str =
+    "the image of the members has no etcdutl, without which no backup can be restored";
+
+/// The observed state of a run-to-completion agent pod, such as a backup or restore pod.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AgentPod {
+    pub name: String,
+    pub uid: String,
+    /// The pod's `resourceVersion`.
+    pub revision: String,
+    /// The pod's creation time.
+    pub created: Option<Timestamp>,
+    /// Whether the pod is being deleted.
+    pub terminating: bool,
+    /// The pod's `deletionTimestamp`: the time by which the kubelet should have stopped it.
+    pub gone_by: Option<Timestamp>,
+    /// The node that the pod is scheduled on.
+    pub node: Option<String>,
+    pub state: AgentState,
+}
+
+/// The progress of an agent pod.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AgentState {
+    /// The pod is pending or running.
+    Running {
+        /// The reason why the pod is blocked, if it is.
+        trouble: Option<String>,
+    },
+    /// The agent completed successfully.
+    Succeeded {
+        /// The agent's termination message.
+        message: String,
+    },
+    /// The agent failed, or Kubernetes terminated the pod.
+    Failed {
+        /// The agent's termination message, or Kubernetes' reason for terminating the pod.
+        message: String,
+        /// When the last of the operator's containers terminated.
+        finished: Option<Timestamp>,
+    },
+}
+
+/// Extracts the state of an agent pod.
+#[must_use]
+pub fn agent_pod_view(pod: &Pod) -> AgentPod {
+    AgentPod {
+        name: pod.name_any(),
+        uid: pod.uid().unwrap_or_default(),
+        revision: pod.resource_version().unwrap_or_default(),
+        created: pod.creation_timestamp().map(|it| it.0),
+        terminating: pod.metadata.deletion_timestamp.is_some(),
+        gone_by: pod.metadata.deletion_timestamp.as_ref().map(|it| it.0),
+        node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
+        state: pod.status.as_ref().map_or(AgentState::Running { trouble: None }, agent_state),
+    }
+}
+
+fn agent_state(status: &PodStatus) -> AgentState {
+    let phase = status.phase.as_deref();
+    let main = status.container_statuses.iter().flatten();
+    let mut main = main.filter(|it| is_operator_container(it)).filter_map(terminated_state);
+    let is_done = main.any(|it| it.exit_code == 0);
+    let mut own = container_statuses(status).filter(|it| is_operator_container(it));
+    let has_failed = own.any(|it| terminated_state(it).is_some_and(|it| it.exit_code != 0));
+    let from_outside = phase == Some("Failed") && status.reason.is_some();
+    if phase == Some("Succeeded") || is_done && !from_outside {
+        AgentState::Succeeded { message: agent_termination_message(status) }
+    } else if phase == Some("Failed") || has_failed {
+        AgentState::Failed { message: pod_failure_message(status), finished: finish_time(status) }
+    } else {
+        AgentState::Running { trouble: blocked_reason(status) }
+    }
+}
+
+/// Returns all container statuses in execution order, init containers first.
+fn container_statuses(status: &PodStatus) -> impl DoubleEndedIterator<Item = &ContainerStatus> {
+    let first = status.init_container_statuses.iter().flatten();
+    first.chain(status.container_statuses.iter().flatten())
+}
+
+fn is_operator_container(container: &ContainerStatus) -> bool {
+    [COPY_CONTAINER, AGENT_CONTAINER, RESTORE_CONTAINER, IMAGE_CHECK_CONTAINER]
+        .contains(&container.name.as_str())
+}
+
+fn terminated_state(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+    container.state.as_ref()?.terminated.as_ref()
+}
+
+/// Whether the pod's agent container is running, and so may be reading from a member.
+pub(in crate::observe) fn is_agent_running(pod: &Pod) -> bool {
+    let mut all = pod.status.iter().flat_map(container_statuses);
+    all.any(|it| {
+        it.name == AGENT_CONTAINER && it.state.as_ref().is_some_and(|it| it.running.is_some())
+    })
+}
+
+fn agent_termination_message(status: &PodStatus) -> String {
+    let own = container_statuses(status).filter(|it| it.name == AGENT_CONTAINER);
+    let mut words = own.filter_map(|it| terminated_state(it)?.message.clone());
+    words.find(|it| !it.is_empty()).unwrap_or_default()
+}
+
+/// Explains why the pod failed. Prefers Kubernetes' reason (eviction, deadline), then the operator's containers, then
+/// other containers.
+fn pod_failure_message(status: &PodStatus) -> String {
+    let by_kubernetes = status.reason.as_ref().map(|reason| {
+        let message = status.message.clone().unwrap_or_default();
+        format!("{reason}: {message}")
+    });
+    let (own, others): (Vec<_>, Vec<_>) =
+        container_statuses(status).partition(|it| is_operator_container(it));
+    let mut by_itself = own.into_iter().chain(others).filter_map(container_failure_message);
+    by_kubernetes.or_else(|| by_itself.next()).unwrap_or_else(|| "its pod has failed".to_owned())
+}
+
+fn container_failure_message(container: &ContainerStatus) -> Option<String> {
+    let ended = terminated_state(container).filter(|it| it.exit_code != 0)?;
+    let message = ended.message.as_deref().unwrap_or_default().trim();
+    Some(match message {
+        "" => format!(
+            "container {} ended with exit code {} ({})",
+            container.name,
+            ended.exit_code,
+            ended.reason.as_deref().unwrap_or("no reason given")
+        ),
+        message => with_etcdutl_hint(message.to_owned()),
+    })
+}
+
+/// Whether a message quotes the container runtime's error for an image without etcdutl. Each runtime words it differently.
+pub(crate) fn is_missing_etcdutl_error(message: &str) -> bool {
+    message.contains(ETCDUTL_PATH)
+        && ["no such file", "not found"].iter().any(|it| message.contains(it))
+}
+
+fn with_etcdutl_hint(message: String) -> String {
+    if is_missing_etcdutl_error(&message) {
+        return format!(
+            "{NO_ETCDUTL_MESSAGE}: set spec.image to an image that includes it, such as the official \
+             etcd image ({message})"
+        );
+    }
+    message
+}
+
+fn finish_time(status: &PodStatus) -> Option<Timestamp> {
+    let own = container_statuses(status).filter(|it| is_operator_container(it));
+    let times = own.filter_map(|it| Some(terminated_state(it)?.finished_at.as_ref()?.0));
+    times.max()
+}
+
+/// Returns the reason why a pod is blocked. Normal startup states are ignored, as are other containers once one of the
+/// operator's is running.
+fn blocked_reason(status: &PodStatus) -> Option<String> {
+    if let Some(why) = data_dir_read_error(status) {
+        return Some(why);
+    }
+    let runs = |it: &ContainerStatus| it.state.as_ref().is_some_and(|it| it.running.is_some());
+    if container_statuses(status).any(|it| is_operator_container(it) && runs(it)) {
+        return None;
+    }
+    let waiting =
+        container_statuses(status).filter_map(|it| views::waiting_message(it.state.as_ref()?));
+    let normal = ["ContainerCreating", "PodInitializing"];
+    let mut waiting = waiting.filter(|it| !normal.contains(&it.as_str()));
+    views::unschedulable_message(status).or_else(|| waiting.next().map(with_etcdutl_hint))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn state_from_json(status: Value) -> AgentState {
+        let pod = json!({"metadata": {"name": "a"}, "spec": {"containers": []}, "status": status});
+        agent_pod_view(&serde_json::from_value(pod).expect("a pod")).state
+    }
+
+    #[test]
+    fn mesh_sidecar_does_not_affect_the_agent_state() {
+        let container = |name: &str, state: Value| {
+            json!({
+                "name": name, "image": "", "imageID": "", "ready": false, "restartCount": 0,
+                "state": state,
+            })
+        };
+        let ended = |code: i32, message: &str| json!({"terminated": {"exitCode": code, "message": message}});
+        let runs = json!({"running": {}});
+        let with = |phase: &str, own: Value, proxy: Value| {
+            let all = [container("istio-proxy", proxy), container("agent", own)];
+            state_from_json(json!({"phase": phase, "containerStatuses": all}))
+        };
+        let done = AgentState::Succeeded { message: "{}".to_owned() };
+        let failed = AgentState::Failed { message: "no bucket".to_owned(), finished: None };
+        let works = AgentState::Running { trouble: None };
+        assert_eq!(with("Running", ended(0, "{}"), runs.clone()), done);
+        assert_eq!(with("Failed", ended(0, "{}"), ended(137, "")), done);
+        assert_eq!(with("Running", ended(1, "no bucket"), runs.clone()), failed);
+        assert_eq!(with("Failed", ended(1, "no bucket"), ended(2, "x")), failed);
+        assert_eq!(with("Running", runs, ended(0, "")), works);
+        // A restore pod has two of the operator's containers, and the second does the work.
+        let fetched = json!({
+            "phase": "Running", "initContainerStatuses": [container("agent", ended(0, "{}"))],
+            "containerStatuses": [container("restore", json!({"running": {}}))],
+        });
+        assert_eq!(state_from_json(fetched), works);
+    }
+
+    #[test]
+    fn missing_etcdutl_is_reported_as_the_cause() {
+        let words = "exec: \"/usr/local/bin/etcdutl\": stat /usr/local/bin/etcdutl: no such file or directory";
+        let ended = json!({
+            "name": "restore", "image": "", "imageID": "", "ready": false, "restartCount": 0,
+            "state": {"terminated": {"exitCode": 128, "reason": "StartError", "message": words}},
+        });
+        let AgentState::Failed { message, .. } =
+            state_from_json(json!({"phase": "Failed", "containerStatuses": [ended]}))
+        else {
+            panic!("expected the pod to have failed")
+        };
+        assert!(message.starts_with(NO_ETCDUTL_MESSAGE), "{message}");
+    }
+
+    #[test]
+    fn agent_state_reports_failure_or_blocked_reason() {
+        let ended = |code: i32, message: &str| {
+            json!([{
+                "name": "agent", "image": "", "imageID": "", "ready": false, "restartCount": 0,
+                "state": {"terminated": {"exitCode": code, "message": message, "reason": "Error"}},
+            }])
+        };
+        let failed = |status: Value| match state_from_json(status) {
+            AgentState::Failed { message, .. } => message,
+            other => panic!("{other:?}"),
+        };
+        let done = json!({"phase": "Succeeded", "containerStatuses": ended(0, "{}")});
+        assert_eq!(state_from_json(done), AgentState::Succeeded { message: "{}".to_owned() });
+        let status = json!({"phase": "Failed", "initContainerStatuses": ended(1, "no bucket\n")});
+        assert_eq!(failed(status), "no bucket");
+        let status = json!({"phase": "Failed", "containerStatuses": ended(137, "")});
+        assert_eq!(failed(status), "container agent ended with exit code 137 (Error)");
+        let status = json!({"phase": "Failed", "reason": "Evicted", "message": "full"});
+        assert_eq!(failed(status), "Evicted: full");
+        let waiting = |reason: &str| {
+            let state = json!({"waiting": {"reason": reason}});
+            let mut status = ended(0, "");
+            status[0]["state"] = state;
+            json!({"phase": "Pending", "containerStatuses": status})
+        };
+        let trouble =
+            |trouble: Option<&str>| AgentState::Running { trouble: trouble.map(str::to_owned) };
+        assert_eq!(state_from_json(waiting("PodInitializing")), trouble(None));
+        assert_eq!(state_from_json(waiting("ErrImagePull")), trouble(Some("ErrImagePull")));
+    }
+}

@@ -1,0 +1,120 @@
+//! Explains the exit of the etcd sidecar that reads an imported data directory in the restore pod.
+//!
+//! The kubelet restarts a sidecar, so the pod itself does not fail.
+
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, PodStatus};
+use serde_json::Value;
+
+use super::terminated_state;
+use crate::{
+    etcd::exit_cause::ExitCause,
+    resources::{backup::agent_pod::AGENT_CONTAINER, pod::ETCD_CONTAINER},
+};
+
+/// After more restarts than this, the last exit is reported even while the next attempt runs.
+const MAX_TOLERATED_RESTARTS: i32 = 2;
+
+/// Log fragments that etcd 3.6 prints for v2 keys in the WAL (a stack frame, because the message is truncated) and in a
+/// Raft snapshot.
+const V2_KEY_LOG_PATTERNS: [&str; 2] = ["etcdserver.v2ToV3Request", "custom content in v2store"];
+
+/// Returns why the etcd sidecar last exited, starting with its first exit. `None` once the agent has its snapshot.
+pub(super) fn data_dir_read_error(status: &PodStatus) -> Option<String> {
+    let container =
+        |name: &str| status.init_container_statuses.iter().flatten().find(|it| it.name == name);
+    let reader = container(ETCD_CONTAINER)?;
+    let is_running = reader.state.as_ref().is_some_and(|it| it.running.is_some());
+    let may_succeed = is_running && reader.restart_count <= MAX_TOLERATED_RESTARTS;
+    if may_succeed || container(AGENT_CONTAINER).and_then(terminated_state).is_some() {
+        return None;
+    }
+    let exit =
+        terminated_state(reader).or_else(|| reader.last_state.as_ref()?.terminated.as_ref())?;
+    Some(format!("etcd cannot read the data dir: {}", describe_exit(exit)))
+}
+
+fn describe_exit(exit: &ContainerStateTerminated) -> String {
+    let log = exit.message.as_deref().unwrap_or_default();
+    if exit.reason.as_deref() == Some("OOMKilled") {
+        return "it ran out of memory: raise spec.resources.limits.memory".to_owned();
+    }
+    if V2_KEY_LOG_PATTERNS.iter().any(|it| log.contains(it)) {
+        return "it contains v2 API keys, which etcd 3.6 and later reject: set spec.version to a \
+             3.5 release"
+            .to_owned();
+    }
+    let known = ExitCause::of(log).map(|it| it.to_string());
+    known.or_else(|| log.lines().find_map(fatal_message)).unwrap_or_else(|| {
+        let code = exit.exit_code;
+        format!("it exited with code {code}: see the log of the container {ETCD_CONTAINER} in the restore pod")
+    })
+}
+
+/// The message of a Go panic, or of a fatal line of etcd's JSON log.
+fn fatal_message(line: &str) -> Option<String> {
+    if line.starts_with("panic: ") {
+        return Some(line.to_owned());
+    }
+    let entry: Value = serde_json::from_str(line).ok()?;
+    let message =
+        entry["msg"].as_str().filter(|_| entry["level"] == "fatal" || entry["level"] == "panic")?;
+    Some(
+        entry["error"]
+            .as_str()
+            .map_or_else(|| message.to_owned(), |why| format!("{message}: {why}")),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn read_error_for(state: &Value, last_state: &Value, agent: &Value) -> Option<String> {
+        let container = |name: &str, state: &Value, last_state: &Value| {
+            json!({
+                "name": name, "image": "", "imageID": "", "ready": false, "restartCount": 0,
+                "state": state, "lastState": last_state,
+            })
+        };
+        let all = [container("etcd", state, last_state), container("agent", agent, &json!({}))];
+        let status = serde_json::from_value(json!({"initContainerStatuses": all}));
+        data_dir_read_error(&status.expect("a status"))
+    }
+
+    fn terminated_with_log(log: &str) -> Value {
+        json!({"terminated": {"exitCode": 2, "message": log}})
+    }
+
+    #[test]
+    fn the_first_exit_is_reported_with_its_cause() {
+        let downgrade = r#"{"level":"fatal","msg":"invalid downgrade; server version is lower than determined cluster version"}"#;
+        let v2 =
+            "go.etcd.io/etcd/server/v3/etcdserver.v2ToV3Request(_, _)\n\tapply_v2.go:31 +0x252";
+        for (log, cause) in [
+            (downgrade, "a later minor release of etcd: set spec.version"),
+            (v2, "v2 API keys"),
+            ("panic: removed all voters\n\ngoroutine 1 [running]:", "panic: removed all voters"),
+            (
+                r#"{"level":"fatal","msg":"failed to open WAL","error":"EOF"}"#,
+                "failed to open WAL: EOF",
+            ),
+            ("\tschedule.go:101 +0x16f", "exited with code 2"),
+        ] {
+            let message =
+                read_error_for(&terminated_with_log(log), &json!({}), &json!({"running": {}}))
+                    .expect(cause);
+            assert!(message.contains(cause), "{message}");
+        }
+    }
+
+    #[test]
+    fn an_exit_is_not_reported_during_the_next_attempt_or_after_the_snapshot() {
+        let (running, waiting) = (json!({"running": {}}), json!({"waiting": {}}));
+        assert!(read_error_for(&waiting, &terminated_with_log(""), &running).is_some());
+        assert_eq!(read_error_for(&running, &terminated_with_log(""), &running), None);
+        let done = json!({"terminated": {"exitCode": 0}});
+        assert_eq!(read_error_for(&terminated_with_log(""), &json!({}), &done), None);
+    }
+}

@@ -1,0 +1,181 @@
+//! Observes the log archiver, the pod that streams every etcd write to the backup store.
+//!
+//! Invariants: the archiver counts as storing writes exactly while its agent container is ready and its pod is not
+//! being deleted.
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod};
+use kube::ResourceExt;
+
+use crate::{
+    agent::{EXIT_NEEDS_BACKUP, EXIT_NEEDS_NEW_POD},
+    api::{BACKED_UP, ContinuousStatus, EtcdClusterStatus},
+    cluster::identity::ClusterIdentity,
+    observe::Stores,
+    resources::backup::{agent_pod::AGENT_CONTAINER, archiver_pod::POD_HASH_ANNOTATION},
+};
+
+/// The minimum time for which the agent stays ready once it has become ready.
+const MIN_READY_PERIOD: SignedDuration = SignedDuration::from_secs(15);
+
+/// The state of the log archiver pod.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ArchiverView {
+    pub uid: String,
+    /// The pod's `deletionTimestamp`. On an unreachable node the pod stays past that time and still reports ready.
+    pub gone_by: Option<Timestamp>,
+    /// Hash of the inputs that the pod was rendered from.
+    pub made_from: Option<String>,
+    /// When the archiver stopped storing writes. `None` while it stores them.
+    pub silent_since: Option<Timestamp>,
+    /// Why the archiver is not storing writes: its termination message, or the scheduler's message.
+    pub why: Option<String>,
+    /// Whether the pod is in a terminal phase, for example after an eviction.
+    pub is_over: bool,
+    /// The pod's creation time, if the agent exited with `WANTS_POD` to ask for a new pod.
+    pub outdated_since: Option<Timestamp>,
+    /// Start time of the container that exited because it needs a new full backup.
+    pub wants_backup: Option<Timestamp>,
+    /// The pod's IP address, while the agent container is running.
+    pub ip: Option<String>,
+}
+
+impl ArchiverView {
+    pub(in crate::observe) fn from_pod(pod: &Pod) -> Self {
+        let status = pod.status.clone().unwrap_or_default();
+        let mut containers = status.container_statuses.iter().flatten();
+        let own = containers.find(|it| it.name == AGENT_CONTAINER);
+        let running = own.and_then(|it| it.state.as_ref()?.running.as_ref());
+        let gone_by = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);
+        let follows = gone_by.is_none() && own.is_some_and(|it| it.ready);
+        let mut conditions = status.conditions.iter().flatten();
+        let changed = conditions.find(|it| it.type_ == "ContainersReady");
+        let changed = changed.and_then(|it| it.last_transition_time.as_ref());
+        let created = pod.creation_timestamp().map(|it| it.0);
+        // The previous container's exit is outdated once the running one has been ready.
+        let started = running.and_then(|it| it.started_at.as_ref());
+        let was_ready = started.zip(changed).is_some_and(|(started, changed)| {
+            changed.0.duration_since(started.0) >= MIN_READY_PERIOD
+        });
+        let ended = own.and_then(last_termination).filter(|_| !follows && !was_ready);
+        let wants_backup = ended.filter(|it| it.exit_code == i32::from(EXIT_NEEDS_BACKUP));
+        Self {
+            uid: pod.uid().unwrap_or_default(),
+            gone_by,
+            ip: status.pod_ip.clone().filter(|_| running.is_some()),
+            made_from: pod.annotations().get(POD_HASH_ANNOTATION).cloned(),
+            silent_since: gone_by.or(changed.map(|it| it.0)).or(created).filter(|_| !follows),
+            why: ended
+                .and_then(|it| it.message.clone())
+                .or_else(|| crate::observe::views::unschedulable_message(&status))
+                .filter(|_| !follows),
+            outdated_since: created
+                .filter(|_| ended.is_some_and(|it| it.exit_code == i32::from(EXIT_NEEDS_NEW_POD))),
+            is_over: ["Failed", "Succeeded"].map(Some).contains(&status.phase.as_deref()),
+            wants_backup: wants_backup.and_then(|it| it.started_at.as_ref()).map(|it| it.0),
+        }
+    }
+}
+
+/// The observed state of a cluster's continuous backup.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ContinuousBackupView {
+    /// The log archiver pod, if it exists.
+    pub follower: Option<ArchiverView>,
+    /// Hash of the inputs that the archiver pod should be rendered from. `None` while the pod cannot be rendered.
+    pub made_from: Option<String>,
+    /// The current `status.backup.continuous`.
+    pub known: ContinuousStatus,
+    /// When writes stopped being stored, tracked across replacements of the archiver pod.
+    pub stalled_since: Option<Timestamp>,
+    /// Whether the status reports `FallingBehind` already. Unlike `stalled_since`, this survives a restart of the operator.
+    pub was_behind: bool,
+}
+
+impl ContinuousBackupView {
+    /// Reason of the `BackedUp` condition while writes are not being stored.
+    pub(crate) const FALLING_BEHIND: &str = "FallingBehind";
+
+    pub(in crate::observe) fn from_stores(
+        stores: &Stores,
+        identity: &ClusterIdentity,
+        is_wanted: bool,
+        status: &EtcdClusterStatus,
+    ) -> Self {
+        let follower = stores.archiver_pod(identity).filter(|_| is_wanted);
+        let mut conditions = status.conditions.iter();
+        Self {
+            stalled_since: stores.latest_backups.track_stall(
+                identity,
+                is_wanted,
+                follower.as_ref(),
+            ),
+            was_behind: conditions
+                .any(|it| it.type_ == BACKED_UP && it.reason == Self::FALLING_BEHIND),
+            follower,
+            made_from: None,
+            known: status.backup.as_ref().and_then(|it| it.continuous.clone()).unwrap_or_default(),
+        }
+    }
+}
+
+/// Returns the container's most recent termination.
+fn last_termination(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+    let states = [container.state.as_ref(), container.last_state.as_ref()];
+    states.into_iter().flatten().find_map(|it| it.terminated.as_ref())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn view_with_container(container: Value) -> ArchiverView {
+        let mut status = json!({"name": "agent", "image": "", "imageID": "", "restartCount": 1});
+        for (field, value) in container.as_object().expect("fields") {
+            status[field] = value.clone();
+        }
+        let time = "2026-12-20T10:03:00Z";
+        let pod = json!({
+            "metadata": {
+                "name": "demo-follow", "uid": "u", "creationTimestamp": "2026-12-20T10:00:00Z",
+            },
+            "status": {
+                "containerStatuses": [status],
+                "conditions": [{"type": "ContainersReady", "status": "x", "lastTransitionTime": time}],
+            },
+        });
+        ArchiverView::from_pod(&serde_json::from_value(pod).expect("a pod"))
+    }
+
+    #[test]
+    fn last_exit_counts_until_the_archiver_is_ready_again() {
+        let at = |text: &str| text.parse::<Timestamp>().ok();
+        let ended = |code: u8| {
+            let (started, message) = ("2026-12-20T10:02:00Z", "a full backup is needed");
+            json!({"terminated": {"exitCode": code, "startedAt": started, "message": message}})
+        };
+        let again = view_with_container(
+            json!({"ready": false, "state": {"running": {}}, "lastState": ended(3)}),
+        );
+        assert_eq!(again.wants_backup, at("2026-12-20T10:02:00Z"));
+        assert_eq!(again.silent_since, at("2026-12-20T10:03:00Z"));
+        assert_eq!(again.why.as_deref(), Some("a full backup is needed"));
+        assert_eq!(
+            view_with_container(json!({"ready": false, "state": ended(1)})).wants_backup,
+            None
+        );
+        let without_identity = view_with_container(json!({"ready": false, "state": ended(4)}));
+        assert_eq!(without_identity.outdated_since, at("2026-12-20T10:00:00Z"));
+        let follows = view_with_container(
+            json!({"ready": true, "state": {"running": {}}, "lastState": ended(3)}),
+        );
+        assert_eq!((follows.silent_since, follows.why), (None, None));
+        assert_eq!(follows.wants_backup, None);
+        let running = json!({"running": {"startedAt": "2026-12-20T10:02:10Z"}});
+        let was_ready =
+            view_with_container(json!({"ready": false, "state": running, "lastState": ended(3)}));
+        assert_eq!((was_ready.wants_backup, was_ready.why), (None, None));
+    }
+}

@@ -1,0 +1,116 @@
+//! Decides whether a backup is recent enough to stop the members for an in-place restore.
+//!
+//! Invariants: a backup contains the writes from before its creation, however long the upload takes. It does not go
+//! stale while the cluster accepts no writes.
+
+use jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt;
+
+use crate::{api::EtcdBackup, cluster::quorum::quorum, observe::Observed};
+
+/// The maximum age of the backup when members stop. Writes within this period may be lost.
+const MAX_BACKUP_AGE: SignedDuration = SignedDuration::from_mins(1);
+
+/// The expected maximum time for members to stop.
+const STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
+
+/// How long to wait for pods to terminate before a new backup is required.
+const POD_DELETION_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
+
+/// Creation and completion times of a complete backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::observe) struct BackupTimes {
+    asked: Timestamp,
+    ended: Timestamp,
+}
+
+impl BackupTimes {
+    pub(in crate::observe) fn from_backup(backup: &EtcdBackup) -> Option<Self> {
+        let asked = backup.creation_timestamp()?.0;
+        let ended = backup.status.as_ref()?.completed.as_ref()?.0;
+        Some(Self { asked, ended })
+    }
+}
+
+/// Whether the last backup in `made` (sorted by creation time) has all of the cluster's writes, except possibly the
+/// last minute's.
+pub(in crate::observe) fn is_backup_fresh(
+    made: &[BackupTimes],
+    observed: &Observed,
+    now: Timestamp,
+) -> bool {
+    let Some(last) = made.last() else {
+        return false;
+    };
+    let since = |time: Timestamp| now.duration_since(time);
+    // There have been no writes since quorum was lost.
+    let silent = quorum_lost_since(observed);
+    let was_last = |silent: Timestamp| silent.duration_since(last.ended) < STOP_TIMEOUT;
+    if observed.stateful_set.as_ref().is_some_and(|it| it.replicas > 0) {
+        // A slow backup is followed by a second one that has the writes made meanwhile. Accept the second even if it is
+        // slow too: a third would be no faster.
+        let follows =
+            |before: &BackupTimes| last.asked.duration_since(before.ended) < MAX_BACKUP_AGE;
+        let is_second = made.iter().rev().nth(1).is_some_and(follows);
+        return since(last.asked) < MAX_BACKUP_AGE
+            || is_second && since(last.ended) < MAX_BACKUP_AGE
+            || silent.is_some_and(was_last);
+    }
+    let is_stopping = !observed.pods.is_empty() && since(last.ended) < POD_DELETION_TIMEOUT;
+    is_stopping || was_last(silent.unwrap_or(now))
+}
+
+/// Returns when the cluster lost quorum according to the status, or `None` while it has quorum.
+fn quorum_lost_since(observed: &Observed) -> Option<Timestamp> {
+    let voters = observed.status.members.iter().filter(|it| !it.learner);
+    let mut silent: Vec<_> =
+        voters.clone().filter_map(|it| Some(it.last_seen.as_ref()?.0)).collect();
+    silent.sort_unstable();
+    let voters = voters.count();
+    silent.get(voters.checked_sub(quorum(voters))?).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{api::MemberStatus, observe::StatefulSetView};
+
+    fn at(minute: i64) -> Timestamp {
+        Timestamp::UNIX_EPOCH + SignedDuration::from_mins(minute)
+    }
+
+    fn backup(asked: i64, ended: i64) -> BackupTimes {
+        let (asked, ended) = (at(asked), at(ended));
+        BackupTimes { asked, ended }
+    }
+
+    fn cluster(replicas: u32, silent: Option<i64>) -> Observed {
+        let member = MemberStatus {
+            last_seen: silent
+                .map(|minute| k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(at(minute))),
+            ..MemberStatus::default()
+        };
+        let mut observed = Observed::default();
+        observed.status.members = vec![member.clone(), member, MemberStatus::default()];
+        observed.stateful_set = Some(StatefulSetView { replicas, ..StatefulSetView::default() });
+        observed
+    }
+
+    #[test]
+    fn slow_backup_requires_a_second_backup() {
+        let runs = cluster(3, None);
+        assert!(is_backup_fresh(&[backup(10, 10)], &runs, at(10)));
+        assert!(!is_backup_fresh(&[backup(0, 10)], &runs, at(10)));
+        assert!(is_backup_fresh(&[backup(0, 10), backup(10, 20)], &runs, at(20)));
+        assert!(!is_backup_fresh(&[backup(0, 10), backup(10, 20)], &runs, at(21)));
+    }
+
+    #[test]
+    fn backup_of_a_stopped_cluster_stays_fresh() {
+        let now = at(300);
+        assert!(is_backup_fresh(&[backup(10, 10)], &cluster(0, Some(11)), now));
+        assert!(!is_backup_fresh(&[backup(10, 10)], &cluster(0, Some(30)), now));
+        assert!(!is_backup_fresh(&[], &cluster(0, Some(11)), now));
+        assert!(!is_backup_fresh(&[backup(10, 10)], &cluster(0, None), now));
+    }
+}

@@ -1,0 +1,418 @@
+//! Tracks the latest backup of each cluster from EtcdBackup watch events.
+//!
+//! Invariants: the order of events does not matter. A complete backup still counts after its EtcdBackup is deleted,
+//! because the data stays in the store. A backup that is deleted earlier never completes.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+};
+
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
+use kube::{
+    ResourceExt,
+    runtime::{reflector::Store, watcher::Event},
+};
+
+use super::agents::is_agent_running;
+use crate::{
+    api::EtcdBackup,
+    cluster::identity::ClusterIdentity,
+    observe::ArchiverView,
+    resources::backup::{agent_pod::cluster_of_backup, archiver_pod::log_backup_prefix},
+};
+
+/// Annotation that marks the backup taken before a minor version change of etcd.
+pub const BEFORE_UPGRADE_ANNOTATION: &str = "etcd.etcd.io/before-upgrade";
+
+/// Namespace and name of a cluster.
+type ObjectKey = (String, String);
+
+/// Shared record of the latest backup of every cluster.
+#[derive(Clone, Default)]
+pub struct LatestBackups {
+    known: Arc<Mutex<TrackerState>>,
+    /// Cache of the backup pods.
+    pods: Arc<OnceLock<Store<Pod>>>,
+}
+
+#[derive(Default)]
+struct TrackerState {
+    clusters: BTreeMap<ObjectKey, LatestBackup>,
+    /// Namespaces and names of the EtcdBackups seen so far in the current relist.
+    listed: BTreeSet<ObjectKey>,
+    /// Per cluster, its UID and the time at which its continuous backup stopped storing writes.
+    stalls: BTreeMap<ObjectKey, (String, Timestamp)>,
+}
+
+impl LatestBackups {
+    /// Records the current state of an EtcdBackup.
+    pub fn record_backup(&self, backup: &EtcdBackup) {
+        self.lock().cluster_entry(backup).record_backup(backup);
+    }
+
+    /// Applies an event from the EtcdBackup watch.
+    pub fn apply_event(&self, event: &Event<EtcdBackup>) {
+        let mut known = self.lock();
+        match event {
+            Event::Apply(backup) => known.cluster_entry(backup).record_backup(backup),
+            Event::Delete(backup) => known.cluster_entry(backup).record_deletion(backup),
+            Event::Init => known.listed.clear(),
+            Event::InitApply(backup) => {
+                let key = (backup.namespace().unwrap_or_default(), backup.name_any());
+                known.listed.insert(key);
+                known.cluster_entry(backup).record_backup(backup);
+            }
+            Event::InitDone => {
+                let listed = std::mem::take(&mut known.listed);
+                for ((namespace, _), latest) in &mut known.clusters {
+                    latest.prune_deleted_upgrades(|name| {
+                        listed.contains(&(namespace.clone(), name.to_owned()))
+                    });
+                }
+            }
+        }
+    }
+
+    /// Sets the cache of backup pods.
+    pub(crate) fn set_pod_cache(&self, pods: Store<Pod>) {
+        // This is called only once.
+        let _ = self.pods.set(pods);
+    }
+
+    /// Whether a backup pod is reading or uploading a snapshot of this cluster.
+    pub(in crate::observe) fn is_backup_running(&self, identity: &ClusterIdentity) -> bool {
+        let pods = self.pods.get().map(Store::state).unwrap_or_default();
+        pods.iter().any(|pod| {
+            cluster_of_backup(pod) == Some(&identity.name)
+                && pod.metadata.namespace.as_ref() == Some(&identity.namespace)
+                && is_agent_running(pod)
+        })
+    }
+
+    /// Records the state of the log archiver pod. Returns when writes stopped being stored, tracked across pod
+    /// replacements.
+    pub(in crate::observe) fn track_stall(
+        &self,
+        identity: &ClusterIdentity,
+        is_wanted: bool,
+        pod: Option<&ArchiverView>,
+    ) -> Option<Timestamp> {
+        let key = (identity.namespace.clone(), identity.name.clone());
+        let stalls = &mut self.lock().stalls;
+        let earlier = stalls.remove(&key).filter(|(uid, _)| *uid == identity.uid);
+        if !is_wanted || pod.is_some_and(|it| it.silent_since.is_none()) {
+            return None;
+        }
+        let since = earlier.map(|(_, since)| since).or(pod.and_then(|it| it.silent_since))?;
+        stalls.insert(key, (identity.uid.clone(), since));
+        Some(since)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, TrackerState> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the cluster's latest backup. Backups of an earlier cluster with the same name do not count.
+    #[must_use]
+    pub fn for_cluster(&self, identity: &ClusterIdentity) -> Option<LatestBackup> {
+        let key = (identity.namespace.clone(), identity.name.clone());
+        let mut latest = self.lock().clusters.get(&key)?.clone();
+        let own = identity.full_name();
+        if latest.cluster.as_ref().is_some_and(|it| *it != own) {
+            latest = LatestBackup {
+                failing: latest.failing,
+                upgrades: latest.upgrades,
+                deleted: latest.deleted,
+                ..LatestBackup::default()
+            };
+        }
+        Some(latest)
+    }
+}
+
+impl TrackerState {
+    fn cluster_entry(&mut self, backup: &EtcdBackup) -> &mut LatestBackup {
+        let cluster = backup.spec.cluster_ref.name.clone();
+        let key = (backup.namespace().unwrap_or_default(), cluster);
+        self.clusters.entry(key).or_default()
+    }
+}
+
+/// The state of a pre-upgrade backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PreUpgradeBackup {
+    /// Creation time of the EtcdBackup.
+    pub created: Timestamp,
+    /// Whether the backup has completed.
+    pub is_complete: bool,
+}
+
+/// The latest complete backup of a cluster, and any failure since.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LatestBackup {
+    /// The cluster that was backed up, as `NAMESPACE/NAME/UID`.
+    pub cluster: Option<String>,
+    /// Name of the latest complete backup.
+    pub name: Option<String>,
+    /// The backup contains all writes up to this time.
+    pub time: Option<Timestamp>,
+    /// The etcd revision of the backup.
+    pub revision: Option<i64>,
+    /// Whether the backup sets its own `spec.store`, which may differ from the cluster's store.
+    pub has_own_store: bool,
+    /// Completion time of the most recently completed backup.
+    pub completed: Option<Timestamp>,
+    /// Name and attempt count of the most recently started backup, while it is running.
+    pub begun: Option<(String, u32)>,
+    /// Pre-upgrade backups, by name.
+    pub upgrades: BTreeMap<String, PreUpgradeBackup>,
+    /// Names of pre-upgrade backups that were deleted before they completed. A name is not reused, because the store
+    /// may hold partial data under it.
+    pub deleted: BTreeSet<String>,
+    /// Creation time and message of a newer backup that has not completed.
+    pub failing: Option<(Timestamp, String)>,
+    /// Creation times of the backups that the log archiver has requested since `last_other`.
+    pub for_log: BTreeSet<Timestamp>,
+    /// Creation time of the latest complete backup that the log archiver did not request.
+    pub last_other: Option<Timestamp>,
+}
+
+impl LatestBackup {
+    /// Records the current state of an EtcdBackup. The order of calls does not matter.
+    pub fn record_backup(&mut self, backup: &EtcdBackup) {
+        let (Some(status), Some(created)) =
+            (&backup.status, backup.metadata.creation_timestamp.as_ref().map(|it| it.0))
+        else {
+            return;
+        };
+        let name = backup.name_any();
+        if name.starts_with(&log_backup_prefix(&backup.spec.cluster_ref.name)) {
+            self.for_log.insert(created);
+        } else if status.completed.is_some() {
+            self.last_other = self.last_other.max(Some(created));
+        }
+        self.for_log.retain(|it| Some(*it) > self.last_other);
+        if !status.phase.is_final() && status.attempts > 0 {
+            self.begun = Some((name, status.attempts));
+        } else {
+            self.begun.take_if(|(begun, _)| *begun == name);
+        }
+        if backup.annotations().contains_key(BEFORE_UPGRADE_ANNOTATION) {
+            let is_complete = status.completed.is_some();
+            let seen = PreUpgradeBackup { created, is_complete };
+            self.upgrades.insert(backup.name_any(), seen);
+        }
+        // An EtcdBackup that was recreated without its status may have completed long before its creation time.
+        let completed = status.completed.as_ref().map(|it| it.0);
+        let as_of = completed.map_or(created, |it| it.min(created));
+        // Backups are taken one at a time, but not in the order of their requests. The last to complete has the newest data.
+        let is_later = (completed, Some(as_of)) > (self.completed, self.time);
+        self.completed = self.completed.max(completed);
+        if completed.is_some() {
+            self.time = self.time.max(Some(as_of));
+            if is_later {
+                self.cluster = status.cluster.clone();
+                self.name = backup.metadata.name.clone();
+                self.revision = status.revision;
+                self.has_own_store = backup.spec.store.is_some();
+            }
+        } else if let Some(message) = &status.message
+            && self.failing.as_ref().is_none_or(|(at, _)| created >= *at)
+        {
+            self.failing = Some((created, message.clone()));
+        }
+        let time = self.time;
+        self.failing.take_if(|(at, _)| time.is_some_and(|time| time >= *at));
+    }
+
+    /// Records the deletion of an EtcdBackup.
+    fn record_deletion(&mut self, backup: &EtcdBackup) {
+        let name = backup.name_any();
+        self.begun.take_if(|(begun, _)| *begun == name);
+        self.prune_deleted_upgrades(|other| other != name);
+        let status = backup.status.as_ref();
+        let (Some(created), false) = (
+            backup.creation_timestamp().map(|it| it.0),
+            status.is_some_and(|it| it.phase.is_final()),
+        ) else {
+            return;
+        };
+        let is_later = |than: Option<Timestamp>| than.is_none_or(|than| created >= than);
+        if is_later(self.time) && is_later(self.failing.as_ref().map(|it| it.0)) {
+            let why = format!(
+                "EtcdBackup {name} was deleted before it was complete; check whether a GitOps \
+                 tool prunes it"
+            );
+            self.failing = Some((created, why));
+        }
+    }
+
+    /// Drops incomplete pre-upgrade backups that no longer exist, so that the upgrade stops waiting for them.
+    fn prune_deleted_upgrades(&mut self, is_there: impl Fn(&str) -> bool) {
+        let deleted = &mut self.deleted;
+        self.upgrades.retain(|name, backup| {
+            let stays = backup.is_complete || is_there(name);
+            if !stays {
+                deleted.insert(name.clone());
+            }
+            stays
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn backup(name: &str, created: &str, status: serde_json::Value) -> EtcdBackup {
+        let backup = json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup",
+            "metadata": {"name": name, "creationTimestamp": created},
+            "spec": {"clusterRef": {"name": "demo"}},
+            "status": status,
+        });
+        serde_json::from_value(backup).expect("a backup")
+    }
+
+    fn latest_of(backups: &[EtcdBackup]) -> LatestBackup {
+        let mut latest = LatestBackup::default();
+        backups.iter().for_each(|backup| latest.record_backup(backup));
+        latest
+    }
+
+    #[test]
+    fn the_latest_backup_counts_in_whatever_order_they_are_seen() {
+        let done = json!({"completed": "2026-12-20T06:01:00Z", "revision": 7});
+        let old = backup("a", "2026-12-20T00:00:00Z", done.clone());
+        let new = backup("b", "2026-12-20T06:00:00Z", done);
+        let failed = json!({"phase": "Failed", "message": "no bucket"});
+        let before = backup("c", "2026-12-20T05:00:00Z", failed.clone());
+        let after = backup("d", "2026-12-20T12:00:00Z", failed);
+        let all = [old, new, before, after];
+        let latest = latest_of(&all);
+        assert_eq!(latest.name.as_deref(), Some("b"));
+        assert_eq!(latest.failing.as_ref().map(|it| it.1.as_str()), Some("no bucket"));
+        let mut other_way = all.clone();
+        other_way.reverse();
+        assert_eq!(latest_of(&other_way), latest);
+        assert_eq!(latest_of(&all[..3]).failing, None, "something has succeeded since");
+    }
+
+    #[test]
+    fn an_upgrade_does_not_wait_for_a_backup_that_was_deleted() {
+        let made = |name: &str, status| {
+            let mut made = backup(name, "2026-12-20T06:00:00Z", status);
+            made.annotations_mut()
+                .insert(BEFORE_UPGRADE_ANNOTATION.to_owned(), "3.6.16".to_owned());
+            made
+        };
+        let failed = made("failed", json!({"phase": "Failed", "message": "no bucket"}));
+        let lost = made("lost", json!({"phase": "Running", "attempts": 1}));
+        let done = json!({"phase": "Completed", "completed": "2026-12-20T06:01:00Z"});
+        let done = made("done", done);
+        let known = LatestBackups::default();
+        let upgrades = || {
+            let latest = known.lock().clusters.values().next().cloned();
+            let upgrades = latest.unwrap_or_default().upgrades;
+            upgrades.into_keys().collect::<Vec<_>>()
+        };
+        for backup in [&failed, &lost, &done] {
+            known.apply_event(&Event::Apply(backup.clone()));
+        }
+        assert_eq!(upgrades(), ["done", "failed", "lost"]);
+        known.apply_event(&Event::Delete(failed));
+        known.apply_event(&Event::Delete(done));
+        assert_eq!(upgrades(), ["done", "lost"], "a complete backup stays in the store");
+        // Deleted while the watch was disconnected.
+        known.apply_event(&Event::Init);
+        known.apply_event(&Event::InitDone);
+        assert_eq!(upgrades(), ["done"]);
+    }
+
+    #[test]
+    fn backup_is_running_while_its_container_runs() {
+        let identity = ClusterIdentity::example();
+        let (store, mut writer) = kube::runtime::reflector::store();
+        let known = LatestBackups::default();
+        known.set_pod_cache(store);
+        for (state, is_read) in [("waiting", false), ("running", true), ("terminated", false)] {
+            let pod: Pod = serde_json::from_value(json!({
+                "metadata": {"name": "b-1-backup", "namespace": "n", "labels": {"app.kubernetes.io/instance": "demo"}},
+                "status": {"containerStatuses": [{
+                    "name": "agent", "image": "", "imageID": "", "ready": false, "restartCount": 0,
+                    "state": {state: {"exitCode": 0}},
+                }]},
+            }))
+            .expect("a pod");
+            writer.apply_watcher_event(&Event::Apply(pod));
+            assert_eq!(known.is_backup_running(&identity), is_read, "{state}");
+        }
+    }
+
+    #[test]
+    fn backup_deleted_before_completion_is_reported() {
+        let running = json!({"phase": "Running", "attempts": 1});
+        let mut latest = LatestBackup::default();
+        latest.record_deletion(&backup("a", "2026-12-20T06:00:00Z", running));
+        let told = latest.failing.clone().map(|it| it.1).unwrap_or_default();
+        assert!(told.contains("EtcdBackup a was deleted"), "{told}");
+        let done = json!({"phase": "Completed", "completed": "2026-12-20T12:01:00Z"});
+        latest.record_backup(&backup("b", "2026-12-20T12:00:00Z", done.clone()));
+        assert_eq!(latest.failing, None);
+        latest.record_deletion(&backup("b", "2026-12-20T12:00:00Z", done));
+        assert_eq!((latest.failing, latest.name.as_deref()), (None, Some("b")));
+    }
+
+    #[test]
+    fn archiver_backups_are_counted_since_the_last_regular_backup() {
+        let done = json!({"completed": "2026-12-20T09:00:00Z"});
+        let mut all = [("demo-log-a", 5), ("demo-b", 6), ("demo-log-c", 7), ("demo-log-d", 8)]
+            .map(|(name, hour)| backup(name, &format!("2026-12-20T0{hour}:00:00Z"), done.clone()));
+        assert_eq!(latest_of(&all).for_log.len(), 2);
+        all.reverse();
+        assert_eq!(latest_of(&all).for_log.len(), 2);
+    }
+
+    #[test]
+    fn stall_is_tracked_across_pods_until_archiving_resumes_or_is_disabled() {
+        let identity = ClusterIdentity::example();
+        let at = |second| Timestamp::from_second(second).ok();
+        let silent =
+            |second| Some(ArchiverView { silent_since: at(second), ..ArchiverView::default() });
+        let known = LatestBackups::default();
+        for (is_wanted, pod, expected) in [
+            (true, silent(1), at(1)),
+            (true, None, at(1)),
+            (true, silent(80), at(1)),
+            (true, Some(ArchiverView::default()), None),
+            (true, silent(200), at(200)),
+            (false, None, None),
+            (true, silent(300), at(300)),
+        ] {
+            assert_eq!(known.track_stall(&identity, is_wanted, pod.as_ref()), expected);
+        }
+    }
+
+    #[test]
+    fn the_backup_that_completed_last_is_the_latest_whenever_it_was_requested() {
+        let backup = |name: &str, requested: u8, completed: u8, revision: i64| {
+            let at = |minute| format!("2026-12-20T06:{minute:02}:00Z");
+            let backup = serde_json::json!({
+                "metadata": {"name": name, "creationTimestamp": at(requested)},
+                "spec": {"clusterRef": {"name": "demo"}},
+                "status": {"phase": "Completed", "completed": at(completed), "revision": revision},
+            });
+            serde_json::from_value::<EtcdBackup>(backup).expect("a backup")
+        };
+        let (waited, overtook) = (backup("waited", 1, 9, 68), backup("overtook", 2, 8, 54));
+        for order in [[&waited, &overtook], [&overtook, &waited]] {
+            let mut latest = LatestBackup::default();
+            order.into_iter().for_each(|it| latest.record_backup(it));
+            assert_eq!((latest.name.as_deref(), latest.revision), (Some("waited"), Some(68)));
+        }
+    }
+}

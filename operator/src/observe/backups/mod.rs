@@ -1,0 +1,158 @@
+//! The observed state of a cluster's backups, including the backup that an upgrade is waiting for.
+//!
+//! Invariants: each upgrade gets its own backup, and a spec edit during the upgrade does not trigger another.
+
+pub(super) mod agents;
+pub(super) mod archiver;
+pub(super) mod drills;
+mod freshness;
+pub(super) mod latest_backup;
+pub(super) mod restores;
+mod skip_backup;
+
+use jiff::Timestamp;
+
+use super::{ContinuousBackupView, LatestBackup, Stores};
+use crate::{
+    api::{BackupOptions, DrillStatus, EtcdCluster, EtcdClusterStatus, version::EtcdVersion},
+    cluster::{desired::Desired, identity::ClusterIdentity},
+};
+
+/// The observed state of a cluster's backups.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct BackupsView {
+    /// The cluster's `spec.backup`.
+    pub options: BackupOptions,
+    /// The cluster's creation time. No backup can be older.
+    pub since: Option<Timestamp>,
+    /// The most recent scheduled time for which a backup was started.
+    pub scheduled: Option<Timestamp>,
+    /// The most recent backup.
+    pub latest: Option<LatestBackup>,
+    /// Name of the EtcdBackup that a pending upgrade or downgrade is waiting for.
+    pub before_upgrade: Option<String>,
+    /// Status of the last drill (restore test).
+    pub drill: DrillStatus,
+    /// The state of the continuous backup.
+    pub log: ContinuousBackupView,
+}
+
+impl BackupsView {
+    /// Builds the backup state from the caches and the cluster's status. `None` if backups are not configured or the
+    /// cluster is stopped.
+    pub(crate) fn from_caches(
+        stores: &Stores,
+        cluster: &EtcdCluster,
+        desired: &Desired,
+        status: &EtcdClusterStatus,
+    ) -> Option<Self> {
+        let mut members = status.members.iter();
+        let others = members.any(|it| desired.identity.ordinal_of_name(&it.name).is_none());
+        let is_stopped = desired.size == 0 && !others;
+        let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
+        let log = ContinuousBackupView::from_stores(
+            stores,
+            &desired.identity,
+            continuous.is_some() && !is_stopped,
+            status,
+        );
+        if is_stopped {
+            // A stopped cluster's data does not change, and it has no member to back up.
+            return None;
+        }
+        let options = cluster.spec.backup.clone()?;
+        let created = cluster.metadata.creation_timestamp.as_ref();
+        let known = status.backup.as_ref();
+        let mut latest = stores.latest_backups.for_cluster(&desired.identity);
+        // The status still records a backup whose EtcdBackup was deleted.
+        if let Some((known, time)) = known.and_then(|it| Some((it, it.time.as_ref()?.0)))
+            && latest.as_ref().and_then(|it| it.time).is_none_or(|it| it < time)
+        {
+            let latest = latest.get_or_insert_default();
+            latest.name = known.last.clone();
+            latest.time = Some(time);
+            latest.revision = known.revision;
+            latest.has_own_store = false;
+        }
+        Some(Self {
+            log,
+            options,
+            since: created.map(|it| it.0),
+            scheduled: known.and_then(|it| it.scheduled.as_ref()).map(|it| it.0),
+            before_upgrade: pending_upgrade_backup(desired, status, latest.as_ref()),
+            latest,
+            drill: known.and_then(|it| it.drill.clone()).unwrap_or_default(),
+        })
+    }
+}
+
+/// Returns the name of the backup that must complete before the first member moves to another minor release.
+fn pending_upgrade_backup(
+    desired: &Desired,
+    status: &EtcdClusterStatus,
+    latest: Option<&LatestBackup>,
+) -> Option<String> {
+    let runs: EtcdVersion = status.version.as_ref()?.parse().ok()?;
+    let goes_back = desired.downgrade.as_ref().map(|it| it.to);
+    let wanted = goes_back.unwrap_or(desired.version);
+    let leaves = wanted.is_later_minor_than(runs) || goes_back.is_some();
+    if !leaves {
+        return None;
+    }
+    missing_upgrade_backup(&desired.identity, wanted, &latest.cloned().unwrap_or_default())
+}
+
+/// Returns the name of the backup needed before moving to version `to`, or `None` if it is complete. A backup from an
+/// earlier move to the same version is not reused, because it lacks later writes.
+fn missing_upgrade_backup(
+    identity: &ClusterIdentity,
+    to: EtcdVersion,
+    latest: &LatestBackup,
+) -> Option<String> {
+    let (ClusterIdentity { name, uid, .. }, made) = (identity, &latest.upgrades);
+    // Include part of the UID, because an earlier cluster with this name may have left backups.
+    let id = uid.get(..4).unwrap_or(uid);
+    let first = format!("{name}-to-{}-{}-{id}", to.major, to.minor);
+    let own = made.iter().filter(|(name, _)| name.split('-').any(|part| part == id));
+    match own.max_by_key(|(_, it)| it.created) {
+        Some((name, it)) if name.starts_with(&first) => (!it.is_complete).then(|| name.clone()),
+        _ => {
+            let again = (2..).map(|number| format!("{first}-{number}"));
+            let mut names = [first.clone()].into_iter().chain(again);
+            names.find(|name| !made.contains_key(name) && !latest.deleted.contains(name))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observe::PreUpgradeBackup;
+
+    #[test]
+    fn each_upgrade_gets_exactly_one_backup() {
+        let identity = ClusterIdentity { uid: "ab12cd34".to_owned(), ..ClusterIdentity::example() };
+        let mut latest = LatestBackup::default();
+        let (up, down) = ("3.6.17".parse(), "3.5.36".parse());
+        let (up, down) = (up.expect("a version"), down.expect("a version"));
+        let awaited = |to, latest: &LatestBackup| missing_upgrade_backup(&identity, to, latest);
+        let ways = [
+            (up, "demo-to-3-6-ab12"),
+            (down, "demo-to-3-5-ab12"),
+            (up, "demo-to-3-6-ab12-2"),
+            (down, "demo-to-3-5-ab12-2"),
+        ];
+        for (second, (to, name)) in (0..).zip(ways) {
+            for is_complete in [false, true] {
+                assert_eq!(awaited(to, &latest).as_deref(), Some(name));
+                let created = Timestamp::from_second(second).expect("a time");
+                let backup = PreUpgradeBackup { created, is_complete };
+                latest.upgrades.insert(name.to_owned(), backup);
+            }
+            assert_eq!(awaited(to, &latest), None);
+        }
+        let deleted = ["demo-to-3-6-ab12".to_owned()].into();
+        let next = awaited(up, &LatestBackup { deleted, ..LatestBackup::default() });
+        assert_eq!(next.as_deref(), Some("demo-to-3-6-ab12-2"));
+    }
+}

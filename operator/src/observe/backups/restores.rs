@@ -1,0 +1,665 @@
+//! Resolves the source of a restore, for a new cluster (`spec.bootstrap.restore`) or in place (the `restore`
+//! annotation).
+//!
+//! Invariants: an in-place request names the etcd cluster ID, so it applies once and to no other cluster. Nothing here
+//! writes.
+
+use jiff::{SignedDuration, Timestamp};
+use kube::{Api, Client, ResourceExt, api::ListParams};
+
+use super::{
+    freshness::{BackupTimes, is_backup_fresh},
+    skip_backup::may_skip_backup,
+};
+use crate::{
+    agent::{
+        CERTIFICATES_REQUIRED_MESSAGE, LATEST_BACKUP, LATEST_TARGET, MISSING_IDENTITY_MESSAGE,
+        NO_AGENT_IMAGE_MESSAGE,
+    },
+    api::{
+        BackupOptions, BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
+        EtcdCluster, RestorePhase, SecretReference, legacy_messages,
+        restore_target::{InvalidRestoreTarget, RestoreTarget, TARGET_PREFIX},
+        version::EtcdVersion,
+    },
+    cluster::{
+        desired::{Desired, RestoreSource},
+        identity::{ClusterIdentity, DATA_MOUNT, DRILL_ANNOTATION, RESTORE_ANNOTATION, data_dir},
+    },
+    error::error_chain,
+    observe::{AgentPod, Observed, Stores},
+    resources::member_config,
+};
+
+/// Annotation that marks the backup taken before an in-place restore. Its value identifies that restore.
+pub const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
+
+/// The first release whose `etcdutl` can bump the revision on restore. Without that, watchers would see revisions
+/// decrease.
+const MIN_RESTORE_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 5, patch: 10 };
+
+/// A failed pre-restore backup is retried this long after its creation.
+const BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
+
+/// A backup created more than this long before the request belongs to an earlier request with the same target.
+const REQUEST_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
+
+/// Suffix of the `restore` annotation that skips the backup of the current data.
+const SKIP_BACKUP_SUFFIX: &str = "anyway";
+
+/// Prefix of the timestamp that limits a restore request to one outage.
+pub(crate) const OUTAGE_PREFIX: &str = "outage-";
+
+/// Returns the `before-restore` annotation value for this restore. It includes the replaced cluster's ID, because the
+/// restored cluster has different data and needs its own backup.
+pub(crate) fn before_restore_value(source: &RestoreSource) -> String {
+    let replaces = source.replaces.as_deref().unwrap_or_default();
+    format!("{replaces}/{}", source.backup)
+}
+
+/// Whether an in-place restore has already configured member 0 to start from the restored data.
+pub(crate) fn has_restore_started(identity: &ClusterIdentity, observed: &Observed) -> bool {
+    let claim = observed.claims.get(&0).filter(|it| !it.terminating);
+    let (Some(replaces), Some(backup)) =
+        (claim.and_then(|it| it.replaces.as_ref()), claim.and_then(|it| it.restored.as_ref()))
+    else {
+        return false;
+    };
+    let (_, member) = identity.restored_ids(backup, Some(replaces));
+    let mut files = observed.config.iter().flat_map(|files| files.values());
+    observed.status.cluster_id.as_ref() == Some(replaces)
+        && files.any(|file| member_config::member_id(file) == Some(member))
+}
+
+/// Returns the data directory of member 0 relative to its volume, based on the member ID in the status.
+pub(crate) fn first_member_data_dir(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+) -> Option<String> {
+    let (name, mut members) = (identity.member(0), observed.status.members.iter());
+    let id = &members.find(|it| it.name == name)?.id;
+    let dir = data_dir(u64::from_str_radix(id, 16).ok()?);
+    Some(dir.strip_prefix(DATA_MOUNT)?.trim_matches('/').to_owned())
+}
+
+/// Returns the data directory left on member 0's volume by the cluster that an earlier in-place restore replaced.
+/// `None` if that restore did not finish, because the directory then holds the current data.
+fn replaced_data_dir(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
+    let claim = observed.claims.get(&0)?;
+    let (cluster, member) =
+        identity.restored_ids(claim.restored.as_ref()?, claim.replaces.as_ref());
+    let is_this = observed.status.cluster_id == Some(format!("{cluster:x}"));
+    let in_use = [first_member_data_dir(identity, observed)?, format!("{member:016x}")];
+    let folder = claim.backed_up.clone().filter(|_| is_this);
+    folder.filter(|folder| !in_use.contains(folder))
+}
+
+/// The observed state of a requested restore.
+#[derive(Clone, Debug, PartialEq)]
+pub struct RestoreView {
+    /// The backup to restore, or why it cannot be used.
+    pub source: Result<RestoreSource, String>,
+    /// The pod that writes the backup to the volume of member 0.
+    pub pod: Option<AgentPod>,
+    /// The state of the backup of the current data, which precedes an in-place restore.
+    pub first: PreRestoreBackup,
+}
+
+/// The annotation that requests an in-place restore, and the typed causes behind its [`RestoreView`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RestoreRequest {
+    /// The annotation's value.
+    pub value: String,
+    /// Start of the outage that the request is limited to, if any.
+    pub outage: Option<Timestamp>,
+    /// Whether the source is an error only because the API server did not answer.
+    pub is_source_unknown: bool,
+    /// Why the backup of the current data is not complete.
+    pub backup_reason: Option<BackupWaitReason>,
+}
+
+impl Observed {
+    /// Whether the restore source is unknown only because of a transient API error.
+    pub(crate) fn is_restore_source_unknown(&self) -> bool {
+        let error = self.restore.as_ref().and_then(|it| it.source.as_ref().err());
+        match &self.restore_request {
+            Some(request) => request.is_source_unknown,
+            None => error.is_some_and(|it| legacy_messages::is_transient(it)),
+        }
+    }
+}
+
+/// Why the source of a restore could not be resolved.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum SourceError {
+    /// The API server did not answer, and the next reconcile asks again.
+    Transient(String),
+    /// The user has to fix the request or the spec.
+    Permanent(String),
+}
+
+impl SourceError {
+    fn from_api_error(action: &str, error: &kube::Error) -> Self {
+        Self::Transient(format!("failed to {action}: {}", error_chain(error)))
+    }
+
+    fn into_message(self) -> String {
+        let (Self::Transient(message) | Self::Permanent(message)) = self;
+        message
+    }
+}
+
+impl From<String> for SourceError {
+    fn from(message: String) -> Self {
+        Self::Permanent(message)
+    }
+}
+
+/// The state of the backup of the current data that precedes an in-place restore.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum PreRestoreBackup {
+    /// The backup is complete, not needed, or skipped at the user's request.
+    #[default]
+    Done,
+    /// An EtcdBackup with this name has to be created.
+    Make(String),
+    /// The backup is in progress or has failed.
+    Awaited {
+        /// Name of the EtcdBackup.
+        name: String,
+        /// The EtcdBackup's `status.message`.
+        message: Option<String>,
+        /// Whether the backup has failed permanently.
+        failed: bool,
+    },
+}
+
+/// A parsed value of the `restore` annotation.
+#[derive(Debug, PartialEq, Eq)]
+struct ParsedRequest<'a> {
+    backup: &'a str,
+    anyway: bool,
+    /// When the outage began for which the operator has recommended this request.
+    outage: Option<Timestamp>,
+}
+
+/// Parses the `restore` annotation for the etcd cluster with this ID. Returns `None` if it names another ID, as it does
+/// once the restore is done.
+fn parse_request<'a>(word: &'a str, cluster: &str) -> Option<Result<ParsedRequest<'a>, String>> {
+    let parts: Vec<&str> = word.trim().split('/').map(str::trim).collect();
+    let is_id = |text: &str| text.len() >= 8 && u64::from_str_radix(text, 16).is_ok();
+    let time = |text: &str| text.strip_prefix(OUTAGE_PREFIX)?.parse::<Timestamp>().ok();
+    match parts.as_slice() {
+        [id, ..] if parts.len() > 1 && is_id(id) && *id != cluster => None,
+        [id, backup] if *id == cluster && !backup.is_empty() => {
+            Some(Ok(ParsedRequest { backup, anyway: false, outage: None }))
+        }
+        [id, backup, SKIP_BACKUP_SUFFIX] if *id == cluster && !backup.is_empty() => {
+            Some(Ok(ParsedRequest { backup, anyway: true, outage: None }))
+        }
+        [id, backup, SKIP_BACKUP_SUFFIX, outage]
+            if *id == cluster && !backup.is_empty() && time(outage).is_some() =>
+        {
+            Some(Ok(ParsedRequest { backup, anyway: true, outage: time(outage) }))
+        }
+        _ => Some(Err(format!(
+            "the annotation {RESTORE_ANNOTATION} has the invalid value {word:?}: to restore an \
+             EtcdBackup in place, write {cluster}/NAME; for point-in-time recovery, write \
+             {cluster}/@812344, {cluster}/@2026-12-20T10:03:00Z or {cluster}/@latest"
+        ))),
+    }
+}
+
+/// Adds the decryption key Secret to `source`. Fails if a named backup is encrypted and the spec path `place` sets no
+/// Secret. For point-in-time recovery, only the store shows whether a key is needed.
+fn with_decryption_keys(
+    source: RestoreSource,
+    keys: Option<SecretReference>,
+    place: &str,
+) -> Result<RestoreSource, String> {
+    if source.by_name && source.is_encrypted && keys.is_none() {
+        return Err(format!(
+            "EtcdBackup {} {MISSING_IDENTITY_MESSAGE} {place}.identitySecretRef",
+            source.backup
+        ));
+    }
+    Ok(RestoreSource { keys, ..source })
+}
+
+/// The last full backup before a target, or else the first one after it. It estimates the space and the etcd version that the
+/// restore needs.
+fn base_backup_for<'a>(
+    backups: &'a [EtcdBackup],
+    identity: &ClusterIdentity,
+    to: Option<RestoreTarget>,
+) -> Option<&'a EtcdBackupStatus> {
+    let name = Some(identity.full_name());
+    let own = backups.iter().filter_map(|it| it.status.as_ref()).filter(|it| it.cluster == name);
+    let completed = |it: &&EtcdBackupStatus| it.completed.as_ref().map(|it| it.0);
+    let own = own.filter(|it| completed(it).is_some());
+    let before = own.clone().filter(|it| match to {
+        Some(RestoreTarget::Revision(to)) => it.revision <= Some(to),
+        Some(RestoreTarget::Time(to)) => it.completed.as_ref().is_some_and(|it| it.0 <= to),
+        None => true,
+    });
+    before.max_by_key(completed).or_else(|| own.min_by_key(completed))
+}
+
+/// Resolves the restore that is requested for a cluster.
+pub struct RestoreResolver<'a> {
+    pub kube: &'a Client,
+    /// The reflector caches.
+    pub stores: &'a Stores,
+    pub cluster: &'a EtcdCluster,
+    pub desired: &'a Desired,
+    /// Whether the agent image, which the restore pod runs, is known.
+    pub has_image: bool,
+}
+
+impl RestoreResolver<'_> {
+    /// Returns the requested restore, if any.
+    pub async fn observe(&self, observed: &Observed, now: Timestamp) -> Option<RestoreView> {
+        self.observe_with_request(observed, now).await.0
+    }
+
+    /// Returns the requested restore and the annotation that requests it. A rejected request has no view and causes no
+    /// API call.
+    pub(crate) async fn observe_with_request(
+        &self,
+        observed: &Observed,
+        now: Timestamp,
+    ) -> (Option<RestoreView>, Option<RestoreRequest>) {
+        let Some(id) = &observed.status.cluster_id else {
+            return (
+                self.resolve_bootstrap_source()
+                    .await
+                    .map(|source| self.build_view(source, PreRestoreBackup::Done)),
+                None,
+            );
+        };
+        let value = self.cluster.annotations().get(RESTORE_ANNOTATION);
+        let Some((value, wish)) = value.and_then(|it| Some((it, parse_request(it, id)?))) else {
+            return (None, None);
+        };
+        let outage = wish.as_ref().ok().and_then(|it| it.outage);
+        let mut request =
+            RestoreRequest { value: value.clone(), outage, ..RestoreRequest::default() };
+        let recorded =
+            observed.status.restore.as_ref().filter(|it| it.request.as_ref() == Some(value));
+        if recorded.is_some_and(|it| it.phase == RestorePhase::Rejected) {
+            return (None, Some(request));
+        }
+        let since = recorded.and_then(|it| it.requested_at.as_ref()).map_or(now, |it| it.0);
+        let view = match self.resolve_in_place(id, wish, observed, (since, now)).await {
+            Ok((source, first, reason)) => {
+                request.backup_reason = reason;
+                self.build_view(Ok(source), first)
+            }
+            Err(error) => {
+                request.is_source_unknown = matches!(error, SourceError::Transient(_));
+                self.build_view(Err(error), PreRestoreBackup::Done)
+            }
+        };
+        (Some(view), Some(request))
+    }
+
+    fn build_view(
+        &self,
+        source: Result<RestoreSource, SourceError>,
+        first: PreRestoreBackup,
+    ) -> RestoreView {
+        let source = match source {
+            _ if !self.has_image => Err(NO_AGENT_IMAGE_MESSAGE.to_owned()),
+            // A drill cluster has no watchers, so it needs no revision bump.
+            _ if self.desired.version < MIN_RESTORE_VERSION && !self.is_drill() => Err(format!(
+                "restoring requires etcd {MIN_RESTORE_VERSION} or later: set spec.version accordingly"
+            )),
+            source => source.map_err(SourceError::into_message),
+        };
+        RestoreView { source, pod: self.stores.restore_pod(&self.desired.identity), first }
+    }
+
+    fn is_drill(&self) -> bool {
+        self.cluster.annotations().contains_key(DRILL_ANNOTATION)
+    }
+
+    async fn resolve_bootstrap_source(&self) -> Option<Result<RestoreSource, SourceError>> {
+        let restore = &self.cluster.spec.bootstrap.as_ref()?.restore;
+        if restore.is_unset() {
+            return None;
+        }
+        let found = match (&restore.store, &restore.cluster, &restore.file) {
+            (Some(store), Some(cluster), _) => Ok(RestoreSource {
+                store: store.clone(),
+                cluster: cluster.clone(),
+                backup: restore.from.clone(),
+                ..RestoreSource::default()
+            }),
+            (Some(store), None, Some(file)) => Ok(RestoreSource {
+                store: store.clone(),
+                backup: file.clone(),
+                is_file: true,
+                ..RestoreSource::default()
+            }),
+            (Some(store), None, None) if restore.data_dir.is_some() => Ok(RestoreSource {
+                store: store.clone(),
+                backup: restore.data_dir.clone().unwrap_or_default(),
+                is_data_dir: true,
+                ..RestoreSource::default()
+            }),
+            _ => {
+                let named = restore.backup_ref.as_ref().map(|it| it.name.as_str());
+                self.resolve_backup(named.unwrap_or_default()).await
+            }
+        };
+        let exact = self.is_drill();
+        let to = restore.restore_target();
+        let keys = restore.identity_secret_ref.clone().or_else(|| self.decryption_secret());
+        let found =
+            found.and_then(|it| Ok(with_decryption_keys(it, keys, "spec.bootstrap.restore")?));
+        Some(found.and_then(|source| Ok(RestoreSource { exact, to: to?, ..source })))
+    }
+
+    fn decryption_secret(&self) -> Option<SecretReference> {
+        self.cluster.spec.backup.as_ref()?.identity_secret_ref.clone()
+    }
+
+    /// Resolves the source of an in-place restore and the state of the pre-restore backup. `since` is the time of the
+    /// request.
+    async fn resolve_in_place(
+        &self,
+        id: &str,
+        wish: Result<ParsedRequest<'_>, String>,
+        observed: &Observed,
+        (since, now): (Timestamp, Timestamp),
+    ) -> Result<(RestoreSource, PreRestoreBackup, Option<BackupWaitReason>), SourceError> {
+        let wish = wish?;
+        let source = RestoreSource {
+            replaces: Some(id.to_owned()),
+            backed_up: replaced_data_dir(&self.desired.identity, observed),
+            ..match wish.backup.strip_prefix(TARGET_PREFIX) {
+                Some(moment) => self.resolve_point_in_time(moment, wish.backup).await?,
+                None => self.resolve_backup(wish.backup).await?,
+            }
+        };
+        if has_restore_started(&self.desired.identity, observed) {
+            // The old data is no longer served, so it cannot be backed up.
+            return Ok((source, PreRestoreBackup::Done, None));
+        }
+        let source = with_decryption_keys(source, self.decryption_secret(), "spec.backup")?;
+        let first = self.pre_restore_backup(&source, observed, (since, now)).await;
+        let is_saved = matches!(first, Ok((PreRestoreBackup::Done, _)));
+        let reason = first.as_ref().ok().and_then(|(_, reason)| *reason);
+        if wish.anyway && may_skip_backup(is_saved, reason, &source, observed) {
+            return Ok((
+                RestoreSource { unsaved: !is_saved, ..source },
+                PreRestoreBackup::Done,
+                None,
+            ));
+        }
+        Ok((source, first?.0, reason))
+    }
+
+    /// Resolves a point-in-time target (a revision, a time or `latest`) against this cluster's backup store.
+    async fn resolve_point_in_time(
+        &self,
+        moment: &str,
+        word: &str,
+    ) -> Result<RestoreSource, SourceError> {
+        let (to, name) = match moment.trim().eq_ignore_ascii_case(LATEST_BACKUP) {
+            true => (None, LATEST_TARGET),
+            false => {
+                (Some(moment.parse().map_err(|why: InvalidRestoreTarget| why.to_string())?), word)
+            }
+        };
+        let Some(options) = &self.cluster.spec.backup else {
+            return Err("point-in-time recovery needs a backup store: set spec.backup.store"
+                .to_owned()
+                .into());
+        };
+        let backups = self.list_managed_backups().await?;
+        let base = base_backup_for(&backups, &self.desired.identity, to);
+        let mut statuses = backups.iter().filter_map(|it| it.status.as_ref());
+        let encrypts = options.encryption.is_some() || options.identity_secret_ref.is_some();
+        Ok(RestoreSource {
+            store: options.store.clone(),
+            cluster: self.desired.identity.full_name(),
+            backup: name.to_owned(),
+            to,
+            size: base.and_then(|it| it.size),
+            etcd_version: base.and_then(|it| it.etcd_version.as_ref()?.parse().ok()),
+            is_encrypted: encrypts || statuses.any(EtcdBackupStatus::is_encrypted),
+            ..RestoreSource::default()
+        })
+    }
+
+    /// Lists the EtcdBackups that the operator created for clusters with this name.
+    async fn list_managed_backups(&self) -> Result<Vec<EtcdBackup>, SourceError> {
+        let label = format!("app.kubernetes.io/instance={}", self.desired.identity.name);
+        let known = self.backup_api().list(&ListParams::default().labels(&label)).await;
+        Ok(known.map_err(|error| SourceError::from_api_error("list EtcdBackups", &error))?.items)
+    }
+
+    /// Returns the state of the backup of the current data that precedes the restore.
+    async fn pre_restore_backup(
+        &self,
+        source: &RestoreSource,
+        observed: &Observed,
+        (since, now): (Timestamp, Timestamp),
+    ) -> Result<(PreRestoreBackup, Option<BackupWaitReason>), SourceError> {
+        let (identity, before) = (&self.desired.identity, before_restore_value(source));
+        let known = self.list_managed_backups().await?;
+        let is_for_this = |it: &&EtcdBackup| {
+            it.annotations().get(BEFORE_RESTORE_ANNOTATION).is_some_and(|it| *it == before)
+        };
+        let mut known: Vec<&EtcdBackup> = known.iter().filter(is_for_this).collect();
+        known.sort_by_key(|it| it.creation_timestamp().map(|it| it.0));
+        let stamp = now.strftime("%Y%m%d%H%M%S");
+        let missing = PreRestoreBackup::Make(format!("{}-{stamp}", identity.name));
+        let Some(latest) = known.last() else {
+            return Ok((missing, None));
+        };
+        let status = latest.status.clone().unwrap_or_default();
+        let created = latest.creation_timestamp().map(|it| it.0);
+        let made: Vec<BackupTimes> =
+            known.iter().filter_map(|it| BackupTimes::from_backup(it)).collect();
+        let is_of_earlier_request =
+            created.is_none_or(|it| since.duration_since(it) > REQUEST_GRACE_PERIOD);
+        Ok(match status.phase {
+            BackupPhase::Completed if is_backup_fresh(&made, observed, now) => {
+                (PreRestoreBackup::Done, None)
+            }
+            BackupPhase::Completed => (missing, None),
+            BackupPhase::Failed if is_of_earlier_request => (missing, None),
+            // A backup fails permanently one hour after its creation.
+            BackupPhase::Failed
+                if created.is_none_or(|it| now.duration_since(it) > BACKUP_RETRY_DELAY) =>
+            {
+                (missing, None)
+            }
+            phase => {
+                let reason = status
+                    .reason
+                    .or(status.message.as_deref().map(legacy_messages::backup_wait_reason));
+                let (name, failed) = (latest.name_any(), phase == BackupPhase::Failed);
+                (PreRestoreBackup::Awaited { name, message: status.message, failed }, reason)
+            }
+        })
+    }
+
+    /// Resolves the named EtcdBackup to its location in the store.
+    async fn resolve_backup(&self, name: &str) -> Result<RestoreSource, SourceError> {
+        let namespace = &self.desired.identity.namespace;
+        let found = self.backup_api().get_opt(name).await;
+        let found = found.map_err(|error| {
+            SourceError::from_api_error(&format!("read EtcdBackup {name}"), &error)
+        })?;
+        let backup =
+            found.ok_or_else(|| format!("there is no EtcdBackup named {name} in {namespace}"))?;
+        let spec = backup.spec;
+        let status = backup.status.unwrap_or_default();
+        let is_unknown = status.attempts == 0 && status.store.is_none();
+        if is_unknown
+            && !self.cluster.is_bootstrapped()
+            && let Some(found) = self.resolve_without_status(name, spec).await?
+        {
+            return Ok(found);
+        }
+        self.check_compatible(name, &status)?;
+        let is_encrypted = status.is_encrypted();
+        match (status.phase, status.store, status.cluster) {
+            (BackupPhase::Completed, Some(store), Some(cluster)) => {
+                let today = self.current_backup_options().await?;
+                // About every second drill also tests the continuous backup's log. The hash decides, because under
+                // steady writes all revisions may be odd.
+                let through_log = self.is_drill()
+                    && today.as_ref().is_some_and(|it| it.continuous.is_some())
+                    && status.hash.is_some_and(|it| it % 2 == 0);
+                // Prefer the current store settings: the credentials used for the backup may be gone.
+                let today = today.map(|it| it.store).filter(|it| it.is_same_location(&store));
+                Ok(RestoreSource {
+                    store: today.unwrap_or(store),
+                    cluster,
+                    backup: name.to_owned(),
+                    by_name: true,
+                    size: status.size,
+                    etcd_version: status.etcd_version.and_then(|it| it.parse().ok()),
+                    through_log,
+                    is_encrypted,
+                    ..RestoreSource::default()
+                })
+            }
+            (phase, _, _) => {
+                let phase = match phase {
+                    BackupPhase::Pending => "Pending",
+                    BackupPhase::Running => "Running",
+                    BackupPhase::Completed => "missing status.store or status.cluster",
+                    BackupPhase::Failed => "Failed",
+                };
+                Err(format!("EtcdBackup {name} is not complete: it is {phase}").into())
+            }
+        }
+    }
+
+    /// Returns the current `spec.backup`. A drill cluster has none, and uses that of its owner.
+    async fn current_backup_options(&self) -> Result<Option<BackupOptions>, SourceError> {
+        if !self.is_drill() {
+            return Ok(self.cluster.spec.backup.clone());
+        }
+        let owners = self.cluster.metadata.owner_references.iter().flatten();
+        let Some(of) = owners.map(|it| &it.name).next() else { return Ok(None) };
+        let namespace = &self.desired.identity.namespace;
+        let clusters: Api<EtcdCluster> = Api::namespaced(self.kube.clone(), namespace);
+        let found = clusters.get_opt(of).await;
+        let found = found.map_err(|error| {
+            SourceError::from_api_error(&format!("read EtcdCluster {of}"), &error)
+        })?;
+        Ok(found.and_then(|it| it.spec.backup))
+    }
+
+    /// Resolves an EtcdBackup whose status was dropped by a tool that copies namespaces. If its cluster is not running,
+    /// it cannot be a pending backup, so it is looked up in the store by name.
+    async fn resolve_without_status(
+        &self,
+        name: &str,
+        spec: EtcdBackupSpec,
+    ) -> Result<Option<RestoreSource>, SourceError> {
+        let (ClusterIdentity { namespace, .. }, of) =
+            (&self.desired.identity, &spec.cluster_ref.name);
+        if *of != self.desired.identity.name {
+            let clusters: Api<EtcdCluster> = Api::namespaced(self.kube.clone(), namespace);
+            let cluster = clusters.get_opt(of).await;
+            let cluster = cluster.map_err(|error| {
+                SourceError::from_api_error(&format!("read EtcdCluster {of}"), &error)
+            })?;
+            if cluster.is_some_and(|it| it.is_bootstrapped()) {
+                return Ok(None);
+            }
+        }
+        let of_cluster = self.cluster.spec.backup.as_ref().map(|it| it.store.clone());
+        let store = spec.store.or(of_cluster).ok_or_else(|| {
+            format!(
+                "EtcdBackup {name} has no store in its spec or status: set spec.backup.store to \
+                 the store that has it"
+            )
+        })?;
+        Ok(Some(RestoreSource {
+            store,
+            cluster: format!("{namespace}/{of}"),
+            backup: name.to_owned(),
+            by_name: true,
+            ..RestoreSource::default()
+        }))
+    }
+
+    /// Checks, before any member is stopped, that the backup is not from a later minor release of etcd, and that the
+    /// cluster uses client certificates if the backup has authentication enabled.
+    fn check_compatible(&self, name: &str, status: &EtcdBackupStatus) -> Result<(), String> {
+        let made = status.etcd_version.as_deref().unwrap_or_default();
+        if let Err(why) = self.desired.version.check_can_restore(made) {
+            return Err(format!("EtcdBackup {name} {why}: set spec.version to {}", why.made));
+        }
+        if status.authentication == Some(true) && !self.desired.requires_client_certificates() {
+            return Err(format!("EtcdBackup {name} {CERTIFICATES_REQUIRED_MESSAGE}"));
+        }
+        Ok(())
+    }
+
+    fn backup_api(&self) -> Api<EtcdBackup> {
+        Api::namespaced(self.kube.clone(), &self.desired.identity.namespace)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ID: &str = "9d3f0c1b2a4e5f60";
+
+    #[test]
+    fn request_applies_only_to_the_named_cluster() {
+        let wish = |anyway| Some(Ok(ParsedRequest { backup: "b", anyway, outage: None }));
+        assert_eq!(parse_request(&format!("{ID}/b"), ID), wish(false));
+        assert_eq!(parse_request(&format!(" {ID}/b \n"), ID), wish(false));
+        assert_eq!(parse_request(&format!("{ID}/b/anyway"), ID), wish(true));
+        let moment = ParsedRequest { backup: "@2026-12-20T10:03:00Z", anyway: true, outage: None };
+        assert_eq!(
+            parse_request(&format!("{ID}/@2026-12-20T10:03:00Z/anyway"), ID),
+            Some(Ok(moment))
+        );
+        let advised = ParsedRequest {
+            backup: "b",
+            anyway: true,
+            outage: "2026-12-20T10:03:00Z".parse().ok(),
+        };
+        assert_eq!(
+            parse_request(&format!("{ID}/b/anyway/outage-20261220T100300Z"), ID),
+            Some(Ok(advised))
+        );
+        assert_eq!(parse_request("48c185c1b7d63837/b", ID), None, "used up");
+        for wrong in ["b", "", "demo/b", ID, &format!("{ID}/"), &format!("{ID}/b/c")] {
+            let told = parse_request(wrong, ID).expect("told").expect_err("refused");
+            assert!(told.contains(&format!("write {ID}/NAME")), "{told}");
+        }
+    }
+
+    #[test]
+    fn a_target_has_a_size_with_or_without_an_earlier_backup() {
+        let identity = ClusterIdentity::example();
+        let backups = [(1, 10, 100), (2, 20, 200)].map(|(hour, revision, size)| {
+            let backup = serde_json::json!({
+                "metadata": {"name": "b"},
+                "spec": {"clusterRef": {"name": "demo"}},
+                "status": {
+                    "phase": "Completed", "cluster": identity.full_name(), "revision": revision,
+                    "size": size, "completed": format!("2026-12-20T0{hour}:00:00Z"),
+                },
+            });
+            serde_json::from_value::<EtcdBackup>(backup).expect("a backup")
+        });
+        let size = |to| base_backup_for(&backups, &identity, to).and_then(|it| it.size);
+        assert_eq!(size(Some(RestoreTarget::Revision(15))), Some(100));
+        assert_eq!(size(None), Some(200));
+        assert_eq!(size(Some(RestoreTarget::Revision(5))), Some(100));
+    }
+}

@@ -1,0 +1,48 @@
+//! Decides whether a restore with `/anyway` may skip the backup of the current data.
+//!
+//! For an encrypted source, serving members are not stopped until a pod has verified the decryption keys. The operator
+//! cannot read the keys, so it relies on the pod of the skipped backup, which reports a wrong key before any other
+//! failure.
+
+use crate::{api::BackupWaitReason, cluster::desired::RestoreSource, observe::Observed};
+
+/// Whether the restore may proceed without a backup of the current data. `is_saved` is whether that backup is complete,
+/// and `reason` is why it is not.
+pub(in crate::observe) fn may_skip_backup(
+    is_saved: bool,
+    reason: Option<BackupWaitReason>,
+    source: &RestoreSource,
+    observed: &Observed,
+) -> bool {
+    use BackupWaitReason::{MemberUnavailable, RestoreSourceUnusable, UploadFailed};
+    let runs = observed.stateful_set.as_ref().is_some_and(|it| it.replicas > 0);
+    // Without a healthy voter no backup pod is created, and stopping the members disrupts no client.
+    let serves = runs && observed.status.members.iter().any(|it| it.healthy && !it.learner);
+    let do_keys_fit = is_saved || matches!(reason, Some(MemberUnavailable | UploadFailed));
+    reason != Some(RestoreSourceUnusable) && (!source.is_encrypted || !serves || do_keys_fit)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{api::MemberStatus, observe::StatefulSetView};
+
+    fn may_skip(reason: Option<BackupWaitReason>, is_encrypted: bool, healthy: bool) -> bool {
+        let set = StatefulSetView { replicas: 1, ..StatefulSetView::default() };
+        let mut observed = Observed { stateful_set: Some(set), ..Observed::default() };
+        observed.status.members = vec![MemberStatus { healthy, ..MemberStatus::default() }];
+        let source = RestoreSource { is_encrypted, ..RestoreSource::default() };
+        may_skip_backup(false, reason, &source, &observed)
+    }
+
+    #[test]
+    fn serving_members_are_not_stopped_until_keys_are_verified() {
+        use BackupWaitReason::*;
+        assert!(may_skip(None, false, true) && may_skip(None, true, false));
+        assert!(!may_skip(None, true, true));
+        assert!(!may_skip(Some(NoHealthyMember), true, true));
+        assert!(!may_skip(Some(RestoreSourceUnusable), false, false));
+        assert!(may_skip(Some(UploadFailed), true, true));
+        assert!(may_skip(Some(MemberUnavailable), true, true));
+    }
+}

@@ -1,0 +1,400 @@
+//! Observes external members (those that this operator does not run), in this cluster or in a cluster to be joined.
+//!
+//! Invariants: external members are queried at their advertised client URLs, and only etcd identifies them. A member
+//! that cannot be queried is unknown.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
+use kube::ResourceExt;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::{
+    ConnectionPool, Observed,
+    members::{STATUS_TIMEOUT, STRAGGLER_TIMEOUT, StatusError},
+};
+use crate::{
+    api::{EtcdCluster, MemberStatus},
+    backend::{
+        Dial,
+        http_get::{parse_labelled_metric, parse_metric},
+    },
+    cluster::{
+        identity::{ClusterIdentity, METRICS_PORT, REMOVE_MEMBERS_ANNOTATION},
+        quorum::quorum,
+    },
+    error::error_chain,
+    etcd::{Member, MemberReport},
+};
+
+/// The observed state of the members that this operator does not run.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ExternalMembers {
+    /// Client URLs of the external members.
+    pub urls: BTreeSet<String>,
+    /// Status report or error, by client URL.
+    pub answers: BTreeMap<String, Result<MemberReport, String>>,
+    /// IDs of the members that the `remove-members` annotation approves for removal.
+    pub dismissed: BTreeSet<u64>,
+    /// Learners and unresponsive external voters to which the leader has no connection.
+    pub unreached: BTreeSet<u64>,
+    /// Whether the leader's peer connections could not be read, so that `unreached` is unknown.
+    pub reach_is_unknown: bool,
+    /// The cluster to join, until this cluster has joined it.
+    pub host: Option<JoinTarget>,
+}
+
+/// The existing etcd cluster that `spec.bootstrap.join` names.
+#[derive(Clone, Debug, PartialEq)]
+pub struct JoinTarget {
+    /// Client URLs from `spec.bootstrap.join.endpoints`.
+    pub endpoints: Vec<String>,
+    /// The cluster found at the endpoints, or why none was found.
+    pub found: Result<JoinTargetCluster, String>,
+}
+
+/// The observed state of a running etcd cluster that is to be joined.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct JoinTargetCluster {
+    /// The etcd cluster ID.
+    pub id: u64,
+    pub members: Vec<Member>,
+    /// Status or error of each member, by member ID.
+    pub says: BTreeMap<u64, Result<JoinTargetMember, String>>,
+    /// Whether etcd authentication is enabled.
+    pub authenticates: bool,
+}
+
+/// The observed state of one member of a cluster that is to be joined.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JoinTargetMember {
+    /// The member's status report.
+    pub report: MemberReport,
+    /// The member's backend quota in bytes. Some etcd releases do not report it.
+    pub quota: Option<i64>,
+    /// Whether the operator can read `/metrics` at its client URL.
+    pub serves_metrics: bool,
+}
+
+/// Parses the member IDs in the `remove-members` annotation. Empty if the annotation is for another cluster.
+pub(crate) fn approved_removals(cluster: &EtcdCluster) -> BTreeSet<u64> {
+    let word = cluster.annotations().get(REMOVE_MEMBERS_ANNOTATION);
+    let uid = cluster.uid().unwrap_or_default();
+    let word = word.and_then(|word| word.trim().split_once('/'));
+    let ids = word.filter(|(own, _)| uid.split('-').next() == Some(own.trim()));
+    let ids = ids.into_iter().flat_map(|(_, ids)| ids.split(|it: char| !it.is_ascii_hexdigit()));
+    ids.filter_map(|id| u64::from_str_radix(id, 16).ok()).collect()
+}
+
+impl ExternalMembers {
+    /// Collects the known client URLs of external members, without querying them. Empty once all of this operator's
+    /// members have left.
+    pub(crate) fn from_cluster(cluster: &EtcdCluster, observed: &Observed) -> Self {
+        let join = cluster.spec.bootstrap.as_ref().and_then(|it| it.join.as_ref());
+        let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| JoinTarget {
+            endpoints: join.endpoints.clone(),
+            found: Err("it has not been queried yet".to_owned()),
+        });
+        let members = observed.status.members.iter();
+        let has_left = cluster.spec.size == 0
+            && members.clone().all(|it| !it.endpoints.is_empty())
+            && observed.pods.is_empty()
+            && observed.claims.is_empty();
+        // External members may have changed address, so also try the join endpoints. After they have left, those
+        // endpoints belong to an unrelated cluster.
+        let may_be_there = host.is_none() && observed.status.guest;
+        let found = join.into_iter().flat_map(|it| &it.endpoints).filter(|_| may_be_there);
+        let urls = members.flat_map(|it| &it.endpoints).chain(found).filter(|_| !has_left);
+        Self {
+            urls: urls.cloned().collect(),
+            dismissed: approved_removals(cluster),
+            host,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the status reports of the external members that responded.
+    pub fn reports(&self) -> impl Iterator<Item = &MemberReport> {
+        self.answers.values().flatten()
+    }
+
+    /// Whether the `remove-members` annotation names this member.
+    pub(crate) fn is_removal_approved(&self, member: &MemberStatus) -> bool {
+        u64::from_str_radix(&member.id, 16).is_ok_and(|id| self.dismissed.contains(&id))
+    }
+}
+
+/// Whether `status.guest` may have been pruned while external members had the majority. An older CRD prunes that field
+/// together with the members' `endpoints`, which a majority of voters never lacks otherwise.
+pub(super) fn is_guest_pruned(identity: &ClusterIdentity, observed: &Observed) -> bool {
+    let voters = observed.status.members.iter().filter(|it| !it.learner).count();
+    let external = observed.recorded_external_members(identity).filter(|it| !it.learner);
+    external.filter(|it| it.endpoints.is_empty()).count() >= quorum(voters)
+}
+
+/// Fetches the status at each URL. A member may have several URLs, so the timeout is shortened once `members` distinct
+/// members have responded.
+pub(super) async fn fetch_statuses(
+    urls: &BTreeSet<String>,
+    members: usize,
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> BTreeMap<String, Result<MemberReport, StatusError>> {
+    let asked =
+        urls.iter().map(async |url| (url.clone(), fetch_status(url, dial, connections).await));
+    let mut asked: FuturesUnordered<_> = asked.collect();
+    let mut answers: BTreeMap<_, _> =
+        urls.iter().map(|url| (url.clone(), Err(StatusError::Timeout))).collect();
+    let (mut found, mut deadline) = (BTreeSet::new(), Instant::now() + STATUS_TIMEOUT);
+    while let Ok(Some((url, answer))) = timeout_at(deadline, asked.next()).await {
+        found.extend(answer.as_ref().ok().map(|it: &MemberReport| it.member_id));
+        answers.insert(url, answer);
+        if found.len() >= members {
+            deadline = deadline.min(Instant::now() + STRAGGLER_TIMEOUT);
+        }
+    }
+    answers
+}
+
+async fn fetch_status(
+    url: &str,
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> Result<MemberReport, StatusError> {
+    let asked = async {
+        let client = connections.connect_to_url(dial, url).await.map_err(StatusError::Failed)?;
+        Ok(client.member_report().await?)
+    };
+    let answer = timeout(STATUS_TIMEOUT, asked).await.unwrap_or(Err(StatusError::Timeout));
+    if answer.is_err() {
+        connections.evict_url_connection(url);
+    }
+    answer
+}
+
+/// Queries all members of a cluster that is to be joined.
+///
+/// # Errors
+///
+/// Returns a message for the user if the endpoints belong to different clusters, or none reaches a member with quorum.
+pub(super) async fn observe_join_target(
+    endpoints: &[String],
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> Result<JoinTargetCluster, String> {
+    let endpoints: BTreeSet<String> = endpoints.iter().cloned().collect();
+    let answers = fetch_statuses(&endpoints, endpoints.len(), dial, connections).await;
+    let clusters: BTreeSet<u64> = answers.values().flatten().map(|it| it.cluster_id).collect();
+    if clusters.len() > 1 {
+        let ids: Vec<String> = clusters.iter().map(|id| format!("{id:x}")).collect();
+        return Err(format!("its endpoints lead to different clusters: {}", ids.join(", ")));
+    }
+    let mut why = "spec.bootstrap.join.endpoints is empty".to_owned();
+    for (url, answer) in &answers {
+        if *answer == Err(StatusError::LoginRequired) {
+            return Ok(JoinTargetCluster { authenticates: true, ..JoinTargetCluster::default() });
+        }
+        match fetch_cluster_at(url, answer, &endpoints, dial, connections).await {
+            Ok(found) => return Ok(found),
+            Err(error) => why = format!("{url}: {error}"),
+        }
+    }
+    Err(why)
+}
+
+async fn fetch_cluster_at(
+    url: &str,
+    answer: &Result<MemberReport, StatusError>,
+    endpoints: &BTreeSet<String>,
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> Result<JoinTargetCluster, String> {
+    let report = answer.as_ref().map_err(ToString::to_string)?;
+    let client = connections.connect_to_url(dial, url).await?;
+    let members = client.membership().await.map_err(|failed| error_chain(&failed))?;
+    let authenticates = client.is_auth_enabled().await.map_err(|failed| error_chain(&failed))?;
+    let says = members
+        .iter()
+        .map(async |it| (it.id, fetch_member_details(it, endpoints, dial, connections).await));
+    let says = join_all(says).await.into_iter().collect();
+    Ok(JoinTargetCluster { id: report.cluster_id, members, says, authenticates })
+}
+
+/// Fetches a member's status and quota, trying its advertised client URLs and then the join endpoints.
+async fn fetch_member_details(
+    member: &Member,
+    endpoints: &BTreeSet<String>,
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> Result<JoinTargetMember, String> {
+    let mut why = "it advertises no client URL".to_owned();
+    for url in member.client_urls.iter().chain(endpoints) {
+        let asked = async {
+            let client = connections.connect_to_url(dial, url).await?;
+            client.status().await.map_err(|failed| error_chain(&failed))
+        };
+        let answer = timeout(STATUS_TIMEOUT, asked).await;
+        if !matches!(answer, Ok(Ok(_))) {
+            connections.evict_url_connection(url);
+        }
+        match answer {
+            Ok(Ok((report, _))) if report.member_id != member.id => {
+                if member.client_urls.contains(url) {
+                    why = format!("a different member answers at {url}");
+                }
+            }
+            Ok(Ok((report, database))) => {
+                let told = Some(database.quota).filter(|quota| *quota > 0);
+                let page = fetch_metrics_at(url, dial, connections).await;
+                let serves_metrics = page.is_some();
+                let counted = page.and_then(|page| parse_metric(&page, QUOTA_METRIC));
+                let counted = counted.and_then(|it| i64::try_from(it).ok());
+                return Ok(JoinTargetMember { report, quota: told.or(counted), serves_metrics });
+            }
+            Ok(Err(error)) => why = format!("{url}: {error}"),
+            Err(_) => why = format!("{url}: request timed out"),
+        }
+    }
+    Err(why)
+}
+
+/// Metric for a member's backend quota in bytes.
+const QUOTA_METRIC: &str = "etcd_server_quota_backend_bytes";
+/// Metric that shows, per peer, whether the member is connected to it.
+const ACTIVE_PEERS_METRIC: &str = "etcd_network_active_peers";
+
+/// Fetches `/metrics` from a member's client URL.
+async fn fetch_metrics_at(
+    url: &str,
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> Option<String> {
+    let (_, host, port) = parse_endpoint(url).ok()?;
+    for host in connections.host_candidates(&host) {
+        // A proxy or a TLS listener may answer with an error page.
+        if let Ok(page) = dial.page(&host, port, "/metrics").await
+            && page.contains("etcd_server_")
+        {
+            return Some(page);
+        }
+    }
+    None
+}
+
+/// Returns the learners and unresponsive external voters that the leader is not connected to, or `None` if the leader's
+/// metrics cannot be read.
+///
+/// etcd promotes such a learner anyway and then counts it towards quorum. It rejects new members while such a voter
+/// exists.
+pub(super) async fn unreachable_from_leader(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> Option<BTreeSet<u64>> {
+    let members = observed.membership.members().unwrap_or_default();
+    let is_in_doubt = |member: &&Member| {
+        if member.learner {
+            return !member.client_urls.is_empty();
+        }
+        identity.ordinal_of_member(&member.peer_urls).is_none()
+            && observed.report_of(member.id).is_none()
+    };
+    let in_doubt: BTreeSet<u64> = members.iter().filter(is_in_doubt).map(|it| it.id).collect();
+    if in_doubt.is_empty() || observed.others.urls.is_empty() {
+        return Some(BTreeSet::new());
+    }
+    let page = fetch_leader_metrics(observed, dial, connections).await?;
+    let is_reached = |id: &u64| {
+        let label = format!("Remote=\"{id:x}\"");
+        parse_labelled_metric(&page, ACTIVE_PEERS_METRIC, &label).is_some_and(|count| count > 0)
+    };
+    Some(in_doubt.into_iter().filter(|id| !is_reached(id)).collect())
+}
+
+async fn fetch_leader_metrics(
+    observed: &Observed,
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> Option<String> {
+    let leader = observed.leader();
+    let leads = |answer: &Result<MemberReport, String>| {
+        answer.as_ref().is_ok_and(|it| Some(it.member_id) == leader)
+    };
+    let mut others = observed.others.answers.iter();
+    if let Some((url, _)) = others.find(|(_, answer)| leads(answer)) {
+        return fetch_metrics_at(url, dial, connections).await;
+    }
+    let (ordinal, _) = observed.reports.iter().find(|(_, answer)| leads(answer))?;
+    let ip = observed.pods.get(ordinal)?.ip.as_deref()?;
+    dial.page(ip, METRICS_PORT, "/metrics").await.ok()
+}
+
+/// Parses a client URL into whether it uses TLS, its host and its port.
+pub(super) fn parse_endpoint(url: &str) -> Result<(bool, String, u16), String> {
+    let wrong =
+        || format!("{url:?} is not a valid etcd endpoint: use the form http://etcd.shop.svc:2379");
+    let parsed: http::Uri = url.trim().parse().map_err(|_| wrong())?;
+    let is_secure = match parsed.scheme_str() {
+        Some("http") => false,
+        Some("https") => true,
+        _ => return Err(wrong()),
+    };
+    let host = parsed.host().ok_or_else(wrong)?.trim_matches(['[', ']']);
+    Ok((is_secure, host.to_owned(), parsed.port_u16().ok_or_else(wrong)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_has_a_scheme_a_host_and_a_port() {
+        let read = |url| parse_endpoint(url).ok();
+        assert_eq!(read("http://etcd.shop.svc:2379"), Some((false, "etcd.shop.svc".into(), 2379)));
+        assert_eq!(read(" https://[fd00::1]:4001"), Some((true, "fd00::1".into(), 4001)));
+        for wrong in ["etcd.shop.svc:2379", "http://etcd", "ftp://a:1", ""] {
+            assert!(parse_endpoint(wrong).is_err_and(|why| why.contains("http://")), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn an_external_majority_without_endpoints_shows_a_pruned_status() {
+        let identity = ClusterIdentity {
+            namespace: "default".to_owned(),
+            uid: "5f3e1c00-1111".to_owned(),
+            ..ClusterIdentity::example()
+        };
+        let is_pruned = |names: &[&str], endpoints: &[String]| {
+            let mut observed = Observed::default();
+            observed.status.members.extend(names.iter().map(|name| MemberStatus {
+                name: (*name).to_owned(),
+                endpoints: endpoints.to_vec(),
+                ..MemberStatus::default()
+            }));
+            is_guest_pruned(&identity, &observed)
+        };
+        assert!(is_pruned(&["old-0", "old-1", "demo-0"], &[]));
+        assert!(!is_pruned(&["old-0", "old-1", "demo-0"], &["http://old:2379".to_owned()]));
+        assert!(!is_pruned(&["old-0", "demo-0"], &[]));
+        assert!(!is_pruned(&[], &[]));
+    }
+
+    #[test]
+    fn member_ids_are_parsed_with_any_separator() {
+        let named = |word: &str| {
+            let cluster = serde_json::json!({
+                "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {},
+                "metadata": {"name": "demo", "uid": "5f3e1c00-1111",
+                    "annotations": {REMOVE_MEMBERS_ANNOTATION: word}},
+            });
+            approved_removals(&serde_json::from_value(cluster).expect("a cluster"))
+        };
+        let both = BTreeSet::from([0x9f6c_83a4_152a_2d98, 0xac6d]);
+        assert_eq!(named("5f3e1c00/9f6c83a4152a2d98,ac6d"), both);
+        assert_eq!(named(" 5f3e1c00/9f6c83a4152a2d98, ac6d\n"), both);
+        for other in ["", "9f6c83a4152a2d98,ac6d", "5f3e1c01/9f6c83a4152a2d98,ac6d"] {
+            assert_eq!(named(other), BTreeSet::new(), "{other}");
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Recognizes another etcd cluster that answers at the address of one of our pods.
+//!
+//! With `hostNetwork` a pod has its node's IP address, and an etcd that already runs on that node answers there.
+
+use super::{Membership, Observed, PodView};
+use crate::{cluster::identity::ClusterIdentity, etcd::MemberReport};
+
+const FREE_PORTS_HINT: &str = "with hostNetwork, choose nodes on which ports 2379 to 2381 are free";
+
+/// If the observed membership belongs to a foreign etcd cluster, discards that cluster's reports and returns `true`.
+/// The caller must then read the membership again.
+pub(super) fn discard_foreign_reports(identity: &ClusterIdentity, observed: &mut Observed) -> bool {
+    let Membership::Known { cluster_id, members } = &observed.membership else {
+        return false;
+    };
+    let peer_urls = members.iter().flat_map(|member| &member.peer_urls);
+    let is_recorded = observed.status.cluster_id == Some(format!("{cluster_id:x}"));
+    if is_recorded || identity.domain_from_peer_urls(peer_urls).is_some() {
+        return false;
+    }
+    let foreign = *cluster_id;
+    discard_reports_where(observed, |_, report| report.cluster_id == foreign)
+}
+
+/// Discards reports with a foreign cluster ID from pods whose etcd container has exited. Works even if the foreign etcd
+/// has no leader.
+pub(super) fn discard_for_exited_pods(observed: &mut Observed) {
+    let Some(recorded) = observed.status.cluster_id.clone() else { return };
+    // After an in-place restore, the new cluster answers before the status has its ID.
+    let current = match observed.membership {
+        Membership::Known { cluster_id, .. } => Some(cluster_id),
+        _ => None,
+    };
+    discard_reports_where(observed, |pod, report| {
+        let is_ours =
+            Some(report.cluster_id) == current || format!("{:x}", report.cluster_id) == recorded;
+        !is_ours && !pod.running && pod.last_exit.is_some()
+    });
+}
+
+fn discard_reports_where(
+    observed: &mut Observed,
+    is_foreign: impl Fn(&PodView, &MemberReport) -> bool,
+) -> bool {
+    let mut has_discarded = false;
+    for (ordinal, report) in &mut observed.reports {
+        let Some(pod) = observed.pods.get_mut(ordinal) else { continue };
+        if report.as_ref().is_ok_and(|it| is_foreign(pod, it)) {
+            let why = format!(
+                "a different etcd cluster answers at this pod's address; {FREE_PORTS_HINT}"
+            );
+            (*report, pod.trouble) = (Err(why.clone()), Some(why));
+            observed.databases.remove(ordinal);
+            has_discarded = true;
+        }
+    }
+    has_discarded
+}
+
+/// Returns an explanation if the pod's etcd exited because a port is in use. This detects a foreign etcd with TLS,
+/// which does not answer the operator.
+pub(super) fn port_conflict_message(pod: &PodView) -> Option<String> {
+    let exit = pod.last_exit.as_ref().filter(|_| !pod.running)?;
+    exit.message
+        .contains("bind: address already in use")
+        .then(|| format!("etcd failed to listen: address already in use; {FREE_PORTS_HINT}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{etcd::Member, observe::ContainerExit};
+
+    fn report(cluster_id: u64) -> MemberReport {
+        MemberReport {
+            member_id: 1,
+            cluster_id,
+            leader: Some(1),
+            term: 2,
+            raft_index: 9,
+            applied_index: 9,
+            learner: false,
+            version: "3.6.17".into(),
+            db_size: 1,
+            errors: Vec::new(),
+        }
+    }
+
+    fn exited_pod(message: &str) -> PodView {
+        let exit =
+            ContainerExit { code: 1, message: message.to_owned(), ..ContainerExit::default() };
+        PodView {
+            last_exit: Some(exit),
+            trouble: Some("CrashLoopBackOff".into()),
+            ..PodView::default()
+        }
+    }
+
+    /// Whether the answer of pod 0 is discarded, if it is the only member of cluster 0xc and has this peer URL.
+    fn is_discarded(peer_url: String, recorded: Option<&str>) -> bool {
+        let member = Member {
+            id: 1,
+            name: "a".into(),
+            peer_urls: vec![peer_url],
+            client_urls: Vec::new(),
+            learner: false,
+        };
+        let mut observed = Observed {
+            pods: [(0, PodView::default())].into(),
+            reports: [(0, Ok(report(0xc)))].into(),
+            membership: Membership::Known { cluster_id: 0xc, members: vec![member] },
+            ..Observed::default()
+        };
+        observed.status.cluster_id = recorded.map(str::to_owned);
+        let has_discarded = discard_foreign_reports(&ClusterIdentity::example(), &mut observed);
+        assert_eq!(has_discarded, observed.unresponsive_reason(0).contains("ports 2379 to 2381"));
+        has_discarded
+    }
+
+    #[test]
+    fn an_etcd_without_any_of_our_peer_urls_is_not_our_cluster() {
+        let foreign = || "http://10.0.0.7:2380".to_owned();
+        assert!(is_discarded(foreign(), None));
+        assert!(is_discarded(foreign(), Some("d")));
+        assert!(!is_discarded(foreign(), Some("c")), "our member, with a changed peer URL");
+        assert!(!is_discarded(ClusterIdentity::example().peer_url(0), None));
+    }
+
+    #[test]
+    fn another_etcd_is_ignored_even_if_it_did_not_supply_the_membership() {
+        let known = Membership::Known { cluster_id: 0xc, members: Vec::new() };
+        for membership in [known, Membership::Unknown { why: String::new() }] {
+            let mut observed = Observed {
+                pods: [(0, exited_pod("")), (1, exited_pod(""))].into(),
+                reports: [(0, Ok(report(0xc))), (1, Ok(report(0xf)))].into(),
+                membership,
+                ..Observed::default()
+            };
+            observed.status.cluster_id = Some("c".into());
+            discard_for_exited_pods(&mut observed);
+            assert!(
+                observed.report_by_ordinal(0).is_some() && observed.report_by_ordinal(1).is_none()
+            );
+        }
+    }
+
+    #[test]
+    fn a_port_conflict_is_reported_from_the_exit_message() {
+        let pod = exited_pod("listen tcp 0.0.0.0:2380: bind: address already in use");
+        let observed = Observed { pods: [(0, pod)].into(), ..Observed::default() };
+        assert!(observed.unresponsive_reason(0).contains("ports 2379 to 2381"));
+    }
+}

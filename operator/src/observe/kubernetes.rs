@@ -1,0 +1,218 @@
+//! Observes a cluster's Kubernetes state before members are queried: conflicting objects, volumes that no node can
+//! mount, and the reasons for missing pods.
+//!
+//! Invariants: a steady cluster needs only the caches. Nothing is written, so `operator explain` can use the same code.
+
+use jiff::{SignedDuration, Timestamp};
+use kube::{
+    ResourceExt,
+    runtime::reflector::{ObjectRef, Store},
+};
+
+use crate::{
+    api::{EtcdCluster, MemberStatus, PeerConnections},
+    backend::Backend,
+    cluster::{
+        desired::Desired,
+        identity::{ClusterIdentity, DRILL_ANNOTATION},
+    },
+    observe::{
+        BackupsView, ClusterObjects, DrillCluster, ExternalMembers, LiveObjects, Observed,
+        RestoreResolver, Stores, admission_rejection, find_unowned_objects, find_unowned_pods,
+        find_unowned_pods_named, forget_deleted_volumes, members_receiving_snapshot,
+        observe_volume_topology,
+    },
+    resources::{
+        backup::agent_pod::restore_pod_name, member_annotation::MemberAnnotation,
+        seed_pod::seed_pod_name,
+    },
+};
+
+/// Time within which the StatefulSet controller creates a pod, unless a pod of that name is in the way.
+const POD_CREATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
+
+/// Observes the parts of a cluster's Kubernetes state that the caches do not show.
+pub(crate) struct KubernetesObserver<'a> {
+    pub(crate) backend: &'a Backend,
+    pub(crate) stores: &'a Stores,
+    /// Cache of EtcdClusters, used to find this cluster's drill cluster.
+    pub(crate) clusters: &'a Store<EtcdCluster>,
+    pub(crate) cluster: &'a EtcdCluster,
+    pub(crate) desired: &'a Desired,
+    /// Whether the operator has an image configured for backup and restore pods.
+    pub(crate) has_image: bool,
+    /// How long the planner waits for a learner before it checks the learner's progress.
+    pub(crate) learner_timeout: SignedDuration,
+    /// Whether the operator has just written the object `KIND NAME`, so that the caches may not show it yet.
+    pub(crate) is_ours: &'a (dyn Fn(&str) -> bool + Sync),
+}
+
+impl KubernetesObserver<'_> {
+    /// Adds the state that the caches do not show to `objects`. Returns whether pods are missing although nothing
+    /// prevents their creation.
+    pub(crate) async fn observe_uncached(
+        &self,
+        objects: &mut ClusterObjects,
+    ) -> kube::Result<bool> {
+        let (kube, identity) = (&self.backend.kube, &self.desired.identity);
+        let now = self.backend.clock.now();
+        let ClusterObjects { observed, live } = objects;
+        recover_members_from_claims(identity, observed, self.desired.recovery_token.as_deref());
+        observed.backups =
+            BackupsView::from_caches(self.stores, self.cluster, self.desired, &observed.status);
+        let drill = ObjectRef::new(&identity.drill_cluster_name()).within(&identity.namespace);
+        let drill = self.clusters.get(&drill);
+        observed.drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));
+        observed.others = ExternalMembers::from_cluster(self.cluster, observed);
+        observed.proves = self.cluster.annotations().get(DRILL_ANNOTATION).cloned();
+        observed.is_backed_up = self.stores.is_backup_running(identity);
+        (observed.restore, observed.restore_request) =
+            self.restore_observer().observe_with_request(observed, now).await;
+        if observed.restore.is_none() {
+            let name = restore_pod_name(identity);
+            observed.unwanted_restore = self.stores.agent_pod(&name, identity);
+        }
+        let follows = |it: &BackupsView| it.options.continuous.is_some();
+        if !observed.backups.as_ref().is_some_and(follows) {
+            observed.unwanted_follower = self.stores.archiver_pod(identity);
+        }
+        // The cluster's other objects are not written during seeding, and checking each one takes a request.
+        observed.strangers = match has_unrecorded_seeds(observed) {
+            true => {
+                let missing = missing_seeds(identity, observed, now);
+                find_unowned_pods_named(kube, identity, missing).await.unwrap_or_default()
+            }
+            false => find_unowned_objects(kube, self.desired, live, self.is_ours).await?,
+        };
+        let missing = missing_pods(live, observed, now);
+        if !missing.is_empty() {
+            let found = find_unowned_pods(kube, identity, &missing).await;
+            observed.strangers.extend(found.unwrap_or_default());
+        }
+        let may_be_made = observed.strangers.is_empty()
+            && self.can_create_missing_pods(live, observed, &missing, now).await;
+        if has_overdue_learner(observed, self.learner_timeout, now) {
+            observed.receiving =
+                members_receiving_snapshot(observed, self.backend.etcd.as_ref()).await;
+        }
+        observe_volume_topology(kube, observed).await;
+        forget_deleted_volumes(kube, &mut observed.status.kept_volumes).await;
+        Ok(may_be_made)
+    }
+
+    fn restore_observer(&self) -> RestoreResolver<'_> {
+        RestoreResolver {
+            kube: &self.backend.kube,
+            stores: self.stores,
+            cluster: self.cluster,
+            desired: self.desired,
+            has_image: self.has_image,
+        }
+    }
+
+    /// Whether the API server would admit a pod that has been missing for a while. Checks only one pod, because they
+    /// share a template.
+    async fn can_create_missing_pods(
+        &self,
+        live: &LiveObjects,
+        observed: &mut Observed,
+        missing: &[u32],
+        now: Timestamp,
+    ) -> bool {
+        let identity = &self.desired.identity;
+        let is_new = |ordinal: &&u32| {
+            let name = identity.member(**ordinal);
+            let mut members = observed.status.members.iter();
+            let since = members.find(|it| it.name == name).and_then(|member| {
+                let since = member.last_seen.as_ref().or(member.learner_since.as_ref());
+                since.map(|since| now.duration_since(since.0))
+            });
+            since.is_some_and(|since| since < POD_CREATION_TIMEOUT)
+        };
+        let mut lasting = missing.iter().filter(|it| !is_new(it));
+        let (Some(ordinal), Some(set)) = (lasting.next().copied(), &live.stateful_set) else {
+            return false;
+        };
+        let has_claim = observed.claims.contains_key(&ordinal);
+        let refusal =
+            admission_rejection(&self.backend.kube, identity, set, ordinal, has_claim).await;
+        let may_be_made = refusal.is_none();
+        observed.refused_pods.extend(refusal.map(|answer| (ordinal, answer.message)));
+        may_be_made
+    }
+}
+
+/// Rebuilds the member list from the PVCs when they have data but the status has no cluster ID. A recovery approval in
+/// the manifest is then void, because it was for an earlier outage.
+fn recover_members_from_claims(
+    identity: &ClusterIdentity,
+    observed: &mut Observed,
+    approved: Option<&str>,
+) {
+    let is_new = observed.status.cluster_id.is_none() && observed.config.is_none();
+    if !is_new || !observed.left.is_empty() {
+        return;
+    }
+    let claims = observed.claims.iter().filter(|(_, claim)| !claim.terminating);
+    let noted =
+        claims.filter_map(|(ordinal, claim)| Some((ordinal, claim, claim.data_of.as_ref()?)));
+    for (ordinal, claim, MemberAnnotation { cluster, member, version, over_tls, .. }) in noted {
+        // Ignore PVCs with the data of a different etcd cluster.
+        if observed.status.cluster_id.get_or_insert_with(|| cluster.clone()) == cluster {
+            observed.status.members.push(MemberStatus {
+                name: identity.member(*ordinal),
+                id: member.clone(),
+                volume: Some(claim.uid.clone()),
+                version: Some(version.clone()),
+                ..MemberStatus::default()
+            });
+            // So far the status describes a new cluster, but these members keep the peer URLs that they had.
+            if let Some(tls) = &mut observed.status.tls {
+                tls.peers =
+                    if *over_tls { PeerConnections::Secure } else { PeerConnections::Plain };
+            }
+        }
+    }
+    // The members may have joined an external cluster. The membership that a quorum reports settles this later.
+    observed.status.guest = observed.status.cluster_id.is_some();
+    let word = approved.and_then(|it| it.split_once('/'));
+    let own = word.filter(|(cluster, _)| observed.status.cluster_id.as_deref() == Some(cluster));
+    let number = own.and_then(|(_, number)| number.trim().parse().ok());
+    observed.status.unused_approvals = number.unwrap_or_default();
+}
+
+/// Returns the ordinals of pods that are missing although the StatefulSet controller has had time to create them.
+fn missing_pods(live: &LiveObjects, observed: &Observed, now: Timestamp) -> Vec<u32> {
+    let created = live.stateful_set.as_ref().and_then(ResourceExt::creation_timestamp);
+    let had_time = created.is_some_and(|it| now.duration_since(it.0) >= POD_CREATION_TIMEOUT);
+    let wanted = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    let missing = (0..wanted).filter(|it| had_time && !observed.pods.contains_key(it));
+    missing.collect()
+}
+
+/// Whether the operator has created PVCs for a cluster that has no ID yet.
+fn has_unrecorded_seeds(observed: &Observed) -> bool {
+    observed.status.cluster_id.is_none()
+        && observed.restore.is_none()
+        && observed.others.host.is_none()
+        && observed.claims.values().any(|claim| claim.first_seed.is_some())
+}
+
+/// Returns the names of seed pods that are missing although the operator has had time to create them.
+fn missing_seeds(identity: &ClusterIdentity, observed: &Observed, now: Timestamp) -> Vec<String> {
+    let missing = observed.claims.iter().filter(|(ordinal, claim)| {
+        let had_time =
+            claim.created.is_some_and(|it| now.duration_since(it) >= POD_CREATION_TIMEOUT);
+        had_time && !observed.seeds.contains_key(ordinal)
+    });
+    missing.map(|(ordinal, _)| seed_pod_name(identity, *ordinal)).collect()
+}
+
+/// Whether a learner has passed its deadline, so that it is removed unless it is making progress.
+fn has_overdue_learner(observed: &Observed, timeout: SignedDuration, now: Timestamp) -> bool {
+    let mut members = observed.status.members.iter();
+    members.any(|member| {
+        let since = member.learner_since.as_ref();
+        since.is_some_and(|since| now.duration_since(since.0) >= timeout)
+    })
+}

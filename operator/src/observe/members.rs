@@ -1,0 +1,277 @@
+//! Reads the status of every etcd member, and the member list from one of them.
+//!
+//! Invariants: nothing here writes. Members are queried concurrently, so their timeouts do not add up.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::{
+    ConnectionPool, JoinTarget, Membership, Observed, PodView, corruption::check_corruption,
+    external_members, foreign_cluster, seeds,
+};
+use crate::{
+    agent::SAVED_REVISION_METRIC,
+    backend::{Dial, http_get::parse_metric},
+    cluster::identity::{ClusterIdentity, METRICS_PORT},
+    error::error_chain,
+    etcd::{CallFailed, DatabaseStatus, LOGIN_REQUIRED_MESSAGE, MemberReport},
+    resources::backup::archiver_pod,
+};
+
+/// Why a member did not report its status.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum StatusError {
+    #[error("{LOGIN_REQUIRED_MESSAGE}")]
+    LoginRequired,
+    #[error("request timed out")]
+    Timeout,
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<CallFailed> for StatusError {
+    fn from(failed: CallFailed) -> Self {
+        match failed {
+            CallFailed::WantsLogin => Self::LoginRequired,
+            other => Self::Failed(error_chain(&other)),
+        }
+    }
+}
+
+/// Adds each member's status and the cluster's membership to `observed`.
+pub async fn observe(
+    identity: &ClusterIdentity,
+    mut observed: Observed,
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> Observed {
+    if observed.status.cluster_id.is_none() {
+        seeds::probe_data_dirs(&mut observed.seeds, dial).await;
+    }
+    observed.status.guest |= external_members::is_guest_pruned(identity, &observed);
+    let (reports, answers) = futures::join!(
+        fetch_all_statuses(identity, &observed, dial, connections),
+        external_members::fetch_statuses(
+            &observed.others.urls,
+            observed.recorded_external_members(identity).count(),
+            dial,
+            connections
+        ),
+    );
+    let locked = record_reports(&mut observed, reports);
+    let answers = answers.into_iter().map(|(url, it)| (url, it.map_err(|why| why.to_string())));
+    // By now, a Service of the external members may route to one of our pods.
+    let ours: BTreeSet<u64> = observed.reports.values().flatten().map(|it| it.member_id).collect();
+    let is_theirs = |answer: &Result<MemberReport, _>| {
+        answer.as_ref().map_or(true, |it| !ours.contains(&it.member_id))
+    };
+    observed.others.answers = answers.filter(|(_, it)| is_theirs(it)).collect();
+    let all_ask = observed.stateful_set.as_ref().is_some_and(|set| set.asks_for_restarts);
+    for pod in observed.pods.values_mut() {
+        pod.misconfigured = connections.requires_unexpected_tls(pod);
+        pod.restart_asked &= !all_ask;
+    }
+    observed.discard_split_brain_report();
+    observed.membership = fetch_membership(&observed, &locked, dial, connections).await;
+    while foreign_cluster::discard_foreign_reports(identity, &mut observed) {
+        observed.membership = fetch_membership(&observed, &locked, dial, connections).await;
+    }
+    foreign_cluster::discard_for_exited_pods(&mut observed);
+    observed.corruption = check_corruption(&observed, dial, connections).await;
+    let unreached =
+        external_members::unreachable_from_leader(identity, &observed, dial, connections).await;
+    observed.others.reach_is_unknown = unreached.is_none();
+    observed.others.unreached = unreached.unwrap_or_default();
+    if let Some(JoinTarget { endpoints, found }) = &mut observed.others.host {
+        *found = external_members::observe_join_target(endpoints, dial, connections).await;
+    }
+    let begun = observed.status.cluster_id.is_some();
+    if begun && !observed.membership.is_quorum_confirmed() {
+        let (metrics, logged) = futures::join!(
+            scrape_metrics(&observed, dial, [APPLIED_METRIC, REVISION_METRIC]),
+            fetch_archived_revision(&observed, dial)
+        );
+        observed.logged_revision = logged.or(observed.status.logged_revision);
+        // Ignore the metrics of a split-brain member: they describe a different cluster.
+        let is_second = |ordinal: u32| ordinal == 0 && observed.second_cluster.is_some();
+        let metrics: Vec<_> = metrics.into_iter().filter(|it| !is_second(it.0)).collect();
+        for (ordinal, [applied, revision]) in metrics {
+            if observed.report_by_ordinal(ordinal).is_none() {
+                observed.unserved.extend(applied.map(|it| (ordinal, it)));
+            }
+            observed.revisions.extend(revision.map(|it| (ordinal, it)));
+        }
+    }
+    observed
+}
+
+/// Adds the status reports to `observed`. Returns the ordinals of the members that require authentication.
+fn record_reports(
+    observed: &mut Observed,
+    reports: BTreeMap<u32, Result<(MemberReport, DatabaseStatus), StatusError>>,
+) -> Vec<u32> {
+    let mut locked = Vec::new();
+    for (ordinal, answer) in reports {
+        if answer.as_ref().is_err_and(|why| *why == StatusError::LoginRequired) {
+            locked.push(ordinal);
+        }
+        let report = answer.map(|(report, database)| {
+            observed.databases.insert(ordinal, database);
+            report
+        });
+        observed.reports.insert(ordinal, report.map_err(|why| why.to_string()));
+    }
+    locked
+}
+
+/// Queries the log archiver pod for the last revision that it has stored.
+async fn fetch_archived_revision(observed: &Observed, dial: &dyn Dial) -> Option<i64> {
+    let log = &observed.backups.as_ref()?.log;
+    // An outdated pod may still report the log from before a recovery.
+    let pod = log.follower.as_ref().filter(|it| it.made_from == log.made_from)?;
+    let page = timeout(
+        STATUS_TIMEOUT,
+        dial.page(pod.ip.as_deref()?, archiver_pod::ARCHIVER_HTTP_PORT, "/metrics"),
+    );
+    let revision = parse_metric(&page.await.ok()?.ok()?, SAVED_REVISION_METRIC)?;
+    i64::try_from(revision).ok().filter(|it| *it > 0)
+}
+
+/// Returns the ordinals of the members that are receiving a Raft snapshot. Needed only before a late learner is
+/// removed.
+pub async fn members_receiving_snapshot(observed: &Observed, dial: &dyn Dial) -> BTreeSet<u32> {
+    let metrics = scrape_metrics(observed, dial, [SNAPSHOT_RECEIVE_METRIC]).await.into_iter();
+    let receiving = metrics.filter(|(_, [inflight])| inflight.is_some_and(|it| it > 0));
+    receiving.map(|(ordinal, _)| ordinal).collect()
+}
+
+/// Scrapes the named metrics from all running members. Works without quorum and without the client port.
+async fn scrape_metrics<const N: usize>(
+    observed: &Observed,
+    dial: &dyn Dial,
+    names: [&str; N],
+) -> Vec<(u32, [Option<u64>; N])> {
+    let running = observed.pods.iter().filter(|(_, pod)| pod.is_active());
+    let asked = running.map(|(ordinal, pod)| async {
+        let page = dial.page(pod.ip.as_deref()?, METRICS_PORT, "/metrics").await;
+        let page = page.ok()?;
+        Some((*ordinal, names.map(|name| parse_metric(&page, name))))
+    });
+    let asked = join_all(asked).await;
+    asked.into_iter().flatten().collect()
+}
+
+/// Metric for the number of applied Raft entries. After a restart, these are all the entries that the member knows to
+/// be committed.
+const APPLIED_METRIC: &str = "etcd_server_proposals_applied_total";
+/// Metric for the member's current MVCC revision.
+const REVISION_METRIC: &str = "etcd_debugging_mvcc_current_revision";
+/// Metric for the number of Raft snapshots that the member is receiving.
+const SNAPSHOT_RECEIVE_METRIC: &str = "etcd_network_snapshot_receive_inflights_total";
+
+/// Timeout for a member's status, including a reconnect. It bounds how quickly the operator detects an outage.
+pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Minimum timeout for a member that was unhealthy in the last observation. Such a member gets ten times the latency of
+/// the slowest healthy one, so that a starting learner does not delay every reconcile by the full timeout.
+pub(super) const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(250);
+
+async fn fetch_all_statuses(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> BTreeMap<u32, Result<(MemberReport, DatabaseStatus), StatusError>> {
+    let began = Instant::now();
+    let with_address = observed.pods.iter().filter(|(_, pod)| pod.ip.is_some());
+    let mut silent: BTreeMap<u32, &PodView> = with_address.map(|(o, pod)| (*o, pod)).collect();
+    let mut asked: FuturesUnordered<_> = silent
+        .iter()
+        .map(|(ordinal, pod)| {
+            let (ordinal, pod) = (*ordinal, *pod);
+            async move { (ordinal, fetch_status(dial, connections, pod).await) }
+        })
+        .collect();
+    let mut reports = BTreeMap::new();
+    let mut deadline = began + STATUS_TIMEOUT;
+    while let Ok(Some((ordinal, answer))) = timeout_at(deadline, asked.next()).await {
+        silent.remove(&ordinal);
+        reports.insert(ordinal, answer);
+        let all_awaited = !silent.keys().any(|ordinal| was_healthy(identity, observed, *ordinal));
+        if all_awaited && reports.values().any(Result::is_ok) {
+            let patience = (began.elapsed() * 10).max(STRAGGLER_TIMEOUT);
+            deadline = deadline.min(began + patience);
+        }
+    }
+    for (ordinal, pod) in silent {
+        connections.evict_pod_connection(pod);
+        reports.insert(ordinal, Err(StatusError::Timeout));
+    }
+    reports
+}
+
+/// Whether the pod is running and its member was healthy in the last observation.
+fn was_healthy(identity: &ClusterIdentity, observed: &Observed, ordinal: u32) -> bool {
+    let Some(pod) = observed.pods.get(&ordinal) else {
+        return false;
+    };
+    let mut members = observed.status.members.iter();
+    pod.is_active()
+        && members
+            .any(|member| member.healthy && identity.ordinal_of_name(&member.name) == Some(ordinal))
+}
+
+async fn fetch_status(
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+    pod: &PodView,
+) -> Result<(MemberReport, DatabaseStatus), StatusError> {
+    let asked = async {
+        let client = connections.connect_to_pod(dial, pod).await.map_err(StatusError::Failed)?;
+        Ok(client.status().await?)
+    };
+    let answer = timeout(STATUS_TIMEOUT, asked).await.unwrap_or(Err(StatusError::Timeout));
+    if answer.as_ref().is_err_and(|why| *why != StatusError::LoginRequired) {
+        connections.evict_pod_connection(pod);
+    }
+    answer
+}
+
+/// Reads the member list from voters that have a leader, the leader first, until a linearizable read succeeds. With
+/// authentication enabled, etcd up to 3.5.27 and 3.6.8 still returns the list; later releases do not even report the
+/// leader.
+async fn fetch_membership(
+    observed: &Observed,
+    locked: &[u32],
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> Membership {
+    let mut why = "no reachable member has a leader".to_owned();
+    let voters = observed.responding_voter_endpoints().into_iter();
+    for (door, report) in voters.filter(|(_, report)| report.leader.is_some()) {
+        let answer = match connections.connect(dial, door).await {
+            Ok(client) => client.membership().await.map_err(StatusError::from),
+            Err(error) => Err(StatusError::Failed(error)),
+        };
+        match answer {
+            Ok(members) => {
+                return Membership::Known { cluster_id: report.cluster_id, members };
+            }
+            Err(StatusError::LoginRequired) => return Membership::Withheld,
+            Err(error) => why = error.to_string(),
+        }
+    }
+    for pod in locked.iter().filter_map(|ordinal| observed.pods.get(ordinal)) {
+        if let Ok(client) = connections.connect_to_pod(dial, pod).await
+            && client.confirm_quorum().await.is_ok()
+        {
+            return Membership::Withheld;
+        }
+    }
+    Membership::Unknown { why }
+}

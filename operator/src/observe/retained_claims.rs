@@ -1,0 +1,119 @@
+//! Finds PVCs retained from a deleted EtcdCluster with the same name.
+//!
+//! Invariants: a PVC counts as soon as it names a volume or a data source. Namespace restore tools create PVCs from
+//! snapshots, and those bind only when their first pod is scheduled.
+
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::{
+    ResourceExt,
+    runtime::reflector::{Lookup, Store},
+};
+
+use super::Packed;
+use crate::{
+    cluster::identity::{CLUSTER_UID_LABEL, ClusterIdentity},
+    resources::{
+        member_annotation::MEMBER_ANNOTATION,
+        stateful_set::{ADOPTED_AT_ANNOTATION, RESTORING_ANNOTATION},
+    },
+};
+
+/// Returns the PVCs of every cluster that had this name, each with its `data-UID` name prefix. Unpacks only PVCs whose
+/// name matches.
+pub(super) fn claims_by_cluster_name<'a>(
+    claims: &'a Store<Packed<PersistentVolumeClaim>>,
+    identity: &'a ClusterIdentity,
+) -> impl Iterator<Item = (String, PersistentVolumeClaim)> + 'a {
+    claims.state().into_iter().filter_map(|claim| {
+        let name = Lookup::name(claim.as_ref())?.into_owned();
+        let here = Lookup::namespace(claim.as_ref()).as_deref() == Some(&identity.namespace);
+        // `data-UID-NAME-ORDINAL`
+        let (uid, member) = name.strip_prefix("data-")?.split_once('-')?;
+        identity.ordinal_of_name(member).filter(|_| here)?;
+        Some((format!("data-{uid}"), claim.unpack()))
+    })
+}
+
+/// Returns the PVC name prefix of the cluster with this UID. The prefix contains another UID if that cluster adopted
+/// its volumes.
+pub(super) fn claim_prefix_of(
+    claims: &Store<Packed<PersistentVolumeClaim>>,
+    identity: &ClusterIdentity,
+    uid: &str,
+) -> Option<String> {
+    let mut found = claims_by_cluster_name(claims, identity);
+    let is_theirs = |claim: &PersistentVolumeClaim| {
+        claim.labels().get(CLUSTER_UID_LABEL).is_some_and(|it| it == uid)
+            && claim.metadata.deletion_timestamp.is_none()
+    };
+    found.find(|(_, claim)| is_theirs(claim)).map(|(volumes, _)| volumes)
+}
+
+/// Whether the PVC is labelled with another cluster's UID.
+pub(super) fn belongs_to_other_cluster(
+    claim: &PersistentVolumeClaim,
+    identity: &ClusterIdentity,
+) -> bool {
+    claim.labels().get(CLUSTER_UID_LABEL).is_some_and(|uid| *uid != identity.uid)
+}
+
+/// Returns when the PVC was adopted by its current cluster, or else when it was created.
+pub(super) fn owned_since(claim: &PersistentVolumeClaim) -> Option<Timestamp> {
+    let taken = claim.annotations().get(ADOPTED_AT_ANNOTATION).and_then(|it| it.parse().ok());
+    taken.or_else(|| claim.creation_timestamp().map(|created| created.0))
+}
+
+/// Whether the PVC may hold an earlier cluster's data and is not about to be deleted. The target of an unfinished
+/// restore does not count.
+pub(super) fn is_retained(claim: &PersistentVolumeClaim, identity: &ClusterIdentity) -> bool {
+    let noted = claim.annotations();
+    let never_began =
+        noted.contains_key(RESTORING_ANNOTATION) && !noted.contains_key(MEMBER_ANNOTATION);
+    may_have_data(claim)
+        && !never_began
+        && claim.metadata.deletion_timestamp.is_none()
+        && claim.owner_references().is_empty()
+        && belongs_to_other_cluster(claim, identity)
+}
+
+fn may_have_data(claim: &PersistentVolumeClaim) -> bool {
+    let phase = claim.status.as_ref().and_then(|it| it.phase.as_deref());
+    let is_to_have = claim.spec.as_ref().is_some_and(|spec| {
+        let names_a_volume = spec.volume_name.as_ref().is_some_and(|it| !it.is_empty());
+        names_a_volume || spec.data_source.is_some() || spec.data_source_ref.is_some()
+    });
+    phase == Some("Bound") || is_to_have
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn counts_as_retained(spec: Value, phase: &str) -> bool {
+        let identity = ClusterIdentity {
+            namespace: "default".to_owned(),
+            uid: "now".to_owned(),
+            ..ClusterIdentity::example()
+        };
+        let claim = json!({
+            "metadata": {"name": "data-before-demo-0", "labels": {CLUSTER_UID_LABEL: "before"}},
+            "spec": spec,
+            "status": {"phase": phase},
+        });
+        is_retained(&serde_json::from_value(claim).expect("a claim"), &identity)
+    }
+
+    #[test]
+    fn pending_claim_with_a_data_source_counts_as_retained() {
+        let snapshot =
+            json!({"apiGroup": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot", "name": "s"});
+        assert!(counts_as_retained(json!({}), "Bound"));
+        assert!(counts_as_retained(json!({"dataSource": snapshot}), "Pending"));
+        assert!(counts_as_retained(json!({"dataSourceRef": snapshot}), "Pending"));
+        assert!(counts_as_retained(json!({"volumeName": "pv-1"}), "Pending"));
+        assert!(!counts_as_retained(json!({}), "Pending"), "it has never had a volume");
+    }
+}

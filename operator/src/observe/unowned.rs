@@ -1,0 +1,303 @@
+//! Finds objects that have a name the cluster needs but belong to another owner, before the operator writes anything.
+//!
+//! Invariants: an object missing from the caches is fetched by name, because the caches hold only objects with our
+//! label. An object owned by a deleted EtcdCluster of the same name is no conflict: Kubernetes is about to delete it.
+
+use std::cmp::Reverse;
+
+use k8s_openapi::{
+    api::{
+        apps::v1::StatefulSet,
+        core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service},
+        networking::v1::NetworkPolicy,
+        policy::v1::PodDisruptionBudget,
+    },
+    apimachinery::pkg::apis::meta::v1::OwnerReference,
+};
+use kube::{
+    Api, Client, Resource, ResourceExt,
+    runtime::reflector::{Lookup, ObjectRef, Store},
+};
+
+use super::{
+    LiveObjects, Packed, is_owned_by,
+    retained_claims::{claims_by_cluster_name, is_retained, owned_since},
+};
+use crate::{
+    api::{EtcdCluster, MAX_CLUSTER_SIZE},
+    cluster::{
+        desired::Desired,
+        identity::{CLUSTER_UID_LABEL, ClusterIdentity, START_EMPTY_ANNOTATION},
+    },
+    k8s::object::Namespaced,
+};
+
+/// An object that has a name the cluster needs, but is not owned by the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnownedObject {
+    pub kind: String,
+    pub name: String,
+    /// Description of the object's owner, for messages.
+    pub owner: String,
+}
+
+/// Label on the PVCs of `etcd-k8s-operator`, another operator with an EtcdCluster kind in the same API group.
+const OTHER_OPERATOR_LABEL: &str = "etcd.etcd.io/cluster";
+
+/// Resources that another operator has created for an EtcdCluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum OtherOperator {
+    /// The other operator's StatefulSet exists, so its members may be running.
+    Members,
+    /// Only the other operator's PVCs exist. Holds their names.
+    Volumes(Vec<String>),
+}
+
+impl OtherOperator {
+    /// Returns the other operator's PVC name prefix, which is also the `start-empty` annotation value that ignores
+    /// those PVCs.
+    fn claim_prefix(cluster: &str) -> String {
+        format!("data-{cluster}")
+    }
+
+    /// Returns a message that describes the resources and how to migrate.
+    pub(crate) fn describe(&self, namespace: &str, name: &str) -> String {
+        let way = "save its data with `etcdctl snapshot save` and restore that file into an \
+             EtcdCluster with another name (spec.bootstrap.restore)";
+        let join = format!(
+            "create an EtcdCluster with another name that joins it (spec.bootstrap.join, with \
+             the endpoint http://{name}-client.{namespace}.svc:2379), or {way}"
+        );
+        match self {
+            Self::Members => format!(
+                "StatefulSet {name} was created by another operator and is left unchanged. To \
+                 migrate, {join}"
+            ),
+            Self::Volumes(claims) => format!(
+                "{name} has PVCs created by another operator ({}), which are left unchanged. To \
+                 use them, start that operator again; to migrate, {way}. To ignore them and \
+                 start empty: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
+                 {START_EMPTY_ANNOTATION}={}`",
+                claims.join(", "),
+                Self::claim_prefix(name)
+            ),
+        }
+    }
+}
+
+/// Detects whether another operator manages or has managed this EtcdCluster. The first status write would drop that
+/// operator's spec fields.
+pub(crate) fn detect_other_operator(
+    cluster: &EtcdCluster,
+    set: Option<&StatefulSet>,
+    claims: &Store<Packed<PersistentVolumeClaim>>,
+) -> Option<OtherOperator> {
+    let uid = cluster.metadata.uid.as_ref()?;
+    let is_others =
+        |set: &StatefulSet| is_owned_by(set, uid) && !set.labels().contains_key(CLUSTER_UID_LABEL);
+    if set.is_some_and(is_others) {
+        return Some(OtherOperator::Members);
+    }
+    let prefix = OtherOperator::claim_prefix(&cluster.name_any());
+    if cluster.is_bootstrapped()
+        || cluster.annotations().get(START_EMPTY_ANNOTATION) == Some(&prefix)
+    {
+        return None;
+    }
+    let namespace = cluster.metadata.namespace.clone().unwrap_or_default();
+    let named = (0..=MAX_CLUSTER_SIZE).filter_map(|ordinal| {
+        let name = format!("{prefix}-{ordinal}");
+        claims.get(&ObjectRef::new(&name).within(&namespace))
+    });
+    let others = named.filter(|claim| claim.unpack().labels().contains_key(OTHER_OPERATOR_LABEL));
+    let names: Vec<String> =
+        others.filter_map(|it| Some(Lookup::name(it.as_ref())?.into_owned())).collect();
+    (!names.is_empty()).then_some(OtherOperator::Volumes(names))
+}
+
+/// A deleted EtcdCluster with the same name whose PVCs were retained.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EarlierCluster {
+    pub uid: String,
+    /// Names of the retained PVCs.
+    pub claims: Vec<String>,
+}
+
+/// Finds all objects whose names conflict with the cluster's. `is_ours` takes `KIND NAME` and returns whether the
+/// operator has just written that object, so that the caches may not have it yet.
+///
+/// # Errors
+///
+/// Fails if an API request fails.
+pub async fn find_unowned_objects(
+    kube: &Client,
+    desired: &Desired,
+    live: &LiveObjects,
+    is_ours: &(dyn Fn(&str) -> bool + Sync),
+) -> Result<Vec<UnownedObject>, kube::Error> {
+    let identity = &desired.identity;
+    let look = OwnershipChecker { kube, identity, is_ours };
+    let [peers, clients] = [identity.peer_service_name(), identity.client_service_name()];
+    let config = identity.config_map_name();
+    let found = futures::try_join!(
+        look.check_object::<StatefulSet>(live.stateful_set.as_ref(), &identity.name),
+        look.check_object::<ConfigMap>(live.config_map.as_ref(), &config),
+        look.check_object::<Service>(live.services.get(&peers), &peers),
+        look.check_object::<Service>(live.services.get(&clients), &clients),
+        look.check_object::<PodDisruptionBudget>(live.budget.as_ref(), &identity.name),
+    )?;
+    let (set, config, peers, clients, budget) = found;
+    // If NetworkPolicies cannot be listed, the operator writes none, so none can conflict.
+    let policy = match live.policy.as_ref().filter(|_| desired.network_policy.is_some()) {
+        Some(cached) => look.check_object::<NetworkPolicy>(cached.as_ref(), &identity.name).await?,
+        None => None,
+    };
+    Ok([set, config, peers, clients, budget, policy].into_iter().flatten().collect())
+}
+
+/// Finds unowned pods that have the name of a missing member pod, which stops the StatefulSet from creating it.
+/// Namespace restore tools leave such pods.
+///
+/// # Errors
+///
+/// Fails if an API request fails.
+pub async fn find_unowned_pods(
+    kube: &Client,
+    identity: &ClusterIdentity,
+    missing: &[u32],
+) -> Result<Vec<UnownedObject>, kube::Error> {
+    find_unowned_pods_named(kube, identity, missing.iter().map(|it| identity.member(*it)).collect())
+        .await
+}
+
+/// Finds unowned pods with any of these names.
+pub(crate) async fn find_unowned_pods_named(
+    kube: &Client,
+    identity: &ClusterIdentity,
+    names: Vec<String>,
+) -> Result<Vec<UnownedObject>, kube::Error> {
+    let mut found = Vec::new();
+    for name in names {
+        let pods: Api<Pod> = Api::namespaced(kube.clone(), &identity.namespace);
+        let pod = pods.get_opt(&name).await?;
+        let ours = |pod: &Pod| pod.labels().get(CLUSTER_UID_LABEL) == Some(&identity.uid);
+        found.extend(
+            pod.filter(|pod| !ours(pod)).and_then(|pod| check_ownership(identity, &pod, &name)),
+        );
+    }
+    Ok(found)
+}
+
+struct OwnershipChecker<'a> {
+    kube: &'a Client,
+    identity: &'a ClusterIdentity,
+    is_ours: &'a (dyn Fn(&str) -> bool + Sync),
+}
+
+impl OwnershipChecker<'_> {
+    async fn check_object<K>(
+        &self,
+        cached: Option<&K>,
+        name: &str,
+    ) -> Result<Option<UnownedObject>, kube::Error>
+    where
+        K: Namespaced,
+    {
+        if let Some(cached) = cached {
+            return Ok(check_ownership(self.identity, cached, name));
+        }
+        if (self.is_ours)(&format!("{} {name}", K::kind(&()))) {
+            return Ok(None);
+        }
+        let api: Api<K> = Api::namespaced(self.kube.clone(), &self.identity.namespace);
+        let found = api.get_opt(name).await?;
+        Ok(found.and_then(|found| check_ownership(self.identity, &found, name)))
+    }
+}
+
+fn check_ownership<K: Resource<DynamicType = ()>>(
+    identity: &ClusterIdentity,
+    object: &K,
+    name: &str,
+) -> Option<UnownedObject> {
+    let owners = object.owner_references();
+    if owners.iter().any(|owner| is_same_name_cluster(owner, identity)) {
+        return None;
+    }
+    let owner = match (owners.first(), object.labels().get(CLUSTER_UID_LABEL)) {
+        (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
+        (None, Some(uid)) => format!(
+            "an earlier EtcdCluster {} with UID {uid}, which was deleted with \
+             `--cascade=orphan`: its members may still be running unmanaged; an EtcdCluster with \
+             another name can join them (spec.bootstrap.join) or restore a snapshot \
+             (spec.bootstrap.restore)",
+            identity.name
+        ),
+        (None, None) => "an unknown owner".to_owned(),
+    };
+    Some(UnownedObject { kind: K::kind(&()).into_owned(), name: name.to_owned(), owner })
+}
+
+/// Whether `owner` is this EtcdCluster or an earlier one with the same name. Other operators use the same kind in other
+/// API groups.
+fn is_same_name_cluster(owner: &OwnerReference, identity: &ClusterIdentity) -> bool {
+    let group = owner.api_version.split('/').next();
+    group == Some(&*<EtcdCluster as Resource>::group(&()))
+        && owner.kind == <EtcdCluster as Resource>::kind(&())
+        && owner.name == identity.name
+}
+
+/// Returns the deleted clusters with this name whose PVCs were retained, newest first. PVCs are grouped by name prefix,
+/// so a partly adopted set stays together.
+#[must_use]
+pub(super) fn earlier_clusters(
+    claims: &Store<Packed<PersistentVolumeClaim>>,
+    identity: &ClusterIdentity,
+) -> Vec<EarlierCluster> {
+    let kept =
+        claims_by_cluster_name(claims, identity).filter(|(_, claim)| is_retained(claim, identity));
+    let mut kept: Vec<_> = kept.collect();
+    kept.sort_by_key(|(_, claim)| Reverse(owned_since(claim)));
+    let mut clusters: Vec<(String, EarlierCluster)> = Vec::new();
+    for (volumes, claim) in kept {
+        let Some(uid) = claim.labels().get(CLUSTER_UID_LABEL).cloned() else { continue };
+        match clusters.iter_mut().find(|(name, _)| *name == volumes) {
+            Some((_, cluster)) => cluster.claims.push(claim.name_any()),
+            None => {
+                let claims = vec![claim.name_any()];
+                clusters.push((volumes, EarlierCluster { uid, claims }));
+            }
+        }
+    }
+    let sorted = clusters.into_iter().map(|(_, mut cluster)| {
+        cluster.claims.sort();
+        cluster
+    });
+    sorted.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_cluster_of_another_group_is_another_owner() {
+        let identity = ClusterIdentity { uid: "u-1".to_owned(), ..ClusterIdentity::example() };
+        let owned = |api_version: &str| {
+            let owner = json!({
+                "apiVersion": api_version, "kind": "EtcdCluster", "name": "demo", "uid": "u-0",
+            });
+            let set = json!({"metadata": {"name": "demo", "ownerReferences": [owner]}});
+            let set: StatefulSet = serde_json::from_value(set).expect("a StatefulSet");
+            check_ownership(&identity, &set, "demo")
+        };
+        assert_eq!(owned("etcd.etcd.io/v1alpha1"), None);
+        assert_eq!(owned("etcd.etcd.io/v1"), None, "of a later release");
+        for others in ["operator.etcd.io/v1alpha1", "etcd.aenix.io/v1alpha1"] {
+            let stranger = owned(others).expect("an unowned object");
+            assert!(stranger.owner.contains(others), "{}", stranger.owner);
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Plans automatic backups (scheduled, pre-upgrade and pre-restore) and drills (restore tests).
+//!
+//! Invariants: a scheduled backup has its time in its name, so it is created only once. A drill's result is in the
+//! status before its cluster is deleted.
+
+mod archiver;
+
+use jiff::Timestamp;
+
+use super::{BackupReason, Plan, Task, Waiting, is_window_closed, restore::lost_data};
+use crate::{
+    agent::LATEST_TARGET,
+    backup::{DrillStep, due_backup, plan_drill},
+    observe::{BackupsView, Membership, Observed, PreRestoreBackup, RestoreView},
+    validate::Desired,
+};
+
+/// Returns the backup, restore and drill tasks that accompany `plan`.
+pub(super) fn backup_tasks(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+    now: Timestamp,
+) -> Vec<Task> {
+    // There is nothing to back up before the cluster has started.
+    let backups = observed.backups.as_ref().filter(|_| observed.status.has_started());
+    // A backup requested during a restore would be taken from the restored cluster instead.
+    let is_restoring = matches!(plan.waiting, Some(Waiting::Restoring { .. }));
+    // A scheduled backup prunes the store, which could delete the source of a pending restore.
+    // A blocked request that the status cannot record never expires, and must not stop the schedule for good.
+    let is_blocked = matches!(plan.waiting, Some(Waiting::RestorePending { fault: true, .. }));
+    let has_source = observed.restore.as_ref().is_some_and(|it| it.source.is_ok());
+    let is_pinned = is_restoring
+        || has_source
+            && (!is_blocked || super::restore::request::current_request_status(observed).is_some());
+    let all = [
+        drill_task(desired, observed, plan, now),
+        stop_restore(observed),
+        discard_restored_data(desired, observed),
+        pre_restore_backup(desired, observed, plan),
+        // A pre-upgrade backup taken now would be stale when the maintenance window opens.
+        backups.filter(|_| !is_window_closed(desired, observed, now)).and_then(pre_upgrade_backup),
+        backups.filter(|_| !is_pinned).and_then(|it| scheduled_backup(desired, it, now)),
+        archiver::archiver_task(desired, observed, is_restoring, now),
+        compare_with_backup(observed, plan),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+/// Stops the restore pod after the user has withdrawn the request.
+fn stop_restore(observed: &Observed) -> Option<Task> {
+    let pod = observed.unwanted_restore.as_ref().filter(|pod| !pod.terminating)?;
+    Some(Task::StopRestore { pod: pod.name.clone(), uid: pod.uid.clone() })
+}
+
+/// Discards restored data that must not be reused, because a restore skips the download if the PVC already has its
+/// target. `@latest` goes stale once the old cluster serves again.
+fn discard_restored_data(desired: &Desired, observed: &Observed) -> Option<Task> {
+    let claim = observed.claims.get(&0)?;
+    let is_useless = match &observed.membership {
+        Membership::Known { cluster_id, .. } => {
+            claim.restored.as_deref() == Some(LATEST_TARGET)
+                && claim.replaces == Some(format!("{cluster_id:x}"))
+        }
+        _ => !desired.paused && lost_data::is_retry_approved(desired, observed),
+    };
+    is_useless.then(|| Task::DiscardRestoredData { claim: claim.uid.clone() })
+}
+
+/// Backs up the current data before an in-place restore, to the store of the restore's source.
+fn pre_restore_backup(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Task> {
+    let cannot = matches!(plan.waiting, Some(Waiting::RestorePending { fault: true, .. }));
+    match observed.restore.as_ref().filter(|_| !cannot && desired.size > 0)? {
+        RestoreView { source: Ok(source), first: PreRestoreBackup::Make(name), .. } => {
+            let why = BackupReason::Restore(Box::new(source.clone()));
+            Some(Task::BackUp { name: name.clone(), why })
+        }
+        _ => None,
+    }
+}
+
+fn pre_upgrade_backup(backups: &BackupsView) -> Option<Task> {
+    let latest = backups.latest.as_ref();
+    let is_there = |name: &&String| latest.is_some_and(|it| it.upgrades.contains_key(*name));
+    let name = backups.before_upgrade.as_ref().filter(|name| !is_there(name))?;
+    Some(Task::BackUp { name: name.clone(), why: BackupReason::Upgrade })
+}
+
+fn scheduled_backup(desired: &Desired, backups: &BackupsView, now: Timestamp) -> Option<Task> {
+    let due = due_backup(&desired.identity.name, backups, now)?;
+    Some(Task::BackUp { name: due.name, why: BackupReason::Schedule(due.time) })
+}
+
+/// Returns the next drill task. A drill uses this cluster's image, so it waits until that image runs here: a pull
+/// failure would otherwise be blamed on the backup.
+fn drill_task(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestamp) -> Option<Task> {
+    let (cluster, there) = (|| desired.identity.drill_cluster_name(), observed.drill.as_ref());
+    let end = || {
+        let there = there.filter(|it| !it.terminating)?;
+        Some(Task::EndDrill { cluster: cluster(), uid: there.uid.clone() })
+    };
+    let Some(backups) = &observed.backups else {
+        // Backups are disabled, or the cluster is stopped.
+        return end();
+    };
+    let mut pods = observed.pods.values();
+    let runs_it = pods.all(|pod| pod.image.as_ref() == Some(&desired.image));
+    let may_go_on =
+        |it: &Waiting| it.is_spec_rejected() || runs_it && it.awaits_maintenance_window();
+    let is_settled = plan.action.is_none() && plan.waiting.as_ref().is_none_or(may_go_on);
+    match plan_drill(backups, there, now) {
+        (DrillStep::Wait, status) => (status != backups.drill).then_some(Task::RecordDrill(status)),
+        (DrillStep::CleanUp, _) => end(),
+        (DrillStep::Begin { backup }, status) => {
+            // A running backup may prune the one that the drill would test.
+            let is_backing_up = backups.latest.as_ref().is_some_and(|it| it.begun.is_some());
+            let is_settled = is_settled && !is_backing_up;
+            is_settled.then(|| Task::BeginDrill { cluster: cluster(), backup, status })
+        }
+    }
+}
+
+/// Compares a drill cluster with its backup once it serves. The result goes into its status.
+fn compare_with_backup(observed: &Observed, plan: &Plan) -> Option<Task> {
+    let serves = observed.membership.members().is_some() && plan.waiting.is_none();
+    let is_told = observed.status.backup.is_some();
+    let backup = observed.proves.as_ref().filter(|_| serves && !is_told)?;
+    Some(Task::CompareWithBackup(backup.clone()))
+}

@@ -1,0 +1,77 @@
+//! Adopts the PVCs of an earlier cluster with the same name, one at a time.
+//!
+//! Invariants: no member starts before all PVCs are adopted. The membership is then read from the PVCs until the status
+//! records it. A PVC belongs to one cluster at a time, so the user's approval applies only once.
+
+use crate::{
+    api::version::{EtcdVersion, RunningVersions},
+    observe::Observed,
+    plan::{Plan, RestoreStep, Waiting},
+    validate::Desired,
+};
+
+/// Plans the adoption of the next PVC, or reports what blocks it. Returns `None` if there is nothing to adopt.
+pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
+    let (ordinal, next) = observed.left.first_key_value()?;
+    let name = desired.identity.name.clone();
+    let wait = |why| Plan::wait(Waiting::VolumesNotTaken { name, why });
+    if let Some(why) = adoption_blocker(desired, observed) {
+        return Some(wait(why));
+    }
+    let step = RestoreStep::TakeOver { ordinal: *ordinal, claim: next.uid.clone() };
+    Some(Plan {
+        restoring: Some(step),
+        ..wait("the PVCs are being adopted one at a time".to_owned())
+    })
+}
+
+fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
+    let identity = &desired.identity;
+    let is_going = observed.left.iter().find(|(_, it)| it.terminating || it.owned);
+    if let Some((ordinal, _)) = is_going {
+        let claim = identity.pvc_name(*ordinal);
+        return Some(format!(
+            "{claim} is about to be deleted with the cluster that it was created for"
+        ));
+    }
+    for (ordinal, claim) in &observed.left {
+        let name = identity.pvc_name(*ordinal);
+        match &claim.data_of {
+            None => {
+                return Some(format!(
+                    "{name} was created by an earlier operator release and does not record \
+                     which member's data it holds: {RESTORE_ADVICE}"
+                ));
+            }
+            Some(data) if data.claim != claim.uid => {
+                return Some(format!(
+                    "{name} is a copy of the original PVC, and copies taken at different times \
+                     may be inconsistent: {RESTORE_ADVICE}"
+                ));
+            }
+            Some(data) if data.over_tls && desired.tls.is_none() => {
+                let why = "the earlier cluster's members used peer TLS: set spec.tls as it was in \
+                     that cluster";
+                return Some(why.to_owned());
+            }
+            Some(_) => {}
+        }
+    }
+    check_version_compatible(desired, observed)
+}
+
+/// The advice for the user when volumes cannot be adopted.
+const RESTORE_ADVICE: &str = "restore its data into an EtcdCluster with another name (in spec.bootstrap.restore, use the \
+     PVC as the store and member/snap/db under its data directory as the file)";
+
+/// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
+/// it.
+fn check_version_compatible(desired: &Desired, observed: &Observed) -> Option<String> {
+    let data = observed.left.values().filter_map(|it| it.data_of.as_ref());
+    let versions: Vec<EtcdVersion> = data.filter_map(|it| it.version.parse().ok()).collect();
+    let latest = versions.iter().copied().max()?;
+    let running = RunningVersions { latest, earliest: versions.into_iter().min()? };
+    let wanted = desired.version;
+    let is_refused = running.is_minor_downgrade(wanted) || running.check_change_to(wanted).is_err();
+    is_refused.then(|| format!("the earlier cluster's members ran etcd {latest}: set spec.version to that version first"))
+}

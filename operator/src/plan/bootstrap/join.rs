@@ -1,0 +1,191 @@
+//! Checks whether a new EtcdCluster can join an existing etcd cluster (`spec.bootstrap.join`). Members are then added
+//! as in any scale-up.
+//!
+//! Invariants: these checks only read the existing cluster. Once the status has its ID, this cluster never bootstraps
+//! empty.
+
+use std::net::IpAddr;
+
+use crate::{
+    api::version::EtcdVersion,
+    cluster::defaults::{database_capacity_bytes, required_volume_bytes},
+    etcd::Member,
+    k8s::quantity,
+    observe::{JoinTargetCluster, JoinTargetMember, Observed},
+    plan::{Plan, Waiting, bootstrap},
+    validate::Desired,
+};
+
+/// The first 3.5 patch release whose learners fail the readiness probe. With earlier ones, clients would be routed to a
+/// learner that awaits approval.
+const MIN_PATCH_FOR_3_5: u16 = 19;
+
+/// Message for a member whose metrics cannot be read. Only the leader's metrics show whether it reaches a learner, and
+/// any voter may become the leader.
+pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "the operator cannot read /metrics at its client URL, and needs that to promote a learner safely: serve that URL over plain HTTP and without --listen-client-http-urls";
+
+/// Returns a plan that accepts or rejects the join. `None` if no join is requested.
+pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
+    let host = observed.others.host.as_ref()?;
+    if let Some(earlier) = bootstrap::wait_for_earlier_volumes(desired, observed) {
+        return Some(Plan::wait(earlier));
+    }
+    let found = host.found.as_ref().map_err(Clone::clone);
+    let checked = found.and_then(|it| rejection_reason(desired, it).map_or(Ok(it), Err));
+    Some(Plan::wait(match checked {
+        Ok(cluster) => {
+            Waiting::Joining { cluster: cluster.id, others: member_names(&cluster.members) }
+        }
+        Err(why) => Waiting::JoinRefused { endpoints: host.endpoints.join(", "), why },
+    }))
+}
+
+fn member_names(members: &[Member]) -> String {
+    members.iter().map(display_name).collect::<Vec<_>>().join(", ")
+}
+
+fn display_name(member: &Member) -> String {
+    if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() }
+}
+
+/// Returns why the cluster cannot be joined, with the remedy.
+fn rejection_reason(desired: &Desired, host: &JoinTargetCluster) -> Option<String> {
+    if host.authenticates {
+        return Some(
+            "it has authentication enabled, and the new members have no credentials: run \
+             `etcdctl auth disable`, and enable it again once the external members have left"
+                .to_owned(),
+        );
+    }
+    if !desired.allows_plaintext() {
+        let why = "its clients connect without TLS, which the new members would reject: set \
+             spec.tls.mode to Preferred until all clients have moved";
+        return Some(why.to_owned());
+    }
+    if (desired.version.major, desired.version.minor) == (3, 5)
+        && desired.version.patch < MIN_PATCH_FOR_3_5
+    {
+        return Some(format!(
+            "set spec.version to 3.5.{MIN_PATCH_FOR_3_5} or later: with earlier releases, \
+             clients are routed to learners that cannot serve them"
+        ));
+    }
+    let of_members = host.members.iter().find_map(|member| {
+        let why = member_problem(desired, host, member)?;
+        Some(format!("{}: {why}", display_name(member)))
+    });
+    of_members.or_else(|| capacity_problem(desired, host))
+}
+
+fn member_problem(desired: &Desired, host: &JoinTargetCluster, member: &Member) -> Option<String> {
+    let identity = &desired.identity;
+    if let Some(url) = member.peer_urls.iter().find(|url| url.starts_with("https://")) {
+        return Some(format!(
+            "its peer URL uses TLS ({url}), which is not supported for joining: restore a \
+             snapshot of the cluster instead"
+        ));
+    }
+    let leave = format!("`etcdctl member remove {:x}`", member.id);
+    if let Some(ordinal) = identity.ordinal_of_member(&member.peer_urls) {
+        let ours = identity.member(ordinal);
+        return Some(format!(
+            "it has the peer URL of {ours}: if it is left over from an earlier EtcdCluster with \
+             this name, run {leave}; otherwise give this EtcdCluster another name"
+        ));
+    }
+    if let Some(url) = member.peer_urls.iter().find(|url| is_loopback_url(url)) {
+        return Some(format!(
+            "it advertises the peer URL {url}, which other hosts cannot reach: make it listen \
+             on an address of its host (--listen-peer-urls), and run `etcdctl member update {:x} \
+             --peer-urls=http://ADDRESS:2380`",
+            member.id
+        ));
+    }
+    if member.learner {
+        return Some(
+            "it is a learner, and etcd allows only one at a time: promote or remove it first"
+                .to_owned(),
+        );
+    }
+    let JoinTargetMember { report, serves_metrics, .. } = match host.says.get(&member.id) {
+        Some(Ok(says)) => says,
+        Some(Err(why)) => {
+            return Some(format!(
+                "it does not answer the operator: {why}; if it is permanently gone, run {leave}"
+            ));
+        }
+        None => return Some(format!("it does not answer; if it is permanently gone, run {leave}")),
+    };
+    if report.leader.is_none() {
+        return Some("it has no leader".to_owned());
+    }
+    if let Some(error) = report.errors.first() {
+        return Some(format!("it reports {}: fix that first", error.trim()));
+    }
+    if !serves_metrics {
+        return Some(format!("{NEEDS_METRICS_MESSAGE}, or restore a snapshot instead"));
+    }
+    version_problem(desired, &report.version)
+}
+
+fn version_problem(desired: &Desired, version: &str) -> Option<String> {
+    let Ok(runs) = version.parse::<EtcdVersion>() else {
+        return Some(format!(
+            "it reports the version {version:?}, which is not a valid etcd version"
+        ));
+    };
+    if let Err(faulty) = runs.check_known_bugs() {
+        let least = faulty.least;
+        return Some(format!(
+            "it runs etcd {runs}, which has known bugs that can lose members or data: upgrade \
+             it to {least} first"
+        ));
+    }
+    let wanted = desired.version;
+    let differs = runs.is_later_minor_than(wanted) || wanted.is_later_minor_than(runs);
+    differs.then(|| {
+        format!(
+            "it runs etcd {runs}: set spec.version to a release of {}.{}",
+            runs.major, runs.minor
+        )
+    })
+}
+
+/// Whether the URL's host is `localhost`, a loopback address or the unspecified address.
+fn is_loopback_url(url: &str) -> bool {
+    let parsed = url.parse::<http::Uri>().ok();
+    let host = parsed.as_ref().and_then(http::Uri::host).unwrap_or_default();
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    host == "localhost" || address.is_ok_and(|it| it.is_loopback() || it.is_unspecified())
+}
+
+/// Checks that the new members' quota and volumes can hold the database. Otherwise a `NOSPACE` alarm would block writes
+/// in the whole cluster.
+fn capacity_problem(desired: &Desired, host: &JoinTargetCluster) -> Option<String> {
+    let says = || host.says.values().flatten();
+    let is_said = desired.options.quota_backend_bytes.is_some();
+    if !is_said && says().any(|it| it.quota.is_none()) {
+        let why = "its members do not report their backend quota: set spec.options.quotaBackendBytes \
+             to the value that they use";
+        return Some(why.to_owned());
+    }
+    let quota = says().filter_map(|it| it.quota).max().unwrap_or_default();
+    let size = says().map(|it| it.report.db_size).max().unwrap_or_default();
+    let (needed, ours) = (quota.max(size), desired.options.quota_bytes());
+    if ours < needed {
+        return Some(format!(
+            "its database can grow to {} MiB, but the new members' quota is {} MiB: set \
+             spec.options.quotaBackendBytes to {needed}",
+            needed >> 20,
+            ours >> 20
+        ));
+    }
+    let room = database_capacity_bytes(quantity::to_units(&desired.storage_size)?);
+    (room < 2 * i128::from(size)).then(|| {
+        let mebibytes = (required_volume_bytes(size) >> 20) + 1;
+        format!(
+            "its database takes {} MiB: set spec.storage.size to {mebibytes}Mi or more",
+            size >> 20
+        )
+    })
+}

@@ -1,0 +1,139 @@
+//! Whether a cluster has been bootstrapped, and the first start of its members. `seed.rs` creates their data directories.
+
+pub(super) mod adopt_volumes;
+pub(super) mod join;
+pub(super) mod seed;
+
+use std::collections::BTreeMap;
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::{Plan, Task, Waiting, first_pod_problem, rules};
+use crate::{
+    api::{AVAILABLE, MAX_CLUSTER_SIZE},
+    cluster::identity::ClusterIdentity,
+    observe::Observed,
+    resources::member_config,
+    validate::Desired,
+};
+
+/// The maximum time that the kubelet takes to refresh a mounted ConfigMap by itself.
+pub(super) const CONFIG_REFRESH_PERIOD: SignedDuration = SignedDuration::from_mins(3);
+
+/// Whether the cluster has been bootstrapped, according to the status or a member's configuration. The configuration is
+/// ignored during a restore, when it already looks like that of a started member.
+pub(super) fn is_bootstrapped(observed: &Observed) -> bool {
+    observed.status.cluster_id.is_some()
+        || (restored_backup(observed).is_none() && has_existing_cluster_config(observed))
+}
+
+fn has_existing_cluster_config(observed: &Observed) -> bool {
+    observed
+        .config
+        .as_ref()
+        .is_some_and(|files| files.values().any(|file| member_config::joins_existing(file)))
+}
+
+/// Returns the backup that was restored to the volume of member 0, until that member's first start is complete.
+pub(super) fn restored_backup(observed: &Observed) -> Option<&String> {
+    let files = observed.config.as_ref().map_or(0, |files| files.len());
+    let is_new = observed.status.cluster_id.is_none() && files <= 1;
+    observed.claims.get(&0).filter(|_| is_new)?.restored.as_ref()
+}
+
+/// Returns the reason for waiting if an earlier cluster's PVCs exist. They may hold newer data than the bootstrap
+/// source.
+pub(super) fn wait_for_earlier_volumes(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+    let earlier = observed.earlier.clone();
+    let earlier = earlier.filter(|_| observed.stateful_set.is_none())?;
+    let ClusterIdentity { name, namespace, .. } = desired.identity.clone();
+    let others = observed.still_earlier.clone();
+    Some(Waiting::EarlierCluster { name, namespace, earlier, others, size: desired.size })
+}
+
+/// The next step for a cluster that starts empty and has no ID yet.
+pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+    let started = unseeded_member_count(desired, observed);
+    if started.is_none() && desired.size == 0 {
+        return Plan::default();
+    }
+    match (wait_for_earlier_volumes(desired, observed), started) {
+        (Some(earlier), _) => Plan::wait(earlier),
+        (None, Some(first)) => continue_without_seeds(desired, observed, first),
+        (None, None) => seed::plan(desired, observed, now),
+    }
+}
+
+/// Whether the plan still needs the seed pods.
+pub(super) fn needs_seeds(plan: &Plan, observed: &Observed) -> bool {
+    let has_members = observed.status.cluster_id.is_some() || plan.replicas.is_some();
+    !has_members && matches!(plan.waiting, Some(Waiting::FirstMembers { .. }))
+}
+
+/// Reports a cluster whose members have never answered as starting, not as having lost its quorum, unless data is lost.
+pub(super) fn report_first_start(plan: Plan, desired: &Desired, observed: &Observed) -> Plan {
+    let is_silent = matches!(plan.waiting, Some(Waiting::MembershipUnknown { advice: None, .. }));
+    if !is_silent || !observed.status.is_awaiting_first_members() {
+        return plan;
+    }
+    let wanted = u32::try_from(observed.status.members.len()).unwrap_or(MAX_CLUSTER_SIZE);
+    Plan { waiting: Some(first_members_waiting(desired, observed, wanted)), ..plan }
+        .with_rule(rules::BEGIN)
+}
+
+fn first_members_waiting(desired: &Desired, observed: &Observed, wanted: u32) -> Waiting {
+    let answering = observed.reports.values().filter(|report| report.is_ok()).count();
+    Waiting::FirstMembers { answering, wanted, trouble: first_pod_problem(desired, observed) }
+}
+
+/// Finishes a bootstrap that an earlier release has started, in which the members create their own data directories.
+fn continue_without_seeds(desired: &Desired, observed: &Observed, first: u32) -> Plan {
+    let ids: BTreeMap<u32, u64> =
+        (0..first).map(|o| (o, desired.identity.bootstrap_member_id(o))).collect();
+    Plan {
+        config: Some(member_config::bootstrap_files(desired, &ids)),
+        replicas: Some(first),
+        protected_voters: first,
+        ..Plan::wait(first_members_waiting(desired, observed, first))
+    }
+}
+
+/// The number of first members, if an earlier release has already configured or started them.
+fn unseeded_member_count(desired: &Desired, observed: &Observed) -> Option<u32> {
+    let files = observed.config.iter().flat_map(BTreeMap::keys);
+    let files = files.filter_map(|name| member_config::ordinal_of_file(&desired.identity, name));
+    let configured = u32::try_from(files.count()).unwrap_or(MAX_CLUSTER_SIZE);
+    let running = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    [configured, running]
+        .into_iter()
+        .find(|count| *count > 0)
+        .map(|count| count.min(MAX_CLUSTER_SIZE))
+}
+
+/// Makes the kubelet replace the configuration file with which a single member bootstrapped without a seed pod. With
+/// that file, the member would bootstrap again on an empty volume.
+pub(super) fn refresh_bootstrap_config(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Task> {
+    let (identity, pod, report) =
+        (&desired.identity, observed.pods.get(&0)?, observed.report_by_ordinal(0)?);
+    let claim = observed.claims.get(&0)?;
+    let is_unseeded = claim.first_seed.is_none()
+        && claim.restored.is_none()
+        && identity.is_single_member_bootstrap(report.member_id, report.cluster_id);
+    let mut conditions = observed.status.conditions.iter();
+    let available = conditions.find(|it| it.type_ == AVAILABLE && it.status == "True");
+    let is_recent = available
+        .is_none_or(|it| now.duration_since(it.last_transition_time.0) <= CONFIG_REFRESH_PERIOD);
+    // A later term without a container restart means a later pod, which never had that file.
+    let is_first_pod = report.term <= 2 || pod.restarts > 0;
+    let file = observed.config.as_ref()?.get(&member_config::file_name(identity, 0))?;
+    let is_due = is_recent && is_first_pod && !pod.refreshed && !pod.terminating;
+    (is_unseeded
+        && is_due
+        && member_config::joins_existing(file)
+        && !member_config::forces_new_cluster(file))
+    .then(|| Task::RefreshConfig { pod: identity.member(0), uid: pod.uid.clone() })
+}

@@ -1,0 +1,258 @@
+//! Bootstrap of an empty cluster.
+//!
+//! 1. The operator creates the PVCs.
+//! 2. A seed pod creates the data directory on each volume (`resources/seed_pod.rs`).
+//! 3. The status records the cluster ID and the members. From then on no seed pod is created again.
+//! 4. The operator deletes the seed pods and starts the members, like those of a cluster that was scaled to zero.
+//!
+//! No member exists before step 3. A volume that is lost after it is therefore reported as lost, even if the operator never
+//! saw the cluster serve.
+
+use std::{collections::BTreeMap, fmt};
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    observe::{ClaimView, Observed, SeedView},
+    plan::{Plan, Waiting, pods::crash_backoff::needs_resync, quorum},
+    resources::seed_pod::{InitialCluster, seed_pod_name},
+    validate::Desired,
+};
+
+/// How long the bootstrap waits for a scheduled seed pod once a majority of volumes is seeded.
+const SCHEDULED_SEED_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+/// How long the bootstrap waits for an unschedulable, rejected or failed seed pod once a majority of volumes is seeded.
+const BLOCKED_SEED_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
+
+/// The minimum time that a failed seed pod is kept before a retry, so that the user can read its error.
+const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
+const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
+
+/// The extra time that seed pods get before a kubelet resync is triggered. A needless resync delays the pod's deletion
+/// by a second.
+const RESYNC_DELAY: SignedDuration = SignedDuration::from_secs(1);
+
+/// A pod that is still terminating this long after its grace period is on an unreachable node.
+const TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
+
+/// The next step in the bootstrap of an empty cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SeedStep {
+    /// Create the missing objects for these ordinals: first the PVC, then the seed pod.
+    Create {
+        /// The cluster being bootstrapped.
+        cluster: InitialCluster,
+        /// The ordinals that have no seed pod.
+        ordinals: Vec<u32>,
+    },
+    /// Annotate a seed pod, so that the kubelet notices that its PVC is bound.
+    Resync {
+        /// The ordinal of the seed pod.
+        ordinal: u32,
+    },
+    /// Seed again with fewer members. The others join later, as learners.
+    Limit {
+        /// The new number of initial members.
+        members: u32,
+    },
+    /// Record the cluster ID and the initial members in the status.
+    Record {
+        /// The cluster being bootstrapped.
+        cluster: InitialCluster,
+        /// UIDs of the PVCs, by ordinal.
+        volumes: BTreeMap<u32, String>,
+    },
+    /// Delete seed pods.
+    Delete {
+        /// The UIDs of the seed pods, by ordinal.
+        pods: BTreeMap<u32, String>,
+        /// The deletion mode.
+        how: SeedDeletion,
+    },
+}
+
+/// The mode in which seed pods are deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SeedDeletion {
+    /// Delete with a grace period.
+    Graceful,
+    /// Delete with a grace period and remove the labels, so that anti-affinity ignores the seed pods when the members
+    /// are scheduled.
+    ForMembers,
+    /// Delete without a grace period, because the node is unreachable.
+    Forced,
+}
+
+impl fmt::Display for SeedStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Create { cluster, .. } => {
+                write!(f, "create the PVCs and seed pods of {} initial members", cluster.members)
+            }
+            Self::Resync { ordinal } => write!(f, "trigger a resync of seed pod {ordinal}"),
+            Self::Limit { members } => write!(f, "bootstrap with only {members} members"),
+            Self::Record { .. } => f.write_str("record the cluster ID and the initial members"),
+            Self::Delete { pods, .. } => write!(f, "delete {} seed pods", pods.len()),
+        }
+    }
+}
+
+/// Plans the next bootstrap step for a cluster that has neither an ID nor a StatefulSet.
+pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+    let annotations = observed.claims.values().map(|claim| claim.first_seed.as_deref());
+    let limit = observed.claims.get(&0).and_then(|claim| claim.seed_limit.as_deref());
+    let cluster = InitialCluster::new(desired, annotations, limit);
+    let first = SeedPlanner { desired, observed, cluster, now };
+    let (wanted, seeded) = (first.cluster.members, first.seeded_pods().count());
+    let progress = format!("{seeded} of {wanted} volumes are seeded");
+    let trouble = Some(match first.problem_message() {
+        Some(trouble) => format!("{progress}; {trouble}"),
+        None => progress,
+    });
+    let waiting = Waiting::FirstMembers { answering: 0, wanted, trouble };
+    Plan { seeding: first.next_step(), ..Plan::wait(waiting) }
+}
+
+/// Deletes all seed pods, if there are any.
+pub(in crate::plan) fn delete_all_seed_pods(observed: &Observed) -> Option<SeedStep> {
+    let seeds = observed.seeds.iter();
+    match observed.status.cluster_id {
+        Some(_) => delete_seed_pods(seeds, SeedDeletion::ForMembers),
+        None => {
+            delete_seed_pods(seeds.filter(|(_, it)| !it.pod.terminating), SeedDeletion::Graceful)
+        }
+    }
+}
+
+fn delete_seed_pods<'a>(
+    seeds: impl Iterator<Item = (&'a u32, &'a SeedView)>,
+    how: SeedDeletion,
+) -> Option<SeedStep> {
+    let pods: BTreeMap<_, _> = seeds.map(|(ordinal, it)| (*ordinal, it.pod.uid.clone())).collect();
+    (!pods.is_empty()).then_some(SeedStep::Delete { pods, how })
+}
+
+struct SeedPlanner<'a> {
+    desired: &'a Desired,
+    observed: &'a Observed,
+    cluster: InitialCluster,
+    now: Timestamp,
+}
+
+impl SeedPlanner<'_> {
+    fn next_step(&self) -> Option<SeedStep> {
+        let seeds = self.observed.seeds.iter();
+        let useless =
+            seeds.clone().filter(|(ordinal, seed)| self.should_delete_seed(**ordinal, seed));
+        let is_overdue = |by| self.now.duration_since(by) >= TERMINATION_TIMEOUT;
+        let stuck = seeds.filter(|(_, seed)| seed.gone_by.is_some_and(is_overdue));
+        self.record_cluster()
+            .or_else(|| self.reduce_initial_size())
+            .or_else(|| delete_seed_pods(useless, SeedDeletion::Graceful))
+            .or_else(|| delete_seed_pods(stuck, SeedDeletion::Forced))
+            .or_else(|| self.resync_stuck_pod())
+            .or_else(|| self.create_missing_seeds())
+    }
+
+    fn record_cluster(&self) -> Option<SeedStep> {
+        let seeded =
+            self.seeded_pods().filter_map(|(it, _)| Some((it, self.claim(it)?.uid.clone())));
+        let volumes: BTreeMap<u32, String> = seeded.collect();
+        let is_complete = u32::try_from(volumes.len()) == Ok(self.cluster.members);
+        is_complete.then(|| SeedStep::Record { cluster: self.cluster.clone(), volumes })
+    }
+
+    /// Gives up on seed pods that do not start, if the seeded ones are a majority of the desired size. Starting
+    /// unseeded members instead is unsafe: the scheduler could give them the nodes that the seeded volumes are bound
+    /// to.
+    fn reduce_initial_size(&self) -> Option<SeedStep> {
+        let seeded: BTreeMap<u32, &SeedView> = self.seeded_pods().collect();
+        let mut others = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
+        let is_starting = others.any(|(_, it)| it.pod.node.is_some() && it.failure.is_none());
+        let patience = if is_starting { SCHEDULED_SEED_TIMEOUT } else { BLOCKED_SEED_TIMEOUT };
+        let latest = seeded.values().filter_map(|seed| seed.pod.started).max()?;
+        let is_majority = seeded.len() >= quorum(usize::try_from(self.desired.size).ok()?);
+        let members = u32::try_from(seeded.len()).ok()?;
+        let can_be_recorded = self.claim(0).is_some();
+        (is_majority && can_be_recorded && self.now.duration_since(latest) >= patience)
+            .then_some(SeedStep::Limit { members })
+    }
+
+    fn resync_stuck_pod(&self) -> Option<SeedStep> {
+        let mut seeds = self.observed.seeds.iter();
+        let now = self.now - RESYNC_DELAY;
+        let stuck = seeds.find(|(it, seed)| needs_resync(self.observed, **it, &seed.pod, now));
+        stuck.map(|(ordinal, _)| SeedStep::Resync { ordinal: *ordinal })
+    }
+
+    fn create_missing_seeds(&self) -> Option<SeedStep> {
+        let Observed { seeds, claims, .. } = self.observed;
+        let is_blocked =
+            |it: &u32| seeds.contains_key(it) || claims.get(it).is_some_and(|it| it.terminating);
+        let ordinals: Vec<u32> = (0..self.cluster.members).filter(|it| !is_blocked(it)).collect();
+        (!ordinals.is_empty()).then(|| SeedStep::Create { cluster: self.cluster.clone(), ordinals })
+    }
+
+    /// The seed pods that have created their data directory.
+    fn seeded_pods(&self) -> impl Iterator<Item = (u32, &SeedView)> {
+        let seeds = self.observed.seeds.iter().map(|(ordinal, seed)| (*ordinal, seed));
+        seeds.filter(|(ordinal, seed)| {
+            seed.has_data && !seed.pod.terminating && self.is_seed_up_to_date(*ordinal, seed)
+        })
+    }
+
+    /// Returns the PVC of an initial member, unless it is being deleted.
+    fn claim(&self, ordinal: u32) -> Option<&ClaimView> {
+        let claim = self.observed.claims.get(&ordinal);
+        claim.filter(|it| !it.terminating && ordinal < self.cluster.members)
+    }
+
+    fn is_seed_up_to_date(&self, ordinal: u32, seed: &SeedView) -> bool {
+        let inputs = self.claim(ordinal).map(|it| self.cluster.inputs(self.desired, &it.uid));
+        inputs.is_some() && seed.inputs == inputs
+    }
+
+    fn should_delete_seed(&self, ordinal: u32, seed: &SeedView) -> bool {
+        let is_outdated = seed.inputs.is_some() && !self.is_seed_up_to_date(ordinal, seed);
+        let has_failed = seed.failure.is_some() && self.may_retry(ordinal, seed);
+        (is_outdated || has_failed) && !seed.pod.terminating
+    }
+
+    /// Whether the retry delay of a failed seed pod has passed. The delay grows with the time that the bootstrap has
+    /// taken.
+    fn may_retry(&self, ordinal: u32, seed: &SeedView) -> bool {
+        let Some(ended) = seed.ended.max(seed.pod.created) else { return true };
+        let began = self.claim(ordinal).and_then(|claim| claim.created).unwrap_or(ended);
+        let pause = ended.duration_since(began).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY);
+        self.now.duration_since(ended) >= pause
+    }
+
+    /// Returns the first seed pod failure, or else the first reason why a seed pod is not running.
+    fn problem_message(&self) -> Option<String> {
+        let name = |ordinal| seed_pod_name(&self.desired.identity, ordinal);
+        let failure = self.observed.seeds.iter().find_map(|(ordinal, seed)| {
+            Some(format!("{}: {}", name(*ordinal), seed.failure.as_ref()?))
+        });
+        failure.or_else(|| (0..self.cluster.members).find_map(|it| self.blocked_reason(it)))
+    }
+
+    fn blocked_reason(&self, ordinal: u32) -> Option<String> {
+        let identity = &self.desired.identity;
+        let (claim, claim_name) = (self.observed.claims.get(&ordinal)?, identity.pvc_name(ordinal));
+        if claim.terminating {
+            return Some(format!("PVC {claim_name} is being deleted"));
+        }
+        let (pod, name) =
+            (&self.observed.seeds.get(&ordinal)?.pod, seed_pod_name(identity, ordinal));
+        if pod.terminating {
+            return Some(format!("{name} is being deleted"));
+        }
+        let why = pod.trouble.as_ref()?;
+        Some(match claim.class.as_ref().filter(|_| !claim.bound && pod.node.is_none()) {
+            Some(class) if claim.class != self.desired.storage_class => format!(
+                "{name}: {why}; PVC {claim_name} has the StorageClass {class}: if that is wrong, delete the PVC"
+            ),
+            _ => format!("{name}: {why}"),
+        })
+    }
+}

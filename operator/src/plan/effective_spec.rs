@@ -1,0 +1,152 @@
+//! Chooses the spec that the pod template and the members' configuration are rendered from.
+//!
+//! An edit that needs restarts is *pending* until the maintenance window opens, and a minor upgrade also until its backup is
+//! complete. Meanwhile the *applied* settings stay in the StatefulSet and the ConfigMap, so that a pod that is evicted or
+//! crashes comes back unchanged. A repair never waits, but it never changes the etcd version either.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::{
+    membership::data_loss,
+    pods::{fence, lost_ca, maintenance},
+    restore::in_place,
+};
+use crate::{
+    api::version::EtcdVersion,
+    etcd::MemberReport,
+    observe::{Observed, PodView},
+    validate::{Desired, EtcdRelease, image_repository, version_from_image},
+};
+
+/// A pod that takes longer than this to start may need the pending edit as a repair.
+const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+
+/// The spec that new pods are rendered from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum EffectiveSpec {
+    /// The settings that the StatefulSet and the ConfigMap already have.
+    Applied,
+    /// The current spec.
+    Pending,
+    /// The current spec, except that members stay on this release.
+    PendingOn(EtcdRelease),
+}
+
+pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp) -> EffectiveSpec {
+    let is_outside_window = maintenance::is_outside_window(desired, now);
+    let held = running_release(desired, observed)
+        .filter(|running| is_outside_window || awaits_backup(desired, observed, running.version));
+    let is_applied = observed.stateful_set.is_some() && !observed.pods.is_empty();
+    let waits = is_outside_window || held.is_some();
+    if waits && is_applied && !needs_repair(desired, observed, now) {
+        return EffectiveSpec::Applied;
+    }
+    held.map_or(EffectiveSpec::Pending, EffectiveSpec::PendingOn)
+}
+
+/// Whether the live pod template is kept. For [`EffectiveSpec::PendingOn`], the controller plans again with that
+/// release.
+pub(super) fn keeps_template(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+    choose_spec(desired, observed, now) != EffectiveSpec::Pending
+}
+
+/// The release that members run, if the spec names another one and the change has not begun.
+fn running_release(desired: &Desired, observed: &Observed) -> Option<EtcdRelease> {
+    let (versions, wanted) = (recorded_versions(desired, observed), desired.version);
+    let version = versions.iter().copied().max()?;
+    // The spec names an earlier minor release here only once etcd has prepared the databases for it.
+    if versions.contains(&wanted) || version.is_later_minor_than(wanted) {
+        return None;
+    }
+    let template = observed.stateful_set.iter().filter_map(|set| set.image.as_ref());
+    let pods = observed.pods.values().filter_map(|pod| pod.image.as_ref());
+    let images: Vec<&String> = pods.chain(template).collect();
+    // A member may have started on a later minor release unobserved, and etcd cannot go back from there by a restart.
+    let has_begun = |image: &&String| {
+        version_from_image(image).is_some_and(|it| it == wanted || it.is_later_minor_than(version))
+    };
+    if images.iter().any(has_begun) || restore_needs_upgrade(desired, observed, version) {
+        return None;
+    }
+    // Only the image in use is known to exist: the spec's repository may lack the old version, or tag it differently.
+    let is_usable = |image: &&String| {
+        version_from_image(image).is_none_or(|it| it == version)
+            && !(has_pull_error(observed, image)
+                && image_repository(image) != image_repository(&desired.image))
+    };
+    let image = images.into_iter().find(is_usable).cloned();
+    let image = image.unwrap_or_else(|| format!("{}:v{version}", image_repository(&desired.image)));
+    Some(EtcdRelease { version, image })
+}
+
+/// The versions of this operator's members. `status.version` also counts external ones, and is absent on reused volumes.
+fn recorded_versions(desired: &Desired, observed: &Observed) -> Vec<EtcdVersion> {
+    let status = &observed.status;
+    let ours =
+        status.members.iter().filter(|it| desired.identity.ordinal_of_name(&it.name).is_some());
+    let has_external = observed.recorded_external_members(&desired.identity).next().is_some();
+    let overall = status.version.iter().filter(|_| !has_external);
+    let versions = ours.filter_map(|it| it.version.as_ref()).chain(overall);
+    versions.filter_map(|it| it.parse().ok()).collect()
+}
+
+fn has_pull_error(observed: &Observed, image: &String) -> bool {
+    let pods = observed.pods.values().filter(|pod| pod.image.as_ref() == Some(image));
+    let mut troubles = pods.filter_map(|pod| pod.trouble.as_deref());
+    troubles.any(|it| it.starts_with("ImagePullBackOff") || it.starts_with("ErrImagePull"))
+}
+
+/// Whether an in-place restore uses a snapshot that the running release cannot read. The restore request then approves
+/// the upgrade.
+fn restore_needs_upgrade(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
+    let made_by =
+        in_place::approved_source(desired, observed).and_then(|source| source.etcd_version);
+    made_by.is_some_and(|it| it.is_later_minor_than(running))
+}
+
+/// Whether the change is a minor upgrade whose backup is not complete.
+fn awaits_backup(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
+    // No backup is requested before members on reused volumes have answered, and none is observed at size 0.
+    let is_early = observed.status.version.is_none();
+    let is_missing =
+        observed.backups.as_ref().is_some_and(|it| it.before_upgrade.is_some() || is_early);
+    desired.version.is_later_minor_than(running) && (is_missing || desired.size == 0)
+}
+
+/// Whether something is broken that a new pod template may repair.
+fn needs_repair(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+    let is_broken = |(ordinal, pod): (&u32, &PodView)| {
+        !pod.terminating
+            && !fence::is_config_fenced(desired, observed, *ordinal)
+            && (cannot_start(pod, now) || is_stuck_unready(desired, observed, *ordinal, now))
+    };
+    // The repair of a full database is a larger quota.
+    observed.all_reports().any(MemberReport::has_space_alarm)
+        || lost_ca::has_member_with_lost_ca(observed)
+        || observed.pods.iter().any(is_broken)
+}
+
+/// Whether Kubernetes cannot schedule or start the pod. Lost data does not count: no edit brings it back.
+fn cannot_start(pod: &PodView, now: Timestamp) -> bool {
+    let trouble = pod.trouble.as_deref().unwrap_or_default();
+    let is_starting = ["", "ContainerCreating", "PodInitializing"].contains(&trouble);
+    let is_late = pod.created.is_some_and(|it| now.duration_since(it) >= POD_START_TIMEOUT);
+    let has_lost_data = data_loss::last_exit_cause(pod).is_some_and(|words| words.tell_of_a_loss());
+    !pod.running && is_late && !is_starting && !has_lost_data
+}
+
+/// Whether a voter runs but has never become ready, although the cluster has a quorum. That is how a bad edit stops a rollout.
+fn is_stuck_unready(desired: &Desired, observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
+    let name = desired.identity.member(ordinal);
+    let is_voter = observed.status.members.iter().any(|it| it.name == name && !it.learner);
+    let is_late = |since| now.duration_since(since) >= POD_START_TIMEOUT;
+    let is_as_expected = |(other, pod): (&u32, &PodView)| {
+        if *other == ordinal {
+            !pod.ready && pod.withdrawn.is_none() && pod.started.is_some_and(is_late)
+        } else {
+            // With a confirmed majority, a lost quorum does not explain an unready pod.
+            pod.ready || observed.membership.is_quorum_confirmed()
+        }
+    };
+    is_voter && observed.pods.iter().all(is_as_expected)
+}

@@ -1,0 +1,214 @@
+//! Detects whether a member has lost its data. Any one piece of evidence is enough.
+//!
+//! Invariants: a responding member counts as lost only if its hash differs from the majority's. Being unreachable is no
+//! evidence, because a node may return with its data. Nor is a crash: a full disk, a permission error or a bad setting
+//! also stop etcd and leave its data intact.
+
+use std::fmt;
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    api::version::EtcdVersion,
+    etcd::{MemberReport, exit_cause::ExitCause},
+    observe::{ClaimView, Observed, PodView, VolumeReachability},
+    validate::version_from_image,
+};
+
+/// How long to wait for a volume that no node can mount. The node may be replaced under the same name.
+const UNMOUNTABLE_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+
+/// The evidence that a member's data is lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataLoss {
+    /// The PVC is missing, or is not the one on which the member last responded.
+    VolumeReplaced,
+    /// The PVC is being deleted. Either no pod uses it, or the member still serves and is replaced first.
+    VolumeGoing,
+    /// No node can mount the member's volume.
+    VolumeUnreachable,
+    /// etcd's termination message shows that the data is lost.
+    Said(ExitCause),
+    /// The member's data hash differs from the majority's.
+    Corrupt,
+    /// The volume was rolled back to before a downgrade, so the member's etcd release cannot read it.
+    NewerFormat,
+    /// The member started with its bootstrap configuration on an empty disk.
+    #[deprecated = "never reported: members can no longer bootstrap a cluster"]
+    BegunAgain,
+}
+
+impl fmt::Display for DataLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::VolumeReplaced => f.write_str("the volume with its data is gone"),
+            Self::VolumeGoing => f.write_str("its volume is being deleted"),
+            Self::VolumeUnreachable => {
+                f.write_str("its volume is bound to a node that no longer exists")
+            }
+            Self::Said(words) => words.fmt(f),
+            Self::Corrupt => f.write_str("its data differs from that of the other members"),
+            Self::NewerFormat => {
+                f.write_str("its data is from a later etcd release than the cluster runs")
+            }
+            #[expect(deprecated)]
+            Self::BegunAgain => f.write_str("it has bootstrapped an empty cluster of its own"),
+        }
+    }
+}
+
+impl DataLoss {
+    /// Whether this evidence proves that the member once had data, even if it never published its URLs. A learner that
+    /// loses acknowledged entries can never start again under its ID.
+    pub(in crate::plan) fn implies_earlier_data(self) -> bool {
+        let words = [ExitCause::LogLost, ExitCause::LogCorrupt, ExitCause::DatabaseCorrupt];
+        matches!(self, Self::Said(said) if words.contains(&said))
+    }
+}
+
+/// Returns the evidence that the member with this ordinal and ID has lost its data, if any.
+pub(in crate::plan) fn detect_data_loss(
+    observed: &Observed,
+    ordinal: u32,
+    id: u64,
+    now: Timestamp,
+) -> Option<DataLoss> {
+    if observed.report_of(id).is_some() {
+        return observed.corruption.is_member_corrupt(id).then_some(DataLoss::Corrupt);
+    }
+    let claim = observed.claims.get(&ordinal);
+    let before = observed.recorded_member(id);
+    let silent = |at_least| {
+        let since = before.and_then(|member| member.last_seen.as_ref()).map(|it| it.0);
+        // An initial member has a seeded volume before it has ever responded.
+        let never_answered = before.is_some_and(|it| it.volume.is_some() && it.version.is_none());
+        let since = since.or(observed
+            .pods
+            .get(&ordinal)
+            .filter(|_| never_answered)
+            .and_then(|it| it.created));
+        since.is_some_and(|since| now.duration_since(since) >= at_least)
+    };
+    let held = observed.pods.get(&ordinal).is_some_and(holds_its_volume);
+    if claim.is_some_and(|claim| claim.terminating) && !held {
+        return Some(DataLoss::VolumeGoing);
+    }
+    let known = before.and_then(|member| member.volume.as_ref());
+    if known.is_some_and(|known| claim.is_none_or(|claim| claim.uid != *known)) {
+        return Some(DataLoss::VolumeReplaced);
+    }
+    let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating)?;
+    if is_volume_unmountable(pod, claim) && silent(UNMOUNTABLE_TIMEOUT) {
+        return Some(DataLoss::VolumeUnreachable);
+    }
+    // The last exit is irrelevant once the container runs again.
+    if pod.running {
+        return None;
+    }
+    // A single failure may be a disk that was mounted late. The next start then finds its data.
+    let again = pod.restarts > 0 || is_crash_looping(pod);
+    match last_exit_cause(pod).filter(|_| again)? {
+        ExitCause::LeftBehind => {
+            runs_cluster_release(observed, pod).then_some(DataLoss::NewerFormat)
+        }
+        words => words.tell_of_a_loss().then_some(DataLoss::Said(words)),
+    }
+}
+
+/// Whether the cluster has quorum and no member runs a later minor release than this pod. If etcd in the pod then
+/// reports being too old, the cause must be its own data.
+fn runs_cluster_release(observed: &Observed, pod: &PodView) -> bool {
+    let Some(own) = pod.image.as_deref().and_then(version_from_image) else {
+        return false;
+    };
+    let is_not_later = |it: &MemberReport| {
+        it.version.parse::<EtcdVersion>().is_ok_and(|it| !it.is_later_minor_than(own))
+    };
+    observed.membership.members().is_some() && observed.all_reports().all(is_not_later)
+}
+
+/// Whether the pod keeps a deleted PVC alive. Kubernetes removes a PVC only after the last scheduled pod that uses it,
+/// so until then the data is available.
+fn holds_its_volume(pod: &PodView) -> bool {
+    !pod.terminating && (pod.running || pod.node.is_some() || pod.last_exit.is_some())
+}
+
+/// Returns the exit cause parsed from the container's termination message.
+pub(in crate::plan) fn last_exit_cause(pod: &PodView) -> Option<ExitCause> {
+    ExitCause::of(&pod.last_exit.as_ref()?.message)
+}
+
+/// Whether the kubelet reports `CrashLoopBackOff` for the pod.
+pub(in crate::plan) fn is_crash_looping(pod: &PodView) -> bool {
+    let trouble = pod.trouble.as_ref();
+    trouble.is_some_and(|trouble| trouble.starts_with("CrashLoopBackOff"))
+}
+
+/// Whether the pod's volume is pinned to a node that no longer exists.
+///
+/// Uses `ClaimView::home` if the operator can read volumes and nodes. Otherwise parses the scheduler's message: the
+/// node is gone if volume affinity rules out every node. An unreachable node is counted under its taint instead. The
+/// wording changed in Kubernetes 1.33.
+fn is_volume_unmountable(pod: &PodView, claim: Option<&ClaimView>) -> bool {
+    let Some(text) = pod.trouble.as_deref() else {
+        return false;
+    };
+    match claim.map(|claim| claim.home) {
+        Some(VolumeReachability::Gone) => return true,
+        Some(VolumeReachability::There) => return false,
+        Some(VolumeReachability::Unknown) | None => {}
+    }
+    if text.contains("bound to non-existent persistentvolume") {
+        return true;
+    }
+    let nodes = text.split_once("0/").and_then(|(_, rest)| rest.split(' ').next());
+    [
+        " node(s) had volume node affinity conflict",
+        " node(s) didn't match PersistentVolume's node affinity",
+    ]
+    .into_iter()
+    .filter_map(|reason| text.split_once(reason)?.0.rsplit(' ').next())
+    .any(|ruled_out| Some(ruled_out) == nodes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn unschedulable_pod(message: &str) -> PodView {
+        PodView { trouble: Some(format!("Unschedulable: {message}")), ..PodView::default() }
+    }
+
+    #[test]
+    fn a_volume_is_lost_only_when_it_rules_out_every_node() {
+        for lost in [
+            "0/2 nodes are available: 2 node(s) had volume node affinity conflict. preemption: 0/2 nodes are available: 2 Preemption is not helpful for scheduling.",
+            "0/2 nodes are available: 2 node(s) didn't match PersistentVolume's node affinity.",
+            "0/4 nodes are available: persistentvolumeclaim \"c\" bound to non-existent persistentvolume \"v\".",
+        ] {
+            assert!(is_volume_unmountable(&unschedulable_pod(lost), None), "{lost}");
+        }
+        for kept in [
+            "0/3 nodes are available: 1 node(s) had untolerated taint {node.kubernetes.io/unreachable: }, 2 node(s) had volume node affinity conflict.",
+            "0/3 nodes are available: 1 node(s) were unschedulable, 2 node(s) didn't match PersistentVolume's node affinity.",
+            "0/3 nodes are available: 3 Insufficient memory.",
+            "running PreBind plugin \"VolumeBinding\": binding volumes: timed out",
+        ] {
+            assert!(!is_volume_unmountable(&unschedulable_pod(kept), None), "{kept}");
+        }
+    }
+
+    #[test]
+    fn volume_topology_overrides_the_scheduler_message() {
+        let tainted = unschedulable_pod(
+            "0/4 nodes are available: 1 node(s) had untolerated taint(s), 3 node(s) didn't match PersistentVolume's node affinity.",
+        );
+        let all = unschedulable_pod(
+            "0/2 nodes are available: 2 node(s) had volume node affinity conflict.",
+        );
+        let at = |home| ClaimView { home, ..ClaimView::default() };
+        assert!(is_volume_unmountable(&tainted, Some(&at(VolumeReachability::Gone))));
+        assert!(!is_volume_unmountable(&tainted, Some(&at(VolumeReachability::Unknown))));
+        assert!(!is_volume_unmountable(&all, Some(&at(VolumeReachability::There))));
+    }
+}

@@ -1,0 +1,234 @@
+//! Replaces members whose PVC was deleted while they run.
+//!
+//! Invariants: Kubernetes keeps such a PVC only while a pod uses it, so no rule restarts that pod. The replacement is
+//! added and promoted before the member is removed, one at a time and never below the desired size.
+
+use super::steps;
+use crate::{
+    api::MemberStatus,
+    etcd::Member,
+    observe::{Observed, PodView},
+    plan::{
+        Action, Cluster, DataLoss, RemovalReason, RestartReason, RuleOutcome, Waiting,
+        pods::{fence, lost_ca},
+        recovery::advice,
+    },
+    validate::Desired,
+};
+
+/// Adds a replacement, or removes the member on a deleted PVC once its replacement is a voter.
+pub(in crate::plan) fn evacuate(cluster: &Cluster<'_>) -> RuleOutcome {
+    let Some((ordinal, member)) = next_to_replace(cluster) else {
+        return RuleOutcome::Settled;
+    };
+    // Let a joining learner finish first.
+    if cluster.has_learners() {
+        return RuleOutcome::Settled;
+    }
+    let name = cluster.desired.identity.member(ordinal);
+    let mut voters = cluster.voters();
+    let is_safe = voters.any(|(ordinal, member)| {
+        serves_from_deleted_claim(cluster, ordinal, member) == Some(false)
+    });
+    if cluster.voter_count() <= cluster.desired.size || !is_safe {
+        // etcd rejects new members while a voter is unreachable.
+        return match cluster.gate.unhealthy_voters().next() {
+            Some(_) => RuleOutcome::Wait(Waiting::VolumeGoing { member: name }),
+            None => steps::add_learner(cluster),
+        };
+    }
+    if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
+        let step = format!("replace {name} ({})", DataLoss::VolumeGoing);
+        return RuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
+    }
+    let leads = cluster.observed.leader() == Some(member.id);
+    let handover = leads.then(|| steps::transfer_leadership(cluster, ordinal, member.id));
+    RuleOutcome::Act(handover.flatten().unwrap_or(Action::RemoveMember {
+        ordinal,
+        id: member.id,
+        why: RemovalReason::DataLost(DataLoss::VolumeGoing),
+    }))
+}
+
+/// Whether a voter is serving from a deleted PVC.
+pub(in crate::plan) fn is_evacuating(cluster: &Cluster<'_>) -> bool {
+    next_to_replace(cluster).is_some()
+}
+
+/// Whether a learner beyond the desired size is needed to replace a member on a deleted PVC. An unresponsive voter may
+/// be such a member too.
+pub(in crate::plan) fn needs_replacement(cluster: &Cluster<'_>) -> bool {
+    let wanted = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
+    let stays = |(ordinal, member): &(u32, &Member)| {
+        serves_from_deleted_claim(cluster, *ordinal, member) == Some(false)
+    };
+    let may_go = cluster.voters().filter(|voter| !stays(voter)).count();
+    is_evacuating(cluster) && cluster.members.len() <= wanted.saturating_add(may_go)
+}
+
+/// Returns the desired state to reach before scaling to 0, if stopping would lose data on a deleted PVC. Its size is
+/// the number of voters with intact PVCs, at least 1. `None` if the cluster can stop now.
+pub(in crate::plan) fn desired_before_stop(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Desired> {
+    if desired.size > 0 {
+        return None;
+    }
+    member_on_deleted_claim(desired, observed)?;
+    let members = observed.membership.members().unwrap_or_default().iter();
+    let is_ours = |it: &Member| desired.identity.ordinal_of_member(&it.peer_urls).is_some();
+    if members.clone().any(|it| !it.learner && !is_ours(it)) {
+        // The external members have the data, and ours leave one by one.
+        return None;
+    }
+    let stays = members.filter(|member| {
+        let ordinal = desired.identity.ordinal_of_member(&member.peer_urls);
+        let record = observed.recorded_member(member.id);
+        !member.learner
+            && ordinal.is_some_and(|ordinal| !is_claim_deleted(observed, ordinal, record))
+    });
+    Some(Desired {
+        size: u32::try_from(stays.count()).unwrap_or(u32::MAX).max(1),
+        ..desired.clone()
+    })
+}
+
+/// Returns the next voter to replace. One whose PVC is already gone comes first, then the highest ordinal, which a
+/// later scale-down would remove anyway.
+fn next_to_replace<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
+    let observed = cluster.observed;
+    cluster
+        .voters()
+        .filter(|(ordinal, member)| {
+            serves_from_deleted_claim(cluster, *ordinal, member) == Some(true)
+        })
+        .max_by_key(|(ordinal, member)| (has_lost_its_volume(observed, *ordinal, member), *ordinal))
+}
+
+/// Whether a member serves from a deleted PVC. `None` if it does not respond.
+fn serves_from_deleted_claim(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Option<bool> {
+    let observed = cluster.observed;
+    observed.report_of(member.id)?;
+    Some(is_claim_deleted(observed, ordinal, observed.recorded_member(member.id)))
+}
+
+/// Whether the PVC on which the member last responded is gone or already replaced.
+fn has_lost_its_volume(observed: &Observed, ordinal: u32, member: &Member) -> bool {
+    let claim = observed.claims.get(&ordinal);
+    let record = observed.recorded_member(member.id);
+    let known = record.and_then(|record| record.volume.as_ref());
+    claim.is_none_or(|claim| !claim.has_volume() || known.is_some_and(|known| claim.uid != *known))
+}
+
+/// Returns `action`, or the reason for waiting if it would delete a pod and with it a member's deleted PVC. For a pod
+/// that is not running, the restart becomes an in-place image update if the image differs.
+pub(in crate::plan) fn guard_deleted_claim(
+    desired: &Desired,
+    observed: &Observed,
+    action: Action,
+) -> Result<Action, Waiting> {
+    let Action::RestartPod { ordinal, uid, why } = &action else {
+        return Ok(action);
+    };
+    if *why == RestartReason::VolumeGone || !loses_data_with_pod(desired, observed, *ordinal) {
+        return Ok(action);
+    }
+    let pod = observed.pods.get(ordinal);
+    let idle = pod.filter(|pod| !pod.running && !pod.terminating);
+    let image = idle.and_then(|pod| pod.image.as_ref());
+    if why.can_wait() && image.is_some_and(|image| image != observed.template_image(desired)) {
+        return Ok(Action::UpdateImage { ordinal: *ordinal, uid: uid.clone() });
+    }
+    let member = desired.identity.member(*ordinal);
+    Err(Waiting::VolumeGoing { member })
+}
+
+/// Whether deleting this member's pod would lose its data, because its PVC was deleted.
+pub(in crate::plan) fn loses_data_with_pod(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+) -> bool {
+    let member = desired.identity.member(ordinal);
+    let known = observed.membership.members();
+    // The status entry may belong to the previous member with this name.
+    let is_member =
+        |id: &str| known.is_none_or(|all| all.iter().any(|it| format!("{:x}", it.id) == id));
+    let records = observed.status.members.iter();
+    let mut records = records.filter(|it| it.name == member && is_member(&it.id));
+    is_claim_deleted(observed, ordinal, records.next())
+}
+
+/// Returns the reason for waiting to report while a member runs on a deleted PVC.
+pub(crate) fn deleted_claim_waiting(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+    let replaceable =
+        || Some(Waiting::VolumeGoing { member: member_on_deleted_claim(desired, observed)? });
+    manual_repair_advice(desired, observed).or_else(replaceable)
+}
+
+/// A container that has restarted this often is assumed to need a new pod.
+const MAX_CONTAINER_RESTARTS: u32 = 3;
+
+/// Returns advice for a member on a deleted PVC that needs a restart before a replacement can join. Only the user may
+/// give up its copy of the data.
+pub(in crate::plan) fn manual_repair_advice(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Waiting> {
+    observed.membership.members()?;
+    let (ordinal, why) = observed.pods.iter().rev().find_map(|(&ordinal, pod)| {
+        let why = required_restart_reason(desired, observed, ordinal, pod)?;
+        (!pod.terminating && loses_data_with_pod(desired, observed, ordinal))
+            .then_some((ordinal, why))
+    })?;
+    let advice = advice::save_data_advice(desired, observed, ordinal);
+    let member = desired.identity.member(ordinal);
+    Some(Waiting::VoterUnhealthy { member, why: format!("{why}; {advice}") })
+}
+
+fn required_restart_reason(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+    pod: &PodView,
+) -> Option<&'static str> {
+    if lost_ca::trusts_only_lost_cas(observed, pod) {
+        return Some(
+            "it trusts only a CA whose private key was lost, so no replacement can connect to it",
+        );
+    }
+    let keeps_exiting = !pod.running
+        && observed.report_by_ordinal(ordinal).is_none()
+        && pod.restarts >= MAX_CONTAINER_RESTARTS
+        && !fence::is_config_fenced(desired, observed, ordinal);
+    keeps_exiting.then_some("its container keeps exiting")
+}
+
+/// Returns the name of the first member whose data is on a deleted PVC.
+pub(crate) fn member_on_deleted_claim(desired: &Desired, observed: &Observed) -> Option<String> {
+    let mut members = observed.status.members.iter();
+    let member = members.find(|member| {
+        let ordinal = desired.identity.ordinal_of_name(&member.name);
+        ordinal.is_some_and(|ordinal| {
+            let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating);
+            // A container that was killed is about to restart.
+            let has_data = pod.is_some_and(PodView::has_run);
+            has_data && is_claim_deleted(observed, ordinal, Some(member))
+        })
+    })?;
+    Some(member.name.clone())
+}
+
+/// Whether the PVC on which the member last responded is terminating, gone or replaced. This can happen before the
+/// status records the PVC, so a serving member whose PVC is missing or unbound also counts.
+fn is_claim_deleted(observed: &Observed, ordinal: u32, member: Option<&MemberStatus>) -> bool {
+    let known = member.and_then(|member| member.volume.as_ref());
+    let runs = observed.pods.get(&ordinal).is_some_and(PodView::is_active);
+    let serves = runs && observed.report_by_ordinal(ordinal).is_some();
+    match (observed.claims.get(&ordinal), known) {
+        (Some(claim), Some(known)) if claim.uid == *known => claim.terminating,
+        (Some(claim), None) => serves && (claim.terminating || !claim.has_volume()),
+        _ => serves,
+    }
+}

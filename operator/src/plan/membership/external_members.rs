@@ -1,0 +1,210 @@
+//! Rules for external members (those that this operator does not run): reports them, and removes them on the user's
+//! approval.
+//!
+//! Invariants: external members count towards quorum, and no other rule touches them. After a [`join`](crate::plan::bootstrap::join),
+//! they keep a quorum of their own until the user approves their removal, so a partition or deleting the EtcdCluster
+//! does not affect them.
+
+use super::steps;
+use crate::{
+    cluster::identity::{ClusterIdentity, REMOVE_MEMBERS_ANNOTATION},
+    etcd::Member,
+    observe::Observed,
+    plan::{Action, Approval, Cluster, RuleOutcome, Waiting, quorum, recovery::advice::Advice},
+};
+
+/// Returns the `remove-members` annotation that approves removing these member IDs.
+fn removal_approval(identity: &ClusterIdentity, ids: impl Iterator<Item = String>) -> Approval {
+    let value = format!("{}/{}", identity.short_uid(), ids.collect::<Vec<_>>().join(","));
+    Approval { annotation: REMOVE_MEMBERS_ANNOTATION, value }
+}
+
+fn removal_approval_for(cluster: &Cluster<'_>, members: &[&Member]) -> Approval {
+    removal_approval(&cluster.desired.identity, members.iter().map(|it| format!("{:x}", it.id)))
+}
+
+fn removal_command(cluster: &Cluster<'_>, members: &[&Member]) -> String {
+    removal_approval_for(cluster, members).kubectl_command(&cluster.desired.identity)
+}
+
+/// Returns the removal approval that this waiting reason offers to the user, if any.
+pub(in crate::plan) fn offered_removal(
+    cluster: &Cluster<'_>,
+    waiting: &Waiting,
+) -> Option<Approval> {
+    match waiting {
+        Waiting::OthersStay { .. } | Waiting::OtherMembers { .. } => {
+            Some(removal_approval_for(cluster, &cluster.others))
+        }
+        Waiting::VoterUnhealthy { member, .. } => {
+            let external =
+                cluster.others.iter().find(|it| cluster.member_name(it.id) == *member)?;
+            Some(removal_approval_for(cluster, &[external]))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the external members whose removal the user has not approved.
+fn staying_members<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Member> {
+    let named = &cluster.observed.others.dismissed;
+    cluster.others.clone().into_iter().filter(|it| !named.contains(&it.id))
+}
+
+/// Whether the remaining healthy external members are a quorum without this operator's members.
+pub(in crate::plan) fn have_own_quorum(cluster: &Cluster<'_>) -> bool {
+    let healthy = staying_members(cluster).filter(|it| cluster.gate.is_healthy(it.id));
+    healthy.count() >= quorum(cluster.gate.voter_count())
+}
+
+/// Whether promoting another managed member would leave the external members of a joined cluster without their own
+/// quorum.
+pub(in crate::plan) fn would_lose_own_quorum(cluster: &Cluster<'_>) -> bool {
+    let healthy = staying_members(cluster).filter(|it| cluster.gate.is_healthy(it.id));
+    let is_guest = cluster.observed.status.guest && staying_members(cluster).next().is_some();
+    is_guest && healthy.count() < quorum(cluster.gate.voter_count() + 1)
+}
+
+/// Removes the next external member that is approved for removal: unhealthy ones first, the leader last. A healthy one
+/// waits until the managed voters are healthy and, if all external members leave, at the desired size.
+pub(in crate::plan) fn remove_next_approved(cluster: &Cluster<'_>) -> RuleOutcome {
+    let (leader, named) = (cluster.observed.leader(), &cluster.observed.others.dismissed);
+    let dismissed = cluster.others.iter().filter(|it| named.contains(&it.id));
+    let next =
+        dismissed.min_by_key(|it| (cluster.gate.is_healthy(it.id), Some(it.id) == leader, it.id));
+    let Some(member) = next.filter(|_| cluster.desired.size > 0) else {
+        return RuleOutcome::Settled;
+    };
+    let (name, is_healthy) = (cluster.member_name(member.id), cluster.gate.is_healthy(member.id));
+    if is_healthy && staying_members(cluster).next().is_none() && cluster.is_resizing() {
+        return RuleOutcome::Settled;
+    }
+    let mut ours = cluster.voters();
+    if let Some((_, sick)) = ours.find(|(_, it)| is_healthy && !cluster.gate.is_healthy(it.id)) {
+        let why =
+            format!("{}; {name} is removed once it is healthy", cluster.unhealthy_reason(sick.id));
+        return RuleOutcome::Wait(Waiting::VoterUnhealthy {
+            member: cluster.member_name(sick.id),
+            why,
+        });
+    }
+    if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
+        return RuleOutcome::Wait(Waiting::QuorumAtRisk {
+            step: format!("remove {name}"),
+            refusal,
+        });
+    }
+    if Some(member.id) == leader
+        && let Some((to, id)) = steps::next_leader(cluster, member.id)
+    {
+        let to = cluster.desired.identity.member(to);
+        return RuleOutcome::Act(Action::PassLeadership { from: name, to, id });
+    }
+    RuleOutcome::Act(Action::RemoveOther { id: member.id, name })
+}
+
+/// Returns the reason for waiting if scaling to 0 would leave the data with fewer external voters than there are
+/// managed ones.
+pub(in crate::plan) fn wait_if_too_few(cluster: &Cluster<'_>) -> Option<Waiting> {
+    let (ours, others) = (cluster.voters().count(), cluster.external_voters().count());
+    let is_so = cluster.desired.size == 0 && others < ours;
+    is_so.then_some(Waiting::OthersTooFew { others, ours })
+}
+
+/// Whether the external members were bootstrapped again, for example without their volumes. The cluster ID does not
+/// show this: the same flags give the same ID.
+pub(in crate::plan) fn were_bootstrapped_again(observed: &Observed, members: &[Member]) -> bool {
+    let ours = observed.reports.values().flatten();
+    let unknown = ours.filter(|it| members.iter().all(|member| member.id != it.member_id));
+    let known =
+        observed.all_reports().filter(|it| members.iter().any(|its| its.id == it.member_id));
+    let last = known.map(|it| it.raft_index).max().unwrap_or_default();
+    let mut ahead = unknown.filter(|it| it.raft_index > last);
+    !observed.others.urls.is_empty() && ahead.next().is_some()
+}
+
+/// Returns the condition that a version change waits for while external members run another minor release. Members on
+/// the later release would keep those on the earlier one from restarting.
+pub(in crate::plan) fn version_change_blocker(cluster: &Cluster<'_>) -> Option<String> {
+    let wanted = cluster.desired.version;
+    let reports = cluster.others.iter().filter_map(|it| cluster.observed.report_of(it.id));
+    let mut versions = reports.filter_map(|it| it.version.parse().ok());
+    let differs =
+        versions.any(|it| wanted.is_later_minor_than(it) || it.is_later_minor_than(wanted));
+    differs.then(|| {
+        format!("the external members ({}) have been removed", external_member_names(cluster))
+    })
+}
+
+/// Returns advice on how to remove an unresponsive external member.
+pub(in crate::plan) fn removal_advice(cluster: &Cluster<'_>, id: u64) -> Option<String> {
+    let member = cluster.others.iter().find(|it| it.id == id)?;
+    let word = removal_command(cluster, &[member]);
+    Some(format!("it is an external member; if it is permanently gone, remove it: {word}"))
+}
+
+/// Reports the external members and how to remove them, unless a removal is already approved.
+pub(in crate::plan) fn report_external_members(cluster: &Cluster<'_>) -> RuleOutcome {
+    let named = &cluster.observed.others.dismissed;
+    if cluster.others.is_empty() || cluster.others.iter().any(|it| named.contains(&it.id)) {
+        return RuleOutcome::Settled;
+    }
+    let (others, word) =
+        (external_member_names(cluster), removal_command(cluster, &cluster.others));
+    RuleOutcome::Wait(if cluster.observed.status.guest {
+        let votes = cluster.voters().next().is_some();
+        let alone = have_own_quorum(cluster);
+        Waiting::OthersStay { others, word, votes, alone }
+    } else {
+        Waiting::OtherMembers { others, word }
+    })
+}
+
+fn external_member_names(cluster: &Cluster<'_>) -> String {
+    let names = cluster.others.iter().map(|it| cluster.member_name(it.id));
+    names.collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the advice that replaces a quorum recovery while the external members of a joined cluster may still be
+/// serving. A recovery would shut them down once the two sides reconnect.
+pub(in crate::plan) fn partition_advice(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+) -> Option<Advice> {
+    let (names, approval) =
+        voter_removal_approval(identity, observed).filter(|_| observed.status.guest)?;
+    let word = approval.kubectl_command(identity);
+    let message = format!(
+        "the external members ({names}) may be serving without this operator's members: restore \
+         the network connection between them. Only if they will never start again, confirm that \
+         first: {word}"
+    );
+    Some(Advice { message, approvals: vec![approval] })
+}
+
+/// Returns the names of the external voters in the status and the annotation that removes them, unless it already names
+/// them all. The new value replaces the current one, so it repeats the members named there.
+pub(in crate::plan) fn voter_removal_approval(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+) -> Option<(String, Approval)> {
+    let voters = || observed.recorded_external_members(identity).filter(|it| !it.learner);
+    let names =
+        voters().filter(|it| !observed.others.is_removal_approved(it)).map(|it| it.name.as_str());
+    let names: Vec<&str> = names.collect();
+    let approval = removal_approval(identity, voters().map(|it| it.id.clone()));
+    (!names.is_empty()).then(|| (names.join(", "), approval))
+}
+
+/// Returns the reason for waiting if an external voter is down: etcd then rejects new members, and only the user can
+/// repair or remove it. A voter that only the operator cannot reach blocks nothing.
+pub(in crate::plan) fn wait_for_down_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
+    let observed = cluster.observed;
+    let is_down =
+        |id| observed.others.unreached.contains(&id) || observed.others.dismissed.contains(&id);
+    let mut voters = cluster.external_voters().map(|it| it.id);
+    let id = voters.find(|id| observed.report_of(*id).is_none() && is_down(*id))?;
+    let (why, way_out) = (cluster.unhealthy_reason(id), removal_advice(cluster, id)?);
+    let why = format!("{why}; etcd rejects new members until it is back; {way_out}");
+    Some(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
+}

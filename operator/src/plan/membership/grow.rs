@@ -1,0 +1,249 @@
+//! Scales a cluster up: adds each member as a learner and promotes it once it has caught up.
+//!
+//! Invariants: voters are added one at a time. Learners do not affect quorum, so where etcd allows two (3.6), the
+//! second is added before the first is promoted.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::{evacuate, external_members, steps};
+use crate::{
+    api::version::EtcdVersion,
+    etcd::Member,
+    plan::{
+        Action, Cluster, RemovalReason, RuleOutcome, Waiting, bootstrap::join,
+        cluster::MAX_LAG_ENTRIES, pods::fence, storage::database_format,
+    },
+    validate::Desired,
+};
+
+/// A learner that makes no progress for this long is removed and added again, because it blocks all other membership
+/// changes.
+pub(crate) const LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
+
+/// The message with which etcd exits when its member ID has been removed.
+const MEMBER_REMOVED_MESSAGE: &str = "the member has been permanently removed from the cluster";
+
+/// Resolution of Kubernetes creation timestamps.
+const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
+
+/// A learner older than this is promoted without waiting for a second one. etcd's own rule (voters connected for 5 s)
+/// does not explain rejecting the second for so long.
+const SECOND_LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
+
+/// Promotes a learner that is ready, removes one that is late or not needed, or returns the reason for waiting.
+pub(in crate::plan) fn reconcile_learners(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
+    let desired = cluster.desired;
+    let mut first_wait = None;
+    for (ordinal, member) in cluster.learners() {
+        if ordinal >= desired.size && !evacuate::needs_replacement(cluster) {
+            return remove_learner(ordinal, member, RemovalReason::ScaleDown);
+        }
+        if let Some(second) = add_second_learner(desired, cluster, now) {
+            return RuleOutcome::Act(second);
+        }
+        match try_promote(cluster, ordinal, member, now) {
+            RuleOutcome::Wait(waiting) => first_wait = first_wait.or(Some(waiting)),
+            decided => return decided,
+        }
+    }
+    first_wait.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
+}
+
+fn try_promote(
+    cluster: &Cluster<'_>,
+    ordinal: u32,
+    member: &Member,
+    now: Timestamp,
+) -> RuleOutcome {
+    let name = cluster.desired.identity.member(ordinal);
+    // With external members, a caught-up learner may have to wait for the user's approval.
+    let (others, serves) = (&cluster.observed.others, cluster.observed.report_of(member.id));
+    let is_reached = !others.unreached.contains(&member.id);
+    let waits =
+        member.has_started() && serves.is_some() && is_reached && !cluster.others.is_empty();
+    if has_learner_timed_out(cluster, ordinal, member.id, now) && !waits {
+        return remove_learner(ordinal, member, RemovalReason::LearnerLate);
+    }
+    if has_stale_member_id(cluster, ordinal, member) {
+        return remove_learner(ordinal, member, RemovalReason::LearnerMisled);
+    }
+    let report = match cluster.observed.report_of(member.id) {
+        Some(report) if member.has_started() => report,
+        _ => return promote_unresponsive(cluster, ordinal, member),
+    };
+    let leader = cluster.observed.leader().and_then(|id| cluster.observed.report_of(id));
+    let behind = leader.map_or(0, |leader| leader.raft_index.saturating_sub(report.applied_index));
+    if behind > MAX_LAG_ENTRIES {
+        return RuleOutcome::Wait(Waiting::LearnerBehind { member: name, entries: behind });
+    }
+    if let Some(trouble) = unreachable_reason(cluster, ordinal, member.id, now) {
+        return RuleOutcome::Wait(Waiting::LearnerStarting {
+            member: name,
+            trouble: Some(trouble),
+        });
+    }
+    if external_members::would_lose_own_quorum(cluster) {
+        return RuleOutcome::Settled;
+    }
+    match cluster.gate.check_promotion() {
+        Ok(()) => RuleOutcome::Act(Action::Promote { ordinal, id: member.id }),
+        Err(refusal) => {
+            RuleOutcome::Wait(Waiting::QuorumAtRisk { step: format!("promote {name}"), refusal })
+        }
+    }
+}
+
+/// Time after which the leader's dial to a peer times out. Until then, an incoming connection alone makes the peer
+/// appear reachable.
+const PEER_DIAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
+
+/// Returns why the leader may be unable to reach the learner. etcd would promote a learner whose connections work only
+/// outbound.
+fn unreachable_reason(
+    cluster: &Cluster<'_>,
+    ordinal: u32,
+    id: u64,
+    now: Timestamp,
+) -> Option<String> {
+    let others = &cluster.observed.others;
+    let url = cluster.desired.identity.peer_url(ordinal);
+    if others.unreached.contains(&id) {
+        return Some(format!("the leader does not reach it at {url}"));
+    }
+    let external_leader = cluster.others.iter().find(|it| Some(it.id) == cluster.observed.leader());
+    if let Some(leader) = external_leader.filter(|_| others.reach_is_unknown) {
+        return Some(format!(
+            "the leader is {}; {}",
+            cluster.member_name(leader.id),
+            join::NEEDS_METRICS_MESSAGE
+        ));
+    }
+    let started = cluster.observed.pods.get(&ordinal).and_then(|pod| pod.started);
+    let is_young = started.is_none_or(|it| now.duration_since(it) < PEER_DIAL_TIMEOUT);
+    let is_unknown = others.reach_is_unknown || is_young;
+    (!cluster.others.is_empty() && is_unknown)
+        .then(|| format!("waiting to confirm that the leader reaches it at {url}"))
+}
+
+/// Whether the learner has exceeded `LEARNER_TIMEOUT`, measured from its last progress because its pod may be missing
+/// or recreated. A learner that is receiving a snapshot or waiting for a node is exempt: it would only start over.
+fn has_learner_timed_out(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Timestamp) -> bool {
+    let pod = cluster.observed.pods.get(&ordinal);
+    let waits = pod.and_then(|pod| pod.trouble.as_deref());
+    let waits = waits.is_some_and(|trouble| trouble.starts_with("Unschedulable"));
+    let since = learner_since(cluster, id).or_else(|| pod?.created);
+    let long = since.is_some_and(|since| now.duration_since(since) > LEARNER_TIMEOUT);
+    long && !waits && !cluster.observed.receiving.contains(&ordinal)
+}
+
+fn learner_since(cluster: &Cluster<'_>, id: u64) -> Option<Timestamp> {
+    let since = cluster.observed.recorded_member(id)?.learner_since.as_ref()?;
+    Some(since.0)
+}
+
+/// Whether the learner started with the ID of the removed member that had its URL. A new member gets its ID from any
+/// peer's member list, which may be stale. It persists that ID and then exits at every start
+/// (`GetClusterFromRemotePeers` in etcd's `cluster_util.go`).
+fn has_stale_member_id(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> bool {
+    let pod = cluster.observed.pods.get(&ordinal);
+    let pod = pod.filter(|pod| !pod.running);
+    let exit = pod.and_then(|pod| pod.last_exit.as_ref());
+    let says_so = exit.is_some_and(|exit| exit.message.contains(MEMBER_REMOVED_MESSAGE));
+    // The previous member's pod exits with the same message, correctly.
+    let created = pod.and_then(|pod| pod.created);
+    let is_its_own = learner_since(cluster, member.id)
+        .zip(created)
+        .is_some_and(|(since, created)| since.duration_since(created) < TIMESTAMP_RESOLUTION);
+    !member.has_started() && says_so && is_its_own
+}
+
+/// Promotes a running learner that does not serve clients yet, if the other voters keep quorum without it. The leader
+/// rejects the promotion if the learner is not in sync.
+///
+/// A learner that catches up from a snapshot serves only seven seconds later: the entry that publishes its URLs is
+/// inside the snapshot, so it times out and publishes again. From 3.6 on, this happens in every cluster with more than
+/// a hundred entries (`compactRaftLog` and `memorySnapshotCount` in etcd's `server.go`).
+fn promote_unresponsive(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> RuleOutcome {
+    let is_alone = cluster.others.is_empty();
+    if is_alone
+        && cluster.is_running(ordinal)
+        && cluster.gate.check_unresponsive_promotion().is_ok()
+    {
+        return RuleOutcome::Act(Action::Promote { ordinal, id: member.id });
+    }
+    RuleOutcome::Wait(Waiting::LearnerStarting {
+        member: cluster.desired.identity.member(ordinal),
+        trouble: cluster.pod_problem(ordinal),
+    })
+}
+
+/// Adds a second learner if etcd allows it, every voter is healthy, and the first learner has joined. Members that
+/// start together wait for each other's names.
+fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
+    let learners: Vec<_> = cluster.learners().collect();
+    let wanted = usize::try_from(desired.size).unwrap_or(usize::MAX);
+    let fits = learners.len() < learner_limit(desired, cluster) && cluster.members.len() < wanted;
+    let first_joined = learners
+        .iter()
+        .all(|(ordinal, learner)| learner.has_started() || cluster.is_running(*ordinal));
+    let first_is_young = learners.iter().all(|(ordinal, _)| {
+        let created = cluster.observed.pods.get(ordinal).and_then(|pod| pod.created);
+        created.is_none_or(|created| now.duration_since(created) <= SECOND_LEARNER_TIMEOUT)
+    });
+    if !fits || !first_joined || !first_is_young || cluster.gate.unhealthy_voters().next().is_some()
+    {
+        return None;
+    }
+    match steps::add_learner(cluster) {
+        RuleOutcome::Act(action) => Some(action),
+        RuleOutcome::Wait(_) | RuleOutcome::Settled => None,
+    }
+}
+
+/// Returns the number of learners that every voter's version allows, assuming 1 for an unknown version. A downgrade
+/// target counts too: that release would skip a second learner when replaying the log, and end up with a different
+/// membership.
+fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
+    if !cluster.others.is_empty() {
+        return 1;
+    }
+    let back_to = desired.downgrade.as_ref().map(|it| it.to);
+    let back_to = back_to.or_else(|| database_format::downgrade_target(cluster.observed));
+    let of_voter = |member: &Member| {
+        let report = cluster.observed.report_of(member.id)?;
+        let version: EtcdVersion = report.version.parse().ok()?;
+        Some(version.learner_limit())
+    };
+    let voters = cluster.voters();
+    voters
+        .map(|(_, member)| of_voter(member).unwrap_or(1))
+        .min()
+        .unwrap_or(1)
+        .min(back_to.unwrap_or(desired.version).learner_limit())
+        .min(desired.defaults.max_learners())
+}
+
+/// Adds the next missing member if no other membership change is in progress.
+pub(in crate::plan) fn add_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
+    let desired = cluster.desired;
+    let complete = (0..desired.size).all(|ordinal| cluster.members.contains_key(&ordinal));
+    let too_many = cluster.voter_count() > desired.size;
+    if complete || too_many || cluster.has_learners() {
+        return RuleOutcome::Settled;
+    }
+    if let Some(waiting) = fence::wait_while_fenced(cluster) {
+        return RuleOutcome::Wait(waiting);
+    }
+    if !cluster.gate.has_quorum() {
+        return RuleOutcome::Wait(Waiting::MembershipUnknown {
+            why: "too few voters are healthy".to_owned(),
+            trouble: None,
+            advice: None,
+        });
+    }
+    steps::add_learner(cluster)
+}
+
+fn remove_learner(ordinal: u32, member: &Member, why: RemovalReason) -> RuleOutcome {
+    RuleOutcome::Act(Action::RemoveMember { ordinal, id: member.id, why })
+}

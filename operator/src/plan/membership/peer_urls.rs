@@ -1,0 +1,72 @@
+//! Switches the peer URLs of running members to or from TLS. The rollout sets up the listeners.
+//!
+//! Invariants: a URL changes only once its listener exists. No member joins meanwhile, because a new member needs a
+//! consistent list of URLs. etcd applies a new URL immediately and keeps existing connections (`UpdatePeer` in its
+//! `rafthttp`), so no messages are lost.
+
+use crate::{
+    cluster::desired::PeerListeners,
+    etcd::Member,
+    plan::{Action, Cluster, RuleOutcome, Waiting},
+};
+
+/// Updates the next member's peer URL, the leader's last.
+pub(in crate::plan) fn update_next_url(cluster: &Cluster<'_>) -> RuleOutcome {
+    let (desired, observed) = (cluster.desired, cluster.observed);
+    if !cluster.others.is_empty() {
+        // External members cannot follow a change of scheme.
+        return RuleOutcome::Settled;
+    }
+    let leader = observed.leader();
+    let next = members_with_outdated_url(cluster).min_by_key(|(_, it)| Some(it.id) == leader);
+    // Before 3.5.31 and 3.6.12, updating a learner's peer URL turns it into a voter.
+    let Some((ordinal, member)) = next.filter(|_| cluster.learners().next().is_none()) else {
+        return RuleOutcome::Settled;
+    };
+    let has_begun = members_with_outdated_url(cluster).count() < cluster.members.len();
+    let listens = |ordinal: &u32| {
+        let pod = observed.pods.get(ordinal);
+        pod.is_some_and(|pod| pod.is_active() && pod.peers == PeerListeners::Both)
+    };
+    let all_listen = cluster.members.iter().all(|(ordinal, _)| listens(ordinal));
+    let may_begin = all_listen && cluster.gate.unhealthy_voters().next().is_none();
+    if !has_begun && !may_begin {
+        return RuleOutcome::Settled;
+    }
+    RuleOutcome::Act(Action::UpdatePeerUrl {
+        ordinal,
+        id: member.id,
+        secure: desired.tls.is_some(),
+    })
+}
+
+/// Reports a rollout in progress while peer URLs still differ from the spec. Between the two rounds of restarts, all
+/// pods already match their template.
+pub(in crate::plan) fn wait_for_url_updates(cluster: &Cluster<'_>) -> RuleOutcome {
+    let Some((next, _)) =
+        members_with_outdated_url(cluster).next().filter(|_| cluster.others.is_empty())
+    else {
+        return RuleOutcome::Settled;
+    };
+    let total = cluster.members.len();
+    RuleOutcome::Wait(Waiting::Rollout {
+        change: None,
+        done: total - members_with_outdated_url(cluster).count(),
+        total,
+        next: cluster.desired.identity.member(next),
+        asked: false,
+        why: "all members are running and their peer URLs are updated".to_owned(),
+    })
+}
+
+/// Returns the members whose peer URL scheme differs from the desired one.
+fn members_with_outdated_url<'a>(
+    cluster: &'a Cluster<'_>,
+) -> impl Iterator<Item = (u32, &'a Member)> {
+    let secure = cluster.desired.tls.is_some();
+    let members = cluster.members.iter().map(|(ordinal, it)| (*ordinal, *it));
+    members.filter(move |(_, member)| {
+        let mut urls = member.peer_urls.iter();
+        urls.any(|url| url.starts_with("https://") != secure)
+    })
+}

@@ -1,0 +1,132 @@
+//! Replaces members that have lost their data: each is removed, then added again with an empty volume.
+//!
+//! Every removal must pass the quorum safety gate. The ordinal then has no member, so its PVC is deleted (`shrink`), a
+//! learner is added (`grow`), and a pod that still mounts the old volume is restarted. Each stage can be derived from
+//! the observed state alone.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::{data_loss, steps};
+use crate::{
+    etcd::{MemberReport, exit_cause::ExitCause},
+    observe::{ClaimView, CorruptionVerdict, Observed, PodView},
+    plan::{Action, Cluster, RemovalReason, RestartReason, RuleOutcome, Waiting},
+    validate::Desired,
+};
+
+/// The time that a new pod gets to receive its configuration file and volume before it counts as stuck.
+const POD_STARTUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_secs(5);
+
+/// Plans the removal of a member that has lost its data. All such members are removed before any is added, because etcd
+/// rejects new members while a voter is unreachable.
+pub(in crate::plan) fn remove_member_with_lost_data(
+    cluster: &Cluster<'_>,
+    now: Timestamp,
+) -> RuleOutcome {
+    let answers = |id| cluster.observed.report_of(id).is_some();
+    let lost = cluster.members.iter().filter_map(|(ordinal, member)| {
+        let damage = data_loss::detect_data_loss(cluster.observed, *ordinal, member.id, now)?;
+        let had_data = member.has_started()
+            || cluster.is_seeded(member)
+            || (!member.learner && answers(member.id))
+            || damage.implies_earlier_data();
+        had_data.then_some((*ordinal, *member, damage))
+    });
+    let mut waiting = None;
+    for (ordinal, member, damage) in lost {
+        if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
+            let name = cluster.desired.identity.member(ordinal);
+            let step = format!("replace {name} ({damage})");
+            waiting = waiting.or(Some(Waiting::QuorumAtRisk { step, refusal }));
+            continue;
+        }
+        if cluster.observed.leader() == Some(member.id)
+            && let Some(handover) = steps::transfer_leadership(cluster, ordinal, member.id)
+        {
+            return RuleOutcome::Act(handover);
+        }
+        return RuleOutcome::Act(Action::RemoveMember {
+            ordinal,
+            id: member.id,
+            why: RemovalReason::DataLost(damage),
+        });
+    }
+    waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
+}
+
+/// Disarms a stale `CORRUPT` alarm: one whose member was removed, or one that remains although no member is corrupt.
+/// Any such alarm blocks writes on the whole cluster.
+pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome {
+    let reports = cluster.observed.all_reports();
+    let nobody_is = cluster.observed.corruption == CorruptionVerdict::Nobody;
+    let members = cluster.members.values().chain(&cluster.others);
+    let is_gone = |id| id != 0 && members.clone().all(|member| member.id != id);
+    let gone = reports.flat_map(MemberReport::corrupt_alarms).find(|id| nobody_is || is_gone(*id));
+    gone.map_or(RuleOutcome::Settled, |id| RuleOutcome::Act(Action::DisarmAlarm { id }))
+}
+
+/// Restarts a pod that can never run its member. Either its PVC was deleted before the pod ran, or the member has not
+/// started yet and the pod mounts the previous member's volume or predates the configuration file.
+pub(in crate::plan) fn restart_unusable_pod(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
+    let unusable = cluster.members.iter().find_map(|(ordinal, member)| {
+        let observed = cluster.observed;
+        if lacks_volume(observed, *ordinal, now) {
+            return restart_pod_action(observed, *ordinal, RestartReason::VolumeGone);
+        }
+        let pod = observed.pods.get(ordinal).filter(|pod| !pod.terminating)?;
+        if member.has_started() {
+            return None;
+        }
+        let claim = observed.claims.get(ordinal);
+        let holds_old_volume = member.learner && claim.is_some_and(|claim| claim.terminating);
+        let lacks_file = is_pod_stuck(pod, now)
+            && data_loss::last_exit_cause(pod) == Some(ExitCause::NoConfiguration);
+        let unusable = holds_old_volume || lacks_file;
+        unusable.then(|| restart_pod_action(observed, *ordinal, RestartReason::EarlierMember))?
+    });
+    unusable.map_or(RuleOutcome::Settled, RuleOutcome::Act)
+}
+
+/// Restarts a pod whose volume is missing while the membership is unknown. This is safe because such a pod cannot run.
+pub(in crate::plan) fn restart_unusable_pod_without_quorum(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Action> {
+    let mut pods = observed.pods.keys().filter(|_| desired.size > 0);
+    let ordinal = pods.find(|ordinal| lacks_volume(observed, **ordinal, now))?;
+    restart_pod_action(observed, *ordinal, RestartReason::VolumeGone)
+}
+
+/// Whether a pod waits for a volume that it will never get. The StatefulSet controller does not look for the
+/// volumes of pods that exist. A member that answers is running, even if its kubelet has not reported that yet.
+fn lacks_volume(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
+    let pod = observed.pods.get(&ordinal).filter(|pod| is_pod_stuck(pod, now));
+    let claim = observed.claims.get(&ordinal);
+    observed.report_by_ordinal(ordinal).is_none()
+        && pod
+            .is_some_and(|pod| claim.is_none_or(|claim| was_recreated_after_scheduling(claim, pod)))
+}
+
+/// Whether the PVC was recreated after its pod was scheduled. With `WaitForFirstConsumer`, only the scheduler
+/// triggers provisioning, and it never looks at a scheduled pod again.
+fn was_recreated_after_scheduling(claim: &ClaimView, pod: &PodView) -> bool {
+    let is_pending = !claim.has_volume() && !claim.terminating;
+    is_pending && claim.created >= pod.created && pod.node.is_some() && !pod.has_run()
+}
+
+/// Whether the pod is still not running after `POD_STARTUP_GRACE_PERIOD`, and is not terminating.
+fn is_pod_stuck(pod: &PodView, now: Timestamp) -> bool {
+    let age = pod.created.map(|created| now.duration_since(created));
+    !pod.terminating && !pod.running && age.is_some_and(|age| age > POD_STARTUP_GRACE_PERIOD)
+}
+
+/// Returns the action that restarts the pod at `ordinal`, if that pod exists.
+pub(in crate::plan) fn restart_pod_action(
+    observed: &Observed,
+    ordinal: u32,
+    why: RestartReason,
+) -> Option<Action> {
+    let uid = observed.pods.get(&ordinal)?.uid.clone();
+    Some(Action::RestartPod { ordinal, uid, why })
+}

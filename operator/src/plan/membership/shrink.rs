@@ -1,0 +1,164 @@
+//! Scale-down: transfers leadership if needed, removes a member, then deletes its pod and PVC.
+//!
+//! Invariants: a member is removed before its pod is. Every removal must pass the quorum safety gate. Dead members are
+//! removed before healthy ones.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::{evacuate, external_members, steps};
+use crate::{
+    etcd::Member,
+    observe::{ClaimView, DataRetention, PodView},
+    plan::{
+        Action, Cluster, RemovalReason, RuleOutcome, Waiting, pods::fence, quorum,
+        recovery::recover,
+    },
+    validate::Desired,
+};
+
+/// A member that has been unreachable for this long counts as dead during a scale-down. Longer than a node reboot.
+const DEAD_MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+
+/// Plans the removal of one surplus member. A leader transfers leadership first.
+pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
+    let desired = cluster.desired;
+    // Replacing a member whose PVC was deleted already removes the surplus member.
+    if cluster.voter_count() <= desired.size || evacuate::is_evacuating(cluster) {
+        return RuleOutcome::Settled;
+    }
+    if let Some(waiting) =
+        fence::wait_while_fenced(cluster).or_else(|| external_members::wait_if_too_few(cluster))
+    {
+        return RuleOutcome::Wait(waiting);
+    }
+    let (ordinal, victim) = match choose_member_to_remove(desired, cluster, now) {
+        Ok(Some(leaving)) => leaving,
+        Ok(None) => return RuleOutcome::Settled,
+        Err(waiting) => return RuleOutcome::Wait(waiting),
+    };
+    let name = cluster.desired.identity.member(ordinal);
+    if let Err(refusal) = cluster.gate.check_removal(victim.id) {
+        return RuleOutcome::Wait(Waiting::QuorumAtRisk {
+            step: format!("remove {name}"),
+            refusal,
+        });
+    }
+    if cluster.observed.leader() != Some(victim.id) {
+        return RuleOutcome::Act(Action::RemoveMember {
+            ordinal,
+            id: victim.id,
+            why: RemovalReason::ScaleDown,
+        });
+    }
+    match steps::transfer_leadership(cluster, ordinal, victim.id) {
+        Some(handover) => RuleOutcome::Act(handover),
+        None => RuleOutcome::Wait(Waiting::VoterUnhealthy {
+            member: name,
+            why: "it is the leader, and no other voter is healthy enough to take over".to_owned(),
+        }),
+    }
+}
+
+/// Chooses the member to remove, by default the one with the highest ordinal.
+///
+/// An unreachable member is preferred if its ordinal is beyond the desired size. It is also preferred if removing a
+/// healthy one would leave no fault tolerance, or fewer copies of the data than the desired size.
+///
+/// # Errors
+///
+/// Returns a reason to wait while the unreachable member may only be rebooting.
+fn choose_member_to_remove<'a>(
+    desired: &Desired,
+    cluster: &Cluster<'a>,
+    now: Timestamp,
+) -> Result<Option<(u32, &'a Member)>, Waiting> {
+    // A member whose pod is terminating may still respond, but is about to stop.
+    let is_silent = |ordinal: u32, member: &Member| {
+        let pod = cluster.observed.pods.get(&ordinal);
+        cluster.observed.report_of(member.id).is_none() || pod.is_some_and(|pod| pod.terminating)
+    };
+    let silent: Vec<_> = cluster.voters().filter(|it| is_silent(it.0, it.1)).collect();
+    let highest = cluster.voters().last();
+    let too_many = silent.iter().rev().find(|it| it.0 >= desired.size);
+    let Some(silent) = too_many.or(silent.last()).copied() else {
+        return Ok(highest);
+    };
+    let costs_much = would_lose_fault_tolerance(cluster) || would_lose_needed_copy(cluster);
+    if too_many.is_some() || !costs_much {
+        return Ok(if too_many.is_some() { Some(silent) } else { highest });
+    }
+    let seen = cluster.observed.recorded_member(silent.1.id);
+    let since = seen.and_then(|member| member.last_seen.as_ref());
+    if since.is_some_and(|since| now.duration_since(since.0) >= DEAD_MEMBER_TIMEOUT) {
+        return Ok(Some(silent));
+    }
+    Err(Waiting::VoterUnhealthy {
+        member: cluster.desired.identity.member(silent.0),
+        why: format!(
+            "{}; if it stays down, it will be removed instead of a healthy member",
+            cluster.unhealthy_reason(silent.1.id)
+        ),
+    })
+}
+
+/// Whether the cluster tolerates a failure now, but would not after removing a healthy member.
+fn would_lose_fault_tolerance(cluster: &Cluster<'_>) -> bool {
+    let (healthy, voters) = (cluster.gate.healthy_count(), cluster.gate.voter_count());
+    let margin = |healthy: usize, voters: usize| healthy.saturating_sub(quorum(voters));
+    margin(healthy, voters) > 0 && margin(healthy - 1, voters - 1) == 0
+}
+
+/// Whether removing a healthy member would leave fewer healthy copies of the data than the desired size. An unreachable
+/// member may have lost its copy.
+fn would_lose_needed_copy(cluster: &Cluster<'_>) -> bool {
+    let wanted = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
+    cluster.gate.healthy_count() <= wanted
+}
+
+/// A PVC that is at most this much older than a pod was created for that pod. The StatefulSet controller creates it
+/// just before the pod, or later if it goes missing.
+const MAX_PVC_TO_POD_DELAY: SignedDuration = SignedDuration::from_secs(2);
+
+/// Whether a PVC was created for a pod that has never run. Its volume is empty, and the StatefulSet controller would
+/// only recreate it if it were deleted.
+fn is_claim_unused(claim: &ClaimView, pod: &PodView) -> bool {
+    let made = claim.created.zip(pod.created);
+    let for_it = made.is_some_and(|(claim, pod)| pod.duration_since(claim) <= MAX_PVC_TO_POD_DELAY);
+    for_it && !pod.has_run() && !pod.terminating
+}
+
+/// Deletes the PVC of a removed member.
+///
+/// Above the highest member's ordinal, the StatefulSet deletes the pod first. In a gap between members it keeps the
+/// pod, which releases the volume when a member is added there. A gap beyond the desired size is left until the pods
+/// above it are deleted.
+pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutcome {
+    if let Some(keep) = recover::retain_leftover_volume(cluster) {
+        return RuleOutcome::Act(keep);
+    }
+    let highest = cluster.highest_ordinal();
+    let stale = cluster.observed.claims.iter().find(|(ordinal, claim)| {
+        let pod = cluster.observed.pods.get(ordinal);
+        !cluster.members.contains_key(ordinal)
+            && !claim.terminating
+            && claim.kept != Some(DataRetention::Claim)
+            && if highest.is_some_and(|highest| **ordinal < highest) {
+                **ordinal < cluster.desired.size
+                    && !pod.is_some_and(|pod| is_claim_unused(claim, pod))
+            } else {
+                pod.is_none_or(|pod| pod.terminating)
+            }
+    });
+    match stale {
+        // Keep the volume: the external members that now hold the data may be shut down or reinitialized at any time.
+        Some((ordinal, claim))
+            if !cluster.others.is_empty() && claim.bound && claim.kept.is_none() =>
+        {
+            RuleOutcome::Act(recover::retain_volume(*ordinal, claim))
+        }
+        Some((ordinal, claim)) => {
+            RuleOutcome::Act(Action::DeleteClaim { ordinal: *ordinal, uid: claim.uid.clone() })
+        }
+        None => RuleOutcome::Settled,
+    }
+}

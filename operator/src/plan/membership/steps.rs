@@ -1,0 +1,72 @@
+//! Steps that several rules share: adding a learner, checking a removal and transferring leadership.
+//!
+//! Invariants: a leader transfers leadership before it is removed.
+
+use super::external_members;
+use crate::plan::{Action, Cluster, QuorumError, RuleOutcome, Waiting};
+
+/// Adds a learner at the lowest free ordinal. Above the highest member, it first waits until the previous pod and PVC
+/// are gone. In a gap between members, the old PVC is deleted when the pod restarts.
+pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
+    if let Some(waiting) = external_members::wait_for_down_voter(cluster) {
+        return RuleOutcome::Wait(waiting);
+    }
+    let ordinal = (0..).find(|o| !cluster.members.contains_key(o)).unwrap_or(0);
+    let leftover = |what| {
+        RuleOutcome::Wait(Waiting::Leftovers {
+            member: cluster.desired.identity.member(ordinal),
+            what,
+        })
+    };
+    let is_above = cluster.highest_ordinal().is_none_or(|highest| ordinal > highest);
+    if cluster.observed.pods.contains_key(&ordinal) && is_above {
+        return leftover("pod");
+    }
+    let claim = cluster.observed.claims.get(&ordinal);
+    if is_above && claim.is_some_and(|claim| claim.terminating) {
+        return leftover("volume");
+    }
+    RuleOutcome::Act(Action::AddLearner { ordinal })
+}
+
+/// Checks that a member can be removed. A responsive member is removed only while all other voters are healthy.
+pub(in crate::plan) fn check_can_remove(cluster: &Cluster<'_>, id: u64) -> Result<(), QuorumError> {
+    cluster.gate.check_removal(id)?;
+    cluster.gate.check_restart(id)
+}
+
+/// Transfers leadership to the best other healthy voter, if there is one. When scaling to 0, an external voter is
+/// preferred.
+pub(in crate::plan) fn transfer_leadership(
+    cluster: &Cluster<'_>,
+    from: u32,
+    leaving: u64,
+) -> Option<Action> {
+    if cluster.desired.size == 0
+        && let Some(action) = transfer_to_external(cluster, from)
+    {
+        return Some(action);
+    }
+    let (to, id) = next_leader(cluster, leaving)?;
+    Some(Action::MoveLeader { from, to, id })
+}
+
+/// Moves leadership to a healthy voter that this operator does not run.
+pub(in crate::plan) fn transfer_to_external(cluster: &Cluster<'_>, from: u32) -> Option<Action> {
+    let other = cluster.external_voters().find(|it| cluster.gate.is_healthy(it.id))?;
+    let from = cluster.desired.identity.member(from);
+    Some(Action::PassLeadership { from, to: cluster.member_name(other.id), id: other.id })
+}
+
+/// Returns the ordinal and ID of the healthy voter with the highest applied index. Ties go to the lowest ordinal, which
+/// a scale-down keeps.
+pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Option<(u32, u64)> {
+    cluster
+        .voters()
+        .filter(|(_, member)| member.id != leaving && cluster.gate.is_healthy(member.id))
+        .max_by_key(|(ordinal, member)| {
+            let applied = cluster.observed.report_of(member.id).map_or(0, |r| r.applied_index);
+            (applied, std::cmp::Reverse(*ordinal))
+        })
+        .map(|(ordinal, member)| (ordinal, member.id))
+}

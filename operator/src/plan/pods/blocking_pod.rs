@@ -1,0 +1,48 @@
+//! Deletes a stuck pod that keeps the StatefulSet from creating a member's pod.
+//!
+//! Invariants: the stuck pod belongs to no member, has never run, and never will, because its PVC is being deleted.
+//! Such pods exist because a StatefulSet also fills unused ordinals between members.
+//!
+//! The StatefulSet controller creates missing PVCs for a pending pod. A terminating PVC is an error, and the controller
+//! then skips all higher ordinals (`createMissingPersistentVolumeClaims` in its `stateful_pod_control.go`). A higher
+//! member that lost its pod stays down, and meanwhile etcd rejects the new member that would replace the stuck pod.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    observe::Observed,
+    plan::{Action, Cluster, RestartReason, membership::replace},
+    resources::member_config,
+    validate::Desired,
+};
+
+/// Restarts the pod that blocks the creation of a member's pod, if any.
+pub(in crate::plan) fn restart_blocking_pod(cluster: &Cluster<'_>) -> Option<Action> {
+    blocking_pod_action(cluster.observed, &cluster.members.keys().copied().collect())
+}
+
+/// Restarts the blocking pod while the membership is unknown, which that pod may have caused. Every ordinal with a
+/// configuration file counts as a member.
+pub(in crate::plan) fn restart_without_quorum(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Action> {
+    let files = observed.config.iter().flat_map(|files| files.keys());
+    let members = files.filter_map(|name| member_config::ordinal_of_file(&desired.identity, name));
+    (desired.size > 0).then(|| blocking_pod_action(observed, &members.collect()))?
+}
+
+fn blocking_pod_action(observed: &Observed, members: &BTreeSet<u32>) -> Option<Action> {
+    let mut from_above = members.iter().rev();
+    let without_pod = from_above.find(|ordinal| !observed.pods.contains_key(ordinal))?;
+    let mut below = observed.pods.range(..without_pod);
+    let (ordinal, _) = below.find(|(ordinal, pod)| {
+        let claim = observed.claims.get(ordinal);
+        let never_ran = !pod.running && pod.last_exit.is_none();
+        never_ran
+            && !pod.terminating
+            && !members.contains(ordinal)
+            && claim.is_some_and(|claim| claim.terminating)
+    })?;
+    replace::restart_pod_action(observed, *ordinal, RestartReason::VolumeGone)
+}

@@ -1,0 +1,90 @@
+//! Skips kubelet back-offs that delay a healthy member: after its container was killed, or its PVC was bound late.
+//!
+//! The restart back-off is 10 s after a container's second exit and doubles up to 5 min (Kubernetes documentation, "Pod
+//! Lifecycle", container restart policy).
+//!
+//! Invariants: only a container that ran normally and was killed from outside skips it. One that exits by itself or is
+//! OOM-killed would do so again.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    observe::{Observed, PodView},
+    plan::{
+        Action, RestartReason,
+        membership::{data_loss, replace},
+        recovery::approval,
+    },
+    validate::Desired,
+};
+
+/// A container that ran this long counts as having started successfully. This also limits how often a pod is recreated.
+const MIN_RUN_PERIOD: SignedDuration = SignedDuration::from_secs(10);
+/// A container that is still down this long after its exit is in back-off.
+const MAX_RESTART_DELAY: SignedDuration = SignedDuration::from_secs(3);
+/// A scheduled pod without an IP address at this age may be in the kubelet's volume back-off. Creation times have
+/// one-second resolution.
+const RESYNC_DELAY: SignedDuration = SignedDuration::from_secs(2);
+/// Exit codes of a process killed by SIGKILL or SIGTERM.
+const KILLED_EXIT_CODES: [i32; 2] = [137, 143];
+
+/// Recreates a pod whose killed container is in back-off. The kubelet tracks back-off per pod.
+pub(in crate::plan) fn skip_backoff(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Action> {
+    if desired.size == 0 || approval::is_forced_start_configured(observed) {
+        return None;
+    }
+    let mut pods = observed.pods.iter();
+    let (ordinal, _) = pods.find(|(it, pod)| {
+        is_killed_and_backing_off(pod, now) && observed.report_by_ordinal(**it).is_none()
+    })?;
+    replace::restart_pod_action(observed, *ordinal, RestartReason::HeldBack)
+}
+
+/// Triggers a resync of a pod that the kubelet saw just before its PVC was bound. The kubelet retries only after 10 to
+/// 15 s (`backOffPeriod` in its `pod_workers.go`), or when the pod changes.
+pub(in crate::plan) fn resync_stuck_pod(observed: &Observed, now: Timestamp) -> Option<Action> {
+    let mut pods = observed.pods.iter();
+    // A seed pod has bound such a PVC before any member existed.
+    let is_seeded =
+        |ordinal| observed.claims.get(ordinal).is_some_and(|it| it.first_seed.is_some());
+    let (ordinal, pod) =
+        pods.find(|(it, pod)| !is_seeded(*it) && needs_resync(observed, **it, pod, now))?;
+    Some(Action::WakeKubelet { ordinal: *ordinal, uid: pod.uid.clone() })
+}
+
+/// Whether the kubelet may be backing off from a pod whose PVC, the one of this ordinal, is bound by now.
+pub(in crate::plan) fn needs_resync(
+    observed: &Observed,
+    ordinal: u32,
+    pod: &PodView,
+    now: Timestamp,
+) -> bool {
+    let claim = observed.claims.get(&ordinal);
+    let age = pod.created.map(|created| now.duration_since(created));
+    let is_stuck = pod.node.is_some() && pod.ip.is_none() && !pod.running && !pod.terminating;
+    is_stuck
+        && !pod.resynced
+        && claim.is_some_and(|claim| claim.bound && !claim.terminating)
+        && age.is_some_and(|age| age >= RESYNC_DELAY)
+}
+
+/// Whether a container that ran normally was killed and is in back-off. The kubelet reports `CrashLoopBackOff` 10 s or
+/// more late, so this also infers it from the delay: a restart without back-off takes a second.
+fn is_killed_and_backing_off(pod: &PodView, now: Timestamp) -> bool {
+    let Some(exit) = pod.last_exit.as_ref().filter(|_| !pod.running) else {
+        return false;
+    };
+    let waits = match &pod.trouble {
+        Some(_) => data_loss::is_crash_looping(pod),
+        None => {
+            exit.finished.is_some_and(|finished| now.duration_since(finished) >= MAX_RESTART_DELAY)
+        }
+    };
+    let killed = KILLED_EXIT_CODES.contains(&exit.code) && exit.reason != "OOMKilled";
+    let ran_well = exit.ran.is_some_and(|ran| ran >= MIN_RUN_PERIOD);
+    waits && killed && ran_well && !pod.terminating
+}

@@ -1,0 +1,161 @@
+//! Stops and restarts members that the user has fenced with the `fenced` annotation, to inspect their data or node.
+//!
+//! Invariants: a member that quorum needs is not stopped. A fenced member starts again only when the user removes it
+//! from the annotation. Its volume stays untouched: a line in its configuration file makes etcd exit before it opens
+//! its data, and the cluster is not resized meanwhile.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    etcd::{Member, exit_cause::ExitCause},
+    observe::{Observed, PodView},
+    plan::{
+        Action, Cluster, RestartReason, RuleOutcome, Waiting,
+        membership::{data_loss, replace, steps},
+    },
+    resources::member_config,
+    validate::Desired,
+};
+
+type ConfigFiles = BTreeMap<String, String>;
+
+/// Marks the configuration file of each fenced member that can safely stop.
+pub(in crate::plan) fn apply_fences(cluster: &Cluster<'_>, mut files: ConfigFiles) -> ConfigFiles {
+    for (ordinal, member) in &cluster.members {
+        let name = member_config::file_name(&cluster.desired.identity, *ordinal);
+        if is_fence_requested(cluster.desired, *ordinal, member.id)
+            && check_can_fence(cluster, *ordinal, member).is_ok()
+            && let Some(file) = files.get_mut(&name)
+        {
+            *file = member_config::with_fence(file);
+        }
+    }
+    files
+}
+
+/// Keeps the fence in a regenerated configuration file while there is no quorum. Adds no new fence.
+pub(in crate::plan) fn preserve_fence(
+    desired: &Desired,
+    ordinal: u32,
+    live: &str,
+    wanted: String,
+) -> String {
+    let id = member_config::member_id(live).unwrap_or_default();
+    let stays = member_config::is_fenced(live) && is_fence_requested(desired, ordinal, id);
+    if stays { member_config::with_fence(&wanted) } else { wanted }
+}
+
+/// Restarts the next member whose configuration file is fenced, moving leadership away first.
+pub(in crate::plan) fn stop_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
+    let (desired, observed) = (cluster.desired, cluster.observed);
+    let mut waiting = None;
+    for name in &desired.fenced {
+        let (ordinal, member) = match find_fenceable(cluster, name) {
+            Ok(found) => found,
+            Err(why) => {
+                waiting = waiting.or(Some(Waiting::NotFenced { member: name.clone(), why }));
+                continue;
+            }
+        };
+        if !is_serving(observed, ordinal) || !is_config_fenced(desired, observed, ordinal) {
+            continue;
+        }
+        let leads = observed.leader() == Some(member.id);
+        let handover =
+            leads.then(|| steps::transfer_leadership(cluster, ordinal, member.id)).flatten();
+        let stop = || replace::restart_pod_action(observed, ordinal, RestartReason::Fenced);
+        if let Some(action) = handover.or_else(stop) {
+            return RuleOutcome::Act(action);
+        }
+    }
+    waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
+}
+
+/// Finds the member that an annotation entry names, or returns why it cannot be fenced.
+fn find_fenceable<'a>(cluster: &Cluster<'a>, name: &str) -> Result<(u32, &'a Member), String> {
+    let (ordinal, id) = parse_entry(cluster.desired, name);
+    let member = ordinal.and_then(|it| Some((it, *cluster.members.get(&it)?)));
+    let (ordinal, member) = member.ok_or("there is no such member")?;
+    if id.is_some_and(|id| id != member.id) {
+        return Err("it has been replaced by a member with another ID".to_owned());
+    }
+    check_can_fence(cluster, ordinal, member).map(|()| (ordinal, member))
+}
+
+/// Returns the reason for waiting while a member is fenced. Removing it would delete its volume, and etcd rejects new
+/// members while one is down.
+pub(in crate::plan) fn wait_while_fenced(cluster: &Cluster<'_>) -> Option<Waiting> {
+    let (desired, observed) = (cluster.desired, cluster.observed);
+    let mut members = cluster.members.iter();
+    let (ordinal, _) = members.find(|(ordinal, member)| {
+        is_fence_requested(desired, **ordinal, member.id)
+            && is_config_fenced(desired, observed, **ordinal)
+    })?;
+    let is_resized = cluster.voter_count() != desired.size;
+    Some(Waiting::Fenced { member: desired.identity.member(*ordinal), is_resized })
+}
+
+/// Restarts a pod that is no longer fenced. The kubelet would take minutes to pick up the new configuration file.
+pub(in crate::plan) fn restart_unfenced(desired: &Desired, observed: &Observed) -> Option<Action> {
+    let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {
+        has_exited_fenced(pod)
+            && !pod.terminating
+            && !is_config_fenced(desired, observed, **ordinal)
+    })?;
+    replace::restart_pod_action(observed, *ordinal, RestartReason::Released)
+}
+
+/// Whether any member is fenced, according to the configuration files and the annotation.
+pub(in crate::plan) fn is_any_fenced(desired: &Desired, observed: &Observed) -> bool {
+    let files = observed.config.iter().flatten();
+    files.into_iter().any(|(_, file)| member_config::is_fenced(file)) && !desired.fenced.is_empty()
+}
+
+fn check_can_fence(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Result<(), String> {
+    let (desired, observed) = (cluster.desired, cluster.observed);
+    if member.learner {
+        return Err("it is still a learner".to_owned());
+    }
+    if is_config_fenced(desired, observed, ordinal) && !is_serving(observed, ordinal) {
+        return Ok(());
+    }
+    if cluster.is_resizing() {
+        return Err("members are being added or removed".to_owned());
+    }
+    cluster.gate.check_stop(member.id).map_err(|refusal| refusal.to_string())
+}
+
+/// Whether etcd has finished starting in the pod. A fenced container also runs briefly each time the kubelet restarts
+/// it.
+fn is_serving(observed: &Observed, ordinal: u32) -> bool {
+    let pod = observed.pods.get(&ordinal).filter(|pod| pod.running && !pod.terminating);
+    pod.is_some_and(|pod| pod.joined || observed.report_by_ordinal(ordinal).is_some())
+}
+
+fn has_exited_fenced(pod: &PodView) -> bool {
+    !pod.running && data_loss::last_exit_cause(pod) == Some(ExitCause::Fenced)
+}
+
+/// Whether the member's configuration file is marked as fenced.
+pub(in crate::plan) fn is_config_fenced(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+) -> bool {
+    let name = member_config::file_name(&desired.identity, ordinal);
+    let file = observed.config.as_ref().and_then(|files| files.get(&name));
+    file.is_some_and(|file| member_config::is_fenced(file))
+}
+
+fn is_fence_requested(desired: &Desired, ordinal: u32, id: u64) -> bool {
+    let mut names = desired.fenced.iter().map(|name| parse_entry(desired, name));
+    names.any(|(named, with)| named == Some(ordinal) && with.is_none_or(|with| with == id))
+}
+
+/// Parses an annotation entry into an ordinal and a member ID: `demo-1` or `1`, optionally followed by `/ID` to exclude
+/// a later replacement.
+fn parse_entry(desired: &Desired, name: &str) -> (Option<u32>, Option<u64>) {
+    let (name, id) = name.split_once('/').map_or((name, None), |(name, id)| (name, Some(id)));
+    let ordinal = desired.identity.ordinal_of_name(name).or_else(|| name.parse().ok());
+    (ordinal, id.map(|id| u64::from_str_radix(id, 16).unwrap_or_default()))
+}

@@ -1,0 +1,80 @@
+//! Restarts members whose peer connections stay stuck after a network partition.
+//!
+//! Invariants: only a member that responds, has served before and has had no leader for a while is restarted, at most
+//! once per container. It does not count towards quorum, so the restart is harmless even if the partition persists.
+//!
+//! etcd never closes a connection to a silent peer: the timeouts that its `NewTimeoutTransport` gives to
+//! `http.Transport.Dial` are ignored, since `DialContext` is set too (seen in 3.5.21 and 3.6.16). Both ends therefore
+//! wait for a TCP retransmission, which takes as long again as the partition lasted, up to two minutes (RFC 6298,
+//! section 5.5). A restart opens new connections in both directions.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    observe::Observed,
+    plan::{Action, Cluster, RestartReason, membership::replace, quorum, recovery::approval},
+    validate::Desired,
+};
+
+/// The minimum time without a leader before a member is restarted. Exceeds a default election and the recovery from a
+/// brief partition.
+const MIN_ISOLATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
+
+/// Returns how long a member may be leaderless before it is restarted. An election takes one to two election timeouts,
+/// and as long again after a split vote.
+fn isolation_timeout(desired: &Desired) -> SignedDuration {
+    MIN_ISOLATION_TIMEOUT
+        .max(SignedDuration::from_millis(desired.options.effective_election_ms().saturating_mul(4)))
+}
+
+/// Restarts a voter that is isolated while the rest of the cluster has quorum.
+pub(in crate::plan) fn restart_isolated_voter(
+    cluster: &Cluster<'_>,
+    now: Timestamp,
+) -> Option<Action> {
+    let (mut voters, patience) = (cluster.voters(), isolation_timeout(cluster.desired));
+    let (ordinal, _) =
+        voters.find(|(ordinal, _)| is_isolated(cluster.observed, *ordinal, now, patience))?;
+    replace::restart_pod_action(cluster.observed, ordinal, RestartReason::Stranded)
+}
+
+/// Restarts one isolated voter when a majority is running but has no leader. A restarted member reconnects to all
+/// peers, so the next restart waits for the effect.
+pub(in crate::plan) fn restart_without_quorum(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Action> {
+    if desired.size == 0 || approval::is_forced_start_configured(observed) {
+        return None;
+    }
+    let patience = isolation_timeout(desired);
+    let voters = observed.status.members.iter().filter(|it| !it.learner);
+    let answering = observed.responding_voters();
+    let enough = answering.len() >= quorum(voters.count()).max(2);
+    let leaderless = answering.iter().all(|(_, report)| report.leader.is_none());
+    let settled = observed.pods.values().all(|pod| {
+        let times = [pod.created, pod.started].into_iter().flatten();
+        let youngest = times.max().map(|time| now.duration_since(time));
+        !pod.terminating && youngest.is_some_and(|age| age >= patience)
+    });
+    if !(enough && leaderless && settled) {
+        return None;
+    }
+    let mut ordinals = observed.pods.keys().rev();
+    let ordinal = ordinals.find(|ordinal| is_isolated(observed, **ordinal, now, patience))?;
+    replace::restart_pod_action(observed, *ordinal, RestartReason::Stranded)
+}
+
+fn is_isolated(
+    observed: &Observed,
+    ordinal: u32,
+    now: Timestamp,
+    patience: SignedDuration,
+) -> bool {
+    let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating);
+    let since = pod.and_then(|pod| pod.withdrawn);
+    let answer = observed.report_by_ordinal(ordinal);
+    let alone = answer.is_some_and(|it| it.leader.is_none() && !it.learner);
+    alone && since.is_some_and(|since| now.duration_since(since) >= patience)
+}

@@ -1,0 +1,64 @@
+//! Restarts members that trust only CAs whose private keys are lost, because the cluster's TLS Secrets were deleted.
+//!
+//! Such members reject all new connections and cannot load another CA while they run. They are restarted one at a time,
+//! while all others are ready or already restarted. Restarted members cannot connect to the remaining ones, so the
+//! cluster has no leader for a few seconds, until a majority has restarted.
+
+use super::rollout;
+use crate::{
+    observe::{Observed, PodView},
+    plan::{Action, RestartReason, membership::evacuate::loses_data_with_pod, quorum},
+    validate::Desired,
+};
+
+/// Whether a member trusts only CAs whose keys are gone, so that it rejects every new client.
+pub(in crate::plan) fn has_member_with_lost_ca(observed: &Observed) -> bool {
+    observed.pods.values().any(|pod| trusts_only_lost_cas(observed, pod))
+}
+
+pub(in crate::plan) fn trusts_only_lost_cas(observed: &Observed, pod: &PodView) -> bool {
+    let mut useless = observed.certificates.iter().flat_map(|it| &it.useless);
+    !pod.terminating && useless.any(|it| pod.accepted.as_ref() == Some(it))
+}
+
+/// Returns the members with a lost CA that cannot be restarted, because their PVCs would be deleted with their pods.
+fn unrestartable_members(desired: &Desired, observed: &Observed) -> Vec<u32> {
+    let locked = observed.pods.iter().filter(|(_, pod)| trusts_only_lost_cas(observed, pod));
+    locked
+        .map(|(ordinal, _)| *ordinal)
+        .filter(|it| loses_data_with_pod(desired, observed, *it))
+        .collect()
+}
+
+/// Restarts the next member that trusts only lost CAs.
+pub(in crate::plan) fn restart_next_member(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Action> {
+    let pinned = unrestartable_members(desired, observed);
+    // If the restarted members are no majority, they would be isolated, and new writes would reach only the deleted
+    // volumes.
+    let voters = observed.status.members.iter().filter(|it| !it.learner).count();
+    if !pinned.is_empty() && voters.saturating_sub(pinned.len()) < quorum(voters) {
+        return None;
+    }
+    let replicas = usize::try_from(observed.stateful_set.as_ref()?.replicas).ok()?;
+    if observed.pods.len() < replicas {
+        return None;
+    }
+    let can_be_left = |(ordinal, pod): (&u32, &PodView)| {
+        let name = desired.identity.member(*ordinal);
+        let is_voter = observed.status.members.iter().any(|it| it.name == name && !it.learner);
+        // A learner with the new CA exits until the voters trust it too.
+        (pod.is_active() || !is_voter) && (pod.ready || pod.accepted == desired.accepted)
+    };
+    let (ordinal, pod) = observed.pods.iter().rev().find(|(ordinal, pod)| {
+        let mut others = observed.pods.iter().filter(|(other, _)| other != ordinal);
+        trusts_only_lost_cas(observed, pod) && !pinned.contains(ordinal) && others.all(can_be_left)
+    })?;
+    rollout::restart_outdated_pod(desired, observed, *ordinal).map(|_| Action::RestartPod {
+        ordinal: *ordinal,
+        uid: pod.uid.clone(),
+        why: RestartReason::Locked,
+    })
+}

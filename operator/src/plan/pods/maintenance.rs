@@ -1,0 +1,89 @@
+//! Decides whether healthy members may be disrupted, based on the maintenance windows and the user's approval.
+//!
+//! Invariants: repairs and scaling never wait for a window.
+
+use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
+
+use super::rollout::is_outdated;
+use crate::{
+    api::WindowState, cluster::identity::MAINTENANCE_ANNOTATION, etcd::MemberReport,
+    observe::Observed, plan::Waiting, resources::stateful_set::RENDERING_VERSION,
+    validate::Desired,
+};
+
+/// How long a maintenance approval stays valid.
+const APPROVAL_VALIDITY_PERIOD: SignedDuration = SignedDuration::from_hours(24);
+
+/// Whether the maintenance window is closed, so that healthy members must not be disrupted.
+pub(crate) fn is_window_closed(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+    effective_window_state(desired, observed, now) != WindowState::Open
+}
+
+/// Returns the window state, which is always open during a `NOSPACE` alarm because freeing space is a repair.
+fn effective_window_state(desired: &Desired, observed: &Observed, now: Timestamp) -> WindowState {
+    let is_full = observed.all_reports().any(MemberReport::has_space_alarm);
+    if is_full { WindowState::Open } else { window_state(desired, now) }
+}
+
+/// Whether neither a window nor an approval allows maintenance now.
+pub(in crate::plan) fn is_outside_window(desired: &Desired, now: Timestamp) -> bool {
+    window_state(desired, now) != WindowState::Open
+}
+
+fn window_state(desired: &Desired, now: Timestamp) -> WindowState {
+    let windows = desired.maintenance.as_ref().filter(|_| !is_approved(desired, now));
+    windows.map_or(WindowState::Open, |windows| windows.state_at(now))
+}
+
+/// Returns the reason for waiting if the maintenance window is closed. `what` describes the deferred work.
+pub(in crate::plan) fn wait_for_window(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+    what: String,
+) -> Option<Waiting> {
+    let WindowState::Closed(opens) = effective_window_state(desired, observed, now) else {
+        return None;
+    };
+    let word = desired.approved_at.as_ref();
+    let unread = word.filter(|word| parse_approval_time(word).is_none()).cloned();
+    let (name, namespace) = (&desired.identity.name, &desired.identity.namespace);
+    let word = format!(
+        "`kubectl annotate etcdcluster {name} -n {namespace} --overwrite {MAINTENANCE_ANNOTATION}=$(date -u +%FT%TZ)`"
+    );
+    // Differences that come from a new operator release are not a spec edit.
+    let mut pods = observed.pods.values();
+    let is_edited = pods.any(|pod| is_outdated(desired, pod) && pod.rendering == RENDERING_VERSION);
+    Some(Waiting::OutsideWindow { what, opens, word, unread, is_edited })
+}
+
+fn is_approved(desired: &Desired, now: Timestamp) -> bool {
+    let since = desired.approved_at.as_deref().and_then(parse_approval_time);
+    since.is_some_and(|since| since <= now && now.duration_since(since) < APPROVAL_VALIDITY_PERIOD)
+}
+
+/// Parses the approval annotation: a timestamp, or a date or date-time in UTC.
+fn parse_approval_time(word: &str) -> Option<Timestamp> {
+    let word = word.trim();
+    let in_utc = || {
+        let time = word.parse::<DateTime>().ok()?;
+        time.to_zoned(TimeZone::UTC).ok().map(|it| it.timestamp())
+    };
+    word.parse().ok().or_else(in_utc)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_approval_is_a_time_or_a_day() {
+        let read = |word: &str| parse_approval_time(word).map(|it| it.to_string());
+        let evening = Some("2026-12-24T18:00:00Z".to_owned());
+        for word in ["2026-12-24T18:00:00Z", " 2026-12-24T19:00:00+01:00 ", "2026-12-24 18:00"] {
+            assert_eq!(read(word), evening, "{word}");
+        }
+        assert_eq!(read("2026-12-24").as_deref(), Some("2026-12-24T00:00:00Z"));
+        assert_eq!((read("now"), read("true"), read("")), (None, None, None));
+    }
+}

@@ -1,0 +1,10 @@
+//! Rules that restart or repair member pods without changing the membership.
+
+pub(super) mod blocking_pod;
+pub(super) mod crash_backoff;
+pub(super) mod fence;
+pub(super) mod isolated_member;
+pub(super) mod lost_ca;
+pub(super) mod maintenance;
+pub(super) mod rollout;
+pub(super) mod startup_deadlock;

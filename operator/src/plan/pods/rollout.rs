@@ -1,0 +1,391 @@
+//! Rolling restarts that bring the members up to date with the spec, one at a time. A pod is outdated when its template
+//! hash differs from the desired one.
+//!
+//! Invariants:
+//! - A healthy member is restarted only while all others are healthy, ready and caught up, and no membership change is
+//!   in progress.
+//! - The leader goes last, after transferring leadership to a member that runs the new template.
+//! - A member that is not running is restarted without these checks: the edit may fix it (a reverted bad image), and
+//!   the restart cannot make things worse.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::maintenance;
+use crate::{
+    api::{AVAILABLE, EtcdClusterStatus, RESUMING, STOPPED, version::EtcdVersion},
+    etcd::Member,
+    observe::{Observed, PodView, StatefulSetView},
+    plan::{
+        Action, Cluster, RestartReason, RuleOutcome, Waiting,
+        cluster::MAX_LAG_ENTRIES,
+        effective_spec,
+        membership::{evacuate, external_members, steps},
+        recovery::approval,
+        storage::database_format,
+        waiting::describe_rollout,
+    },
+    resources::stateful_set::RENDERING_VERSION,
+    validate::Desired,
+};
+
+/// How long the cluster must be unavailable before a running but unready member counts as broken. Longer than an
+/// election, a restart or an API server outage.
+const BROKEN_MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
+
+/// Restarts a member that is both outdated and broken, without waiting for its turn in the rollout.
+pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
+    let (desired, observed) = (cluster.desired, cluster.observed);
+    let sick: Vec<u64> = cluster.gate.unhealthy_voters().collect();
+    let useless = |ordinal: u32, member: &Member, pod: &PodView| {
+        if member.learner {
+            return observed.report_of(member.id).is_none();
+        }
+        let is_sick =
+            sick.contains(&member.id) && !is_running_but_unreported(observed, ordinal, pod);
+        let others_are_well = sick.iter().all(|id| *id == member.id);
+        let idle = !pod.ready && others_are_well && !is_rejoining(observed, member, pod, now);
+        is_sick
+            && cluster.gate.can_restart_unhealthy(member.id)
+            && (!pod.running || idle || is_unready_in_long_outage(observed, ordinal, now))
+    };
+    let found = cluster.members.iter().find(|(ordinal, member)| {
+        let pod = observed.pods.get(*ordinal);
+        pod.is_some_and(|pod| {
+            is_outdated(desired, pod)
+                && !is_on_deleted_empty_claim(desired, observed, **ordinal)
+                && useless(**ordinal, member, pod)
+                && restart_helps(desired, observed, pod, now)
+        })
+    });
+    match found {
+        Some((ordinal, _)) => restart_with_effective_template(desired, observed, *ordinal, now),
+        None => RuleOutcome::Settled,
+    }
+}
+
+/// Whether the member's PVC was deleted and does not hold its data. The executor refuses to restart such a pod, so planning
+/// the restart would starve the rule that replaces the member.
+fn is_on_deleted_empty_claim(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
+    observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
+        && !evacuate::loses_data_with_pod(desired, observed, ordinal)
+}
+
+/// Whether recreating the pod would change anything. While the live template is kept, that is only so if the pod has
+/// another template or configuration, or the user requested a restart.
+fn restart_helps(desired: &Desired, observed: &Observed, pod: &PodView, now: Timestamp) -> bool {
+    pod.misconfigured
+        || pod.restart_asked
+        || predates_template(observed, pod)
+        || !effective_spec::keeps_template(desired, observed, now)
+}
+
+/// The StatefulSet, if its controller has seen its current template.
+fn synced_stateful_set(observed: &Observed) -> Option<&StatefulSetView> {
+    observed.stateful_set.as_ref().filter(|set| set.up_to_date && !set.terminating)
+}
+
+/// Whether the StatefulSet controller would create this pod from another template now.
+pub(in crate::plan) fn predates_template(observed: &Observed, pod: &PodView) -> bool {
+    let set = synced_stateful_set(observed);
+    set.is_some_and(|set| set.template != pod.template)
+}
+
+/// Restarts a broken member with the effective template, which need not be the one that the spec asks for.
+fn restart_with_effective_template(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+    now: Timestamp,
+) -> RuleOutcome {
+    let set = synced_stateful_set(observed);
+    let is_kept = set.is_some() && effective_spec::keeps_template(desired, observed, now);
+    match observed.pods.get(&ordinal).filter(|pod| is_kept && !pod.restart_asked) {
+        Some(pod) => RuleOutcome::Act(Action::RestartPod {
+            ordinal,
+            uid: pod.uid.clone(),
+            why: RestartReason::Outdated,
+        }),
+        None => restart_when_template_synced(desired, observed, ordinal),
+    }
+}
+
+/// Restarts an outdated, broken pod while the membership is unknown. Only considers pods that Kubernetes reports as not
+/// running, or as unready during a long outage.
+pub(in crate::plan) fn restart_broken_without_quorum(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Action> {
+    if desired.size == 0 || approval::is_forced_start_configured(observed) {
+        return None;
+    }
+    let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {
+        is_outdated(desired, pod)
+            && !is_on_deleted_empty_claim(desired, observed, **ordinal)
+            && !is_running_but_unreported(observed, **ordinal, pod)
+            && (!pod.running || is_unready_in_long_outage(observed, **ordinal, now))
+            && restart_helps(desired, observed, pod, now)
+    })?;
+    match restart_with_effective_template(desired, observed, *ordinal, now) {
+        RuleOutcome::Act(action) => Some(action),
+        RuleOutcome::Wait(_) | RuleOutcome::Settled => None,
+    }
+}
+
+/// Returns the action that restarts an outdated pod, once the StatefulSet would recreate it from the new template.
+pub(in crate::plan) fn restart_outdated_pod(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+) -> Option<Action> {
+    match restart_when_template_synced(desired, observed, ordinal) {
+        RuleOutcome::Act(action) => Some(action),
+        RuleOutcome::Wait(_) | RuleOutcome::Settled => None,
+    }
+}
+
+/// Restarts the next healthy member that is outdated or has a restart request from the user.
+pub(in crate::plan) fn restart_next_outdated_member(
+    cluster: &Cluster<'_>,
+    now: Timestamp,
+) -> RuleOutcome {
+    let desired = cluster.desired;
+    let outdated: Vec<(u32, &Member)> = cluster
+        .voters()
+        .filter(|(ordinal, _)| {
+            let pod = cluster.observed.pods.get(ordinal);
+            pod.is_some_and(|pod| is_outdated(desired, pod))
+        })
+        .collect();
+    let is_asked = |(ordinal, _): &(u32, &Member)| {
+        let pod = cluster.observed.pods.get(ordinal);
+        pod.is_some_and(|pod| pod.restart_asked)
+    };
+    let asked: Vec<_> = outdated.iter().copied().filter(is_asked).collect();
+    let outdated = if asked.is_empty() { outdated } else { asked };
+    if !outdated.is_empty() && is_rendered_by_newer_operator(cluster.observed) {
+        return RuleOutcome::Wait(Waiting::NewerOperator);
+    }
+    let leader = cluster.observed.leader();
+    let follower = outdated.iter().rev().find(|(_, member)| Some(member.id) != leader);
+    let Some((ordinal, member)) = follower.or(outdated.first()).copied() else {
+        return RuleOutcome::Settled;
+    };
+    if cluster.is_resizing() {
+        return RuleOutcome::Settled;
+    }
+    let wait =
+        |why| RuleOutcome::Wait(rollout_progress(desired, cluster, outdated.len(), ordinal, why));
+    if !is_asked(&(ordinal, member)) {
+        let what = describe_rollout(version_change(desired, cluster.observed).as_ref());
+        if let Some(waiting) = maintenance::wait_for_window(desired, cluster.observed, now, what) {
+            return RuleOutcome::Wait(waiting);
+        }
+        if let Some(why) = release_blocker(cluster) {
+            return wait(why);
+        }
+    }
+    // A pod that is recreated from the same template keeps its etcd version, so the upgrade checks do not apply.
+    let comes_back = cluster
+        .observed
+        .pods
+        .get(&ordinal)
+        .is_some_and(|pod| is_restart_only(cluster.observed, pod));
+    let unready = || {
+        let unsaved =
+            upgrade_backup_blocker(cluster.observed).or_else(|| version_record_blocker(cluster));
+        unsaved.or_else(|| downgrade_blocker(cluster)).filter(|_| !comes_back)
+    };
+    if let Some(why) = disruption_blocker(cluster).or_else(unready) {
+        return wait(why);
+    }
+    if let Err(refusal) = cluster.gate.check_restart(member.id) {
+        return wait(refusal.to_string());
+    }
+    if Some(member.id) != leader || cluster.gate.voter_count() == 1 {
+        return match restart_when_template_synced(desired, cluster.observed, ordinal) {
+            RuleOutcome::Wait(_) => wait(AWAITING_TEMPLATE_MESSAGE.to_owned()),
+            decided => decided,
+        };
+    }
+    steps::transfer_leadership(cluster, ordinal, member.id)
+        .or_else(|| steps::transfer_to_external(cluster, ordinal))
+        .map_or_else(|| wait("another voter can take over leadership".to_owned()), RuleOutcome::Act)
+}
+
+/// Returns the condition that a rollout waits for, if other clusters get a new operator release first or external
+/// members block a version change.
+fn release_blocker(cluster: &Cluster<'_>) -> Option<String> {
+    let ahead = cluster.observed.release_waits.as_ref();
+    let ahead = ahead.map(|ahead| {
+        format!("it is this cluster's turn to be updated for the new operator release: {ahead}")
+    });
+    ahead.or_else(|| external_members::version_change_blocker(cluster))
+}
+
+/// Whether a newer operator release rendered the StatefulSet's pod template.
+pub(crate) fn is_rendered_by_newer_operator(observed: &Observed) -> bool {
+    let set = observed.stateful_set.as_ref();
+    set.is_some_and(|set| set.rendering > RENDERING_VERSION)
+}
+
+/// Whether the user requested a restart of the pod and it would be recreated from the same template.
+fn is_restart_only(observed: &Observed, pod: &PodView) -> bool {
+    let set = synced_stateful_set(observed);
+    pod.restart_asked && set.is_some_and(|set| set.template == pod.template)
+}
+
+const AWAITING_TEMPLATE_MESSAGE: &str = "the StatefulSet controller has seen the new template";
+
+/// Restarts the pod, or waits until the StatefulSet controller has seen the new template. An earlier restart would
+/// recreate the old pod.
+fn restart_when_template_synced(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+) -> RuleOutcome {
+    let set = observed.stateful_set.as_ref().filter(|set| !set.terminating);
+    let seen = set.is_some_and(|set| {
+        set.up_to_date && set.template.as_deref() == Some(desired.template_hash.as_str())
+    });
+    match observed.pods.get(&ordinal) {
+        Some(pod) if seen || is_restart_only(observed, pod) => {
+            let why =
+                if pod.restart_asked { RestartReason::Requested } else { RestartReason::Outdated };
+            RuleOutcome::Act(Action::RestartPod { ordinal, uid: pod.uid.clone(), why })
+        }
+        _ => RuleOutcome::Wait(Waiting::Rollout {
+            change: version_change(desired, observed),
+            done: 0,
+            total: observed.pods.len(),
+            next: desired.identity.member(ordinal),
+            asked: false,
+            why: AWAITING_TEMPLATE_MESSAGE.to_owned(),
+        }),
+    }
+}
+
+pub(in crate::plan) fn is_outdated(desired: &Desired, pod: &PodView) -> bool {
+    let is_wanted = pod.template.as_deref() == Some(desired.template_hash.as_str());
+    !pod.terminating && (!is_wanted || pod.misconfigured || pod.restart_asked)
+}
+
+/// Whether the member responds although the kubelet has not yet reported its pod as running.
+fn is_running_but_unreported(observed: &Observed, ordinal: u32, pod: &PodView) -> bool {
+    !pod.running && observed.report_by_ordinal(ordinal).is_some()
+}
+
+/// Whether an unready member sees a leader again and has not been unready for long. The leader may depend on its vote.
+fn is_rejoining(observed: &Observed, member: &Member, pod: &PodView, now: Timestamp) -> bool {
+    let report = observed.report_of(member.id);
+    let sees_leader = report.is_some_and(|report| report.leader.is_some());
+    let long = |since| now.duration_since(since) >= BROKEN_MEMBER_TIMEOUT;
+    sees_leader && !pod.withdrawn.is_some_and(long)
+}
+
+/// Whether the pod is not ready and the cluster has been unavailable for at least `BROKEN_MEMBER_TIMEOUT`.
+fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
+    let ready = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
+    !ready
+        && unavailable_since(&observed.status)
+            .is_some_and(|since| now.duration_since(since) >= BROKEN_MEMBER_TIMEOUT)
+}
+
+/// Returns when the cluster became unavailable. A cluster that is stopped or resuming does not count as unavailable.
+pub(in crate::plan) fn unavailable_since(status: &EtcdClusterStatus) -> Option<Timestamp> {
+    let mut conditions = status.conditions.iter();
+    conditions
+        .find(|it| {
+            let wanted = ![STOPPED, RESUMING].contains(&it.reason.as_str());
+            it.type_ == AVAILABLE && it.status == "False" && wanted
+        })
+        .map(|condition| condition.last_transition_time.0)
+}
+
+/// Returns the condition to wait for if a restarted member could not start because all members already run a later
+/// minor version than the spec. The spec was validated against the status, which may predate the last member's upgrade.
+fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
+    let (observed, version) = (cluster.observed, cluster.desired.version);
+    let mut members = cluster.members.values();
+    let all_went_on = members.all(|member| {
+        let report = observed.report_of(member.id);
+        let runs = report.and_then(|report| report.version.parse::<EtcdVersion>().ok());
+        runs.is_some_and(|runs| runs.is_later_minor_than(version))
+    });
+    let is_prepared = database_format::downgrade_target(observed).is_some()
+        && database_format::incompatible_format(observed, version).is_none();
+    (all_went_on && !is_prepared).then(|| database_format::describe_format_wait(version))
+}
+
+/// Returns the condition to wait for while the backup that precedes a minor version change is incomplete.
+pub(in crate::plan) fn upgrade_backup_blocker(observed: &Observed) -> Option<String> {
+    let backup = observed.backups.as_ref()?.before_upgrade.as_ref()?;
+    Some(format!(
+        "EtcdBackup {backup} is complete; if it has failed, delete it to start another one"
+    ))
+}
+
+/// Returns the condition to wait for if Kubernetes rejects the operator's writes before a minor upgrade. PVCs must
+/// record the new etcd version, because a cluster that adopts them relies on it.
+fn version_record_blocker(cluster: &Cluster<'_>) -> Option<String> {
+    let (what, why) = cluster.observed.refused_write.as_ref()?;
+    let reports = cluster.observed.reports.values().flatten();
+    let runs = reports.filter_map(|report| report.version.parse::<EtcdVersion>().ok()).max()?;
+    let leaves = cluster.desired.version.is_later_minor_than(runs);
+    leaves.then(|| format!("Kubernetes lets the operator {what} ({why})"))
+}
+
+/// Returns the condition to wait for before a healthy member may be restarted or defragmented: every voter must be
+/// healthy, ready and caught up.
+pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<String> {
+    if let Some(id) = cluster.gate.unhealthy_voters().next() {
+        return Some(format!(
+            "{} is healthy ({})",
+            cluster.member_name(id),
+            cluster.unhealthy_reason(id)
+        ));
+    }
+    let observed = cluster.observed;
+    let leader = observed.leader().and_then(|id| observed.report_of(id))?;
+    cluster.voters().find_map(|(ordinal, member)| {
+        let name = cluster.desired.identity.member(ordinal);
+        let whole = cluster.desired.pod_template.has_extra_readiness_checks();
+        let pod = observed.pods.get(&ordinal);
+        let ready = pod.is_some_and(|pod| pod.ready && (pod.is_served || !whole));
+        let applied = observed.report_of(member.id).map_or(0, |report| report.applied_index);
+        let behind = leader.raft_index.saturating_sub(applied);
+        if !ready {
+            Some(format!("{name} is ready"))
+        } else if behind > MAX_LAG_ENTRIES {
+            Some(format!("{name} has caught up (it is {behind} log entries behind)"))
+        } else {
+            None
+        }
+    })
+}
+
+fn rollout_progress(
+    desired: &Desired,
+    cluster: &Cluster<'_>,
+    outdated: usize,
+    next: u32,
+    why: String,
+) -> Waiting {
+    let total = cluster.voters().count();
+    Waiting::Rollout {
+        change: version_change(desired, cluster.observed),
+        done: total.saturating_sub(outdated),
+        total,
+        next: desired.identity.member(next),
+        asked: cluster.observed.pods.get(&next).is_some_and(|pod| pod.restart_asked),
+        why,
+    }
+}
+
+/// Returns the current and desired etcd versions, if they differ.
+fn version_change(desired: &Desired, observed: &Observed) -> Option<(String, String)> {
+    let wanted = desired.version.to_string();
+    let reports = observed.reports.values().flatten();
+    let mut others = reports.filter(|report| report.version != wanted);
+    others.next().map(|report| (report.version.clone(), wanted.clone()))
+}

@@ -1,0 +1,34 @@
+//! Breaks a deadlock between new members that wait for each other to start, by restarting one of them.
+//!
+//! A joining member asks every peer for its version, on a port that is open before the peer serves requests. etcd 3.5
+//! has no timeout for that request (`getVersion` in `cluster_util.go`; 3.6 waits seven seconds), so two members that
+//! ask each other never start. This can happen to initial members when a majority has formed the cluster without them.
+//!
+//! Invariants: only a member that has never served is restarted, and only when several have run for a while without
+//! joining.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::plan::{Action, Cluster, RestartReason, membership::replace};
+
+/// New members that have not joined after this time are deadlocked. Longer than an empty member takes to start once all
+/// DNS names resolve.
+const JOIN_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
+
+/// Restarts the deadlocked member with the highest ordinal, which breaks the connections that the others are blocked
+/// on.
+pub(in crate::plan) fn break_deadlock(cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
+    let observed = cluster.observed;
+    let starting = cluster.members.iter().filter_map(|(ordinal, member)| {
+        let pod = observed.pods.get(ordinal)?;
+        let joins = pod.is_active() && !pod.joined;
+        let is_new = !member.has_started() && observed.report_of(member.id).is_none();
+        (joins && is_new).then_some((*ordinal, pod.started))
+    });
+    let starting: Vec<(u32, Option<Timestamp>)> = starting.collect();
+    let patient = starting
+        .iter()
+        .all(|(_, since)| since.is_some_and(|since| now.duration_since(since) >= JOIN_TIMEOUT));
+    let (last, _) = starting.last().filter(|_| starting.len() > 1 && patient)?;
+    replace::restart_pod_action(observed, *last, RestartReason::Standoff)
+}

@@ -1,0 +1,386 @@
+//! The advice for a cluster that has lost quorum: recover from a surviving voter, restore a learner's copy, or restore from
+//! the backup store.
+//!
+//! The first command in the advice is the one that reaches the highest revision.
+
+use jiff::Timestamp;
+
+use super::quorum_loss::LearnerCopy;
+use crate::{
+    agent::LATEST_TARGET,
+    cluster::identity::{
+        ClusterIdentity, DATA_MOUNT, RECOVERY_ANNOTATION, RESTORE_ANNOTATION, data_dir,
+    },
+    etcd::MemberReport,
+    observe::{OUTAGE_PREFIX, Observed},
+    plan::{
+        Approval, QuorumLoss, Survivor,
+        membership::{evacuate::loses_data_with_pod, external_members},
+        restore::request::outage_start,
+    },
+    restorable::{DataCopies, RecoverySource, RestorableRevisions},
+    validate::Desired,
+};
+
+const NEVER_SERVED_HINT: &str = ". The operator has never seen this cluster serve: if no client has used it, delete the EtcdCluster and its PVCs, and create it again";
+
+/// Advice for a member that cannot be restarted because its PVC was deleted.
+pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, so deleting its pod deletes its data: do not delete the pod before \
+     you have saved the data with `etcdctl snapshot save` or, if that gets no answer, copied \
+     `member/snap/db` out of its data dir";
+
+/// A message, and the annotations that its commands set.
+#[derive(Default)]
+pub(in crate::plan) struct Advice {
+    pub(in crate::plan) message: String,
+    pub(in crate::plan) approvals: Vec<Approval>,
+}
+
+/// Returns the advice for a cluster without quorum. `approval` is the annotation value that would approve a recovery
+/// now, if one may start.
+pub(in crate::plan) fn quorum_loss_advice(
+    desired: &Desired,
+    observed: &Observed,
+    loss: &QuorumLoss,
+    approval: Option<String>,
+    now: Timestamp,
+) -> Advice {
+    let learner = LearnerCopy::newest(desired, observed, now).filter(|_| approval.is_some());
+    if let Some((survivor, approval)) = loss.survivors.first().zip(approval) {
+        let mut advice = advice_with_survivor(desired, observed, survivor, approval, now);
+        if let Some(learner) = learner.filter(|it| is_ahead_of(it, survivor, observed)) {
+            let steps = learner_restore_advice(desired, observed, &learner);
+            advice.message = format!("{steps}. The alternative loses more: {}", advice.message);
+        }
+        return advice;
+    }
+    if let Some(message) = external_survivor_advice(observed, loss) {
+        return Advice { message, ..Advice::default() };
+    }
+    let waiting = unresponsive_voter_advice(&desired.identity, observed, loss, learner.is_some());
+    let Some(mut advice) = waiting else {
+        return advice_without_survivor(desired, observed, learner.as_ref(), now);
+    };
+    // The cluster cannot be stopped until the user confirms the loss of the external members.
+    if let Some(learner) = learner.filter(|_| advice.approvals.is_empty()) {
+        let steps = learner_restore_advice(desired, observed, &learner);
+        advice.message = format!("{}; {steps}", advice.message);
+    }
+    advice
+}
+
+/// The advice for a survivor whose PVC was deleted, so that it cannot be restarted with its data.
+pub(in crate::plan) fn deleted_claim_advice(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+    now: Timestamp,
+) -> Advice {
+    let revision = observed.revision_from_metrics(ordinal);
+    let stored = RestorableRevisions::from_copies(copies_in_store(observed)).highest_in_store();
+    let stored = stored.filter(|stored| revision.is_some_and(|it| it <= *stored));
+    let Some((stored, restore)) = stored.zip(restore_latest_request(observed, now)) else {
+        return Advice {
+            message: save_data_advice(desired, observed, ordinal),
+            ..Advice::default()
+        };
+    };
+    let message = format!(
+        "its PVC was deleted, so it cannot be restarted. The backup store has all of its writes: restore revision {stored} with {}{}",
+        restore.kubectl_command(&desired.identity),
+        external_members_warning(&desired.identity, observed)
+    );
+    prepend_external_removal(
+        &desired.identity,
+        observed,
+        Advice { message, approvals: vec![restore] },
+    )
+}
+
+/// Explains how to save the data of a member whose PVC was deleted. The command that deletes its pod is included only
+/// if another volume or a backup remains.
+pub(in crate::plan) fn save_data_advice(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+) -> String {
+    let ClusterIdentity { namespace, .. } = &desired.identity;
+    let has_lasting_copy = |it: &u32| {
+        let has_data =
+            observed.report_by_ordinal(*it).is_some() || observed.unserved.contains_key(it);
+        has_data && !loses_data_with_pod(desired, observed, *it)
+    };
+    let has_backup = observed
+        .backups
+        .as_ref()
+        .and_then(|it| it.latest.as_ref())
+        .is_some_and(|it| it.name.is_some());
+    if !has_backup && !observed.pods.keys().any(has_lasting_copy) {
+        return SAVE_DATA_FIRST_HINT.to_owned();
+    }
+    let member = desired.identity.member(ordinal);
+    format!(
+        "{SAVE_DATA_FIRST_HINT}. To continue without it, and lose any writes that only it has: `kubectl delete pod {member} -n {namespace}`"
+    )
+}
+
+/// Prepends the step that removes the external voters, because a restore does not start while they exist.
+fn prepend_external_removal(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+    mut advice: Advice,
+) -> Advice {
+    if let Some((names, removal)) = external_members::voter_removal_approval(identity, observed) {
+        let command = removal.kubectl_command(identity);
+        advice.message = format!(
+            "first confirm the permanent loss of {names}: {command}. Then: {}",
+            advice.message
+        );
+        advice.approvals.insert(0, removal);
+    }
+    advice
+}
+
+/// The advice while an external member answers. A recovery beside it could end in a split brain.
+fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<String> {
+    let is_our_voter = |report: &&MemberReport| {
+        !report.learner && observed.status.cluster_id == Some(format!("{:x}", report.cluster_id))
+    };
+    let answers = observed.others.answers.iter();
+    let voters =
+        answers.filter_map(|(url, it)| Some((url, it.as_ref().ok().filter(is_our_voter)?)));
+    let (url, newest) = voters.max_by_key(|(_, report)| report.raft_index)?;
+    let stop = "stop the external members permanently; this condition then shows the next command";
+    if let Some(Survivor { member, .. }) =
+        loss.survivors.first().filter(|it| it.index >= newest.raft_index)
+    {
+        return Some(format!(
+            "if the other voters cannot be brought back, recover from {member}, which has the newest data: {stop}"
+        ));
+    }
+    // The external member chooses this URL, and the user pastes the command into a shell.
+    let is_plain = url.chars().all(|it| it.is_ascii_alphanumeric() || ":/.-_[]".contains(it));
+    let url = format!("'{}'", if is_plain { url } else { "MEMBER_CLIENT_URL" });
+    let stored = RestorableRevisions::from_copies(copies_in_store(observed)).highest_in_store();
+    let stored =
+        stored.map(|it| format!(" (the backup store has revision {it})")).unwrap_or_default();
+    Some(format!(
+        "an external member has the newest data, and the operator cannot restart it. If the other voters cannot be brought back, \
+         run `etcdctl snapshot save --endpoints={url} etcd.db`, and create an EtcdCluster of another name from that file \
+         (spec.bootstrap.restore.file). To use this cluster's volumes or backups instead{stored}, {stop}"
+    ))
+}
+
+/// The advice while a voter that does not answer may still have the data. An external member counts until the user has
+/// named it in the `remove-members` annotation.
+fn unresponsive_voter_advice(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+    loss: &QuorumLoss,
+    has_learner: bool,
+) -> Option<Advice> {
+    let silent = loss.silent.iter().find(|(member, _)| identity.ordinal_of_name(member).is_some());
+    let (mut steps, mut approvals) = (Vec::new(), Vec::new());
+    if let Some((member, _)) = silent {
+        steps.push(format!("{member} still has its volume: bring back its node"));
+    }
+    // Giving up on external members helps only if that leaves a backup or a learner to continue with.
+    let external = external_members::voter_removal_approval(identity, observed);
+    if let Some((names, removal)) = external.filter(|_| silent.is_none() || has_learner) {
+        let command = removal.kubectl_command(identity);
+        steps.push(format!(
+            "bring back the external members ({names}), or confirm that they will never start again: {command}"
+        ));
+        approvals.push(removal);
+    }
+    let role = if has_learner { "voter" } else { "member" };
+    let message = format!("no {role} with data answers yet; {}", steps.join("; "));
+    (!steps.is_empty()).then_some(Advice { message, approvals })
+}
+
+fn is_ahead_of(learner: &LearnerCopy, survivor: &Survivor, observed: &Observed) -> bool {
+    let revision = observed.revision_from_metrics(survivor.ordinal);
+    let stored = RestorableRevisions::from_copies(copies_in_store(observed)).highest_in_store();
+    revision.is_some() && learner.revision > revision.max(stored)
+}
+
+/// Explains how to restore a learner's database file, which works whether or not the learner serves clients.
+fn learner_restore_advice(desired: &Desired, observed: &Observed, learner: &LearnerCopy) -> String {
+    let identity @ ClusterIdentity { name, namespace, .. } = &desired.identity;
+    let revision = learner.revision.map_or("unknown".to_owned(), |it| it.to_string());
+    let member = identity.member(learner.ordinal);
+    let copy = format!("the learner {member} has a copy of the data (revision {revision})");
+    if observed.claims.get(&learner.ordinal).is_some_and(|claim| claim.terminating) {
+        return format!("{copy}, but {SAVE_DATA_FIRST_HINT}");
+    }
+    let (claim, directory) = (identity.pvc_name(learner.ordinal), data_dir(learner.id));
+    let directory = directory.trim_start_matches(DATA_MOUNT).trim_start_matches('/');
+    format!(
+        "{copy}, but etcd cannot restart a cluster from a learner. If the voters cannot be brought back, run `kubectl scale \
+         etcdcluster {name} -n {namespace} --replicas 0`, and create an EtcdCluster of another name with `bootstrap: \
+         {{restore: {{store: {{volume: {{claimName: {claim}}}}}, file: {directory}/member/snap/db}}}}`"
+    )
+}
+
+fn advice_without_survivor(
+    desired: &Desired,
+    observed: &Observed,
+    learner: Option<&LearnerCopy>,
+    now: Timestamp,
+) -> Advice {
+    let restore = restore_latest_request(observed, now);
+    let any = restore_request_for("BACKUP", observed, now);
+    let revision = RestorableRevisions::from_copies(copies_in_store(observed))
+        .highest_in_store()
+        .filter(|_| is_archived_revision_known(observed));
+    let what = match (&restore, revision) {
+        (Some(_), Some(revision)) => format!("restore revision {revision} from the backup store"),
+        (Some(_), None) => "restore the latest state in the backup store".to_owned(),
+        (None, _) => "restore an EtcdBackup".to_owned(),
+    };
+    let command = restore.as_ref().unwrap_or(&any).kubectl_command(&desired.identity);
+    let fence = external_members_warning(&desired.identity, observed);
+    let from_store = format!("{what}, which keeps the volumes: {command}{fence}");
+    let message = match learner
+        .map(|it| (it.revision, learner_restore_advice(desired, observed, it)))
+    {
+        None => format!(
+            "no member with data answers: bring back a node or a volume of one, or {from_store}{}",
+            if has_never_served(observed) { NEVER_SERVED_HINT } else { "" }
+        ),
+        Some((_, steps)) if restore.is_none() => format!("no voter with data answers; {steps}"),
+        Some((Some(copied), steps)) if Some(copied) <= revision => {
+            format!("no voter with data answers: bring one back, or {from_store}; {steps}")
+        }
+        Some((_, steps)) => format!("no voter with data answers; {steps}. Or {from_store}"),
+    };
+    Advice { message, approvals: restore.into_iter().collect() }
+}
+
+/// Whether the status still has only what the bootstrap recorded.
+fn has_never_served(observed: &Observed) -> bool {
+    observed.status.members.iter().all(|it| it.version.is_none() && it.last_seen.is_none())
+}
+
+fn advice_with_survivor(
+    desired: &Desired,
+    observed: &Observed,
+    survivor: &Survivor,
+    approval: String,
+    now: Timestamp,
+) -> Advice {
+    let (identity, member) = (&desired.identity, &survivor.member);
+    let recovery = Approval { annotation: RECOVERY_ANNOTATION, value: approval };
+    let recover = format!(
+        "{}{}",
+        recovery.kubectl_command(identity),
+        external_members_warning(identity, observed)
+    );
+    let revision = observed.revision_from_metrics(survivor.ordinal);
+    let restorable = RestorableRevisions::from_copies(DataCopies {
+        volumes: revision.into_iter().collect(),
+        ..copies_in_store(observed)
+    });
+    let start = format!("{}if they cannot be brought back", warnings(desired, observed));
+    if let (Some(revision), Some((stored, RecoverySource::Store)), Some(restore)) =
+        (revision, restorable.highest_revision(), restore_latest_request(observed, now))
+    {
+        let message = format!(
+            "{start}, restore revision {stored} from the backup store: {}. {member} has only revision {revision}; to \
+             recover from {member} alone and lose the writes after that: {recover}",
+            restore.kubectl_command(identity)
+        );
+        return prepend_external_removal(
+            identity,
+            observed,
+            Advice { message, approvals: vec![restore, recovery] },
+        );
+    }
+    let compared = match (revision, restorable.highest_in_store()) {
+        _ if !is_archived_revision_known(observed) => {
+            " (the continuous backup may have more: its pod does not answer)".to_owned()
+        }
+        (Some(revision), Some(stored)) => {
+            format!(" (it has revision {revision}, the backup store {stored})")
+        }
+        (None, Some(stored)) => {
+            format!(" (its revision is unknown; the backup store has {stored})")
+        }
+        (_, None) => String::new(),
+    };
+    let message = format!(
+        "{start}, recover from {member} alone{compared}, losing writes that only the others had: {recover}"
+    );
+    Advice { message, approvals: vec![recovery] }
+}
+
+/// Returns the revisions of the current history that the backup store is known to have, without reading the store.
+fn copies_in_store(observed: &Observed) -> DataCopies {
+    let (status, latest) =
+        (&observed.status, observed.backups.as_ref().and_then(|it| it.latest.as_ref()));
+    // A backup from before the last recovery may have a higher revision, but lacks every write since.
+    let is_current =
+        |time| status.recoveries == 0 || status.recovered_at.as_ref().is_some_and(|it| it.0 < time);
+    let snapshot = latest.filter(|it| it.time.is_some_and(is_current)).and_then(|it| it.revision);
+    // The agent reports how far it can restore from the store, so that revision counts like a snapshot.
+    DataCopies {
+        snapshots: snapshot.into_iter().chain(observed.logged_revision).collect(),
+        ..DataCopies::default()
+    }
+}
+
+/// Whether the last revision of the continuous backup is known, or there is no continuous backup.
+fn is_archived_revision_known(observed: &Observed) -> bool {
+    observed.logged_revision.is_some()
+        || observed.backups.as_ref().is_none_or(|it| it.options.continuous.is_none())
+}
+
+/// Returns the `restore` annotation that restores the latest state, if the cluster has a backup.
+fn restore_latest_request(observed: &Observed, now: Timestamp) -> Option<Approval> {
+    let latest = observed.backups.as_ref()?.latest.as_ref()?;
+    let name = latest.name.as_deref()?;
+    let is_elsewhere = latest.has_own_store && latest.revision > observed.logged_revision;
+    Some(restore_request_for(if is_elsewhere { name } else { LATEST_TARGET }, observed, now))
+}
+
+/// Returns a `restore` annotation limited to this outage, so that applying it late does not roll back a cluster that
+/// serves again.
+fn restore_request_for(target: &str, observed: &Observed, now: Timestamp) -> Approval {
+    restore_request_at(target, observed, outage_start(observed).unwrap_or(now))
+}
+
+/// Returns a `restore` annotation limited to the outage that had begun by the time `outage`.
+pub(in crate::plan) fn restore_request_at(
+    target: &str,
+    observed: &Observed,
+    outage: Timestamp,
+) -> Approval {
+    let cluster = observed.status.cluster_id.as_deref().unwrap_or("ID");
+    let outage = outage.strftime("%Y%m%dT%H%M%SZ");
+    Approval {
+        annotation: RESTORE_ANNOTATION,
+        value: format!("{cluster}/{target}/anyway/{OUTAGE_PREFIX}{outage}"),
+    }
+}
+
+fn warnings(desired: &Desired, observed: &Observed) -> String {
+    let mismatch = desired.recovery_token.as_ref();
+    let mismatch = mismatch
+        .map(|given| format!("the annotation value {given:?} does not match this quorum loss; "));
+    let stop = observed.second_cluster.map(|_| {
+        let first = desired.identity.member(0);
+        format!("stop the clients, since {first} takes writes that will be lost; ")
+    });
+    mismatch.into_iter().chain(stop).collect()
+}
+
+/// Returns a warning to stop the external members first. They could form their own majority beside the recovered
+/// cluster.
+fn external_members_warning(identity: &ClusterIdentity, observed: &Observed) -> String {
+    let names: Vec<&str> =
+        observed.recorded_external_members(identity).map(|it| it.name.as_str()).collect();
+    if names.is_empty() {
+        return String::new();
+    }
+    format!("; before that, make sure that {} never start again", names.join(", "))
+}

@@ -1,0 +1,77 @@
+//! Validates the user's approval of a quorum recovery (the `recover-quorum` annotation).
+//!
+//! Invariants: an approval names the cluster ID and a sequence number, so it applies once and to one cluster. It
+//! expires when quorum returns or a new outage begins.
+
+use std::collections::BTreeMap;
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::recover::has_survivor_lost_data;
+use crate::{
+    api::{AVAILABLE, EtcdClusterStatus, QUORUM_LOST},
+    etcd::Member,
+    observe::Observed,
+    resources::member_config,
+    validate::Desired,
+};
+
+/// How long quorum must be lost before an approval takes effect, because unresponsive members may come back.
+const MIN_OUTAGE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
+
+/// Whether a member's configuration has `force-new-cluster`. Other rules must not restart pods then: the flag must be
+/// used only once.
+pub(in crate::plan) fn is_forced_start_configured(observed: &Observed) -> bool {
+    let mut files = observed.config.iter().flat_map(BTreeMap::values);
+    files.any(|file| member_config::forces_new_cluster(file))
+}
+
+/// Returns the annotation value that would approve the next recovery: `CLUSTER_ID/NUMBER`.
+pub(in crate::plan) fn expected_approval(status: &EtcdClusterStatus) -> Option<String> {
+    let cluster = status.cluster_id.as_deref()?;
+    let number = status.recoveries + status.unused_approvals + 1;
+    Some(format!("{cluster}/{number}"))
+}
+
+/// Whether the user's approval has expired: quorum has returned, a new outage has begun, or the survivor has lost its
+/// data.
+pub(crate) fn is_approval_expired(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+    let recovers = |member: &Member| desired.identity.parse_recovery_number(&member.name).is_some();
+    let over = match observed.membership.members() {
+        Some(members) => desired.size > 0 && !members.iter().any(recovers),
+        None if is_forced_start_configured(observed) => {
+            has_survivor_lost_data(desired, observed, now)
+        }
+        None => is_new_outage(observed),
+    };
+    over && desired.recovery_token.is_some()
+        && desired.recovery_token == expected_approval(&observed.status)
+}
+
+/// Whether the commit index has advanced since the recorded outage. Nothing commits without quorum, so this is a new
+/// outage.
+pub(in crate::plan) fn is_new_outage(observed: &Observed) -> bool {
+    let before = observed.status.lost_at_index;
+    before.is_some_and(|before| highest_commit_index(observed).is_some_and(|last| last > before))
+}
+
+/// Returns the highest commit index that any member reports.
+pub(crate) fn highest_commit_index(observed: &Observed) -> Option<u64> {
+    let serving = observed.reports.values().flatten();
+    let serving = serving.filter(|it| !it.learner).map(|it| it.raft_index);
+    serving.chain(observed.unserved.values().copied()).max()
+}
+
+/// Whether quorum has been lost for at least `MIN_OUTAGE_PERIOD`. Each member's `lastSeen` is checked too, because
+/// `Available` may have turned `False` earlier for another reason, such as a stop or a full database.
+pub(in crate::plan) fn is_outage_long_enough(observed: &Observed, now: Timestamp) -> bool {
+    let long = |since: &Time| now.duration_since(since.0) >= MIN_OUTAGE_PERIOD;
+    let mut conditions = observed.status.conditions.iter();
+    let available = conditions.find(|it| it.type_ == AVAILABLE);
+    let is_lost = available.is_some_and(|it| {
+        it.status == "False" && it.reason == QUORUM_LOST && long(&it.last_transition_time)
+    });
+    let mut silent = observed.status.members.iter().filter_map(|it| it.last_seen.as_ref());
+    is_lost && silent.all(long)
+}

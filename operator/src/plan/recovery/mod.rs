@@ -1,0 +1,6 @@
+//! Rules that recover a cluster from quorum loss.
+
+pub(super) mod advice;
+pub(super) mod approval;
+pub(super) mod quorum_loss;
+pub(super) mod recover;

@@ -1,0 +1,161 @@
+//! Classifies the voters of a cluster that has lost quorum as lost, unresponsive or surviving.
+//!
+//! Invariants: a survivor is any voter that runs with its data, whether or not it serves clients.
+
+use std::{cmp::Reverse, fmt};
+
+use jiff::Timestamp;
+
+use super::recover::parse_member_id;
+use crate::{
+    api::MemberStatus,
+    observe::Observed,
+    plan::{
+        DataLoss,
+        membership::{data_loss, evacuate},
+        quorum,
+    },
+    validate::Desired,
+};
+
+/// The state of the last known voters of a cluster without quorum.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QuorumLoss {
+    /// Number of voters in the last known membership.
+    pub voters: usize,
+    /// Names of the voters whose data is lost, with the evidence.
+    pub lost: Vec<(String, DataLoss)>,
+    /// Names of the unresponsive voters, with the reason. Their data may still exist.
+    pub silent: Vec<(String, String)>,
+    /// Voters that run with their data, the most up to date first.
+    pub survivors: Vec<Survivor>,
+    /// The number of external voters that answer. They have their data, but the operator cannot restart them.
+    pub external: usize,
+    /// Number of voters that have a leader. If they are a majority, the cluster is only slow and has not lost quorum.
+    pub led: usize,
+}
+
+/// A voter that runs with its data in a cluster without quorum.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Survivor {
+    pub ordinal: u32,
+    /// The member's name.
+    pub member: String,
+    /// The etcd member ID.
+    pub id: u64,
+    /// The Raft term. Unknown if the member does not serve clients.
+    pub term: Option<u64>,
+    /// The member's Raft commit index.
+    pub index: u64,
+}
+
+/// A learner's copy of the data. It can be restored, but etcd cannot restart a cluster from it: with `force-new-cluster`
+/// a learner panics with "removed all voters".
+pub(in crate::plan) struct LearnerCopy {
+    pub(in crate::plan) ordinal: u32,
+    pub(in crate::plan) id: u64,
+    /// Unknown while the learner does not run.
+    pub(in crate::plan) revision: Option<i64>,
+}
+
+impl LearnerCopy {
+    /// Returns the copy with the highest revision, if any learner has received data and still has it.
+    pub(in crate::plan) fn newest(
+        desired: &Desired,
+        observed: &Observed,
+        now: Timestamp,
+    ) -> Option<Self> {
+        let learners = observed.status.members.iter().filter(|it| it.learner);
+        let copies = learners.filter_map(|member| {
+            let (ordinal, id) =
+                (desired.identity.ordinal_of_name(&member.name)?, parse_member_id(&member.id)?);
+            // The status records a volume once the member has answered on it.
+            let has_received_data = member.volume.is_some()
+                || observed.report_of(id).is_some()
+                || observed.unserved.get(&ordinal).is_some_and(|applied| *applied > 0);
+            let revision = observed.revision_from_metrics(ordinal);
+            (has_received_data && data_loss::detect_data_loss(observed, ordinal, id, now).is_none())
+                .then_some(Self { ordinal, id, revision })
+        });
+        copies.max_by_key(|it| (it.revision, Reverse(it.ordinal)))
+    }
+}
+
+impl QuorumLoss {
+    pub(in crate::plan) fn from_observed(
+        desired: &Desired,
+        observed: &Observed,
+        now: Timestamp,
+    ) -> Self {
+        let mut loss = Self::default();
+        for member in observed.status.members.iter().filter(|m| !m.learner) {
+            loss.voters += 1;
+            loss.classify_voter(desired, observed, member, now);
+        }
+        // Committed entries form one sequence, so the member with the most has all that the others have, whatever its
+        // term.
+        let revision = |it: &Survivor| observed.revision_from_metrics(it.ordinal);
+        let is_pinned =
+            |it: &Survivor| evacuate::loses_data_with_pod(desired, observed, it.ordinal);
+        let survivors = &mut loss.survivors;
+        survivors.sort_by_key(|it| (Reverse((revision(it), it.index)), is_pinned(it), it.ordinal));
+        loss
+    }
+
+    fn classify_voter(
+        &mut self,
+        desired: &Desired,
+        observed: &Observed,
+        member: &MemberStatus,
+        now: Timestamp,
+    ) {
+        let name = member.name.clone();
+        let (Some(ordinal), Some(id)) =
+            (desired.identity.ordinal_of_name(&name), parse_member_id(&member.id))
+        else {
+            return match parse_member_id(&member.id).and_then(|id| observed.report_of(id)) {
+                Some(_) => self.external += 1,
+                None => self.silent.push((name, "external".to_owned())),
+            };
+        };
+        let report = observed.report_of(id);
+        self.led += usize::from(report.is_some_and(|report| report.leader.is_some()));
+        if let Some(damage) = data_loss::detect_data_loss(observed, ordinal, id, now) {
+            return self.lost.push((name, damage));
+        }
+        let knows = report.map(|report| (Some(report.term), report.raft_index));
+        let unserved = observed.unserved.get(&ordinal).map(|index| (None, *index));
+        match knows.or(unserved) {
+            Some((term, index)) => {
+                self.survivors.push(Survivor { ordinal, member: name, id, term, index })
+            }
+            None => self.silent.push((name, observed.unresponsive_reason(ordinal))),
+        }
+    }
+
+    /// Whether so many voters have lost their data that quorum can never return.
+    pub(in crate::plan) fn is_permanent(&self) -> bool {
+        self.voters > 0 && self.voters - self.lost.len() < quorum(self.voters)
+    }
+}
+
+impl fmt::Display for QuorumLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut parts = Vec::new();
+        for (member, damage) in &self.lost {
+            parts.push(format!("{member} is lost ({damage})"));
+        }
+        for (member, why) in &self.silent {
+            parts.push(format!("{member} does not answer ({why})"));
+        }
+        for Survivor { member, term, index, .. } in &self.survivors {
+            let term =
+                term.map_or("not serving clients".to_owned(), |term| format!("raft term {term}"));
+            parts.push(format!("{member} has its data ({term}, index {index})"));
+        }
+        if self.external > 0 {
+            parts.push(format!("external voters that answer: {}", self.external));
+        }
+        f.write_str(&parts.join("; "))
+    }
+}

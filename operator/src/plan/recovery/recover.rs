@@ -1,0 +1,402 @@
+//! Recovers from permanent quorum loss by restarting one survivor with `force-new-cluster`, on the user's approval.
+//!
+//! Invariants: nothing happens without a valid approval (see `approval.rs`). `force-new-cluster` is used exactly once,
+//! because a later start with it would remove healthy members. The survivor's member name marks a start with the flag,
+//! so etcd's member list shows whether the running process has it, and no member is added until it does not. The other
+//! members' volumes are retained first: they may hold writes that the survivor lacks.
+//!
+//! Each stage is derived from the observed state:
+//! 1. No quorum, a survivor and a valid approval: the configuration lists only the survivor, with `force-new-cluster`.
+//! 2. That configuration exists and the survivor is not the leader: its pod is restarted.
+//! 3. The survivor is the only member, under its recovery name: the status counts the recovery, then the flag is
+//!    removed and the pod is restarted.
+//! 4. The survivor is the only member, under its normal name: the cluster scales up as usual.
+
+use std::collections::BTreeMap;
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::{
+    advice::{Advice, deleted_claim_advice, quorum_loss_advice},
+    approval::{
+        expected_approval, is_forced_start_configured, is_new_outage, is_outage_long_enough,
+    },
+};
+use crate::{
+    observe::{ClaimView, Observed},
+    plan::{
+        Action, Cluster, Plan, QuorumLoss, RestartReason, RuleOutcome, Survivor, Task, Waiting,
+        bootstrap::CONFIG_REFRESH_PERIOD,
+        first_pod_problem,
+        membership::{data_loss, evacuate::loses_data_with_pod, external_members},
+        pods::{fence, rollout},
+        quorum,
+    },
+    resources::member_config,
+    validate::Desired,
+};
+
+/// A survivor that has run this long without a leader was started without `force-new-cluster`. With the flag, it leads
+/// within two seconds.
+const ELECTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
+
+/// A survivor that has run this long without serving read its configuration before `force-new-cluster` was added.
+const SERVING_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+
+/// Time for a restarted survivor to publish its member name, which it does as soon as it leads.
+const NAME_PUBLISH_DELAY: SignedDuration = SignedDuration::from_secs(5);
+
+/// Plans for a bootstrapped cluster that has no quorum: starts an approved recovery, or waits and gives advice.
+pub(in crate::plan) fn plan(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+    why: &str,
+) -> Plan {
+    let replicas = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    if let Some(plan) = continue_recovery(desired, observed, now) {
+        return plan;
+    }
+    let loss = QuorumLoss::from_observed(desired, observed, now);
+    let led = loss.led >= quorum(loss.voters);
+    let elsewhere = external_members::partition_advice(&desired.identity, observed);
+    let may_act = !led
+        && elsewhere.is_none()
+        && observed.others.reports().next().is_none()
+        && (loss.is_permanent() || is_outage_long_enough(observed, now));
+    let right = expected_approval(&observed.status);
+    let is_given = desired.recovery_token == right && !is_new_outage(observed);
+    if let (true, Some(survivor)) = (may_act && is_given, loss.survivors.first()) {
+        let (ordinal, id) = (survivor.ordinal, survivor.id);
+        let unserved = observed.report_of(id).is_none();
+        let pod = observed.pods.get(&ordinal).filter(|_| unserved);
+        let earlier = pod.map(|pod| pod.uid.as_str());
+        return plan_forced_start(desired, observed, ordinal, id, earlier);
+    }
+    let config = config_without_quorum(desired, observed);
+    let from_files =
+        config.keys().filter_map(|file| member_config::ordinal_of_file(&desired.identity, file));
+    let pods = from_files.max().map_or(0, |highest| highest + 1);
+    let survivor = loss.survivors.first().filter(|_| may_act);
+    let is_doomed = |it: &Survivor| loses_data_with_pod(desired, observed, it.ordinal);
+    let has_advice = may_act || elsewhere.is_some();
+    let Advice { message: advice, approvals } = match survivor.filter(|it| is_doomed(it)) {
+        Some(survivor) => {
+            let advice = deleted_claim_advice(desired, observed, survivor.ordinal, now);
+            Advice { message: format!("{}: {}", survivor.member, advice.message), ..advice }
+        }
+        None => elsewhere.unwrap_or_else(|| {
+            quorum_loss_advice(desired, observed, &loss, right.filter(|_| may_act), now)
+        }),
+    };
+    Plan {
+        approvals: if has_advice || loss.is_permanent() { approvals } else { Vec::new() },
+        protected_voters: u32::try_from(config.len()).unwrap_or(u32::MAX),
+        // After size 0 or a deleted StatefulSet, start a pod for every configuration file.
+        replicas: Some(replicas.max(pods)),
+        waiting: Some(if loss.is_permanent() {
+            Waiting::QuorumLost { loss, advice }
+        } else {
+            Waiting::MembershipUnknown {
+                why: why.to_owned(),
+                trouble: first_pod_problem(desired, observed),
+                advice: has_advice.then_some(advice),
+            }
+        }),
+        config: (!config.is_empty()).then_some(config),
+        ..Plan::default()
+    }
+}
+
+/// Plans stage 2 of a recovery in progress. `None` if there is none, or if it has failed and its approval is used up.
+fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
+    let (ordinal, id) = configured_survivor(desired, observed)?;
+    if has_survivor_lost_data(desired, observed, now) {
+        // The status uses up the approval first. It was for this survivor, and must not start a recovery from another.
+        return (desired.recovery_token == expected_approval(&observed.status)).then(|| {
+            let member = desired.identity.member(ordinal);
+            Plan::wait(Waiting::Recovering {
+                member,
+                trouble: Some(observed.unresponsive_reason(ordinal)),
+            })
+        });
+    }
+    let replicas = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    let earlier = pre_recovery_pod_uid(observed);
+    let mut plan = plan_forced_start(desired, observed, ordinal, id, earlier);
+    plan.replicas = Some(replicas.max(ordinal + 1));
+    plan.action = retain_other_volumes(desired, observed, ordinal)
+        .or_else(|| restart_with_force_flag(observed, ordinal, id, earlier, now))
+        .or_else(|| restart_stale_member(observed, ordinal));
+    Some(plan)
+}
+
+/// Whether the member that an approved recovery starts from has lost its data, so that the recovery can never finish.
+pub(in crate::plan) fn has_survivor_lost_data(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> bool {
+    let is_lost = |(ordinal, id)| {
+        observed.report_of(id).is_none()
+            && data_loss::detect_data_loss(observed, ordinal, id, now).is_some()
+    };
+    configured_survivor(desired, observed).is_some_and(is_lost)
+}
+
+/// Stage 1: configures only the survivor, with `force-new-cluster`.
+fn plan_forced_start(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+    id: u64,
+    earlier_pod: Option<&str>,
+) -> Plan {
+    let recovery = observed.status.recoveries + 1;
+    let member = desired.identity.member(ordinal);
+    let file = member_config::force_new_cluster_file(desired, ordinal, id, recovery);
+    Plan {
+        config: Some(match earlier_pod {
+            Some(pod) => member_config::with_previous_pod(file, pod),
+            None => file,
+        }),
+        protected_voters: 1,
+        waiting: Some(Waiting::Recovering {
+            member,
+            trouble: observed.pods.get(&ordinal).and_then(|pod| pod.trouble.clone()),
+        }),
+        ..Plan::default()
+    }
+}
+
+/// Returns the UID of the survivor's pod from before `force-new-cluster` was configured, if the file records it.
+fn pre_recovery_pod_uid(observed: &Observed) -> Option<&str> {
+    let mut files = observed.config.iter().flat_map(BTreeMap::values);
+    files.find_map(|file| member_config::previous_pod_uid(file))
+}
+
+/// Stage 2: restarts the survivor if its process was started without `force-new-cluster`.
+fn restart_with_force_flag(
+    observed: &Observed,
+    ordinal: u32,
+    id: u64,
+    earlier_pod: Option<&str>,
+    now: Timestamp,
+) -> Option<Action> {
+    let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating)?;
+    let ran = pod.started.map(|started| now.duration_since(started));
+    let is_old = match (observed.report_of(id), ran) {
+        (Some(report), Some(ran)) => report.leader.is_none() && ran >= ELECTION_TIMEOUT,
+        // It would serve if it had read the new file. Replaying a large log may take a while.
+        (None, Some(ran)) => {
+            earlier_pod == Some(pod.uid.as_str()) || (pod.joined && ran >= SERVING_TIMEOUT)
+        }
+        // The configuration may need something that only the current pod template has, such as a mount.
+        (None, None) => rollout::predates_template(observed, pod),
+        (Some(_), None) => false,
+    };
+    is_old.then(|| Action::RestartPod {
+        ordinal,
+        uid: pod.uid.clone(),
+        why: RestartReason::ForceNewCluster,
+    })
+}
+
+/// Restarts a pod that still runs a member from before the recovery. Such members could regain a majority of the old
+/// cluster and accept writes that would be lost. The new pod has no configuration until its member is added again.
+fn restart_stale_member(observed: &Observed, survivor: u32) -> Option<Action> {
+    let mut pods = observed.pods.iter();
+    let (ordinal, pod) = pods.find(|(ordinal, pod)| {
+        let claim = observed.claims.get(ordinal);
+        let keeps_its_volume = claim.is_some_and(|claim| !claim.terminating);
+        **ordinal != survivor && pod.joined && !pod.terminating && keeps_its_volume
+    })?;
+    Some(Action::RestartPod {
+        ordinal: *ordinal,
+        uid: pod.uid.clone(),
+        why: RestartReason::EarlierMember,
+    })
+}
+
+/// Stage 3, first half: waits until the status counts the recovery, so that the approval cannot be used twice.
+pub(in crate::plan) fn wait_until_recorded(cluster: &Cluster<'_>) -> Option<Waiting> {
+    let (ordinal, _, recovery) = force_started_member(cluster)?;
+    let counted = cluster.observed.status.recoveries >= recovery;
+    (!counted).then(|| Waiting::Recovering {
+        member: cluster.desired.identity.member(ordinal),
+        trouble: None,
+    })
+}
+
+/// Returns the ordinal, ID and recovery number of the member that was started with `force-new-cluster`.
+fn force_started_member(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
+    cluster.members.iter().find_map(|(ordinal, member)| {
+        let recovery = cluster.desired.identity.parse_recovery_number(&member.name)?;
+        Some((*ordinal, member.id, recovery))
+    })
+}
+
+/// Stage 3, second half: restarts the survivor without `force-new-cluster`.
+pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
+    let Some((ordinal, id, _)) = force_started_member(cluster) else {
+        return RuleOutcome::Settled;
+    };
+    let member = cluster.desired.identity.member(ordinal);
+    if loses_data_with_pod(cluster.desired, cluster.observed, ordinal) {
+        // A restart would delete the only copy of the data. Once its file has lost the flag, the member is replaced instead.
+        let recovered = cluster.observed.status.recovered_at.as_ref();
+        let is_refreshed = cluster.observed.pods.get(&ordinal).is_some_and(|pod| pod.refreshed)
+            || recovered.is_some_and(|it| now.duration_since(it.0) > CONFIG_REFRESH_PERIOD);
+        return if is_refreshed {
+            RuleOutcome::Settled
+        } else {
+            RuleOutcome::Wait(Waiting::Recovering { member, trouble: None })
+        };
+    }
+    // The survivor is the only member, unless one was added manually.
+    if let Err(refusal) = cluster.gate.check_restart(id) {
+        let step = format!("restart {member} without force-new-cluster");
+        return RuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
+    }
+    let pod = cluster.observed.pods.get(&ordinal);
+    let named = pod.filter(|pod| !pod.terminating).filter(|pod| {
+        let started = pod.started;
+        started.is_some_and(|started| now.duration_since(started) >= NAME_PUBLISH_DELAY)
+    });
+    match named {
+        Some(pod) => RuleOutcome::Act(Action::RestartPod {
+            ordinal,
+            uid: pod.uid.clone(),
+            why: RestartReason::RecoveryOver,
+        }),
+        None => {
+            RuleOutcome::Wait(Waiting::Recovering { member, trouble: cluster.pod_problem(ordinal) })
+        }
+    }
+}
+
+/// Makes the kubelet replace the file with `force-new-cluster` in a pod that cannot be restarted. If its container crashed, that
+/// file would remove the members that have joined since.
+pub(in crate::plan) fn refresh_forced_config(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Task> {
+    let cluster = Cluster::from_membership(desired, observed, observed.membership.members()?)?;
+    let (ordinal, ..) = force_started_member(&cluster)?;
+    let pod = observed.pods.get(&ordinal).filter(|pod| !pod.refreshed && !pod.terminating)?;
+    (loses_data_with_pod(desired, observed, ordinal) && !is_forced_start_configured(observed)).then(
+        || Task::RefreshConfig { pod: desired.identity.member(ordinal), uid: pod.uid.clone() },
+    )
+}
+
+/// Retains the next volume of a member other than the survivor, so that the user can still retrieve writes that the
+/// survivor lacks.
+pub(in crate::plan) fn retain_other_volumes(
+    desired: &Desired,
+    observed: &Observed,
+    survivor: u32,
+) -> Option<Action> {
+    // After a stale cache, the status may not record the member's PVC. Assume that it is this one.
+    let holds_data = |ordinal: u32, claim: &ClaimView| {
+        let name = desired.identity.member(ordinal);
+        let mut members = observed.status.members.iter();
+        members.any(|it| it.name == name && it.volume.as_ref().is_none_or(|it| *it == claim.uid))
+    };
+    let others = observed.claims.iter().filter(|(it, _)| **it != survivor);
+    // An unbound PVC holds no data.
+    let mut undecided = others.filter(|(_, it)| it.kept.is_none() && !it.terminating && it.bound);
+    let found = undecided.find(|(ordinal, claim)| holds_data(**ordinal, claim));
+    let found = found.map(|(ordinal, claim)| retain_volume(*ordinal, claim));
+    found.or_else(|| retain_deleted_volume(desired, observed, Some(survivor)))
+}
+
+/// Retains the volume of a deleted PVC, which Kubernetes would delete as soon as the member's pod stops.
+pub(in crate::plan) fn retain_deleted_volume(
+    desired: &Desired,
+    observed: &Observed,
+    except: Option<u32>,
+) -> Option<Action> {
+    let (ordinal, claim) = observed.claims.iter().find(|(ordinal, claim)| {
+        let is_at_risk = claim.terminating && claim.bound && claim.kept.is_none();
+        is_at_risk && except != Some(**ordinal) && loses_data_with_pod(desired, observed, **ordinal)
+    })?;
+    Some(retain_volume(*ordinal, claim))
+}
+
+/// Retains the volumes left by a recovery under the first operator release, which retained none, unless they are
+/// already being deleted.
+pub(in crate::plan) fn retain_leftover_volume(cluster: &Cluster<'_>) -> Option<Action> {
+    let status = &cluster.observed.status;
+    if status.recoveries <= status.settled_recoveries || cluster.members.len() != 1 {
+        return None;
+    }
+    let mut claims = cluster.observed.claims.iter();
+    let (ordinal, claim) = claims.find(|(ordinal, claim)| {
+        let is_left = !cluster.members.contains_key(ordinal) && claim.bound;
+        is_left && claim.kept.is_none() && !claim.terminating
+    })?;
+    Some(retain_volume(*ordinal, claim))
+}
+
+pub(in crate::plan) fn retain_volume(ordinal: u32, claim: &ClaimView) -> Action {
+    Action::KeepVolume {
+        ordinal,
+        uid: claim.uid.clone(),
+        volume: claim.volume.clone().unwrap_or_default(),
+    }
+}
+
+/// Returns the ordinal and ID of the member that is configured with `force-new-cluster` for an unfinished recovery.
+fn configured_survivor(desired: &Desired, observed: &Observed) -> Option<(u32, u64)> {
+    let identity = &desired.identity;
+    observed.config.as_ref()?.iter().find_map(|(name, file)| {
+        let recovery = identity.parse_recovery_number(member_config::member_name(file)?)?;
+        let current = recovery == observed.status.recoveries + 1;
+        let ordinal = member_config::ordinal_of_file(identity, name)?;
+        Some((ordinal, member_config::member_id(file)?)).filter(|_| current)
+    })
+}
+
+/// Returns the current configuration files without bootstrap flags and with the desired settings, because pods are also
+/// recreated without quorum. A file that is missing, invalid or from a finished recovery is rebuilt from the status.
+fn config_without_quorum(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
+    let mut files = observed.config.clone().unwrap_or_default();
+    files.retain(|name, file| {
+        let ours = member_config::ordinal_of_file(&desired.identity, name).is_some();
+        let sound = member_config::member_id(file).is_some();
+        ours && sound && !member_config::forces_new_cluster(file)
+    });
+    for (name, file) in &mut files {
+        let ordinal = member_config::ordinal_of_file(&desired.identity, name);
+        let joining = member_config::with_existing_state(file);
+        let wanted = ordinal.and_then(|it| {
+            let wanted = member_config::with_desired_settings(desired, it, &joining)?;
+            Some(fence::preserve_fence(desired, it, &joining, wanted))
+        });
+        *file = wanted.unwrap_or(joining);
+    }
+    for (name, file) in config_from_status(desired, observed) {
+        files.entry(name).or_insert(file);
+    }
+    files
+}
+
+/// Builds configuration files for the voters in the status, so that they restart with their recorded IDs.
+pub(in crate::plan) fn config_from_status(
+    desired: &Desired,
+    observed: &Observed,
+) -> BTreeMap<String, String> {
+    let voters = observed.status.members.iter().filter(|m| !m.learner);
+    let files = voters.filter_map(|member| {
+        let ordinal = desired.identity.ordinal_of_name(&member.name)?;
+        let name = member_config::file_name(&desired.identity, ordinal);
+        let file =
+            member_config::started_member_file(desired, ordinal, parse_member_id(&member.id)?);
+        Some((name, file))
+    });
+    files.collect()
+}
+
+pub(in crate::plan) fn parse_member_id(id: &str) -> Option<u64> {
+    u64::from_str_radix(id, 16).ok()
+}

@@ -1,0 +1,68 @@
+//! Aborts an in-place restore whose first member does not start, and returns to the cluster's previous data.
+//!
+//! Invariants: a restore is aborted only at the user's request, and only while Kubernetes reports that the first member
+//! is not running. The previous members start only after its pod is gone and the status records the abort, because a
+//! stale cache may not show a pod that was just created.
+
+use crate::{
+    api::{RestorePhase, legacy_messages},
+    observe::{Observed, has_restore_started},
+    plan::{Plan, recovery::recover, restore},
+    validate::Desired,
+};
+
+/// The status message while a restore is being aborted. `legacy::is_reverting` matches this text when the CRD lacks
+/// `status.restore`.
+const REVERTING_MESSAGE: &str =
+    "taken back: the cluster starts as it was once the first member has stopped";
+
+/// Plans the next step of aborting the restore. Returns `None` unless the restore is being aborted.
+pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
+    if !is_reverting(desired, observed) {
+        return None;
+    }
+    let is_gone = is_stopping(observed) && observed.pods.is_empty() && is_abort_recorded(observed);
+    let before = recover::config_from_status(desired, observed);
+    Some(Plan {
+        config: (is_gone && !before.is_empty()).then_some(before),
+        replicas: Some(0),
+        ..restore::restoring_plan(None, Some(REVERTING_MESSAGE.to_owned()), false)
+    })
+}
+
+/// Whether the user has withdrawn a restore whose first member does not run.
+pub(crate) fn is_reverting(desired: &Desired, observed: &Observed) -> bool {
+    has_restore_started(&desired.identity, observed)
+        && is_abort_requested(observed)
+        && (is_stopping(observed) || is_first_member_failing(observed))
+}
+
+fn is_stopping(observed: &Observed) -> bool {
+    let replicas = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    replicas == 0 && observed.pods.values().all(|pod| pod.terminating)
+}
+
+/// Whether the first member fails to start on the restored data.
+pub(in crate::plan) fn is_first_member_failing(observed: &Observed) -> bool {
+    match observed.pods.get(&0) {
+        Some(pod) => pod.trouble.is_some() && !pod.joined && !pod.ready,
+        None => observed.refused_pods.contains_key(&0),
+    }
+}
+
+/// Whether the restore annotation was removed or names another backup.
+fn is_abort_requested(observed: &Observed) -> bool {
+    let Some(view) = &observed.restore else {
+        return true;
+    };
+    let restored = observed.claims.get(&0).and_then(|it| it.restored.as_ref());
+    let named = view.source.as_ref().ok().map(|source| &source.backup);
+    named.zip(restored).is_some_and(|(named, restored)| named != restored)
+}
+
+fn is_abort_recorded(observed: &Observed) -> bool {
+    match &observed.status.restore {
+        Some(restore) => restore.phase == RestorePhase::Reverting,
+        None => legacy_messages::is_reverting(&observed.status),
+    }
+}

@@ -1,0 +1,265 @@
+//! Plans an in-place restore: stops the members and replaces the cluster's data with a backup. [`restore`] writes the
+//! data to the volume.
+//!
+//! Invariants: no member stops before the source is usable and the current data is backed up. The old data stays on the
+//! volumes until the restored member serves, and permanently if the user skips that backup. Until then, removing the
+//! annotation restarts the old cluster. The restored cluster has new IDs, so old members cannot rejoin it.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::{abort, lost_data};
+use crate::{
+    api::{
+        BackupWaitReason::{
+            EtcdutlMissing, MemberUnavailable, NoHealthyMember, RestoreSourceUnusable,
+        },
+        legacy_messages,
+    },
+    cluster::{desired::RestoreSource, identity::RESTORE_ANNOTATION},
+    etcd::Member,
+    observe::{Membership, Observed, PreRestoreBackup, has_restore_started},
+    plan::{
+        Plan, Precondition, Waiting, first_pod_problem,
+        membership::evacuate,
+        pod_creation_rejected,
+        pods::{fence, rollout::unavailable_since},
+        quorum,
+        recovery::recover,
+        restore,
+    },
+    validate::Desired,
+};
+
+/// Plans the next step of an in-place restore. `None` while the cluster keeps running normally.
+pub(in crate::plan) fn plan(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Plan> {
+    if desired.size == 0 || observed.status.cluster_id.is_none() {
+        return None;
+    }
+    if restored_cluster_id(desired, observed).is_some() {
+        // The next status write records the new cluster ID, which completes the restore.
+        return Some(restore::restoring_plan(None, None, false));
+    }
+    let lost = || lost_data::wait_for_new_request(desired, observed);
+    if has_restore_started(&desired.identity, observed) {
+        let reverted = abort::plan(desired, observed);
+        return reverted
+            .or_else(lost)
+            .or_else(|| Some(start_restored_member(desired, observed, now)));
+    }
+    if let Some(waiting) = lost() {
+        return Some(waiting);
+    }
+    if let Membership::Known { cluster_id, .. } = &observed.membership
+        && observed.status.cluster_id != Some(format!("{cluster_id:x}"))
+    {
+        // The restore is already complete, and the observed status is stale.
+        return None;
+    }
+    let set = observed.stateful_set.as_ref();
+    let runs = set.is_some_and(|set| set.replicas > 0);
+    if let Some(view) = &observed.restore
+        && observed.is_restore_source_unknown()
+        && (!runs || is_between_clusters(desired, observed))
+    {
+        // Members that were stopped for the restore must not restart because of a transient API error.
+        return Some(restore::restoring_plan(None, view.source.clone().err(), false));
+    }
+    let source = approved_source(desired, observed)?;
+    if runs {
+        if source.unsaved
+            && let Some(keep) = recover::retain_deleted_volume(desired, observed, None)
+        {
+            return Some(Plan { action: Some(keep), ..restore::restoring_plan(None, None, false) });
+        }
+        return Some(stop_all_members(desired, observed));
+    }
+    if let Some(trouble) = describe_blocking_pod(desired, observed) {
+        let since = unavailable_since(&observed.status);
+        let lasts = since.is_some_and(|since| now.duration_since(since) >= STOP_TIMEOUT);
+        return Some(with_abort_hint(restore::restoring_plan(None, Some(trouble), lasts)));
+    }
+    if source.unsaved
+        && let Some(keep) = recover::retain_other_volumes(desired, observed, 0)
+    {
+        return Some(Plan { action: Some(keep), ..restore::restoring_plan(None, None, false) });
+    }
+    let claim = observed.claims.get(&0).filter(|it| !it.terminating);
+    let replaces = source.replaces.as_ref();
+    let is_there =
+        claim.is_some_and(|claim| restore::has_restored_backup(claim, &source.backup, replaces));
+    let pod = observed.restore.as_ref()?.pod.as_ref();
+    Some(with_abort_hint(match (pod, is_there) {
+        (Some(pod), true) => restore::delete_restore_pod(pod, now),
+        (Some(pod), false) => restore::track_restore_pod(pod, observed, now),
+        (None, true) => start_restored_member(desired, observed, now),
+        (None, false) => restore::plan_next_attempt(Some(restore::RestoreStep::Fetch), observed),
+    }))
+}
+
+/// Whether the configuration names the restored member, and that member does not serve.
+fn is_between_clusters(desired: &Desired, observed: &Observed) -> bool {
+    lost_data::configured_restore_ids(desired, observed).is_some()
+        && !observed.membership.is_quorum_confirmed()
+}
+
+/// Stops all members. After a failed start, the old configuration comes back, so that the user can still withdraw the request.
+fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
+    let is_retry = is_between_clusters(desired, observed);
+    let config = Some(recover::config_from_status(desired, observed))
+        .filter(|it| is_retry && !it.is_empty());
+    Plan { config, replicas: Some(0), ..restore::restoring_plan(None, None, false) }
+}
+
+/// Returns the precondition to confirm before a serving cluster stops for a restore. The caches may not show a deleted
+/// PVC yet.
+pub(crate) fn restore_precondition(plan: &Plan, observed: &Observed) -> Option<Precondition> {
+    let stops = plan.replicas == Some(0) && matches!(plan.waiting, Some(Waiting::Restoring { .. }));
+    (stops && observed.membership.is_quorum_confirmed()).then_some(Precondition::MayStop)
+}
+
+/// Pods that take longer than this to stop are reported as a fault.
+const STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
+
+/// Advice appended when the restored member fails to start.
+const FIX_SPEC_HINT: &str = "; fix the spec and the pod will be recreated";
+
+/// Appends to a fault message how to abort the restore and restart the old cluster.
+fn with_abort_hint(mut plan: Plan) -> Plan {
+    if let Some(Waiting::Restoring { trouble: Some(trouble), fault: true }) = &mut plan.waiting {
+        trouble.push_str("; to have the cluster start as it was, remove the annotation ");
+        trouble.push_str(RESTORE_ANNOTATION);
+    }
+    plan
+}
+
+fn start_restored_member(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+    let refused = || pod_creation_rejected(desired, observed).map(|it| it.to_string());
+    let trouble = first_pod_problem(desired, observed).or_else(refused);
+    let created = observed.pods.get(&0).and_then(|pod| pod.created);
+    let is_late = created.is_none_or(|it| now.duration_since(it) >= restore::POD_START_TIMEOUT);
+    let fault = trouble.is_some() && is_late && abort::is_first_member_failing(observed);
+    let way_on = if fault { FIX_SPEC_HINT } else { "" };
+    let trouble = trouble.map(|trouble| format!("{trouble}{way_on}"));
+    with_abort_hint(Plan {
+        waiting: Some(Waiting::Restoring { trouble, fault }),
+        ..restore::start_first_member(desired, observed)
+    })
+}
+
+/// Returns the source of the restore once the members may be stopped for it.
+pub(in crate::plan) fn approved_source<'a>(
+    desired: &Desired,
+    observed: &'a Observed,
+) -> Option<&'a RestoreSource> {
+    let view = observed.restore.as_ref()?;
+    let source = view.source.as_ref().ok()?;
+    let is_for_this = source.replaces.is_some() && source.replaces == observed.status.cluster_id;
+    let may = view.first == PreRestoreBackup::Done
+        && blocking_reason(desired, observed, source).is_none();
+    (is_for_this && may).then_some(source)
+}
+
+/// Returns why the restore cannot proceed, if anything blocks it. Some checks apply only while members run, because
+/// restarting stopped members would not help.
+fn blocking_reason(
+    desired: &Desired,
+    observed: &Observed,
+    source: &RestoreSource,
+) -> Option<String> {
+    let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+    let refused = observed.refused_write.as_ref().filter(|_| runs);
+    let refused =
+        || refused.map(|(what, why)| format!("Kubernetes rejected the request to {what}: {why}"));
+    let is_other = |it: &Member| desired.identity.ordinal_of_member(&it.peer_urls).is_none();
+    let has_others = match observed.membership.members() {
+        Some(members) => members.iter().any(is_other),
+        None => observed.has_external_voters(&desired.identity),
+    };
+    if runs && fence::is_any_fenced(desired, observed) {
+        let why = "a member is fenced by the annotation etcd.etcd.io/fenced, and the restore would \
+             change its volume: remove the annotation first";
+        return Some(why.to_owned());
+    }
+    let serves = runs && observed.membership.is_quorum_confirmed();
+    if let Some(member) = evacuate::member_on_deleted_claim(desired, observed).filter(|_| serves) {
+        return Some(format!(
+            "the PVC of {member} was deleted, and stopping its pod would delete its data: the member is replaced first"
+        ));
+    }
+    if has_others {
+        let why = "the cluster has external members, which would keep serving the old data: remove \
+             them first";
+        return Some(why.to_owned());
+    }
+    restore::check_backup_fits(desired, observed, source).or_else(refused)
+}
+
+/// Advice appended while the pre-restore backup may be running.
+const STOP_WRITES_HINT: &str =
+    "; stop all writes: anything written after the snapshot is taken will be lost";
+
+/// Returns why a requested in-place restore has not started yet.
+pub(in crate::plan) fn pending_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+    observed.status.cluster_id.as_ref()?;
+    let view = observed.restore.as_ref().filter(|_| desired.size > 0)?;
+    let refused = match &view.source {
+        Err(why) => Some(why.clone()),
+        Ok(source) => blocking_reason(desired, observed, source),
+    };
+    if let Some(why) = refused {
+        return Some(Waiting::RestorePending { why, fault: !observed.is_restore_source_unknown() });
+    }
+    let (why, fault) = match &view.first {
+        PreRestoreBackup::Done => return None,
+        PreRestoreBackup::Make(name) => (
+            format!("EtcdBackup {name} of the current data must complete first{STOP_WRITES_HINT}"),
+            false,
+        ),
+        PreRestoreBackup::Awaited { name, message, failed } => {
+            let state = if *failed { "has failed" } else { "must complete first" };
+            let reason = observed.restore_request.as_ref().and_then(|it| it.backup_reason);
+            let reason = reason.or(message.as_deref().map(legacy_messages::backup_wait_reason));
+            if let (Some(RestoreSourceUnusable), Some(why)) = (reason, message) {
+                return Some(Waiting::RestorePending { why: why.clone(), fault: true });
+            }
+            let cannot = reason == Some(EtcdutlMissing);
+            // Suggest `/anyway` only for unhealthy members. An image or store problem would also fail the restore, with
+            // all members stopped.
+            let advice = match matches!(reason, Some(MemberUnavailable | NoHealthyMember)) {
+                true => "; to skip this backup, append /anyway to the annotation",
+                false => "",
+            };
+            let why = message.as_ref().map(|message| format!(" ({message}){advice}"));
+            let why = why.unwrap_or_else(|| STOP_WRITES_HINT.to_owned());
+            (format!("EtcdBackup {name} of the current data {state}{why}"), *failed || cannot)
+        }
+    };
+    Some(Waiting::RestorePending { why, fault })
+}
+
+/// Returns the ID of the restored cluster once it serves, while the status still has the old ID.
+pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Option<u64> {
+    let Membership::Known { cluster_id, .. } = &observed.membership else {
+        return None;
+    };
+    let (expected, _) = lost_data::configured_restore_ids(desired, observed)?;
+    (*cluster_id == expected).then_some(expected)
+}
+
+/// Describes a remaining pod that blocks the restore. Pods stuck terminating on a lost node are ignored if they are no
+/// majority and do not include member 0, whose volume receives the backup.
+fn describe_blocking_pod(desired: &Desired, observed: &Observed) -> Option<String> {
+    let voters = observed.status.members.iter().filter(|it| !it.learner);
+    let few = observed.pods.len() < quorum(voters.count());
+    let mut pods = observed.pods.iter();
+    let found = pods.find(|(ordinal, pod)| **ordinal == 0 || !few || !pod.terminating);
+    found.map(|(ordinal, pod)| {
+        let (name, node) = (desired.identity.member(*ordinal), pod.node.as_ref());
+        let from = node.map(|node| format!(" from node {node}"));
+        format!("waiting for pod {name} to be deleted{}", from.unwrap_or_default())
+    })
+}

@@ -1,0 +1,116 @@
+//! An in-place restore whose only member loses its data before the status has the new cluster ID.
+//!
+//! The member may have served clients while the operator was down. Restoring again would roll back their writes without notice,
+//! so it needs a new request. That request names the creation time of the member's pod, and therefore counts only once.
+
+use jiff::Timestamp;
+
+use super::request::outage_start;
+use crate::{
+    cluster::desired::RestoreSource,
+    observe::{Observed, PodView},
+    plan::{
+        Plan,
+        membership::data_loss,
+        recovery::advice::{SAVE_DATA_FIRST_HINT, restore_request_at},
+        restore,
+    },
+    resources::{member_config, stateful_set::DISCARDED_RESTORE_MARKER},
+    validate::Desired,
+};
+
+/// Returns a waiting plan if the restored data is lost and the user has not requested another attempt.
+pub(in crate::plan) fn wait_for_new_request(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Plan> {
+    let (source, pod) = detect_lost_restore(desired, observed)?;
+    let member = desired.identity.member(0);
+    if pod.is_some_and(PodView::is_active)
+        && observed.claims.get(&0).is_some_and(|it| it.terminating)
+    {
+        // The operator cannot reach the member, which may be serving from the only copy.
+        return Some(restore::restoring_plan(
+            None,
+            Some(format!("{member}: {SAVE_DATA_FIRST_HINT}")),
+            true,
+        ));
+    }
+    if has_new_request(observed, pod) {
+        return None;
+    }
+    let request = request_timestamp(observed, pod)
+        .map(|time| restore_request_at(&source.backup, observed, time));
+    let advice = request
+        .iter()
+        .map(|it| format!("; to restore again: {}", it.kubectl_command(&desired.identity)));
+    let trouble = format!(
+        "{member} lost its data after the restore, and any writes since then are lost{}",
+        advice.collect::<String>()
+    );
+    Some(Plan {
+        // After a scale to 0 there is no pod whose creation time the request could name.
+        replicas: observed.pods.is_empty().then_some(1),
+        approvals: request.into_iter().collect(),
+        ..restore::restoring_plan(None, Some(trouble), true)
+    })
+}
+
+/// Whether the restored data is lost, and the user has asked to restore it again.
+pub(in crate::plan) fn is_retry_approved(desired: &Desired, observed: &Observed) -> bool {
+    detect_lost_restore(desired, observed).is_some_and(|(_, pod)| has_new_request(observed, pod))
+}
+
+/// Returns the IDs of the restored cluster and its member, if the configuration names that member.
+pub(in crate::plan) fn configured_restore_ids(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<(u64, u64)> {
+    let replaces = observed.status.cluster_id.as_ref()?;
+    let on_claim = observed.claims.get(&0).and_then(|it| it.restored.as_deref());
+    let requested = observed.restore_request.as_ref().and_then(|it| it.value.split('/').nth(1));
+    let requested =
+        restore_source(observed).map(|it| it.backup.as_str()).or(requested.map(str::trim));
+    let mut ids = on_claim
+        .into_iter()
+        .chain(requested)
+        .map(|it| desired.identity.restored_ids(it, Some(replaces)));
+    let file = observed.config.as_ref()?.get(&member_config::file_name(&desired.identity, 0))?;
+    ids.find(|(_, member)| member_config::member_id(file) == Some(*member))
+}
+
+fn restore_source(observed: &Observed) -> Option<&RestoreSource> {
+    observed.restore.as_ref()?.source.as_ref().ok()
+}
+
+/// Returns the source of the restore and the member's pod, if the member was started and its data is gone.
+fn detect_lost_restore<'a>(
+    desired: &Desired,
+    observed: &'a Observed,
+) -> Option<(&'a RestoreSource, Option<&'a PodView>)> {
+    let (source, (_, member)) =
+        (restore_source(observed)?, configured_restore_ids(desired, observed)?);
+    let pod = observed.pods.get(&0).filter(|pod| !pod.terminating);
+    let claim = observed.claims.get(&0).filter(|it| !it.terminating);
+    let is_lost = match claim.and_then(|it| it.restored.as_deref()) {
+        Some(DISCARDED_RESTORE_MARKER) => false,
+        // A single failure may be a volume that was mounted late.
+        Some(_) => pod
+            .filter(|pod| !pod.running && pod.restarts > 0)
+            .and_then(data_loss::last_exit_cause)
+            .is_some_and(|words| words.tell_of_a_loss()),
+        None => true,
+    };
+    (is_lost && observed.report_of(member).is_none()).then_some((source, pod))
+}
+
+fn has_new_request(observed: &Observed, pod: Option<&PodView>) -> bool {
+    let requested = observed.restore_request.as_ref().and_then(|it| it.outage);
+    requested.is_some() && requested == request_timestamp(observed, pod)
+}
+
+/// Returns the timestamp that a new request must name: the pod's creation time, but not before the outage began. If the
+/// operator's clock is ahead, the request would otherwise be rejected as one for an earlier outage.
+fn request_timestamp(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
+    Some(pod?.created?).max(outage_start(observed))
+}

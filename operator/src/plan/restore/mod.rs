@@ -1,0 +1,276 @@
+//! Plans the bootstrap of a cluster from a backup. A restore pod writes the data to the first member's volume.
+//!
+//! Invariants: no member starts before its volume holds all of the data. No member starts empty: it is configured like
+//! a member that has already run, so it exits with an error if the data is missing.
+
+pub(super) mod abort;
+pub(super) mod in_place;
+pub(super) mod lost_data;
+pub(crate) mod request;
+
+use std::collections::BTreeSet;
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::{InitialCluster, Plan, SeedStep, Waiting, bootstrap, first_pod_problem};
+use crate::{
+    agent::AgentOutcome,
+    api::{RestorePhase, legacy_messages},
+    cluster::desired::RestoreSource,
+    k8s::quantity,
+    observe::{AgentPod, AgentState, ClaimView, Observed},
+    resources::{member_config, stateful_set::DISCARDED_RESTORE_MARKER},
+    validate::Desired,
+};
+
+/// A step in bootstrapping a cluster from existing data: a backup, or the volumes of an earlier cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RestoreStep {
+    /// Adopt a PVC of an earlier cluster.
+    TakeOver {
+        /// The ordinal of the member that the PVC belongs to.
+        ordinal: u32,
+        /// The UID of the PVC.
+        claim: String,
+    },
+    /// Create the restore pod, which writes the backup to the first member's volume.
+    Fetch,
+    /// Record on the PVC that the restore pod has succeeded.
+    Accept {
+        /// The UID of the PVC.
+        claim: String,
+        /// The name of the restored backup.
+        backup: String,
+    },
+    /// Delete a restore pod that has finished or is stuck.
+    CleanUp {
+        /// The UID of the restore pod.
+        pod: String,
+    },
+}
+
+/// A restore pod that has not started within this time is reported as a fault.
+pub(super) const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+
+/// A restore pod that has not started within this time is recreated, so that it picks up any spec changes.
+const STUCK_POD_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
+
+/// The disk space that a data directory needs besides its database: two 64 MB WAL files, one of them preallocated.
+const WAL_BYTES: i128 = 128 << 20;
+
+/// The minimum delay between restore attempts. The delay grows with the elapsed time, up to `MAX_RETRY_DELAY`.
+const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
+const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
+
+/// Plans the restore onto the first member's volume, then records the cluster ID. The member then starts like a seeded
+/// one.
+pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+    let view = observed.restore.as_ref();
+    let pod = view.and_then(|view| view.pod.as_ref());
+    if let Some(record) = record_restored_cluster(desired, observed) {
+        return record;
+    }
+    if let Some(earlier) = bootstrap::wait_for_earlier_volumes(desired, observed) {
+        return Plan::wait(earlier);
+    }
+    let Some(view) = view else {
+        return Plan::default();
+    };
+    let refused = match &view.source {
+        Ok(source) => check_backup_fits(desired, observed, source),
+        Err(why) => Some(why.clone()),
+    };
+    if refused.is_some() {
+        return restoring_plan(None, refused, true);
+    }
+    let runs = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
+    if runs > 0 || !observed.pods.is_empty() {
+        // The StatefulSet was scaled by hand, and its pod holds the volume.
+        return Plan { replicas: Some(0), ..restoring_plan(None, None, false) };
+    }
+    match pod {
+        None => plan_next_attempt(Some(RestoreStep::Fetch), observed),
+        Some(pod) => track_restore_pod(pod, observed, now),
+    }
+}
+
+/// Records the ID of a new cluster once its PVC has the restored data. No member exists before that, so a volume that is lost
+/// while the operator is down is reported as lost, and the backup is not restored over writes that clients have seen.
+fn record_restored_cluster(desired: &Desired, observed: &Observed) -> Option<Plan> {
+    let backup =
+        bootstrap::restored_backup(observed).filter(|it| *it != DISCARDED_RESTORE_MARKER)?;
+    let claim = observed.claims.get(&0)?;
+    // Only the restore pod shows that the data directory fits the current peer URL. An earlier release deleted it first.
+    let is_confirmed = observed.config.is_some()
+        || !claim.terminating
+            && observed.restore.as_ref().is_none_or(|view| {
+                view.pod.as_ref().is_some_and(|it| matches!(it.state, AgentState::Succeeded { .. }))
+            });
+    let cluster = InitialCluster::from_restore(&desired.identity, backup);
+    is_confirmed.then(|| Plan {
+        seeding: Some(SeedStep::Record { cluster, volumes: [(0, claim.uid.clone())].into() }),
+        ..Plan::wait(Waiting::FirstMembers { answering: 0, wanted: 1, trouble: None })
+    })
+}
+
+/// Returns a plan that waits for the next restore attempt and keeps reporting the previous attempt's error.
+pub(super) fn plan_next_attempt(step: Option<RestoreStep>, observed: &Observed) -> Plan {
+    let trouble = match &observed.status.restore {
+        Some(restore) => {
+            restore.message.clone().filter(|_| restore.phase == RestorePhase::Restoring)
+        }
+        None => legacy_messages::restore_failure(&observed.status),
+    };
+    let lasts = trouble.is_some();
+    restoring_plan(step, trouble, lasts)
+}
+
+/// Returns an error message if the backup exceeds the database quota or does not fit on the first member's volume.
+pub(super) fn check_backup_fits(
+    desired: &Desired,
+    observed: &Observed,
+    source: &RestoreSource,
+) -> Option<String> {
+    let claim = observed.claims.get(&0);
+    let has = claim.and_then(|claim| claim.capacity.as_ref().or(claim.requested.as_ref()));
+    let has = has.unwrap_or(&desired.storage_size);
+    if let Some(size) = source.size.filter(|size| *size >= desired.options.quota_bytes()) {
+        return Some(format!(
+            "the backup needs {} MiB but the database quota is {} MiB: {}",
+            size >> 20,
+            desired.options.quota_bytes() >> 20,
+            desired.defaults.raise_quota_advice()
+        ));
+    }
+    // An in-place restore keeps the replaced data on the volume, along with the data from an earlier in-place restore
+    // that had no backup. Leftover data that was backed up is deleted first.
+    let earlier = observed.status.members.iter().filter_map(|it| it.db_size);
+    let earlier = earlier.max().filter(|_| source.replaces.is_some());
+    let made_room = claim.and_then(|it| it.replaces.as_ref());
+    let is_left = made_room.is_some() && made_room != source.replaces.as_ref();
+    let copies = 1 + i128::from(is_left && source.backed_up.is_none());
+    let earlier = i128::from(earlier.unwrap_or_default()) * copies;
+    let needed = i128::from(source.size?) + earlier + WAL_BYTES;
+    (quantity::to_units(has)? < needed).then(|| {
+        let mebibytes = (needed + (1 << 20) - 1) >> 20;
+        format!(
+            "the backup needs {mebibytes}Mi but the first member's volume has only {}: set \
+             spec.storage.size to {mebibytes}Mi or more",
+            has.0
+        )
+    })
+}
+
+pub(super) fn track_restore_pod(pod: &AgentPod, observed: &Observed, now: Timestamp) -> Plan {
+    if pod.terminating {
+        return report_stuck_termination(pod, now)
+            .unwrap_or_else(|| plan_next_attempt(None, observed));
+    }
+    match &pod.state {
+        AgentState::Running { trouble } => {
+            let age = pod.created.map(|created| now.duration_since(created));
+            let is_old = age.is_some_and(|age| age >= POD_START_TIMEOUT);
+            if trouble.is_none() && !is_old {
+                return plan_next_attempt(None, observed);
+            }
+            let lasts = trouble.is_some() && is_old;
+            let is_stuck = lasts && age.is_some_and(|age| age >= STUCK_POD_TIMEOUT);
+            let step = is_stuck.then(|| RestoreStep::CleanUp { pod: pod.uid.clone() });
+            restoring_plan(step, trouble.clone(), lasts)
+        }
+        AgentState::Succeeded { message } => {
+            let done = serde_json::from_str::<AgentOutcome>(message);
+            let backup = done.map_or_else(|_| "unnamed".to_owned(), |it| it.backup.name);
+            let claim = observed.claims.get(&0).filter(|it| !it.terminating);
+            let source = observed.restore.as_ref().and_then(|it| it.source.as_ref().ok());
+            let replaces = source.and_then(|source| source.replaces.as_ref());
+            match claim.filter(|claim| !has_restored_backup(claim, &backup, replaces)) {
+                Some(claim) => restoring_plan(
+                    Some(RestoreStep::Accept { claim: claim.uid.clone(), backup }),
+                    None,
+                    false,
+                ),
+                None => delete_restore_pod(pod, now),
+            }
+        }
+        AgentState::Failed { message, finished } => {
+            let pause = retry_delay(observed, *finished);
+            let is_over = finished.is_none_or(|it| now.duration_since(it) >= pause);
+            let step = is_over.then(|| RestoreStep::CleanUp { pod: pod.uid.clone() });
+            restoring_plan(step, Some(message.clone()), true)
+        }
+    }
+}
+
+/// Whether the PVC is marked as holding `backup`, restored in place of the cluster that `replaces` identifies.
+pub(super) fn has_restored_backup(
+    claim: &ClaimView,
+    backup: &String,
+    replaces: Option<&String>,
+) -> bool {
+    claim.restored.as_ref() == Some(backup) && claim.replaces.as_ref() == replaces
+}
+
+fn retry_delay(observed: &Observed, finished: Option<Timestamp>) -> SignedDuration {
+    let began = observed.claims.get(&0).and_then(|claim| claim.created);
+    let took = finished.zip(began).map(|(end, began)| end.duration_since(began));
+    (took.unwrap_or_default() / 4).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY)
+}
+
+/// A pod that is still terminating this long after its grace period is on an unreachable node.
+const TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
+
+/// Returns a plan that reports a restore pod stuck terminating on an unreachable node. It blocks the volume until it is
+/// gone.
+fn report_stuck_termination(pod: &AgentPod, now: Timestamp) -> Option<Plan> {
+    let late = now.duration_since(pod.gone_by?) >= TERMINATION_TIMEOUT;
+    let node = pod.node.as_ref().filter(|_| late)?;
+    let trouble = format!(
+        "pod {} is stuck terminating on unreachable node {node}: bring the node back, or delete \
+         the Node object if it is permanently shut down",
+        pod.name
+    );
+    Some(restoring_plan(None, Some(trouble), true))
+}
+
+pub(super) fn delete_restore_pod(pod: &AgentPod, now: Timestamp) -> Plan {
+    if let Some(waiting) = report_stuck_termination(pod, now) {
+        return waiting;
+    }
+    let step = (!pod.terminating).then(|| RestoreStep::CleanUp { pod: pod.uid.clone() });
+    restoring_plan(step, None, false)
+}
+
+/// Returns the cluster ID and member ID for the restored data on the first member's volume.
+pub(super) fn restored_ids(desired: &Desired, observed: &Observed) -> Option<(u64, u64)> {
+    let claim = observed.claims.get(&0).filter(|it| !it.terminating)?;
+    let (backup, replaces) = (claim.restored.as_ref()?, claim.replaces.as_ref());
+    Some(desired.identity.restored_ids(backup, replaces))
+}
+
+/// Returns the plan that starts the first member on the restored data.
+pub(super) fn start_first_member(desired: &Desired, observed: &Observed) -> Plan {
+    let first = desired.identity.bootstrap_member_id(0);
+    let id = restored_ids(desired, observed).map_or(first, |(_, member)| member);
+    let answering = observed.reports.values().filter(|it| it.is_ok()).count();
+    Plan {
+        config: Some(member_config::config_files(desired, &[(0, id)].into(), &BTreeSet::from([0]))),
+        replicas: Some(1),
+        protected_voters: 1,
+        waiting: Some(Waiting::FirstMembers {
+            answering,
+            wanted: 1,
+            trouble: first_pod_problem(desired, observed),
+        }),
+        ..Plan::default()
+    }
+}
+
+pub(super) fn restoring_plan(
+    step: Option<RestoreStep>,
+    trouble: Option<String>,
+    fault: bool,
+) -> Plan {
+    let restore_failure = trouble.clone().filter(|_| fault);
+    Plan { restoring: step, restore_failure, ..Plan::wait(Waiting::Restoring { trouble, fault }) }
+}

@@ -1,0 +1,128 @@
+//! The life cycle of an in-place restore request: it starts, is rejected, or expires.
+//!
+//! A restore rolls back every write since its target. A request that did not start when the user expected it must therefore
+//! never start later. `status.restore` keeps a rejection until the annotation is removed or changed.
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use crate::{
+    api::{
+        AVAILABLE, BackupWaitReason, RESTORE_REJECTED, RestorePhase, RestoreStatus,
+        restore_target::RestoreTarget,
+    },
+    cluster::identity::RESTORE_ANNOTATION,
+    observe::{Observed, has_restore_started},
+    validate::Desired,
+};
+
+/// The time that the user has to fix a problem that blocks a restore request, such as a volume that is too small.
+const BLOCKED_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
+
+/// The maximum time that a restore request may stay pending. Covers the pre-restore backup, which is retried for an
+/// hour, and a paused cluster.
+const PENDING_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
+
+/// The tolerance when comparing outage start times. The operator first recommends a restore before the status records
+/// the outage.
+const OUTAGE_START_TOLERANCE: SignedDuration = SignedDuration::from_secs(10);
+
+/// Returns `status.restore` if it refers to the current restore request.
+pub(crate) fn current_request_status(observed: &Observed) -> Option<&RestoreStatus> {
+    let request = observed.restore_request.as_ref()?;
+    observed.status.restore.as_ref().filter(|it| it.request.as_ref() == Some(&request.value))
+}
+
+/// Returns the rejection message if the current restore request will never run.
+pub(crate) fn rejection_message(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<String> {
+    let recorded = current_request_status(observed);
+    if let Some(rejected) = recorded.filter(|it| it.phase == RestorePhase::Rejected) {
+        return Some(rejected.message.clone().unwrap_or_default());
+    }
+    let request = observed.restore_request.as_ref()?;
+    let value = &request.value;
+    if observed.status.restore.is_none()
+        && let Some(message) = rejection_in_conditions(observed, value)
+    {
+        return Some(message);
+    }
+    if has_restore_started(&desired.identity, observed) {
+        return None;
+    }
+    // An unavailable cluster accepts no writes, so waiting loses nothing, and the request may be the only way to
+    // recover.
+    let runs = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+    let serves = runs && observed.membership.is_quorum_confirmed();
+    let why = match request.outage {
+        Some(outage) if serves || has_served_since(observed, outage) => {
+            "it was recommended for an outage that is over".to_owned()
+        }
+        _ if serves => {
+            future_target_reason(observed, now).or_else(|| expiry_reason(recorded?, now))?
+        }
+        _ => return None,
+    };
+    Some(format!(
+        "restore request {value} is rejected and will not run: {why}. Remove the annotation \
+         {RESTORE_ANNOTATION}; to try again, set it again once this message is gone"
+    ))
+}
+
+/// Finds the rejection in the conditions, for an older CRD that lacks `status.restore`. It lasts only until another
+/// problem replaces that condition.
+fn rejection_in_conditions(observed: &Observed, value: &str) -> Option<String> {
+    let mut rejections =
+        observed.status.conditions.iter().filter(|it| it.reason == RESTORE_REJECTED);
+    rejections.find(|it| it.message.contains(&format!(" {value} "))).map(|it| it.message.clone())
+}
+
+/// When the cluster became unavailable, according to the status.
+pub(in crate::plan) fn outage_start(observed: &Observed) -> Option<Timestamp> {
+    let mut conditions = observed.status.conditions.iter();
+    conditions
+        .find(|it| it.type_ == AVAILABLE && it.status == "False")
+        .map(|it| it.last_transition_time.0)
+}
+
+fn has_served_since(observed: &Observed, outage: Timestamp) -> bool {
+    outage_start(observed).is_none_or(|start| start.duration_since(outage) > OUTAGE_START_TOLERANCE)
+}
+
+fn future_target_reason(observed: &Observed, now: Timestamp) -> Option<String> {
+    match observed.restore.as_ref()?.source.as_ref().ok()?.to? {
+        RestoreTarget::Time(time) => {
+            (time > now).then(|| format!("{time} was in the future; check its time zone"))
+        }
+        RestoreTarget::Revision(revision) => {
+            // A follower may lag behind the revision that the user has read from the leader.
+            let leader = observed.leader()?;
+            let mut databases = observed.databases.iter();
+            let (_, database) = databases.find(|(ordinal, _)| {
+                observed.report_by_ordinal(**ordinal).is_some_and(|it| it.member_id == leader)
+            })?;
+            // After a quorum recovery, the store may have revisions that the cluster has not reached again.
+            let reason = observed.restore_request.as_ref()?.backup_reason;
+            let may_be_stored = observed.status.recoveries > 0
+                && reason != Some(BackupWaitReason::RestoreSourceUnusable);
+            let is_future = revision > database.revision && !may_be_stored;
+            is_future
+                .then(|| format!("the cluster had only reached revision {}", database.revision))
+        }
+    }
+}
+
+fn expiry_reason(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
+    let exceeds = |since: &Option<Time>, limit| {
+        since.as_ref().is_some_and(|it| now.duration_since(it.0) > limit)
+    };
+    if exceeds(&recorded.blocked_since, BLOCKED_TIMEOUT) {
+        let why = recorded.message.as_deref().unwrap_or_default();
+        return Some(format!("it was blocked for {} minutes ({why})", BLOCKED_TIMEOUT.as_mins()));
+    }
+    exceeds(&recorded.requested_at, PENDING_TIMEOUT)
+        .then(|| format!("it did not start within {} hours", PENDING_TIMEOUT.as_hours()))
+}

@@ -1,0 +1,23 @@
+//! Reads the members' storage format and downgrade target. Each minor release of etcd has its own format.
+
+use crate::{api::version::EtcdVersion, observe::Observed};
+
+/// Returns the target version of the downgrade that is enabled in etcd, if any.
+pub(in crate::plan) fn downgrade_target(observed: &Observed) -> Option<EtcdVersion> {
+    let mut databases = observed.databases.values();
+    databases.find_map(|database| database.back_to)
+}
+
+/// Describes the condition that a downgrade to `to` waits for.
+pub(in crate::plan) fn describe_format_wait(to: EtcdVersion) -> String {
+    format!("every database has the format of {}.{}", to.major, to.minor)
+}
+
+/// Returns the format of a database that is too new for `version` to start on, if any.
+pub(in crate::plan) fn incompatible_format(
+    observed: &Observed,
+    version: EtcdVersion,
+) -> Option<EtcdVersion> {
+    let mut formats = observed.databases.values().filter_map(|it| it.format);
+    formats.find(|format| format.is_later_minor_than(version))
+}

@@ -1,0 +1,149 @@
+//! Plans defragmentation, and disarms the `NOSPACE` alarm once the databases fit their quota again.
+//!
+//! Invariants: a member serves no requests while it is defragmented, so members go one at a time, and only while all
+//! others are healthy, ready and caught up. The leader goes last, after a leadership transfer. History is never
+//! compacted here, because clients may need it.
+
+use jiff::Timestamp;
+
+use crate::{
+    api::{Defragmentation, version::EtcdVersion},
+    etcd::{Member, MemberReport},
+    k8s::quantity,
+    observe::Observed,
+    plan::{
+        Action, Cluster, RuleOutcome, Waiting,
+        membership::steps,
+        pods::{maintenance, rollout},
+    },
+    resources::pod::max_defragmentable_bytes,
+};
+
+/// The minimum free space in a database that justifies defragmentation. etcd reuses free pages, so small gains do not
+/// pay off.
+const MIN_FREE_BYTES: i64 = 100 << 20;
+const MIN_FREE_PERCENT: i64 = 45;
+/// From this percentage of the quota on, less free space justifies defragmentation, because etcd counts free pages
+/// against the quota.
+const NEAR_QUOTA_PERCENT: i64 = 80;
+const MIN_FREE_PERCENT_NEAR_QUOTA: i64 = 10;
+/// The `NOSPACE` alarm is disarmed once every database is below this percentage of the quota.
+const DISARM_QUOTA_PERCENT: i64 = 95;
+
+/// Disarms a stale `NOSPACE` alarm, or defragments the next member.
+pub(in crate::plan) fn reclaim_space(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
+    let (desired, observed) = (cluster.desired, cluster.observed);
+    if !cluster.others.is_empty() {
+        // The operator neither knows the quotas of external members nor manages their disks.
+        return RuleOutcome::Settled;
+    }
+    let mut pods = observed.pods.values();
+    let restarts_wait =
+        observed.release_waits.is_some() || maintenance::is_window_closed(desired, observed, now);
+    if !restarts_wait && pods.any(|pod| rollout::is_outdated(desired, pod)) {
+        // The pending rollout may change the quota.
+        return RuleOutcome::Settled;
+    }
+    if let Some(id) = stale_nospace_alarm(cluster) {
+        return RuleOutcome::Act(Action::DisarmSpaceAlarm { id });
+    }
+    if desired.defragmentation == Defragmentation::Disabled || cluster.is_resizing() {
+        return RuleOutcome::Settled;
+    }
+    let Some((ordinal, member)) = next_member_to_defragment(cluster) else {
+        return RuleOutcome::Settled;
+    };
+    let what = || format!("defragmentation of {}", desired.identity.member(ordinal));
+    if !is_defragmentation_urgent(cluster, member)
+        && let Some(waiting) = maintenance::wait_for_window(desired, observed, now, what())
+    {
+        return RuleOutcome::Wait(waiting);
+    }
+    let busy = || match observed {
+        // While an alarm blocks writes, defragmenting before the compaction ends delays no client.
+        _ if observed.is_compacting && !has_nospace_alarm(observed) => {
+            Some("the compaction is done")
+        }
+        _ if observed.is_backed_up => Some("no backup is in progress"),
+        _ => None,
+    };
+    let why = rollout::disruption_blocker(cluster).or_else(|| busy().map(str::to_owned));
+    if let Some(why) = why {
+        let member = desired.identity.member(ordinal);
+        return RuleOutcome::Wait(Waiting::Defragmentation { member, why });
+    }
+    let leads = observed.leader() == Some(member.id);
+    let handover = leads.then(|| steps::transfer_leadership(cluster, ordinal, member.id));
+    RuleOutcome::Act(handover.flatten().unwrap_or(Action::Defragment { ordinal, id: member.id }))
+}
+
+/// Whether etcd rejects writes for lack of space, or soon will. Defragmentation then ignores the maintenance window.
+fn is_defragmentation_urgent(cluster: &Cluster<'_>, member: &Member) -> bool {
+    let report = cluster.observed.report_of(member.id);
+    let quota = cluster.desired.options.quota_bytes();
+    has_nospace_alarm(cluster.observed)
+        || report.is_some_and(|report| is_near_quota(report.db_size, quota))
+}
+
+fn is_near_quota(size: i64, quota: i64) -> bool {
+    size >= quota / 100 * NEAR_QUOTA_PERCENT
+}
+
+fn has_nospace_alarm(observed: &Observed) -> bool {
+    let mut reports = observed.reports.values().flatten();
+    reports.any(MemberReport::has_space_alarm)
+}
+
+/// Returns the next member worth defragmenting: highest ordinal first, as in a rollout, and the leader last.
+fn next_member_to_defragment<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
+    let leader = cluster.observed.leader();
+    let pays = |(ordinal, member): &(u32, &Member)| {
+        let report = cluster.observed.report_of(member.id);
+        report.is_some_and(|report| should_defragment(cluster, *ordinal, report))
+    };
+    cluster
+        .voters()
+        .filter(pays)
+        .max_by_key(|(ordinal, member)| (Some(member.id) != leader, *ordinal))
+}
+
+fn should_defragment(cluster: &Cluster<'_>, ordinal: u32, report: &MemberReport) -> bool {
+    let observed = cluster.observed;
+    let database = observed.databases.get(&ordinal);
+    let Some(in_use) = database.map(|it| it.in_use).filter(|it| *it > 0) else {
+        return false;
+    };
+    let (size, quota) = (report.db_size, cluster.desired.options.quota_bytes());
+    let (free, share) = (size - in_use, |percent: i64| size / 100 * percent);
+    let is_near = is_near_quota(size, quota);
+    let is_worth_it = free >= MIN_FREE_BYTES && free >= share(MIN_FREE_PERCENT)
+        || is_near && free >= share(MIN_FREE_PERCENT_NEAR_QUOTA);
+    let version = report.version.parse::<EtcdVersion>();
+    is_worth_it
+        && version.is_ok_and(EtcdVersion::defragments_safely)
+        && in_use <= max_defragmentable_bytes(cluster.desired)
+        && has_room_to_defragment(observed, ordinal, (size, in_use))
+}
+
+/// Whether the volume can hold both the old and the defragmented database. An unknown capacity counts as enough. Data
+/// kept by an in-place restore is assumed to be as large as the current database.
+fn has_room_to_defragment(observed: &Observed, ordinal: u32, (size, in_use): (i64, i64)) -> bool {
+    let claim = observed.claims.get(&ordinal);
+    let earlier = claim.and_then(|claim| claim.replaces.as_ref()).map_or(0, |_| size);
+    let bytes = size + in_use + earlier;
+    let capacity = claim.and_then(|claim| quantity::to_units(claim.capacity.as_ref()?));
+    capacity.is_none_or(|capacity| i128::from(bytes) < capacity)
+}
+
+/// Returns the member ID of a `NOSPACE` alarm that is still raised although every database fits the quota. An
+/// unreachable member counts as full.
+fn stale_nospace_alarm(cluster: &Cluster<'_>) -> Option<u64> {
+    let (observed, quota) = (cluster.observed, cluster.desired.options.quota_bytes());
+    let mut reports = observed.reports.values().flatten();
+    let id = reports.find_map(|report| report.members_with_space_alarm().next())?;
+    let fits = |member: &Member| {
+        let report = observed.report_of(member.id);
+        report.is_some_and(|report| report.db_size < quota / 100 * DISARM_QUOTA_PERCENT)
+    };
+    cluster.members.values().all(|it| fits(it)).then_some(id)
+}

@@ -1,0 +1,81 @@
+//! Prepares a downgrade to an earlier minor release of etcd. The restarts themselves are an ordinary rollout.
+//!
+//! Invariants: etcd does not start on a database of a later release, so no member is restarted before every database is
+//! converted (etcd documentation, "Downgrading etcd clusters").
+
+use jiff::Timestamp;
+
+use super::database_format::{describe_format_wait, downgrade_target, incompatible_format};
+use crate::{
+    observe::Observed,
+    plan::{
+        Action, Cluster, RuleOutcome, Waiting,
+        pods::{maintenance, rollout},
+        waiting::describe_rollout,
+    },
+    validate::{Desired, apply_downgrade, version_from_image},
+};
+
+/// Enables the downgrade in etcd once all members are healthy, and cancels it if the spec returns to the later version.
+pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
+    let (desired, observed) = (cluster.desired, cluster.observed);
+    if !cluster.others.is_empty() {
+        return RuleOutcome::Settled;
+    }
+    let Some(downgrade) = &desired.downgrade else {
+        let is_taken_back =
+            downgrade_target(observed).is_some_and(|to| desired.version.is_later_minor_than(to));
+        return if is_taken_back {
+            RuleOutcome::Act(Action::CancelDowngrade)
+        } else {
+            RuleOutcome::Settled
+        };
+    };
+    if cluster.is_resizing() {
+        return RuleOutcome::Settled;
+    }
+    let to = downgrade.to;
+    let change = (desired.version.to_string(), to.to_string());
+    if downgrade_target(observed).is_none()
+        && let Some(waiting) =
+            maintenance::wait_for_window(desired, observed, now, describe_rollout(Some(&change)))
+    {
+        return RuleOutcome::Wait(waiting);
+    }
+    let why = match rollout::disruption_blocker(cluster)
+        .or_else(|| rollout::upgrade_backup_blocker(observed))
+    {
+        Some(why) => why,
+        None if downgrade_target(observed).is_none() => {
+            return RuleOutcome::Act(Action::EnableDowngrade { to });
+        }
+        None => describe_format_wait(to),
+    };
+    RuleOutcome::Wait(Waiting::Rollout {
+        change: Some(change),
+        done: 0,
+        total: cluster.members.len(),
+        next: desired.identity.member(cluster.highest_ordinal().unwrap_or_default()),
+        asked: false,
+        why,
+    })
+}
+
+/// Whether all databases are converted, so that members may restart on the earlier release. Once the pod template has
+/// that release, an unresponsive member is assumed to be restarting. With one or two members, that also loses quorum.
+pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> bool {
+    let Some(downgrade) = &desired.downgrade else {
+        return false;
+    };
+    let has_begun = observed.stateful_set.as_ref().is_some_and(|set| {
+        set.image.as_deref().and_then(version_from_image) == Some(downgrade.to)
+            || set.template.as_ref() == Some(&apply_downgrade(desired.clone()).template_hash)
+    });
+    let members = observed.membership.members();
+    let all_answer =
+        members.is_some_and(|all| all.iter().all(|it| observed.report_of(it.id).is_some()));
+    // The databases of external members are not prepared, and a new member of the earlier release could not join them.
+    let has_external = observed.recorded_external_members(&desired.identity).next().is_some();
+    (has_begun || all_answer && !has_external)
+        && incompatible_format(observed, downgrade.to).is_none()
+}

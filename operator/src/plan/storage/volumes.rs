@@ -1,0 +1,89 @@
+//! Plans PVC expansion, and reports storage changes that cannot be applied.
+//!
+//! Expansion touches no pod and does not wait for healthy members, because a member with a full disk may need it to
+//! recover. The API server decides whether the StorageClass allows it.
+
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+
+use crate::{
+    k8s::quantity,
+    observe::{ClaimView, Observed},
+    plan::{Action, Waiting},
+    resources::stateful_set::LARGEST_SPEC_SIZE_ANNOTATION,
+    validate::Desired,
+};
+
+/// Returns the action that resizes the next PVC to the size in the spec.
+pub(in crate::plan) fn expand_next_volume(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Action> {
+    let wanted = &desired.storage_size;
+    // An unbound PVC cannot be expanded yet.
+    let differs = |claim: &ClaimView| {
+        let larger = claim.requested.as_ref().is_some_and(|size| quantity::is_less(size, wanted));
+        // A request that the storage could not satisfy may be lowered, as long as it stays above the current capacity.
+        let asked_too_much =
+            claim.requested.as_ref().is_some_and(|size| quantity::is_less(wanted, size));
+        let has_less = claim.capacity.as_ref().is_some_and(|size| quantity::is_less(size, wanted));
+        larger || (asked_too_much && has_less)
+    };
+    let mut claims = observed.claims.iter();
+    let small = claims.find(|(_, claim)| claim.bound && !claim.terminating && differs(claim));
+    small.map(|(ordinal, claim)| Action::GrowVolume {
+        ordinal: *ordinal,
+        uid: claim.uid.clone(),
+        size: wanted.0.clone(),
+    })
+}
+
+/// Whether any bound volume is still smaller than the size in the spec.
+pub(crate) fn are_volumes_expanding(desired: &Desired, observed: &Observed) -> bool {
+    let is_small = |size: &Quantity| quantity::is_less(size, &desired.storage_size);
+    let mut claims = observed.claims.values().filter(|claim| claim.bound);
+    claims.any(|claim| claim.capacity.as_ref().is_some_and(is_small))
+}
+
+/// Reports a spec that changes the StorageClass or shrinks the volumes. The API server accepts such a spec: see
+/// [`crate::api`].
+pub(in crate::plan) fn check_storage_change(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Waiting> {
+    let wanted = desired.storage_class.as_ref();
+    let mut classes = observed.claims.values().filter_map(|claim| claim.class.as_ref());
+    if let Some((wanted, has)) = wanted.zip(classes.find(|has| Some(*has) != wanted)) {
+        return Some(Waiting::StorageClassRefused { wanted: wanted.clone(), has: has.clone() });
+    }
+    // PVCs that were expanded by hand are not an error if the size in the spec was never lowered.
+    let earlier =
+        desired.claims.annotations.get(LARGEST_SPEC_SIZE_ANNOTATION).cloned().map(Quantity);
+    if earlier.is_some_and(|earlier| !quantity::is_less(&desired.storage_size, &earlier)) {
+        return None;
+    }
+    // A pre-provisioned volume may be larger than requested.
+    let sizes = observed.claims.values().filter_map(|claim| {
+        let (has, asked) = (claim.capacity.as_ref(), claim.requested.as_ref());
+        let both = has.zip(asked);
+        let lasting = both.map(|(has, asked)| quantity::smaller(has, asked));
+        lasting.or(asked).or(has)
+    });
+    let has = largest_quantity(sizes);
+    let has = has.or(observed.status.volume_size.as_ref())?.clone();
+    quantity::is_less(&desired.storage_size, &has).then(|| Waiting::VolumeShrinkRefused {
+        wanted: desired.storage_size.0.clone(),
+        has: has.0,
+    })
+}
+
+/// Returns the largest size that any PVC requests, or the size in the status if there are no PVCs.
+pub(crate) fn largest_volume_size(observed: &Observed) -> Option<Quantity> {
+    let claims = observed.claims.values();
+    let requested = largest_quantity(claims.filter_map(|claim| claim.requested.as_ref()));
+    let size = requested.or(observed.status.volume_size.as_ref())?.clone();
+    Some(quantity::round_up_to_units(size))
+}
+
+fn largest_quantity<'a>(sizes: impl Iterator<Item = &'a Quantity>) -> Option<&'a Quantity> {
+    sizes.reduce(quantity::larger)
+}

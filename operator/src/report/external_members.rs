@@ -1,0 +1,82 @@
+//! Status fields for clusters with external members, which this operator does not manage.
+//!
+//! Invariants: the status records the endpoints of a joined cluster's members together with its ID, because the
+//! operator has no other record of them.
+
+use crate::{
+    api::{MemberRole, MemberStatus, version::EtcdVersion},
+    etcd::Member,
+    observe::{JoinTargetCluster, Observed},
+    plan::{Gate, Plan, Waiting},
+    validate::Desired,
+};
+
+/// Returns the existing cluster that this plan starts to join.
+pub(super) fn cluster_being_joined<'a>(
+    observed: &'a Observed,
+    plan: &Plan,
+) -> Option<&'a JoinTargetCluster> {
+    let joins = matches!(plan.waiting, Some(Waiting::Joining { .. }));
+    observed.others.host.as_ref().filter(|_| joins)?.found.as_ref().ok()
+}
+
+/// Returns initial statuses for the members of the cluster being joined, before the operator has observed them.
+pub(super) fn host_member_statuses(
+    desired: &Desired,
+    host: &JoinTargetCluster,
+) -> Vec<MemberStatus> {
+    let members = host.members.iter();
+    members
+        .map(|it| MemberStatus {
+            name: desired.identity.external_member_name(it.id, &it.name),
+            id: format!("{:x}", it.id),
+            role: MemberRole::Follower,
+            healthy: true,
+            endpoints: it.client_urls.clone(),
+            ..MemberStatus::default()
+        })
+        .collect()
+}
+
+/// Returns the highest etcd version in the cluster being joined. Edits of `spec.version` are validated against it.
+pub(super) fn host_version(host: &JoinTargetCluster) -> Option<String> {
+    let versions = host.says.values().flatten().map(|it| it.report.version.parse::<EtcdVersion>());
+    versions.flatten().max().map(|it| it.to_string())
+}
+
+fn is_managed(desired: &Desired, member: &Member) -> bool {
+    desired.identity.ordinal_of_member(&member.peer_urls).is_some()
+}
+
+/// Computes `status.guest`: whether external members remain in a cluster that the managed members joined or have left.
+pub(super) fn is_guest(desired: &Desired, observed: &Observed, plan: &Plan) -> bool {
+    let Some(members) = observed.membership.members() else {
+        return observed.status.guest || cluster_being_joined(observed, plan).is_some();
+    };
+    let others = members.iter().any(|it| !is_managed(desired, it));
+    let ours = members.iter().any(|it| is_managed(desired, it));
+    others && (observed.status.guest || !ours)
+}
+
+/// Counts the managed members, including learners.
+pub(super) fn managed_member_count(desired: &Desired, members: &[Member]) -> u32 {
+    let ours = members.iter().filter(|it| is_managed(desired, it));
+    u32::try_from(ours.count()).unwrap_or(u32::MAX)
+}
+
+/// Returns the number of managed voters, and how many of them are healthy.
+pub(super) fn managed_voter_counts(
+    desired: &Desired,
+    observed: &Observed,
+    gate: &Gate,
+) -> (usize, usize) {
+    let members = observed.membership.members().unwrap_or_default().iter();
+    let ours = members.filter(|it| !it.learner && is_managed(desired, it));
+    (ours.clone().count(), ours.filter(|it| gate.is_healthy(it.id)).count())
+}
+
+/// Whether the cluster has external voters.
+pub(super) fn has_external_voters(desired: &Desired, observed: &Observed) -> bool {
+    let mut members = observed.membership.members().unwrap_or_default().iter();
+    members.any(|it| !it.learner && !is_managed(desired, it))
+}

@@ -1,0 +1,455 @@
+//! Computes the status and conditions of an EtcdCluster.
+//!
+//! Invariants: every reconcile reports what it observed itself, even when etcd is unreachable. `readyReplicas` counts
+//! voters that just responded as healthy and whose container is running.
+
+mod conditions;
+mod connections;
+mod external_members;
+mod members;
+mod restore;
+mod stopped;
+mod transitions;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use crate::{
+    api::{
+        BackupStatus, EtcdClusterStatus, MemberStatus, Phase, RetentionPolicy, legacy_messages,
+        version::EtcdVersion,
+    },
+    backup,
+    cluster::identity::{ClusterIdentity, RECOVERY_ANNOTATION},
+    etcd::Member,
+    execute::Outcome,
+    observe::{DataRetention, Membership, Observed, PodView},
+    plan::{
+        Gate, Plan, SeedStep, Waiting, highest_commit_index, is_approval_expired,
+        is_rendered_by_newer_operator, largest_volume_size, pending_approvals, restored_cluster_id,
+    },
+    validate::{Desired, InvalidSpec},
+};
+
+pub use crate::api::{AVAILABLE, DEGRADED, PROGRESSING, READY};
+pub(crate) use conditions::{new_condition, set_transition_times};
+pub use connections::peer_connections;
+pub use stopped::{has_unreported_quorum_loss, quorum_lost_status};
+pub use transitions::{Transition, transitions};
+
+/// Computes the cluster's status at the end of a reconcile.
+#[must_use]
+pub fn compute_status(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+    outcome: &Outcome,
+    now: Timestamp,
+) -> EtcdClusterStatus {
+    let previous = &observed.status;
+    let members = observed.membership.members().unwrap_or_default();
+    let gate = Gate::new(observed, members);
+    let settled = is_settled(desired, observed, plan, outcome, &gate);
+    let seeded = match &plan.seeding {
+        Some(SeedStep::Record { cluster, volumes }) => Some((cluster, volumes)),
+        _ => None,
+    };
+    let phase = match plan.waiting {
+        Some(Waiting::Restoring { .. }) if !desired.deleting => Phase::Creating,
+        _ if seeded.is_some() => Phase::Creating,
+        _ => compute_phase(desired, observed, &gate, settled),
+    };
+    let cluster_id = restored_cluster_id(desired, observed)
+        .or_else(|| external_members::cluster_being_joined(observed, plan).map(|it| it.id))
+        .or_else(|| seeded.map(|(cluster, _)| cluster.id(&desired.identity)))
+        .map(|id| format!("{id:x}"))
+        .or_else(|| cluster_id(observed));
+    EtcdClusterStatus {
+        phase,
+        ready_replicas: ready_replicas(desired, observed, &gate),
+        replicas: match &observed.membership {
+            Membership::Known { members, .. } => {
+                external_members::managed_member_count(desired, members)
+            }
+            Membership::Unknown { .. } | Membership::NotAsked | Membership::Withheld => {
+                previous.replicas
+            }
+        },
+        observed_generation: desired.generation,
+        restore: restore::restore_status(desired, observed, plan, cluster_id.as_ref(), now),
+        cluster_id,
+        version: latest_version(observed).or_else(|| {
+            external_members::host_version(external_members::cluster_being_joined(observed, plan)?)
+        }),
+        volume_size: largest_volume_size(observed),
+        retention_policy: effective_retention_policy(desired, observed),
+        leader_id: observed.leader().map(|id| format!("{id:x}")),
+        endpoints: connections::client_endpoints(desired, observed),
+        tls: connections::tls_status(desired, observed),
+        selector: Some(pod_selector(&desired.identity)),
+        members: match (external_members::cluster_being_joined(observed, plan), seeded) {
+            (Some(host), _) => external_members::host_member_statuses(desired, host),
+            (None, Some((cluster, volumes))) => {
+                members::seeded_member_statuses(&desired.identity, cluster, volumes)
+            }
+            (None, None) => members::compute_statuses(desired, observed, &gate, now),
+        },
+        guest: external_members::is_guest(desired, observed, plan),
+        pending_approvals: pending_approvals(plan),
+        kept_volumes: kept_volumes(observed),
+        backup: match &observed.backups {
+            Some(backups) => Some(backup::backup_status(backups)),
+            None => drill_comparison_status(observed).or_else(|| previous.backup.clone()),
+        },
+        conditions: conditions::compute_conditions(
+            desired, observed, plan, outcome, &gate, phase, now,
+        ),
+        ..recovery_fields(desired, observed, now)
+    }
+}
+
+/// The label selector of the members' pods, for the scale subresource.
+fn pod_selector(identity: &ClusterIdentity) -> String {
+    let labels = identity.labels().into_iter().map(|(key, value)| format!("{key}={value}"));
+    labels.collect::<Vec<_>>().join(",")
+}
+
+/// Returns a status with only the fields about quorum loss and recovery set.
+fn recovery_fields(desired: &Desired, observed: &Observed, now: Timestamp) -> EtcdClusterStatus {
+    let previous = &observed.status;
+    let recoveries =
+        recovery_count(desired, previous, observed.membership.members().unwrap_or_default());
+    let has_recovered = recoveries > previous.recoveries;
+    EtcdClusterStatus {
+        recoveries,
+        // Earlier builds did not record the time, so only backups from now on are known to be newer.
+        recovered_at: (has_recovered || recoveries > 0 && previous.recovered_at.is_none())
+            .then(|| Time(truncate_to_seconds(now)))
+            .or(previous.recovered_at.clone()),
+        settled_recoveries: if has_recovered { recoveries } else { previous.settled_recoveries },
+        unused_approvals: previous.unused_approvals
+            + u32::from(is_approval_expired(desired, observed, now)),
+        lost_at_index: lost_at_index(desired, observed, now),
+        logged_revision: observed.logged_revision,
+        ..EtcdClusterStatus::default()
+    }
+}
+
+/// Returns the backup status of a restore drill's cluster, which holds only the result of the key comparison.
+fn drill_comparison_status(observed: &Observed) -> Option<BackupStatus> {
+    let drill = observed.compared.clone()?;
+    Some(BackupStatus { drill: Some(drill), ..BackupStatus::default() })
+}
+
+/// Counts the voters that just responded as healthy. If etcd requires a login, counts ready pods instead: the readiness
+/// probe is a linearizable read that needs no credentials.
+fn ready_replicas(desired: &Desired, observed: &Observed, gate: &Gate) -> u32 {
+    let ready = match observed.membership {
+        Membership::Withheld => observed.pods.values().filter(|pod| pod.ready).count(),
+        _ => external_members::managed_voter_counts(desired, observed, gate).1,
+    };
+    u32::try_from(ready).unwrap_or(u32::MAX)
+}
+
+/// Computes `status.members`.
+#[must_use]
+pub fn member_statuses(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Vec<MemberStatus> {
+    let members = observed.membership.members().unwrap_or_default();
+    members::compute_statuses(desired, observed, &Gate::new(observed, members), now)
+}
+
+/// Returns the etcd cluster ID in hexadecimal. Once recorded, it changes only through a restore that the user requested
+/// (see [`compute_status`]); any other ID belongs to a different cluster.
+#[must_use]
+pub fn cluster_id(observed: &Observed) -> Option<String> {
+    let known = || match &observed.membership {
+        Membership::Known { cluster_id, .. } => Some(format!("{cluster_id:x}")),
+        Membership::Unknown { .. } | Membership::NotAsked | Membership::Withheld => None,
+    };
+    observed.status.cluster_id.clone().or_else(known)
+}
+
+/// Computes the status just after a majority stopped responding, which may be only a leader election. Keeps the
+/// previous conditions, but counts only members that still respond as healthy.
+#[must_use]
+pub fn provisional_status(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> EtcdClusterStatus {
+    let previous = &observed.status;
+    let members: Vec<MemberStatus> = previous
+        .members
+        .iter()
+        .map(|member| {
+            let seen = members::status_without_quorum(&desired.identity, observed, member, now);
+            MemberStatus {
+                healthy: member.healthy && is_member_responding(observed, &member.id),
+                message: seen.message.filter(|_| seen.last_seen.is_some()),
+                ..seen
+            }
+        })
+        .collect();
+    with_members(previous, members)
+}
+
+/// Whether the status lists a member as healthy although its pod is no longer running.
+#[must_use]
+pub fn lists_stopped_members(
+    cluster: &impl AsRef<ClusterIdentity>,
+    status: &EtcdClusterStatus,
+    pods: &BTreeMap<u32, PodView>,
+) -> bool {
+    let mut members = status.members.iter();
+    members.any(|member| has_member_stopped(cluster.as_ref(), member, pods))
+}
+
+/// Returns the previous status, with members whose pods have stopped marked as unhealthy.
+#[must_use]
+pub fn mark_stopped_members(
+    cluster: &impl AsRef<ClusterIdentity>,
+    previous: &EtcdClusterStatus,
+    pods: &BTreeMap<u32, PodView>,
+    now: Timestamp,
+) -> EtcdClusterStatus {
+    let observed = Observed { pods: pods.clone(), ..Observed::default() };
+    let members = previous.members.iter().map(|member| {
+        if has_member_stopped(cluster.as_ref(), member, pods) {
+            members::status_without_quorum(cluster.as_ref(), &observed, member, now)
+        } else {
+            member.clone()
+        }
+    });
+    let status = with_members(previous, members.collect());
+    let leads = |id: &String| status.members.iter().any(|it| it.healthy && it.id == *id);
+    EtcdClusterStatus { leader_id: previous.leader_id.clone().filter(leads), ..status }
+}
+
+fn has_member_stopped(
+    identity: &ClusterIdentity,
+    member: &MemberStatus,
+    pods: &BTreeMap<u32, PodView>,
+) -> bool {
+    let ordinal = identity.ordinal_of_name(&member.name);
+    let pod = ordinal.and_then(|ordinal| pods.get(&ordinal));
+    ordinal.is_some() && member.healthy && !pod.is_some_and(PodView::is_active)
+}
+
+/// Returns `previous` with the given members, a matching `readyReplicas`, and no leader.
+fn with_members(previous: &EtcdClusterStatus, members: Vec<MemberStatus>) -> EtcdClusterStatus {
+    let ready = members.iter().filter(|it| it.healthy && !it.learner && it.endpoints.is_empty());
+    EtcdClusterStatus {
+        ready_replicas: u32::try_from(ready.count()).unwrap_or(u32::MAX),
+        leader_id: None,
+        members,
+        ..previous.clone()
+    }
+}
+
+/// Whether the member with this hexadecimal ID responds, and is not in a terminating pod.
+fn is_member_responding(observed: &Observed, id: &str) -> bool {
+    observed.pods.iter().any(|(ordinal, pod)| {
+        let answer = observed.report_by_ordinal(*ordinal);
+        !pod.terminating && answer.is_some_and(|it| format!("{:x}", it.member_id) == id)
+    }) || observed.others.reports().any(|it| format!("{:x}", it.member_id) == id)
+}
+
+/// Whether the `Available` condition is true.
+#[must_use]
+pub fn is_available(status: &EtcdClusterStatus) -> bool {
+    let mut conditions = status.conditions.iter();
+    conditions.any(|condition| condition.type_ == AVAILABLE && condition.status == "True")
+}
+
+/// Whether two statuses are equal apart from the reason and message of `Progressing`. Such a write can be skipped if
+/// another step follows immediately. Member changes are never skipped, because later reconciles depend on them.
+#[must_use]
+pub fn differ_only_in_progress(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
+    are_equal_ignoring(one, other, |status| {
+        let progress = status.conditions.iter_mut();
+        for condition in progress.filter(|it| it.type_ == PROGRESSING) {
+            condition.reason.clear();
+            condition.message.clear();
+        }
+    })
+}
+
+/// Whether two statuses differ, but only in their message texts.
+#[must_use]
+pub fn differ_only_in_messages(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
+    let leave_out = |status: &mut EtcdClusterStatus| {
+        status.members.iter_mut().for_each(|it| it.message = None);
+        status.restore.iter_mut().for_each(|it| it.message = None);
+        let conditions = status.conditions.iter_mut();
+        conditions.for_each(|it| it.message.clear());
+    };
+    one != other && are_equal_ignoring(one, other, leave_out)
+}
+
+fn are_equal_ignoring(
+    one: &EtcdClusterStatus,
+    other: &EtcdClusterStatus,
+    leave_out: fn(&mut EtcdClusterStatus),
+) -> bool {
+    let rest = |status: &EtcdClusterStatus| {
+        let mut status = status.clone();
+        leave_out(&mut status);
+        status
+    };
+    rest(one) == rest(other)
+}
+
+/// Computes the status for a spec that cannot be planned: the previous status, with conditions that say what to fix.
+#[must_use]
+pub fn invalid_spec_status(
+    previous: &EtcdClusterStatus,
+    invalid: &InvalidSpec,
+    now: Timestamp,
+) -> EtcdClusterStatus {
+    let mut status = previous.clone();
+    let (reason, needs_attention) = match invalid {
+        InvalidSpec::CertificateAwaited(_) => ("CertificateAwaited", false),
+        InvalidSpec::PausedWithoutCertificates(_) => ("CertificatesMissing", true),
+        _ => ("InvalidSpec", true),
+    };
+    let degraded = new_condition(DEGRADED, needs_attention, reason, invalid.to_string());
+    let ready = new_condition(READY, false, reason, invalid.to_string());
+    status.conditions =
+        set_transition_times(&previous.conditions, vec![degraded, ready], None, now);
+    status
+}
+
+/// Counts quorum recoveries. A recovery counts once the surviving member runs under its recovery name.
+fn recovery_count(desired: &Desired, previous: &EtcdClusterStatus, members: &[Member]) -> u32 {
+    let under_way =
+        members.iter().filter_map(|member| desired.identity.parse_recovery_number(&member.name));
+    under_way.max().unwrap_or(0).max(previous.recoveries)
+}
+
+/// Computes `status.lostAtIndex`, the last Raft index of the current outage.
+///
+/// It is fixed once the status offers a recovery, and updated if an approval belongs to an earlier outage. Until then
+/// it may change, because a majority that fails during an observation may still commit an entry.
+fn lost_at_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<u64> {
+    let silent = !observed.membership.is_quorum_confirmed() && observed.status.cluster_id.is_some();
+    let known = observed.status.lost_at_index;
+    let is_told = match observed.status.pending_approvals.as_slice() {
+        [] => legacy_messages::offers_recovery(&observed.status),
+        approvals => approvals.iter().any(|it| it.annotation == RECOVERY_ANNOTATION),
+    };
+    let known = known.filter(|_| is_told && !is_approval_expired(desired, observed, now));
+    known.or_else(|| highest_commit_index(observed)).filter(|_| silent)
+}
+
+/// The policy that applies if the user deletes the cluster now, read from the owner references of the PVCs.
+///
+/// A joined cluster has an ID before it has a PVC. It reports the spec's policy, because an ID without a policy marks a
+/// status that an older CRD has pruned.
+fn effective_retention_policy(desired: &Desired, observed: &Observed) -> Option<RetentionPolicy> {
+    let claims = observed.claims.values();
+    let owned: Vec<bool> = claims.filter(|it| !it.terminating).map(|it| it.owned).collect();
+    match owned.as_slice() {
+        [] => observed.status.retention_policy.or(Some(desired.retention)),
+        owned if owned.contains(&true) => Some(RetentionPolicy::Delete),
+        _ => Some(RetentionPolicy::Retain),
+    }
+}
+
+/// Returns the names of the volumes retained by past and ongoing quorum recoveries.
+fn kept_volumes(observed: &Observed) -> Vec<String> {
+    let claims = observed.claims.values();
+    let kept = claims.filter(|claim| claim.kept == Some(DataRetention::Volume));
+    let kept = kept.filter_map(|claim| claim.volume.clone());
+    let all: BTreeSet<String> = observed.status.kept_volumes.iter().cloned().chain(kept).collect();
+    all.into_iter().collect()
+}
+
+/// Whether no change is in progress. A rejected spec, or work that waits for a maintenance window, counts as settled.
+fn is_settled(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+    outcome: &Outcome,
+    gate: &Gate,
+) -> bool {
+    let wanted = usize::try_from(desired.size).unwrap_or(usize::MAX);
+    // A planned action without an outcome means that Kubernetes rejected it.
+    let is_scheduled = plan.waiting.as_ref().is_some_and(Waiting::awaits_maintenance_window);
+    matches!(outcome, Outcome::Nothing)
+        && plan.action.is_none()
+        && plan.on_hold.is_none()
+        && (desired.downgrade.is_none() || is_scheduled)
+        && plan.waiting.as_ref().is_none_or(|it| is_scheduled || it.is_spec_rejected())
+        && external_members::managed_voter_counts(desired, observed, gate).0 == wanted
+}
+
+/// Returns the highest etcd version that a member runs. Includes the recorded version unless all members respond.
+fn latest_version(observed: &Observed) -> Option<String> {
+    let members = observed.membership.members().unwrap_or_default();
+    let reported: Vec<&String> = members
+        .iter()
+        .filter_map(|member| observed.report_of(member.id))
+        .map(|report| &report.version)
+        .collect();
+    let all_answer = !members.is_empty() && reported.len() == members.len();
+    let recorded = observed.status.version.iter().filter(|_| !all_answer);
+    recorded
+        .chain(reported)
+        .filter_map(|text| text.parse::<EtcdVersion>().ok())
+        .max()
+        .map(|version| version.to_string())
+}
+
+fn compute_phase(desired: &Desired, observed: &Observed, gate: &Gate, settled: bool) -> Phase {
+    let previous = observed.status.phase;
+    let wanted = usize::try_from(desired.size).unwrap_or(usize::MAX);
+    let (voters, healthy) = external_members::managed_voter_counts(desired, observed, gate);
+    let is_complete = voters == wanted;
+    let has_joined = observed.status.guest && healthy > 0;
+    if desired.deleting {
+        Phase::Deleting
+    } else if desired.size == 0 {
+        if observed.pods.is_empty() { Phase::Stopped } else { Phase::Scaling }
+    } else if settled {
+        Phase::Running
+    } else if previous == Phase::Creating && !has_joined {
+        Phase::Creating
+    } else if observed.membership == Membership::Withheld {
+        if ready_replicas(desired, observed, gate) == desired.size {
+            Phase::Running
+        } else {
+            Phase::Scaling
+        }
+    } else if observed.membership.members().is_none() {
+        Phase::Failed
+    } else if is_complete && (desired.downgrade.is_some() || has_outdated_pods(desired, observed)) {
+        Phase::Upgrading
+    } else if is_complete && gate.has_quorum() && previous == Phase::Upgrading {
+        // The last restarted member is still rejoining.
+        Phase::Upgrading
+    } else if is_complete && gate.has_quorum() && previous == Phase::Running {
+        // A briefly unavailable member does not change the phase; `Degraded` reports it.
+        Phase::Running
+    } else if gate.has_quorum() {
+        Phase::Scaling
+    } else {
+        Phase::Failed
+    }
+}
+
+/// Whether any pod still has to be recreated from the desired template.
+fn has_outdated_pods(desired: &Desired, observed: &Observed) -> bool {
+    let mut pods = observed.pods.values().filter(|_| !is_rendered_by_newer_operator(observed));
+    pods.any(|pod| pod.template.as_deref() != Some(desired.template_hash.as_str()))
+}
+
+/// Truncates a timestamp to whole seconds, the precision of Kubernetes' `Time`.
+fn truncate_to_seconds(now: Timestamp) -> Timestamp {
+    Timestamp::from_second(now.as_second()).unwrap_or(now)
+}

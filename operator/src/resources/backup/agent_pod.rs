@@ -1,0 +1,570 @@
+//! Renders backup pods, and the restore pod that writes a backup to a new member's volume.
+//!
+//! Invariants: a pod runs once, and a retry creates a new pod. Credentials go directly from the user's Secret into the
+//! pod's environment; the operator never reads them. No Service routes clients to these pods.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use k8s_openapi::{
+    api::core::v1::{Pod, ResourceRequirements, Toleration},
+    apimachinery::pkg::api::resource::Quantity,
+};
+use serde_json::{Value, json};
+
+use super::{
+    agent_keys::mount_decryption_keys, agent_template as template,
+    workload_identity::with_workload_identity,
+};
+use crate::{
+    agent::{COPIED_DATA_DIR, LATEST_BACKUP, SNAPSHOT_FILE, STAGING_DIR, STORE_MOUNT},
+    api::{
+        EtcdBackup, PodTemplate, STORE_CA_FILE, STORE_CA_KEY, Store, restore_target::TARGET_PREFIX,
+    },
+    cluster::{
+        desired::{Desired, RestoreSource},
+        identity::{ClusterIdentity, DATA_MOUNT, data_dir},
+    },
+    resources::{
+        VELERO_EXCLUDE_LABEL, member_object_metadata,
+        pod::{
+            insert_optional_fields, restricted_security_context, scheduling_fields,
+            security_context, select_linux_nodes,
+        },
+        tls,
+    },
+};
+
+/// The name of the agent container, whose termination message carries the result.
+pub const AGENT_CONTAINER: &str = "agent";
+/// The name of the container that runs `etcdutl snapshot restore` to create a data directory.
+pub const RESTORE_CONTAINER: &str = "restore";
+/// The name of the init container that copies an existing data directory.
+pub const COPY_CONTAINER: &str = "copy";
+/// The loopback port on which a temporary etcd serves the copied data directory.
+const COPY_READER_PORT: u16 = 12379;
+/// The path of `etcdutl` in the etcd image.
+pub(crate) const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
+/// The pod label with the name of the EtcdBackup that the pod belongs to.
+pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
+/// The pod label with the name of the cluster being backed up. The usual instance label is omitted if the members'
+/// anti-affinity selects it.
+pub(crate) const CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
+
+/// The annotation of a restore pod with the peer URL from which etcd derives the restored member's ID.
+pub(crate) const PEER_URL_ANNOTATION: &str = "etcd.etcd.io/peer-url";
+pub(in crate::resources) const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
+
+/// Returns the name of the cluster that a backup pod reads. Pods of earlier releases have only the instance label.
+pub(crate) fn cluster_of_backup(pod: &Pod) -> Option<&String> {
+    let labels = pod.metadata.labels.as_ref()?;
+    labels.get(CLUSTER_LABEL).or_else(|| labels.get(INSTANCE_LABEL))
+}
+
+/// The `activeDeadlineSeconds` of agent pods. Uploading gigabytes over a slow link can take hours.
+const ACTIVE_DEADLINE_SECONDS: u32 = 6 * 3600;
+
+/// The taints of a failed node. Agent pods tolerate them only briefly instead of the default five minutes, because a
+/// replacement can simply start over.
+const FAILED_NODE_TAINTS: [&str; 2] =
+    ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
+const FAILED_NODE_TOLERATION_SECONDS: i64 = 30;
+
+/// The mount path of the backup store's CA bundle.
+const STORE_CA_MOUNT: &str = "/store";
+
+pub use super::agent_template::with_snapshot_storage;
+pub(crate) use super::agent_template::{is_mesh_label, without_default_requests};
+
+/// The inputs for rendering a backup pod.
+pub struct BackupPodInputs<'a> {
+    /// The operator's image, which contains the backup agent.
+    pub image: &'a str,
+    /// Environment variables besides the credentials.
+    pub variables: &'a BTreeMap<String, String>,
+    /// The cluster to back up.
+    pub cluster: &'a ClusterIdentity,
+    /// The ordinal of the member to take the snapshot from.
+    pub member: u32,
+    /// The store that the backup is written to.
+    pub store: &'a Store,
+    /// The cluster's `spec.podTemplate`.
+    pub template: &'a PodTemplate,
+    /// The members' resource requests and limits.
+    pub resources: &'a ResourceRequirements,
+    /// The name of the Secret with the client certificate, if the members serve TLS.
+    pub tls: Option<String>,
+    /// Extra command-line arguments for the agent.
+    pub more: Vec<String>,
+}
+
+/// Returns the pod name for a backup attempt. The suffix avoids a clash with the members of a cluster that has the
+/// backup's name.
+#[must_use]
+pub fn backup_pod_name(backup: &str, attempt: u32) -> String {
+    format!("{backup}-{attempt}-backup")
+}
+
+/// Returns the pod name that earlier builds used for a backup attempt.
+#[must_use]
+pub fn legacy_backup_pod_name(backup: &str, attempt: u32) -> String {
+    format!("{backup}-{attempt}")
+}
+
+/// Renders the pod for one attempt of a backup.
+#[must_use]
+pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupPodInputs<'_>) -> Value {
+    let name = backup.metadata.name.as_deref().unwrap_or_default();
+    let cluster = from.cluster;
+    let time = backup.requested_at().map(|it| it.to_string()).unwrap_or_default();
+    let mut arguments = to_strings([
+        "agent",
+        "backup",
+        "--member",
+        &cluster.member_host(from.member),
+        "--store",
+        &json!(from.store).to_string(),
+        "--cluster",
+        &cluster.full_name(),
+        "--name",
+        name,
+        "--time",
+        &time,
+    ]);
+    arguments.extend(from.more.iter().cloned());
+    let resources = template::agent_resources(from.resources);
+    let mut container = agent_container(from.image, &arguments, from.store, resources);
+    let tls = from.tls.as_deref().map(tls::agent_env_vars);
+    let tls = tls.into_iter().flatten();
+    for variable in tls.chain(literal_env_vars(from.variables)) {
+        push_to_array(&mut container["env"], variable);
+    }
+    let mut pod = json!({
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {
+            "name": backup_pod_name(name, attempt),
+            "namespace": cluster.namespace,
+            "labels": template::labels_alongside_members(
+                from.template,
+                agent_labels(
+                    "etcd-backup",
+                    &cluster.name,
+                    [(BACKUP_LABEL, name), (CLUSTER_LABEL, &cluster.name)],
+                ),
+                &cluster.labels(),
+            ),
+            "annotations": template::inherited_annotations(from.template).collect::<BTreeMap<_, _>>(),
+            "ownerReferences": [{
+                "apiVersion": "etcd.etcd.io/v1alpha1",
+                "kind": "EtcdBackup",
+                "name": name,
+                "uid": backup.metadata.uid,
+                "controller": true,
+                "blockOwnerDeletion": true,
+            }],
+        },
+        "spec": base_pod_spec(from.template, from.store),
+    });
+    pod["spec"]["containers"] = json!([container]);
+    let affinity = template::preferred_node_affinity(from.template);
+    insert_optional_fields(&mut pod["spec"], [("affinity", affinity)]);
+    with_workload_identity(pod, from.store)
+}
+
+/// Name of the pod that restores a cluster.
+#[must_use]
+pub fn restore_pod_name(identity: &ClusterIdentity) -> String {
+    format!("{}-restore", identity.name)
+}
+
+/// Renders the pod that creates the first member's data directory from a backup. The agent downloads the snapshot, and
+/// `etcdutl` from the member's image restores it.
+#[must_use]
+pub fn restore_pod(
+    desired: &Desired,
+    image: &str,
+    variables: &BTreeMap<String, String>,
+    from: &RestoreSource,
+    now: Timestamp,
+) -> Value {
+    let identity = &desired.identity;
+    let (_, member) = identity.restored_ids(&from.backup, from.replaces.as_ref());
+    let dir = data_dir(member);
+    let arguments = fetch_arguments(desired, from, &dir, now);
+    let data = json!({"name": "data", "mountPath": DATA_MOUNT});
+    let resources = with_snapshot_storage(&desired.resources, from.size);
+    let of_agent = template::agent_resources(&resources);
+    let mut fetch = agent_container(image, &arguments, &from.store, of_agent);
+    push_to_array(&mut fetch["volumeMounts"], data.clone());
+    for variable in literal_env_vars(variables) {
+        push_to_array(&mut fetch["env"], variable);
+    }
+    let restore = json!({
+        "name": RESTORE_CONTAINER,
+        "image": desired.image,
+        "command": [ETCDUTL_PATH],
+        "args": restore_arguments(identity, from, &dir),
+        "resources": resources,
+        "securityContext": restricted_security_context(),
+        "terminationMessagePolicy": "FallbackToLogsOnError",
+        "volumeMounts": [{"name": "staging", "mountPath": STAGING_DIR}, data],
+    });
+    let mut metadata = member_object_metadata(desired, &restore_pod_name(identity));
+    let user = &desired.pod_template;
+    let labels = template::merged_labels(user, agent_labels("etcd-restore", &identity.name, []));
+    for (key, value) in template::inherited_annotations(user) {
+        metadata["annotations"][key] = json!(value);
+    }
+    metadata["annotations"][PEER_URL_ANNOTATION] = json!(identity.peer_url(0));
+    // Otherwise `kubectl logs` defaults to the restore container, which is still waiting for the agent.
+    metadata["annotations"]["kubectl.kubernetes.io/default-container"] = json!(AGENT_CONTAINER);
+    let mut spec = base_pod_spec(user, &from.store);
+    let affinity = template::restore_pod_affinity(user, &labels, &identity.labels());
+    let spread = user.topology_spread_constraints.as_ref();
+    insert_optional_fields(
+        &mut spec,
+        [
+            ("affinity", affinity.map(|it| json!(it))),
+            ("topologySpreadConstraints", spread.map(|it| json!(it))),
+        ],
+    );
+    metadata["labels"] = json!(labels);
+    push_to_array(
+        &mut spec["volumes"],
+        json!({"name": "data", "persistentVolumeClaim": {"claimName": identity.pvc_name(0)}}),
+    );
+    spec["initContainers"] = match from.is_data_dir {
+        true => {
+            let of_agent =
+                template::agent_resources(&with_snapshot_storage(&desired.resources, from.size));
+            json!([
+                copy_container(image, from, of_agent),
+                copy_reader_container(desired, from.size),
+                fetch
+            ])
+        }
+        false => json!([fetch]),
+    };
+    spec["containers"] = json!([restore]);
+    let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
+    mount_decryption_keys(&mut pod, from.keys.as_ref());
+    with_workload_identity(pod, &from.store)
+}
+
+/// Renders the container that copies a data directory into the staging volume, because etcd modifies the directory that
+/// it opens.
+fn copy_container(image: &str, from: &RestoreSource, resources: Value) -> Value {
+    let store = json!(from.store).to_string();
+    let arguments = to_strings(["agent", "copy", "--store", &store, "--folder", &from.backup]);
+    let mut copy = agent_container(image, &arguments, &from.store, resources);
+    copy["name"] = json!(COPY_CONTAINER);
+    copy
+}
+
+/// The resource requests of the temporary etcd that serves a copied data directory.
+const COPY_READER_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
+
+/// Renders an etcd sidecar that replays the copied data directory's WAL and serves the result to the agent. A dead
+/// proxy keeps it from dialing the members named in that WAL, which may still be running.
+fn copy_reader_container(desired: &Desired, size: Option<i64>) -> Value {
+    let (clients, peers) = (COPY_READER_PORT, COPY_READER_PORT + 1);
+    let [clients, peers] = [clients, peers].map(|port| format!("http://127.0.0.1:{port}"));
+    let flags = [
+        "--name=copy".to_owned(),
+        format!("--data-dir={STAGING_DIR}/{COPIED_DATA_DIR}"),
+        "--force-new-cluster".to_owned(),
+        format!("--listen-client-urls={clients}"),
+        format!("--advertise-client-urls={clients}"),
+        format!("--listen-peer-urls={peers}"),
+        format!("--initial-advertise-peer-urls={peers}"),
+        format!("--initial-cluster=copy={peers}"),
+        // Disable the quota, because a `NOSPACE` alarm would end up in the snapshot.
+        "--quota-backend-bytes=-1".to_owned(),
+    ];
+    let proxies = crate::resources::seed_pod::DEAD_PROXY_ENV
+        .map(|(name, value)| json!({"name": name, "value": value}));
+    let mut resources = with_snapshot_storage(&desired.resources, size);
+    // It runs alongside the restore container, which already requests as much as a member.
+    let requests = resources.requests.get_or_insert_default();
+    requests.retain(|name, _| name == "ephemeral-storage");
+    requests.extend(
+        COPY_READER_REQUESTS.map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned()))),
+    );
+    json!({
+        "name": "etcd",
+        "image": desired.image,
+        "restartPolicy": "Always",
+        "command": ["/usr/local/bin/etcd"],
+        "args": flags,
+        "env": proxies,
+        "resources": template::agent_resources(&resources),
+        "terminationMessagePolicy": "FallbackToLogsOnError",
+        "securityContext": restricted_security_context(),
+        "volumeMounts": [{"name": "staging", "mountPath": STAGING_DIR}],
+    })
+}
+
+/// Sets `imagePullPolicy`, if given, on the containers that run the operator's image.
+#[must_use]
+pub fn with_pull_policy(mut pod: Value, policy: Option<&str>) -> Value {
+    let Some(policy) = policy else { return pod };
+    for place in ["initContainers", "containers"] {
+        let containers = pod["spec"][place].as_array_mut().into_iter().flatten();
+        for container in
+            containers.filter(|it| it["name"] == AGENT_CONTAINER || it["name"] == COPY_CONTAINER)
+        {
+            container["imagePullPolicy"] = json!(policy);
+        }
+    }
+    pod
+}
+
+fn fetch_arguments(
+    desired: &Desired,
+    from: &RestoreSource,
+    dir: &str,
+    now: Timestamp,
+) -> Vec<String> {
+    let folder = dir.strip_prefix(DATA_MOUNT).map(|it| it.trim_matches('/').to_owned());
+    let mut arguments = to_strings([
+        "agent",
+        "fetch",
+        "--store",
+        &json!(from.store).to_string(),
+        "--version",
+        &desired.version.to_string(),
+        "--quota",
+        &desired.options.quota_bytes().to_string(),
+        "--data-dir",
+        &folder.unwrap_or_default(),
+    ]);
+    arguments.extend(if from.is_data_dir {
+        to_strings(["--file", &from.backup, "--served-at", &COPY_READER_PORT.to_string()])
+            .into_iter()
+    } else if from.is_file {
+        to_strings(["--file", &from.backup]).into_iter()
+    } else {
+        // A point-in-time target is not a backup name in the store, but it identifies the restored data on the volume.
+        match from.backup.starts_with(TARGET_PREFIX) {
+            true => to_strings([
+                "--cluster",
+                &from.cluster,
+                "--from",
+                LATEST_BACKUP,
+                "--named",
+                &from.backup,
+            ])
+            .into_iter(),
+            false => to_strings(["--cluster", &from.cluster, "--from", &from.backup]).into_iter(),
+        }
+    });
+    let backed_up = from.backed_up.iter();
+    arguments.extend(backed_up.flat_map(|dir| ["--backed-up".to_owned(), dir.clone()]));
+    let certificates = desired.requires_client_certificates();
+    let flags = [
+        ("--by-name", from.by_name),
+        ("--certificates", certificates),
+        ("--through-log", from.through_log),
+    ];
+    let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
+    arguments.extend(flags.map(|(flag, _)| flag.to_owned()));
+    if let Some(to) = from.to {
+        arguments.extend(to_strings(["--to", &to.to_string()]));
+    }
+    // The restore replays the log on top of an earlier backup.
+    if from.through_log {
+        arguments.extend(to_strings(["--named", &from.backup]));
+    }
+    // Start above any revision that clients may have seen, even after earlier restores: no etcd sustains 10,000 writes
+    // per second. The value has 14 digits because Lua's JSON rounds longer ones, and a watch from a rounded revision
+    // misses events. Drills keep the exact revision, because they compare it.
+    if !from.exact {
+        let begin_at = (now.as_microsecond() / 100).to_string();
+        arguments.extend(to_strings(["--begin-at", &begin_at]));
+    }
+    arguments
+}
+
+fn restore_arguments(
+    identity: &ClusterIdentity,
+    from: &RestoreSource,
+    data_dir: &str,
+) -> Vec<String> {
+    let (name, url) = (identity.member(0), identity.peer_url(0));
+    let snapshot = format!("{STAGING_DIR}/{SNAPSHOT_FILE}");
+    to_strings([
+        "snapshot",
+        "restore",
+        &snapshot,
+        "--data-dir",
+        data_dir,
+        "--name",
+        &name,
+        "--initial-cluster",
+        &format!("{name}={url}"),
+        "--initial-cluster-token",
+        &identity.restored_token(&from.backup, from.replaces.as_ref()),
+        "--initial-advertise-peer-urls",
+        &url,
+    ])
+}
+
+pub(in crate::resources) fn to_strings<const N: usize>(words: [&str; N]) -> Vec<String> {
+    words.map(str::to_owned).into()
+}
+
+pub(in crate::resources) fn push_to_array(list: &mut Value, item: Value) {
+    if let Some(list) = list.as_array_mut() {
+        list.push(item);
+    }
+}
+
+pub(in crate::resources) fn agent_labels<const N: usize>(
+    what: &str,
+    cluster: &str,
+    more: [(&str, &str); N],
+) -> BTreeMap<String, String> {
+    let common = [
+        ("app.kubernetes.io/name", what),
+        (INSTANCE_LABEL, cluster),
+        ("app.kubernetes.io/managed-by", "etcd-operator"),
+        // A pod restored by Velero would repeat its work.
+        (VELERO_EXCLUDE_LABEL, "true"),
+    ];
+    let all = common.into_iter().chain(more);
+    all.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
+pub(in crate::resources) fn base_pod_spec(members: &PodTemplate, store: &Store) -> Value {
+    let mut spec = json!({
+        "restartPolicy": "Never",
+        "activeDeadlineSeconds": ACTIVE_DEADLINE_SECONDS,
+        "automountServiceAccountToken": false,
+        "enableServiceLinks": false,
+        "securityContext": security_context(members),
+        "readinessGates": template::never_ready_gates(),
+        "volumes": [{"name": "staging", "emptyDir": {}}],
+    });
+    if let Some(volume) = &store.volume {
+        let claim = json!({"claimName": volume.claim_name});
+        push_to_array(
+            &mut spec["volumes"],
+            json!({"name": "backups", "persistentVolumeClaim": claim}),
+        );
+    }
+    if let Some((secret, _)) = store.credentials() {
+        let file = json!([{"key": STORE_CA_KEY, "path": STORE_CA_KEY}]);
+        let secret = json!({"secretName": secret, "optional": true, "items": file});
+        push_to_array(&mut spec["volumes"], json!({"name": "store", "secret": secret}));
+    }
+    insert_optional_fields(&mut spec, scheduling_fields(members));
+    select_linux_nodes(&mut spec["nodeSelector"]);
+    let mut tolerations = members.tolerations.clone();
+    tolerations.extend(FAILED_NODE_TAINTS.map(|taint| Toleration {
+        key: Some(taint.to_owned()),
+        operator: Some("Exists".to_owned()),
+        effect: Some("NoExecute".to_owned()),
+        toleration_seconds: Some(FAILED_NODE_TOLERATION_SECONDS),
+        ..Toleration::default()
+    }));
+    spec["tolerations"] = json!(tolerations);
+    spec
+}
+
+pub(in crate::resources) fn agent_container(
+    image: &str,
+    arguments: &[String],
+    store: &Store,
+    resources: Value,
+) -> Value {
+    let mut mounts = json!([{"name": "staging", "mountPath": STAGING_DIR}]);
+    if store.volume.is_some() {
+        push_to_array(&mut mounts, json!({"name": "backups", "mountPath": STORE_MOUNT}));
+    }
+    if store.credentials().is_some() {
+        let mount = json!({"name": "store", "mountPath": STORE_CA_MOUNT, "readOnly": true});
+        push_to_array(&mut mounts, mount);
+    }
+    json!({
+        "name": AGENT_CONTAINER,
+        "image": image,
+        "command": ["/operator"],
+        "args": arguments.iter().map(|it| escape_dollars(it)).collect::<Vec<_>>(),
+        "env": credential_env_vars(store),
+        "resources": resources,
+        "securityContext": restricted_security_context(),
+        "terminationMessagePolicy": "FallbackToLogsOnError",
+        "volumeMounts": mounts,
+    })
+}
+
+/// Escapes `$` as `$$`, so that Kubernetes does not expand `$(NAME)` as a variable.
+fn escape_dollars(text: &str) -> String {
+    text.replace('$', "$$")
+}
+
+pub(in crate::resources) fn literal_env_vars(
+    variables: &BTreeMap<String, String>,
+) -> impl Iterator<Item = Value> {
+    let variable =
+        |(name, value): (&String, &String)| json!({"name": name, "value": escape_dollars(value)});
+    variables.iter().map(variable)
+}
+
+fn credential_env_vars(store: &Store) -> Vec<Value> {
+    let (secret, keys) = store.credentials().unwrap_or_default();
+    let variable = |it: &crate::api::Credential| {
+        let source = json!({"name": secret, "key": it.key, "optional": it.optional});
+        json!({"name": it.variable, "valueFrom": {"secretKeyRef": source}})
+    };
+    let authorities = format!("{STORE_CA_MOUNT}/{STORE_CA_KEY}");
+    let authorities = json!({"name": STORE_CA_FILE, "value": authorities});
+    let authorities = (!keys.is_empty()).then_some(authorities);
+    keys.iter().map(variable).chain(authorities).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backup_pod_gets_proxies_from_operator_and_store_secret() {
+        let backup: EtcdBackup = serde_json::from_value(json!({
+            "metadata": {"name": "b", "uid": "u"}, "spec": {"clusterRef": {"name": "demo"}},
+        }))
+        .expect("a backup");
+        let store = json!({"s3": {"bucket": "b", "credentialsSecretRef": {"name": "keys"}}});
+        let proxy = "http://proxy/$(HOME)".to_owned();
+        let pod = backup_pod(
+            &backup,
+            1,
+            &BackupPodInputs {
+                image: "operator",
+                variables: &BTreeMap::from([("HTTPS_PROXY".to_owned(), proxy)]),
+                cluster: &ClusterIdentity {
+                    name: "demo".to_owned(),
+                    namespace: "shop".to_owned(),
+                    uid: "u".to_owned(),
+                    domain: "cluster.local".to_owned(),
+                    secure_peers: false,
+                    volumes: None,
+                },
+                member: 0,
+                store: &serde_json::from_value(store).expect("a store"),
+                template: &PodTemplate::default(),
+                resources: &ResourceRequirements::default(),
+                tls: None,
+                more: Vec::new(),
+            },
+        );
+        let variables = pod["spec"]["containers"][0]["env"].as_array().cloned();
+        let variables = variables.unwrap_or_default();
+        let value = |name: &str| variables.iter().find(|it| it["name"] == name).cloned();
+        let as_it_is = json!({"name": "HTTPS_PROXY", "value": "http://proxy/$$(HOME)"});
+        assert_eq!(value("HTTPS_PROXY"), Some(as_it_is));
+        let own = json!({"name": "keys", "key": "HTTPS_PROXY", "optional": true});
+        let own = json!({"name": "STORE_PROXY", "valueFrom": {"secretKeyRef": own}});
+        assert_eq!(value("STORE_PROXY"), Some(own));
+    }
+}

@@ -1,0 +1,251 @@
+//! Derives the labels, annotations, affinity and resources of agent pods from the members' pod template.
+//!
+//! Invariants: an agent pod is never mistaken for a member. It has the labels that a policy or service mesh may
+//! require, but never becomes ready while a Service for the members could select it.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::{
+    api::core::v1::{Affinity, PodAffinityTerm, ResourceRequirements},
+    apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::LabelSelector},
+};
+use kube::core::{Expression, Selector, SelectorExt};
+use serde_json::{Value, json};
+
+use super::agent_pod::INSTANCE_LABEL;
+use crate::{api::PodTemplate, k8s::quantity::larger, resources::pod::ETCD_CONTAINER};
+
+type Labels = BTreeMap<String, String>;
+
+/// A readiness gate condition that is never set, so that the pod never becomes ready.
+const NEVER_READY_CONDITION: &str = "etcd.etcd.io/member";
+
+/// The prefix of the labels by which the operator finds its pods.
+const OPERATOR_LABEL_PREFIX: &str = "etcd.etcd.io/";
+
+const EPHEMERAL_STORAGE: &str = "ephemeral-storage";
+
+pub(in crate::resources) fn never_ready_gates() -> Value {
+    json!([{"conditionType": NEVER_READY_CONDITION}])
+}
+
+/// Returns all of the user's pod labels, overridden by `own`.
+pub(in crate::resources) fn merged_labels(template: &PodTemplate, own: Labels) -> Labels {
+    let mut labels = template.metadata.labels.clone();
+    labels.extend(own);
+    labels
+}
+
+/// Returns the labels for a pod that runs alongside the members.
+///
+/// Of the user's labels, only those that a mesh or policy may require are kept. With a label such as `app`, the user's
+/// PodDisruptionBudget would count the pod as an unready member and block drains. Labels that the members'
+/// anti-affinity selects are dropped too, even the operator's own, or the pod and the members would keep each other off
+/// their nodes.
+pub(in crate::resources) fn labels_alongside_members(
+    template: &PodTemplate,
+    own: Labels,
+    member: &Labels,
+) -> Labels {
+    let mut beside = template.metadata.labels.clone();
+    beside.retain(|key, _| is_tool_label(key));
+    beside.extend(own.clone());
+    let selected = selector_match_counter(template, member);
+    let all = merged_labels(template, own);
+    for (key, value) in all.iter().filter(|(key, _)| !key.starts_with(OPERATOR_LABEL_PREFIX)) {
+        let mut other = beside.clone();
+        // A selector may also match the absence of a label.
+        if other.remove(key).is_none() {
+            other.insert(key.clone(), value.clone());
+        }
+        if selected(&other) < selected(&beside) {
+            beside = other;
+        }
+    }
+    beside
+}
+
+/// Returns a function that counts the selectors in the members' affinity and spread constraints that match a set of
+/// labels.
+fn selector_match_counter(
+    template: &PodTemplate,
+    member: &Labels,
+) -> impl Fn(&Labels) -> usize + use<> {
+    let (member, mut selectors) = (merged_labels(template, member.clone()), Vec::new());
+    collect_selectors(&json!(template.affinity), &member, &mut selectors);
+    collect_selectors(&json!(template.topology_spread_constraints), &member, &mut selectors);
+    move |labels| selectors.iter().filter(|it| it.matches(labels)).count()
+}
+
+/// Returns the labels for a pod that may become ready, without any that a user's Service could select members by.
+/// Returns `None` if the members' anti-affinity would then keep the pod off their nodes.
+pub(in crate::resources) fn labels_for_ready_pod(
+    template: &PodTemplate,
+    own: Labels,
+    member: &Labels,
+) -> Option<Labels> {
+    let beside = labels_alongside_members(template, own.clone(), member);
+    let mut apart = beside.clone();
+    apart.retain(|key, _| key != INSTANCE_LABEL && (own.contains_key(key) || is_mesh_label(key)));
+    let selected = selector_match_counter(template, member);
+    (selected(&apart) <= selected(&beside)).then_some(apart)
+}
+
+/// Whether a label configures how a service mesh treats a pod.
+pub(crate) fn is_mesh_label(key: &str) -> bool {
+    key.split_once('/').is_some_and(|(domain, _)| domain.ends_with("istio.io"))
+}
+
+/// Whether a label is meant for a tool, judging by its domain prefix. `app.kubernetes.io` and `helm.sh` do not count,
+/// because they are general-purpose selector labels.
+fn is_tool_label(key: &str) -> bool {
+    let domain = key.split_once('/').map(|(domain, _)| domain);
+    domain.is_some_and(|it| !["app.kubernetes.io", "helm.sh"].contains(&it))
+}
+
+/// Collects all label selectors in a part of a pod spec, resolving `matchLabelKeys` and `mismatchLabelKeys` with the
+/// member's labels.
+fn collect_selectors(part: &Value, member: &Labels, found: &mut Vec<Selector>) {
+    let selector = part.get("labelSelector").cloned();
+    let selector = selector.and_then(|it| serde_json::from_value::<LabelSelector>(it).ok());
+    if let Some(mut selector) = selector.and_then(|it| Selector::try_from(it).ok()) {
+        let own = |keys: &str| {
+            let keys = part[keys].as_array().into_iter().flatten();
+            let own = keys.filter_map(|key| member.get_key_value(key.as_str()?));
+            own.map(|(key, value)| (key.clone(), value.clone())).collect::<Vec<_>>()
+        };
+        let same = own("matchLabelKeys").into_iter();
+        selector.extend(same.map(|(key, value)| Expression::Equal(key, value)));
+        let others = own("mismatchLabelKeys").into_iter();
+        selector.extend(others.map(|(key, value)| Expression::NotEqual(key, value)));
+        found.push(selector);
+    }
+    match part {
+        Value::Object(fields) => {
+            fields.values().for_each(|it| collect_selectors(it, member, found))
+        }
+        Value::Array(items) => items.iter().for_each(|it| collect_selectors(it, member, found)),
+        _ => {}
+    }
+}
+
+/// The domains of annotations that apply only to members: metrics scraping and volume backup hooks.
+const MEMBER_ONLY_DOMAINS: [&str; 3] = ["prometheus.io", "velero.io", "k8up.io"];
+
+/// Returns the user's pod annotations, except those about a member's container, ports or data.
+pub(in crate::resources) fn inherited_annotations(
+    template: &PodTemplate,
+) -> impl Iterator<Item = (&String, &String)> {
+    let of_members = |key: &str| {
+        let (domain, name) = key.split_once('/').unwrap_or_default();
+        let is_of = |tool: &str| {
+            let before = domain.strip_suffix(tool);
+            before.is_some_and(|it| it.is_empty() || it.ends_with('.'))
+        };
+        MEMBER_ONLY_DOMAINS.iter().any(|it| is_of(it))
+            || domain.starts_with("container.") && name == ETCD_CONTAINER
+    };
+    let all = template.metadata.annotations.iter();
+    all.filter(move |(key, _)| !of_members(key))
+}
+
+/// Returns the affinity of the restore pod. It keeps the member's constraints, because the volume is provisioned where
+/// the pod runs. Required affinity to other members is dropped, because none exists yet.
+pub(in crate::resources) fn restore_pod_affinity(
+    template: &PodTemplate,
+    own: &Labels,
+    member: &Labels,
+) -> Option<Affinity> {
+    let member = merged_labels(template, member.clone());
+    let mut affinity = template.affinity.clone()?;
+    let wants_members = |term: &PodAffinityTerm| {
+        let selector = term.label_selector.clone().unwrap_or_default();
+        let selector = Selector::try_from(selector);
+        selector.is_ok_and(|it| it.matches(&member) && !it.matches(own))
+    };
+    if let Some(near) = &mut affinity.pod_affinity
+        && let Some(terms) = &mut near.required_during_scheduling_ignored_during_execution
+    {
+        terms.retain(|term| !wants_members(term));
+    }
+    Some(affinity)
+}
+
+/// Turns the members' required node affinity into a preference. It cannot be required, because the backup volume may be
+/// on another node.
+pub(in crate::resources) fn preferred_node_affinity(template: &PodTemplate) -> Option<Value> {
+    let nodes = template.affinity.as_ref()?.node_affinity.as_ref()?;
+    let required = nodes.required_during_scheduling_ignored_during_execution.as_ref()?;
+    let preferred = required.node_selector_terms.iter();
+    let preferred: Vec<_> =
+        preferred.map(|term| json!({"weight": 100, "preference": term})).collect();
+    Some(json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}))
+}
+
+/// Returns the resources of an agent container: the same as a member's, so that a LimitRange that admits members admits
+/// it too. As in Kubernetes, a missing request defaults to the limit.
+pub(in crate::resources) fn agent_resources(members: &ResourceRequirements) -> Value {
+    let limits = members.limits.clone().unwrap_or_default();
+    let requests = members.requests.clone().unwrap_or_default();
+    let of_members = |name: &str| requests.get(name).or_else(|| limits.get(name)).cloned();
+    let usual = [("cpu", "100m"), ("memory", "128Mi")];
+    let wanted = usual.map(|(name, usual)| {
+        let usual = || Quantity(usual.to_owned());
+        (name, of_members(name).unwrap_or_else(usual))
+    });
+    let disk = requests.get(EPHEMERAL_STORAGE).map(|it| (EPHEMERAL_STORAGE, it.clone()));
+    let wanted = wanted.into_iter().chain(disk);
+    json!({"requests": wanted.collect::<BTreeMap<_, _>>(), "limits": limits})
+}
+
+/// Returns the pod without the default CPU and memory requests that members do not have, so that the namespace's own
+/// defaults apply. Returns `None` if there are none.
+pub(crate) fn without_default_requests(
+    pod: &Value,
+    members: &ResourceRequirements,
+) -> Option<Value> {
+    let own = [&members.requests, &members.limits].map(|it| it.iter().flatten());
+    let own: Vec<_> = own.into_iter().flatten().map(|(name, _)| name).collect();
+    let usual = ["cpu", "memory"].into_iter();
+    let usual: Vec<_> = usual.filter(|name| !own.iter().any(|it| it == name)).collect();
+    let mut pod = pod.clone();
+    for place in ["initContainers", "containers"] {
+        let containers = pod["spec"][place].as_array_mut().into_iter().flatten();
+        for requests in containers.filter_map(|it| it["resources"]["requests"].as_object_mut()) {
+            requests.retain(|name, _| !usual.contains(&name.as_str()));
+        }
+    }
+    (!usual.is_empty()).then_some(pod)
+}
+
+/// Returns the members' resources, with enough ephemeral storage for a snapshot of the given size. The members' own
+/// limit would get the pod evicted.
+///
+/// Nothing is added if the members specify no ephemeral storage: some nodes do not track it and reject any request, and
+/// a namespace may have a limit that the request would exceed.
+#[must_use]
+pub fn with_snapshot_storage(
+    members: &ResourceRequirements,
+    snapshot: Option<i64>,
+) -> ResourceRequirements {
+    let mut resources = members.clone();
+    let limits = resources.limits.get_or_insert_default();
+    let requests = resources.requests.get_or_insert_default();
+    let (limit, request) =
+        (limits.remove(EPHEMERAL_STORAGE), requests.get(EPHEMERAL_STORAGE).cloned());
+    let Some(snapshot) = snapshot.filter(|_| limit.is_some() || request.is_some()) else {
+        return resources;
+    };
+    let amount = |bytes: i64| Quantity(bytes.to_string());
+    let least = amount(snapshot + snapshot / 10);
+    let request = request.map_or(least.clone(), |it| larger(&it, &least).clone());
+    // The database may grow in the meantime.
+    let most = amount(snapshot * 3 + (64 << 20));
+    let most = limit.map_or(most.clone(), |it| larger(&it, &most).clone());
+    limits.insert(EPHEMERAL_STORAGE.to_owned(), larger(&most, &request).clone());
+    requests.insert(EPHEMERAL_STORAGE.to_owned(), request);
+    resources
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,26 @@
+//! An init container for the pre-restore backup pod that checks that the members' image contains `etcdutl`.
+//!
+//! It runs before that backup, so no member is stopped for a restore that cannot work, as with Kubernetes' own etcd
+//! image.
+
+use serde_json::{Value, json};
+
+use super::agent_pod::ETCDUTL_PATH;
+use crate::resources::pod::restricted_security_context;
+
+/// The name of the init container that checks for `etcdutl`.
+pub(crate) const IMAGE_CHECK_CONTAINER: &str = "etcdutl";
+
+/// Adds an init container that runs `etcdutl version` from `image` to a backup pod.
+pub(crate) fn add_image_check(pod: &mut Value, image: &str) {
+    let spec = &mut pod["spec"];
+    let resources = spec["containers"][0]["resources"].clone();
+    spec["initContainers"] = json!([{
+        "name": IMAGE_CHECK_CONTAINER,
+        "image": image,
+        "command": [ETCDUTL_PATH, "version"],
+        "resources": resources,
+        "securityContext": restricted_security_context(),
+        "terminationMessagePolicy": "FallbackToLogsOnError",
+    }]);
+}

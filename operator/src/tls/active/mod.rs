@@ -1,0 +1,89 @@
+//! The certificates and trust bundles that a cluster currently uses.
+
+mod desired;
+mod rotation;
+mod user_certificates;
+
+use jiff::Timestamp;
+use sha1::{Digest, Sha1};
+
+pub use desired::{DesiredCertificates, ExternalCaPolicy};
+
+use super::{CertKeyPair, ClusterCas, ExternalCertificate, hex};
+
+/// The certificates and trust bundles that a cluster's members and clients currently use.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ActiveCertificates {
+    /// The server certificate that every member presents to clients.
+    pub server: CertKeyPair,
+    /// The CAs that clients trust.
+    pub authorities: Vec<String>,
+    /// The time of the last change to any certificate or trust bundle.
+    pub changed: Timestamp,
+    /// The operator's client certificate.
+    pub operator: CertKeyPair,
+    /// The client certificate for applications.
+    pub user: CertKeyPair,
+    /// The client certificate with which a member's gRPC gateway calls the member itself. It has no common name,
+    /// because etcd would attribute callers' requests to that user unless they carry a forwarding header. Earlier
+    /// releases had none.
+    pub gateway: Option<CertKeyPair>,
+    /// The CAs that members trust for client certificates.
+    pub accepted: Vec<String>,
+    /// The server certificate for incoming peer connections.
+    pub peer: CertKeyPair,
+    /// The client certificate for outgoing peer connections.
+    pub peer_client: CertKeyPair,
+    /// The CAs that members trust for peer certificates.
+    pub peers_accepted: Vec<String>,
+}
+
+impl ActiveCertificates {
+    /// Whether every certificate parses and matches its key, and at least one client CA is trusted.
+    #[must_use]
+    pub fn is_well_formed(&self) -> bool {
+        let Self { server, operator, user, gateway, peer, peer_client, .. } = self;
+        let pairs = [server, operator, user, peer, peer_client].into_iter();
+        pairs.chain(gateway).all(CertKeyPair::is_well_formed) && !self.accepted.is_empty()
+    }
+
+    /// Whether `next` removes a CA from the bundle that clients or peers trust.
+    #[must_use]
+    pub fn loses_ca_in(&self, next: &Self) -> bool {
+        let fewer = |now: &[String], next: &[String]| now.iter().any(|it| !next.contains(it));
+        fewer(&self.authorities, &next.authorities)
+            || fewer(&self.peers_accepted, &next.peers_accepted)
+    }
+
+    /// Returns the server certificate if an external CA signed it. One from the cluster's own CAs can simply be
+    /// reissued.
+    #[must_use]
+    pub fn external_certificate(&self, signers: &ClusterCas) -> Option<ExternalCertificate> {
+        let ours = signers.clients.signer_of(&self.server.certificate);
+        ours.is_none().then(|| ExternalCertificate {
+            server: self.server.clone(),
+            authorities: self.authorities.clone(),
+        })
+    }
+
+    /// Returns whether members accept client certificates from external CAs.
+    #[must_use]
+    pub fn external_ca_policy(&self, signers: &ClusterCas) -> ExternalCaPolicy {
+        let mut accepted = self.accepted.iter();
+        if accepted.all(|it| signers.clients.is_own_ca(it)) {
+            ExternalCaPolicy::Refused
+        } else {
+            ExternalCaPolicy::Accepted
+        }
+    }
+
+    /// Returns a short hash of the CAs that members trust, used to name the CA bundle ConfigMap.
+    #[must_use]
+    pub fn ca_bundle_hash(&self) -> String {
+        let hash = Sha1::digest(self.accepted.concat() + &self.peers_accepted.concat());
+        hex::encode(&hash[..5])
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,300 @@
+//! Tests that certificate rotation works for members and clients both before and after they pick up each step.
+
+use jiff::SignedDuration;
+
+use super::{rotation::PROPAGATION_DELAY, *};
+use crate::tls::{
+    RotatingCa,
+    authority::CertificateSubject,
+    certificate::{expiry_time, has_ed25519_key, is_chain_signed_by},
+    legacy_fixtures,
+};
+
+fn day(number: i64) -> Timestamp {
+    let first: Timestamp = "2026-12-21T00:00:00Z".parse().expect("a time");
+    first + SignedDuration::from_hours(24 * number)
+}
+
+fn server_names() -> Vec<String> {
+    vec!["demo-client.default.svc".to_owned(), "localhost".to_owned()]
+}
+
+fn desired_certificates<'a>(
+    signers: &'a ClusterCas,
+    names: &'a [String],
+    members_know: bool,
+    now: Timestamp,
+) -> DesiredCertificates<'a> {
+    DesiredCertificates {
+        signers,
+        own: None,
+        names,
+        peer_names: names,
+        members_know,
+        members_show: true,
+        now,
+    }
+}
+
+/// Runs rotation steps until nothing changes, with members that apply each step immediately.
+fn rotate_until_stable(
+    mut now: Timestamp,
+    from: &ActiveCertificates,
+    signers: &ClusterCas,
+    own: Option<&ExternalCertificate>,
+) -> ActiveCertificates {
+    let (mut before, names) = (from.clone(), server_names());
+    let mut members_know = true;
+    for _ in 0..20 {
+        let wanted = desired_certificates(signers, &names, members_know, now);
+        let after = before.next_step(&DesiredCertificates { own, ..wanted }).expect("a step");
+        assert_all_trust_each_other(&before, &after);
+        // Members restart after the step.
+        members_know = after.accepted == before.accepted;
+        now += PROPAGATION_DELAY;
+        if after == before && members_know {
+            return after;
+        }
+        before = after;
+    }
+    panic!("never settles");
+}
+
+/// Asserts that members and clients accept each other with any mix of the old and new certificates and CA bundles.
+fn assert_all_trust_each_other(before: &ActiveCertificates, after: &ActiveCertificates) {
+    let trusts = |list: &[String], pair: &CertKeyPair| {
+        list.iter().any(|it| is_chain_signed_by(&pair.certificate, it))
+    };
+    for (one, other) in [(before, after), (after, before), (after, after)] {
+        assert!(trusts(&one.authorities, &other.server), "a client refuses a member");
+        assert!(trusts(&one.accepted, &other.operator), "a member refuses the operator");
+        assert!(trusts(&one.accepted, &other.user), "a member refuses a user");
+        for shown in [&other.peer, &other.peer_client] {
+            assert!(trusts(&one.peers_accepted, shown), "a member refuses another one");
+        }
+    }
+}
+
+fn new_cluster_certificates() -> (ClusterCas, ActiveCertificates) {
+    let signers = ClusterCas::new("demo", day(0)).expect("authorities");
+    let first =
+        ActiveCertificates::initial(&desired_certificates(&signers, &server_names(), true, day(0)))
+            .expect("certificates");
+    (signers, first)
+}
+
+#[test]
+fn client_and_peer_certificates_are_renewed_while_a_restart_for_new_trust_waits() {
+    let (signers, first) = new_cluster_certificates();
+    let next = first
+        .next_step(&desired_certificates(&signers, &server_names(), false, day(250)))
+        .expect("a step");
+    let pairs = |it: &ActiveCertificates| {
+        [&it.operator, &it.user, &it.peer, &it.peer_client].map(CertKeyPair::clone)
+    };
+    for (old, new) in pairs(&first).iter().zip(pairs(&next)) {
+        assert!(
+            expiry_time(&new.certificate).expect("a date")
+                > expiry_time(&old.certificate).expect("a date")
+        );
+    }
+    assert_all_trust_each_other(&first, &next);
+}
+
+#[test]
+fn certificates_are_renewed_in_time_and_nothing_else_changes() {
+    let (signers, first) = new_cluster_certificates();
+    assert_eq!(rotate_until_stable(day(200), &first, &signers, None), first);
+    let renewed = rotate_until_stable(day(250), &first, &signers, None);
+    assert_ne!(renewed.server, first.server);
+    assert_ne!(renewed.operator, first.operator);
+    assert_eq!(renewed.accepted, first.accepted, "no member restarts for it");
+}
+
+#[test]
+fn new_ca_is_trusted_before_it_signs_and_old_ca_is_dropped() {
+    let (_, first) = new_cluster_certificates();
+    let others = ClusterCas::new("demo", day(1)).expect("authorities");
+    let last = rotate_until_stable(day(1), &first, &others, None);
+    let signers = [&others.clients.current, &others.clients.next].map(|it| it.certificate.clone());
+    assert_eq!((&last.authorities[..], &last.accepted[..]), (&signers[..], &signers[..]));
+    assert!(is_chain_signed_by(&last.server.certificate, &signers[0]));
+}
+
+#[test]
+fn next_ca_takes_over_automatically() {
+    let (signers, _) = new_cluster_certificates();
+    assert_eq!(signers.rotate_if_due("demo", day(2900)).expect("none"), None);
+    let after = signers.rotate_if_due("demo", day(2930)).expect("authorities");
+    let after = after.expect("successors");
+    assert_eq!(after.clients.current, signers.clients.next);
+    // The operator was away for years.
+    let late = signers.rotate_if_due("demo", day(7000)).expect("authorities");
+    assert!(late.is_some_and(|it| it.clients.current != signers.clients.next));
+}
+
+#[test]
+fn external_certificate_is_validated_and_used_after_its_ca_is_trusted() {
+    let (signers, first) = new_cluster_certificates();
+    let foreign = RotatingCa::new("corp", day(0)).expect("authorities");
+    let made = |names: &[String], now| {
+        let server = foreign.issue(&CertificateSubject::Server(names), now).expect("a certificate");
+        ExternalCertificate { server, authorities: vec![foreign.current.certificate.clone()] }
+    };
+    let own = made(&server_names(), day(0));
+    own.check(&server_names(), day(1)).expect("sound");
+    let last = rotate_until_stable(day(1), &first, &signers, Some(&own));
+    assert_eq!((&last.server, &last.authorities), (&own.server, &own.authorities));
+    assert!(last.accepted.contains(&own.authorities[0]));
+    assert_eq!(
+        (first.external_certificate(&signers), last.external_certificate(&signers)),
+        (None, Some(own.clone()))
+    );
+    assert_eq!(first.external_ca_policy(&signers), ExternalCaPolicy::Refused);
+    assert_eq!(last.external_ca_policy(&signers), ExternalCaPolicy::Accepted);
+    let asked_for = server_names();
+    let wanted = DesiredCertificates {
+        own: Some(&own),
+        ..desired_certificates(&signers, &asked_for, true, day(1))
+    };
+    let for_servers =
+        first.next_step_with_policy(&wanted, ExternalCaPolicy::Refused).expect("a step");
+    assert_eq!(
+        for_servers.accepted, first.accepted,
+        "the external CA issues certificates to any requester"
+    );
+    let refused = |own: &ExternalCertificate, now| {
+        own.check(&server_names(), now).expect_err("unsound").to_string()
+    };
+    let other = made(&["etcd.example.org".to_owned()], day(0));
+    assert!(
+        refused(&other, day(1))
+            .contains("it is for etcd.example.org; clients connect to demo-client")
+    );
+    assert!(refused(&own, day(400)).contains("expired"));
+    let mut mixed = own.clone();
+    mixed.server.key = other.server.key.clone();
+    assert!(refused(&mixed, day(1)).contains("key"), "{}", refused(&mixed, day(1)));
+    let stranger = ExternalCertificate {
+        authorities: vec![signers.clients.current.certificate.clone()],
+        ..own
+    };
+    assert!(refused(&stranger, day(1)).contains("no certificate in ca.crt has signed it"));
+}
+
+#[test]
+fn a_user_gets_another_certificate_when_all_clients_do() {
+    let (signers, first) = new_cluster_certificates();
+    let of_user = |in_use: &ActiveCertificates, has: &CertKeyPair, signers: &ClusterCas, day| {
+        let next = in_use.user_certificate("billing", Some(has.clone()), signers, day);
+        next.expect("a certificate").expect("a signing CA")
+    };
+    let has = first.user_certificate("billing", None, &signers, day(0));
+    let has = has.expect("a certificate").expect("a signing CA");
+    assert_eq!(of_user(&first, &has, &signers, day(200)), has);
+    assert_ne!(of_user(&first, &has, &signers, day(250)), has, "in time");
+    let others = ClusterCas::new("demo", day(1)).expect("authorities");
+    assert_eq!(of_user(&first, &has, &others, day(1)), has, "not yet");
+    let none = first.user_certificate("new", None, &others, day(1)).expect("none");
+    assert_eq!(none, None, "members do not know the next signer yet");
+    let last = rotate_until_stable(day(1), &first, &others, None);
+    let next = of_user(&last, &has, &others, day(2));
+    let accepted = |it: &String| is_chain_signed_by(&next.certificate, it);
+    assert!(last.accepted.iter().any(accepted));
+}
+
+#[test]
+fn legacy_ed25519_keys_are_replaced_without_a_new_ca() {
+    let (signers, first) = legacy_fixtures::legacy_certificates(&server_names(), day(0));
+    let last = rotate_until_stable(day(1), &first, &signers, None);
+    for pair in [&last.server, &last.user, &last.operator, &last.peer] {
+        assert!(!has_ed25519_key(&pair.certificate));
+        assert!(pair.key.starts_with("-----BEGIN PRIVATE KEY-----"));
+    }
+    assert_eq!(last.accepted, first.accepted, "no member restarts for it");
+    let has = first.user.clone();
+    let user = last.user_certificate("billing", Some(has), &signers, day(1));
+    let user = user.expect("a certificate").expect("a signing CA");
+    assert!(!has_ed25519_key(&user.certificate));
+}
+
+#[test]
+fn client_that_reloads_yearly_survives_legacy_ca_rotation() {
+    let (mut signers, mut in_use) = legacy_fixtures::legacy_certificates(&server_names(), day(0));
+    let mut clients = vec![in_use.clone()];
+    let trusts = |list: &[String], pair: &CertKeyPair| {
+        let mut list = list.iter();
+        list.any(|it| is_chain_signed_by(&pair.certificate, it))
+    };
+    for month in 0..30 {
+        for look in 0..8 {
+            let now = day(30 * month) + PROPAGATION_DELAY * look;
+            let after = signers.rotate_if_due("demo", now).expect("authorities");
+            signers = after.unwrap_or(signers);
+            let next =
+                in_use.next_step(&desired_certificates(&signers, &server_names(), true, now));
+            let next = next.expect("a step");
+            if next == in_use {
+                continue;
+            }
+            in_use = next;
+            clients.retain(|it| expiry_time(&it.user.certificate).expect("a time") > now);
+            for client in &clients {
+                let is_served = trusts(&client.authorities, &in_use.server)
+                    && trusts(&in_use.accepted, &client.user);
+                assert!(is_served, "month {month}, reconcile {look}");
+            }
+        }
+        clients.push(in_use.clone());
+    }
+    let all = [&in_use.authorities, &in_use.accepted, &in_use.peers_accepted];
+    for authorities in all {
+        assert_eq!(authorities.len(), 2);
+        assert!(authorities.iter().all(|it| !has_ed25519_key(it)));
+    }
+}
+
+#[test]
+fn user_supplied_ca_is_not_rotated() {
+    let (mut signers, _) = legacy_fixtures::legacy_certificates(&server_names(), day(0));
+    signers.clients.current = legacy_fixtures::external_ca(day(0));
+    for year in 0..3 {
+        let after = signers.rotate_if_due("demo", day(400 * year));
+        let after = after.expect("authorities").unwrap_or_else(|| signers.clone());
+        assert_eq!(after.clients.current, signers.clients.current);
+        signers = after;
+    }
+}
+
+#[test]
+fn certificate_for_password_clients_has_no_common_name() {
+    let (signers, first) = new_cluster_certificates();
+    let made = first.anonymous_certificate(None, &signers, day(0));
+    let made = made.expect("a certificate").expect("a signing CA");
+    let (_, pem) = x509_parser::pem::parse_x509_pem(made.certificate.as_bytes()).expect("PEM");
+    let certificate = pem.parse_x509().expect("a certificate");
+    assert_eq!(certificate.subject().iter_common_name().count(), 0);
+    let again = first.anonymous_certificate(Some(made.clone()), &signers, day(1));
+    assert_eq!(again.expect("a certificate"), Some(made));
+}
+
+#[test]
+fn expired_certificates_are_replaced_immediately() {
+    let (signers, first) = new_cluster_certificates();
+    let next = first
+        .next_step(&desired_certificates(&signers, &server_names(), false, day(500)))
+        .expect("a step");
+    assert!(next.server != first.server && next.operator != first.operator);
+}
+
+#[test]
+fn the_first_expiry_counts_a_client_certificate_that_was_not_renewed() {
+    let (signers, first) = new_cluster_certificates();
+    let renewed = first
+        .next_step(&desired_certificates(&signers, &server_names(), true, day(250)))
+        .expect("a step");
+    let end = |pair: &CertKeyPair| expiry_time(&pair.certificate).expect("a date");
+    assert_eq!(renewed.first_expiry(day(250)).expect("a date"), end(&renewed.server));
+    let overdue = ActiveCertificates { user: first.user.clone(), ..renewed };
+    assert_eq!(overdue.first_expiry(day(250)).expect("a date"), end(&first.user));
+}

@@ -1,0 +1,197 @@
+//! Builds [`Desired`] from a cluster's spec and current state. The controller and `operator explain` both use it.
+//!
+//! Invariants: the result depends only on the arguments. The template hash is computed last.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use kube::ResourceExt;
+use serde_json::{Map, Value, json};
+
+use super::{
+    InvalidSpec, LastValidSpec, apply_downgrade, client_certificates::keep_requiring_certificates,
+    defaults::apply_defaults, validate_without_hash,
+};
+use crate::{
+    api::{
+        EtcdCluster, EtcdClusterSpec, EtcdUser, Maintenance, PeerConnections, version::EtcdVersion,
+    },
+    cluster::{
+        desired::{Desired, PeerListeners},
+        identity::domain_from_status,
+    },
+    observe::{LiveObjects, PodView},
+    resources::{
+        member_annotation::{MEMBER_ANNOTATION, MemberAnnotation},
+        template_hash,
+    },
+    tls::Certificates,
+};
+
+/// The members' current configuration. It comes from the status until the members themselves have been queried.
+#[derive(Clone, Debug)]
+pub(crate) struct MemberSetup {
+    /// The Kubernetes cluster domain in the members' DNS names.
+    pub(crate) domain: String,
+    /// Whether peer connections use TLS. `None` before bootstrap.
+    pub(crate) peers: Option<PeerConnections>,
+    /// Whether the members' databases are ready for the requested minor version downgrade.
+    pub(crate) may_go_back: bool,
+    /// The etcd release that members keep during a repair, even though the spec names another.
+    pub(crate) held: Option<EtcdRelease>,
+}
+
+/// An etcd version and its image.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct EtcdRelease {
+    pub(crate) version: EtcdVersion,
+    pub(crate) image: String,
+}
+
+impl MemberSetup {
+    /// Reads the setup from the cluster's status. `domain` applies only to a new cluster.
+    pub(crate) fn from_status(cluster: &EtcdCluster, domain: &str) -> Self {
+        let status = cluster.status.as_ref();
+        let told = status.and_then(|it| it.tls.as_ref()).map(|tls| tls.peers);
+        let has_begun = status.is_some_and(|it| it.cluster_id.is_some());
+        Self {
+            domain: domain_from_status(cluster).unwrap_or(domain).to_owned(),
+            peers: told.or(has_begun.then_some(PeerConnections::Plain)),
+            may_go_back: false,
+            held: None,
+        }
+    }
+}
+
+/// The inputs other than the spec that determine [`Desired`].
+pub(crate) struct DesiredStateInputs<'a> {
+    pub(crate) setup: &'a MemberSetup,
+    /// The cluster's Kubernetes objects.
+    pub(crate) live: &'a LiveObjects,
+    pub(crate) pods: &'a BTreeMap<u32, PodView>,
+    /// The cluster's EtcdUsers, or `None` if the operator has not read them yet.
+    pub(crate) users: Option<&'a [Arc<EtcdUser>]>,
+    /// The cluster's certificates, or `None` if they have not been reconciled yet.
+    pub(crate) certificates: Option<&'a Certificates>,
+}
+
+/// Computes the desired state of a cluster from its last valid spec and its current state.
+///
+/// # Errors
+/// Fails if the spec is invalid, or if the cluster needs certificates that are unavailable.
+pub(crate) fn desired_state(
+    followed: &LastValidSpec<'_>,
+    facts: &DesiredStateInputs<'_>,
+) -> Result<Desired, InvalidSpec> {
+    let (cluster, setup) = (&*followed.cluster, facts.setup);
+    let mut desired = followed.annotate_desired(validate_without_hash(cluster, &setup.domain)?);
+    desired.identity.volumes.clone_from(&facts.live.volumes);
+    apply_defaults(&mut desired, cluster, facts.live);
+    if let Some(EtcdRelease { version, image }) = setup.held.clone() {
+        (desired.version, desired.image) = (version, image);
+    }
+    keep_requiring_certificates(&mut desired, facts);
+    if let Some(certificates) = facts.certificates {
+        if desired.tls.is_some() && certificates.client.is_none() {
+            check_can_run_without_tls(cluster, certificates)?;
+            desired.tls = None;
+        }
+        desired.accepted.clone_from(&certificates.accepted);
+    }
+    let over_tls = desired.tls.is_some();
+    // A new cluster has no recorded peer mode, so the spec decides. A cluster that joins an existing one uses plaintext
+    // peer connections; see `plan/bootstrap/join.rs`.
+    let joins = cluster.spec.bootstrap.as_ref().is_some_and(|it| it.join.is_some());
+    desired.has_others =
+        joins && !cluster.is_bootstrapped() || has_external_members(cluster, &desired);
+    let wanted = if over_tls && !joins { PeerConnections::Secure } else { PeerConnections::Plain };
+    let had = adopted_peer_mode(facts.live).filter(|_| over_tls);
+    let peers = setup.peers.or(had).unwrap_or(wanted);
+    desired.peers = PeerListeners::for_transition(peers, over_tls);
+    desired.identity.secure_peers = peers == PeerConnections::Secure;
+    desired.template_hash = template_hash(&desired);
+    Ok(if setup.may_go_back { apply_downgrade(desired) } else { desired })
+}
+
+fn has_external_members(cluster: &EtcdCluster, desired: &Desired) -> bool {
+    let members = cluster.status.iter().flat_map(|status| &status.members);
+    members.into_iter().any(|it| desired.identity.ordinal_of_name(&it.name).is_none())
+}
+
+/// Allows a cluster that already runs without TLS to continue without certificates. Any other cluster must wait for
+/// them.
+fn check_can_run_without_tls(
+    cluster: &EtcdCluster,
+    certificates: &Certificates,
+) -> Result<(), InvalidSpec> {
+    let status = cluster.status.as_ref();
+    if status.is_some_and(|it| it.cluster_id.is_some() && it.tls.is_none()) {
+        return Ok(());
+    }
+    let why = certificates.state.as_ref().and_then(|it| it.trouble.clone()).unwrap_or_default();
+    Err(if certificates.is_awaited {
+        InvalidSpec::CertificateAwaited(why)
+    } else if cluster.is_paused() {
+        InvalidSpec::PausedWithoutCertificates(why)
+    } else {
+        InvalidSpec::Certificates(why)
+    })
+}
+
+/// Returns the peer TLS mode of the earlier cluster whose volumes this cluster adopts.
+fn adopted_peer_mode(live: &LiveObjects) -> Option<PeerConnections> {
+    let mut claims = live.claims.values().chain(live.left.values());
+    let data = claims.find_map(|claim| {
+        claim.annotations().get(MEMBER_ANNOTATION)?.parse::<MemberAnnotation>().ok()
+    })?;
+    Some(if data.over_tls { PeerConnections::Secure } else { PeerConnections::Plain })
+}
+
+/// Rejects spec errors that earlier releases accepted, unless `last_valid_spec` already has them. Without that
+/// exception, an operator upgrade would leave a running cluster with no valid spec, and the operator would stop
+/// repairing it.
+pub(super) fn check_new_spec_errors(
+    cluster: &EtcdCluster,
+    last_valid_spec: Option<&Map<String, Value>>,
+) -> Result<(), InvalidSpec> {
+    let mut found = strict_spec_errors(&cluster.spec);
+    if found.is_empty() {
+        return Ok(());
+    }
+    let known = match last_valid_spec.and_then(|it| serde_json::from_value(json!(it)).ok()) {
+        Some(spec) => strict_spec_errors(&spec),
+        None if cluster.is_bootstrapped() => return Ok(()),
+        None => Vec::new(),
+    };
+    found.retain(|it| !known.contains(it));
+    if found.is_empty() { Ok(()) } else { Err(InvalidSpec::Fields(found.join("; "))) }
+}
+
+fn strict_spec_errors(spec: &EtcdClusterSpec) -> Vec<String> {
+    let windows = spec.maintenance.iter().flat_map(Maintenance::never_opening_warnings);
+    windows.chain(spec.cipher_suite_conflict()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_accepted(spec: &Value, status: Value, last_valid_spec: Option<&Value>) -> bool {
+        let cluster = json!({"metadata": {"name": "demo"}, "spec": spec, "status": status});
+        let cluster = serde_json::from_value(cluster).expect("a cluster");
+        check_new_spec_errors(&cluster, last_valid_spec.and_then(Value::as_object)).is_ok()
+    }
+
+    #[test]
+    fn a_mistake_is_rejected_unless_the_cluster_already_runs_with_it() {
+        let window = |schedule: &str| json!({"maintenance": {"windows": [{"schedule": schedule, "duration": "4h"}]}});
+        let flags = json!({"cipher-suites": "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"});
+        let (correct, running) = (window("0 2 29 2 *"), || json!({"clusterID": "c"}));
+        assert!(is_accepted(&correct, json!({}), None));
+        for spec in [window("0 2 31 6 *"), json!({"tls": {}, "options": {"flags": flags}})] {
+            assert!(!is_accepted(&spec, json!({}), None), "a new cluster: {spec}");
+            assert!(!is_accepted(&spec, running(), Some(&correct)), "an edit: {spec}");
+            assert!(is_accepted(&spec, running(), Some(&spec)), "an operator upgrade: {spec}");
+            assert!(is_accepted(&spec, running(), None), "a deleted StatefulSet: {spec}");
+        }
+    }
+}

@@ -1,0 +1,314 @@
+//! Records the last valid spec in a StatefulSet annotation, and falls back to it when the current spec is invalid or
+//! was pruned.
+//!
+//! Invariants: an invalid edit changes nothing in a running cluster. Fields pruned by an older CRD disable neither TLS
+//! nor backups. Backups pause only if an invalid spec also newly requests encryption.
+
+use std::borrow::Cow;
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use kube::ResourceExt;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use super::{Desired, InvalidSpec, desired_state::check_new_spec_errors, validate_without_hash};
+use crate::{
+    api::{EtcdCluster, EtcdClusterSpec, RetentionPolicy, SpecError},
+    cluster::identity::DEFAULT_DOMAIN,
+    observe::is_owned_by,
+    resources::LAST_VALID_SPEC_ANNOTATION,
+};
+
+/// Spec fields that an older CRD prunes and that are restored from the last valid spec. `bootstrap` is not listed
+/// because it applies only once.
+const PRESERVED_FIELDS: [&str; 6] =
+    ["tls", "networkPolicy", "backup", "defragmentation", "maintenance", "clientService"];
+
+/// The JSON content of the `followed-spec` annotation.
+#[derive(Serialize, Deserialize)]
+struct RecordedSpec {
+    generation: Option<i64>,
+    /// Fields of `spec` that an older CRD pruned from the EtcdCluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    lost: Vec<String>,
+    spec: Map<String, Value>,
+}
+
+/// An EtcdCluster with the last valid spec, which may be its current one.
+pub(crate) struct LastValidSpec<'a> {
+    pub(crate) cluster: Cow<'a, EtcdCluster>,
+    /// The reason why this spec differs from the one in the EtcdCluster.
+    why: Option<String>,
+    note: Option<String>,
+}
+
+impl LastValidSpec<'_> {
+    /// Adds the fallback reason and the `followed-spec` annotation value to `desired`.
+    pub(super) fn annotate_desired(&self, mut desired: Desired) -> Desired {
+        desired.refused = self.why.clone().or(desired.refused);
+        desired.followed.clone_from(&self.note);
+        desired
+    }
+}
+
+/// Returns the cluster with its current spec if that is valid, or else with the last valid one.
+///
+/// # Errors
+/// Fails if the spec is invalid and no earlier valid spec is recorded.
+pub(crate) fn resolve_valid_spec<'a>(
+    cluster: &'a EtcdCluster,
+    set: Option<&StatefulSet>,
+) -> Result<LastValidSpec<'a>, InvalidSpec> {
+    let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
+    let set = set.filter(|set| is_owned_by(*set, uid));
+    let text = set.and_then(|set| set.annotations().get(LAST_VALID_SPEC_ANNOTATION));
+    let last = text.and_then(|text| serde_json::from_str::<RecordedSpec>(text).ok());
+    let last_spec = last.as_ref().map(|it| &it.spec);
+    match validate_without_hash(cluster, DEFAULT_DOMAIN)
+        .and_then(|_| check_new_spec_errors(cluster, last_spec))
+    {
+        Ok(()) => Ok(restore_pruned_fields(cluster, last)),
+        Err(invalid) => {
+            let earlier = last.and_then(|last| with_spec(cluster, last.spec));
+            let earlier = earlier.filter(|it| validate_without_hash(it, DEFAULT_DOMAIN).is_ok());
+            let mut earlier = earlier.ok_or_else(|| invalid.clone())?;
+            if cluster.spec.storage.retention_policy == RetentionPolicy::Retain {
+                // An unrecognized policy also parses as `Retain`. That is the safe choice: retained volumes can still
+                // be deleted.
+                earlier.spec.storage.retention_policy = RetentionPolicy::Retain;
+            }
+            let mut earlier = with_current_recipients(&cluster.spec, &earlier).unwrap_or(earlier);
+            let but = match suspend_unencrypted_backups(&cluster.spec, &mut earlier.spec) {
+                true => ", but backups are suspended because they would not be encrypted",
+                false => "",
+            };
+            Ok(LastValidSpec {
+                cluster: Cow::Owned(earlier),
+                why: Some(format!("{invalid}; the cluster keeps its last valid spec{but}")),
+                note: text.cloned(),
+            })
+        }
+    }
+}
+
+/// Returns `earlier` with the encryption recipients of the current spec, unless the spec's errors affect backups.
+fn with_current_recipients(
+    written: &EtcdClusterSpec,
+    earlier: &EtcdCluster,
+) -> Option<EtcdCluster> {
+    let is_clear =
+        !written.encryption_unclear && !written.refused.iter().any(SpecError::affects_backups);
+    let encryption = written.backup.as_ref()?.encryption.clone().filter(|_| is_clear)?;
+    let mut cluster = earlier.clone();
+    cluster.spec.backup.as_mut()?.encryption = Some(encryption);
+    validate_without_hash(&cluster, DEFAULT_DOMAIN).is_ok().then_some(cluster)
+}
+
+/// Suspends backups if the invalid spec requests encryption and `earlier` does not, and returns whether it did. The
+/// user may already be writing secrets, and an unencrypted upload cannot be undone.
+fn suspend_unencrypted_backups(written: &EtcdClusterSpec, earlier: &mut EtcdClusterSpec) -> bool {
+    let encrypts =
+        |spec: &EtcdClusterSpec| spec.backup.as_ref().is_some_and(|it| it.encryption.is_some());
+    let withholds = (written.encryption_unclear || encrypts(written)) && !encrypts(earlier);
+    earlier.encryption_unclear = withholds;
+    if let Some(options) = earlier.backup.as_mut().filter(|_| withholds) {
+        options.continuous = None;
+    }
+    withholds
+}
+
+/// An EtcdCluster with the spec that applies to its backups.
+pub(crate) struct SpecForBackups<'a> {
+    pub(crate) cluster: Cow<'a, EtcdCluster>,
+    /// Whether the retention settings are valid, so that expired backups can be deleted.
+    pub(crate) may_prune: bool,
+}
+
+/// Returns the spec that applies to the cluster's backups. Pruning is off while the retention settings are in doubt.
+pub(crate) fn spec_for_backups<'a>(
+    cluster: &'a EtcdCluster,
+    set: Option<&StatefulSet>,
+) -> SpecForBackups<'a> {
+    let mut refused = cluster.spec.refused.iter();
+    let is_clear = !refused.any(SpecError::affects_backups);
+    match resolve_valid_spec(cluster, set) {
+        Ok(followed) => SpecForBackups { cluster: followed.cluster, may_prune: is_clear },
+        Err(_) => SpecForBackups { cluster: Cow::Borrowed(cluster), may_prune: false },
+    }
+}
+
+fn restore_pruned_fields(cluster: &EtcdCluster, last: Option<RecordedSpec>) -> LastValidSpec<'_> {
+    let Value::Object(mut spec) = json!(cluster.spec) else {
+        return with_current_spec(cluster);
+    };
+    let mut lost = Vec::new();
+    if let Some(mut last) = last {
+        let was_dropped =
+            last.generation == cluster.metadata.generation || was_pruned_by_old_crd(cluster);
+        for field in PRESERVED_FIELDS {
+            let name = field.to_owned();
+            let is_lost = was_dropped || last.lost.contains(&name);
+            if let Some(value) = last.spec.remove(field)
+                && !spec.contains_key(field)
+                && is_lost
+            {
+                spec.insert(name.clone(), value);
+                lost.push(name);
+            }
+        }
+    }
+    let cluster = match lost.as_slice() {
+        [] => Cow::Borrowed(cluster),
+        _ => with_spec(cluster, spec.clone()).map_or(Cow::Borrowed(cluster), Cow::Owned),
+    };
+    let note = RecordedSpec { generation: cluster.metadata.generation, lost, spec };
+    LastValidSpec {
+        why: (!note.lost.is_empty()).then(|| pruned_fields_message(&note.lost)),
+        note: serde_json::to_string(&note).ok(),
+        cluster,
+    }
+}
+
+/// Whether the first release's CRD has pruned this object. That CRD also prunes `status.retentionPolicy`, which every
+/// bootstrapped cluster has.
+fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
+    let status = cluster.status.as_ref();
+    status.is_some_and(|it| it.cluster_id.is_some() && it.retention_policy.is_none())
+}
+
+fn pruned_fields_message(lost: &[String]) -> String {
+    let fields: Vec<String> = lost.iter().map(|field| format!("spec.{field}")).collect();
+    let off = if lost.iter().any(|it| it == "tls") {
+        "; to serve without TLS, write `tls: {mode: Disabled}`"
+    } else {
+        ""
+    };
+    format!(
+        "an older CRD pruned {} from the spec; the cluster keeps the previous settings; add \
+         them to the spec again{off}",
+        fields.join(" and ")
+    )
+}
+
+fn with_current_spec(cluster: &EtcdCluster) -> LastValidSpec<'_> {
+    LastValidSpec { cluster: Cow::Borrowed(cluster), why: None, note: None }
+}
+
+fn with_spec(cluster: &EtcdCluster, spec: Map<String, Value>) -> Option<EtcdCluster> {
+    let spec = serde_json::from_value(Value::Object(spec)).ok()?;
+    Some(EtcdCluster { metadata: cluster.metadata.clone(), spec, status: cluster.status.clone() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{resources::stateful_set::stateful_set, validate::validate};
+
+    fn cluster(generation: i64, spec: Value) -> EtcdCluster {
+        let status = json!({"clusterID": "c", "version": "3.6.17", "retentionPolicy": "Retain"});
+        serde_json::from_value(json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
+            "metadata": {"name": "demo", "namespace": "n", "uid": "u-1", "generation": generation},
+            "spec": spec, "status": status,
+        }))
+        .expect("a cluster")
+    }
+
+    /// Builds the StatefulSet for `cluster`, including its `followed-spec` annotation.
+    fn annotated_stateful_set(cluster: &EtcdCluster, before: Option<&StatefulSet>) -> StatefulSet {
+        let followed = resolve_valid_spec(cluster, before).expect("a spec");
+        let desired = validate(&followed.cluster, DEFAULT_DOMAIN).expect("a spec");
+        let desired = followed.annotate_desired(desired);
+        let set = stateful_set(&desired, 3, &desired.storage_size);
+        serde_json::from_value(set).expect("a StatefulSet")
+    }
+
+    #[test]
+    fn invalid_spec_falls_back_to_the_last_valid_spec() {
+        let before = annotated_stateful_set(&cluster(1, json!({"size": 5, "tls": {}})), None);
+        for wrong in [
+            json!({"size": 11}),
+            json!({"size": 5, "version": "3.8.0"}),
+            json!({"size": 3, "storage": {"retentionPolicy": "Keep"}}),
+            json!({"size": 3, "options": {"snapshotCount": "many"}}),
+        ] {
+            let wrong = cluster(2, wrong);
+            assert!(resolve_valid_spec(&wrong, None).is_err(), "no earlier spec is recorded");
+            let followed = resolve_valid_spec(&wrong, Some(&before)).expect("the last valid spec");
+            assert_eq!(followed.cluster.spec.size, 5);
+            assert!(followed.cluster.spec.tls.is_some());
+            let why = followed.why.expect("a reason");
+            assert!(why.contains("spec.") && why.contains("last valid spec"), "{why}");
+        }
+    }
+
+    #[test]
+    fn retain_policy_applies_even_if_the_spec_is_invalid() {
+        let policy = |policy: &str| json!({"size": 3, "storage": {"retentionPolicy": policy}});
+        let before = annotated_stateful_set(&cluster(1, policy("Delete")), None);
+        let goes_by = |spec: Value| {
+            let cluster = cluster(2, spec);
+            let followed =
+                resolve_valid_spec(&cluster, Some(&before)).expect("the last valid spec");
+            followed.cluster.spec.storage.retention_policy
+        };
+        for word in ["Retain", "retain", "Keep"] {
+            let mut wrong = policy(word);
+            wrong["size"] = json!(11);
+            assert_eq!(goes_by(wrong), RetentionPolicy::Retain, "{word}");
+        }
+        let mut wrong = policy("Delete");
+        wrong["size"] = json!(11);
+        assert_eq!(goes_by(wrong), RetentionPolicy::Delete, "as before");
+    }
+
+    #[test]
+    fn invalid_backup_settings_neither_prune_nor_move_backups() {
+        let backup = |claim: &str, daily: u32| {
+            json!({"size": 3, "backup": {
+                "store": {"volume": {"claimName": claim}}, "keep": {"daily": daily},
+            }})
+        };
+        let before = annotated_stateful_set(&cluster(1, backup("b", 30)), None);
+        let right = cluster(2, backup("b", 60));
+        let goes_by = spec_for_backups(&right, Some(&before));
+        assert!(goes_by.may_prune);
+        let wrong = cluster(2, backup("elsewhere", 3650));
+        let goes_by = spec_for_backups(&wrong, Some(&before));
+        let options = goes_by.cluster.spec.backup.as_ref().expect("backups");
+        assert_eq!(json!(options.store), json!({"volume": {"claimName": "b"}}));
+        assert_eq!((options.keep.daily, goes_by.may_prune), (30, false));
+        assert!(!spec_for_backups(&wrong, None).may_prune);
+
+        let mut elsewhere = backup("b", 60);
+        elsewhere["size"] = json!(11);
+        let elsewhere = cluster(2, elsewhere);
+        assert!(spec_for_backups(&elsewhere, Some(&before)).may_prune);
+        assert!(!spec_for_backups(&elsewhere, None).may_prune, "nothing is known");
+    }
+
+    #[test]
+    fn fields_pruned_by_an_old_crd_are_restored_but_removed_fields_are_not() {
+        let had =
+            json!({"size": 3, "tls": {}, "backup": {"store": {"volume": {"claimName": "b"}}}});
+        let before = annotated_stateful_set(&cluster(1, had), None);
+        let has_tls = |cluster: &EtcdCluster, set: &StatefulSet| {
+            let followed = resolve_valid_spec(cluster, Some(set)).expect("a spec");
+            assert_eq!(followed.why.is_some(), followed.cluster.spec.tls.is_some());
+            followed.cluster.spec.tls.is_some() && followed.cluster.spec.backup.is_some()
+        };
+        assert!(!has_tls(&cluster(2, json!({"size": 3})), &before), "an edit");
+        let dropped = cluster(1, json!({"size": 3}));
+        assert!(has_tls(&dropped, &before), "pruned without an edit");
+        let since = annotated_stateful_set(&dropped, Some(&before));
+        assert!(has_tls(&cluster(2, json!({"size": 5})), &since), "scaled since");
+        let mut edited = cluster(7, json!({"size": 5}));
+        edited.status.as_mut().expect("a status").retention_policy = None;
+        assert!(has_tls(&edited, &before), "edited under the old CRD");
+        let off = json!({"size": 3, "tls": {"mode": "Disabled"}});
+        let off = cluster(3, off);
+        let off = resolve_valid_spec(&off, Some(&since)).expect("a spec").cluster;
+        let tls = off.spec.tls.as_ref().map(|tls| tls.mode);
+        assert_eq!(tls, Some(crate::api::TlsMode::Disabled));
+    }
+}

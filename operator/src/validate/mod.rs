@@ -1,0 +1,379 @@
+//! Validates an EtcdCluster spec and converts it to [`Desired`].
+//!
+//! Covers the checks that a schema cannot express or that an older CRD may have skipped. It reads no cluster state
+//! except the status; `validate/desired_state.rs` adds the rest.
+//!
+//! Invariants: later steps never read the raw spec. A version that etcd cannot move to is never rendered; members keep
+//! the running version.
+
+mod client_certificates;
+mod defaults;
+pub(crate) mod desired_state;
+mod last_valid_spec;
+
+use kube::ResourceExt;
+
+pub use crate::cluster::desired::Desired;
+pub(crate) use desired_state::{DesiredStateInputs, EtcdRelease, MemberSetup, desired_state};
+pub(crate) use last_valid_spec::{
+    LastValidSpec, SpecForBackups, resolve_valid_spec, spec_for_backups,
+};
+
+use rustls::pki_types::ServerName;
+
+use crate::{
+    api::{
+        EtcdCluster, EtcdClusterSpec, EtcdClusterStatus, MAX_CLUSTER_SIZE, PAUSED_ANNOTATION,
+        TlsMode, TlsOptions,
+        version::{
+            EtcdVersion, KnownBugError, ParseVersionError, RunningVersions, SUPPORTED_VERSIONS,
+            VersionChangeError,
+        },
+    },
+    cluster::{
+        defaults::Defaults,
+        desired::{DesiredTls, Downgrade, PeerListeners},
+        identity::{ClusterIdentity, MAINTENANCE_ANNOTATION, RECOVERY_ANNOTATION},
+    },
+    k8s::quantity,
+    resources,
+};
+
+/// The reason why a spec is invalid.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidSpec {
+    /// One or more fields have invalid values.
+    #[error("{0}")]
+    Fields(String),
+    /// `spec.size` exceeds the maximum.
+    #[error("spec.size is {size}: set it to a number from 0 to {MAX_CLUSTER_SIZE}")]
+    Size {
+        /// The value of `spec.size`.
+        size: u32,
+    },
+    /// `spec.version` cannot be parsed.
+    #[error("spec.version: {0}")]
+    Version(#[from] ParseVersionError),
+    /// The image tag and `spec.version` name different versions.
+    #[error(
+        "spec.image has the tag {tag:?} and spec.version is {version}: leave the tag out, or \
+         make them the same"
+    )]
+    ImageTag {
+        /// The tag of `spec.image`.
+        tag: String,
+        /// The value of `spec.version`.
+        version: EtcdVersion,
+    },
+    /// The operator does not support this etcd version.
+    #[error("spec.version {version} is not supported: use a release of {SUPPORTED_VERSIONS}")]
+    Unsupported {
+        /// The value of `spec.version`.
+        version: EtcdVersion,
+    },
+    /// A new cluster requests an etcd version with a known serious bug.
+    #[error(transparent)]
+    Faulty(#[from] KnownBugError),
+    /// `spec.storage.size` is not a positive byte quantity.
+    #[error("spec.storage.size {size:?} is not an amount of bytes: write it like 8Gi")]
+    StorageSize {
+        /// The value of `spec.storage.size`.
+        size: String,
+    },
+    /// The election timeout is less than five heartbeat intervals.
+    #[error(
+        "spec.options.electionTimeoutMs is {election}, heartbeatIntervalMs {heartbeat}: set the \
+         election timeout to at least 5 times the heartbeat interval"
+    )]
+    ElectionTimeout {
+        /// Election timeout in milliseconds.
+        election: i64,
+        /// Heartbeat interval in milliseconds.
+        heartbeat: i64,
+    },
+    /// The pod template sets a reserved label or annotation.
+    #[error("spec.podTemplate.metadata has {key}, which is reserved: choose another key")]
+    ReservedKey {
+        /// The reserved key.
+        key: String,
+    },
+    /// An entry of `spec.tls.dnsNames` is neither a DNS name nor an IP address.
+    #[error("spec.tls.dnsNames has {name:?}, which is neither a DNS name nor an IP address")]
+    DnsName {
+        /// The invalid entry.
+        name: String,
+    },
+    /// The cluster cannot bootstrap because its certificates are unusable.
+    #[error("spec.tls: {0}")]
+    Certificates(String),
+    /// The cluster cannot bootstrap until an external issuer signs its certificate.
+    #[error("{0}")]
+    CertificateAwaited(String),
+    /// The operator issues no certificates while the cluster is paused.
+    #[error(
+        "{0}: to have the operator issue certificates, remove the annotation {PAUSED_ANNOTATION}"
+    )]
+    PausedWithoutCertificates(String),
+    /// A metadata field that the API server always sets is missing, so the object was never stored.
+    #[error("metadata.{field} is missing: the object does not come from an API server")]
+    Metadata {
+        /// The name of the missing field.
+        field: &'static str,
+    },
+}
+
+/// Validates an EtcdCluster without looking at its live objects. See `validate/desired_state.rs` for those.
+///
+/// # Errors
+/// See [`InvalidSpec`]; each error names the field and the allowed values.
+pub fn validate(cluster: &EtcdCluster, domain: &str) -> Result<Desired, InvalidSpec> {
+    let mut desired = validate_without_hash(cluster, domain)?;
+    desired.template_hash = resources::template_hash(&desired);
+    Ok(desired)
+}
+
+/// Validates the fields that do not depend on the status, and returns the parsed `spec.version`.
+fn validate_fields(spec: &EtcdClusterSpec) -> Result<EtcdVersion, InvalidSpec> {
+    if !spec.refused.is_empty() {
+        return Err(InvalidSpec::Fields(spec.refused.join("; ")));
+    }
+    if spec.size > MAX_CLUSTER_SIZE {
+        return Err(InvalidSpec::Size { size: spec.size });
+    }
+    let wanted: EtcdVersion = spec.version.parse()?;
+    if !wanted.is_supported() {
+        return Err(InvalidSpec::Unsupported { version: wanted });
+    }
+    if quantity::to_units(&spec.storage.size).is_none_or(|bytes| bytes < 1) {
+        let size = spec.storage.size.0.clone();
+        return Err(InvalidSpec::StorageSize { size });
+    }
+    let (heartbeat, election) =
+        (spec.options.effective_heartbeat_ms(), spec.options.effective_election_ms());
+    if election < heartbeat.saturating_mul(5) {
+        return Err(InvalidSpec::ElectionTimeout { election, heartbeat });
+    }
+    if let Some(key) = spec.pod_template.metadata.first_reserved_key() {
+        return Err(InvalidSpec::ReservedKey { key: key.to_owned() });
+    }
+    Ok(wanted)
+}
+
+/// Like [`validate`], but leaves out the template hash, which must be computed last.
+fn validate_without_hash(cluster: &EtcdCluster, domain: &str) -> Result<Desired, InvalidSpec> {
+    let spec = &cluster.spec;
+    let wanted = validate_fields(spec)?;
+    let VersionChoice { version, version_refused, mut refused, downgrade, image } =
+        choose_version(spec, running_versions(cluster.status.as_ref()), wanted)?;
+    let tls = match spec.tls.as_ref().map(tls_settings) {
+        None => None,
+        Some((tls, None)) => tls,
+        Some((tls, Some(invalid))) if cluster.is_bootstrapped() => {
+            refused.get_or_insert(format!("{invalid}; the name is ignored"));
+            tls
+        }
+        Some((_, Some(invalid))) => return Err(invalid),
+    };
+    Ok(Desired {
+        identity: cluster_identity(cluster, domain)?,
+        size: spec.size,
+        version,
+        version_refused,
+        refused,
+        downgrade,
+        image,
+        storage_size: spec.storage.size.clone(),
+        storage_class: spec.storage.storage_class_name.clone(),
+        retention: spec.storage.retention_policy,
+        resources: spec.resources.clone(),
+        options: spec.options.clone(),
+        defaults: Defaults::Etcd,
+        defragmentation: spec.defragmentation.unwrap_or_default(),
+        maintenance: spec.maintenance.clone(),
+        approved_at: cluster.annotations().get(MAINTENANCE_ANNOTATION).cloned(),
+        paused: cluster.is_paused(),
+        fenced: cluster.fenced_member_names(),
+        tls,
+        peers: PeerListeners::Plain,
+        accepted: None,
+        has_others: false,
+        network_policy: spec.network_policy.clone(),
+        client_service: spec.client_service.clone().unwrap_or_default(),
+        claims: spec.storage.metadata.clone(),
+        pod_template: spec.pod_template.normalized(),
+        template_hash: String::new(),
+        recovery_token: cluster.annotations().get(RECOVERY_ANNOTATION).cloned(),
+        followed: None,
+        generation: cluster.metadata.generation,
+        deleting: cluster.metadata.deletion_timestamp.is_some(),
+    })
+}
+
+/// The etcd version and image that members should run, and why the spec's choice was rejected, if it was.
+struct VersionChoice {
+    version: EtcdVersion,
+    version_refused: Option<VersionChangeError>,
+    refused: Option<String>,
+    downgrade: Option<Downgrade>,
+    image: String,
+}
+
+/// Chooses the etcd version and image. A running cluster keeps its version if the spec requests an invalid one.
+fn choose_version(
+    spec: &EtcdClusterSpec,
+    running: Option<RunningVersions>,
+    wanted: EtcdVersion,
+) -> Result<VersionChoice, InvalidSpec> {
+    let asked = image_for_version(&spec.image, wanted, wanted);
+    let Some(running) = running else {
+        let image = asked?;
+        wanted.check_known_bugs()?;
+        return Ok(VersionChoice {
+            version: wanted,
+            version_refused: None,
+            refused: None,
+            downgrade: None,
+            image,
+        });
+    };
+    let path = running.check_change_to(wanted);
+    let (version, downgrade) = match (&asked, path) {
+        (Ok(image), Ok(())) if running.is_minor_downgrade(wanted) => {
+            let (to, image) = (wanted, image.clone());
+            (running.latest, Some(Downgrade { to, image }))
+        }
+        (Ok(_), Ok(())) => (wanted, None),
+        _ => (running.latest, None),
+    };
+    let image = match &asked {
+        Ok(_) => image_for_version(&spec.image, wanted, version)?,
+        Err(_) => format!("{}:v{version}", image_repository(&spec.image)),
+    };
+    Ok(VersionChoice {
+        version,
+        version_refused: path.err().filter(|_| asked.is_ok()),
+        refused: asked
+            .err()
+            .map(|invalid| format!("{invalid}; members keep running etcd {version}")),
+        downgrade,
+        image,
+    })
+}
+
+/// Returns the TLS settings with only the valid DNS names, and an error for the first invalid name.
+fn tls_settings(options: &TlsOptions) -> (Option<DesiredTls>, Option<InvalidSpec>) {
+    let is_name = |name: &&String| {
+        let name = name.strip_prefix("*.").unwrap_or(name);
+        ServerName::try_from(name).is_ok()
+    };
+    let (names, others): (Vec<&String>, _) = options.dns_names.iter().partition(is_name);
+    let others: Vec<&String> = others;
+    let invalid = others.first().map(|name| InvalidSpec::DnsName { name: (*name).clone() });
+    let tls = (options.mode != TlsMode::Disabled).then(|| DesiredTls {
+        mode: options.mode,
+        client_certificates: options.client_certificates,
+        dns_names: names.into_iter().cloned().collect(),
+        secret: options.secret_ref.as_ref().map(|it| it.name.clone()),
+        issuer: options.issuer_ref.clone(),
+        kept: None,
+    });
+    (tls, invalid)
+}
+
+/// Switches to the version and image of the pending downgrade. Call this once etcd has prepared its databases.
+#[must_use]
+pub fn apply_downgrade(mut desired: Desired) -> Desired {
+    if let Some(Downgrade { to, image }) = desired.downgrade.take() {
+        (desired.version, desired.image) = (to, image);
+        desired.template_hash = resources::template_hash(&desired);
+    }
+    desired
+}
+
+/// Returns an image reference without its tag or digest.
+pub(crate) fn image_repository(image: &str) -> &str {
+    let name = image.rfind('/').map_or(0, |slash| slash + 1);
+    let end = image[name..].find([':', '@']);
+    end.map_or(image, |end| &image[..name + end])
+}
+
+/// Returns the image for the version `runs`. A custom tag or digest is kept, for registries that tag releases
+/// differently, but only if `runs` is the requested version, because the tag determines what runs.
+fn image_for_version(
+    image: &str,
+    wanted: EtcdVersion,
+    runs: EtcdVersion,
+) -> Result<String, InvalidSpec> {
+    let repository = image_repository(image);
+    let tag = &image[repository.len()..];
+    if tag.is_empty() || wanted != runs {
+        return Ok(format!("{repository}:v{runs}"));
+    }
+    match version_from_image(image) {
+        Some(version) if version != wanted => {
+            let tag = tag.trim_start_matches(':').split('@').next();
+            Err(InvalidSpec::ImageTag { tag: tag.unwrap_or_default().to_owned(), version: wanted })
+        }
+        _ => Ok(image.to_owned()),
+    }
+}
+
+/// Parses the etcd version from an image's tag, if the tag contains one.
+pub(crate) fn version_from_image(image: &str) -> Option<EtcdVersion> {
+    let tag = image[image_repository(image).len()..].strip_prefix(':')?;
+    let tag = tag.split('@').next()?.trim_start_matches('v');
+    tag.split('-').next()?.parse().ok()
+}
+
+/// Builds the cluster's [`Identity`] from its metadata. The caller sets `secure_peers` and `volumes` later.
+pub(crate) fn cluster_identity(
+    cluster: &EtcdCluster,
+    domain: &str,
+) -> Result<ClusterIdentity, InvalidSpec> {
+    let missing = |field| InvalidSpec::Metadata { field };
+    Ok(ClusterIdentity {
+        name: cluster.name_any(),
+        namespace: cluster.namespace().ok_or(missing("namespace"))?,
+        uid: cluster.uid().ok_or(missing("uid"))?,
+        domain: domain.to_owned(),
+        secure_peers: false,
+        volumes: None,
+    })
+}
+
+/// Returns the range of member versions recorded in the status, or `None` before bootstrap.
+fn running_versions(status: Option<&EtcdClusterStatus>) -> Option<RunningVersions> {
+    let read = |text: &String| text.parse::<EtcdVersion>().ok();
+    let latest = status?.version.as_ref().and_then(read)?;
+    let members = status?.members.iter();
+    let earliest = members.filter_map(|member| member.version.as_ref().and_then(read));
+    let earliest = earliest.min().unwrap_or(latest);
+    Some(RunningVersions { latest, earliest })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_may_have_a_tag_or_a_digest_of_its_own() {
+        let version = |text: &str| text.parse::<EtcdVersion>().expect("a version");
+        let (old, new) = (version("3.5.21"), version("3.5.26"));
+        let of =
+            |name: &str| image_for_version(name, new, new).map_err(|invalid| invalid.to_string());
+        for (given, rendered) in [
+            ("gcr.io/etcd-development/etcd", "gcr.io/etcd-development/etcd:v3.5.26"),
+            ("registry:5000/etcd", "registry:5000/etcd:v3.5.26"),
+            ("registry.k8s.io/etcd:3.5.26-0", "registry.k8s.io/etcd:3.5.26-0"),
+            ("quay.io/coreos/etcd:v3.5.26", "quay.io/coreos/etcd:v3.5.26"),
+            ("etcd:mine", "etcd:mine"),
+            ("etcd@sha256:0123", "etcd@sha256:0123"),
+        ] {
+            assert_eq!(of(given).as_deref(), Ok(rendered));
+        }
+        let refused = of("quay.io/coreos/etcd:v3.5.21").expect_err("two versions");
+        assert!(refused.contains("leave the tag out"), "{refused}");
+        let stays = image_for_version("quay.io/coreos/etcd:v3.5.26", new, old);
+        assert_eq!(stays.as_deref(), Ok("quay.io/coreos/etcd:v3.5.21"));
+    }
+}

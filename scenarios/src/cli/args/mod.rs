@@ -1,0 +1,6 @@
+//! The options of each subcommand.
+
+pub(super) mod adapter;
+pub(super) mod run;
+pub(super) mod search;
+pub(super) mod soak;

@@ -1,0 +1,88 @@
+//! Options of `scenarios run`.
+
+use std::path::PathBuf;
+
+use chaos::mutants::PlantedBug;
+use clap::{Args, builder::ArgPredicate};
+
+use crate::{
+    cli::{AnyOperator, Shard, WorldKind, parse_report_path},
+    scenario::{EtcdVersion, Span, parse_version},
+    worlds::kube::KubeOptions,
+};
+
+/// Options of `scenarios run`.
+#[derive(Clone, Debug, Args)]
+pub struct Run {
+    /// Names (see `scenarios list --short`), such as 'tls-*', or paths of scenario files.
+    #[arg(required_unless_present = "all", value_name = "SCENARIO")]
+    pub scenarios: Vec<String>,
+    /// Run all built-in scenarios.
+    #[arg(long, conflicts_with = "scenarios")]
+    pub all: bool,
+    /// The environment to run in.
+    #[arg(long, value_enum, default_value_t = WorldKind::Sim)]
+    #[arg(default_value_if("adapter", ArgPredicate::IsPresent, "serve"))]
+    pub world: WorldKind,
+    /// The random seed. Defaults to the seed in the scenario file, or 1.
+    #[arg(long)]
+    pub seed: Option<u64>,
+    /// The number of seeds to run, starting at --seed.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
+    pub seeds: u64,
+    /// Run only shard I of N, such as 3/8. The shards together cover all runs.
+    #[arg(long, default_value = "1/1", value_name = "I/N")]
+    pub shard: Shard,
+    /// The number of parallel runs in the world `sim`. Results are still printed in order.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
+    pub jobs: u32,
+    /// The wall-clock limit for a run in the world `sim`. A run that exceeds it counts as a crash, and the next one
+    /// starts.
+    #[arg(long, value_name = "DURATION")]
+    pub timeout: Option<Span>,
+    /// Print only the runs that failed or tested nothing, and the verdict.
+    #[arg(long, short, conflicts_with = "json")]
+    pub quiet: bool,
+    /// Run this version of etcd instead of the one in the file.
+    #[arg(long, value_name = "VERSION", value_parser = parse_version)]
+    pub etcd_version: Option<EtcdVersion>,
+    /// The etcd binary for `--world process`. Defaults to ETCD_BIN, then to a search of PATH.
+    #[arg(long, value_name = "PATH")]
+    pub etcd: Option<PathBuf>,
+    /// Fail a run if a fault tested nothing: it never triggered, lasted no time, or had no expectation after it. Also
+    /// fail a run with traffic in which no write was acknowledged.
+    #[arg(long)]
+    pub strict: bool,
+    /// Plant this bug in the operator instead of the one that the file names, if any; `scenarios planted` lists the
+    /// names.
+    #[arg(long, value_name = "BUG", value_parser = PlantedBug::parse)]
+    pub planted: Option<&'static PlantedBug>,
+    /// Print one JSON document instead of text.
+    #[arg(long)]
+    pub json: bool,
+    /// Write a JUnit report as well.
+    #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
+    pub junit: Option<PathBuf>,
+    /// Also write the trace of every request and state change. With several runs, writes that of the first failure, or
+    /// else of the last run.
+    #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
+    pub trace: Option<PathBuf>,
+    /// Write the client histories of all runs as JSON lines, for an independent linearizability checker.
+    #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
+    pub history: Option<PathBuf>,
+    /// Also write an HTML report with a timeline of the run. With several runs, writes an index page and a report for
+    /// each failure.
+    #[arg(long, value_name = "FILE|FOLDER", value_parser = parse_report_path)]
+    pub html: Option<PathBuf>,
+    /// Write a Markdown table of each scenario's result; requires --as-of.
+    #[arg(long, value_name = "FILE", requires = "as_of", value_parser = parse_report_path)]
+    pub page: Option<PathBuf>,
+    /// The code version that the --page table describes, such as a commit and a date.
+    #[arg(long, value_name = "TEXT")]
+    pub as_of: Option<String>,
+    #[command(flatten)]
+    pub any: AnyOperator,
+    /// Options for running on a real Kubernetes cluster.
+    #[command(flatten)]
+    pub kube: KubeOptions,
+}

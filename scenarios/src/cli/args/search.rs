@@ -1,0 +1,279 @@
+//! Command-line options for the commands that search for bugs: `fuzz`, `ci`, `merge`, `shrink`, `sweep` and `planted`.
+
+use std::path::PathBuf;
+
+use chaos::mutants::PlantedBug;
+use clap::{ArgMatches, Args, FromArgMatches, ValueEnum, parser::ValueSource};
+
+use crate::{fuzz::Shard, scenario::Span};
+
+/// Options of `scenarios fuzz`.
+#[derive(Clone, Debug, Args)]
+pub struct Fuzz {
+    // This comes first, because parsing a field removes its option from the matches.
+    #[command(flatten)]
+    /// Whether to write the result for `scenarios merge`.
+    pub wants_result: WriteShardResult,
+    /// The first seed.
+    #[arg(long, default_value_t = 1)]
+    pub seed: u64,
+    /// The number of seeds to run, starting at --seed. Defaults to 100, or to no limit with --for.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    pub seeds: Option<u64>,
+    /// Stop after this wall-clock time, abandoning the seeds that are still running.
+    #[arg(long = "for", value_name = "DURATION")]
+    pub lasting: Option<Span>,
+    /// The number of parallel worker processes.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
+    pub jobs: u32,
+    /// Run only shard I of N, such as 3/8. The shards together cover all seeds.
+    #[arg(long, default_value = "1/1", value_name = "I/N")]
+    pub shard: Shard,
+    /// Run all seeds and collect every failure, instead of stopping at the first.
+    #[arg(long)]
+    pub keep_going: bool,
+    /// Stop once every situation (see --situations) has been reached this many times. Fail if that has not happened
+    /// after --seeds seeds.
+    #[arg(long, value_name = "TIMES", value_parser = clap::value_parser!(u64).range(1..))]
+    pub until_reached: Option<u64>,
+    /// Fail if a planner rule, an action or a waiting reason was never reached.
+    #[arg(long)]
+    pub require_coverage: bool,
+    /// Do not shrink failing scenarios.
+    #[arg(long)]
+    pub no_shrink: bool,
+    /// The wall-clock limit for shrinking one failing scenario.
+    #[arg(long, default_value = "2m", value_name = "DURATION", conflicts_with = "no_shrink")]
+    pub shrink_for: Span,
+    /// The wall-clock limit for shrinking all failures together; the report lists those left unshrunk.
+    #[arg(long, default_value = "10m", value_name = "DURATION", conflicts_with = "no_shrink")]
+    pub shrink_total: Span,
+    /// The scenario generator. The default is `mixed`, or `scripted` with --planted.
+    #[arg(long, value_enum)]
+    pub generator: Option<GeneratorKind>,
+    /// Only inject faults whose name contains this text; may be repeated.
+    #[arg(long, value_name = "WORDS")]
+    pub only: Vec<String>,
+    /// Exclude faults whose name contains this text; may be repeated.
+    #[arg(long, value_name = "WORDS")]
+    pub without: Vec<String>,
+    /// Plant this bug in the operator; `scenarios planted` lists the names.
+    #[arg(long, value_name = "BUG", value_parser = PlantedBug::parse)]
+    pub planted: Option<&'static PlantedBug>,
+    /// The directory for failing scenarios. If this option or --shard is given, the result file for `scenarios merge`
+    /// is written there too.
+    #[arg(long, default_value = ".", value_name = "FOLDER")]
+    pub out: PathBuf,
+    /// Write an HTML report next to each failing scenario.
+    #[arg(long)]
+    pub html: bool,
+    /// Print one JSON document instead of text.
+    #[arg(long)]
+    pub json: bool,
+    /// Write a JUnit report as well.
+    #[arg(long, value_name = "FILE", value_parser = crate::cli::parse_report_path)]
+    pub junit: Option<PathBuf>,
+    /// The wall-clock seconds after which a run is considered hung.
+    #[arg(long, default_value_t = 300, value_name = "SECONDS")]
+    pub limit_s: u64,
+    /// Seconds between progress lines when standard error is not a terminal.
+    #[arg(long, default_value_t = 30, value_name = "SECONDS")]
+    pub tell_every_s: u64,
+    /// List the cluster situations in which faults were and were not injected, and the planner rules, actions and
+    /// waiting reasons that were reached.
+    #[arg(long)]
+    pub situations: bool,
+    /// Print the generated scenarios instead of running them.
+    #[arg(long)]
+    pub print: bool,
+    /// Run as a campaign's worker process, reading tasks from standard input.
+    #[arg(long, hide = true)]
+    pub worker: bool,
+}
+
+impl Fuzz {
+    /// Returns the number of seeds to run, or `None` if only `--for` limits the campaign.
+    #[must_use]
+    pub fn seed_count(&self) -> Option<u64> {
+        self.seeds.or(self.lasting.is_none().then_some(100))
+    }
+}
+
+/// Whether the command line of `fuzz` has `--out` or `--shard`. It adds no option of its own.
+#[derive(Clone, Copy, Debug)]
+pub struct WriteShardResult(pub bool);
+
+impl FromArgMatches for WriteShardResult {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let is_given = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
+        Ok(Self(is_given("out") || is_given("shard")))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        self.0 |= Self::from_arg_matches(matches)?.0;
+        Ok(())
+    }
+}
+
+impl Args for WriteShardResult {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        command
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        command
+    }
+}
+
+/// The generator that turns a seed into a scenario.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum GeneratorKind {
+    /// Unscripted for three seeds in four, and scripted for the others.
+    Mixed,
+    /// Random edits of any field, annotations and faults that overlap, in a random environment.
+    Unscripted,
+    /// One of fourteen scripts, with random faults and exact expectations.
+    Scripted,
+}
+
+/// Options of `scenarios ci`.
+#[derive(Debug, Args)]
+pub struct Ci {
+    /// Scenario names or paths. Defaults to all built-in scenarios.
+    #[arg(value_name = "SCENARIO")]
+    pub scenarios: Vec<String>,
+    /// Run only shard I of N, such as 1/4; use one shard per machine.
+    #[arg(long, default_value = "1/1", value_name = "I/N")]
+    pub shard: Shard,
+    /// The wall-clock time to spend fuzzing after the scenarios have run.
+    #[arg(long = "for", default_value = "5m", value_name = "DURATION")]
+    pub lasting: Span,
+    /// The first fuzzing seed; use a different number for each commit.
+    #[arg(long, default_value_t = 1)]
+    pub seed: u64,
+    /// The wall-clock time after which a scenario is considered hung.
+    #[arg(long, default_value = "10m", value_name = "DURATION")]
+    pub timeout: Span,
+    /// The number of parallel runs, for both scenarios and fuzzing.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
+    pub jobs: u32,
+    /// The directory for the summary, the reports and the failing scenarios.
+    #[arg(long, default_value = "report", value_name = "FOLDER")]
+    pub out: PathBuf,
+    /// The scenario generator. The default is `mixed`.
+    #[arg(long, value_enum)]
+    pub generator: Option<GeneratorKind>,
+    /// Do not shrink failing scenarios; use this when `scenarios merge` follows.
+    #[arg(long)]
+    pub no_shrink: bool,
+    /// Fail unless the generated scenarios reached every planner rule, action and waiting reason.
+    #[arg(long)]
+    pub require_coverage: bool,
+}
+
+/// Options of `scenarios merge`.
+#[derive(Debug, Args)]
+pub struct Merge {
+    /// The output folders of the shards of `fuzz` or `ci`, or a folder that contains them.
+    #[arg(required = true, value_name = "DIR")]
+    pub folders: Vec<PathBuf>,
+    /// Folder for the reports. Its subfolder `found` gets one scenario and one page per cause.
+    #[arg(long, default_value = "merged", value_name = "FOLDER")]
+    pub out: PathBuf,
+    /// Fail unless the shards together reached every planner rule, action and waiting reason.
+    #[arg(long)]
+    pub require_coverage: bool,
+    /// Do not shrink failing scenarios.
+    #[arg(long)]
+    pub no_shrink: bool,
+    /// The wall-clock limit for shrinking the shortest scenario of each failure cause.
+    #[arg(long, default_value = "2m", value_name = "DURATION", conflicts_with = "no_shrink")]
+    pub shrink_for: Span,
+    /// The wall-clock limit for shrinking all failures together; the report lists those left unshrunk.
+    #[arg(long, default_value = "10m", value_name = "DURATION", conflicts_with = "no_shrink")]
+    pub shrink_total: Span,
+    /// Print one JSON document instead of text.
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Options of `scenarios shrink`.
+#[derive(Debug, Args)]
+pub struct Shrink {
+    /// Name or path of a scenario that fails.
+    pub scenario: String,
+    /// The seed with which the scenario fails. Defaults to the seed in the file, or 1.
+    #[arg(long)]
+    pub seed: Option<u64>,
+    /// The planted operator bug with which the scenario fails. Defaults to the one in the file, if any.
+    #[arg(long, value_name = "BUG", value_parser = PlantedBug::parse)]
+    pub planted: Option<&'static PlantedBug>,
+    /// The maximum number of smaller candidate scenarios to try.
+    #[arg(long, default_value_t = 500)]
+    pub budget: u32,
+    /// The wall-clock limit for shrinking.
+    #[arg(long = "for", default_value = "10m", value_name = "DURATION")]
+    pub lasting: Span,
+    /// The file for the shrunk scenario. Defaults to standard output.
+    #[arg(long, value_name = "FILE")]
+    pub out: Option<PathBuf>,
+}
+
+/// Options of `scenarios sweep`.
+#[derive(Debug, Args)]
+pub struct Sweep {
+    /// Name or path of a scenario.
+    #[arg(default_value = "walk-1-3-5-3-1")]
+    pub scenario: String,
+    /// The fault to inject, as a scenario sentence. By default, the operator is killed before and after each of its
+    /// writes.
+    #[arg(long, value_name = "SENTENCE")]
+    pub fault: Option<String>,
+    /// The interval between the times at which the fault is injected.
+    #[arg(long, default_value = "1s")]
+    pub every: Span,
+    /// The random seed.
+    #[arg(long, default_value_t = 1)]
+    pub seed: u64,
+    /// Run only shard I of N, such as 3/8.
+    #[arg(long, default_value = "1/1", value_name = "I/N")]
+    pub shard: Shard,
+    /// The directory for failing scenarios.
+    #[arg(long, default_value = ".", value_name = "FOLDER")]
+    pub out: PathBuf,
+}
+
+/// Options of `scenarios planted`.
+#[derive(Debug, Args)]
+pub struct Planted {
+    /// The planted bugs to search for. Without names or options, lists all bugs with their descriptions.
+    pub names: Vec<String>,
+    /// Search for all planted bugs.
+    #[arg(long)]
+    pub run: bool,
+    /// The number of generated scenarios to try per bug, after the fault-free scaling scenario. Defaults to 30.
+    #[arg(long)]
+    pub seeds: Option<u64>,
+    /// Search only for shard I of N of the bugs, such as 3/8.
+    #[arg(long, default_value = "1/1", value_name = "I/N")]
+    pub shard: Shard,
+    /// Write the score card to this file as Markdown.
+    #[arg(long, value_name = "FILE", value_parser = crate::cli::parse_report_path)]
+    pub card: Option<PathBuf>,
+    /// Print one JSON document instead of text.
+    #[arg(long)]
+    pub json: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shard_numbers_start_at_one() {
+        let share = |text: &str| text.parse::<Shard>().ok().map(|it| (it.index, it.of));
+        assert_eq!(share("1/1"), Some((0, 1)));
+        assert_eq!(share("3/8"), Some((2, 8)));
+        assert!(["0/2", "3/2", "1", "a/b", "1/0"].iter().all(|it| share(it).is_none()));
+    }
+}

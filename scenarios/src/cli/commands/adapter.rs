@@ -1,0 +1,66 @@
+//! `scenarios adapter`: creates one cluster and prints the value of each adapter expression.
+//!
+//! An expression that never yields a value is reported with the reason.
+
+use std::sync::Arc;
+
+use chaos::adapter::EvaluationSummary;
+
+use super::{CommandError, adapter_setup};
+use crate::{
+    cli::TryAdapter,
+    report::{
+        AdapterNotes, Verdict,
+        run::{RunEvent, RunRequest, WorldKind},
+    },
+    scenario::parse,
+    worlds,
+};
+
+const SMOKE_SCENARIO: &str = "cluster demo: size 1, version 3.5.21
+traffic: 5 puts and 5 reads per second over 5 keys
+step \"create\"
+  create the cluster
+  expect 1 member within 60s
+  expect every acknowledged write is readable
+  wait 2s
+";
+
+pub(super) fn test_adapter(options: &TryAdapter) -> Result<Verdict, CommandError> {
+    let adapter = adapter_setup::load_adapter(&options.adapter)?;
+    let entered =
+        worlds::prepare_with_operator(WorldKind::Serve, None, &adapter, (&options.operator, None));
+    let ground = adapter_setup::require_local_world(entered)?;
+    let mut scenario =
+        parse(SMOKE_SCENARIO).expect("the scenario is a constant that a test covers");
+    scenario.cluster.version = options.etcd_version;
+    let request =
+        RunRequest { adapter: Some(Arc::clone(&adapter)), ..RunRequest::new(scenario, 1) };
+    let mut tell = |event| {
+        if let RunEvent::Happened(moment) = event {
+            println!("{:>6.1} s  {}", moment.at.as_secs_f64(), moment.what);
+        }
+    };
+    let ran = ground.run(&request, &mut tell);
+    let outcome = ran.map_err(|failed| CommandError::Cannot(failed.to_string()))?.outcome;
+    println!();
+    let mut verdict = outcome.verdict;
+    for (key, expression) in adapter.expressions() {
+        let EvaluationSummary { last, has_said } = expression.evaluation_summary();
+        let last = last.map_or("never evaluated: there was no object to read".to_owned(), |it| {
+            it.unwrap_or_else(|why| why)
+        });
+        // This cluster has no memory limit and is never resized, so these two may stay empty.
+        if has_said || ["read.memory", "read.target"].contains(&key) {
+            println!("{key:<16} {last}");
+        } else {
+            println!("{key:<16} NEVER: {last}");
+            verdict = verdict.worse(Verdict::Liveness);
+        }
+    }
+    let remarks = outcome.remarks.iter().flat_map(AdapterNotes::lines);
+    let why = outcome.reason.map(|reason| format!("why: {reason}"));
+    why.into_iter().chain(outcome.said).chain(remarks).for_each(|line| println!("{line}"));
+    println!("{}  {}", verdict.to_string().to_uppercase(), adapter.operator);
+    Ok(verdict)
+}

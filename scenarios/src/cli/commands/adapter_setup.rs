@@ -1,0 +1,119 @@
+//! Setup shared by the commands that accept an adapter: validates options, filters scenarios and enters the world.
+
+use std::{path::Path, sync::Arc};
+
+use chaos::{adapter::Adapter, world::WorldSetupError};
+
+use super::CommandError;
+use crate::{
+    cli::Run,
+    report::{
+        card::{
+            fair::relax_scenario,
+            offered::{find_invalid_cannot_entry, reduce_to_supported},
+        },
+        run::WorldKind,
+    },
+    scenario::{Scenario, library::NamedScenario},
+    worlds,
+    worlds::{
+        PrepareOutcome, PreparedWorld,
+        kube::{KubeOptions, OperatorChoice},
+    },
+};
+
+fn bad_input(why: impl std::fmt::Display) -> CommandError {
+    CommandError::BadInput(format!("error: {why}"))
+}
+
+pub(super) fn load_adapter(path: &Path) -> Result<Arc<Adapter>, CommandError> {
+    let adapter = Adapter::load(path).map_err(|why| bad_input(format!("failed to {why}")))?;
+    if let Some(words) = find_invalid_cannot_entry(&adapter) {
+        let path = path.display();
+        return Err(bad_input(format!(
+            "{path}: the `cannot` entry `{words}` does not match the start of any sentence: \
+             `scenarios language` lists them"
+        )));
+    }
+    Ok(Arc::new(adapter))
+}
+
+/// Loads the adapter passed to `scenarios run`, if any, and checks that the other options are compatible with it.
+pub(super) fn adapter_for_run(options: &Run) -> Result<Option<Arc<Adapter>>, CommandError> {
+    let Some(path) = &options.any.adapter else { return Ok(None) };
+    let others =
+        KubeOptions { operator: OperatorChoice::default(), ..options.kube.clone() }.to_arguments();
+    match (options.world, &options.kube.operator, others.first()) {
+        (WorldKind::Sim, ..) => {
+            Err(bad_input("an external operator cannot run in virtual time: remove `--world sim`"))
+        }
+        (WorldKind::Kube, OperatorChoice::Deployed, _) => load_adapter(path).map(Some),
+        (WorldKind::Kube, ..) => Err(bad_input(
+            "on a real cluster, --adapter tests the operator that is already deployed: remove \
+             --operator",
+        )),
+        (_, _, Some(option)) => Err(bad_input(format!("{option} requires `--world kube`"))),
+        (_, OperatorChoice::Program(_), None) => load_adapter(path).map(Some),
+        _ => Err(bad_input(
+            "--adapter requires the command that starts the operator, such as --operator \
+             './manager'",
+        )),
+    }
+}
+
+/// Removes the scenarios that the operator does not support, and returns a message for each one removed.
+pub(super) fn retain_supported(
+    adapter: Option<&Adapter>,
+    entries: &mut Vec<NamedScenario>,
+) -> Result<Vec<String>, CommandError> {
+    let mut told = Vec::new();
+    entries.retain(|entry| {
+        let why = adapter.and_then(|adapter| reduce_to_supported(adapter, &entry.scenario).err());
+        told.extend(why.iter().map(|why| format!("{}: {why}", entry.name)));
+        why.is_none()
+    });
+    if entries.is_empty() && !told.is_empty() {
+        return Err(bad_input(told.join("\n")));
+    }
+    Ok(told)
+}
+
+/// Returns the scenario as it will run with this adapter, and the sentences that were skipped.
+pub(super) fn adapt_scenario(
+    options: &Run,
+    adapter: Option<&Adapter>,
+    scenario: &Scenario,
+) -> Result<(Scenario, Vec<String>), CommandError> {
+    let Some(adapter) = adapter else { return Ok((scenario.clone(), Vec::new())) };
+    let offered = reduce_to_supported(adapter, scenario).map_err(bad_input)?;
+    let scenario =
+        if options.any.fair { relax_scenario(offered.scenario) } else { offered.scenario };
+    Ok((scenario, [offered.undone, offered.unjudged].concat()))
+}
+
+pub(super) fn enter_world(
+    options: &Run,
+    adapter: Option<&Arc<Adapter>>,
+) -> Result<PreparedWorld, CommandError> {
+    let (world, etcd, operator) =
+        (options.world, options.etcd.as_deref(), options.kube.operator.to_string());
+    require_local_world(match adapter.filter(|_| world != WorldKind::Kube) {
+        Some(it) => worlds::prepare_with_operator(
+            world,
+            etcd,
+            it,
+            (&operator, options.any.beside.as_deref()),
+        ),
+        None => worlds::prepare_world(world, etcd, &options.kube),
+    })
+}
+
+pub(super) fn require_local_world(
+    entered: Result<PrepareOutcome, WorldSetupError>,
+) -> Result<PreparedWorld, CommandError> {
+    match entered {
+        Ok(PrepareOutcome::Here(ground)) => Ok(ground),
+        Ok(PrepareOutcome::Elsewhere(code)) => Err(CommandError::EndedElsewhere(code)),
+        Err(error) => Err(CommandError::BadInput(error.to_string())),
+    }
+}

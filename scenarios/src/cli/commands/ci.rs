@@ -1,0 +1,115 @@
+//! `scenarios ci`: runs the scenarios and saved failures, then a fuzzing campaign, and writes a summary.
+//!
+//! Fuzzing runs even if a scenario fails. All output goes to one directory.
+
+use std::{
+    fs::{self, OpenOptions},
+    io::{ErrorKind, Write},
+    path::Path,
+};
+
+use super::{CommandError, fuzz, run, save_report};
+use crate::{
+    cli::{Ci, Cli, Command, Fuzz, Run, output::summary},
+    fuzz::shard::{SuiteResult, result_file},
+    report::Verdict,
+};
+
+/// The environment variable in which GitHub Actions passes the path of the job summary.
+const JOB_SUMMARY_ENV: &str = "GITHUB_STEP_SUMMARY";
+
+pub(super) fn run_ci(options: &Ci) -> Result<Verdict, CommandError> {
+    let (scenarios, stories) = subcommand_options(options)?;
+    remove_old_result(options)?;
+    let reports = run::run_scenarios(&scenarios)?;
+    let counted = reports.iter().map(crate::report::Report::effective_verdict);
+    let verdict = counted.fold(Verdict::Pass, Verdict::worse);
+    println!("\nfuzzing for {}:", options.lasting);
+    let role = fuzz::CampaignRole::Shard {
+        folder: options.out.clone(),
+        suite: Some(SuiteResult::from_reports(&reports)),
+    };
+    let campaign = fuzz::run_campaign(&stories, role)?;
+    let page = summary::render_markdown(&reports, &campaign.found, campaign.runs) + &campaign.notes;
+    publish_summary(&options.out, &page)?;
+    println!("the reports are in {}: start with summary.md", options.out.display());
+    match campaign.stopped {
+        Some(signal) if verdict.worse(campaign.verdict) == Verdict::Pass => {
+            Err(CommandError::StoppedBy(signal))
+        }
+        _ => Ok(verdict.worse(campaign.verdict)),
+    }
+}
+
+/// Deletes this shard's previous result file, so that `merge` cannot use it if this run ends before fuzzing starts.
+fn remove_old_result(options: &Ci) -> Result<(), CommandError> {
+    let path = result_file(&options.out, options.shard);
+    match fs::remove_file(&path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(CommandError::BadInput(format!(
+            "error: failed to remove {}: {error}",
+            path.display()
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Writes `summary.md`, and appends it to the job summary when running on GitHub Actions.
+pub(super) fn publish_summary(folder: &Path, page: &str) -> Result<(), CommandError> {
+    save_report(&folder.join("summary.md"), page)?;
+    if let Some(forge) = std::env::var_os(JOB_SUMMARY_ENV).filter(|path| !path.is_empty()) {
+        append_job_summary(Path::new(&forge), page);
+    }
+    Ok(())
+}
+
+/// Builds the options of the `run` and `fuzz` commands that `ci` consists of.
+fn subcommand_options(options: &Ci) -> Result<(Run, Fuzz), CommandError> {
+    let shard = format!("{}/{}", options.shard.index + 1, options.shard.of);
+    let file = |name: &str| options.out.join(name).to_string_lossy().into_owned();
+    let mut run =
+        vec!["run".to_owned(), "--strict".to_owned(), "--shard".to_owned(), shard.clone()];
+    run.extend(["--junit".to_owned(), file("scenarios.xml")]);
+    run.extend(["--html".to_owned(), file("scenarios.html")]);
+    run.extend([format!("--jobs={}", options.jobs), format!("--timeout={}", options.timeout)]);
+    match &options.scenarios[..] {
+        [] => run.push("*".to_owned()),
+        named => run.extend(named.iter().cloned()),
+    }
+    let others = fuzz::skipped_scenario_files(&options.out.join("found"));
+    run.extend(others.iter().map(|path| path.to_string_lossy().into_owned()));
+    let mut fuzz = vec!["fuzz".to_owned(), "--keep-going".to_owned(), "--html".to_owned()];
+    let (seed, jobs) = (options.seed.to_string(), options.jobs.to_string());
+    let more = [
+        ("--shard", shard),
+        ("--for", options.lasting.to_string()),
+        ("--seed", seed),
+        ("--jobs", jobs),
+        ("--out", file("found")),
+        ("--junit", file("stories.xml")),
+    ];
+    fuzz.extend(more.into_iter().flat_map(|(option, value)| [option.to_owned(), value]));
+    match (parse_command(run)?, parse_command(fuzz)?) {
+        (Command::Run(run), Command::Fuzz(fuzz)) => {
+            let Ci { no_shrink, require_coverage, generator, .. } = *options;
+            Ok((run, Fuzz { no_shrink, require_coverage, generator, ..fuzz }))
+        }
+        _ => Err(CommandError::BadInput(
+            "error: internal error: `ci` did not expand to `run` and `fuzz`".to_owned(),
+        )),
+    }
+}
+
+pub(super) fn parse_command(words: Vec<String>) -> Result<Command, CommandError> {
+    use clap::Parser;
+    let words = std::iter::once("scenarios".to_owned()).chain(words);
+    let parsed = Cli::try_parse_from(words).map(|cli| cli.command);
+    parsed.map_err(|error| CommandError::BadInput(error.render().to_string()))
+}
+
+/// Appends `page` to the GitHub job summary. A failure is only logged, because `summary.md` has the same text.
+fn append_job_summary(forge: &Path, page: &str) {
+    let opened = OpenOptions::new().append(true).create(true).open(forge);
+    if let Err(error) = opened.and_then(|mut file| file.write_all(page.as_bytes())) {
+        eprintln!("failed to write the summary to {}: {error}", forge.display());
+    }
+}

@@ -1,0 +1,127 @@
+//! `scenarios check-determinism`: runs each seed in two processes and shows where the traces diverge.
+//!
+//! It passes only if each seed gives the same trace twice and different seeds give different traces.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
+};
+
+use serde_json::Value;
+
+use super::CommandError;
+use crate::{
+    cli::{CheckDeterminism, output::progress::Progress},
+    report::Verdict,
+    scenario::library,
+};
+
+pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, CommandError> {
+    library::find(&options.scenario).map_err(|error| CommandError::BadInput(error.to_string()))?;
+    let folder = tempfile::tempdir()
+        .map_err(|error| command_error("create a directory for traces", &error))?;
+    let mut progress = Progress::on_stderr();
+    let mut seeds_by_hash: BTreeMap<String, u64> = BTreeMap::new();
+    for seed in 1..=options.seeds {
+        progress.show(&format!("seed {seed} of {}", options.seeds));
+        let traces = ["a", "b"].map(|name| folder.path().join(name));
+        let hashes = run_twice(&options.scenario, seed, &traces)?;
+        progress.clear();
+        if hashes[0] != hashes[1] {
+            println!("seed {seed}: {} in one process, {} in another", hashes[0], hashes[1]);
+            print_divergence(&traces);
+            println!("NONDETERMINISM  {}", options.scenario);
+            return Ok(Verdict::Nondeterminism);
+        }
+        println!("seed {seed:<6}  trace {}", hashes[0]);
+        if let Some(other) = seeds_by_hash.insert(hashes[0].clone(), seed) {
+            println!("seeds {other} and {seed} gave the same trace: the seed has no effect");
+            println!("NONDETERMINISM  {}", options.scenario);
+            return Ok(Verdict::Nondeterminism);
+        }
+    }
+    println!(
+        "PASS  {}: {} seeds, each the same in two processes, all different",
+        options.scenario, options.seeds
+    );
+    Ok(Verdict::Pass)
+}
+
+fn command_error(doing: &str, error: &dyn std::error::Error) -> CommandError {
+    CommandError::Cannot(format!("error: failed to {doing}: {error}"))
+}
+
+/// Runs `seed` in two concurrent processes and returns their trace hashes.
+fn run_twice(
+    scenario: &str,
+    seed: u64,
+    traces: &[PathBuf; 2],
+) -> Result<[String; 2], CommandError> {
+    let first = spawn_run(scenario, seed, &traces[0])?;
+    let second = spawn_run(scenario, seed, &traces[1])?;
+    Ok([wait_for_trace_hash(first, seed)?, wait_for_trace_hash(second, seed)?])
+}
+
+fn spawn_run(scenario: &str, seed: u64, trace: &Path) -> Result<Child, CommandError> {
+    let program =
+        std::env::current_exe().map_err(|error| command_error("find this program", &error))?;
+    Command::new(program)
+        .args(["run", scenario, "--world", "sim", "--json", "--seed", &seed.to_string()])
+        .arg("--trace")
+        .arg(trace)
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::inherit())
+        .spawn()
+        .map_err(|error| command_error("start a run", &error))
+}
+
+/// Waits for a run and returns its trace hash. A failed run has one too: failing the same way twice is deterministic.
+fn wait_for_trace_hash(child: Child, seed: u64) -> Result<String, CommandError> {
+    let output =
+        child.wait_with_output().map_err(|error| command_error("read a run's output", &error))?;
+    let document: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    let hash = document["runs"][0]["trace_hash"].as_str();
+    hash.map(str::to_owned).ok_or_else(|| {
+        let reason = document["runs"][0]["reason"].as_str().unwrap_or("it printed no report");
+        CommandError::Cannot(format!(
+            "error: failed to get a trace of seed {seed}: {}: {reason}",
+            output.status
+        ))
+    })
+}
+
+/// Prints the first line at which the traces differ, with the lines before it.
+fn print_divergence(traces: &[PathBuf; 2]) {
+    let [first, second] =
+        traces.each_ref().map(|path| fs::read_to_string(path).unwrap_or_default());
+    for line in describe_divergence(&first, &second) {
+        println!("  {line}");
+    }
+}
+
+fn describe_divergence(first: &str, second: &str) -> Vec<String> {
+    let (first, second): (Vec<&str>, Vec<&str>) =
+        (first.lines().collect(), second.lines().collect());
+    let common = first.iter().zip(&second).take_while(|(a, b)| a == b).count();
+    let mut shown = vec![format!("the traces diverge after {common} lines:")];
+    shown.extend(first[common.saturating_sub(3)..common].iter().map(|line| format!("    {line}")));
+    let line = |lines: &[&str]| lines.get(common).map_or("(the end)", |line| *line).to_owned();
+    shown.push(format!("  - {}", line(&first)));
+    shown.push(format!("  + {}", line(&second)));
+    shown
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_differing_line_is_shown_with_context() {
+        let shown = describe_divergence("a\nb\nc\n", "a\nb\nd\n");
+        let expected = ["the traces diverge after 2 lines:", "    a", "    b", "  - c", "  + d"];
+        assert_eq!(shown, expected);
+    }
+}

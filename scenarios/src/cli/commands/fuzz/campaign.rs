@@ -1,0 +1,296 @@
+//! The state of a running fuzzing campaign, and the handling of each run's result.
+//!
+//! Invariant: a failure's scenario, HTML page and JUnit report are on disk before the failure is printed.
+
+use std::{collections::BTreeMap, fs, path::PathBuf, time::Duration};
+
+use simulator::determinism::wall_time;
+
+use super::{
+    generator::ScenarioGenerator, saved_failures::SavedFailures, worker::campaign_worker_args,
+};
+use crate::{
+    cli::{
+        Fuzz,
+        commands::{CommandError, non_conflicting_path, save_report},
+        output::{campaign as show, progress::Progress},
+    },
+    fuzz::{
+        Attempt,
+        coverage::Coverage,
+        failure,
+        failure::{FuzzFailure, fault_count, instruction_count, with_failure_header},
+        group::KnownCause,
+        shard::{MergeSummary, ShardState, SuiteResult},
+        situations,
+        stats::CampaignStats,
+        worker::{Task, TaskResult},
+        worker_pool::WorkerPool,
+    },
+    scenario::{Scenario, parse},
+    stop_signal,
+};
+
+pub(super) struct Campaign<'a> {
+    pub(super) options: &'a Fuzz,
+    pub(super) role: CampaignRole,
+    generator: ScenarioGenerator,
+    pub(super) tally: CampaignStats,
+    /// The failures whose cause is not marked as known.
+    pub(super) found: Vec<FuzzFailure>,
+    /// The scenario text of each failure in `found`, by seed.
+    pub(super) texts: BTreeMap<u64, String>,
+    /// The scenario files that this command has written, by seed. It overwrites no other files.
+    files: BTreeMap<u64, PathBuf>,
+    pub(super) known: Vec<KnownCause>,
+    pub(super) remembered: SavedFailures,
+    pub(super) state: ShardState,
+    pub(super) began: Duration,
+    /// The wall-clock time spent on all seeds, once they have finished.
+    pub(super) took: Option<Duration>,
+    pub(super) progress: Progress,
+    /// When the last progress line was logged.
+    told: Duration,
+}
+
+/// Whether a campaign runs seeds itself or merges the results of shards.
+pub(in crate::cli::commands) enum CampaignRole {
+    /// Runs seeds, and writes the result to `folder`. Under `ci`, `suite` adds the results of the scenario suite.
+    Shard {
+        folder: PathBuf,
+        suite: Option<SuiteResult>,
+    },
+    Merge(MergeSummary),
+}
+
+impl<'a> Campaign<'a> {
+    /// Creates a campaign and writes empty reports, so that unwritable paths are rejected before anything runs.
+    pub(super) fn new(options: &'a Fuzz, role: CampaignRole) -> Result<Self, CommandError> {
+        let (began, generator) = (wall_time(), ScenarioGenerator::new(options)?);
+        let campaign = Self {
+            options,
+            role,
+            tally: CampaignStats::with_targets(situations::coverage_targets(&generator.kinds)),
+            generator,
+            found: Vec::new(),
+            texts: BTreeMap::new(),
+            files: BTreeMap::new(),
+            known: Vec::new(),
+            remembered: SavedFailures::load(&options.out),
+            state: ShardState::Running,
+            began,
+            took: None,
+            progress: Progress::on_stderr(),
+            told: began,
+        };
+        let folder = options.out.display();
+        fs::create_dir_all(&options.out).map_err(|error| {
+            CommandError::BadInput(format!(
+                "error: failed to create the directory {folder}: {error}"
+            ))
+        })?;
+        campaign.write_junit_report().map_err(CommandError::into_bad_input)?;
+        campaign.save_shard_result().map_err(CommandError::into_bad_input)?;
+        Ok(campaign)
+    }
+
+    pub(super) fn worker_pool(&self) -> WorkerPool {
+        let (jobs, limit) = (self.options.jobs, Duration::from_secs(self.options.limit_s));
+        WorkerPool { jobs, arguments: campaign_worker_args(self.options), limit }
+    }
+
+    /// Returns this shard's tasks for the failures saved by earlier campaigns. They run before new seeds.
+    pub(super) fn saved_failure_tasks(&self) -> Vec<Task> {
+        let (index, of) = (self.options.shard.index as usize, self.options.shard.of as usize);
+        self.remembered.tasks().into_iter().skip(index).step_by(of).collect()
+    }
+
+    /// Handles the results in `first`, then runs `tasks` until they or the time limit are exhausted.
+    pub(super) fn run(
+        &mut self,
+        first: Vec<TaskResult>,
+        tasks: impl Iterator<Item = Task> + Send,
+    ) -> Result<(), CommandError> {
+        self.began = wall_time();
+        let mut goes_on = true;
+        for answer in first {
+            goes_on &= self.handle_result(answer)?;
+        }
+        let ran = if goes_on { self.run_tasks(tasks) } else { Ok(()) };
+        self.took = Some(wall_time() - self.began);
+        self.progress.clear();
+        ran?;
+        self.state = if stop_signal::received().is_some() {
+            ShardState::StoppedBySignal
+        } else if !self.options.keep_going && !self.found.is_empty() {
+            ShardState::StoppedAtFirstFailure
+        } else if self.options.lasting.is_some() && self.tally.runs == 0 {
+            ShardState::NothingTested
+        } else {
+            ShardState::Finished
+        };
+        self.save_shard_result()
+    }
+
+    fn run_tasks(&mut self, tasks: impl Iterator<Item = Task> + Send) -> Result<(), CommandError> {
+        let (options, crew) = (self.options, self.worker_pool());
+        let until = options.lasting.map(|span| self.began + span.duration());
+        let is_over = || {
+            let is_late = until.is_some_and(|until| wall_time() >= until);
+            is_late || stop_signal::received().is_some()
+        };
+        // Skip seeds with a saved file: another build generates a different scenario, whose failure would replace it.
+        let kept = self.remembered.seeds();
+        let tasks = tasks.filter(move |task| task.is_remembered || !kept.contains(&task.seed));
+        let mut heard = Ok(());
+        let ran = crew.run(tasks, is_over, |answer| match self.handle_result(answer) {
+            Ok(goes_on) => goes_on,
+            Err(error) => {
+                heard = Err(error);
+                false
+            }
+        });
+        ran.map_err(worker_spawn_error)?;
+        heard
+    }
+
+    /// Records one run's result and returns whether the campaign should continue.
+    fn handle_result(&mut self, answer: TaskResult) -> Result<bool, CommandError> {
+        let passed = answer.attempt.passed();
+        if passed && answer.is_remembered {
+            let file = failure::scenario_path(&self.options.out, answer.attempt.seed);
+            self.progress.clear();
+            eprintln!("{}: failed in an earlier campaign, but passes now", file.display());
+            return Ok(true);
+        }
+        self.tally.add(&answer.attempt);
+        self.tally.cpu_ms += answer.cpu_ms;
+        let is_new_failure = !passed && !self.count_if_known(&answer.attempt);
+        if is_new_failure {
+            self.save_failure(answer)?;
+        }
+        let wanted = self.options.seed_count().map(|it| it.div_ceil(self.options.shard.of));
+        let line = self.tally.progress_line(
+            wanted.map(|wanted| wanted + self.remembered.len() as u64),
+            self.options.lasting.map(|it| it.duration()),
+            wall_time() - self.began,
+            self.options.jobs,
+        );
+        self.show_progress(&line);
+        let reached = |times| self.tally.missing_targets(times).is_empty();
+        let enough = self.options.until_reached.is_some_and(reached);
+        Ok((!is_new_failure || self.options.keep_going) && !enough)
+    }
+
+    fn save_failure(&mut self, answer: TaskResult) -> Result<(), CommandError> {
+        let seed = answer.attempt.seed;
+        if self.found.iter().any(|found| found.attempt.seed == seed) {
+            return Ok(()); // The saved file already has a smaller scenario.
+        }
+        let saved = self.remembered.scenario(seed).filter(|_| answer.is_remembered).cloned();
+        let is_saved = saved.is_some();
+        let scenario = match saved {
+            // Keep the file unchanged, including any manual edits.
+            Some(saved) => {
+                self.texts.insert(seed, saved.to_string());
+                saved
+            }
+            None => {
+                let made_up = self.generator.generate_scenario(seed);
+                let text =
+                    with_failure_header(&made_up, &answer.attempt, self.options.planted, false);
+                self.write_scenario(seed, text.to_string(), answer.page.as_deref())?;
+                made_up
+            }
+        };
+        let file = self.scenario_path(seed);
+        let found = FuzzFailure {
+            scenario: file.to_string_lossy().into_owned(),
+            faults: fault_count(&scenario),
+            tried: 0,
+            reproduce: failure::reproduce_command(&file, seed, self.options.planted),
+            // The coverage is already counted in the tally.
+            attempt: Attempt { coverage: Coverage::default(), ..answer.attempt },
+            lines: instruction_count(&scenario),
+            is_saved,
+            shrink_skipped: false,
+        };
+        self.report_failure(found)
+    }
+
+    /// Adds a failure to the reports, and prints it in full if it is the first with its cause.
+    fn report_failure(&mut self, found: FuzzFailure) -> Result<(), CommandError> {
+        let Attempt { seed, cause, .. } = &found.attempt;
+        let first = self.found.iter().find(|other| other.attempt.cause == *cause);
+        let is_new_cause = first.is_none();
+        let message = match first {
+            Some(first) => format!("seed {seed}: same cause as seed {}\n", first.attempt.seed),
+            None => show::format_failed_run(&found),
+        };
+        self.found.push(found);
+        self.write_junit_report()?;
+        if is_new_cause {
+            self.save_shard_result()?;
+        }
+        self.progress.clear();
+        eprint!("{message}");
+        Ok(())
+    }
+
+    /// Saves the scenario of a failed seed, and its HTML page if there is one.
+    pub(super) fn write_scenario(
+        &mut self,
+        seed: u64,
+        scenario: String,
+        page: Option<&str>,
+    ) -> Result<(), CommandError> {
+        let usual = failure::scenario_path(&self.options.out, seed);
+        let file =
+            self.files.entry(seed).or_insert_with(|| non_conflicting_path(&usual, &scenario));
+        save_report(file, &scenario)?;
+        self.texts.insert(seed, scenario);
+        page.map_or(Ok(()), |page| self.write_page(seed, page))
+    }
+
+    /// Saves the HTML page of a failed seed next to its scenario file.
+    pub(super) fn write_page(&self, seed: u64, page: &str) -> Result<(), CommandError> {
+        let (usual, file) =
+            (failure::scenario_path(&self.options.out, seed), self.scenario_path(seed));
+        // The worker that rendered the page assumed the default file name.
+        let [usual, actual] =
+            [&usual, &file].map(|it| it.file_name().unwrap_or_default().to_string_lossy());
+        save_report(&file.with_extension("html"), &page.replace(&*usual, &actual))
+    }
+
+    /// Returns the path of the scenario file for a failed seed.
+    pub(super) fn scenario_path(&self, seed: u64) -> PathBuf {
+        self.files
+            .get(&seed)
+            .cloned()
+            .unwrap_or_else(|| failure::scenario_path(&self.options.out, seed))
+    }
+
+    /// Parses the saved scenario of a failed seed.
+    pub(super) fn saved_scenario(&self, seed: u64) -> Result<Scenario, CommandError> {
+        self.texts.get(&seed).and_then(|text| parse(text).ok()).ok_or_else(|| {
+            CommandError::Cannot(format!(
+                "error: failed to read the saved scenario of seed {seed}: run `scenarios fuzz --seed \
+                 {seed} --seeds 1` to save it again"
+            ))
+        })
+    }
+
+    /// Shows a progress line: always on a terminal, and otherwise at most once per `--tell-every-s`.
+    pub(super) fn show_progress(&mut self, line: &str) {
+        self.progress.show(line);
+        let now = wall_time();
+        if !self.progress.is_visible() && (now - self.told).as_secs() >= self.options.tell_every_s {
+            self.told = now;
+            eprintln!("{line}");
+        }
+    }
+}
+
+pub(super) fn worker_spawn_error(why: std::io::Error) -> CommandError {
+    CommandError::Cannot(format!("error: failed to start a worker process: {why}"))
+}

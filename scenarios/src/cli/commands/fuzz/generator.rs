@@ -1,0 +1,60 @@
+//! Turns seeds into scenarios, according to the generator and fault options of `scenarios fuzz`.
+
+use chaos::faults::Fault;
+use clap::ValueEnum;
+use rand::Rng;
+use simulator::determinism::Seed;
+
+use super::filter_fault_kinds;
+use crate::{
+    cli::{Fuzz, GeneratorKind, commands::CommandError},
+    fuzz::{generate, unscripted},
+    scenario::Scenario,
+};
+
+/// The fraction of a mixed campaign's seeds that use the unscripted generator.
+const UNSCRIPTED_FRACTION: f64 = 0.75;
+
+/// Generates a campaign's scenarios from seeds, in both the main process and the workers.
+pub(super) struct ScenarioGenerator {
+    kind: GeneratorKind,
+    /// The fault kinds that both the scripted and the unscripted generator can inject.
+    pub(super) kinds: Vec<Fault>,
+    /// The fault kinds that the unscripted generator can inject, a superset of `kinds`.
+    all_kinds: Vec<Fault>,
+}
+
+impl ScenarioGenerator {
+    pub(super) fn new(options: &Fuzz) -> Result<Self, CommandError> {
+        // With unscripted scenarios, real operator bugs could be mistaken for the planted one.
+        let default = options.planted.map_or(GeneratorKind::Mixed, |_| GeneratorKind::Scripted);
+        let kind = options.generator.unwrap_or(default);
+        let mut known = Fault::kinds();
+        known.retain(|it| it.definition().is_drawn || kind != GeneratorKind::Scripted);
+        let all_kinds = filter_fault_kinds(known, &options.only, &options.without)?;
+        let kinds = all_kinds.iter().copied().filter(|it| it.definition().is_drawn).collect();
+        Ok(Self { kind, kinds, all_kinds })
+    }
+
+    /// Returns the options that [`ScenarioGenerator::new`] reads, as arguments of `scenarios fuzz`. Workers receive
+    /// them, and `merge` compares them between shards.
+    pub(super) fn command_line_args(options: &Fuzz) -> Vec<String> {
+        let kind = options.generator.and_then(|it| it.to_possible_value());
+        let kind = kind.map(|it| format!("--generator={}", it.get_name()));
+        let only = options.only.iter().map(|words| format!("--only={words}"));
+        let without = options.without.iter().map(|words| format!("--without={words}"));
+        kind.into_iter().chain(only).chain(without).collect()
+    }
+
+    pub(super) fn generate_scenario(&self, seed: u64) -> Scenario {
+        let is_unscripted = match self.kind {
+            // Choose by a hash of the seed, so that every shard gets both kinds.
+            GeneratorKind::Mixed => Seed(seed).stream("generator").random_bool(UNSCRIPTED_FRACTION),
+            kind => kind == GeneratorKind::Unscripted,
+        };
+        match is_unscripted {
+            true => unscripted::scenario(seed, &self.all_kinds),
+            false => generate::scenario(seed, &self.kinds),
+        }
+    }
+}

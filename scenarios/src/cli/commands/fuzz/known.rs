@@ -1,0 +1,90 @@
+//! Known failure causes, taken from the saved scenarios that are marked `known to fail`.
+//!
+//! A file does not store its cause. Every campaign reruns the file, so the cause is always the one that this build
+//! computes, and a file that passes suppresses no failures.
+
+use super::campaign::{Campaign, worker_spawn_error};
+use crate::{
+    cli::commands::CommandError,
+    fuzz::{Attempt, Symptom, cause::Cause, group::KnownCause, worker::TaskResult},
+    report::Verdict,
+    scenario::run_options::unexpected_pass_message,
+    stop_signal,
+};
+
+impl Campaign<'_> {
+    /// Runs every file marked `known to fail`, regardless of the shard, and records its cause. Returns a failure for
+    /// each of this shard's files that no longer fails.
+    pub(super) fn learn_known_causes(&mut self) -> Result<Vec<TaskResult>, CommandError> {
+        let tasks = self.remembered.known.iter().map(|file| file.task.clone());
+        let mut answers = Vec::new();
+        let collect = |answer| {
+            answers.push(answer);
+            true
+        };
+        self.worker_pool()
+            .run(tasks, || stop_signal::received().is_some(), collect)
+            .map_err(worker_spawn_error)?;
+        answers.sort_by_key(|answer| answer.tag);
+        let (shard, mut failures) = (self.options.shard, Vec::new());
+        for answer in answers {
+            let saved = &self.remembered.known[answer.tag];
+            let (file, note) = (saved.path.display().to_string(), saved.note.clone());
+            // Only a definite failure may suppress other runs with the same cause.
+            if Verdict::FAILED.contains(&answer.attempt.verdict()) {
+                eprintln!("{file}: fails as expected: {note}");
+                self.add_known_cause(KnownCause {
+                    cause: answer.attempt.cause,
+                    file,
+                    note,
+                    seeds: vec![],
+                });
+                continue;
+            }
+            eprintln!(
+                "{file}: ignoring its `known to fail` mark, because its verdict is {}",
+                answer.attempt.verdict()
+            );
+            // `ci` runs a renamed file with the other scenarios, and reports it there.
+            if !saved.is_renamed && answer.tag as u64 % shard.of == shard.index {
+                let attempt = match answer.attempt.passed() {
+                    true => unexpected_pass(answer.attempt, &file, &note),
+                    false => answer.attempt,
+                };
+                failures.push(TaskResult { attempt, ..answer });
+            }
+        }
+        Ok(failures)
+    }
+
+    /// Adds a known cause, or merges its seeds if another file or shard already has that cause.
+    pub(super) fn add_known_cause(&mut self, new: KnownCause) {
+        match self.known.iter_mut().find(|known| known.cause == new.cause) {
+            Some(known) => new.seeds.into_iter().for_each(|seed| known.add_seed(seed)),
+            None => self.known.push(new),
+        }
+    }
+
+    /// If the failure has a known cause, counts it under that cause and returns `true`.
+    pub(super) fn count_if_known(&mut self, failed: &Attempt) -> bool {
+        let Some(known) = self.known.iter_mut().find(|known| known.cause == failed.cause) else {
+            return false;
+        };
+        if known.seeds.is_empty() {
+            self.progress.clear();
+            eprintln!("seed {}: same cause as {}, which is known to fail", failed.seed, known.file);
+        }
+        known.add_seed(failed.seed);
+        self.tally.known += 1;
+        true
+    }
+}
+
+/// Builds the failure reported when a file marked `known to fail` passes. Each such file is a separate cause.
+fn unexpected_pass(attempt: Attempt, file: &str, note: &str) -> Attempt {
+    let (verdict, reason) = (Verdict::Liveness.to_string(), unexpected_pass_message(note));
+    let what = format!("{file} is marked as known to fail, and passes");
+    let cause = Cause { verdict: verdict.clone(), what, rule: None, call: None };
+    let symptom = Symptom { verdict, what: reason.clone() };
+    Attempt { symptom, cause, reason: Some(reason), ..attempt }
+}

@@ -1,0 +1,148 @@
+//! `scenarios merge`: continues a campaign from the results of its shards.
+//!
+//! The merge sums the results, and then shrinks and reports exactly as a single campaign does. An
+//! incomplete set of shards is still reported, so that its failures are not lost, but never passes.
+
+use std::{path::Path, time::Duration};
+
+use super::{
+    campaign::{Campaign, CampaignRole, worker_spawn_error},
+    reports::current_build_id,
+    shards::ShardSet,
+};
+use crate::{
+    cli::{
+        Command, Fuzz, Merge,
+        commands::{CommandError, ci, save_report},
+        output::{campaign as show, index, summary},
+    },
+    fuzz::{
+        failure,
+        failure::FuzzFailure,
+        group::by_cause,
+        shard::{MergeSummary, ShardResult, SuiteResult},
+        worker::Task,
+    },
+    report::Verdict,
+    stop_signal,
+};
+
+pub(in crate::cli::commands) fn merge_shards(options: &Merge) -> Result<Verdict, CommandError> {
+    let shards = ShardSet::read(&options.folders, &current_build_id()?);
+    let problems: Vec<String> = shards.problems.iter().map(ToString::to_string).collect();
+    let Some(first) = shards.first_result() else {
+        let text = format!("error: there is no result to merge:\n  {}", problems.join("\n  "));
+        return Err(CommandError::BadInput(text));
+    };
+    let (fuzz, count) = (campaign_options(options, first)?, first.shards);
+    let mut results: Vec<_> = shards.results.into_values().map(|(_, result)| result).collect();
+    let mut suite = SuiteResult::default();
+    results.iter_mut().filter_map(|result| result.suite.take()).for_each(|part| suite.add(part));
+    let merged = MergeSummary { joined: results.len(), shards: count, problems, suite };
+    // If this fails, a signal ends the merge immediately. The shards' results remain on disk.
+    let _ = stop_signal::install_handlers();
+    let mut campaign = Campaign::new(&fuzz, CampaignRole::Merge(merged))?;
+    // The shards report the files that no longer fail, so the merge needs only the causes.
+    campaign.learn_known_causes()?;
+    campaign.add_shard_results(results);
+    campaign.save_examples()?;
+    // Shrinking takes minutes, and a job's time limit may kill the merge before it ends.
+    write_reports(&campaign, &options.out)?;
+    campaign.shrink_failures()?;
+    write_reports(&campaign, &options.out)?;
+    ci::publish_summary(&options.out, &summary::render_campaign_markdown(&campaign.report_view()))?;
+    eprintln!("the reports are in {}: start with summary.md or index.html", options.out.display());
+    campaign.finish()?.to_command_result()
+}
+
+/// Returns the `fuzz` options that the shards used, with the output options of the merge.
+fn campaign_options(merge: &Merge, shard: &ShardResult) -> Result<Fuzz, CommandError> {
+    let words = std::iter::once("fuzz".to_owned()).chain(shard.options.iter().cloned());
+    let Command::Fuzz(shared) = ci::parse_command(words.collect())? else {
+        return Err(CommandError::BadInput(
+            "error: the result file does not come from a fuzzing campaign".to_owned(),
+        ));
+    };
+    Ok(Fuzz {
+        out: merge.out.join("found"),
+        junit: Some(merge.out.join("junit.xml")),
+        html: true,
+        json: merge.json,
+        no_shrink: merge.no_shrink,
+        shrink_for: merge.shrink_for,
+        shrink_total: merge.shrink_total,
+        require_coverage: merge.require_coverage || shared.require_coverage,
+        ..shared
+    })
+}
+
+impl Campaign<'_> {
+    /// Adds up the shards' results. A cause that is known in one shard counts as known in all.
+    fn add_shard_results(&mut self, results: Vec<ShardResult>) {
+        let longest = results.iter().map(|result| result.wall_ms).max().unwrap_or_default();
+        self.took = Some(Duration::from_millis(longest));
+        let mut failures = Vec::new();
+        for result in results {
+            self.tally.add_shard(&result.tally);
+            self.texts.extend(result.examples);
+            result.known.into_iter().for_each(|known| self.add_known_cause(known));
+            failures.extend(result.found);
+        }
+        failures.retain(|found| !self.count_if_known(&found.attempt));
+        self.found = failures;
+    }
+
+    /// Saves one example scenario per failure cause in the output directory, and reruns it to render its HTML page.
+    fn save_examples(&mut self) -> Result<(), CommandError> {
+        let examples: Vec<_> = by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
+        for example in examples {
+            let seed = example.attempt.seed;
+            let scenario = self.saved_scenario(seed)?;
+            // An existing saved file keeps its name and its comments.
+            if !example.is_saved || self.remembered.scenario(seed) != Some(&scenario) {
+                self.write_scenario(seed, scenario.to_string(), None)?;
+            }
+            if let Some(page) = self.render_failure_page(&example, scenario.to_string())? {
+                self.write_page(seed, &page)?;
+            }
+            let file = self.scenario_path(seed);
+            for found in self.found.iter_mut().filter(|found| found.attempt.seed == seed) {
+                found.scenario = file.to_string_lossy().into_owned();
+                found.reproduce = failure::reproduce_command(&file, seed, self.options.planted);
+            }
+        }
+        Ok(())
+    }
+
+    fn render_failure_page(
+        &self,
+        found: &FuzzFailure,
+        scenario: String,
+    ) -> Result<Option<String>, CommandError> {
+        if found.attempt.lost {
+            return Ok(None);
+        }
+        let task = Task { scenario: Some(scenario), ..Task::from_seed(found.attempt.seed) };
+        let mut page = None;
+        let is_stopped = || stop_signal::received().is_some();
+        let ran = self.worker_pool().run(std::iter::once(task), is_stopped, |answer| {
+            page = answer.page;
+            true
+        });
+        ran.map(|()| page).map_err(worker_spawn_error)
+    }
+}
+
+fn write_reports(campaign: &Campaign<'_>, folder: &Path) -> Result<(), CommandError> {
+    let shown = campaign.report_view();
+    let link = |seed| {
+        let page = Path::new("found")
+            .join(campaign.scenario_path(seed).file_name()?)
+            .with_extension("html");
+        folder.join(&page).exists().then(|| page.to_string_lossy().into_owned())
+    };
+    save_report(&folder.join("index.html"), &index::render_campaign_html(&shown, link))?;
+    save_report(&folder.join("report.json"), &format!("{:#}\n", show::render_json(&shown)))?;
+    save_report(&folder.join("summary.md"), &summary::render_campaign_markdown(&shown))?;
+    campaign.write_junit_report()
+}

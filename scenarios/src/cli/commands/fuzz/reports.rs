@@ -1,0 +1,154 @@
+//! Computes a fuzzing campaign's verdict, and writes its reports and shard result.
+
+use simulator::determinism::wall_time;
+
+use super::{
+    campaign::{Campaign, CampaignRole},
+    generator::ScenarioGenerator,
+};
+use crate::{
+    cli::{
+        Fuzz,
+        commands::{CommandError, save_report, write_atomically},
+        output::{campaign as show, summary},
+    },
+    fuzz::{
+        failure::FuzzFailure,
+        group::by_cause,
+        shard::{ShardResult, ShardState, build_id, result_file},
+    },
+    report::Verdict,
+    stop_signal,
+    stop_signal::StopSignal,
+};
+
+/// The final outcome of a fuzzing campaign.
+pub(in crate::cli::commands) struct CampaignOutcome {
+    pub(in crate::cli::commands) verdict: Verdict,
+    pub(in crate::cli::commands) stopped: Option<StopSignal>,
+    pub(in crate::cli::commands) runs: u64,
+    pub(in crate::cli::commands) found: Vec<FuzzFailure>,
+    /// Known causes and coverage, as Markdown.
+    pub(in crate::cli::commands) notes: String,
+}
+
+impl CampaignOutcome {
+    /// Returns the verdict, or an error if a signal stopped the campaign before anything failed.
+    pub(super) fn to_command_result(&self) -> Result<Verdict, CommandError> {
+        match self.stopped {
+            Some(signal) if self.verdict == Verdict::Pass => Err(CommandError::StoppedBy(signal)),
+            _ => Ok(self.verdict),
+        }
+    }
+}
+
+impl Campaign<'_> {
+    /// Writes the JUnit report with the results so far, if `--junit` is set.
+    pub(super) fn write_junit_report(&self) -> Result<(), CommandError> {
+        let Some(path) = &self.options.junit else { return Ok(()) };
+        write_atomically(path, &show::render_junit(&self.report_view())).map_err(|error| {
+            let path = path.display();
+            CommandError::Cannot(format!("error: failed to write --junit {path}: {error}"))
+        })
+    }
+
+    /// Writes the results so far to the shard's result file, for `scenarios merge`.
+    pub(super) fn save_shard_result(&self) -> Result<(), CommandError> {
+        let CampaignRole::Shard { folder, suite } = &self.role else { return Ok(()) };
+        if !self.options.wants_result.0 {
+            return Ok(());
+        }
+        let seeds = by_cause(&self.found).into_iter().map(|group| group.example.attempt.seed);
+        let examples = seeds.filter_map(|seed| Some((seed, self.texts.get(&seed)?.clone())));
+        let result = ShardResult {
+            build: current_build_id()?,
+            options: shared_options(self.options),
+            shard: self.options.shard.index + 1,
+            shards: self.options.shard.of,
+            state: self.state,
+            wall_ms: u64::try_from(self.report_view().wall.as_millis()).unwrap_or(u64::MAX),
+            tally: self.tally.clone(),
+            found: self.found.clone(),
+            examples: examples.collect(),
+            known: self.known.clone(),
+            suite: suite.clone(),
+        };
+        let text = serde_json::to_string(&result).map_err(|error| {
+            CommandError::Cannot(format!("error: failed to encode the shard's result: {error}"))
+        })?;
+        save_report(&result_file(folder, self.options.shard), &(text + "\n"))
+    }
+
+    /// Writes the final reports and prints the verdict.
+    pub(super) fn finish(self) -> Result<CampaignOutcome, CommandError> {
+        self.write_junit_report()?;
+        self.save_shard_result()?;
+        let shown = self.report_view();
+        if self.options.json {
+            println!("{:#}", show::render_json(&shown));
+        } else {
+            print!("{}", show::render_text(&shown));
+        }
+        let (verdict, stopped, notes) =
+            (shown.verdict, shown.stopped, summary::render_notes(&shown));
+        Ok(CampaignOutcome { verdict, stopped, runs: self.tally.runs, found: self.found, notes })
+    }
+
+    pub(super) fn report_view(&self) -> show::CampaignResult<'_> {
+        let merged = match &self.role {
+            CampaignRole::Merge(merged) => Some(merged),
+            CampaignRole::Shard { .. } => None,
+        };
+        let scenarios = merged.iter().flat_map(|it| &it.suite.failed).map(|it| it.verdict);
+        let verdicts = self.found.iter().map(|found| found.attempt.verdict()).chain(scenarios);
+        let mut verdict = verdicts.fold(Verdict::Pass, Verdict::worse);
+        if verdict == Verdict::Pass && merged.is_some_and(|it| !it.problems.is_empty()) {
+            verdict = Verdict::Crash;
+        }
+        if self.took.is_some() && self.has_missed_a_goal() {
+            verdict = verdict.worse(Verdict::Liveness);
+        }
+        show::CampaignResult {
+            tally: &self.tally,
+            found: &self.found,
+            known: &self.known,
+            merged,
+            wall: self.took.unwrap_or_else(|| wall_time() - self.began),
+            options: self.options,
+            verdict,
+            stopped: stop_signal::received(),
+        }
+    }
+
+    fn has_missed_a_goal(&self) -> bool {
+        self.state == ShardState::NothingTested
+            || self
+                .options
+                .until_reached
+                .is_some_and(|times| !self.tally.missing_targets(times).is_empty())
+            || (self.options.require_coverage && !self.tally.coverage.is_complete())
+    }
+}
+
+pub(super) fn current_build_id() -> Result<String, CommandError> {
+    build_id().map_err(|error| {
+        CommandError::Cannot(format!(
+            "error: failed to read this program's executable to identify its build: {error}; make \
+             it readable, or build it with BUILD_COMMIT set"
+        ))
+    })
+}
+
+/// Returns the options that all shards of a campaign share. `merge` continues the campaign with them.
+fn shared_options(options: &Fuzz) -> Vec<String> {
+    let given = [
+        Some(format!("--seed={}", options.seed)),
+        options.seed_count().map(|seeds| format!("--seeds={seeds}")),
+        options.lasting.map(|time| format!("--for={time}")),
+        options.until_reached.map(|times| format!("--until-reached={times}")),
+        options.require_coverage.then(|| "--require-coverage".to_owned()),
+        options.planted.map(|plant| format!("--planted={}", plant.name)),
+        Some(format!("--limit-s={}", options.limit_s)),
+    ];
+    given.into_iter().flatten().chain(ScenarioGenerator::command_line_args(options)).collect()
+}

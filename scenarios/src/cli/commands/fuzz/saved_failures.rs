@@ -1,0 +1,104 @@
+//! Loads the failing scenarios that earlier campaigns saved, so that they run before new seeds.
+//!
+//! Invariant: only files named `fuzz-SEED.scenario` or marked `known to fail` are run. No file is changed or deleted.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::{Path, PathBuf},
+};
+
+use chaos::text;
+
+use crate::{
+    fuzz::{failure, worker::Task},
+    scenario::{Scenario, parse},
+};
+
+/// The failing scenarios that earlier campaigns saved in the output directory.
+#[derive(Default)]
+pub(super) struct SavedFailures {
+    /// The scenarios from files named `fuzz-SEED.scenario`, by seed.
+    by_seed: BTreeMap<u64, Scenario>,
+    /// The files of any name that are marked `known to fail`, sorted by path.
+    pub(super) known: Vec<KnownFailureFile>,
+}
+
+/// A saved scenario that is marked `known to fail`.
+pub(super) struct KnownFailureFile {
+    pub(super) path: PathBuf,
+    pub(super) note: String,
+    pub(super) task: Task,
+    /// Whether the file is no longer named `fuzz-SEED.scenario`.
+    pub(super) is_renamed: bool,
+}
+
+/// Returns the scenario files in `folder` that a campaign skips because they were renamed or cannot be parsed.
+pub(in crate::cli::commands) fn skipped_scenario_files(folder: &Path) -> BTreeSet<PathBuf> {
+    scenario_files_in(folder)
+        .filter(|path| seed_from_file_name(path).is_none() || read_scenario(path).is_none())
+        .collect()
+}
+
+fn scenario_files_in(folder: &Path) -> impl Iterator<Item = PathBuf> {
+    let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|file| file.path());
+    files.filter(|path| path.extension().is_some_and(|it| it == "scenario"))
+}
+
+fn seed_from_file_name(path: &Path) -> Option<u64> {
+    let seed = path.file_stem()?.to_str()?.strip_prefix("fuzz-")?.parse().ok()?;
+    (failure::scenario_path(path.parent()?, seed) == path).then_some(seed)
+}
+
+fn read_scenario(path: &Path) -> Option<Scenario> {
+    parse(&text::read_file(path).ok()?).ok()
+}
+
+impl SavedFailures {
+    /// Loads the saved failures in `folder`. A `fuzz-SEED.scenario` file that cannot be parsed is skipped with a
+    /// warning.
+    pub(super) fn load(folder: &Path) -> Self {
+        let mut remembered = Self::default();
+        for path in scenario_files_in(folder).collect::<BTreeSet<_>>() {
+            let named_seed = seed_from_file_name(&path);
+            let Some(scenario) = read_scenario(&path) else {
+                if named_seed.is_some() {
+                    eprintln!("skipping an unreadable scenario file: {}", path.display());
+                }
+                continue;
+            };
+            if let Some(note) = scenario.run_as.known.clone() {
+                let seed = named_seed.or(scenario.run_as.seed).unwrap_or(1);
+                let task =
+                    Task { tag: remembered.known.len(), ..saved_scenario_task(seed, &scenario) };
+                let is_renamed = named_seed.is_none();
+                remembered.known.push(KnownFailureFile { path, note, task, is_renamed });
+            }
+            remembered.by_seed.extend(named_seed.map(|seed| (seed, scenario)));
+        }
+        remembered
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.by_seed.len()
+    }
+
+    pub(super) fn seeds(&self) -> BTreeSet<u64> {
+        self.by_seed.keys().copied().collect()
+    }
+
+    /// Returns a task for each saved scenario that is not marked `known to fail`.
+    pub(super) fn tasks(&self) -> Vec<Task> {
+        let unmarked = self.by_seed.iter().filter(|(_, scenario)| scenario.run_as.known.is_none());
+        unmarked.map(|(seed, scenario)| saved_scenario_task(*seed, scenario)).collect()
+    }
+
+    /// Returns the saved scenario for `seed`, if there is one.
+    pub(super) fn scenario(&self, seed: u64) -> Option<&Scenario> {
+        self.by_seed.get(&seed)
+    }
+}
+
+fn saved_scenario_task(seed: u64, scenario: &Scenario) -> Task {
+    Task { scenario: Some(scenario.to_string()), is_remembered: true, ..Task::from_seed(seed) }
+}

@@ -1,0 +1,109 @@
+//! Shrinks a campaign's failures, one per cause, within the time limits.
+//!
+//! Invariant: a saved scenario is only replaced after a smaller failing one has been found.
+
+use std::time::Duration;
+
+use simulator::determinism::wall_time;
+
+use super::{
+    campaign::{Campaign, worker_spawn_error},
+    worker::campaign_worker_args,
+};
+use crate::{
+    cli::{commands::CommandError, output::format_short_duration},
+    fuzz::{
+        failure::{FuzzFailure, fault_count, instruction_count, with_failure_header},
+        group::by_cause,
+        timed_shrink::{ShrinkLimits, SmallestFailure, shrink_with_limits},
+    },
+    scenario::{Scenario, ScenarioOptions},
+    stop_signal,
+};
+
+/// The maximum number of smaller scenarios to try per failure.
+const MAX_SHRINK_ATTEMPTS: u32 = 200;
+
+/// Shrinking skips the remaining causes when less than this is left of `--shrink-total`.
+const MIN_TIME_LEFT: Duration = Duration::from_secs(1);
+
+impl Campaign<'_> {
+    /// Shrinks the example of each failure cause in turn, until `--shrink-total` is used up.
+    pub(super) fn shrink_failures(&mut self) -> Result<(), CommandError> {
+        if self.options.no_shrink {
+            return Ok(());
+        }
+        let examples: Vec<_> = by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
+        let deadline = wall_time() + self.options.shrink_total.duration();
+        for found in examples {
+            // Skip runs that killed or hung their worker: every attempt would do so again.
+            let was_small = found.is_saved || found.tried > 0;
+            if found.attempt.lost || was_small || stop_signal::received().is_some() {
+                continue;
+            }
+            let left = deadline.saturating_sub(wall_time());
+            let shrunk = if left < MIN_TIME_LEFT {
+                FuzzFailure { shrink_skipped: true, ..found }
+            } else {
+                self.shrink_and_save(found, left.min(self.options.shrink_for.duration()))?
+            };
+            let seed = shrunk.attempt.seed;
+            if let Some(found) = self.found.iter_mut().find(|it| it.attempt.seed == seed) {
+                *found = shrunk;
+            }
+            self.write_junit_report()?;
+        }
+        Ok(())
+    }
+
+    /// Shrinks one failure for at most `time`, and saves the smaller scenario.
+    fn shrink_and_save(
+        &mut self,
+        found: FuzzFailure,
+        time: Duration,
+    ) -> Result<FuzzFailure, CommandError> {
+        let SmallestFailure { scenario, answer, tried } =
+            self.find_smallest_scenario(&found, time)?;
+        let mut shrunk = FuzzFailure { tried, shrink_skipped: false, ..found };
+        if let Some(answer) = answer {
+            let scenario =
+                with_failure_header(&scenario, &answer.attempt, self.options.planted, true);
+            self.write_scenario(answer.attempt.seed, scenario.to_string(), answer.page.as_deref())?;
+            (shrunk.faults, shrunk.lines) = (fault_count(&scenario), instruction_count(&scenario));
+            // The final report describes the shrunk file.
+            shrunk.attempt = answer.attempt;
+        }
+        Ok(shrunk)
+    }
+
+    fn find_smallest_scenario(
+        &mut self,
+        found: &FuzzFailure,
+        time: Duration,
+    ) -> Result<SmallestFailure, CommandError> {
+        let seed = found.attempt.seed;
+        let limits = ShrinkLimits {
+            tries: MAX_SHRINK_ATTEMPTS,
+            time,
+            run: Duration::from_secs(self.options.limit_s),
+        };
+        eprintln!("seed {seed}: shrinking for at most {}", format_short_duration(time));
+        let saved = self.saved_scenario(seed)?;
+        let scenario = Scenario { story: Vec::new(), run_as: ScenarioOptions::default(), ..saved };
+        let arguments = campaign_worker_args(self.options);
+        let smallest = shrink_with_limits(
+            &scenario,
+            &found.attempt,
+            &limits,
+            &arguments,
+            &mut |tried, now| {
+                let left = fault_count(now);
+                self.show_progress(&format!(
+                    "seed {seed}: {tried} smaller scenarios tried, {left} faults left"
+                ));
+            },
+        );
+        self.progress.clear();
+        smallest.map_err(worker_spawn_error)
+    }
+}

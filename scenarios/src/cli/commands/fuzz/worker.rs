@@ -1,0 +1,83 @@
+//! The worker process of a fuzzing campaign: reads one JSON task per line and writes one JSON result per line.
+//!
+//! Invariant: a failure's HTML page is recorded during the failing run itself.
+
+use std::io::Write;
+
+use chaos::mutants::PlantedBug;
+use simulator::determinism::wall_time;
+
+use super::generator::ScenarioGenerator;
+use crate::{
+    cli::{Fuzz, commands::recording::RunRecording},
+    fuzz::{
+        cpu::cpu_time,
+        failure, run_with_listener,
+        worker::{Task, TaskResult},
+    },
+    report::{RunParameters, Verdict, run::WorldKind},
+    scenario::parse,
+};
+
+/// Returns the command-line arguments that start this program as a worker.
+pub(in crate::cli::commands) fn worker_args(planted: Option<&'static PlantedBug>) -> Vec<String> {
+    let mut arguments = vec!["fuzz".to_owned(), "--worker".to_owned()];
+    if let Some(plant) = planted {
+        arguments.extend(["--planted", plant.name].map(str::to_owned));
+    }
+    arguments
+}
+
+/// Returns the worker arguments for a campaign, including its generator and output options.
+pub(super) fn campaign_worker_args(options: &Fuzz) -> Vec<String> {
+    let mut arguments = worker_args(options.planted);
+    arguments.extend(ScenarioGenerator::command_line_args(options));
+    if options.html {
+        let folder = options.out.to_string_lossy().into_owned();
+        arguments.extend(["--html".to_owned(), "--out".to_owned(), folder]);
+    }
+    arguments
+}
+
+/// Runs tasks from standard input until standard input or standard output is closed.
+pub(super) fn run_worker(options: &Fuzz, generator: &ScenarioGenerator) -> Verdict {
+    let lines = std::io::stdin().lines().map_while(Result::ok);
+    for task in lines.map_while(|line| serde_json::from_str::<Task>(&line).ok()) {
+        let mut out = std::io::stdout().lock();
+        let answer = run_task(options, generator, &task);
+        let written = serde_json::to_writer(&mut out, &answer).is_ok() && writeln!(out).is_ok();
+        if !written {
+            break;
+        }
+    }
+    Verdict::Pass
+}
+
+fn run_task(options: &Fuzz, generator: &ScenarioGenerator, task: &Task) -> TaskResult {
+    let cpu_before = cpu_time();
+    let given = task.scenario.as_ref().and_then(|text| parse(text).ok());
+    let is_given = given.is_some();
+    let scenario = given.unwrap_or_else(|| generator.generate_scenario(task.seed));
+    let (mut recording, began) = (RunRecording::default(), wall_time());
+    let (attempt, ran) = run_with_listener(&scenario, task.seed, options.planted, &mut |event| {
+        if options.html {
+            recording.record_event(event);
+        }
+    });
+    let page = (options.html && !attempt.passed()).then(|| {
+        let file = failure::scenario_path(&options.out, task.seed);
+        let subject = RunParameters {
+            scenario: file.to_string_lossy().into_owned(),
+            world: WorldKind::Sim.name().to_owned(),
+            seed: task.seed,
+            etcd_version: scenario.cluster.version.to_string(),
+            reproduce: failure::reproduce_command(&file, task.seed, options.planted),
+        };
+        let report = recording.build_report(subject, ran, wall_time() - began);
+        let written = failure::with_failure_header(&scenario, &attempt, options.planted, is_given);
+        recording.render_page(&report, &written)
+    });
+    let cpu = cpu_time().zip(cpu_before).map(|(now, before)| now.saturating_sub(before));
+    let cpu_ms = u64::try_from(cpu.unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
+    TaskResult { attempt, page, is_remembered: task.is_remembered, tag: task.tag, cpu_ms }
+}

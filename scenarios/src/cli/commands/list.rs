@@ -1,0 +1,61 @@
+//! `scenarios list`: prints an overview of scenarios. Fails if a named file is not a valid scenario.
+
+use serde_json::json;
+
+use super::CommandError;
+use crate::{
+    cli::{List, output::color::Colorizer},
+    scenario::{library, library::NamedScenario},
+};
+
+pub(super) fn list_scenarios(options: &List) -> Result<(), CommandError> {
+    let found = if options.scenarios.is_empty() {
+        library::all_built_in()
+    } else {
+        let named = options.scenarios.iter().map(|argument| library::find_matching(argument));
+        named.collect::<Result<Vec<_>, _>>().map(|found| found.concat())
+    };
+    let entries = found.map_err(|error| CommandError::BadInput(error.to_string()))?;
+    if options.json {
+        let documents: Vec<_> = entries.iter().map(entry_to_json).collect();
+        println!("{:#}", json!({ "scenarios": documents }));
+        return Ok(());
+    }
+    if options.text {
+        for NamedScenario { name, scenario } in &entries {
+            let text = library::built_in_source(name).map(str::to_owned);
+            print!("{}", text.unwrap_or_else(|| scenario.to_string()));
+        }
+        return Ok(());
+    }
+    if options.short {
+        let width = entries.iter().map(|entry| entry.name.len()).max().unwrap_or_default();
+        for NamedScenario { name, scenario } in &entries {
+            println!("{name:<width$}  {}", scenario.story.first().map_or("", String::as_str));
+        }
+        return Ok(());
+    }
+    let paint = Colorizer::for_stdout();
+    for NamedScenario { name, scenario } in &entries {
+        println!("{}", paint.bold(name));
+        for line in &scenario.story {
+            println!("    {line}");
+        }
+        let steps: Vec<&str> = scenario.steps.iter().map(|step| step.title.as_str()).collect();
+        println!("    {}", paint.dim(&scenario.cluster.to_string()));
+        println!("    {}\n", paint.dim(&format!("steps: {}", steps.join(", "))));
+    }
+    println!("run one: scenarios run {}", entries.first().map_or("NAME", |entry| &entry.name));
+    Ok(())
+}
+
+fn entry_to_json(entry: &NamedScenario) -> serde_json::Value {
+    let scenario = &entry.scenario;
+    let steps: Vec<&str> = scenario.steps.iter().map(|step| step.title.as_str()).collect();
+    json!({
+        "name": entry.name,
+        "story": scenario.story.join("\n"),
+        "cluster": scenario.cluster.to_string(),
+        "steps": steps,
+    })
+}

@@ -1,0 +1,185 @@
+//! The implementation of each subcommand, from its options to its exit code.
+//!
+//! Invariant: invalid input exits with code 64 before anything runs.
+
+mod adapter;
+mod adapter_setup;
+mod card;
+mod ci;
+mod compare;
+mod determinism;
+mod fuzz;
+mod jobs;
+mod list;
+mod manual;
+mod outputs;
+mod planted;
+mod recording;
+mod replay;
+mod run;
+mod shrink;
+mod soak;
+mod sweep;
+mod timeout;
+
+use std::{
+    fs, io,
+    io::Write,
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
+
+use super::output::color::Colorizer;
+use crate::{
+    cli::{Cli, Command},
+    report::{EXIT_BAD_INPUT, Verdict},
+    scenario::sentence::{FileSection, format_pattern, sentences},
+    stop_signal::StopSignal,
+};
+
+/// An error that ends a command without a verdict.
+#[derive(Debug, thiserror::Error)]
+pub enum CommandError {
+    /// The input is invalid. Holds the complete message to print.
+    #[error("{0}")]
+    BadInput(String),
+    /// The environment prevents the command from running. Holds the complete message to print.
+    #[error("{0}")]
+    Cannot(String),
+    /// The command ran in a child process, which exited with this code.
+    #[error("the command ran in a child process")]
+    EndedElsewhere(ExitCode),
+    /// A signal stopped the command before anything failed.
+    #[error("stopped by {0}")]
+    StoppedBy(StopSignal),
+}
+
+impl CommandError {
+    /// Turns an environment error into a bad-input error, for checks of the command line made before anything runs.
+    fn into_bad_input(self) -> Self {
+        match self {
+            Self::Cannot(text) => Self::BadInput(text),
+            other => other,
+        }
+    }
+}
+
+/// Writes `text` to `path` atomically, creating parent directories. An interrupted write leaves the old contents
+/// intact.
+fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
+    let folder = path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    fs::create_dir_all(folder)?;
+    if path.exists() && !path.is_file() {
+        return fs::write(path, text); // A special file such as /dev/stdout.
+    }
+    let mut file =
+        tempfile::Builder::new().permissions(default_file_permissions()).tempfile_in(folder)?;
+    file.write_all(text.as_bytes())?;
+    file.persist(path)?;
+    Ok(())
+}
+
+/// Like [`write_atomically`], with an error that names the file.
+fn save_report(path: &Path, text: &str) -> Result<(), CommandError> {
+    write_atomically(path, text).map_err(|error| {
+        CommandError::Cannot(format!("error: failed to write {}: {error}", path.display()))
+    })
+}
+
+/// Returns a path at which saving `text` overwrites no different file: `wanted`, or the same name with `-2`, `-3` and
+/// so on.
+fn non_conflicting_path(wanted: &Path, text: &str) -> PathBuf {
+    let stem = wanted.file_stem().unwrap_or_default().to_string_lossy();
+    let (mut path, mut number) = (wanted.to_owned(), 1);
+    while path.symlink_metadata().is_ok() && !fs::read(&path).is_ok_and(|it| it == text.as_bytes())
+    {
+        number += 1;
+        path = wanted.with_file_name(format!("{stem}-{number}.scenario"));
+    }
+    path
+}
+
+/// Returns the permissions of an ordinary new file, before the umask is applied.
+fn default_file_permissions() -> fs::Permissions {
+    std::os::unix::fs::PermissionsExt::from_mode(0o666)
+}
+
+/// Runs the subcommand in `cli` and returns its exit code.
+#[must_use]
+pub fn execute(cli: Cli) -> ExitCode {
+    Colorizer::set_color_choice(cli.color);
+    let result = match cli.command {
+        Command::List(options) => list::list_scenarios(&options).map(|()| Verdict::Pass),
+        Command::Run(options) => run::run(&options),
+        Command::Replay(options) => replay::replay(&options),
+        Command::CheckDeterminism(options) => determinism::check_determinism(&options),
+        Command::Fuzz(options) => fuzz::run_fuzz(&options),
+        Command::Ci(options) => ci::run_ci(&options),
+        Command::Merge(options) => fuzz::merge_shards(&options),
+        Command::Card(options) => card::score_operators(&options),
+        Command::Adapter(options) => adapter::test_adapter(&options),
+        Command::Shrink(options) => shrink::run(&options),
+        Command::Sweep(options) => sweep::run(&options),
+        Command::Planted(options) => planted::run(&options),
+        Command::Soak(options) => soak::run_soak(&options),
+        Command::Compare(options) => compare::compare_soak_runs(&options),
+        Command::Completion { shell } => Ok(manual::print_completion_script(shell)),
+        Command::Man { folder } => manual::write_man_pages(&folder),
+        Command::Language => {
+            print_language_reference();
+            Ok(Verdict::Pass)
+        }
+    };
+    match result {
+        Ok(verdict) => verdict.exit_code().into(),
+        Err(CommandError::EndedElsewhere(code)) => code,
+        Err(failed) => {
+            eprintln!("{failed}");
+            match failed {
+                CommandError::BadInput(_) => EXIT_BAD_INPUT.into(),
+                CommandError::StoppedBy(signal) => signal.exit_code().into(),
+                _ => Verdict::Crash.exit_code().into(),
+            }
+        }
+    }
+}
+
+fn print_language_reference() {
+    let parts = [
+        (
+            FileSection::Heading,
+            "In the header, after comment lines (`# ...`) that describe the scenario:",
+        ),
+        (FileSection::Step, "In a step:"),
+        (FileSection::End, "After `finally`:"),
+    ];
+    let wordings = sentences().map(|sentence| format_pattern(&sentence.form).len());
+    let width = wordings.max().unwrap_or_default();
+    for (place, heading) in parts {
+        println!("{heading}");
+        for sentence in sentences().filter(|sentence| sentence.places.contains(&place)) {
+            println!("  {:<width$}   {}", format_pattern(&sentence.form), sentence.meaning);
+        }
+        println!();
+    }
+    println!(
+        "MEMBER is `the leader`, `a follower`, `a learner` or `member N`, counted from 0; so is PEER."
+    );
+    println!(
+        "It may also be a group, in which each member is hit separately: `N followers`, `a \
+         majority` (with the leader), `a zone` (the leader's), `all members`."
+    );
+    println!(
+        "`any member` is chosen by the seed; `the leader or any member` and the like fall back to it."
+    );
+    println!("DELAY is a DURATION, FACTOR is 2 to 100, TIMES is 1 to 10000, NODES is 2 to 9.");
+    println!(
+        "YAML is a mapping on one line. It and VALUE may contain placeholders; see docs/search.md."
+    );
+    println!(
+        "NTH is `next`, `2nd`, `3rd` and so on. CONDITION is available, progressing, degraded, ready."
+    );
+    let calls: Vec<&str> = chaos::target::OperatorCall::ALL.iter().map(|(word, _)| *word).collect();
+    println!("CALL is {}.", calls.join(", "));
+    println!("SIZE is 0 to 9, DURATION is like 500ms, 60s, 2m or 1h, VERSION is like 3.5.21.");
+}

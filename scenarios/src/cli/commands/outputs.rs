@@ -1,0 +1,203 @@
+//! The output files of `scenarios run`: JUnit report, trace, client history and HTML pages.
+//!
+//! Invariants: unwritable paths are rejected before anything runs, and each result is on disk before the next run
+//! starts.
+
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    io::{BufWriter, Write},
+    path::{Path, PathBuf},
+};
+
+use chaos::history::{History, export};
+
+use super::{CommandError, write_atomically};
+use crate::{
+    cli::{
+        Run,
+        output::{index, junit},
+    },
+    report::{Report, RunParameters, Verdict},
+};
+
+pub(super) struct RunOutputs<'a> {
+    options: &'a Run,
+    /// The HTML pages, if `--html` has to hold more than one.
+    pages: Option<HtmlPages>,
+    has_trace_of_a_failure: bool,
+    /// The `--history` file, once the first run has ended.
+    histories: Option<BufWriter<File>>,
+    /// The scenarios for which the "no client operations" warning has been printed.
+    without_history: BTreeSet<String>,
+}
+
+/// The HTML output for several runs: a page for each failed run, and an index of all runs.
+struct HtmlPages {
+    index: PathBuf,
+    folder: PathBuf,
+    /// The prefix of links from the index to the pages in `folder`.
+    link: String,
+    /// The link to each run's page, if it has one.
+    names: Vec<Option<String>>,
+}
+
+impl<'a> RunOutputs<'a> {
+    pub(super) fn new(options: &'a Run, several: bool) -> Result<Self, CommandError> {
+        let html = options.html.as_deref();
+        let pages = html.filter(|path| several || path.is_dir()).map(HtmlPages::from_path);
+        let html = pages.as_ref().map(|pages| pages.index.as_path()).or(html);
+        let asked = [
+            ("junit", options.junit.as_deref()),
+            ("trace", options.trace.as_deref()),
+            ("history", options.history.as_deref()),
+            ("page", options.page.as_deref()),
+            ("html", html),
+        ];
+        for (option, path) in asked.into_iter().filter_map(|(it, path)| Some((it, path?))) {
+            check_writable(path)
+                .map_err(|error| write_error(option, path, &error).into_bad_input())?;
+        }
+        Ok(Self {
+            options,
+            pages,
+            has_trace_of_a_failure: false,
+            histories: None,
+            without_history: BTreeSet::new(),
+        })
+    }
+
+    /// Writes empty reports when there are no runs, replacing any left by earlier invocations.
+    pub(super) fn write_empty(&self) -> Result<(), CommandError> {
+        if let Some(path) = &self.options.junit {
+            write_output_file("junit", path, &junit::render_xml(&[]))?;
+        }
+        if let Some(path) = &self.options.history {
+            write_output_file("history", path, "")?;
+        }
+        let index = self.pages.as_ref().map(|it| &it.index).or(self.options.html.as_ref());
+        index.map_or(Ok(()), |path| write_output_file("html", path, &index::render_html(&[])))
+    }
+
+    /// Appends the client histories of a run to the `--history` file.
+    pub(super) fn add_histories(
+        &mut self,
+        subject: &RunParameters,
+        histories: &[History],
+    ) -> Result<(), CommandError> {
+        let Some(path) = &self.options.history else { return Ok(()) };
+        if histories.is_empty() && self.without_history.insert(subject.scenario.clone()) {
+            eprintln!(
+                "warning: --history: {} recorded no client operations; a scenario needs a \
+                 `traffic:` line and a running cluster for that",
+                subject.scenario
+            );
+        }
+        let mut append = || {
+            let file = match &mut self.histories {
+                Some(file) => file,
+                unopened => unopened.insert(BufWriter::new(File::create(path)?)),
+            };
+            for (number, history) in histories.iter().enumerate() {
+                let header = export::HistoryHeader::new(&subject.scenario, subject.seed, number);
+                export::write_history(file, &header, history)?;
+            }
+            file.flush()
+        };
+        append().map_err(|error| write_error("history", path, &error))
+    }
+
+    /// Updates the output files after a run. `reports` covers all runs so far, with the new one last.
+    pub(super) fn record_run(
+        &mut self,
+        reports: &[Report],
+        trace: &[String],
+        page: impl FnOnce(&Report) -> String,
+    ) -> Result<(), CommandError> {
+        let Some(report) = reports.last() else { return Ok(()) };
+        let has_failed = report.verdict != Verdict::Pass;
+        // Later runs must not overwrite the trace of the first failure.
+        if let Some(path) = &self.options.trace
+            && !self.has_trace_of_a_failure
+        {
+            self.has_trace_of_a_failure = has_failed;
+            write_output_file("trace", path, &(trace.join("\n") + "\n"))?;
+        }
+        if let Some(path) = &self.options.junit {
+            write_output_file("junit", path, &junit::render_xml(reports))?;
+        }
+        match (&mut self.pages, &self.options.html) {
+            (Some(pages), _) => pages.add_run(reports, has_failed.then(|| page(report))),
+            (None, Some(path)) => write_output_file("html", path, &page(report)),
+            (None, None) => Ok(()),
+        }
+    }
+}
+
+impl HtmlPages {
+    /// Chooses the layout for `--html path`. A directory gets an `index.html`; an `.html` file becomes the index, with
+    /// a directory of the same name next to it.
+    fn from_path(path: &Path) -> Self {
+        let is_page = path.extension().is_some_and(|it| it == "html" || it == "htm");
+        let folder = if is_page { path.with_extension("") } else { path.to_owned() };
+        let name = folder.file_name().map(|name| format!("{}/", name.to_string_lossy()));
+        Self {
+            index: if is_page { path.to_owned() } else { path.join("index.html") },
+            link: name.filter(|_| is_page).unwrap_or_default(),
+            folder,
+            names: Vec::new(),
+        }
+    }
+
+    fn add_run(&mut self, reports: &[Report], page: Option<String>) -> Result<(), CommandError> {
+        let name = page.as_ref().and(reports.last()).map(|report| {
+            let subject = &report.subject;
+            let name = Path::new(&subject.scenario).file_stem().unwrap_or_default();
+            format!("{}-{}-{}.html", reports.len(), name.to_string_lossy(), subject.seed)
+        });
+        if let (Some(name), Some(page)) = (&name, page) {
+            write_output_file("html", &self.folder.join(name), &page)?;
+        }
+        self.names.push(name.map(|name| format!("{}{name}", self.link)));
+        let names = self.names.iter().map(Option::as_deref);
+        let runs: Vec<_> = reports.iter().zip(names).collect();
+        write_output_file("html", &self.index, &index::render_html(&runs))
+    }
+}
+
+fn check_writable(path: &Path) -> std::io::Result<()> {
+    let was_there = path.exists();
+    if let Some(folder) = path.parent() {
+        fs::create_dir_all(folder)?;
+    }
+    fs::OpenOptions::new().append(true).create(true).open(path)?;
+    if was_there { Ok(()) } else { fs::remove_file(path) }
+}
+
+/// Writes the output file of `--option`, and names that option in any error.
+pub(super) fn write_output_file(option: &str, path: &Path, text: &str) -> Result<(), CommandError> {
+    write_atomically(path, text).map_err(|error| write_error(option, path, &error))
+}
+
+fn write_error(option: &str, path: &Path, error: &std::io::Error) -> CommandError {
+    let path = path.display();
+    CommandError::Cannot(format!("error: failed to write --{option} {path}: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_index_links_to_the_page_directory() {
+        let at = |path: &str| {
+            let HtmlPages { index, folder, link, .. } = HtmlPages::from_path(Path::new(path));
+            (index.display().to_string(), folder.display().to_string(), link)
+        };
+        let expected = |index: &str, folder: &str, link: &str| {
+            (index.to_owned(), folder.to_owned(), link.to_owned())
+        };
+        assert_eq!(at("out/last.html"), expected("out/last.html", "out/last", "last/"));
+        assert_eq!(at("out/runs"), expected("out/runs/index.html", "out/runs", ""));
+    }
+}

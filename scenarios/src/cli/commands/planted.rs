@@ -1,0 +1,211 @@
+//! `scenarios planted`: mutation testing, which checks that the harness detects each planted operator bug.
+//!
+//! It tries the fault-free scaling scenario and generated scenarios, and then the built-in scenarios if neither detects
+//! the bug.
+//!
+//! Invariant: a bug only counts as detected if the unmodified operator passes the same scenario with the same seed.
+
+use std::{collections::BTreeMap, fs, time::Duration};
+
+use chaos::{
+    faults::Fault,
+    mutants::{PLANTED_BUGS, PlantedBug, card, card::BugScore},
+};
+use serde_json::json;
+use simulator::determinism::wall_time;
+
+use super::CommandError;
+use crate::{
+    cli::Planted,
+    fuzz::{
+        Attempt, failure::fault_count, generate, run_attempt, run_with_planted_bug, shrink::shrink,
+    },
+    report::Verdict,
+    scenario::{Scenario, library, library::NamedScenario},
+};
+
+/// The maximum number of smaller scenarios to try per bug.
+const MAX_SHRINK_ATTEMPTS: u32 = 40;
+
+/// No shrink attempt starts after this time. One attempt can take a minute when members keep failing TLS handshakes.
+const SHRINK_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The default number of generated scenarios to try per bug.
+const DEFAULT_SEED_COUNT: u64 = 30;
+
+pub(super) fn run(options: &Planted) -> Result<Verdict, CommandError> {
+    if !is_search_requested(options) {
+        list_bugs();
+        return Ok(Verdict::Pass);
+    }
+    let chosen = selected_bugs(options)?;
+    let walk = library::find("walk-1-3-5-3-1");
+    let walk = walk.map_err(|error| CommandError::Cannot(error.to_string()))?;
+    let files = library::all_built_in().map_err(|error| CommandError::Cannot(error.to_string()))?;
+    let mut good =
+        BugSearch { walk: walk.scenario, files, kinds: Fault::kinds(), passes: BTreeMap::new() };
+    let mut scores = Vec::new();
+    for plant in chosen {
+        let score = good.search_for_bug(plant, options);
+        if !options.json {
+            println!("{}", score.summary_line());
+        }
+        scores.push(score);
+        if let Some(path) = &options.card {
+            // Write the score card after each bug, so that an interrupted search keeps its results.
+            let page =
+                card::render_markdown(&scores, PLANTED_BUGS.len(), &card_command_line(options));
+            fs::write(path, page).map_err(|error| {
+                let path = path.display();
+                CommandError::Cannot(format!("error: failed to write --card {path}: {error}"))
+            })?;
+        }
+    }
+    print_summary(options, &scores);
+    let missed = scores.iter().any(|score| !score.is_found());
+    Ok(if missed { Verdict::Liveness } else { Verdict::Pass })
+}
+
+/// Whether the options ask to search for bugs rather than just list them.
+fn is_search_requested(options: &Planted) -> bool {
+    let Planted { names, run, seeds, shard, card, json } = options;
+    let is_said = !names.is_empty() || seeds.is_some() || shard.of > 1 || card.is_some();
+    *run || is_said || *json
+}
+
+fn list_bugs() {
+    let width = PLANTED_BUGS.iter().map(|plant| plant.name.len()).max().unwrap_or_default();
+    for plant in PLANTED_BUGS.iter() {
+        println!("{:<width$}  {}", plant.name, plant.story);
+    }
+    println!("\nsee the effect of one bug: scenarios run walk-1-3-5-3-1 --planted NAME");
+    println!("search for all bugs: scenarios planted --run");
+}
+
+fn card_command_line(options: &Planted) -> String {
+    let card = options.card.iter().map(|path| path.display().to_string());
+    let card: String = card.collect();
+    format!(
+        "scenarios planted --seeds {} --card {card}",
+        options.seeds.unwrap_or(DEFAULT_SEED_COUNT)
+    )
+}
+
+fn selected_bugs(options: &Planted) -> Result<Vec<&'static PlantedBug>, CommandError> {
+    let all = PLANTED_BUGS.iter().enumerate();
+    let share = all.filter(|(index, _)| *index as u64 % options.shard.of == options.shard.index);
+    if options.names.is_empty() {
+        return Ok(share.map(|(_, plant)| plant).collect());
+    }
+    let named = options.names.iter().map(|name| PlantedBug::parse(name));
+    let named: Result<_, String> = named.collect();
+    named.map_err(|text| CommandError::BadInput(format!("error: {text}")))
+}
+
+/// Searches for scenarios that fail with a planted bug and pass with the unmodified operator.
+struct BugSearch {
+    walk: Scenario,
+    files: Vec<NamedScenario>,
+    kinds: Vec<Fault>,
+    /// Whether the unmodified operator passes, cached by run number.
+    passes: BTreeMap<u64, bool>,
+}
+
+/// The run number of the first built-in scenario. Lower numbers are seeds of generated scenarios.
+const FIRST_BUILT_IN_RUN: u64 = 1 << 32;
+
+/// A scenario and seed that detect a planted bug.
+struct Detection {
+    scenario: Scenario,
+    seed: u64,
+    failed: Attempt,
+}
+
+impl BugSearch {
+    /// Returns the scenario for a run number: 0 is the fault-free scaling scenario, N is generated from seed N, and
+    /// numbers from [`FIRST_BUILT_IN_RUN`] on are built-in scenarios.
+    fn scenario_for_run(&self, run: u64) -> Scenario {
+        if let Some(file) = run.checked_sub(FIRST_BUILT_IN_RUN) {
+            return self.files[file as usize].scenario.clone();
+        }
+        match run {
+            0 => self.walk.clone(),
+            seed => generate::scenario(seed, &self.kinds),
+        }
+    }
+
+    fn search_for_bug(&mut self, plant: &'static PlantedBug, options: &Planted) -> BugScore {
+        let began = wall_time();
+        let by_walk = self.try_detect(plant, 0);
+        let by_seed = (1..=options.seeds.unwrap_or(DEFAULT_SEED_COUNT))
+            .find_map(|seed| self.try_detect(plant, seed));
+        let runs = (by_walk.is_none() && by_seed.is_none()).then_some(0..self.files.len());
+        let by_file = runs.into_iter().flatten().find_map(|index| {
+            let shown = self.try_detect(plant, FIRST_BUILT_IN_RUN + index as u64)?;
+            Some((self.files[index].name.clone(), shown))
+        });
+        let (file, by_file) = by_file.unzip();
+        let seconds = (wall_time() - began).as_secs_f64();
+        let seeds = by_seed.as_ref().map(|shown| shown.seed);
+        let found_by_walk = by_walk.is_some();
+        // Prefer the scaling scenario: it has no faults, so it is already small.
+        let shown = by_walk.or(by_seed).or(by_file);
+        let smallest = shown.as_ref().map(|shown| shrink_detection(shown, plant));
+        let symptom = shown.map(|shown| shown.failed.symptom);
+        BugScore {
+            name: plant.name,
+            story: plant.story,
+            by_walk: found_by_walk,
+            file,
+            seeds,
+            symptom: symptom.map_or(String::new(), |it| format!("{}: {}", it.verdict, it.what)),
+            lines: smallest.as_ref().map_or(0, instruction_count),
+            faults: smallest.as_ref().map_or(0, fault_count),
+            seconds,
+        }
+    }
+
+    fn try_detect(&mut self, plant: &'static PlantedBug, run: u64) -> Option<Detection> {
+        let (scenario, seed) = (self.scenario_for_run(run), seed_for_run(run));
+        let failed = run_with_planted_bug(&scenario, seed, Some(plant));
+        let has_failed = Verdict::FAILED.contains(&failed.verdict());
+        let bad = has_failed && self.passes_without_bug(run, &scenario);
+        bad.then_some(Detection { scenario, seed, failed })
+    }
+
+    fn passes_without_bug(&mut self, run: u64, scenario: &Scenario) -> bool {
+        let passes = || run_attempt(scenario, seed_for_run(run)).passed();
+        *self.passes.entry(run).or_insert_with(passes)
+    }
+}
+
+fn seed_for_run(run: u64) -> u64 {
+    if run < FIRST_BUILT_IN_RUN { run.max(1) } else { 1 }
+}
+
+fn shrink_detection(shown: &Detection, plant: &'static PlantedBug) -> Scenario {
+    let (seed, symptom) = (shown.seed, &shown.failed.symptom);
+    let until = wall_time() + SHRINK_TIMEOUT;
+    let mut fails = |it: &Scenario| {
+        wall_time() < until && run_with_planted_bug(it, seed, Some(plant)).symptom == *symptom
+    };
+    shrink(&shown.scenario, MAX_SHRINK_ATTEMPTS, &mut fails).scenario
+}
+
+fn instruction_count(scenario: &Scenario) -> usize {
+    let steps = scenario.steps.iter();
+    steps.map(|step| step.instructions.len()).sum()
+}
+
+fn print_summary(options: &Planted, scores: &[BugScore]) {
+    let found = scores.iter().filter(|score| score.is_found()).count();
+    let median = card::median_seeds(scores);
+    if options.json {
+        let document = json!({"found": found, "of": scores.len(), "median_seeds": median,
+            "bugs": scores});
+        println!("{document:#}");
+        return;
+    }
+    let median = median.map_or(String::new(), |median| format!(", median {median} seeds"));
+    println!("\n{found} of {} found{median}", scores.len());
+}

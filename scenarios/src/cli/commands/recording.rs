@@ -1,0 +1,79 @@
+//! Records the events of a run, to build its report and HTML timeline.
+//!
+//! Invariant: the completed steps are kept even if the run crashes.
+
+use std::time::Duration;
+
+use simulator::determinism::wall_time;
+
+use crate::{
+    cli::output::page::{render_html, run_log::RunLog},
+    report::{
+        Report, RunParameters, StepReport,
+        run::{RunEvent, RunOutcome, RunResult},
+    },
+    scenario::Scenario,
+};
+
+#[derive(Clone, Default)]
+pub(super) struct RunRecording {
+    steps: Vec<StepReport>,
+    step_began: Duration,
+    chronicle: RunLog,
+}
+
+impl RunRecording {
+    /// Records `event` and returns it. Adds the wall-clock duration to a finished step, because the world's clock may
+    /// be virtual.
+    pub(super) fn record_event(&mut self, mut event: RunEvent) -> RunEvent {
+        self.chronicle.record_event(&event);
+        match &mut event {
+            RunEvent::Began { .. } => self.step_began = wall_time(),
+            RunEvent::Ended(step) => {
+                step.wall = wall_time() - self.step_began;
+                self.steps.push(step.clone());
+            }
+            _ => {}
+        }
+        event
+    }
+
+    /// Returns the time, on the world's clock, at which the last completed step ended.
+    pub(super) fn last_step_end(&self) -> Duration {
+        self.steps.last().map_or(Duration::ZERO, |step| step.began + step.took)
+    }
+
+    pub(super) fn build_report(
+        &mut self,
+        subject: RunParameters,
+        ran: RunResult,
+        wall: Duration,
+    ) -> Report {
+        let RunOutcome {
+            verdict, reason, traffic, violations, said, remarks, untested, took, ..
+        } = ran.outcome;
+        let never_came = untested.iter().filter(|it| it.never_triggered());
+        Report {
+            subject,
+            verdict,
+            reason,
+            known: None,
+            steps: std::mem::take(&mut self.steps),
+            traffic,
+            violations,
+            said,
+            remarks,
+            never_came: never_came.map(|it| it.fault.clone()).collect(),
+            untested,
+            took,
+            wall,
+            trace_hash: ran.trace_hash.map(|hash| format!("{hash:016x}")),
+            effort: ran.effort,
+        }
+    }
+
+    /// Renders the run's HTML report with its timeline.
+    pub(super) fn render_page(&self, report: &Report, scenario: &Scenario) -> String {
+        render_html(report, scenario, &self.chronicle)
+    }
+}

@@ -1,0 +1,260 @@
+//! `scenarios replay`: extracts a reproduce command from a line, saved output, a report or a scenario file, and runs
+//! it.
+//!
+//! If the source includes a trace hash, the new run's hash is compared with it.
+
+use std::path::Path;
+
+use chaos::text;
+use clap::Parser;
+use serde_json::Value;
+
+use super::{CommandError, run};
+use crate::{
+    cli::{Cli, Command, Replay},
+    report::{Verdict, reproduce},
+    scenario::parse,
+};
+
+/// The reproduce command of an earlier run, and its trace hash if known.
+#[derive(Debug, PartialEq, Eq)]
+struct RecordedRun {
+    line: String,
+    trace_hash: Option<String>,
+}
+
+pub(super) fn replay(options: &Replay) -> Result<Verdict, CommandError> {
+    let recorded = find_recorded_run(&options.what)?;
+    let mut wanted = parse_run_command(&recorded.line)?;
+    wanted.json |= options.json;
+    if options.html.is_some() {
+        wanted.html.clone_from(&options.html);
+    }
+    if !wanted.json {
+        println!("{}", recorded.line);
+    }
+    let reports = run::run_scenarios(&wanted)?;
+    let verdict = run::print_json_and_verdict(&wanted, &reports)?;
+    let now = reports.first().and_then(|run| run.trace_hash.as_deref());
+    match trace_mismatch_message(recorded.trace_hash.as_deref(), now) {
+        Some(difference) => {
+            eprintln!("{difference}");
+            Ok(verdict.worse(Verdict::Nondeterminism))
+        }
+        None => Ok(verdict),
+    }
+}
+
+/// Returns an error message if both trace hashes are known and differ.
+fn trace_mismatch_message(recorded: Option<&str>, now: Option<&str>) -> Option<String> {
+    let (recorded, now) = (recorded?, now?);
+    (recorded != now).then(|| {
+        format!(
+            "error: the recorded trace hash is {recorded}, but this run's is {now}\n  either \
+             the recording was made by another build, or the run is nondeterministic: check with \
+             `scenarios check-determinism`"
+        )
+    })
+}
+
+fn find_recorded_run(what: &str) -> Result<RecordedRun, CommandError> {
+    if !Path::new(what).is_file() {
+        return find_in_text(what).ok_or_else(|| nothing_to_replay_error(what));
+    }
+    let text = text::read_file(Path::new(what)).map_err(|error| {
+        CommandError::BadInput(format!("error: failed to read {what}: {error}"))
+    })?;
+    if parse(&text).is_ok() {
+        // The scenario file contains its own seed.
+        let words = ["scenarios", "run", what].map(str::to_owned);
+        return Ok(RecordedRun { line: reproduce::join(&words), trace_hash: None });
+    }
+    find_in_json_report(&text)
+        .or_else(|| find_in_text(&text))
+        .ok_or_else(|| nothing_to_replay_error(what))
+}
+
+fn nothing_to_replay_error(what: &str) -> CommandError {
+    CommandError::BadInput(format!(
+        "error: there is nothing to replay in `{what}`\n  give the line that a run printed after \
+         `reproduce:`, in quotes, or a file with the output or the JSON report of a run"
+    ))
+}
+
+/// Extracts the first run that did not pass from a JSON report, or the first run if all passed.
+fn find_in_json_report(text: &str) -> Option<RecordedRun> {
+    let document: Value = serde_json::from_str(text).ok()?;
+    let Some(runs) = document["runs"].as_array() else {
+        let line = find_reproduce_command(&document)?.to_owned();
+        return Some(RecordedRun { line, trace_hash: None });
+    };
+    let run = runs.iter().find(|run| run["verdict"] != "pass").or_else(|| runs.first())?;
+    Some(RecordedRun {
+        line: run["subject"]["reproduce"].as_str()?.to_owned(),
+        trace_hash: run["trace_hash"].as_str().map(str::to_owned),
+    })
+}
+
+/// Returns the first reproduce command in the JSON report of a fuzzing campaign.
+fn find_reproduce_command(value: &Value) -> Option<&str> {
+    let own = value["reproduce"].as_str().filter(|line| is_run_command(line));
+    own.or_else(|| match value {
+        Value::Array(all) => all.iter().find_map(find_reproduce_command),
+        Value::Object(all) => all.values().find_map(find_reproduce_command),
+        _ => None,
+    })
+}
+
+/// Extracts the first run that did not pass from text output, or the last run if all passed. Ignores CI timestamps.
+fn find_in_text(text: &str) -> Option<RecordedRun> {
+    let (mut passed, mut last) = (true, None);
+    for line in text.lines() {
+        let line = strip_timestamp(line.trim_matches(text::is_blank));
+        if let Some(verdict) = line.split_whitespace().next() {
+            let is_verdict = |it: &Verdict| it.to_string().to_uppercase() == verdict;
+            let failed = Verdict::FAILED.iter().chain([&Verdict::Undecided]).any(is_verdict);
+            // In a Markdown summary, only failures are in bold.
+            let failed = failed || verdict.starts_with("**");
+            passed = (passed || is_verdict(&Verdict::Pass)) && !failed;
+        }
+        // In a JUnit report, the reproduce command is the last line of a failure.
+        let (line, ends_a_failure) =
+            line.split_once("</").map_or((line, false), |(line, _)| (line, true));
+        passed &= !ends_a_failure;
+        let line = line.trim_start_matches("reproduce:");
+        let line = line.trim_start_matches(text::is_blank);
+        let line = match line.strip_prefix("cargo run ").and_then(|it| it.split_once("-- ")) {
+            Some((_, words)) => format!("scenarios {words}"),
+            None => line.to_owned(),
+        };
+        if is_run_command(&line) {
+            last = Some(line);
+            if !passed {
+                break;
+            }
+        }
+    }
+    Some(RecordedRun { line: unescape_xml(&last?), trace_hash: None })
+}
+
+/// Decodes the XML entities that a JUnit report uses.
+fn unescape_xml(line: &str) -> String {
+    let plain = line.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"");
+    plain.replace("&amp;", "&")
+}
+
+fn strip_timestamp(line: &str) -> &str {
+    match line.split_once(' ') {
+        Some((time, rest)) if time.parse::<jiff::Timestamp>().is_ok() => rest.trim_start(),
+        _ => line,
+    }
+}
+
+fn is_run_command(line: &str) -> bool {
+    let words = reproduce::split(line).unwrap_or_default();
+    matches!(&words[..], [program, command, _, ..] if program == "scenarios" && command == "run")
+}
+
+/// Parses a `scenarios run` command line into its options.
+pub(super) fn parse_run_command(line: &str) -> Result<crate::cli::Run, CommandError> {
+    let words = reproduce::split(line)
+        .map_err(|why| CommandError::BadInput(format!("error: {why}: {line}")))?;
+    match Cli::try_parse_from(words).map(|cli| cli.command) {
+        Ok(Command::Run(options)) => Ok(options),
+        Ok(_) => Err(nothing_to_replay_error(line)),
+        Err(error) => Err(CommandError::BadInput(error.render().to_string())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    #[test]
+    fn the_line_is_found_in_saved_output() {
+        let output = "PASS  walk in 3 s\nreproduce: scenarios run walk --world sim --seed 7\n";
+        let line = "scenarios run walk --world sim --seed 7".to_owned();
+        assert_eq!(find_in_text(output), Some(RecordedRun { line, trace_hash: None }));
+        assert_eq!(find_in_text("nothing here"), None);
+    }
+
+    #[test]
+    fn a_line_is_found_in_a_junit_report() {
+        let report = "<failure message=\"safety: a\">safety: a\nreproduce: scenarios run \
+                      'a &amp; b' --planted always-available</failure>\n";
+        let found = find_in_text(report).map(|found| found.line);
+        assert_eq!(found.as_deref(), Some("scenarios run 'a & b' --planted always-available"));
+    }
+
+    #[test]
+    fn the_failed_run_is_chosen_from_a_log() {
+        let log = "PASS  a in 3 s\nreproduce: scenarios run a\nLIVENESS  b in 3 s\n\
+                   reproduce: scenarios run b\nPASS  c in 3 s\nreproduce: scenarios run c\n";
+        let found = |text: &str| find_in_text(text).map(|found| found.line);
+        assert_eq!(found(log).as_deref(), Some("scenarios run b"));
+        let of_ci = log.replace("\n", "\n2026-12-23T20:00:00.1234567Z ");
+        assert_eq!(found(&of_ci).as_deref(), Some("scenarios run b"));
+        assert_eq!(found(&log.replace("LIVENESS", "PASS")).as_deref(), Some("scenarios run c"));
+        let summary = "**a**: safety\n```\nscenarios run a\n```\n**b**: safety\nscenarios run b\n";
+        assert_eq!(found(summary).as_deref(), Some("scenarios run a"));
+        let by_cargo = found("cargo run --bin scenarios -- run a");
+        assert_eq!(by_cargo.as_deref(), Some("scenarios run a"));
+        let search = serde_json::json!({"failures": [{"reproduce": "scenarios run d"}]});
+        let found = find_in_json_report(&search.to_string()).map(|found| found.line);
+        assert_eq!(found.as_deref(), Some("scenarios run d"));
+    }
+
+    #[test]
+    fn a_record_is_found_however_it_was_saved_or_pasted() {
+        let output = "PASS\nreproduce: scenarios run 'a b.scenario' --seed 7\n";
+        let pasted = "\u{a0}scenarios run \u{2018}a b.scenario\u{2019}\u{a0}\u{2014}seed 7\u{200b}";
+        let utf16 = [0xfeff].into_iter().chain(output.encode_utf16());
+        let mut file = tempfile::NamedTempFile::new().expect("a file");
+        let bytes: Vec<u8> = utf16.flat_map(u16::to_le_bytes).collect();
+        file.write_all(&bytes).expect("written");
+        for what in [pasted, &file.path().to_string_lossy()] {
+            let options = find_recorded_run(what).and_then(|found| parse_run_command(&found.line));
+            let options = options.expect("a command");
+            assert_eq!(options.scenarios, ["a b.scenario"]);
+            assert_eq!(options.seed, Some(7));
+        }
+    }
+
+    #[test]
+    fn a_report_gives_the_run_that_failed() {
+        let run = |verdict: &str, seed: u64| {
+            serde_json::json!({
+                "verdict": verdict,
+                "subject": {"reproduce": format!("scenarios run walk --seed {seed}")},
+                "trace_hash": "00ff",
+            })
+        };
+        let report = serde_json::json!({"runs": [run("pass", 1), run("safety", 2)]}).to_string();
+        let found = find_in_json_report(&report).expect("a record");
+        assert_eq!(found.line, "scenarios run walk --seed 2");
+        assert_eq!(found.trace_hash.as_deref(), Some("00ff"));
+    }
+
+    #[test]
+    fn a_trace_mismatch_is_reported_when_both_hashes_are_known() {
+        let told = trace_mismatch_message(Some("00ff"), Some("00fe")).expect("a difference");
+        assert!(told.contains("00ff") && told.contains("00fe"));
+        assert_eq!(trace_mismatch_message(Some("00ff"), Some("00ff")), None);
+        assert_eq!(trace_mismatch_message(None, Some("00ff")), None);
+        assert_eq!(
+            trace_mismatch_message(Some("00ff"), None),
+            None,
+            "a real-time world has no trace hash"
+        );
+    }
+
+    #[test]
+    fn the_line_becomes_the_same_options() {
+        let options =
+            parse_run_command("scenarios run 'a b.scenario' --seed 7").expect("a command");
+        assert_eq!((options.scenarios, options.seed), (vec!["a b.scenario".to_owned()], Some(7)));
+        assert!(parse_run_command("scenarios list").is_err());
+    }
+}

@@ -1,0 +1,280 @@
+//! `scenarios run`: runs scenarios with their seeds and produces reports.
+//!
+//! Invariants: all scenarios are parsed before the first one runs. Every report includes its reproduce command. A panic
+//! in a run becomes a crash verdict and does not end the program.
+
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+};
+
+use chaos::{adapter::Adapter, history::History, mutants::PlantedBug};
+use simulator::determinism::wall_time;
+
+use super::{
+    CommandError, adapter_setup, jobs,
+    outputs::{RunOutputs, write_output_file},
+    recording::RunRecording,
+    timeout,
+};
+use crate::{
+    cli::{
+        Run,
+        output::{RunReporter, SilentReporter, console::ConsoleReporter, corpus, json},
+    },
+    fuzz::panic_message,
+    report::{
+        Report, RunParameters, Verdict, reproduce,
+        run::{RunEvent, RunRequest, RunResult, WorldKind},
+    },
+    scenario::{Scenario, library, library::NamedScenario},
+    worlds::PreparedWorld,
+};
+
+pub(super) fn run(options: &Run) -> Result<Verdict, CommandError> {
+    let reports = run_scenarios(options)?;
+    print_json_and_verdict(options, &reports)
+}
+
+/// Prints the JSON report if `--json` is set, and returns the worst verdict.
+pub(super) fn print_json_and_verdict(
+    options: &Run,
+    reports: &[Report],
+) -> Result<Verdict, CommandError> {
+    if options.json {
+        let document = json::render_json(reports).map_err(|error| {
+            CommandError::Cannot(format!("error: failed to write the report: {error}"))
+        })?;
+        println!("{document}");
+    }
+    Ok(reports.iter().fold(Verdict::Pass, |worst, report| worst.worse(report.effective_verdict())))
+}
+
+/// Runs every scenario and seed that the options select, and returns their reports.
+pub(super) fn run_scenarios(options: &Run) -> Result<Vec<Report>, CommandError> {
+    let mut entries = load_scenarios(options)?;
+    validate_options(options)?;
+    let adapter = adapter_setup::adapter_for_run(options)?;
+    let not_offered = adapter_setup::retain_supported(adapter.as_deref(), &mut entries)?;
+    let runs = select_shard(options, plan_runs(options, &entries)?);
+    let mut outputs = RunOutputs::new(options, runs.len() > 1)?;
+    if runs.is_empty() {
+        eprintln!("shard {}/{} has no runs", options.shard.index + 1, options.shard.of);
+        outputs.write_empty()?;
+    }
+    let ground = adapter_setup::enter_world(options, adapter.as_ref())?;
+    not_offered.iter().for_each(|line| eprintln!("{line}"));
+    let mut show: Box<dyn RunReporter> = if options.json {
+        Box::new(json::ProgressReporter::default())
+    } else if options.quiet {
+        Box::new(ConsoleReporter::quiet())
+    } else {
+        Box::new(ConsoleReporter::new(runs.len() > 1))
+    };
+    let mut reports = Vec::new();
+    let mut keep = |ran: FinishedRun| {
+        outputs.add_histories(&ran.report.subject, &ran.histories)?;
+        reports.push(ran.report);
+        let page = |report: &Report| ran.recording.render_page(report, &ran.scenario);
+        outputs.record_run(&reports, &ran.trace, page)
+    };
+    if options.jobs > 1 && runs.len() > 1 {
+        let work = |it: &PlannedRun<'_>| {
+            execute_run(options, &PreparedWorld::Sim, None, it, &mut SilentReporter)
+        };
+        jobs::run_parallel_ordered(&runs, options.jobs, work, |ran| {
+            keep(ran.inspect(|ran| show.end(&ran.report))?)
+        })?;
+    } else {
+        runs.iter().try_for_each(|planned| {
+            keep(execute_run(options, &ground, adapter.as_ref(), planned, &mut *show)?)
+        })?;
+    }
+    show.conclude(&reports);
+    if let (Some(path), Some(as_of)) = (&options.page, &options.as_of) {
+        let scenarios = runs.iter().map(|planned| &planned.entry.scenario);
+        let runs: Vec<_> = reports.iter().zip(scenarios).collect();
+        write_output_file("page", path, &corpus::render_markdown(&runs, as_of))?;
+    }
+    Ok(reports)
+}
+
+/// A scenario to run, with its seed and planted bug.
+#[derive(Clone, Copy)]
+struct PlannedRun<'a> {
+    entry: &'a NamedScenario,
+    seed: u64,
+    planted: Option<&'static PlantedBug>,
+}
+
+/// Returns a run for each scenario and seed. Command-line options override the scenario file's seed and planted bug.
+fn plan_runs<'a>(
+    options: &Run,
+    entries: &'a [NamedScenario],
+) -> Result<Vec<PlannedRun<'a>>, CommandError> {
+    let mut runs = Vec::new();
+    for entry in entries {
+        let first = resolve_seed(options.seed, entry);
+        let planted = resolve_planted_bug(options.planted, entry)?;
+        if planted.is_some() && options.world != WorldKind::Sim {
+            let text = "error: planted bugs require `--world sim`: other worlds cannot alter the \
+                 operator's calls";
+            return Err(CommandError::BadInput(text.to_owned()));
+        }
+        let seeds = first..=first.saturating_add(options.seeds - 1);
+        runs.extend(seeds.map(|seed| PlannedRun { entry, seed, planted }));
+    }
+    Ok(runs)
+}
+
+pub(super) fn resolve_seed(given: Option<u64>, entry: &NamedScenario) -> u64 {
+    given.or(entry.scenario.run_as.seed).unwrap_or(1)
+}
+
+pub(super) fn resolve_planted_bug(
+    given: Option<&'static PlantedBug>,
+    entry: &NamedScenario,
+) -> Result<Option<&'static PlantedBug>, CommandError> {
+    let named = entry.scenario.run_as.planted.as_ref().filter(|_| given.is_none());
+    let named = named.map(|name| PlantedBug::parse(name)).transpose();
+    let named =
+        named.map_err(|why| CommandError::BadInput(format!("error: {}: {why}", entry.name)));
+    Ok(given.or(named?))
+}
+
+/// Returns the runs that belong to this shard.
+fn select_shard<'a>(options: &Run, runs: Vec<PlannedRun<'a>>) -> Vec<PlannedRun<'a>> {
+    let (index, of) = (options.shard.index as usize, options.shard.of as usize);
+    runs.into_iter().skip(index).step_by(of).collect()
+}
+
+fn load_scenarios(options: &Run) -> Result<Vec<NamedScenario>, CommandError> {
+    let named = options.scenarios.iter();
+    let found = if options.all {
+        library::all_built_in()
+    } else {
+        named
+            .map(|it| library::find_matching(it))
+            .collect::<Result<Vec<_>, _>>()
+            .map(|it| it.concat())
+    };
+    found.map_err(|error| CommandError::BadInput(error.to_string()))
+}
+
+/// Rejects incompatible combinations of options.
+fn validate_options(options: &Run) -> Result<(), CommandError> {
+    let process = options.world == WorldKind::Process;
+    let kube = options.world == WorldKind::Kube;
+    let text = if options.etcd.is_some() && !process {
+        "--etcd sets the etcd binary for `--world process`; for other worlds use --etcd-version"
+    } else if options.etcd_version.is_some() && process {
+        "--etcd-version does not apply to `--world process`, which runs the binary given by --etcd"
+    } else if options.world != WorldKind::Sim && (options.jobs > 1 || options.timeout.is_some()) {
+        "--jobs and --timeout require `--world sim`: other worlds run in real time, within the \
+         scenario's own limits"
+    } else if options.page.is_some() && options.seeds > 1 {
+        "--page requires a single seed"
+    } else if process && (options.seeds > 1 || options.all || options.scenarios.len() > 1) {
+        "`--world process` runs one scenario at a time, once: a seed does not determine \
+         real-time behaviour"
+    } else if kube && options.trace.is_some() {
+        "`--world kube` keeps no trace: the requests in a real cluster cannot be recorded; \
+         remove --trace"
+    } else if !kube && options.any.adapter.is_none() && !options.kube.to_arguments().is_empty() {
+        let words = options.kube.to_arguments();
+        let or = if words[0] == "--operator" { " or --adapter" } else { "" };
+        return Err(CommandError::BadInput(format!(
+            "error: {} requires `--world kube`{or}",
+            words[0]
+        )));
+    } else {
+        return Ok(());
+    };
+    Err(CommandError::BadInput(format!("error: {text}")))
+}
+
+/// The report and recorded data of a finished run.
+struct FinishedRun {
+    report: Report,
+    /// The scenario that actually ran, after adapter and version overrides.
+    scenario: Scenario,
+    recording: RunRecording,
+    trace: Vec<String>,
+    histories: Vec<History>,
+}
+
+fn execute_run(
+    options: &Run,
+    ground: &PreparedWorld,
+    adapter: Option<&Arc<Adapter>>,
+    planned: &PlannedRun<'_>,
+    show: &mut dyn RunReporter,
+) -> Result<FinishedRun, CommandError> {
+    let PlannedRun { entry, seed, planted } = *planned;
+    let (mut scenario, left_out) =
+        adapter_setup::adapt_scenario(options, adapter.map(|it| &**it), &entry.scenario)?;
+    let only = ground.etcd_version().map_err(|error| CommandError::Cannot(error.to_string()))?;
+    if let Some(version) = options.etcd_version.or(only) {
+        scenario.cluster.version = version;
+    }
+    let subject = describe_run(options, planned, &scenario.cluster.version.to_string());
+    show.begin(&subject, &scenario);
+    let request = RunRequest {
+        keep_trace: options.trace.is_some(),
+        keep_histories: options.history.is_some(),
+        planted,
+        adapter: adapter.cloned(),
+        ..RunRequest::new(scenario.clone(), seed)
+    };
+    let mut recording = RunRecording::default();
+    let began = wall_time();
+    let mut tell = |event: RunEvent| show.event(&recording.record_event(event));
+    let ran = catch_unwind(AssertUnwindSafe(|| match options.timeout {
+        Some(limit) => timeout::run_with_timeout(limit, request, &mut tell),
+        None => ground.run(&request, &mut tell),
+    }));
+    let wall = wall_time() - began;
+    let mut ran = match ran {
+        Ok(ran) => ran.map_err(|failed| CommandError::Cannot(failed.to_string()))?,
+        Err(panic) => RunResult::crashed(panic_message(&*panic), recording.last_step_end()),
+    };
+    if let Some(remarks) = &mut ran.outcome.remarks {
+        remarks.left_out = left_out;
+    }
+    let trace = std::mem::take(&mut ran.trace);
+    let histories = std::mem::take(&mut ran.outcome.histories);
+    let report = recording.build_report(subject, ran, wall);
+    let report = if options.strict { report.with_strict_checks() } else { report };
+    let report = report.with_known_failure(scenario.run_as.known.as_deref());
+    show.end(&report);
+    Ok(FinishedRun { report, scenario, recording, trace, histories })
+}
+
+fn describe_run(options: &Run, planned: &PlannedRun<'_>, etcd_version: &str) -> RunParameters {
+    let PlannedRun { entry, seed, planted } = *planned;
+    let mut words: Vec<String> = ["scenarios", "run", &entry.name].map(str::to_owned).into();
+    let mut option = |name: &str, value: String| words.extend([name.to_owned(), value]);
+    option("--world", options.world.name().to_owned());
+    option("--seed", seed.to_string());
+    if let Some(version) = options.etcd_version {
+        option("--etcd-version", version.to_string());
+    }
+    if let Some(path) = &options.etcd {
+        option("--etcd", path.display().to_string());
+    }
+    if let Some(plant) = planted {
+        option("--planted", plant.name.to_owned());
+    }
+    if options.strict {
+        words.push("--strict".to_owned());
+    }
+    words.extend(options.kube.to_arguments());
+    words.extend(options.any.to_args());
+    RunParameters {
+        scenario: entry.name.clone(),
+        world: options.world.name().to_owned(),
+        seed,
+        etcd_version: etcd_version.to_owned(),
+        reproduce: reproduce::join(&words),
+    }
+}

@@ -1,0 +1,70 @@
+//! `scenarios shrink`: minimizes a failing scenario.
+//!
+//! Invariant: the output fails in the same way as the input, even if shrinking is interrupted.
+
+use std::time::Duration;
+
+use super::{
+    CommandError,
+    fuzz::worker_args,
+    run::{resolve_planted_bug, resolve_seed},
+    save_report,
+};
+use crate::{
+    cli::{Shrink, output::progress::Progress},
+    fuzz::{
+        failure::fault_count,
+        run_with_planted_bug,
+        timed_shrink::{ShrinkLimits, shrink_with_limits},
+    },
+    report::Verdict,
+    scenario::library,
+    stop_signal,
+};
+
+/// The number of shrink attempts between progress lines when standard error is not a terminal.
+const ATTEMPTS_PER_PROGRESS_LINE: u32 = 5;
+
+pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandError> {
+    let found = library::find(&options.scenario);
+    let entry = found.map_err(|error| CommandError::BadInput(error.to_string()))?;
+    let seed = resolve_seed(options.seed, &entry);
+    let planted = resolve_planted_bug(options.planted, &entry)?;
+    let failed = run_with_planted_bug(&entry.scenario, seed, planted);
+    if failed.passed() {
+        let text = format!("error: {} passes with seed {seed}", entry.name);
+        return Err(CommandError::BadInput(text));
+    }
+    eprintln!("the scenario fails: {}", failed.reason.as_deref().unwrap_or_default());
+    eprintln!("shrinking for at most {}", options.lasting);
+    // Without a handler, a signal ends the search with no result.
+    let _ = stop_signal::install_handlers();
+    let time = options.lasting.duration();
+    let limits = ShrinkLimits { tries: options.budget, time, run: Duration::MAX };
+    let mut progress = Progress::on_stderr();
+    let mut tell = |tried: u32, smallest: &_| {
+        let line =
+            format!("{tried} smaller scenarios tried, {} faults left", fault_count(smallest));
+        progress.show(&line);
+        if !progress.is_visible() && tried.is_multiple_of(ATTEMPTS_PER_PROGRESS_LINE) {
+            eprintln!("{line}");
+        }
+    };
+    let arguments = worker_args(planted);
+    let smallest = shrink_with_limits(&entry.scenario, &failed, &limits, &arguments, &mut tell);
+    progress.clear();
+    let smallest = smallest.map_err(|why| {
+        CommandError::Cannot(format!("error: failed to start a worker process: {why}"))
+    })?;
+    match smallest.tried {
+        0 => {
+            eprintln!("nothing to shrink: removing any line could make a correct operator fail too")
+        }
+        tried => eprintln!("this is the smallest failing scenario after {tried} attempts"),
+    }
+    match &options.out {
+        None => print!("{}", smallest.scenario),
+        Some(path) => save_report(path, &smallest.scenario.to_string())?,
+    }
+    Ok(Verdict::Pass)
+}

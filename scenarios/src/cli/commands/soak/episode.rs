@@ -1,0 +1,89 @@
+//! Records the current episode of a soak run, so that it can be reported and replayed on a new cluster. Earlier
+//! episodes are discarded.
+
+use std::time::Duration;
+
+use crate::{
+    cli::commands::recording::RunRecording,
+    report::{
+        Report, RunParameters,
+        run::{Episode, RunEvent, RunResult},
+    },
+    scenario::{
+        Expectation, Instruction, Scenario, ScenarioOptions, Span, Step, actions::cluster::CREATE,
+    },
+};
+
+#[derive(Clone, Default)]
+pub(super) struct CurrentEpisode {
+    episode: Option<Episode>,
+    recording: RunRecording,
+}
+
+impl CurrentEpisode {
+    pub(super) fn record_event(&mut self, event: &RunEvent) {
+        if let RunEvent::Episode(episode) = event {
+            self.episode = Some((**episode).clone());
+            self.recording = RunRecording::default();
+        }
+        self.recording.record_event(event.clone());
+    }
+
+    /// Describes the current episode as scenario sentences. Empty before the first episode.
+    pub(super) fn describe(&self) -> Vec<String> {
+        let Some(episode) = &self.episode else { return Vec::new() };
+        let cluster = &episode.cluster;
+        let mut lines = vec![format!(
+            "episode {}, which started with {} members on etcd {}:",
+            episode.number, cluster.size, cluster.version
+        )];
+        lines.extend(episode.step.instructions.iter().map(|it| format!("  {it}")));
+        lines
+    }
+
+    /// Returns a scenario that replays the episode on a new cluster, and its HTML page. A failure that depends on
+    /// earlier episodes only reproduces by rerunning the whole soak.
+    pub(super) fn into_scenario_and_page(
+        mut self,
+        beginning: &Scenario,
+        subject: RunParameters,
+        ran: RunResult,
+        wall: Duration,
+    ) -> (Scenario, String) {
+        let seed = subject.seed;
+        let report = self.recording.build_report(subject, ran, wall);
+        let scenario = match self.episode {
+            None => {
+                let run_as = ScenarioOptions { seed: Some(seed), ..beginning.run_as.clone() };
+                Scenario { run_as, ..beginning.clone() }
+            }
+            Some(episode) => standalone_scenario(beginning, &episode, seed, &report),
+        };
+        let page = self.recording.render_page(&report, &scenario);
+        (scenario, page)
+    }
+}
+
+fn standalone_scenario(
+    beginning: &Scenario,
+    episode: &Episode,
+    seed: u64,
+    report: &Report,
+) -> Scenario {
+    let mut instructions = vec![CREATE.once()];
+    let count = episode.cluster.size;
+    let within = Span::from_millis(600_000);
+    instructions
+        .extend(within.map(|within| Instruction::Expect(Expectation::Members { count, within })));
+    let reason = report.reason.as_deref().unwrap_or_default();
+    Scenario {
+        story: vec![
+            format!("Episode {} of `scenarios soak`, seed {seed}.", episode.number),
+            format!("{}: {}", report.verdict, reason.replace('\n', " ").trim()),
+        ],
+        run_as: ScenarioOptions { seed: Some(seed), ..beginning.run_as.clone() },
+        cluster: episode.cluster.clone(),
+        steps: vec![Step { title: "create".to_owned(), instructions }, episode.step.clone()],
+        ..beginning.clone()
+    }
+}

@@ -1,0 +1,126 @@
+//! The output directory of a soak run: a JSON-lines log, the checkpoint, and the failed episode's scenario and HTML
+//! page.
+//!
+//! Invariants: log lines are written immediately. A run in the directory of an earlier one defaults to the next seed,
+//! so that restarts do not repeat the same first day.
+
+use std::{
+    fs::{self, File, OpenOptions},
+    io::{self, Write},
+    path::{Path, PathBuf},
+    thread,
+};
+
+use serde_json::Value;
+
+use super::checkpoint::SoakCheckpoint;
+use crate::cli::commands::{CommandError, write_atomically};
+
+pub(super) struct SoakJournal {
+    folder: PathBuf,
+    lines: File,
+}
+
+/// The name of the JSON-lines log shared by all soak runs in a directory.
+pub(in crate::cli::commands) const LOG_FILE: &str = "soak.jsonl";
+
+/// The name of the file that stores the progress of the latest soak run.
+const CHECKPOINT_FILE: &str = "reached.json";
+
+impl SoakJournal {
+    pub(super) fn open(folder: &Path) -> Result<Self, CommandError> {
+        let opened = || -> io::Result<File> {
+            fs::create_dir_all(folder)?;
+            let mut lines =
+                OpenOptions::new().append(true).create(true).open(folder.join(LOG_FILE))?;
+            // Terminate a truncated last line, so that it does not corrupt the next one.
+            if fs::read(folder.join(LOG_FILE))?.last().is_some_and(|last| *last != b'\n') {
+                writeln!(lines)?;
+            }
+            Ok(lines)
+        };
+        let lines = opened().map_err(|error| {
+            let folder = folder.display();
+            CommandError::BadInput(format!("error: failed to write into --out {folder}: {error}"))
+        })?;
+        Ok(Self { folder: folder.to_owned(), lines })
+    }
+
+    /// Returns the seed after that of the latest soak run in this directory.
+    pub(super) fn next_seed(&self) -> Option<u64> {
+        let lines = read_log(&self.folder).ok()?;
+        let begins = lines.iter().filter(|line| line["what"] == "begin");
+        begins.filter_map(|line| line["seed"].as_u64()).next_back()?.checked_add(1)
+    }
+
+    pub(super) fn append_record(&mut self, line: &Value) {
+        if let Err(error) = self.lines.write_all(format!("{line}\n").as_bytes()) {
+            eprintln!("failed to write into {}: {error}", self.folder.join(LOG_FILE).display());
+        }
+    }
+
+    /// Loads the checkpoint of the latest soak run in this directory, if there is one.
+    pub(super) fn load_checkpoint(&self) -> Result<Option<SoakCheckpoint>, CommandError> {
+        let path = self.folder.join(CHECKPOINT_FILE);
+        match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => read.map_err(|error| {
+                CommandError::BadInput(format!(
+                    "error: failed to read {}: {error}; omit --resume to start a new soak run",
+                    path.display()
+                ))
+            }),
+        }
+    }
+
+    /// Saves the checkpoint. A failure is only logged.
+    pub(super) fn save_checkpoint(&self, reached: &SoakCheckpoint) {
+        if let Err(error) = self.save_file(CHECKPOINT_FILE, &serde_json::json!(reached).to_string())
+        {
+            eprintln!("{error}");
+        }
+    }
+
+    /// Writes a file into the output directory and returns its path.
+    pub(super) fn save_file(&self, name: &str, text: &str) -> Result<PathBuf, CommandError> {
+        let path = self.folder.join(name);
+        // Use another thread: on the simulation's thread, the random temporary file name would consume seeded
+        // randomness.
+        let written = thread::scope(|scope| scope.spawn(|| write_atomically(&path, text)).join());
+        let written = written.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        written.map_err(|error| {
+            CommandError::Cannot(format!("error: failed to write {}: {error}", path.display()))
+        })?;
+        Ok(path)
+    }
+}
+
+/// Reads the soak log in `folder`, skipping truncated lines.
+pub(in crate::cli::commands) fn read_log(folder: &Path) -> io::Result<Vec<Value>> {
+    let text = fs::read_to_string(folder.join(LOG_FILE))?;
+    Ok(text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_next_soak_run_uses_the_next_seed() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut journal = SoakJournal::open(folder.path()).expect("opened");
+        assert_eq!(journal.next_seed(), None);
+        journal.append_record(&json!({"what": "begin", "seed": 7}));
+        journal.append_record(&json!({"what": "report"}));
+        fs::write(folder.path().join("other"), "").expect("written");
+        let mut journal = SoakJournal::open(folder.path()).expect("opened");
+        assert_eq!(journal.next_seed(), Some(8));
+        journal.lines.write_all(b"{\"what\": \"beg").expect("written");
+        assert_eq!(journal.next_seed(), Some(8), "a truncated line is ignored");
+        let mut journal = SoakJournal::open(folder.path()).expect("opened");
+        journal.append_record(&json!({"what": "begin", "seed": 8}));
+        assert_eq!(journal.next_seed(), Some(9));
+    }
+}

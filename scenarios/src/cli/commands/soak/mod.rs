@@ -1,0 +1,253 @@
+//! `scenarios soak`: runs one cluster for a long time, with repeated episodes of faults.
+//!
+//! In the world `sim`, the same options and seed give the same run.
+//!
+//! Reading order: this file, `reporter` (periodic reports), `episode` (the current episode), `journal` (the output
+//! directory), `checkpoint` (the state for `--resume`), `metrics`.
+
+mod checkpoint;
+mod episode;
+pub(super) mod journal;
+mod metrics;
+mod reporter;
+
+use std::{sync::Arc, time::Duration};
+
+use chaos::faults::Fault;
+use checkpoint::SoakCheckpoint;
+use reporter::SoakReporter;
+use serde_json::json;
+
+use self::{journal::SoakJournal, metrics::SoakMetrics};
+use super::{CommandError, fuzz::selected_fault_kinds};
+use crate::{
+    cli,
+    fuzz::{generator::UPGRADE_VERSIONS, soak::GeneratedEpisodes},
+    report::{
+        RunParameters, Verdict, reproduce,
+        run::{RunRequest, SoakConfig, WorldKind},
+    },
+    scenario::{
+        Cluster, EtcdVersion, Expectation, Instruction, KubernetesSetup, Scenario, ScenarioOptions,
+        Span, Step, Traffic, VolumeRetention,
+        actions::{cluster::CREATE, data::SCHEDULE_BACKUPS},
+        cron_schedule,
+        slot::Value,
+    },
+    stop_signal, worlds,
+    worlds::PrepareOutcome,
+};
+
+const DEFAULT_ETCD_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
+
+pub(super) fn run_soak(options: &cli::Soak) -> Result<Verdict, CommandError> {
+    validate_options(options)?;
+    let kinds = selected_fault_kinds(&options.only, &options.without)?;
+    let entered = worlds::prepare_world(options.world, options.etcd.as_deref(), &options.kube);
+    let ground = match entered {
+        Ok(PrepareOutcome::Here(ground)) => ground,
+        Ok(PrepareOutcome::Elsewhere(code)) => return Err(CommandError::EndedElsewhere(code)),
+        Err(error) => return Err(CommandError::BadInput(error.to_string())),
+    };
+    let only = ground.etcd_version().map_err(|error| CommandError::Cannot(error.to_string()))?;
+    let version = options.etcd_version.or(only).unwrap_or(DEFAULT_ETCD_VERSION);
+    let upgrades = match only {
+        Some(_) => vec![],
+        None => upgrade_versions(&options.upgrade_to),
+    };
+    let journal = options.out.as_deref().map(SoakJournal::open).transpose()?;
+    let next = journal.as_ref().and_then(SoakJournal::next_seed);
+    let resumed = journal
+        .as_ref()
+        .filter(|_| options.resume)
+        .map(SoakJournal::load_checkpoint)
+        .transpose()?
+        .flatten();
+    let seed = next.filter(|_| resumed.is_some()).or(options.seed).or(next).unwrap_or(1);
+    let before = resumed.unwrap_or_default();
+    let mut life = soak_config(options, seed, kinds, upgrades);
+    life.lasting = life.lasting.saturating_sub(before.world);
+    if life.lasting.is_zero() || before.failed.is_some() {
+        return Ok(report_already_finished(options, before));
+    }
+    let (subject, metrics) =
+        (describe_run(options, seed, version, life.lasting), start_metrics_server(options)?);
+    let request = RunRequest {
+        planted: options.planted,
+        soak: Some(life),
+        ..RunRequest::new(initial_scenario(options, version), seed)
+    };
+    if options.world != WorldKind::Kube {
+        // Without a handler, a signal ends the soak run before its final report.
+        let _ = stop_signal::install_handlers();
+    }
+    let mut diary =
+        SoakReporter::start(options, subject, journal, &request.scenario, before, metrics);
+    let ran = ground
+        .run(&request, &mut |event| diary.handle_event(event))
+        .map_err(|failed| CommandError::Cannot(failed.to_string()))?;
+    diary.finish(ran)
+}
+
+/// Prints and returns the verdict of a resumed soak run that has already finished or failed.
+fn report_already_finished(options: &cli::Soak, reached: SoakCheckpoint) -> Verdict {
+    let (verdict, reason) = reached.failed.unzip();
+    let verdict = verdict.unwrap_or(Verdict::Pass);
+    if options.json {
+        let world_s = reached.world.as_secs();
+        let line =
+            json!({"what": "verdict", "verdict": verdict, "reason": reason, "world_s": world_s});
+        println!("{line}");
+    } else {
+        reason.iter().for_each(|reason| println!("why: {reason}"));
+        let (verdict, lived) =
+            (verdict.to_string().to_uppercase(), reporter::format_duration(reached.world));
+        println!(
+            "{verdict}  this soak run already ended after {lived}; omit --resume to start a new one"
+        );
+    }
+    verdict
+}
+
+fn start_metrics_server(options: &cli::Soak) -> Result<SoakMetrics, CommandError> {
+    let metrics = SoakMetrics::default();
+    if let Some(address) = options.metrics {
+        let address = metrics.serve(address).map_err(|error| {
+            CommandError::BadInput(format!(
+                "error: failed to listen on --metrics {address}: {error}"
+            ))
+        })?;
+        eprintln!("metrics: http://{address}/metrics");
+    }
+    Ok(metrics)
+}
+
+/// Removes `--resume` and the seed, duration, output and metrics options from the command-line arguments.
+fn strip_resume_args(mut typed: impl Iterator<Item = String>) -> Vec<String> {
+    let mut words = Vec::new();
+    while let Some(word) = typed.next() {
+        match word.split('=').next().unwrap_or_default() {
+            "--resume" => {}
+            "--seed" | "--days" | "--hours" | "--out" | "--metrics" => {
+                if !word.contains('=') {
+                    typed.next();
+                }
+            }
+            _ => words.push(word),
+        }
+    }
+    words
+}
+
+/// Describes the soak run for reports. The reproduce command is the typed command plus the seed actually used.
+fn describe_run(
+    options: &cli::Soak,
+    seed: u64,
+    version: EtcdVersion,
+    lasting: Duration,
+) -> RunParameters {
+    let mut words = vec!["scenarios".to_owned()];
+    let typed = std::env::args().skip(1);
+    if options.resume {
+        words.extend(strip_resume_args(typed));
+        words.extend(["--hours".to_owned(), (lasting.as_secs_f64() / 3600.0).to_string()]);
+    } else {
+        words.extend(typed);
+    }
+    if options.seed.is_none() || options.resume {
+        words.extend(["--seed".to_owned(), seed.to_string()]);
+    }
+    RunParameters {
+        scenario: "soak".to_owned(),
+        world: options.world.name().to_owned(),
+        seed,
+        etcd_version: version.to_string(),
+        reproduce: reproduce::join(&words),
+    }
+}
+
+fn soak_config(
+    options: &cli::Soak,
+    seed: u64,
+    kinds: Vec<Fault>,
+    upgrades: Vec<EtcdVersion>,
+) -> SoakConfig {
+    let hours = options.days * 24.0 + options.hours;
+    SoakConfig {
+        lasting: Duration::from_secs_f64(hours.max(0.01) * 3600.0),
+        episode: options.episode.duration(),
+        per: options.per.duration(),
+        report_every: options.report_every.duration(),
+        episodes: Arc::new(GeneratedEpisodes {
+            seed,
+            kinds,
+            // Most real StorageClasses do not allow volume expansion.
+            volumes_grow: options.world != WorldKind::Kube,
+            // Filling the database would write gigabytes of real database files.
+            fills_up: options.world == WorldKind::Sim && !options.moments,
+            goes_back: options.moments,
+            upgrades,
+        }),
+    }
+}
+
+fn upgrade_versions(chosen: &[EtcdVersion]) -> Vec<EtcdVersion> {
+    let mut upgrades = match chosen {
+        [] => UPGRADE_VERSIONS.to_vec(),
+        chosen => chosen.to_vec(),
+    };
+    upgrades.sort_unstable();
+    upgrades
+}
+
+/// Builds the scenario that creates the cluster and starts the clients before the first episode.
+fn initial_scenario(options: &cli::Soak, version: EtcdVersion) -> Scenario {
+    let mut instructions = vec![CREATE.once()];
+    instructions.extend(
+        Span::from_millis(600_000)
+            .map(|within| Instruction::Expect(Expectation::Members { count: 3, within })),
+    );
+    let schedule = options.backups.map(|every| SCHEDULE_BACKUPS.with([Value::Span(every)]));
+    instructions.extend(schedule);
+    Scenario {
+        story: vec!["The initial cluster of a soak run.".to_owned()],
+        run_as: ScenarioOptions {
+            planted: options.planted.map(|it| it.name.to_owned()),
+            ..ScenarioOptions::default()
+        },
+        cluster: Cluster {
+            name: "demo".to_owned(),
+            size: 3,
+            version,
+            volumes: VolumeRetention::Deleted,
+            tls: false,
+            quota_follows: true,
+        },
+        traffic: Some(Traffic { puts: options.puts, reads: options.reads, keys: 8 }),
+        surroundings: KubernetesSetup::default(),
+        unscripted: false,
+        steps: vec![Step { title: "create".to_owned(), instructions }],
+        finally: vec![],
+    }
+}
+
+/// Rejects invalid or incompatible options.
+fn validate_options(options: &cli::Soak) -> Result<(), CommandError> {
+    let text = if options.etcd.is_some() && options.world != WorldKind::Process {
+        "--etcd sets the etcd binary for `--world process`; for other worlds use --etcd-version"
+    } else if options.planted.is_some() && options.world != WorldKind::Sim {
+        "planted bugs require `--world sim`"
+    } else if options.metrics.is_some() && options.world == WorldKind::Process {
+        "--metrics is unreachable inside the network namespace of `--world process`: read \
+         soak.jsonl in --out instead"
+    } else if !(0.0..=3650.0).contains(&(options.days + options.hours / 24.0)) {
+        "--days and --hours must add up to between 0 and 3650 days"
+    } else if options.days == 0.0 && options.hours == 0.0 {
+        "set the duration with --days or --hours, on the world's clock"
+    } else if let Some(Err(why)) = options.backups.map(cron_schedule) {
+        return Err(CommandError::BadInput(format!("error: --backups: {why}")));
+    } else {
+        return Ok(());
+    };
+    Err(CommandError::BadInput(format!("error: {text}")))
+}

@@ -1,0 +1,314 @@
+//! Writes the periodic reports of a soak run, and enforces its memory and write-stall limits.
+//!
+//! Invariants: every report includes this process's memory use, so that leaks are visible. A run that ends early
+//! reports the reason, the episode and a reproduce command. Failures are saved immediately.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use simulator::determinism::wall_time;
+
+use super::{
+    checkpoint::SoakCheckpoint, episode::CurrentEpisode, journal::SoakJournal, metrics::SoakMetrics,
+};
+use crate::{
+    cli,
+    cli::{
+        commands::CommandError,
+        memory_usage::memory_kib,
+        output::{format_seconds, progress::Progress},
+    },
+    report::{
+        RunParameters, Verdict,
+        run::{Marker, MarkerKind, RunEvent, RunResult, SoakProgress, WorldKind},
+    },
+    scenario::Scenario,
+    stop_signal,
+};
+
+pub(super) struct SoakReporter<'a> {
+    options: &'a cli::Soak,
+    subject: RunParameters,
+    journal: Option<SoakJournal>,
+    next: Duration,
+    began: Duration,
+    beginning: &'a Scenario,
+    /// The totals of the earlier processes that this soak run resumes.
+    before: SoakCheckpoint,
+    reached: SoakCheckpoint,
+    metrics: SoakMetrics,
+    last: Option<SoakProgress>,
+    /// The size of the largest database file since the last report, in bytes.
+    database: i64,
+    episode: CurrentEpisode,
+    progress: Progress,
+}
+
+impl<'a> SoakReporter<'a> {
+    pub(super) fn start(
+        options: &'a cli::Soak,
+        subject: RunParameters,
+        journal: Option<SoakJournal>,
+        beginning: &'a Scenario,
+        before: SoakCheckpoint,
+        metrics: SoakMetrics,
+    ) -> Self {
+        let mut diary = Self {
+            options,
+            subject,
+            journal,
+            next: options.report_every.duration(),
+            began: wall_time(),
+            last: None,
+            database: 0,
+            beginning,
+            reached: before.clone(),
+            before,
+            metrics,
+            episode: CurrentEpisode::default(),
+            progress: Progress::on_stderr(),
+        };
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the start time is shown to users as a wall-clock date"
+        )]
+        let now = jiff::Timestamp::now();
+        let RunParameters { world, seed, etcd_version, reproduce, .. } = &diary.subject;
+        let mut text = format!("seed {seed}, etcd {etcd_version}, world {world}, started {now:.0}");
+        let lived = diary.before.world;
+        if !lived.is_zero() {
+            text = format!("{text}, resumed after {}", format_duration(lived));
+        }
+        let line = json!({
+            "what": "begin",
+            "at": now.to_string(),
+            "seed": seed,
+            "etcd_version": etcd_version,
+            "world": world,
+            "version": env!("CARGO_PKG_VERSION"),
+            "build": *cli::BUILD_VERSION,
+            "resumed_after_s": lived.as_secs(),
+            "command": reproduce,
+        });
+        diary.save_checkpoint();
+        diary.log_record(&line, &text);
+        diary
+    }
+
+    pub(super) fn handle_event(&mut self, event: RunEvent) {
+        self.episode.record_event(&event);
+        match event {
+            RunEvent::Turned(reached) => {
+                self.database = self.database.max(reached.database);
+                let sum = self.before.with_progress(&reached, wall_time() - self.began);
+                self.reached = SoakCheckpoint { failed: self.reached.failed.take(), ..sum };
+                self.last = Some(reached.clone());
+                self.save_checkpoint();
+                if reached.at >= self.next {
+                    self.next = reached.at + self.options.report_every.duration();
+                    self.write_report(&reached, "report");
+                }
+            }
+            RunEvent::Marked(mark) if mark.about == MarkerKind::Violation => {
+                self.report_violation(&mark)
+            }
+            RunEvent::Waiting { at, missing } => {
+                self.progress.show(&format!("{}  {missing}", format_seconds(at)));
+            }
+            RunEvent::Happened(moment) if self.options.verbose => {
+                self.progress.clear();
+                println!("{:>10}  {}", format_seconds(moment.at), moment.what);
+            }
+            _ => {}
+        }
+        // The `kube` world handles the signal itself, because it has to clean up first.
+        if self.options.world != WorldKind::Kube
+            && let Some(signal) = stop_signal::received()
+        {
+            self.write_final_report();
+            let line = json!({"what": "stopped", "by": signal.to_string()});
+            self.log_record(&line, &format!("STOPPED  by {signal}"));
+            let found = self.reached.failed.as_ref().map(|(verdict, _)| verdict.exit_code());
+            std::process::exit(found.unwrap_or(signal.exit_code()).into());
+        }
+    }
+
+    fn save_checkpoint(&self) {
+        self.metrics.update(&self.reached, self.last.as_ref().map_or(0, |last| last.database));
+        if let Some(journal) = &self.journal {
+            journal.save_checkpoint(&self.reached);
+        }
+    }
+
+    /// Records a failure in the checkpoint if it is worse than any earlier one.
+    fn record_failure(&mut self, verdict: Verdict, why: &str) {
+        if self.reached.failed.as_ref().is_none_or(|(known, _)| known.worse(verdict) != *known) {
+            self.reached.failed = Some((verdict, why.to_owned()));
+            self.save_checkpoint();
+        }
+    }
+
+    /// Saves and reports a violation immediately, because the process may be killed before the episode ends.
+    fn report_violation(&mut self, violation: &Marker) {
+        if matches!(self.reached.failed, Some((Verdict::Safety, _))) {
+            return;
+        }
+        let why = &violation.what;
+        let mut so_far = RunResult::crashed(why.clone(), violation.at);
+        so_far.outcome.verdict = Verdict::Safety;
+        if let Err(error) = self.save_failed_episode(so_far) {
+            eprintln!("{error}");
+        }
+        self.record_failure(Verdict::Safety, why);
+        let line = json!({"what": "violation", "reason": why, "episode": self.episode.describe()});
+        self.log_record(&line, &format!("VIOLATION  {why}"));
+    }
+
+    /// Appends `line` to the soak log, and prints either `line` (with `--json`) or `text`.
+    fn log_record(&mut self, line: &Value, text: &str) {
+        self.progress.clear();
+        if let Some(journal) = &mut self.journal {
+            journal.append_record(line);
+        }
+        if self.options.json {
+            println!("{line}");
+        } else {
+            println!("{text}");
+        }
+    }
+
+    fn write_final_report(&mut self) {
+        if let Some(last) = self.last.take() {
+            self.write_report(&last, "end");
+        }
+    }
+
+    fn write_report(&mut self, reached: &SoakProgress, what: &str) {
+        let (wall, memory) = (self.reached.wall, memory_kib("self", "VmRSS:"));
+        let database = std::mem::take(&mut self.database).max(reached.database);
+        let reached = self.reached.clone();
+        let clients = &reached.clients;
+        // The normal interval between writes does not count as a stall.
+        let pause = self.options.per.duration() / self.options.puts;
+        let stall = Duration::from_millis(clients.longest_stall_ms).saturating_sub(pause);
+        let mut line = json!({
+            "what": what,
+            "world_s": reached.world.as_secs(),
+            "wall_s": wall.as_secs_f64(),
+            "episodes": reached.episodes,
+            "faults": reached.faults,
+            "drills": reached.drills,
+            "clients": clients,
+            "longest_stall_ms": stall.as_millis() as u64,
+            "database_bytes": database,
+            "resident_kib": memory,
+        });
+        let mib =
+            memory.map_or("? MiB".to_owned(), |kib| format!("{:.1} MiB", kib as f64 / 1024.0));
+        let mut text = format!(
+            "{:>8} world time, {:>8.0} s wall-clock: {} episodes, {} faults, {} backups \
+             verified, {} writes acknowledged, {} unknown, {} reads, longest stall {:.1} s, \
+             largest database {:.1} MiB, memory {mib}",
+            format_duration(reached.world),
+            wall.as_secs_f64(),
+            reached.episodes,
+            reached.faults,
+            reached.drills,
+            clients.acknowledged,
+            clients.unknown,
+            clients.reads,
+            stall.as_secs_f64(),
+            database as f64 / f64::from(1 << 20),
+        );
+        if let Some(over) = self.exceeded_limit(memory, stall) {
+            line["over"] = over.clone().into();
+            text = format!("{text}\n  over the limit: {over}");
+            self.record_failure(Verdict::Liveness, &over);
+        }
+        self.log_record(&line, &text);
+    }
+
+    fn exceeded_limit(&self, memory: Option<u64>, stall: Duration) -> Option<String> {
+        let most = self.options.most_memory;
+        let memory = memory.map(|kib| kib / 1024).zip(most).filter(|(has, most)| has > most);
+        let longest = self.options.longest_stall.filter(|longest| stall > longest.duration());
+        memory
+            .map(|(has, most)| format!("{has} MiB of memory in use; the limit is {most} MiB"))
+            .or_else(|| {
+                longest.map(|it| {
+                    format!(
+                        "no write was acknowledged for {:.1} s; the limit is {it}",
+                        stall.as_secs_f64()
+                    )
+                })
+            })
+    }
+
+    pub(super) fn finish(mut self, ran: RunResult) -> Result<Verdict, CommandError> {
+        self.write_final_report();
+        let outcome = &ran.outcome;
+        let (took, mut verdict, mut reason) =
+            (self.before.world + outcome.took, outcome.verdict, outcome.reason.clone());
+        if let (Verdict::Pass, Some((failed, why))) = (verdict, self.reached.failed.clone()) {
+            (verdict, reason) = (failed, Some(why));
+        }
+        let line = json!({
+            "what": "verdict",
+            "verdict": verdict,
+            "reason": reason,
+            "said": outcome.said,
+            "episode": self.episode.describe(),
+            "situations": outcome.situations,
+            "world_s": took.as_secs(),
+            "reproduce": self.subject.reproduce,
+        });
+        let mut text: Vec<String> = reason.iter().map(|reason| format!("why: {reason}")).collect();
+        if outcome.verdict != Verdict::Pass {
+            text.extend(
+                outcome.violations.first().map(|it| format!("rule: {}", it.describe_invariant())),
+            );
+            text.extend(outcome.said.iter().cloned());
+            text.extend(self.episode.describe());
+            text.extend(self.save_failed_episode(ran)?);
+        }
+        // The `kube` world reports an interruption as a crash, which must not be recorded as a failure.
+        if let Some(why) = reason.filter(|why| !why.contains("the run was interrupted")) {
+            self.record_failure(verdict, &why);
+        }
+        let verdict_in_capitals = verdict.to_string().to_uppercase();
+        let (seed, version) = (self.subject.seed, &self.subject.etcd_version);
+        let in_the_world = format_duration(took);
+        text.push(format!(
+            "{verdict_in_capitals}  {in_the_world} world time, seed {seed}, etcd {version}"
+        ));
+        text.push(format!("reproduce: {}", self.subject.reproduce));
+        self.log_record(&line, &text.join("\n"));
+        Ok(verdict)
+    }
+
+    /// Saves the failed episode as a scenario and an HTML page, and returns a message with their paths.
+    fn save_failed_episode(&self, ran: RunResult) -> Result<Vec<String>, CommandError> {
+        let Some(journal) = &self.journal else { return Ok(Vec::new()) };
+        let episode = self.episode.clone();
+        let wall = wall_time() - self.began;
+        let (scenario, page) =
+            episode.into_scenario_and_page(self.beginning, self.subject.clone(), ran, wall);
+        let name = format!("soak-{}", self.subject.seed);
+        let file = journal.save_file(&format!("{name}.scenario"), &scenario.to_string())?;
+        let page = journal.save_file(&format!("{name}.html"), &page)?;
+        Ok(vec![format!(
+            "standalone scenario for this episode: {}, HTML report: {}",
+            file.display(),
+            page.display()
+        )])
+    }
+}
+
+pub(super) fn format_duration(time: Duration) -> String {
+    let minutes = time.as_secs() / 60;
+    match minutes {
+        0..=119 => format!("{minutes} min"),
+        120..=2879 => format!("{:.1} h", minutes as f64 / 60.0),
+        _ => format!("{:.1} d", minutes as f64 / 1440.0),
+    }
+}

@@ -1,0 +1,189 @@
+//! `scenarios sweep`: runs a scenario once per fault injection point, either around each operator write or at a fixed
+//! interval.
+//!
+//! Each failure is saved as a scenario file that fails by itself. The exception is excess object churn, which only a
+//! sweep can detect because it compares with a fault-free run.
+
+use std::time::Duration;
+
+use chaos::{
+    Span,
+    faults::{Fault, FaultLocation, ScheduledFault},
+    target::{FaultTrigger, OperatorCall},
+};
+use simulator::determinism::wall_time;
+
+use super::{CommandError, non_conflicting_path, save_report};
+use crate::{
+    cli::{
+        Sweep,
+        output::{format_seconds, progress::Progress},
+    },
+    fuzz::{object_churn, run_attempt},
+    report::{Verdict, reproduce},
+    scenario::{
+        Action, Instruction, Scenario, lexer, library, library::NamedScenario, matching, sentence,
+    },
+};
+
+pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandError> {
+    let found = library::find(&options.scenario);
+    let entry = found.map_err(|error| CommandError::BadInput(error.to_string()))?;
+    let calm = run_attempt(&entry.scenario, options.seed);
+    if !calm.passed() {
+        let why = calm.reason.unwrap_or_default();
+        let text = format!("error: {} fails without any fault: {why}", entry.name);
+        return Err(CommandError::BadInput(text));
+    }
+    let strikes = match &options.fault {
+        None => kills_around_each_write(calm.writes),
+        Some(text) => {
+            faults_at_intervals(text, options.every, Duration::from_millis(calm.world_ms))?
+        }
+    };
+    if strikes.is_empty() {
+        let took = format_seconds(Duration::from_millis(calm.world_ms));
+        let text = format!(
+            "error: {} ends after {took}, before the first fault would be injected: choose a \
+             shorter --every",
+            entry.name
+        );
+        return Err(CommandError::BadInput(text));
+    }
+    let share: Vec<ScheduledFault> = strikes
+        .into_iter()
+        .enumerate()
+        .filter(|(index, _)| *index as u64 % options.shard.of == options.shard.index)
+        .map(|(_, strike)| strike)
+        .collect();
+    println!("{} runs of {}, seed {}", share.len(), entry.name, options.seed);
+    let mut worst = Verdict::Pass;
+    let mut failed = 0;
+    let (began, mut told) = (wall_time(), wall_time());
+    let mut progress = Progress::on_stderr();
+    for (index, strike) in share.iter().enumerate() {
+        let struck = insert_fault(&entry.scenario, *strike);
+        let attempt = run_attempt(&struck, options.seed);
+        let mut more =
+            object_churn::churn_above_baseline(&calm.object_counts, &attempt.object_counts);
+        more.retain(|_| is_operator_or_api_fault(&strike.fault));
+        if !attempt.passed() || !more.is_empty() {
+            failed += 1;
+            worst = worst.worse(attempt.verdict());
+            let reason = attempt.reason.as_deref().unwrap_or_default();
+            println!("{strike}\n  {}: {reason}", attempt.symptom.verdict);
+            for what in &more {
+                worst = worst.worse(Verdict::Safety);
+                println!("  more often than in a fault-free run: {what}");
+            }
+            println!("  reproduce: {}", save_failing_scenario(options, &entry, index, &struck)?);
+        }
+        let line = format!("{} of {}, {failed} failed", index + 1, share.len());
+        progress.show(&line);
+        if !progress.is_visible() && (wall_time() - told).as_secs() >= 30 {
+            told = wall_time();
+            eprintln!("{line}");
+        }
+    }
+    progress.clear();
+    let seconds = (wall_time() - began).as_secs_f64();
+    println!("{} runs, {failed} failed, {seconds:.0} s", share.len());
+    Ok(worst)
+}
+
+/// Whether the fault only affects the operator or the API server, so that object churn should match a fault-free run.
+fn is_operator_or_api_fault(fault: &Fault) -> bool {
+    matches!(fault.definition().place, FaultLocation::Operator | FaultLocation::ApiServer)
+}
+
+/// Returns faults that kill the operator before and after each of its first `writes` writes.
+fn kills_around_each_write(writes: u64) -> Vec<ScheduledFault> {
+    let last = u32::try_from(writes).unwrap_or(u32::MAX);
+    let deaths: Vec<Fault> =
+        Fault::kinds().into_iter().filter(|it| it.trigger_call().is_some()).collect();
+    let strikes = (1..=last).flat_map(|nth| {
+        let faults = deaths.iter().map(move |death| death.at(nth, OperatorCall::Write));
+        faults.map(|fault| ScheduledFault { trigger: FaultTrigger::Now, fault })
+    });
+    strikes.collect()
+}
+
+/// Parses the fault sentence `text` and schedules it at each multiple of `every` within `took`.
+fn faults_at_intervals(
+    text: &str,
+    every: Span,
+    took: Duration,
+) -> Result<Vec<ScheduledFault>, CommandError> {
+    let line = lexer::split_words(text).unwrap_or_default();
+    let read = matching::parse_statement(&line, sentence::FileSection::Step);
+    let Ok(sentence::Statement::Do(Action::Strike(ScheduledFault { fault, trigger }))) = read
+    else {
+        let text = format!("error: `{text}` is not a fault; see `scenarios language`");
+        return Err(CommandError::BadInput(text));
+    };
+    if trigger != FaultTrigger::Now {
+        let text = format!(
+            "error: the sweep chooses when to inject the fault: write `{fault}` without a trigger"
+        );
+        return Err(CommandError::BadInput(text));
+    }
+    let every = every.duration().as_millis();
+    let times = (1..=took.as_millis() / every.max(1)).filter_map(|number| {
+        let span = Span::from_millis(u64::try_from(number * every).ok()?)?;
+        Some(ScheduledFault { trigger: FaultTrigger::In(span), fault })
+    });
+    Ok(times.collect())
+}
+
+/// Returns `scenario` with the fault inserted at the start of its first step.
+fn insert_fault(scenario: &Scenario, strike: ScheduledFault) -> Scenario {
+    let mut struck = scenario.clone();
+    if let Some(step) = struck.steps.first_mut() {
+        // A fault that targets a member has to come after the cluster's creation.
+        let after = usize::from(strike.fault.target().is_some());
+        let at = after.min(step.instructions.len());
+        step.instructions.insert(at, Instruction::Do(Action::Strike(strike)));
+    }
+    struck
+}
+
+fn save_failing_scenario(
+    options: &Sweep,
+    entry: &NamedScenario,
+    index: usize,
+    scenario: &Scenario,
+) -> Result<String, CommandError> {
+    let name = entry.name.rsplit('/').next().unwrap_or_default();
+    let name = name.trim_end_matches(".scenario");
+    let file = options.out.join(format!("sweep-{name}-{index}.scenario"));
+    let text = scenario.to_string();
+    let file = non_conflicting_path(&file, &text);
+    save_report(&file, &text)?;
+    let seed = options.seed.to_string();
+    let words = ["scenarios", "run", &file.to_string_lossy(), "--seed", &seed];
+    Ok(reproduce::join(&words.map(str::to_owned)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_operator_is_killed_before_and_after_every_write() {
+        let strikes = kills_around_each_write(3);
+        let texts: Vec<String> = strikes.iter().map(ScheduledFault::to_string).collect();
+        assert_eq!(texts.len(), 6);
+        assert_eq!(texts[0], "kill the operator before its next write");
+        assert_eq!(texts[5], "kill the operator after its 3rd write");
+    }
+
+    #[test]
+    fn a_fault_is_scheduled_at_every_interval() {
+        let (text, every) = ("silence the watches for 10s", Span::SECOND);
+        let strikes = faults_at_intervals(text, every, Duration::from_millis(3_500));
+        let strikes = strikes.unwrap_or_default();
+        assert_eq!(strikes.len(), 3);
+        assert_eq!(strikes[2].to_string(), "in 3s: silence the watches for 10s");
+        assert!(faults_at_intervals("wait 5s", every, Duration::from_secs(9)).is_err());
+    }
+}

@@ -1,0 +1,53 @@
+//! Runs a simulation with a wall-clock timeout.
+//!
+//! The caller always returns on time. A timed-out simulation stops at its next event; if it emits none, its thread
+//! leaks until the program exits.
+
+use std::{
+    panic::resume_unwind,
+    sync::mpsc::{self, RecvTimeoutError},
+    thread,
+    time::Duration,
+};
+
+use chaos::world::WorldSetupError;
+use simulator::determinism::wall_time;
+
+use crate::{
+    report::run::{EventSink, RunEvent, RunRequest, RunResult},
+    scenario::Span,
+    worlds::sim,
+};
+
+/// Like [`sim::run`], but reports a crash if the run takes longer than `limit` in wall-clock time.
+pub(super) fn run_with_timeout(
+    limit: Span,
+    request: RunRequest,
+    tell: EventSink<'_>,
+) -> Result<RunResult, WorldSetupError> {
+    let (told, heard) = mpsc::channel();
+    let running = thread::spawn(move || {
+        // After a timeout, stop with `resume_unwind`: unlike `panic!`, it prints nothing.
+        sim::run(&request, &mut |event| {
+            told.send(event).unwrap_or_else(|_| resume_unwind(Box::new(())))
+        })
+    });
+    let (end, mut reached) = (wall_time() + limit.duration(), Duration::ZERO);
+    while let Some(left) = end.checked_sub(wall_time()) {
+        match heard.recv_timeout(left) {
+            Ok(event) => {
+                if let RunEvent::Looked(snapshot) = &event {
+                    reached = snapshot.at;
+                }
+                tell(event);
+            }
+            Err(RecvTimeoutError::Timeout) => break,
+            Err(RecvTimeoutError::Disconnected) => {
+                return running.join().unwrap_or_else(|panic| resume_unwind(panic));
+            }
+        }
+    }
+    let why =
+        format!("the run did not finish within {limit} of wall-clock time; increase --timeout");
+    Ok(RunResult::crashed(why, reached))
+}

@@ -1,0 +1,165 @@
+//! The command-line interface: subcommands, options and help text.
+//!
+//! Invariant: every option that a reproduce command uses can also be passed by hand.
+
+mod args;
+pub mod commands;
+pub mod memory_usage;
+pub mod output;
+
+use std::path::PathBuf;
+
+use clap::{Args, ColorChoice, Parser, Subcommand};
+
+pub use crate::report::run::WorldKind;
+pub use args::{
+    adapter::{AnyOperator, Card, TryAdapter},
+    run::Run,
+    search::{Ci, Fuzz, GeneratorKind, Merge, Planted, Shrink, Sweep, WriteShardResult},
+    soak::{Compare, Soak},
+};
+
+pub use crate::fuzz::{BUILD_VERSION, Shard};
+
+/// Runs test scenarios against an etcd operator, in simulation or on real clusters, and checks its behaviour.
+#[derive(Debug, Parser)]
+#[command(name = "scenarios", version = BUILD_VERSION.as_str(), after_help = EXIT_CODES_HELP)]
+pub struct Cli {
+    /// The subcommand to run.
+    #[command(subcommand)]
+    pub command: Command,
+    /// When to use colours; `auto` respects the terminal, NO_COLOR and FORCE_COLOR.
+    #[arg(long, global = true, default_value = "auto", value_name = "WHEN")]
+    pub color: ColorChoice,
+}
+
+const EXIT_CODES_HELP: &str = "\
+Exit codes:
+   0  pass: all expectations were met
+   1  safety: an invariant was violated
+   2  liveness: an expectation was not met in time, or stopped being met
+   3  crash: the operator, the world or the run itself ended unexpectedly
+   4  nondeterminism: the same seed gave different runs
+   5  undecided: nothing failed, but a check could not reach a decision
+  64  bad input: the command line or a scenario file is invalid, or names something that is missing
+
+With RUST_LOG=info (or debug, or operator=debug) the operator's logs go to standard error.";
+
+/// The subcommands of `scenarios`.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Lists the built-in scenarios, or those in the given files.
+    List(List),
+    /// Runs scenarios.
+    #[command(after_help = EXIT_CODES_HELP)]
+    Run(Run),
+    /// Reruns a scenario from a reproduce command or a report.
+    #[command(after_help = EXIT_CODES_HELP)]
+    Replay(Replay),
+    /// Runs each seed in two processes and compares the traces.
+    #[command(after_help = EXIT_CODES_HELP)]
+    CheckDeterminism(CheckDeterminism),
+    /// Generates scenarios with random faults from seeds, and runs them until one fails.
+    #[command(after_help = EXIT_CODES_HELP)]
+    Fuzz(Fuzz),
+    /// Runs the CI suite: built-in scenarios, saved failures, then fuzzing.
+    #[command(after_help = EXIT_CODES_HELP)]
+    Ci(Ci),
+    /// Merges the results of a fuzzing campaign's shards into one report, with one entry per cause of failure.
+    #[command(after_help = EXIT_CODES_HELP)]
+    Merge(Merge),
+    /// Runs the same scenarios against one or more operators, and prints a score card for each.
+    Card(Card),
+    /// Tests an adapter: creates one cluster and shows the values that the adapter reads from it.
+    Adapter(TryAdapter),
+    /// Shrinks a failing scenario to a minimal one that still fails.
+    Shrink(Shrink),
+    /// Runs a scenario once for every point at which a fault could be injected.
+    #[command(after_help = EXIT_CODES_HELP)]
+    Sweep(Sweep),
+    /// Lists the planted operator bugs, or checks that the harness detects them (mutation testing).
+    Planted(Planted),
+    /// Runs a soak test: one long-lived cluster with faults and periodic reports.
+    #[command(after_help = EXIT_CODES_HELP)]
+    Soak(Soak),
+    /// Compares the results of two soak runs side by side.
+    Compare(Compare),
+    /// Shows every sentence that a scenario file may contain.
+    Language,
+    /// Prints a shell completion script: source <(scenarios completion bash)
+    Completion {
+        /// The shell to generate completions for.
+        shell: clap_complete::Shell,
+    },
+    /// Writes a manual page for each command.
+    Man {
+        /// The output directory, such as ~/.local/share/man/man1.
+        folder: PathBuf,
+    },
+}
+
+/// Options of `scenarios list`.
+#[derive(Debug, Args)]
+pub struct List {
+    /// Scenario files or names, such as 'tls-*'. Defaults to all built-in scenarios.
+    pub scenarios: Vec<String>,
+    /// Print one line per scenario.
+    #[arg(long, conflicts_with = "json")]
+    pub short: bool,
+    /// Print the source text of each scenario.
+    #[arg(long, conflicts_with_all = ["json", "short"])]
+    pub text: bool,
+    /// Print one JSON document.
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Options of `scenarios replay`.
+#[derive(Debug, Args)]
+pub struct Replay {
+    /// The reproduce command that a run printed, in quotes, or a file that contains it: saved output, a report, or a
+    /// scenario found by fuzzing.
+    #[arg(value_name = "LINE|FILE")]
+    pub what: String,
+    /// Print one JSON document instead of text.
+    #[arg(long)]
+    pub json: bool,
+    /// Also write an HTML report with a timeline of the run.
+    #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
+    pub html: Option<PathBuf>,
+}
+
+/// Options of `scenarios check-determinism`.
+#[derive(Debug, Args)]
+pub struct CheckDeterminism {
+    /// Name or path of the scenario.
+    #[arg(default_value = "walk-1-3-5-3-1", value_name = "SCENARIO")]
+    pub scenario: String,
+    /// The number of seeds to check, starting at 1.
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
+    pub seeds: u64,
+}
+
+/// Parses a report path. Rejects `.scenario` files, because omitting the report's name would overwrite the first
+/// scenario argument.
+fn parse_report_path(text: &str) -> Result<PathBuf, &'static str> {
+    let path = PathBuf::from(text);
+    if path.extension().is_some_and(|it| it.eq_ignore_ascii_case("scenario")) {
+        return Err(
+            "this is a scenario file and would be overwritten: give the report's path first",
+        );
+    }
+    Ok(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    #[test]
+    fn the_command_line_is_well_formed() {
+        Cli::command().debug_assert();
+    }
+}

@@ -1,0 +1,178 @@
+//! Failures, coverage and problems of a campaign, shared by all report formats.
+
+use super::{CampaignResult, NOTHING_TESTED_MESSAGE};
+use crate::fuzz::{
+    failure::FuzzFailure,
+    group::{FailureGroup, KnownCause, by_cause},
+    shard::FailedScenario,
+    stats::CampaignStats,
+};
+
+/// The maximum number of seeds listed on one line. The JSON report has all of them.
+const MAX_SEEDS: usize = 50;
+
+/// A report entry for one failure cause or one failed scenario file.
+pub(in crate::cli::output) struct FailureEntry {
+    pub name: String,
+    pub verdict: String,
+    pub reason: String,
+    pub details: Vec<String>,
+    pub reproduce: String,
+    /// The seed of the example run, if the scenario was generated.
+    pub seed: Option<u64>,
+}
+
+impl FailureEntry {
+    pub(super) fn from_run(found: &FuzzFailure) -> Self {
+        let attempt = &found.attempt;
+        let mut details = attempt.explanation.clone();
+        if found.tried > 0 {
+            details.push(format!(
+                "smallest of {} shrink attempts: {} faults",
+                found.tried, found.faults
+            ));
+        }
+        if found.shrink_skipped {
+            details.push(
+                "not shrunk: --shrink-total was used up; run `scenarios shrink` on the file"
+                    .to_owned(),
+            );
+        }
+        Self {
+            name: format!("seed {}", attempt.seed),
+            verdict: attempt.symptom.verdict.clone(),
+            reason: attempt.reason.clone().unwrap_or_default(),
+            details,
+            reproduce: found.reproduce.clone(),
+            seed: Some(attempt.seed),
+        }
+    }
+
+    fn from_group(group: &FailureGroup<'_>) -> Self {
+        let mut failure = Self::from_run(group.example);
+        failure.details.extend([format!("cause: {}", group.cause), format_seeds(&group.seeds)]);
+        failure
+    }
+
+    fn from_scenario(failed: &FailedScenario) -> Self {
+        Self {
+            name: format!("{}, seed {}", failed.scenario, failed.seed),
+            verdict: failed.verdict.to_string(),
+            reason: failed.reason.clone(),
+            details: failed.explanation.clone(),
+            reproduce: failed.reproduce.clone(),
+            seed: None,
+        }
+    }
+
+    /// Returns the lines below the failure's name: the reason, the details and the command that reproduces it.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let mut lines = vec![format!("{}: {}", self.verdict, self.reason)];
+        lines.extend(self.details.iter().cloned());
+        lines.push(format!("reproduce: {}", self.reproduce));
+        lines
+    }
+}
+
+/// Returns one entry per failed scenario file, then one per failure cause.
+pub(in crate::cli::output) fn failure_entries(
+    scenarios: &[FailedScenario],
+    found: &[FuzzFailure],
+) -> Vec<FailureEntry> {
+    let groups = by_cause(found);
+    scenarios
+        .iter()
+        .map(FailureEntry::from_scenario)
+        .chain(groups.iter().map(FailureEntry::from_group))
+        .collect()
+}
+
+fn format_seeds(seeds: &[u64]) -> String {
+    let listed: Vec<String> = seeds.iter().take(MAX_SEEDS).map(u64::to_string).collect();
+    let listed = listed.join(", ");
+    match seeds.len() {
+        0 => "no seed".to_owned(),
+        1 => format!("1 seed: {listed}"),
+        count if count <= MAX_SEEDS => format!("{count} seeds: {listed}"),
+        count => format!("{count} seeds: {listed} and {} more", count - MAX_SEEDS),
+    }
+}
+
+pub(in crate::cli::output) fn format_known_cause(known: &KnownCause) -> String {
+    let KnownCause { cause, file, note, .. } = known;
+    format!(
+        "known to fail: {note} ({file}): {}: {cause}; {}",
+        cause.verdict,
+        format_seeds(&known.seeds)
+    )
+}
+
+/// Returns one coverage line each for planner rules, actions, waiting reasons and faults.
+pub(in crate::cli::output) fn coverage_lines(tally: &CampaignStats) -> Vec<String> {
+    let sections = tally.coverage.sections().map(|section| {
+        let (reached, total) = (section.reached.len(), section.total);
+        let mut line = format!("{reached} of {total} {} reached", section.title);
+        let exempt: Vec<&str> = section.exempt.into_keys().collect();
+        for (label, names) in [("never reached", section.never_reached), ("exempt", exempt)] {
+            if !names.is_empty() {
+                line.push_str(&format!("; {label}: {}", names.join(", ")));
+            }
+        }
+        line
+    });
+    let faults = tally.landings;
+    let (landed, due) = (faults.landed, faults.landed + faults.missed);
+    // Rounded down, so that the report never overstates the share.
+    let share = (landed * 100).checked_div(due).map(|share| format!(" ({share} %)"));
+    let mut line =
+        format!("{landed} of {due} scheduled faults landed{}", share.unwrap_or_default());
+    if faults.not_due > 0 {
+        line.push_str(&format!("; {} more were not yet due when a run failed", faults.not_due));
+    }
+    sections.into_iter().chain([line]).collect()
+}
+
+impl CampaignResult<'_> {
+    pub(in crate::cli::output) fn failures(&self) -> Vec<FailureEntry> {
+        failure_entries(self.merged.map_or(&[], |merged| &merged.suite.failed), self.found)
+    }
+
+    /// The reasons, other than failed runs and missing situations, why the campaign does not pass.
+    pub(in crate::cli::output) fn problems(&self) -> Vec<String> {
+        let shards = self.merged.iter().flat_map(|merged| &merged.problems);
+        let mut problems: Vec<String> = shards.map(|it| format!("incomplete: {it}")).collect();
+        if self.tally.runs == 0 && self.options.lasting.is_some() {
+            problems.push(NOTHING_TESTED_MESSAGE.to_owned());
+        }
+        let sections = self.tally.coverage.sections();
+        let missing: usize = sections.iter().map(|section| section.never_reached.len()).sum();
+        if self.options.require_coverage && missing > 0 {
+            problems.push(format!(
+                "--require-coverage: {missing} of the planner's rules, actions and waiting reasons \
+                 were never reached; run more seeds, or extend the generator"
+            ));
+        }
+        problems
+    }
+
+    /// Returns the summary counts that are printed after the verdict.
+    pub(in crate::cli::output) fn headline(&self) -> String {
+        let tally = self.tally;
+        let mut parts = vec![format!("{} of {} runs failed", tally.new_failures(), tally.runs)];
+        match by_cause(self.found).len() {
+            0 => {}
+            1 => parts.push("1 cause".to_owned()),
+            causes => parts.push(format!("{causes} causes")),
+        }
+        if tally.known > 0 {
+            parts.push(format!("{} with a known cause", tally.known));
+        }
+        if let Some(merged) = self.merged {
+            let (failed, runs) = (merged.suite.failed.len(), merged.suite.runs);
+            parts.extend((runs > 0).then(|| format!("{failed} of {runs} scenario files failed")));
+            parts.push(format!("{} of {} shards merged", merged.joined, merged.shards));
+        }
+        parts.extend(self.stopped.map(|signal| format!("stopped by {signal}")));
+        parts.join(", ")
+    }
+}

@@ -1,0 +1,215 @@
+//! Text, JSON and JUnit reports for `scenarios fuzz`.
+//!
+//! Invariants: every failure has a command that reproduces it; required situations that were not reached are listed;
+//! the last line is the verdict.
+
+pub(super) mod findings;
+
+use std::{fmt::Write, time::Duration};
+
+use serde_json::{Value, json};
+
+use self::findings::FailureEntry;
+use super::{color::Colorizer, format_short_duration, junit, markup::escape};
+use crate::{
+    cli::Fuzz,
+    fuzz::{
+        failure::FuzzFailure,
+        group::{KnownCause, by_cause},
+        shard::MergeSummary,
+        stats::CampaignStats,
+    },
+    report::Verdict,
+    stop_signal::StopSignal,
+};
+
+/// The message for a campaign that ran out of time before any run finished.
+pub(crate) const NOTHING_TESTED_MESSAGE: &str =
+    "no run finished in the given time, so nothing was tested; give a longer --for";
+
+/// The results of a finished fuzz campaign.
+pub struct CampaignResult<'a> {
+    pub tally: &'a CampaignStats,
+    pub found: &'a [FuzzFailure],
+    pub known: &'a [KnownCause],
+    /// Set for the report of `scenarios merge`.
+    pub merged: Option<&'a MergeSummary>,
+    /// Elapsed wall-clock time.
+    pub wall: Duration,
+    /// The command-line options of the campaign.
+    pub options: &'a Fuzz,
+    pub verdict: Verdict,
+    /// The signal that stopped the campaign early, if any.
+    pub stopped: Option<StopSignal>,
+}
+
+impl CampaignResult<'_> {
+    fn runs_per_core_minute(&self) -> f64 {
+        self.tally.runs_per_cpu_minute(self.wall, self.options.jobs)
+    }
+
+    fn missing_situations(&self) -> Vec<&str> {
+        self.tally.missing_targets(self.options.until_reached.unwrap_or(1))
+    }
+}
+
+/// Returns the campaign's name, made of its seed range and shard.
+#[must_use]
+pub fn campaign_name(options: &Fuzz) -> String {
+    let last = options.seed_count().map(|wanted| options.seed.saturating_add(wanted - 1));
+    format!(
+        "fuzz seeds {} {}, shard {}/{}",
+        options.seed,
+        last.map_or("and up".to_owned(), |last| format!("to {last}")),
+        options.shard.index + 1,
+        options.shard.of
+    )
+}
+
+/// Renders the text report: findings first, verdict last.
+#[must_use]
+pub fn render_text(campaign: &CampaignResult<'_>) -> String {
+    let CampaignResult { tally, options, .. } = campaign;
+    let mut text = String::new();
+    let missing = campaign.missing_situations();
+    if options.situations {
+        let planner = tally.coverage.sections().map(|section| (section.title, section.reached));
+        for (title, reached) in planner.into_iter().chain([("situations", &tally.situations)]) {
+            push_line(&mut text, format_args!("{title} reached:"));
+            for (name, count) in reached {
+                push_line(&mut text, format_args!("  {count:>7}  {name}"));
+            }
+        }
+    }
+    // With `--until-reached`, a situation that was not reached fails the campaign.
+    if options.situations || options.until_reached.is_some() {
+        for situation in &missing {
+            push_line(&mut text, format_args!("  not reached: {situation}"));
+        }
+    }
+    text.extend(campaign.failures().iter().map(format_failure));
+    let known = campaign.known.iter().map(findings::format_known_cause);
+    for note in known.chain(findings::coverage_lines(tally)).chain(campaign.problems()) {
+        push_line(&mut text, format_args!("{note}"));
+    }
+    let (reached, all) = (tally.target_count() - missing.len(), tally.target_count());
+    let listed = if options.situations { "" } else { " (--situations lists them)" };
+    push_line(&mut text, format_args!("{reached} of {all} situations reached{listed}"));
+    push_line(
+        &mut text,
+        format_args!(
+            "{:.1} simulated days, {} wall time, {} CPU time, {:.0} runs per core-minute",
+            tally.simulated_days(),
+            format_short_duration(campaign.wall),
+            format_short_duration(Duration::from_millis(tally.cpu_ms)),
+            campaign.runs_per_core_minute(),
+        ),
+    );
+    let paint = Colorizer::for_stdout();
+    let verdict = match campaign.verdict {
+        Verdict::Pass if campaign.stopped.is_some() => "STOPPED".to_owned(),
+        Verdict::Pass => paint.green("PASS"),
+        _ => paint.red("FAILED"),
+    };
+    push_line(&mut text, format_args!("{verdict}  {}", campaign.headline()));
+    text
+}
+
+/// Formats a failed run with the command that reproduces it.
+#[must_use]
+pub fn format_failed_run(found: &FuzzFailure) -> String {
+    format_failure(&FailureEntry::from_run(found))
+}
+
+fn format_failure(failure: &FailureEntry) -> String {
+    format!("{}: {}\n", failure.name, failure.lines().join("\n  "))
+}
+
+fn push_line(text: &mut String, arguments: std::fmt::Arguments<'_>) {
+    // Writing to a String cannot fail.
+    let _ = writeln!(text, "{arguments}");
+}
+
+#[must_use]
+pub fn render_json(campaign: &CampaignResult<'_>) -> Value {
+    let CampaignResult { tally, found, known, merged, wall, options, verdict, stopped } = campaign;
+    let [rules, actions, waiting_reasons] = tally.coverage.sections();
+    json!({
+        "verdict": verdict,
+        "exit_code": verdict.exit_code(),
+        "first_seed": options.seed,
+        "seeds": options.seed_count(),
+        "stopped_by": stopped.map(|it| it.to_string()),
+        "shard": format!("{}/{}", options.shard.index + 1, options.shard.of),
+        "runs": tally.runs,
+        "world_days": tally.simulated_days(),
+        "wall_s": wall.as_secs_f64(),
+        "runs_per_core_minute": campaign.runs_per_core_minute().round(),
+        "situations": tally.situations,
+        "to_reach": tally.target_count(),
+        "not_reached": campaign.missing_situations(),
+        "failed": found,
+        "causes": by_cause(found),
+        "known": known,
+        "cpu_s": Duration::from_millis(tally.cpu_ms).as_secs_f64(),
+        "coverage": { "rules": rules, "actions": actions, "waiting_reasons": waiting_reasons },
+        "faults": {
+            "landed": tally.landings.landed,
+            "missed": tally.landings.missed,
+            "not_due": tally.landings.not_due,
+            "landed_share": tally.landings.injected_fraction(),
+        },
+        "problems": campaign.problems(),
+        "merged": merged.map(|it| {
+            json!({ "joined": it.joined, "shards": it.shards, "scenarios": it.suite })
+        }),
+    })
+}
+
+/// Renders a JUnit report with one test case for the campaign and one per failure cause. Known causes are skipped
+/// cases.
+#[must_use]
+pub fn render_junit(campaign: &CampaignResult<'_>) -> String {
+    let CampaignResult { known, wall, options, .. } = campaign;
+    let mut cases = String::new();
+    let mut problems = campaign.problems();
+    // A campaign that is still running may yet reach the missing coverage.
+    problems.retain(|_| campaign.verdict != Verdict::Pass);
+    if !problems.is_empty() {
+        problems.extend(findings::coverage_lines(campaign.tally));
+    }
+    let missing = campaign.missing_situations();
+    if options.until_reached.is_some() && !missing.is_empty() {
+        problems.push(format!("not reached:\n{}", missing.join("\n")));
+    }
+    let problems = (!problems.is_empty()).then(|| problems.join("\n"));
+    let took = wall.as_secs_f64();
+    junit::write_test_case(&mut cases, "fuzz", "the campaign", took, problems.as_deref());
+    let failures = campaign.failures();
+    for failure in &failures {
+        junit::write_test_case(
+            &mut cases,
+            "fuzz",
+            &failure.name,
+            0.0,
+            Some(&failure.lines().join("\n")),
+        );
+    }
+    for known in *known {
+        let (name, message) = (escape(&known.file), escape(&findings::format_known_cause(known)));
+        push_line(
+            &mut cases,
+            format_args!(
+                "    <testcase classname=\"fuzz\" name=\"{name}\" time=\"0.000\">\n      \
+                 <skipped message=\"{message}\"/>\n    </testcase>"
+            ),
+        );
+    }
+    format!(
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n  <testsuite name=\"{}\" \
+         tests=\"{}\" failures=\"{}\" time=\"{took:.3}\">\n{cases}  </testsuite>\n</testsuites>\n",
+        escape(&campaign_name(options)),
+        failures.len() + known.len() + 1,
+        failures.len() + usize::from(problems.is_some()),
+    )
+}

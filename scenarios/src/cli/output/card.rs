@@ -1,0 +1,120 @@
+//! Renders score cards as text and as a side-by-side HTML page. Every failure has a command that reproduces it.
+
+use std::collections::BTreeSet;
+
+use super::markup::escape;
+use crate::report::card::score::{CheckCategory, ScoreCard, ScoredRun};
+
+/// Summarizes the outcome of a run in a few words.
+#[must_use]
+pub fn summarize_run(run: &ScoredRun) -> String {
+    let end = match (&run.not_judged, run.wrong.contains_key(&CheckCategory::GetsThere)) {
+        (Some(_), _) => "not judged".to_owned(),
+        (None, true) => "does not converge".to_owned(),
+        (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
+        (None, false) => format!("{} s, but a fault was never injected", run.took_ms / 1000),
+    };
+    let others = run.wrong.keys().filter(|it| **it != CheckCategory::GetsThere);
+    others.fold(end, |text, aspect| format!("{text}, fails on {}", aspect.name()))
+}
+
+fn findings(run: &ScoredRun) -> Vec<(&str, &String)> {
+    let wrong = run.wrong.iter().map(|(aspect, what)| (aspect.name(), what));
+    let never_came = run.never_came.iter().map(|fault| ("not injected", fault));
+    wrong.chain(run.not_judged.iter().map(|why| ("not judged", why))).chain(never_came).collect()
+}
+
+/// Renders the cards as text. Failures come first, so that the cards stay on the screen.
+#[must_use]
+pub fn render_text(cards: &[ScoreCard], setting: &str) -> String {
+    let line = |heading: &str, text: &str| format!("  {heading:<12} {text}\n");
+    let mut text = String::new();
+    for card in cards {
+        for run in card.runs.iter().filter(|run| !findings(run).is_empty()) {
+            text += &format!("{}, {}\n", card.operator, run.story);
+            text.extend(findings(run).into_iter().map(|(heading, what)| line(heading, what)));
+            text += &line("reproduce:", &run.reproduce);
+        }
+        for (story, sentence) in &card.not_offered {
+            text += &format!("{}, {story}: not offered: {sentence}\n", card.operator);
+        }
+    }
+    for card in cards {
+        text += &format!("\n{}\n", card.operator);
+        text.extend(card.summary_rows().iter().map(|(heading, what)| line(heading, what)));
+    }
+    format!("{text}\n{setting}\n")
+}
+
+#[must_use]
+pub fn render_html(cards: &[ScoreCard], setting: &str) -> String {
+    let row = |heading: &str, cell: &dyn Fn(&ScoreCard) -> String| {
+        let cells =
+            cards.iter().map(|it| format!("<td><b>{}</b>{}</td>", escape(&it.operator), cell(it)));
+        format!("<tr><th>{}</th>{}</tr>\n", escape(heading), cells.collect::<String>())
+    };
+    let head = row("", &|card| escape(&card.operator));
+    let headings = ScoreCard::default().summary_rows().into_iter().enumerate();
+    let sums: String = headings
+        .map(|(at, (heading, _))| row(heading, &|card| escape(&card.summary_rows()[at].1)))
+        .collect();
+    let stories = cards
+        .iter()
+        .flat_map(|it| it.runs.iter().map(|run| &run.story).chain(it.not_offered.keys()));
+    let stories: String = BTreeSet::from_iter(stories)
+        .iter()
+        .map(|story| row(story, &|card| render_cell(card, story)))
+        .collect();
+    format!(
+        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta \
+         name=\"viewport\" content=\"width=device-width\">\n<title>Score \
+         cards</title>\n<style>{STYLE}</style>\n</head>\n<body>\n<h1>Score \
+         cards</h1>\n<p>{}</p>\n<table><thead>{head}</thead>\n{sums}</table>\n<h2>Scenarios</h2>\n<table><thead>{head}</thead>\n{stories}</table>\n</body>\n</html>\n",
+        escape(setting)
+    )
+}
+
+fn render_cell(card: &ScoreCard, story: &str) -> String {
+    if let Some(sentence) = card.not_offered.get(story) {
+        return format!("<span class=\"neither\">not offered: {}</span>", escape(sentence));
+    }
+    card.runs.iter().filter(|run| run.story == story).map(render_run_details).collect()
+}
+
+fn render_run_details(run: &ScoredRun) -> String {
+    let class = match (&run.not_judged, run.wrong.is_empty()) {
+        (Some(_), true) => "neither",
+        (None, true) => "pass",
+        (_, false) => "fail",
+    };
+    let found = findings(run)
+        .into_iter()
+        .map(|(heading, what)| format!("<p>{heading}: {}</p>", escape(what)));
+    let link = run.page.iter().map(|it| format!("<p><a href=\"{}\">the run</a></p>", escape(it)));
+    format!(
+        "<details><summary class=\"{class}\">{}</summary>{}<code>{}</code></details>",
+        summarize_run(run),
+        found.chain(link).collect::<String>(),
+        escape(&run.reproduce)
+    )
+}
+
+const STYLE: &str = "
+body { font: 14px/1.45 system-ui, sans-serif; margin: 1.5em; color: #1c1f23; background: #fff; }
+h1 { font-size: 1.4em; }
+table { width: 100%; table-layout: fixed; border-collapse: collapse; }
+thead { position: sticky; top: 0; background: #f4f5f7; font-weight: 700; }
+tr { border-bottom: 1px solid #dde; }
+th, td { padding: .25em .6em; text-align: left; vertical-align: top; overflow-wrap: anywhere; }
+td b { display: none; }
+summary { cursor: pointer; }
+code { font: 12px/1.45 ui-monospace, monospace; background: #f4f5f7; }
+.pass { color: #2c7a3f; }
+.fail { color: #c0262d; }
+.neither { color: #667; }
+@media (max-width: 800px) {
+  thead { display: none; }
+  th, td, td b { display: block; }
+  td b { font-weight: 400; font-size: .85em; color: #667; }
+}
+";

@@ -1,0 +1,200 @@
+//! Console output: live events, then the step table, the verdict and the command that reproduces the run.
+
+use super::{
+    RunReporter, color::Colorizer, format_elapsed, format_seconds, format_short_duration,
+    progress::Progress, table::format_step_table,
+};
+use crate::{
+    report::{Report, RunParameters, StepReport, Verdict, run::RunEvent},
+    scenario::Scenario,
+};
+
+/// Prints runs as text on stdout.
+pub struct ConsoleReporter {
+    paint: Colorizer,
+    progress: Progress,
+    /// Print one line per passing run, for use with many seeds.
+    brief: bool,
+    /// Omit the per-run lines too.
+    quiet: bool,
+}
+
+impl ConsoleReporter {
+    /// Creates a reporter. With `brief`, it prints one line per passing run.
+    #[must_use]
+    pub fn new(brief: bool) -> Self {
+        Self {
+            paint: Colorizer::for_stdout(),
+            progress: Progress::on_stderr(),
+            brief,
+            quiet: false,
+        }
+    }
+
+    /// Creates a reporter that prints only failures, runs that left something untested, and the verdict.
+    #[must_use]
+    pub fn quiet() -> Self {
+        Self { quiet: true, ..Self::new(true) }
+    }
+
+    fn print_line(&mut self, line: &str) {
+        self.progress.clear();
+        println!("{line}");
+    }
+}
+
+impl RunReporter for ConsoleReporter {
+    fn begin(&mut self, subject: &RunParameters, scenario: &Scenario) {
+        if self.brief {
+            return;
+        }
+        let RunParameters { scenario: name, world, seed, etcd_version, .. } = subject;
+        let story = scenario.story.first().map_or("", |line| line.as_str());
+        self.print_line(&format!("{}  {story}", self.paint.bold(name)));
+        let traffic = scenario.traffic.map_or("no traffic".to_owned(), |it| it.to_string());
+        let setting = format!("world {world}, seed {seed}, etcd {etcd_version}, {traffic}");
+        self.print_line(&self.paint.dim(&setting));
+    }
+
+    fn event(&mut self, event: &RunEvent) {
+        match event {
+            RunEvent::Waiting { at, missing } => {
+                self.progress.show(&format!("{}  {missing}", format_seconds(*at)));
+            }
+            _ if self.brief => {}
+            RunEvent::Looked(_)
+            | RunEvent::Marked(_)
+            | RunEvent::Episode(_)
+            | RunEvent::Turned(_) => {}
+            RunEvent::Began { title, .. } => {
+                let heading = self.paint.bold(title);
+                self.print_line(&format!("\n{heading}"));
+            }
+            RunEvent::Happened(moment) => {
+                let at = self.paint.dim(&format!("{:>10}", format_seconds(moment.at)));
+                self.print_line(&format!("{at}  {}", moment.what));
+            }
+            RunEvent::Ended(step) => {
+                for line in failure_lines(step) {
+                    self.print_line(&self.paint.red(&line));
+                }
+            }
+        }
+    }
+
+    fn end(&mut self, report: &Report) {
+        if self.quiet && (report.untested_reasons().is_empty() || report.verdict != Verdict::Pass) {
+            return;
+        }
+        if self.brief && report.verdict == Verdict::Pass {
+            self.print_line(&format!(
+                "seed {:<6}  {}",
+                report.subject.seed,
+                self.verdict_line(report)
+            ));
+            self.print_untested(report);
+            return;
+        }
+        if self.brief {
+            let RunParameters { scenario, seed, .. } = &report.subject;
+            self.print_line(&format!("\n{scenario}, seed {seed}"));
+            for step in &report.steps {
+                self.print_line(&format!("  {}", step.title));
+                for moment in &step.timeline {
+                    self.print_line(&format!("{:>10}  {}", format_seconds(moment.at), moment.what));
+                }
+            }
+        }
+        self.print_line("");
+        for line in format_step_table(&report.subject.world, &report.steps) {
+            self.print_line(&line);
+        }
+        self.print_line("");
+        if let Some(clients) = traffic_summary(report) {
+            self.print_line(&clients);
+        }
+        self.print_untested(report);
+        if let Some(reason) = &report.reason {
+            self.print_line(&self.paint.red(&format!("why: {reason}")));
+        }
+        for line in report.explanation() {
+            self.print_line(&line);
+        }
+        self.print_line(&self.verdict_line(report));
+        self.print_line(&format!("reproduce: {}", report.subject.reproduce));
+    }
+
+    /// Repeats the failures at the end, so that later passing runs do not hide them.
+    fn conclude(&mut self, reports: &[Report]) {
+        if !self.brief {
+            return;
+        }
+        let failed = reports.iter().filter(|report| report.effective_verdict() != Verdict::Pass);
+        let count = failed.clone().count();
+        self.print_line("");
+        for report in failed {
+            let RunParameters { scenario, seed, reproduce, .. } = &report.subject;
+            let why = report.reason.as_deref().unwrap_or_default();
+            self.print_line(&format!("{scenario}, seed {seed}: {}: {why}", report.verdict));
+            if self.quiet {
+                report.explanation().iter().for_each(|line| self.print_line(&format!("  {line}")));
+            }
+            self.print_line(&format!("  reproduce: {reproduce}"));
+        }
+        let verdict = match count {
+            0 => self.paint.green("PASS"),
+            _ => self.paint.red("FAILED"),
+        };
+        let known = match reports.iter().filter(|report| report.known.is_some()).count() {
+            0 => String::new(),
+            known => format!(", {known} known to fail"),
+        };
+        self.print_line(&format!("{verdict}  {count} of {} runs failed{known}", reports.len()));
+    }
+}
+
+impl ConsoleReporter {
+    fn print_untested(&mut self, report: &Report) {
+        for line in report.untested_reasons() {
+            self.print_line(&self.paint.red(&line));
+        }
+    }
+
+    fn verdict_line(&self, report: &Report) -> String {
+        let verdict = report.verdict.to_string().to_uppercase();
+        let painted = match report.verdict {
+            Verdict::Pass => self.paint.green(&verdict),
+            _ => self.paint.red(&verdict),
+        };
+        let known = report.known.as_ref().map(|known| format!(", known to fail: {known}"));
+        let trace = report.trace_hash.as_ref().map(|hash| format!(", trace {hash}"));
+        format!(
+            "{painted}  {} in {}, {} wall time{}{}",
+            report.subject.scenario,
+            format_elapsed(report.took),
+            format_short_duration(report.wall),
+            trace.unwrap_or_default(),
+            known.unwrap_or_default(),
+        )
+    }
+}
+
+fn failure_lines(step: &StepReport) -> Vec<String> {
+    step.failed.iter().map(|reason| format!("    FAILED  {reason}")).collect()
+}
+
+fn traffic_summary(report: &Report) -> Option<String> {
+    let traffic = report.traffic?;
+    Some(format!(
+        "clients: {} writes acknowledged, {} unknown; {} reads, {} without an answer; \
+         {} operations on shared keys, {} unknown; \
+         longest time without an acknowledged write: {}",
+        traffic.acknowledged,
+        traffic.unknown,
+        traffic.reads,
+        traffic.failed_reads,
+        traffic.shared,
+        traffic.shared_unknown,
+        format_short_duration(std::time::Duration::from_millis(traffic.longest_stall_ms)),
+    ))
+}

@@ -1,0 +1,53 @@
+//! Renders the Markdown page that lists each scenario and the result of its latest run. Only a passing run counts as
+//! reproduced.
+
+use std::{fmt::Write, time::Duration};
+
+use super::{format_seconds, format_short_duration};
+use crate::{
+    report::{Report, Verdict},
+    scenario::{Scenario, library::built_in_source},
+};
+
+/// Renders the page for these runs. `as_of` identifies the code version, such as a commit and a date.
+#[must_use]
+pub fn render_markdown(runs: &[(&Report, &Scenario)], as_of: &str) -> String {
+    let passed = runs.iter().filter(|(run, _)| run.verdict == Verdict::Pass);
+    let world: Duration = runs.iter().map(|(run, _)| run.took).sum();
+    let wall: Duration = runs.iter().map(|(run, _)| run.wall).sum();
+    let mut page = format!(
+        "# Corpus\n\nEvery scenario, what it tests, and when it was last reproduced. Written by \
+         `scenarios run --all --page FILE --as-of TEXT`, as of {as_of}: {} of {} passed, {} \
+         scenario time, {} wall time.\n\n| scenario | description | world | etcd | scenario time \
+         | wall time | last reproduced | command |\n|---|---|---|---|---|---|---|---|\n",
+        passed.count(),
+        runs.len(),
+        format_seconds(world),
+        format_short_duration(wall),
+    );
+    for (run, scenario) in runs {
+        let subject = &run.subject;
+        let story = scenario.story.first().map_or("", String::as_str);
+        let reproduced = match run.verdict {
+            Verdict::Pass => as_of.to_owned(),
+            other => format!("**{other}**"),
+        };
+        // Only built-in scenarios have a file in the repository to link to.
+        let name = match built_in_source(&subject.scenario) {
+            Some(_) => format!("[{0}](files/{0}.scenario)", subject.scenario),
+            None => subject.scenario.clone(),
+        };
+        // Writing to a String cannot fail.
+        let _ = writeln!(
+            page,
+            "| {name} | {} | {} | {} | {} | {} | {reproduced} | `{}` |",
+            story.replace('|', "\\|"),
+            subject.world,
+            subject.etcd_version,
+            format_seconds(run.took),
+            format_short_duration(run.wall),
+            subject.reproduce,
+        );
+    }
+    page
+}

@@ -1,0 +1,53 @@
+//! JSON output: `{"verdict": ..., "runs": [...]}`. Nothing else is written to stdout.
+
+use serde::Serialize;
+
+use super::{RunReporter, format_seconds, progress::Progress};
+use crate::{
+    report::{Report, RunParameters, Verdict, run::RunEvent},
+    scenario::Scenario,
+};
+
+/// Shows only progress, on stderr. The caller prints [`render_json`] at the end.
+pub struct ProgressReporter {
+    progress: Progress,
+}
+
+impl Default for ProgressReporter {
+    fn default() -> Self {
+        Self { progress: Progress::on_stderr() }
+    }
+}
+
+impl RunReporter for ProgressReporter {
+    fn begin(&mut self, _: &RunParameters, _: &Scenario) {}
+
+    fn event(&mut self, event: &RunEvent) {
+        if let RunEvent::Waiting { at, missing } = event {
+            self.progress.show(&format!("{}  {missing}", format_seconds(*at)));
+        }
+    }
+
+    fn end(&mut self, _: &Report) {
+        self.progress.clear();
+    }
+}
+
+/// The top-level JSON document, with all runs of one command.
+#[derive(Serialize)]
+struct Document<'a> {
+    verdict: Verdict,
+    exit_code: u8,
+    runs: &'a [Report],
+}
+
+/// Renders the runs as one JSON document.
+///
+/// # Errors
+///
+/// Fails if a report cannot be serialized.
+pub fn render_json(runs: &[Report]) -> Result<String, serde_json::Error> {
+    let verdict =
+        runs.iter().fold(Verdict::Pass, |worst, run| worst.worse(run.effective_verdict()));
+    serde_json::to_string_pretty(&Document { verdict, exit_code: verdict.exit_code(), runs })
+}

@@ -1,0 +1,87 @@
+//! Output formats for scenario runs: text, HTML, JSON and JUnit.
+//!
+//! Invariants: all output is derived from the report; JSON is a single document on stdout.
+
+pub mod campaign;
+pub mod card;
+pub mod color;
+pub mod console;
+pub mod corpus;
+pub mod index;
+pub mod json;
+pub mod junit;
+mod markup;
+pub mod page;
+pub mod progress;
+pub mod summary;
+pub mod table;
+
+use std::time::Duration;
+
+use crate::{
+    report::{Report, RunParameters, run::RunEvent},
+    scenario::Scenario,
+};
+
+/// Displays the progress and results of scenario runs.
+pub trait RunReporter: Send {
+    fn begin(&mut self, subject: &RunParameters, scenario: &Scenario);
+
+    /// Called for each event of the current run.
+    fn event(&mut self, event: &RunEvent);
+
+    /// Called when a run ends.
+    fn end(&mut self, report: &Report);
+
+    /// Called once after all runs have ended.
+    fn conclude(&mut self, _: &[Report]) {}
+}
+
+/// A reporter that prints nothing, for runs that execute in parallel.
+pub(crate) struct SilentReporter;
+
+impl RunReporter for SilentReporter {
+    fn begin(&mut self, _: &RunParameters, _: &Scenario) {}
+
+    fn event(&mut self, _: &RunEvent) {}
+
+    fn end(&mut self, _: &Report) {}
+}
+
+/// Formats a duration as seconds with two decimals: `12.34 s`.
+pub(crate) fn format_seconds(time: Duration) -> String {
+    format!("{:.2} s", time.as_secs_f64())
+}
+
+/// Formats an elapsed time like [`format_seconds`], or with minutes and hours from ten minutes up.
+pub(crate) fn format_elapsed(time: Duration) -> String {
+    let all = time.as_secs();
+    let (hours, minutes, left) = (all / 3600, all / 60 % 60, all % 60);
+    match hours {
+        0 if minutes < 10 => format_seconds(time),
+        0 => format!("{minutes} min {left} s"),
+        _ => format!("{hours} h {minutes} min {left} s"),
+    }
+}
+
+/// Formats a duration in milliseconds if it is under a second, otherwise in seconds.
+pub(crate) fn format_short_duration(time: Duration) -> String {
+    if time < Duration::from_secs(1) {
+        format!("{} ms", time.as_millis())
+    } else {
+        format!("{:.1} s", time.as_secs_f64())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formats_long_durations_with_minutes_and_hours() {
+        let told = |millis| format_elapsed(Duration::from_millis(millis));
+        assert_eq!(told(12_340), "12.34 s");
+        assert_eq!(told(605_910), "10 min 5 s");
+        assert_eq!(told(3_602_250), "1 h 0 min 2 s");
+    }
+}

@@ -1,0 +1,428 @@
+//! Lays out the timeline chart of a run.
+//!
+//! The lanes share one time axis. From top to bottom: steps, user actions, pod roles, quorum margin, ready members,
+//! status conditions, faults and operator writes. Violations and the run's failure are lines across all lanes.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use chaos::observation::Condition;
+
+use super::{
+    canvas::Canvas,
+    run_log::{FaultSpan, RunLog},
+};
+use crate::{
+    cli::output::format_seconds,
+    report::{
+        Report,
+        run::{ClusterSnapshot, MarkerKind, PodRole},
+    },
+};
+
+const LANE_HEIGHT: f64 = 20.0;
+const LANE_GAP: f64 = 16.0;
+
+/// The maximum number of characters of a failure reason shown in the chart.
+const MAX_REASON_CHARS: usize = 150;
+
+/// Renders the timeline chart of a run, starting at `from`.
+pub(super) fn render_chart(report: &Report, chronicle: &RunLog, from: Duration) -> String {
+    let end = report.took.max(Duration::from_secs(1));
+    let chronicle = &chronicle.since(from);
+    let mut drawing = ChartBuilder { canvas: Canvas::new(from, end), y: 0.0, from, end, chronicle };
+    drawing.draw_user_actions();
+    let top = drawing.y;
+    drawing.draw_pod_roles();
+    drawing.draw_quorum_margin();
+    drawing.draw_ready_members();
+    drawing.draw_conditions();
+    drawing.draw_faults();
+    drawing.draw_writes();
+    let bottom = drawing.y;
+    drawing.draw_steps(report, top, bottom);
+    drawing.draw_time_axis(bottom);
+    drawing.draw_violations(bottom);
+    drawing.draw_failure(report, bottom);
+    let height = drawing.y + 10.0;
+    drawing.canvas.finish(height) + &render_legend()
+}
+
+/// Renders the legend as HTML outside the SVG, so that it wraps in a narrow window.
+fn render_legend() -> String {
+    let roles = [
+        PodRole::Leader,
+        PodRole::Voter,
+        PodRole::Learner,
+        PodRole::Leaderless,
+        PodRole::Silent,
+        PodRole::Down,
+    ];
+    let entry =
+        |sign, (fill, words)| format!("<span><b style=\"color: {fill}\">{sign}</b> {words}</span>");
+    let roles = roles.map(|role| entry('■', role_style(role))).concat();
+    let writes = entry('●', ("#6d28d9", "operator writes since the previous observation"));
+    format!("<p class=\"legend\">{roles}{writes}</p>\n")
+}
+
+struct ChartBuilder<'a> {
+    canvas: Canvas,
+    y: f64,
+    from: Duration,
+    end: Duration,
+    chronicle: &'a RunLog,
+}
+
+/// Extracts a curve's value from a cluster snapshot.
+type CurveValue = fn(&ClusterSnapshot) -> u32;
+
+impl ChartBuilder<'_> {
+    /// Draws the user's actions, each in the first row that has room for it.
+    fn draw_user_actions(&mut self) {
+        self.y = 34.0;
+        let marks = self.chronicle.marks().iter();
+        let done: Vec<_> = marks.filter(|it| it.about == MarkerKind::User).collect();
+        let spans = done.iter().map(|mark| {
+            let x = self.canvas.time_to_x(mark.at);
+            (x, x + text_width(&mark.what) + 10.0)
+        });
+        let (rows, height) = assign_rows(spans);
+        for (mark, row) in done.into_iter().zip(rows) {
+            let (x, y) = (self.canvas.time_to_x(mark.at), self.y + row as f64 * 15.0);
+            self.canvas.draw_line(
+                (x, y - 10.0),
+                (x, y + 4.0),
+                "stroke=\"#1d4ed8\" stroke-width=\"2\"",
+            );
+            let style = "fill=\"#1d4ed8\" font-weight=\"600\"";
+            self.canvas.draw_text((x + 4.0, y), &mark.what, style);
+        }
+        self.canvas.draw_lane_name(self.y, "user");
+        self.y += height as f64 * 15.0 + LANE_GAP / 2.0;
+    }
+
+    fn draw_pod_roles(&mut self) {
+        let names: BTreeSet<&str> = self
+            .chronicle
+            .snapshots()
+            .iter()
+            .flat_map(|it| it.pods.keys().map(String::as_str))
+            .collect();
+        for name in names {
+            let role = |snapshot: &ClusterSnapshot| snapshot.pods.get(name).copied();
+            for (from, to, role) in self.value_spans(role) {
+                let Some((fill, words)) = role.map(role_style) else {
+                    continue;
+                };
+                let (x, width) = (self.canvas.time_to_x(from), self.span_width(from, to));
+                let hint =
+                    format!("{name}: {words}, {} to {}", format_seconds(from), format_seconds(to));
+                let size = (width, LANE_HEIGHT - 5.0);
+                self.canvas.draw_rect((x, self.y), size, fill, &hint);
+            }
+            self.canvas.draw_lane_name(self.y + 12.0, name);
+            self.y += LANE_HEIGHT;
+        }
+        self.y += LANE_GAP;
+    }
+
+    /// Draws how many more voters may fail. Below zero, quorum is lost.
+    fn draw_quorum_margin(&mut self) {
+        const PIXELS_PER_VOTER: f64 = 12.0;
+        let zero = self.y + 3.0 * PIXELS_PER_VOTER;
+        for (from, to, margin) in self.value_spans(|snapshot| snapshot.margin) {
+            let (x, width) = (self.canvas.time_to_x(from), self.span_width(from, to));
+            let (height, fill, hint) = match margin {
+                None => {
+                    (PIXELS_PER_VOTER, "#e5e7eb", "no member reports the membership".to_owned())
+                }
+                Some(margin) if margin < 0 => (
+                    PIXELS_PER_VOTER * -margin as f64,
+                    "#c0262d",
+                    format!("{} voters short of a majority", -margin),
+                ),
+                Some(margin) => {
+                    let height = (margin as f64 * PIXELS_PER_VOTER).max(2.0);
+                    (height, "#7fb98d", format!("{margin} voters may fail"))
+                }
+            };
+            let above = margin.is_some_and(|margin| margin >= 0);
+            let y = if above { zero - height } else { zero };
+            let height = height.min(2.0 * PIXELS_PER_VOTER);
+            self.canvas.draw_rect((x, y), (width, height), fill, &hint);
+        }
+        self.draw_horizontal_line(zero);
+        self.canvas.draw_lane_name(zero + 4.0, "quorum margin");
+        self.y = zero + 2.0 * PIXELS_PER_VOTER + LANE_GAP;
+    }
+
+    fn draw_ready_members(&mut self) {
+        const PIXELS_PER_MEMBER: f64 = 9.0;
+        let snapshots = self.chronicle.snapshots();
+        let most = snapshots.iter().map(|it| it.wanted.max(it.ready)).max();
+        let zero = self.y + PIXELS_PER_MEMBER * f64::from(most.unwrap_or(0).max(1));
+        let wanted: CurveValue = |it| it.wanted;
+        let ready: CurveValue = |it| it.ready;
+        let dashed = "stroke=\"#9aa3af\" stroke-width=\"1.5\" stroke-dasharray=\"4 3\"";
+        let solid = "stroke=\"#2c7a3f\" stroke-width=\"2\"";
+        for (value, style) in [(wanted, dashed), (ready, solid)] {
+            let spans = self.value_spans(value);
+            let height = |value: u32| zero - f64::from(value) * PIXELS_PER_MEMBER;
+            let mut points: Vec<(f64, f64)> = spans
+                .iter()
+                .map(|(from, _, value)| (self.canvas.time_to_x(*from), height(*value)))
+                .collect();
+            if let Some((_, to, value)) = spans.last() {
+                points.push((self.canvas.time_to_x(*to), height(*value)));
+            }
+            self.canvas.draw_step_line(&points, style);
+        }
+        self.draw_horizontal_line(zero);
+        self.canvas.draw_lane_name(zero, "READY (– – desired)");
+        self.y = zero + LANE_GAP;
+    }
+
+    /// Draws one lane per status condition, labelled with the reason while the condition is unhealthy.
+    fn draw_conditions(&mut self) {
+        let snapshots = self.chronicle.snapshots().iter();
+        let kinds: BTreeSet<&str> =
+            snapshots.flat_map(|it| it.conditions.iter().map(|it| it.kind.as_str())).collect();
+        let has_any = !kinds.is_empty();
+        for kind in kinds {
+            let said = |snapshot: &ClusterSnapshot| {
+                snapshot.conditions.iter().find(|it| it.kind == kind).cloned()
+            };
+            for (from, to, said) in self.value_spans(said) {
+                let Some(said) = said else { continue };
+                let fill = if said.is_healthy() { "#d3ead9" } else { "#f5c6a8" };
+                let (x, width) = (self.canvas.time_to_x(from), self.span_width(from, to));
+                let Condition { reason, message, .. } = &said;
+                let hint = format!(
+                    "{reason}: {message}, {} to {}",
+                    format_seconds(from),
+                    format_seconds(to)
+                );
+                self.canvas.draw_rect((x, self.y), (width, 12.0), fill, &hint);
+                if !said.is_healthy() && width > text_width(reason) {
+                    self.canvas.draw_text((x + 3.0, self.y + 9.5), reason, "fill=\"#7c2d12\"");
+                }
+            }
+            self.canvas.draw_lane_name(self.y + 10.0, kind);
+            self.y += 15.0;
+        }
+        self.y += if has_any { LANE_GAP } else { 0.0 };
+    }
+
+    fn draw_faults(&mut self) {
+        let bars = self.chronicle.faults();
+        let end = self.end;
+        let label = |bar: &FaultSpan| match &bar.whom {
+            Some(whom) => format!("{} ({whom})", bar.what),
+            None => bar.what.clone(),
+        };
+        let spans = bars.iter().map(|bar| {
+            let (from, to) =
+                (self.canvas.time_to_x(bar.from), self.canvas.time_to_x(bar.to.unwrap_or(end)));
+            (from, to.max(from + text_width(&label(bar)) + 14.0))
+        });
+        let (rows, height) = assign_rows(spans);
+        for (bar, row) in bars.iter().zip(rows) {
+            let to = bar.to.unwrap_or(end);
+            let (x, y) = (self.canvas.time_to_x(bar.from), self.y + row as f64 * 16.0);
+            let hint =
+                format!("{}, {} to {}", label(bar), format_seconds(bar.from), format_seconds(to));
+            if to == bar.from {
+                self.canvas.draw_dot((x, y + 7.0), 5.0, "#d97706", &hint);
+            } else {
+                let size = (self.span_width(bar.from, to), 14.0);
+                self.canvas.draw_rect((x, y), size, "#fcd9a5", &hint);
+            }
+            let style = "fill=\"#92400e\"";
+            self.canvas.draw_text((x + 7.0, y + 11.0), &label(bar), style);
+        }
+        if !bars.is_empty() {
+            self.canvas.draw_lane_name(self.y + 11.0, "faults");
+            self.y += height as f64 * 16.0 + LANE_GAP;
+        }
+    }
+
+    /// Draws one row per kind of write call, with a dot for each time it was made.
+    fn draw_writes(&mut self) {
+        let snapshots = self.chronicle.snapshots();
+        let mut made: BTreeMap<&str, Vec<(&ClusterSnapshot, u64)>> = BTreeMap::new();
+        for snapshot in snapshots {
+            for (call, count) in super::writes::cluster_writes(snapshot) {
+                made.entry(call).or_default().push((snapshot, count));
+            }
+        }
+        for (call, times) in made {
+            self.draw_horizontal_line(self.y + 7.0);
+            for (ClusterSnapshot { at, plans, .. }, count) in times {
+                let radius = (2.5 + (count as f64).sqrt()).min(7.0);
+                let rule =
+                    super::writes::rule_for_call(call, plans).map(|rule| format!(": {rule}"));
+                let rule = rule.unwrap_or_default();
+                let hint = format!("{count} × {call}, up to {}{rule}", format_seconds(*at));
+                let place = (self.canvas.time_to_x(*at), self.y + 7.0);
+                self.canvas.draw_dot(place, radius, "#6d28d9", &hint);
+            }
+            self.canvas.draw_lane_name(self.y + 11.0, call);
+            self.y += 15.0;
+        }
+        self.y += LANE_GAP;
+    }
+
+    fn draw_steps(&mut self, report: &Report, top: f64, bottom: f64) {
+        for (index, step) in report.steps.iter().enumerate() {
+            if step.began + step.took < self.from {
+                continue;
+            }
+            let x = self.canvas.time_to_x(step.began);
+            let style = "stroke=\"#c7ccd4\" stroke-width=\"1\"";
+            self.canvas.draw_line((x, 6.0), (x, bottom), style);
+            let width = self.span_width(step.began, step.began + step.took);
+            if index % 2 == 1 {
+                let shade = "rgba(30, 64, 175, 0.04)";
+                self.canvas.draw_rect((x, top), (width, bottom - top), shade, "");
+            }
+            let style = "font-weight=\"700\" fill=\"#1c1f23\"";
+            let room = (width / 7.0) as usize;
+            if room >= 3 {
+                let title: String = step.title.chars().take(room).collect();
+                self.canvas.draw_text((x + 4.0, 14.0), &title, style);
+            }
+        }
+        self.canvas.draw_lane_name(14.0, "step");
+    }
+
+    fn draw_time_axis(&mut self, y: f64) {
+        let every = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600, 14_400, 86_400]
+            .into_iter()
+            .find(|every| *every as f64 * self.canvas.pixels_per_second() >= 55.0)
+            .unwrap_or(86_400_u64);
+        self.draw_horizontal_line(y);
+        let first = self.from.as_secs().div_ceil(every) * every;
+        for second in (first..=self.end.as_secs()).step_by(every as usize) {
+            let x = self.canvas.time_to_x(Duration::from_secs(second));
+            self.canvas.draw_line((x, y), (x, y + 4.0), "stroke=\"#9aa3af\"");
+            let text = match second {
+                0..=599 => format!("{second} s"),
+                _ => format!("{} min", second / 60),
+            };
+            let style = "text-anchor=\"middle\" fill=\"#667\"";
+            self.canvas.draw_text((x, y + 15.0), &text, style);
+        }
+        self.y = y + 34.0;
+    }
+
+    fn draw_violations(&mut self, bottom: f64) {
+        let marks = self.chronicle.marks().iter();
+        let broken: Vec<_> = marks.filter(|it| it.about == MarkerKind::Violation).collect();
+        for mark in broken {
+            let x = self.canvas.time_to_x(mark.at);
+            let style = "stroke=\"#c0262d\" stroke-width=\"2\"";
+            self.canvas.draw_line((x, 20.0), (x, bottom), style);
+            // Extend the label towards the middle so that it is not clipped.
+            let anchor = if x > (self.canvas.left_edge() + self.canvas.right_edge()) / 2.0 {
+                "end"
+            } else {
+                "start"
+            };
+            let style = format!("fill=\"#c0262d\" font-weight=\"700\" text-anchor=\"{anchor}\"");
+            let what: String = mark.what.chars().take(MAX_REASON_CHARS).collect();
+            let text = format!("✗ {what}");
+            self.canvas.draw_text((x, self.y), &text, &style);
+            self.y += 15.0;
+        }
+    }
+
+    /// Marks the end of a run that failed without violating an invariant.
+    fn draw_failure(&mut self, report: &Report, bottom: f64) {
+        let reason = report.reason.as_ref().filter(|_| report.violations.is_empty());
+        let Some(reason) = reason else { return };
+        let x = self.canvas.right_edge();
+        self.canvas.draw_line((x, 20.0), (x, bottom), "stroke=\"#c0262d\" stroke-width=\"3\"");
+        let style = "fill=\"#c0262d\" font-weight=\"700\" text-anchor=\"end\"";
+        let text: String = reason.chars().take(MAX_REASON_CHARS).collect();
+        self.canvas.draw_text((x, self.y), &format!("\u{2717} {text}"), style);
+        self.y += 15.0;
+    }
+
+    /// Groups consecutive snapshots with an equal `value` into `(start, end, value)` spans.
+    fn value_spans<T: PartialEq>(
+        &self,
+        value: impl Fn(&ClusterSnapshot) -> T,
+    ) -> Vec<(Duration, Duration, T)> {
+        let mut spans: Vec<(Duration, Duration, T)> = Vec::new();
+        for snapshot in self.chronicle.snapshots() {
+            let value = value(snapshot);
+            if let Some(last) = spans.last_mut() {
+                last.1 = snapshot.at;
+                if last.2 == value {
+                    continue;
+                }
+            }
+            spans.push((snapshot.at, self.end, value));
+        }
+        if let Some(last) = spans.last_mut() {
+            last.1 = self.end;
+        }
+        spans
+    }
+
+    fn span_width(&self, from: Duration, to: Duration) -> f64 {
+        self.canvas.time_to_x(to) - self.canvas.time_to_x(from)
+    }
+
+    fn draw_horizontal_line(&mut self, y: f64) {
+        let (left, right) = (self.canvas.left_edge(), self.canvas.right_edge());
+        self.canvas.draw_line((left, y), (right, y), "stroke=\"#e5e7eb\" stroke-width=\"1\"");
+    }
+}
+
+/// Returns the fill colour and label for a role.
+fn role_style(role: PodRole) -> (&'static str, &'static str) {
+    match role {
+        PodRole::Leader => ("#14532d", "leader"),
+        PodRole::Voter => ("#5aa469", "voter"),
+        PodRole::Learner => ("#5b9bd5", "learner"),
+        PodRole::Leaderless => ("#e3b341", "has no leader"),
+        PodRole::Silent => ("#e08c8c", "running, not responding"),
+        PodRole::Down => ("#d5d9df", "not running"),
+    }
+}
+
+/// Estimates the width of `text` in pixels.
+fn text_width(text: &str) -> f64 {
+    text.chars().count() as f64 * 5.9
+}
+
+/// Assigns each span to the first row with room for it. Returns the row indexes and the row count.
+fn assign_rows(spans: impl Iterator<Item = (f64, f64)>) -> (Vec<usize>, usize) {
+    let mut ends: Vec<f64> = Vec::new();
+    let rows = spans
+        .map(|(from, to)| {
+            let free = ends.iter().position(|end| *end <= from);
+            let row = free.unwrap_or(ends.len());
+            match ends.get_mut(row) {
+                Some(end) => *end = to,
+                None => ends.push(to),
+            }
+            row
+        })
+        .collect();
+    (rows, ends.len().max(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overlapping_spans_get_separate_rows() {
+        let spans = [(0.0, 10.0), (5.0, 7.0), (6.0, 20.0), (10.0, 12.0)];
+        assert_eq!(assign_rows(spans.into_iter()), (vec![0, 1, 2, 0], 3));
+    }
+}

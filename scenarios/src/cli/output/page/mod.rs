@@ -1,0 +1,276 @@
+//! Renders the HTML report of one run: verdict, timeline chart, scenario and events.
+//!
+//! Invariants: the page needs no scripts or other files; all text is escaped.
+//!
+//! [`run_log`] collects the data during the run, `chart` lays it out, `canvas` writes the SVG, `events` lists the
+//! events, and `writes` names the planner rule behind each write.
+
+mod canvas;
+mod chart;
+mod events;
+pub mod run_log;
+mod writes;
+
+use std::{fmt::Write, time::Duration};
+
+use super::{format_elapsed, format_seconds, markup::escape};
+use crate::{
+    report::{POST_VIOLATION_PERIOD, Report, Verdict},
+    scenario::Scenario,
+};
+use run_log::RunLog;
+
+/// The length of the detail chart at the end of a run. Two minutes fit on one screen.
+const DETAIL_WINDOW: Duration = Duration::from_secs(120);
+
+/// Renders the HTML report of a run.
+#[must_use]
+pub fn render_html(report: &Report, scenario: &Scenario, chronicle: &RunLog) -> String {
+    let subject = &report.subject;
+    let mut html = String::new();
+    let class = match report.verdict {
+        Verdict::Pass => "pass",
+        _ => "fail",
+    };
+    let title = format!("{} · seed {}", subject.scenario, subject.seed);
+    // Writing to a String cannot fail.
+    let _ = write!(
+        html,
+        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta \
+         name=\"viewport\" \
+         content=\"width=device-width\">\n<title>{}</title>\n<style>{STYLE}</style>\n</head>\n<body>\n<h1>{} \
+         <span class=\"{class}\">{}</span></h1>\n<p class=\"setting\">world {}, seed {}, etcd \
+         {}, {} scenario time</p>\n",
+        escape(&title),
+        escape(&subject.scenario),
+        report.verdict.to_string().to_uppercase(),
+        escape(&subject.world),
+        subject.seed,
+        escape(&subject.etcd_version),
+        format_elapsed(report.took),
+    );
+    if let Some(reason) = &report.reason {
+        let _ = writeln!(html, "<p class=\"reason\">{}</p>", escape(reason));
+    }
+    for line in report.explanation() {
+        let _ = writeln!(html, "<p class=\"said\">{}</p>", escape(&line));
+    }
+    let _ = writeln!(html, "<p>reproduce: <code>{}</code></p>", escape(&subject.reproduce));
+    html.push_str(&events::render_before_violation(report));
+    let early = truncate_at_violation(report);
+    html.push_str(&render_charts(report, early.as_ref(), chronicle));
+    let until_violation = early.as_ref().map(|early| chronicle.until(early.took));
+    html.push_str(&writes::render_table(until_violation.as_ref().unwrap_or(chronicle)));
+    html.push_str("<div class=\"columns\">\n");
+    html.push_str(&events::render_list(early.as_ref().unwrap_or(report)));
+    let _ = writeln!(
+        html,
+        "<section>\n<h2>Scenario</h2>\n<pre>{}</pre>\n</section>\n</div>",
+        escape(&scenario.to_string())
+    );
+    if early.is_some() {
+        let all = writes::render_table(chronicle) + &events::render_list(report);
+        let _ = writeln!(
+            html,
+            "<details>\n<summary>Full run, including events after the \
+                 violation</summary>\n{all}</details>"
+        );
+    }
+    html + "</body>\n</html>\n"
+}
+
+/// Returns the report truncated shortly after the first invariant violation, if the run continued beyond that.
+fn truncate_at_violation(report: &Report) -> Option<Report> {
+    let took = report.violations.first()?.at + POST_VIOLATION_PERIOD;
+    if report.took <= took {
+        return None;
+    }
+    let mut early = Report { took, ..report.clone() };
+    early.steps.retain(|step| step.began < took);
+    if let Some(step) = early.steps.last_mut() {
+        step.timeline.retain(|moment| moment.at <= took);
+        (step.took, step.failed) = (step.took.min(took - step.began), None);
+    }
+    Some(early)
+}
+
+/// Renders a detail chart of the end of the run or its first violation, followed by a chart of the whole run.
+fn render_charts(report: &Report, early: Option<&Report>, chronicle: &RunLog) -> String {
+    let all = chart::render_chart(report, chronicle, Duration::ZERO);
+    if let Some(early) = early {
+        let first = chart::render_chart(
+            early,
+            &chronicle.until(early.took),
+            early.took.saturating_sub(DETAIL_WINDOW),
+        );
+        let whole = format_elapsed(report.took);
+        return format!(
+            "<h2>Up to the first violation</h2>\n{first}<details>\n<summary>All \
+             {whole}</summary>\n{all}</details>\n"
+        );
+    }
+    // A run barely longer than the detail window needs only one chart.
+    if report.took < DETAIL_WINDOW.mul_f64(1.25) {
+        return all;
+    }
+    let end = chart::render_chart(report, chronicle, report.took - DETAIL_WINDOW);
+    format!(
+        "<h2>The last {}</h2>\n{end}<details>\n<summary>All {}</summary>\n{all}</details>\n",
+        format_elapsed(DETAIL_WINDOW),
+        format_elapsed(report.took),
+    )
+}
+
+const STYLE: &str = "
+body { font: 14px/1.45 system-ui, sans-serif; margin: 1.5em; color: #1c1f23; background: #fff; }
+h1 { font-size: 1.4em; margin: 0 0 .2em; }
+h1 span { font-size: .7em; padding: .1em .5em; border-radius: .3em; color: #fff; vertical-align: .1em; }
+.pass { background: #2c7a3f; }
+.fail { background: #c0262d; }
+.setting { color: #667; margin: 0; }
+.reason { color: #c0262d; font-weight: 600; }
+.said { margin: .2em 0; }
+.columns { display: flex; gap: 2em; align-items: flex-start; flex-wrap: wrap; }
+section { flex: 1 1 24em; min-width: 0; }
+p, td, summary { overflow-wrap: anywhere; }
+summary { cursor: pointer; color: #1d4ed8; }
+h2 { font-size: 1.1em; margin: 1em 0 .3em; }
+pre, code, table { font: 12px/1.45 ui-monospace, monospace; }
+pre, code { background: #f4f5f7; }
+pre { padding: 1em; white-space: pre-wrap; overflow-wrap: anywhere; }
+td { padding: 0 .8em 0 0; vertical-align: top; }
+td:first-child { text-align: right; color: #889; white-space: nowrap; }
+th { text-align: left; padding-top: .6em; }
+tr.fault td:last-child { color: #b45309; }
+tr.user td:last-child { color: #1d4ed8; font-weight: 600; }
+tr.operator td:last-child { color: #6d28d9; font-weight: 600; }
+tr.status td:last-child { color: #667; }
+tr.violation td:last-child { color: #c0262d; font-weight: 700; }
+/* What does not fit is seen from its end, where the failure is. */
+.picture { overflow-x: auto; direction: rtl; border: 1px solid #dde; margin: .5em 0; }
+.narrow { display: none; fill: #1c1f23; }
+@media (max-width: 1000px) { .narrow { display: inline; } svg { overflow: visible; margin-right: 130px; } }
+.legend span { display: inline-block; margin-right: 1.2em; font-size: 12px; }
+svg { display: block; direction: ltr; font: 11px system-ui, sans-serif; }
+";
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use chaos::observation::Condition;
+
+    use super::*;
+    use crate::{
+        report::{
+            RunParameters, StepReport, TimelineEntry,
+            log_capture::{LoggedPlan, LoggedPlans},
+            run::{ClusterSnapshot, Marker, MarkerKind, PodRole, RunEvent},
+        },
+        scenario::parse,
+    };
+
+    fn sample_report() -> Report {
+        let moment =
+            |at, what: &str| TimelineEntry { at: Duration::from_secs(at), what: what.to_owned() };
+        Report {
+            subject: RunParameters {
+                scenario: "a <b>".to_owned(),
+                reproduce: "scenarios run x --seed 7".to_owned(),
+                ..Report::sample().subject
+            },
+            verdict: Verdict::Safety,
+            reason: Some("one & two".to_owned()),
+            steps: vec![StepReport {
+                title: "create".to_owned(),
+                began: Duration::ZERO,
+                took: Duration::from_secs(10),
+                wall: Duration::ZERO,
+                calls: None,
+                timeline: vec![moment(1, "fault: kill the leader (demo-0)")],
+                failed: None,
+            }],
+            said: vec!["status: Degraded=True: <why>".to_owned()],
+            took: Duration::from_secs(10),
+            ..Report::sample()
+        }
+    }
+
+    fn sample_run_log() -> RunLog {
+        let mut chronicle = RunLog::default();
+        for (at, role) in [(1, PodRole::Leader), (2, PodRole::Leader), (6, PodRole::Silent)] {
+            chronicle.record_event(&RunEvent::Looked(Box::new(ClusterSnapshot {
+                at: Duration::from_secs(at),
+                pods: [("demo-0".to_owned(), role)].into(),
+                margin: Some(0),
+                wanted: 1,
+                ready: 1,
+                conditions: vec![Condition {
+                    kind: "Degraded".to_owned(),
+                    holds: Some(true),
+                    reason: "NoSpace".to_owned(),
+                    message: "it is <full>".to_owned(),
+                }],
+                writes: [("MemberAdd".to_owned(), 1), ("PATCH configmaps".to_owned(), 2)].into(),
+                plans: LoggedPlans {
+                    previous: None,
+                    new: vec![
+                        LoggedPlan::with_action("add members", "AddLearner"),
+                        LoggedPlan::with_waiting_reason("promote learners", "LearnerStarting"),
+                    ],
+                },
+                destructive_calls: Vec::new(),
+            })));
+        }
+        for (at, about) in
+            [(1, MarkerKind::User), (3, MarkerKind::FaultBegins), (8, MarkerKind::Violation)]
+        {
+            chronicle.record_event(&RunEvent::Marked(Marker {
+                at: Duration::from_secs(at),
+                about,
+                what: "a <thing>".to_owned(),
+                whom: Some("demo-0".to_owned()),
+            }));
+        }
+        chronicle
+    }
+
+    #[test]
+    fn page_is_complete_and_self_contained() {
+        let text = "cluster demo: size 1, version 3.5.21\nstep \"a\"\n create the cluster\n";
+        let scenario = parse(text).unwrap_or_else(|wrong| panic!("{wrong:?}"));
+        let html = render_html(&sample_report(), &scenario, &sample_run_log());
+        for part in [
+            "a &lt;b&gt;",
+            "SAFETY",
+            "one &amp; two",
+            "status: Degraded=True: &lt;why&gt;",
+            "scenarios run x --seed 7",
+            "create the cluster",
+            "demo-0: leader",
+            "demo-0: running, not responding",
+            "a &lt;thing&gt;",
+            "1 × MemberAdd</td><td>add members (AddLearner)</td>",
+            "2 × PATCH configmaps</td><td>during: add members; promote learners</td>",
+            "1 × MemberAdd, up to 1.00 s: add members (AddLearner)",
+            "NoSpace: it is &lt;full&gt;",
+        ] {
+            assert!(html.contains(part), "{part} is missing:\n{html}");
+        }
+        let long = Report { took: Duration::from_secs(400), ..sample_report() };
+        let html = render_html(&long, &scenario, &sample_run_log());
+        assert!(html.contains("<h2>The last 120.00 s</h2>") && html.contains("All 400.00 s"));
+        let at = Duration::from_secs(2);
+        let violations =
+            vec![chaos::Violation { invariant: "a rule", at, evidence: String::new() }];
+        let html = render_html(&Report { violations, ..long }, &scenario, &sample_run_log());
+        let (open, folded) = html.split_once("<details>").expect("later events are collapsed");
+        assert!(
+            open.contains("demo-0: leader") && !open.contains("demo-0: running, not responding")
+        );
+        assert!(folded.contains("demo-0: running, not responding"));
+        for word in ["<script", "src=", "href=", "url("] {
+            assert!(!html.contains(word), "{word}");
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Collects the data for a run's timeline chart: cluster snapshots (without duplicates), faults, user actions and
+//! violations.
+
+use std::time::Duration;
+
+use crate::report::run::{ClusterSnapshot, Marker, MarkerKind, RunEvent};
+
+#[derive(Clone, Debug, Default)]
+pub struct RunLog {
+    snapshots: Vec<ClusterSnapshot>,
+    faults: Vec<FaultSpan>,
+    marks: Vec<Marker>,
+}
+
+/// The time range during which a fault was active.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FaultSpan {
+    pub from: Duration,
+    /// The end time, or `None` if the fault has not ended. It is then drawn to the end of the run.
+    pub to: Option<Duration>,
+    pub what: String,
+    /// The pod that the fault targeted, if any.
+    pub whom: Option<String>,
+}
+
+impl RunLog {
+    /// Records an event if the chart shows it.
+    pub fn record_event(&mut self, event: &RunEvent) {
+        match event {
+            RunEvent::Looked(snapshot) => self.record_snapshot(snapshot),
+            RunEvent::Marked(mark) => self.record_mark(mark),
+            _ => {}
+        }
+    }
+
+    fn record_snapshot(&mut self, snapshot: &ClusterSnapshot) {
+        let known = self.snapshots.last();
+        let news = known.is_none_or(|known| !known.has_same_state(snapshot));
+        if news || !snapshot.writes.is_empty() {
+            self.snapshots.push(snapshot.clone());
+        }
+    }
+
+    fn record_mark(&mut self, mark: &Marker) {
+        let bar =
+            |to| FaultSpan { from: mark.at, to, what: mark.what.clone(), whom: mark.whom.clone() };
+        match mark.about {
+            MarkerKind::FaultBegins => self.faults.push(bar(None)),
+            MarkerKind::Fault => self.faults.push(bar(Some(mark.at))),
+            MarkerKind::FaultEnds => {
+                let mut open = self.faults.iter_mut().filter(|it| it.to.is_none());
+                if let Some(bar) = open.find(|it| it.what == mark.what && it.whom == mark.whom) {
+                    bar.to = Some(mark.at);
+                }
+            }
+            MarkerKind::User | MarkerKind::Violation => self.marks.push(mark.clone()),
+        }
+    }
+
+    /// Returns the part of the log from `from` onwards.
+    #[must_use]
+    pub fn since(&self, from: Duration) -> Self {
+        let before = self.snapshots.iter().rfind(|it| it.at <= from);
+        // Carry over the cluster state, but not the earlier writes.
+        let first =
+            before.map(|it| ClusterSnapshot { at: from, writes: Default::default(), ..it.clone() });
+        let later = self.snapshots.iter().filter(|it| it.at > from).cloned();
+        let lasts = |bar: &&FaultSpan| bar.to.is_none_or(|to| to >= from);
+        let faults = self.faults.iter().filter(lasts).cloned();
+        Self {
+            snapshots: first.into_iter().chain(later).collect(),
+            faults: faults.map(|bar| FaultSpan { from: bar.from.max(from), ..bar }).collect(),
+            marks: self.marks.iter().filter(|it| it.at >= from).cloned().collect(),
+        }
+    }
+
+    /// Returns the part of the log up to `end`.
+    #[must_use]
+    pub fn until(&self, end: Duration) -> Self {
+        let faults = self.faults.iter().filter(|bar| bar.from <= end).cloned();
+        Self {
+            snapshots: self.snapshots.iter().filter(|it| it.at <= end).cloned().collect(),
+            faults: faults
+                .map(|bar| FaultSpan { to: bar.to.filter(|to| *to <= end), ..bar })
+                .collect(),
+            marks: self.marks.iter().filter(|it| it.at <= end).cloned().collect(),
+        }
+    }
+
+    /// Returns the cluster snapshots in chronological order.
+    #[must_use]
+    pub fn snapshots(&self) -> &[ClusterSnapshot] {
+        &self.snapshots
+    }
+
+    /// Returns the faults, ordered by start time.
+    #[must_use]
+    pub fn faults(&self) -> &[FaultSpan] {
+        &self.faults
+    }
+
+    /// Returns the user actions and invariant violations.
+    #[must_use]
+    pub fn marks(&self) -> &[Marker] {
+        &self.marks
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn since_starts_with_the_state_at_that_time() {
+        let mut chronicle = RunLog::default();
+        let at = Duration::from_secs;
+        for (second, ready) in [(1, 1), (5, 3), (20, 2)] {
+            let snapshot = ClusterSnapshot { at: at(second), ready, ..ClusterSnapshot::default() };
+            chronicle.record_event(&RunEvent::Looked(Box::new(snapshot)));
+        }
+        for (second, about, what) in [
+            (2, MarkerKind::FaultBegins, "a"),
+            (3, MarkerKind::Fault, "b"),
+            (12, MarkerKind::FaultEnds, "a"),
+        ] {
+            let what = what.to_owned();
+            chronicle.record_event(&RunEvent::Marked(Marker {
+                at: at(second),
+                about,
+                what,
+                whom: None,
+            }));
+        }
+        let end = chronicle.since(at(10));
+        let seen: Vec<_> = end.snapshots().iter().map(|it| (it.at, it.ready)).collect();
+        assert_eq!(seen, [(at(10), 3), (at(20), 2)]);
+        let faults: Vec<_> = end.faults().iter().map(|it| (it.from, it.to)).collect();
+        assert_eq!(faults, [(at(10), Some(at(12)))]);
+    }
+
+    #[test]
+    fn fault_end_closes_the_matching_span() {
+        let mut chronicle = RunLog::default();
+        let mark = |at, about, what: &str| {
+            RunEvent::Marked(Marker {
+                at: Duration::from_secs(at),
+                about,
+                what: what.to_owned(),
+                whom: None,
+            })
+        };
+        chronicle.record_event(&mark(1, MarkerKind::FaultBegins, "a"));
+        chronicle.record_event(&mark(2, MarkerKind::FaultBegins, "b"));
+        chronicle.record_event(&mark(3, MarkerKind::Fault, "c"));
+        chronicle.record_event(&mark(4, MarkerKind::FaultEnds, "b"));
+        let ends: Vec<_> = chronicle.faults().iter().map(|bar| bar.to).collect();
+        let at = |seconds| Some(Duration::from_secs(seconds));
+        assert_eq!(ends, [None, at(4), at(3)]);
+    }
+}

@@ -1,0 +1,70 @@
+//! Renders the operator's write calls, each with the planner rule that caused it.
+
+use std::fmt::Write;
+
+use super::{escape, format_seconds, run_log::RunLog};
+use crate::report::{log_capture::LoggedPlans, run::ClusterSnapshot};
+
+/// The number of most recent writes that are shown expanded.
+const MAX_EXPANDED_WRITES: usize = 15;
+
+/// Returns a snapshot's write calls with their counts. Skips Leases and Events, which do not change the cluster.
+pub(super) fn cluster_writes(snapshot: &ClusterSnapshot) -> impl Iterator<Item = (&str, u64)> {
+    let writes = snapshot.writes.iter().map(|(call, count)| (call.as_str(), *count));
+    writes.filter(|(call, _)| !call.ends_with(" leases") && !call.ends_with(" events"))
+}
+
+/// Returns the planner rule that caused a call, or `None` if no plan was captured.
+///
+/// A call that carries out an action belongs to that action's rule. Any other write, such as a status update, is listed
+/// with the rules that the operator followed since the previous observation.
+pub(super) fn rule_for_call(call: &str, plans: &LoggedPlans) -> Option<String> {
+    let acting = plans.causing_call(call).into_iter();
+    let acting = acting.filter_map(|plan| plan.rule.as_ref().zip(plan.action.as_ref()));
+    if let Some(rules) = join_names(acting.map(|(rule, action)| format!("{rule} ({action})"))) {
+        return Some(rules);
+    }
+    let in_effect = plans.in_effect();
+    match join_names(in_effect.iter().filter_map(|plan| plan.rule.clone())) {
+        Some(rules) => Some(format!("during: {rules}")),
+        None => (!in_effect.is_empty()).then(|| "no rule was active".to_owned()),
+    }
+}
+
+fn join_names(names: impl Iterator<Item = String>) -> Option<String> {
+    let mut names: Vec<String> = names.collect();
+    names.dedup();
+    (!names.is_empty()).then(|| names.join("; "))
+}
+
+/// Renders the table of writes. It is empty if no plan was captured, as with an operator in another process.
+pub(super) fn render_table(chronicle: &RunLog) -> String {
+    let (mut rows, mut has_plans) = (Vec::new(), false);
+    for snapshot in chronicle.snapshots() {
+        for (call, count) in cluster_writes(snapshot) {
+            let rule = rule_for_call(call, &snapshot.plans);
+            has_plans |= rule.is_some();
+            rows.push(format!(
+                "<tr><td>{}</td><td>{count} × {}</td><td>{}</td></tr>\n",
+                format_seconds(snapshot.at),
+                escape(call),
+                escape(&rule.unwrap_or_default()),
+            ));
+        }
+    }
+    if !has_plans {
+        return String::new();
+    }
+    let mut html = String::from("<h2>Operator writes and their planner rules</h2>\n");
+    let (earlier, last) = rows.split_at(rows.len().saturating_sub(MAX_EXPANDED_WRITES));
+    if !earlier.is_empty() {
+        // Writing to a String cannot fail.
+        let _ = writeln!(
+            html,
+            "<details>\n<summary>{} earlier rows</summary>\n<table>\n{}</table>\n</details>",
+            earlier.len(),
+            earlier.concat(),
+        );
+    }
+    html + "<table>\n" + &last.concat() + "</table>\n"
+}

@@ -1,0 +1,118 @@
+//! Renders the Markdown summary that CI shows for a build. Every failure has its reason and a command that reproduces
+//! it.
+
+use std::fmt::Write;
+
+use super::campaign::{
+    CampaignResult,
+    findings::{self, FailureEntry},
+};
+use crate::{
+    fuzz::{failure::FuzzFailure, shard::SuiteResult},
+    report::{Report, Verdict},
+};
+
+#[must_use]
+pub fn render_markdown(reports: &[Report], found: &[FuzzFailure], stories: u64) -> String {
+    let suite = SuiteResult::from_reports(reports);
+    let (count, of, new) = (suite.failed.len(), suite.runs, found.len());
+    let mut page = format!(
+        "### {count} of {of} scenarios and {new} of {stories} generated scenarios failed\n\n"
+    );
+    page.extend(findings::failure_entries(&suite.failed, found).iter().map(render_failure));
+    page + &known_failures_note(&suite)
+}
+
+/// Renders the Markdown summary of a merged campaign.
+pub(crate) fn render_campaign_markdown(campaign: &CampaignResult<'_>) -> String {
+    let verdict = if campaign.verdict == Verdict::Pass { "PASS" } else { "FAILED" };
+    let mut page = format!("### {verdict}: {}\n\n", campaign.headline());
+    page.extend(campaign.failures().iter().map(render_failure));
+    page.extend(campaign.merged.map(|merged| known_failures_note(&merged.suite)));
+    page + &render_notes(campaign)
+}
+
+/// Renders a campaign's problems, known causes and coverage, which follow its failures.
+pub(crate) fn render_notes(campaign: &CampaignResult<'_>) -> String {
+    let problems =
+        campaign.problems().into_iter().map(|it| format!("**{}**\n\n", escape_markdown(&it)));
+    let known = campaign.known.iter().map(findings::format_known_cause);
+    let items = known.chain(findings::coverage_lines(campaign.tally));
+    problems.chain(items.map(|item| format!("- {}\n", escape_markdown(&item)))).collect()
+}
+
+fn known_failures_note(suite: &SuiteResult) -> String {
+    match suite.known {
+        0 => String::new(),
+        known => format!("{known} more are known failures.\n\n"),
+    }
+}
+
+fn render_failure(failure: &FailureEntry) -> String {
+    let FailureEntry { name, verdict, reason, details, reproduce, .. } = failure;
+    let mut entry = format!(
+        "**{}**: {}: {}\n\n",
+        escape_markdown(name),
+        escape_markdown(verdict),
+        escape_markdown(reason)
+    );
+    for detail in details {
+        // Writing to a String cannot fail.
+        let _ = writeln!(entry, "> {}\n", escape_markdown(detail));
+    }
+    entry + &code_block(reproduce)
+}
+
+/// Puts `text` on one line in a code fence that is longer than any run of backticks in it.
+fn code_block(text: &str) -> String {
+    let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or_default();
+    let fence = "`".repeat(longest.max(2) + 1);
+    format!("{fence}\n{}\n{fence}\n\n", text.replace(char::is_control, " "))
+}
+
+/// Puts `text` on one line and escapes it so that none of it is read as Markdown or HTML.
+fn escape_markdown(text: &str) -> String {
+    let mut escaped = String::new();
+    for c in text.replace(char::is_control, " ").trim().chars() {
+        match c {
+            '<' => escaped.push_str("&lt;"),
+            '&' => escaped.push_str("&amp;"),
+            '\\' | '`' | '*' | '_' | '[' | ']' | '~' | '|' | '#' | '$' => escaped.extend(['\\', c]),
+            // At the start of a line, these open a block quote, a list or a horizontal rule.
+            '>' | '-' | '+' if escaped.is_empty() => escaped.extend(['\\', c]),
+            c => escaped.push(c),
+        }
+    }
+    escaped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_field_of_a_failure_is_read_as_markup() {
+        let text = "- <i>&[a](b)*\u{1b}\r\n```";
+        let failure = FailureEntry {
+            name: text.to_owned(),
+            verdict: text.to_owned(),
+            reason: text.to_owned(),
+            details: vec![text.to_owned()],
+            reproduce: "a\n```\nb".to_owned(),
+            seed: None,
+        };
+        let it = r"\- &lt;i>&amp;\[a\](b)\*   \`\`\`";
+        let expected = format!("**{it}**: {it}: {it}\n\n> {it}\n\n````\na ``` b\n````\n\n");
+        assert_eq!(render_failure(&failure), expected);
+    }
+
+    #[test]
+    fn a_cause_has_one_entry_with_its_reason_its_seeds_and_its_command() {
+        let mut found = [7, 8].map(|seed| FuzzFailure::sample(seed, "a <b>\nc"));
+        found[0].attempt.explanation = vec!["rule: d".to_owned()];
+        let expected = "### 0 of 0 scenarios and 2 of 9 generated scenarios failed\n\n**seed 7**: safety: \
+             a &lt;b> c\n\n> rule: d\n\n> cause: a &lt;b> c\n\n> 2 seeds: 7, 8\n\n```\nscenarios \
+             run x\n```\n\n";
+        assert_eq!(render_markdown(&[], &found, 9), expected);
+    }
+}

@@ -1,0 +1,113 @@
+//! Sets user annotations, such as the approval of a quorum recovery.
+//!
+//! An approval is parsed from the command in a status condition and applied verbatim, even if it is outdated.
+
+use chaos::{
+    inspect::pods,
+    world::{WorldOperationError, WorldResult},
+};
+use k8s_openapi::api::core::v1::Pod;
+use kube::{
+    Api,
+    api::{Patch, PatchParams},
+};
+use operator::cluster::identity::RESTART_ANNOTATION;
+use serde_json::{Value, json};
+
+use super::{User, kubernetes_error};
+
+/// An approval annotation as `(key, value)`.
+pub(super) type ApprovalAnnotation = (String, String);
+
+impl User {
+    /// Sets the approval annotation that the status requests.
+    pub(crate) async fn approve(&self, cluster: &str) -> WorldResult {
+        self.apply_approval(cluster, &self.requested_approval(cluster).await?).await
+    }
+
+    /// Saves the approval that the status requests, for later use.
+    pub(crate) async fn save_approval(&self, cluster: &str) -> WorldResult {
+        *self.noted.lock() = Some(self.requested_approval(cluster).await?);
+        Ok(())
+    }
+
+    /// Sets the saved approval, even if the cluster has changed since.
+    pub(crate) async fn apply_saved_approval(&self, cluster: &str) -> WorldResult {
+        // The parser rejects a scenario that has not saved an approval first.
+        let Some(word) = self.noted.lock().clone() else { return Ok(()) };
+        self.apply_approval(cluster, &word).await
+    }
+
+    async fn requested_approval(
+        &self,
+        cluster: &str,
+    ) -> Result<ApprovalAnnotation, WorldOperationError> {
+        let found = self.clusters_api().get(cluster).await;
+        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+        parse_approval(&found.data["status"]).ok_or_else(|| WorldOperationError::Kubernetes {
+            doing: "find the approval that the status requests".to_owned(),
+            why: "no condition message contains a `kubectl annotate` command".to_owned(),
+        })
+    }
+
+    /// Sets an annotation on the EtcdCluster, or removes it if `value` is `None`.
+    pub(crate) async fn annotate(
+        &self,
+        cluster: &str,
+        key: &str,
+        value: Option<String>,
+    ) -> WorldResult {
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
+        let patched = self.clusters_api().patch(cluster, &PatchParams::default(), &patch).await;
+        patched.map(drop).map_err(|error| kubernetes_error("annotate the EtcdCluster", error))
+    }
+
+    /// Sets the restart annotation on all member pods, like `kubectl annotate pod -l`.
+    pub(crate) async fn request_member_restarts(&self, cluster: &str) -> WorldResult {
+        let (kube, doing) = (self.world.kube(), "annotate the members' pods");
+        let found = pods::list_members(kube.clone(), &self.namespace, cluster, None).await?;
+        let api: Api<Pod> = Api::namespaced(kube, &self.namespace);
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {RESTART_ANNOTATION: ""}}}));
+        for (pod, _) in found {
+            let patched = api.patch(&pod.name, &PatchParams::default(), &patch).await;
+            patched.map_err(|error| kubernetes_error(doing, error))?;
+        }
+        Ok(())
+    }
+
+    async fn apply_approval(
+        &self,
+        cluster: &str,
+        (key, value): &ApprovalAnnotation,
+    ) -> WorldResult {
+        self.annotate(cluster, key, Some(value.clone())).await
+    }
+}
+
+/// Extracts `KEY=VALUE` from a `kubectl annotate` command in backticks in a condition message. A quorum recovery takes
+/// precedence over other commands, such as a restore that is listed first.
+fn parse_approval(status: &Value) -> Option<ApprovalAnnotation> {
+    let conditions = status["conditions"].as_array()?.iter();
+    conditions
+        .filter_map(|condition| condition["message"].as_str())
+        .flat_map(|message| message.split('`').skip(1).step_by(2))
+        .filter(|command| command.starts_with("kubectl annotate "))
+        .filter_map(|command| command.split(' ').next_back()?.split_once('='))
+        .min_by_key(|(key, _)| *key != operator::cluster::identity::RECOVERY_ANNOTATION)
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_approval_from_condition_message() {
+        let advice = "2 of 3 are lost; `x`; `kubectl annotate a=b`; or: `kubectl annotate etcdcluster demo -n a --overwrite \
+                      etcd.etcd.io/recover-quorum=1f/1`";
+        let status = json!({"conditions": [{"message": "fine"}, {"message": advice}]});
+        let expected = ("etcd.etcd.io/recover-quorum".to_owned(), "1f/1".to_owned());
+        assert_eq!(parse_approval(&status), Some(expected));
+        assert_eq!(parse_approval(&json!({})), None);
+    }
+}

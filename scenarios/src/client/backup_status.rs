@@ -1,0 +1,99 @@
+//! Reads the status and annotations of EtcdBackups. The invariants in the `chaos` crate check whether they are true.
+
+use std::sync::Arc;
+
+use chaos::{
+    observation::{BackupContent, ObservedBackup},
+    world::{NAMESPACE, WorldOperationError},
+};
+use kube::{Error, api::ListParams};
+use serde_json::Value;
+use simulator::{etcd::Disk, kubernetes::api::resource::PERSISTENT_VOLUME_CLAIMS};
+
+use super::{BACKUP_PVC_NAME, User, backup_files::has_file, kubernetes_error};
+
+/// Annotation on the backup taken before an in-place restore. It holds the old cluster ID and the backup being
+/// restored.
+const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
+
+impl User {
+    /// Returns the EtcdBackups of a cluster.
+    pub(super) async fn observe_backups(
+        &self,
+        cluster: &str,
+    ) -> Result<Vec<ObservedBackup>, WorldOperationError> {
+        if self.world.adapter().is_some() {
+            return Ok(Vec::new());
+        }
+        let objects = match self.simulated_backups() {
+            Some(objects) => objects,
+            None => self.list_backups().await?,
+        };
+        let of_cluster = objects.iter().filter(|it| it["spec"]["clusterRef"]["name"] == cluster);
+        Ok(of_cluster.map(|it| self.parse_backup(it)).collect())
+    }
+
+    async fn list_backups(&self) -> Result<Vec<Arc<Value>>, WorldOperationError> {
+        let backups = self.operator_crd_api("EtcdBackup");
+        let found = match backups.list(&ListParams::default()).await {
+            Ok(found) => found.items,
+            // This operator release has no EtcdBackup CRD.
+            Err(Error::Api(status)) if status.code == 404 => Vec::new(),
+            Err(error) => return Err(kubernetes_error("list the EtcdBackups", error)),
+        };
+        let objects = found.into_iter().map(serde_json::to_value);
+        let objects: Result<Vec<Value>, _> = objects.collect();
+        let objects = objects.map_err(|error| kubernetes_error("read the EtcdBackups", error))?;
+        Ok(objects.into_iter().map(Arc::new).collect())
+    }
+
+    fn parse_backup(&self, object: &Value) -> ObservedBackup {
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let (metadata, status) = (&object["metadata"], &object["status"]);
+        let promised = metadata["annotations"][BEFORE_RESTORE_ANNOTATION].as_str();
+        let id = promised.and_then(|it| it.split('/').next());
+        let location = status["location"].as_str();
+        ObservedBackup {
+            name: text(&metadata["name"]),
+            uid: text(&metadata["uid"]),
+            of_cluster: id.and_then(|id| u64::from_str_radix(id, 16).ok()),
+            content: (status["phase"] == "Completed").then(|| BackupContent {
+                cluster: text(&status["cluster"]),
+                revision: status["revision"].as_i64().unwrap_or_default(),
+                sha256: text(&status["sha256"]),
+                is_stored: location.and_then(|location| self.snapshot_exists(location)),
+            }),
+        }
+    }
+
+    /// Reads the EtcdBackups directly from the simulated API server. Returns `None` if Kubernetes is not simulated.
+    fn simulated_backups(&self) -> Option<Vec<Arc<Value>>> {
+        self.world.kubernetes()?.with_api(|api| {
+            let kind = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdBackup")?;
+            Some(api.list(&kind, Some(NAMESPACE)))
+        })
+    }
+
+    /// Whether any backup is in progress.
+    pub(super) fn is_backup_running(&self) -> bool {
+        let has_ended = |it: &Arc<Value>| {
+            let phase = it["status"]["phase"].as_str().unwrap_or_default();
+            ["Completed", "Failed"].contains(&phase)
+        };
+        self.simulated_backups().is_some_and(|all| !all.iter().all(has_ended))
+    }
+
+    /// Whether the snapshot at `location` exists, or `None` if the store cannot be inspected.
+    fn snapshot_exists(&self, location: &str) -> Option<bool> {
+        let path = location.strip_prefix(&format!("pvc://{BACKUP_PVC_NAME}/"))?;
+        Some(has_file(&self.backup_disk()?, path))
+    }
+
+    /// Returns the simulated disk behind the backup PVC, if there is one.
+    pub(super) fn backup_disk(&self) -> Option<Disk> {
+        let (kubernetes, pods) = (self.world.kubernetes()?, self.world.pods()?);
+        let claims = &PERSISTENT_VOLUME_CLAIMS;
+        let claim = kubernetes.with_api(|api| api.get(claims, NAMESPACE, BACKUP_PVC_NAME))?;
+        pods.runtime.disk(claim["spec"]["volumeName"].as_str()?)
+    }
+}

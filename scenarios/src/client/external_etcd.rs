@@ -1,0 +1,244 @@
+//! External etcd members that the user runs in a StatefulSet, without an operator: bootstrapping them, adding them to a
+//! cluster, and removing them.
+//!
+//! Clients use their address in addition to the EtcdCluster's. [`ScenarioState`](crate::scenario::state::Story) checks
+//! when these actions are valid.
+
+use std::time::Duration;
+
+use chaos::{
+    inspect::{ClientEndpoint, PodWithAddress, ignore_not_found_or_conflict, pods},
+    world::{WorldOperationError, WorldResult},
+};
+use etcd_client::{Client as Etcd, Error, MemberAddOptions};
+use kube::api::{DeleteParams, Patch, PatchParams};
+use operator::cluster::identity::{
+    RECOVERY_ANNOTATION, REMOVE_MEMBERS_ANNOTATION, RESTORE_ANNOTATION,
+};
+use serde_json::{Value, json};
+use simulator::etcd::Version as EtcdVersion;
+use tokio::time::{Instant, sleep};
+
+use super::{
+    Cluster, ClusterAndPods, User, kubernetes_error,
+    manual_edits::{SERVICES, STATEFUL_SETS, namespaced_api},
+    members::CLIENT_PORT,
+};
+
+/// The name of the external members' StatefulSet and Service.
+pub(super) const EXTERNAL_ETCD_NAME: &str = "elsewhere";
+
+/// The first etcd release with the `--max-learners` flag.
+const MAX_LEARNERS_SINCE_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 0 };
+
+/// The time that the operator gets to notice members that were added by hand.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(300);
+
+impl User {
+    /// Bootstraps an external etcd cluster and waits until it serves requests.
+    pub(crate) async fn start_external_cluster(&self, cluster: &Cluster, size: u32) -> WorldResult {
+        let members = (0..size).map(|ordinal| {
+            format!("{EXTERNAL_ETCD_NAME}-{ordinal}={}", self.external_peer_url(ordinal))
+        });
+        let initial = members.collect::<Vec<_>>().join(",");
+        self.apply_external_members(cluster, size, &initial, "new").await?;
+        self.with_etcd(async |client| client.get("scenarios/elsewhere", None).await.map(drop)).await
+    }
+
+    /// Creates an EtcdCluster that joins the external cluster.
+    pub(crate) async fn join_external_cluster(&self, cluster: &Cluster) -> WorldResult {
+        let endpoint = format!("http://{}:{CLIENT_PORT}", self.external_host());
+        self.create_cluster(cluster, Some(json!({"join": {"endpoints": [endpoint]}}))).await
+    }
+
+    /// Orphans the external members' pods so that they are not recreated, then approves their removal.
+    pub(crate) async fn remove_external_members(&self, cluster: &str) -> WorldResult {
+        self.orphan_external_members().await?;
+        self.approve(cluster).await
+    }
+
+    /// Performs the steps that the status advises before setting `annotation`: external members must not restart after
+    /// their removal, and must not run at all after a quorum recovery or a restore.
+    pub(crate) async fn prepare_external_members(&self, annotation: &str) -> WorldResult {
+        match annotation {
+            _ if !self.endpoint.has_external_endpoint() => Ok(()),
+            REMOVE_MEMBERS_ANNOTATION => self.orphan_external_members().await,
+            RECOVERY_ANNOTATION | RESTORE_ANNOTATION => self.delete_external_members().await,
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) async fn delete_external_members(&self) -> WorldResult {
+        self.orphan_external_members().await?;
+        for (pod, _) in self.read_external_pods().await? {
+            self.delete_object("pod", &pod.name).await?;
+        }
+        Ok(())
+    }
+
+    async fn orphan_external_members(&self) -> WorldResult {
+        let sets = namespaced_api(self.world.kube(), &self.namespace, STATEFUL_SETS);
+        let deleted = sets.delete(EXTERNAL_ETCD_NAME, &DeleteParams::orphan()).await;
+        ignore_not_found_or_conflict(deleted.map(drop))
+            .map_err(|error| kubernetes_error("delete the external members' StatefulSet", error))
+    }
+
+    /// Adds external members to the cluster one at a time, each as a learner that is then promoted.
+    pub(crate) async fn add_external_members(&self, cluster: &Cluster, size: u32) -> WorldResult {
+        for ordinal in 0..size {
+            let url = self.external_peer_url(ordinal);
+            let initial = self.with_etcd(async |client| add_learner(client, &url).await).await?;
+            self.apply_external_members(cluster, ordinal + 1, &initial, "existing").await?;
+            self.with_etcd(async |client| promote_learner(client, &url).await).await?;
+        }
+        self.await_external_voters(&cluster.name, size).await
+    }
+
+    /// Waits until `status.members` lists the new voters, as the manual asks. Before that, an operator that cannot reach etcd
+    /// has no way to know that stopping its pods would cost other members their majority.
+    async fn await_external_voters(&self, cluster: &str, count: u32) -> WorldResult {
+        let began = Instant::now();
+        while began.elapsed() < STATUS_TIMEOUT {
+            let object = self.cluster_object(cluster).await?.unwrap_or_default();
+            let members = object["status"]["members"].as_array().into_iter().flatten();
+            let voters = members.filter(|it| it["learner"] != true);
+            let names: Vec<&str> = voters.filter_map(|it| it["name"].as_str()).collect();
+            if (0..count)
+                .all(|ordinal| names.contains(&format!("{EXTERNAL_ETCD_NAME}-{ordinal}").as_str()))
+            {
+                return Ok(());
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        Err(WorldOperationError::Kubernetes {
+            doing: "find the external members in status.members".to_owned(),
+            why: format!("they are not listed as voters after {STATUS_TIMEOUT:?}"),
+        })
+    }
+
+    /// Returns the external members' pods, if any.
+    pub(super) async fn read_external_pods(
+        &self,
+    ) -> Result<Vec<PodWithAddress>, WorldOperationError> {
+        if !self.endpoint.has_external_endpoint() {
+            return Ok(Vec::new());
+        }
+        if let Some(stored) = self.simulated_objects(EXTERNAL_ETCD_NAME) {
+            let (_, pods): ClusterAndPods =
+                self.remembered_elsewhere.lock().read(stored, EXTERNAL_ETCD_NAME, None)?;
+            return Ok(pods);
+        }
+        pods::list_members(self.world.kube(), &self.namespace, EXTERNAL_ETCD_NAME, None).await
+    }
+
+    fn external_host(&self) -> String {
+        format!("{EXTERNAL_ETCD_NAME}.{}.svc.cluster.local", self.namespace)
+    }
+
+    fn external_peer_url(&self, ordinal: u32) -> String {
+        format!("http://{EXTERNAL_ETCD_NAME}-{ordinal}.{}:2380", self.external_host())
+    }
+
+    /// Applies the external members' StatefulSet and Service. Existing pods keep their configuration.
+    async fn apply_external_members(
+        &self,
+        cluster: &Cluster,
+        replicas: u32,
+        initial: &str,
+        state: &str,
+    ) -> WorldResult {
+        let image = format!("{}:v{}", self.etcd_image(), cluster.version);
+        let host = format!("$(POD).{}", self.external_host());
+        let mut command = vec![
+            "/usr/local/bin/etcd".to_owned(),
+            "--name=$(POD)".to_owned(),
+            "--data-dir=/var/lib/etcd/data".to_owned(),
+            "--listen-client-urls=http://0.0.0.0:2379".to_owned(),
+            "--listen-peer-urls=http://0.0.0.0:2380".to_owned(),
+            format!("--advertise-client-urls=http://{host}:2379"),
+            format!("--initial-advertise-peer-urls=http://{host}:2380"),
+            format!("--initial-cluster={initial}"),
+            format!("--initial-cluster-state={state}"),
+        ];
+        if state == "existing" && cluster.version >= MAX_LEARNERS_SINCE_VERSION {
+            // Match the members being joined. Otherwise this member would skip any member that was once added as a
+            // second learner.
+            command.push("--max-learners=2".to_owned());
+        }
+        let labels = json!({"app": EXTERNAL_ETCD_NAME});
+        // The claim and the memory limit satisfy the LimitRange and the ResourceQuota that a scenario may have created.
+        let claim = json!({"metadata": {"name": "data"}, "spec": {
+            "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "5Gi"}}}});
+        let container = json!({
+            "name": "etcd", "image": image,
+            "command": command,
+            "resources": {"requests": {"memory": "64Mi"}, "limits": {"memory": "4Gi"}},
+            "env": [{"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
+            "volumeMounts": [{"name": "data", "mountPath": "/var/lib/etcd"}],
+        });
+        let set = json!({
+            "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": EXTERNAL_ETCD_NAME},
+            "spec": {
+                "serviceName": EXTERNAL_ETCD_NAME, "replicas": replicas, "podManagementPolicy": "Parallel",
+                "updateStrategy": {"type": "OnDelete"}, "selector": {"matchLabels": labels},
+                "template": {"metadata": {"labels": labels}, "spec": {"containers": [container]}},
+                "volumeClaimTemplates": [claim],
+            },
+        });
+        let service = json!({
+            "apiVersion": "v1", "kind": "Service", "metadata": {"name": EXTERNAL_ETCD_NAME},
+            "spec": {
+                "clusterIP": "None", "publishNotReadyAddresses": true, "selector": labels,
+                "ports": [{"name": "client", "port": 2379}, {"name": "peer", "port": 2380}],
+            },
+        });
+        for (kind, object) in [(SERVICES, service), (STATEFUL_SETS, set)] {
+            self.apply_external_object(kind, &object).await?;
+        }
+        let way = ClientEndpoint { host: self.external_host(), port: CLIENT_PORT, secret: None };
+        self.endpoint.set_external_endpoint(way);
+        Ok(())
+    }
+
+    async fn apply_external_object(
+        &self,
+        kind: super::manual_edits::ResourceType,
+        object: &Value,
+    ) -> WorldResult {
+        let (objects, params) = (
+            namespaced_api(self.world.kube(), &self.namespace, kind),
+            PatchParams::apply("user").force(),
+        );
+        let applied = objects.patch(EXTERNAL_ETCD_NAME, &params, &Patch::Apply(object)).await;
+        applied
+            .map(drop)
+            .map_err(|error| kubernetes_error("apply the external members' manifest", error))
+    }
+}
+
+/// Adds a learner with the peer URL `url` unless it exists, and returns its `--initial-cluster` value.
+async fn add_learner(client: &mut Etcd, url: &str) -> Result<String, Error> {
+    let mut members = client.member_list().await?.members().to_vec();
+    if !members.iter().any(|it| it.peer_urls().iter().any(|it| it == url)) {
+        let learner = MemberAddOptions::new().with_is_learner();
+        let added = client.member_add([url], Some(learner)).await?;
+        members = added.member_list().to_vec();
+    }
+    let listed = members.iter().map(|member| {
+        let url_of = member.peer_urls().first().cloned().unwrap_or_default();
+        let host = url_of.split("//").nth(1).and_then(|it| it.split('.').next());
+        let name = host.filter(|_| url_of == url).map(str::to_owned);
+        format!("{}={url_of}", name.unwrap_or_else(|| format!("{:x}", member.id())))
+    });
+    Ok(listed.collect::<Vec<_>>().join(","))
+}
+
+async fn promote_learner(client: &mut Etcd, url: &str) -> Result<(), Error> {
+    let list = client.member_list().await?;
+    let mut members = list.members().iter();
+    let member = members.find(|it| it.peer_urls().iter().any(|it| it == url));
+    match member.filter(|it| it.is_learner()) {
+        Some(learner) => client.member_promote(learner.id()).await.map(drop),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,94 @@
+//! Fills the etcd database, and empties it again.
+//!
+//! The keys do not overlap with client traffic. A simulated database only grows in reported size; a real one receives
+//! the bytes. Reaching the quota counts as success.
+
+use std::time::Duration;
+
+use chaos::{
+    traffic::Connector as _,
+    world::{NAMESPACE, WorldOperationError},
+};
+use etcd_client::{Client, CompactionOptions, DeleteOptions, Error};
+use tokio::time::{Instant, sleep};
+
+use super::User;
+
+/// The value size of each put. etcd's request limit is 1.5 MiB.
+const MEBIBYTE: usize = 1 << 20;
+/// The prefix of the filler keys.
+const FILLER_KEY_PREFIX: &str = "scenarios/filling/";
+/// etcd's error text when the quota is exceeded.
+const NO_SPACE_ERROR: &str = "database space exceeded";
+/// How long to wait for restarting members, and how often to poll them.
+const MEMBER_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+impl User {
+    pub(crate) async fn fill_database(
+        &self,
+        cluster: &str,
+        mebibytes: u32,
+    ) -> Result<(), WorldOperationError> {
+        let bytes = u64::from(mebibytes) << 20;
+        if self.simulate_filler(cluster, bytes).await? {
+            return Ok(());
+        }
+        let mut client = self.endpoint.open(0).await.map_err(WorldOperationError::Etcd)?;
+        for number in 0..mebibytes {
+            let key = format!("{FILLER_KEY_PREFIX}{number}");
+            match client.put(key, vec![b'.'; MEBIBYTE], None).await {
+                Ok(_) => {}
+                Err(error) if error.to_string().contains(NO_SPACE_ERROR) => return Ok(()),
+                Err(error) => return Err(etcd_error(&error)),
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn delete_filler_data(
+        &self,
+        cluster: &str,
+    ) -> Result<(), WorldOperationError> {
+        if self.simulate_filler(cluster, 0).await? {
+            return Ok(());
+        }
+        let client = self.endpoint.open(0).await.map_err(WorldOperationError::Etcd)?;
+        delete_and_compact(client).await.map_err(|it| etcd_error(&it))
+    }
+
+    /// Grows the simulated database to `bytes` without real writes (0 deletes the filler), waiting for restarting
+    /// members. Returns `false` if etcd is not simulated.
+    async fn simulate_filler(
+        &self,
+        cluster: &str,
+        bytes: u64,
+    ) -> Result<bool, WorldOperationError> {
+        let Some(inside) = self.world.pods() else { return Ok(false) };
+        let grow = |pod: &str| inside.runtime.grow_database(NAMESPACE, pod, bytes);
+        let began = Instant::now();
+        loop {
+            let (_, pods) = self.read_cluster_and_pods(cluster).await?;
+            if pods.iter().any(|(pod, _)| grow(&pod.name)) {
+                return Ok(true);
+            }
+            if began.elapsed() >= MEMBER_WAIT_TIMEOUT {
+                let why = "no member accepts writes: add `expect N members` first";
+                return Err(WorldOperationError::Etcd(why.to_owned()));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+async fn delete_and_compact(mut client: Client) -> Result<(), Error> {
+    let all = DeleteOptions::new().with_prefix();
+    let deleted = client.delete(FILLER_KEY_PREFIX, Some(all)).await?;
+    let revision = deleted.header().map_or(0, |header| header.revision());
+    let physically = CompactionOptions::new().with_physical();
+    client.compact(revision, Some(physically)).await.map(drop)
+}
+
+fn etcd_error(error: &Error) -> WorldOperationError {
+    WorldOperationError::Etcd(error.to_string())
+}

@@ -1,0 +1,72 @@
+//! Checks that all members have the same data, like `etcdctl endpoint hashkv --cluster`.
+//!
+//! Invariants: hashes are compared only if they cover the same revisions, so clients may keep writing.
+
+use std::{fmt::Display, time::Duration};
+
+use chaos::{inspect::PodWithAddress, world::WorldOperationError};
+use etcd_client::Client;
+use tokio::time::timeout;
+
+use super::User;
+
+/// The timeout for a member's response. Hashing may read its whole database.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// `Ok(None)` if the members agree, `Ok(Some(difference))` if not, or `Err(reason)` if they cannot be compared now.
+type HashComparison = Result<Option<String>, String>;
+
+impl User {
+    /// Compares the key-value hashes of all members of the cluster.
+    pub(crate) async fn compare_members(
+        &self,
+        cluster: &str,
+    ) -> Result<HashComparison, WorldOperationError> {
+        let (_, pods) = self.read_cluster_and_pods(cluster).await?;
+        Ok(self.compare_hashes(pods).await)
+    }
+
+    async fn compare_hashes(&self, pods: Vec<PodWithAddress>) -> HashComparison {
+        let (mut members, mut newest) = (Vec::new(), 0);
+        for (pod, address) in pods {
+            let address = address.ok_or_else(|| format!("{} has no address", pod.name))?;
+            let mut client = await_response(&pod.name, self.endpoint.dial_member(&address)).await?;
+            newest = newest.max(read_revision(&pod.name, &mut client).await?);
+            members.push((pod.name, client));
+        }
+        let mut hashes = Vec::new();
+        for (name, mut client) in members {
+            let has = read_revision(&name, &mut client).await?;
+            if has < newest {
+                return Ok(Some(format!(
+                    "{name} is at revision {has}, behind the other members at {newest}"
+                )));
+            }
+            let told = await_response(&name, client.hash_kv(newest)).await?;
+            hashes.push((name, told.compact_version(), told.hash()));
+        }
+        let (_, since, first) = hashes.first().ok_or("there are no pods")?;
+        if hashes.iter().any(|(_, compacted, _)| compacted != since) {
+            return Err("members have compacted up to different revisions".to_owned());
+        }
+        let each: Vec<_> = hashes.iter().map(|(name, _, it)| format!("{name} {it:08x}")).collect();
+        let differ = hashes.iter().any(|(_, _, hash)| hash != first);
+        Ok(differ.then(|| format!("at revision {newest} the hashes are {}", each.join(", "))))
+    }
+}
+
+/// Returns the member's revision from a linearizable read, so it has applied all earlier writes.
+async fn read_revision(name: &str, client: &mut Client) -> Result<i64, String> {
+    let read = await_response(name, client.get("scenarios/barrier", None)).await?;
+    read.header().map(|it| it.revision()).ok_or_else(|| format!("{name} returned no revision"))
+}
+
+async fn await_response<T>(
+    name: &str,
+    asked: impl Future<Output = Result<T, impl Display>>,
+) -> Result<T, String> {
+    let answer = timeout(REQUEST_TIMEOUT, asked)
+        .await
+        .map_err(|_| format!("{name} did not respond in time"))?;
+    answer.map_err(|why| format!("the request to {name} failed: {why}"))
+}

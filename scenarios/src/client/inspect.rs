@@ -1,0 +1,78 @@
+//! Reads a cluster's Kubernetes objects and the contents of the backup store for the oracles.
+
+use bytes::Bytes;
+use chaos::{
+    observation::ObservedPod,
+    target::FaultVictim,
+    world::{WorldOperationError, read_files},
+};
+use kube::api::ListParams;
+use serde_json::{Value, json};
+
+use super::{
+    CONFIG_MAPS, DISRUPTION_BUDGETS, SERVICES, STATEFUL_SETS, User, kubernetes_error,
+    manual_edits::{PODS, ResourceType, namespaced_api},
+};
+use crate::oracles::objects::FlattenedObjects;
+
+const NETWORK_POLICIES: ResourceType =
+    ("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies");
+
+impl User {
+    /// Returns the settings of the objects that an EtcdCluster owns, and of its members' pods.
+    pub(crate) async fn read_object_settings(
+        &self,
+        cluster: &Value,
+    ) -> Result<FlattenedObjects, WorldOperationError> {
+        let metadata = |field: &str| cluster["metadata"][field].as_str().unwrap_or_default();
+        let (name, uid) = (metadata("name"), metadata("uid"));
+        let mut objects = Vec::new();
+        for kind in
+            [STATEFUL_SETS, SERVICES, CONFIG_MAPS, DISRUPTION_BUDGETS, NETWORK_POLICIES, PODS]
+        {
+            let found = namespaced_api(self.world.kube(), &self.namespace, kind)
+                .list(&ListParams::default())
+                .await;
+            for object in
+                found.map_err(|error| kubernetes_error(&format!("list {}", kind.3), error))?
+            {
+                let mut owners = object.metadata.owner_references.iter().flatten();
+                let is_owned = match kind {
+                    PODS => owners.any(|it| it.kind == "StatefulSet" && it.name == name),
+                    _ => owners.any(|it| it.uid == uid),
+                };
+                if is_owned {
+                    let mut object = json!(object);
+                    object["kind"] = kind.2.into();
+                    objects.push(object);
+                }
+            }
+        }
+        Ok(FlattenedObjects::from_objects(&objects, name, uid))
+    }
+
+    /// Whether the pod is on a node, and its volume has a data directory with committed entries. Where volumes cannot be
+    /// inspected, only a member that answers counts.
+    pub(crate) fn has_data(&self, pod: &ObservedPod) -> bool {
+        !self.members_with_data(pod).is_empty()
+    }
+
+    /// Returns the IDs of the members whose data the pod has. A learner that has received no entry has no data.
+    pub(crate) fn members_with_data(&self, pod: &ObservedPod) -> Vec<u64> {
+        let victim = FaultVictim { pod: pod.name.clone(), ..FaultVictim::default() };
+        let pods = self.world.pods().filter(|_| !pod.node.is_empty());
+        let disks = pods.into_iter().flat_map(|pods| pods.disks(&victim));
+        let on_disk = disks.flat_map(|it| it.contents()).filter(|it| it.committed.index > 0);
+        pod.member.iter().map(|it| it.id).chain(on_disk.map(|it| it.member)).collect()
+    }
+
+    /// Returns every object in the simulated bucket and on the backup volume, by path. Empty in other worlds.
+    pub(crate) fn store_objects(&self) -> Vec<(String, Bytes)> {
+        let mut objects = self.world.pods().map(|pods| pods.bucket_objects()).unwrap_or_default();
+        if let Some(volume) = self.backup_disk() {
+            let files = read_files(&volume.files()).into_iter();
+            objects.extend(files.map(|(file, content)| (file.location.to_string(), content)));
+        }
+        objects
+    }
+}

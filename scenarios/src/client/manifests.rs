@@ -1,0 +1,197 @@
+//! Applies the YAML patches and manifests in a scenario, after expanding their placeholders.
+
+use std::sync::Arc;
+
+use chaos::{
+    Observation,
+    world::{WorldOperationError, WorldResult},
+};
+use kube::{
+    Api,
+    api::{DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams},
+    core::{Request, TypeMeta},
+    discovery::{self, Scope},
+};
+use serde_json::{Value, json};
+
+use super::{
+    Cluster, User, kubernetes_error,
+    manual_edits::{PODS, namespaced_api},
+};
+use crate::inputs::{Yaml, placeholder::PlaceholderValues};
+
+/// Placeholder values from earlier observations. They outlive the cluster and its members.
+#[derive(Debug, Default)]
+pub(super) struct PlaceholderHistory {
+    uid: Option<String>,
+    previous_uid: Option<String>,
+    revision: i64,
+}
+
+impl PlaceholderHistory {
+    pub(super) fn observe(&mut self, look: &Observation) {
+        self.observe_uid(look.resource.as_ref().map(|it| it.uid.as_str()));
+        self.revision = look.members().map(|it| it.revision).max().unwrap_or(self.revision);
+    }
+
+    fn observe_uid(&mut self, uid: Option<&str>) {
+        if self.uid.as_deref() != uid {
+            let before = std::mem::replace(&mut self.uid, uid.map(str::to_owned));
+            self.previous_uid = before.or(self.previous_uid.take());
+        }
+    }
+}
+
+impl User {
+    /// Creates the heading's cluster, with `patch` merged into its spec.
+    pub(crate) async fn create_patched_cluster(
+        &self,
+        cluster: &Cluster,
+        patch: &Yaml,
+    ) -> WorldResult {
+        let mut manifest = json!(self.cluster_manifest(cluster)?);
+        json_patch::merge(&mut manifest["spec"], patch.value());
+        self.server_side_apply(&cluster.name, &Yaml::from(manifest)).await
+    }
+
+    pub(crate) async fn patch_spec(&self, cluster: &str, patch: &Yaml) -> WorldResult {
+        let patch = self.expand_yaml(cluster, patch).await?;
+        self.patch_cluster(cluster, json!({"spec": patch.value()})).await
+    }
+
+    /// Applies an arbitrary manifest. Needs simulated Kubernetes: on a real cluster it could overwrite or leave behind
+    /// objects that the run does not own.
+    pub(crate) async fn apply_manifest(&self, cluster: &str, manifest: &Yaml) -> WorldResult {
+        self.require_simulated_kubernetes("apply a manifest")?;
+        self.server_side_apply(cluster, manifest).await
+    }
+
+    pub(crate) fn require_simulated_kubernetes(&self, what: &str) -> WorldResult {
+        let refusal =
+            || WorldOperationError::CannotDo { world: self.world.name(), what: what.to_owned() };
+        self.world.kubernetes().map(drop).ok_or_else(refusal)
+    }
+
+    /// Performs a forced server-side apply, sending the YAML text without converting it to JSON.
+    async fn server_side_apply(&self, cluster: &str, manifest: &Yaml) -> WorldResult {
+        let manifest = self.expand_yaml(cluster, manifest).await?;
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let object = manifest.value();
+        let (name, kind) = (text(&object["metadata"]["name"]), text(&object["kind"]));
+        let doing = format!("apply {kind} {name}");
+        let types = TypeMeta { api_version: text(&object["apiVersion"]), kind };
+        let url =
+            self.resource_url(&types, object["metadata"]["namespace"].as_str(), &doing).await?;
+        let params = PatchParams::apply("kubectl").force();
+        let request = Request::new(url).patch(&name, &params, &Patch::Apply(object));
+        let request = request.map_err(|error| kubernetes_error(&doing, error))?;
+        let request = request.map(|_| manifest.to_string().into_bytes());
+        let applied = self.world.kube().request_text(request).await;
+        applied.map(drop).map_err(|error| kubernetes_error(&doing, error))
+    }
+
+    /// Looks up the URL path of a kind through API discovery.
+    async fn resource_url(
+        &self,
+        types: &TypeMeta,
+        namespace: Option<&str>,
+        doing: &str,
+    ) -> Result<String, WorldOperationError> {
+        let kube = self.world.kube();
+        let kind =
+            GroupVersionKind::try_from(types).map_err(|error| kubernetes_error(doing, error))?;
+        let found = discovery::pinned_kind(&kube, &kind).await;
+        let (resource, capabilities) = found.map_err(|error| kubernetes_error(doing, error))?;
+        let api: Api<DynamicObject> = match capabilities.scope {
+            Scope::Cluster => Api::all_with(kube, &resource),
+            Scope::Namespaced => {
+                Api::namespaced_with(kube, namespace.unwrap_or(&self.namespace), &resource)
+            }
+        };
+        Ok(api.resource_url().to_owned())
+    }
+
+    pub(crate) async fn annotate_pod(
+        &self,
+        cluster: &str,
+        ordinal: u32,
+        key: &str,
+        value: &str,
+    ) -> WorldResult {
+        let (name, value) =
+            (format!("{cluster}-{ordinal}"), self.expand_placeholders(cluster, value).await?);
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
+        let pods = namespaced_api(self.world.kube(), &self.namespace, PODS);
+        let patched = pods.patch(&name, &PatchParams::default(), &patch).await;
+        patched.map(drop).map_err(|error| kubernetes_error(&format!("annotate pod {name}"), error))
+    }
+
+    /// Returns the EtcdCluster as JSON, if it exists.
+    pub(crate) async fn cluster_object(
+        &self,
+        name: &str,
+    ) -> Result<Option<Arc<Value>>, WorldOperationError> {
+        if let Some(stored) = self.simulated_objects(name) {
+            return Ok(stored.cluster);
+        }
+        let found = self.clusters_api().get_opt(name).await;
+        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+        Ok(found.map(|it| Arc::new(json!(it))))
+    }
+
+    /// Returns the completed EtcdBackups of a cluster, with the highest revision last.
+    pub(crate) async fn completed_backups(
+        &self,
+        cluster: &str,
+    ) -> Result<Vec<Value>, WorldOperationError> {
+        let found = self.operator_crd_api("EtcdBackup").list(&ListParams::default()).await;
+        let found = found.map_err(|error| kubernetes_error("list the EtcdBackups", error))?;
+        let mut backups: Vec<Value> = found.items.iter().map(|it| json!(it)).collect();
+        backups.retain(|it| {
+            it["spec"]["clusterRef"]["name"] == cluster && it["status"]["phase"] == "Completed"
+        });
+        backups.sort_by_key(|it| it["status"]["revision"].as_i64());
+        Ok(backups)
+    }
+
+    /// Replaces the placeholders in `text` with their current values.
+    pub(crate) async fn expand_placeholders(
+        &self,
+        cluster: &str,
+        text: &str,
+    ) -> Result<String, WorldOperationError> {
+        if !text.contains("${") {
+            return Ok(text.to_owned());
+        }
+        let expanded = self.placeholder_values(cluster).await?.expand(text);
+        expanded.map_err(|error| kubernetes_error("fill in a placeholder", error))
+    }
+
+    async fn expand_yaml(&self, cluster: &str, yaml: &Yaml) -> Result<Yaml, WorldOperationError> {
+        let text = self.expand_placeholders(cluster, &yaml.to_string()).await?;
+        text.parse().map_err(|error| kubernetes_error("fill in a placeholder", error))
+    }
+
+    async fn placeholder_values(
+        &self,
+        cluster: &str,
+    ) -> Result<PlaceholderValues, WorldOperationError> {
+        let text = |value: &Value| value.as_str().map(str::to_owned);
+        let object = self.cluster_object(cluster).await?.unwrap_or_default();
+        let backup = self.completed_backups(cluster).await?.pop().unwrap_or_default();
+        // A location is the store's URL, followed by NAMESPACE/NAME/UID/FILE.
+        let snapshot = text(&backup["status"]["location"]).and_then(|location| {
+            Some(location[location.find(backup["status"]["cluster"].as_str()?)?..].to_owned())
+        });
+        let mut recalled = self.recalled.lock();
+        recalled.observe_uid(object["metadata"]["uid"].as_str());
+        Ok(PlaceholderValues {
+            cluster_id: text(&object["status"]["clusterID"]),
+            previous_uid: recalled.previous_uid.clone(),
+            backup: text(&backup["metadata"]["name"]),
+            snapshot,
+            revision: recalled.revision,
+            time: self.now(),
+        })
+    }
+}

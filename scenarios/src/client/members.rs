@@ -1,0 +1,112 @@
+//! Queries each etcd member directly for its status and member list. A member that times out is reported as not
+//! responding.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use chaos::{
+    inspect::PodWithAddress,
+    observation::{ListedMember, MemberList, MemberStatus, ObservedPod},
+};
+use etcd_client::{Client, Error, GetOptions};
+use futures::future::join_all;
+use parking_lot::Mutex;
+use tokio::time::timeout;
+
+use super::Endpoint;
+
+/// The timeout for each request to a member.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) const CLIENT_PORT: u16 = 2379;
+
+/// Cached etcd clients, keyed by pod UID.
+#[derive(Default)]
+pub(super) struct MemberClients {
+    connections: Mutex<BTreeMap<String, Client>>,
+}
+
+impl MemberClients {
+    /// Queries the members in all pods concurrently.
+    pub(super) async fn query_all(
+        &self,
+        endpoint: &Endpoint,
+        pods: Vec<PodWithAddress>,
+    ) -> Vec<ObservedPod> {
+        let mut known = self.connections.lock().clone();
+        known.retain(|uid, _| pods.iter().any(|(pod, _)| pod.uid == *uid));
+        let answers = join_all(pods.into_iter().map(|(pod, address)| {
+            let known = known.get(&pod.uid).cloned();
+            async move {
+                let Some(address) = address else {
+                    return (pod, None);
+                };
+                match query_member(endpoint, &address, known).await {
+                    Some((client, member)) => {
+                        (ObservedPod { member: Some(member), ..pod }, Some(client))
+                    }
+                    None => (pod, None),
+                }
+            }
+        }))
+        .await;
+        let mut connections = BTreeMap::new();
+        let mut pods = Vec::new();
+        for (pod, client) in answers {
+            if let Some(client) = client {
+                connections.insert(pod.uid.clone(), client);
+            }
+            pods.push(pod);
+        }
+        *self.connections.lock() = connections;
+        pods
+    }
+}
+
+async fn query_member(
+    endpoint: &Endpoint,
+    address: &str,
+    known: Option<Client>,
+) -> Option<(Client, MemberStatus)> {
+    let mut client = match known {
+        Some(client) => client,
+        None => timeout(REQUEST_TIMEOUT, endpoint.dial_member(address)).await.ok()?.ok()?,
+    };
+    let status = timeout(REQUEST_TIMEOUT, client.status()).await.ok()?.ok()?;
+    let header = status.header()?;
+    let mut member = MemberStatus {
+        cluster: header.cluster_id(),
+        id: header.member_id(),
+        leader: status.leader(),
+        learner: status.is_learner(),
+        applied: status.raft_applied_index(),
+        revision: header.revision(),
+        database: status.db_size(),
+        version: status.version().to_owned(),
+        list: None,
+    };
+    if !member.learner {
+        member.list = read_member_list(&mut client).await;
+    }
+    Some((client, member))
+}
+
+/// Reads the member list. etcd serves it from local state, so a linearizable read goes first to ensure that the member
+/// has applied all earlier changes.
+async fn read_member_list(client: &mut Client) -> Option<MemberList> {
+    let nothing = GetOptions::new().with_count_only();
+    let barrier = timeout(REQUEST_TIMEOUT, client.get("scenarios/barrier", Some(nothing))).await;
+    let linearizable = matches!(barrier, Ok(Ok(_)));
+    let response: Result<_, Error> = timeout(REQUEST_TIMEOUT, client.member_list()).await.ok()?;
+    let members = response.ok()?;
+    let mut members: Vec<ListedMember> = members
+        .members()
+        .iter()
+        .map(|member| ListedMember {
+            id: member.id(),
+            name: member.name().to_owned(),
+            learner: member.is_learner(),
+        })
+        .collect();
+    members.sort();
+    Some(MemberList { linearizable, members })
+}

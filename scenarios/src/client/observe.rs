@@ -1,0 +1,274 @@
+//! Observes a simulated cluster by reading its in-process state instead of sending requests. Parsed objects are cached,
+//! since most observations find no change.
+//!
+//! Invariants: the result is what the API server and the members would respond right now; a member that the user cannot
+//! reach is not observed.
+
+use std::sync::Arc;
+
+use chaos::{
+    adapter::{Adapter, cluster_kind},
+    inspect::{PodWithAddress, pods, status},
+    observation::{ListedMember, MemberList, MemberStatus},
+    world::{NAMESPACE, WorldOperationError},
+};
+use k8s_openapi::api::core::v1 as core;
+use kube::api::DynamicObject;
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::Value;
+use simulator::{
+    etcd::StatusSnapshot,
+    kubernetes::api::resource::{PERSISTENT_VOLUME_CLAIMS, PODS},
+};
+
+use super::{ClusterAndPods, User, kubernetes_error};
+
+/// A cluster's objects as stored in the simulated API server.
+#[derive(Clone, Debug, Default)]
+pub(super) struct StoredObjects {
+    /// The EtcdCluster, if it exists.
+    pub(super) cluster: Option<Arc<Value>>,
+    /// All pods in the namespace.
+    pub(super) pods: Vec<Arc<Value>>,
+    /// All PVCs in the namespace.
+    claims: Vec<Arc<Value>>,
+}
+
+impl User {
+    /// Reads a cluster's objects directly from the simulated API server. Returns `None` if Kubernetes is not simulated.
+    pub(super) fn simulated_objects(&self, cluster: &str) -> Option<StoredObjects> {
+        self.world.kubernetes()?.with_api(|api| {
+            let (api_version, kind) = cluster_kind(self.world.adapter());
+            let kind = api.resource_of_kind(api_version, kind)?;
+            Some(StoredObjects {
+                cluster: api.get(&kind, NAMESPACE, cluster),
+                pods: api.list(&PODS, Some(NAMESPACE)),
+                claims: api.list(&PERSISTENT_VOLUME_CLAIMS, Some(NAMESPACE)),
+            })
+        })
+    }
+}
+
+impl StoredObjects {
+    /// Whether both hold exactly the same versions of all objects.
+    fn is_same(&self, other: &Self) -> bool {
+        let same = |ours: &[Arc<Value>], theirs: &[Arc<Value>]| {
+            let pairs = || ours.iter().zip(theirs);
+            ours.len() == theirs.len() && pairs().all(|(one, other)| Arc::ptr_eq(one, other))
+        };
+        same(self.cluster.as_slice(), other.cluster.as_slice())
+            && same(&self.pods, &other.pods)
+            && same(&self.claims, &other.claims)
+    }
+}
+
+/// Caches the last parsed cluster together with the objects it was parsed from.
+#[derive(Default)]
+pub(super) struct ClusterCache {
+    last: Option<(StoredObjects, ClusterAndPods)>,
+    pods: ParseCache<core::Pod>,
+    claims: ParseCache<core::PersistentVolumeClaim>,
+}
+
+impl ClusterCache {
+    /// Parses the cluster's objects, or returns the cached result if they are unchanged.
+    pub(super) fn read(
+        &mut self,
+        stored: StoredObjects,
+        cluster: &str,
+        adapter: Option<&Adapter>,
+    ) -> Result<ClusterAndPods, WorldOperationError> {
+        if let Some((before, told)) = &self.last
+            && before.is_same(&stored)
+        {
+            return Ok(told.clone());
+        }
+        let object = stored.cluster.as_deref().map(DynamicObject::deserialize).transpose();
+        let object = object.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+        let found = self
+            .pods
+            .read(&stored.pods)
+            .map_err(|error| kubernetes_error("read the pods", error))?;
+        let claims = self.claims.read(&stored.claims);
+        let claims = claims.map_err(|error| kubernetes_error("read the PVCs", error))?;
+        let told = (
+            object.as_ref().map(|it| status::parse_cluster(it, adapter)),
+            pods::select_members(cluster, found, claims, adapter),
+        );
+        self.last = Some((stored, told.clone()));
+        Ok(told)
+    }
+}
+
+/// Parsed objects of one kind, each with its source JSON, so that only changed objects are parsed again.
+#[derive(Default)]
+struct ParseCache<T> {
+    stored: Vec<Arc<Value>>,
+    objects: Vec<T>,
+}
+
+impl<T: DeserializeOwned> ParseCache<T> {
+    fn read(&mut self, stored: &[Arc<Value>]) -> Result<&[T], serde_json::Error> {
+        let mut before: Vec<_> = self.stored.drain(..).zip(self.objects.drain(..)).collect();
+        for object in stored {
+            self.objects.push(match before.iter().position(|it| Arc::ptr_eq(&it.0, object)) {
+                Some(place) => before.swap_remove(place).1,
+                None => T::deserialize(&**object)?,
+            });
+            self.stored.push(Arc::clone(object));
+        }
+        Ok(&self.objects)
+    }
+}
+
+/// The maximum number of entries by which a healthy member may lag.
+const MAX_APPLY_LAG: u64 = 4;
+
+/// Derives what each pod's member would respond from its in-process state.
+pub(super) fn member_statuses(
+    pods: &[PodWithAddress],
+    glances: Vec<Option<StatusSnapshot>>,
+) -> Vec<Option<MemberStatus>> {
+    let addressed = pods.iter().map(|(_, address)| address.is_some());
+    let seen: Vec<Option<StatusSnapshot>> = glances
+        .into_iter()
+        .zip(addressed)
+        .map(|(glance, has_address)| glance.filter(|_| has_address))
+        .collect();
+    // A linearizable read succeeds if the member's leader confirms it in the same term and the member has applied all
+    // earlier entries. That is immediate if only client writes are in flight.
+    let newest = seen.iter().flatten().max_by_key(|it| it.applied);
+    let catches_up = |glance: &StatusSnapshot, newest: &StatusSnapshot| {
+        let missing = newest.applied - glance.applied;
+        missing == 0 || missing <= MAX_APPLY_LAG && glance.members == newest.members
+    };
+    let leads = |glance: &StatusSnapshot| {
+        let mut leaders = seen.iter().flatten().filter(|it| it.leader == it.id);
+        let followed = (glance.leader, glance.term);
+        leaders.any(|leader| (leader.id, leader.term) == followed && has_quorum(leader, &seen))
+    };
+    let told = seen.iter().map(|glance| {
+        let glance = glance.as_ref()?;
+        let current = leads(glance) && newest.is_some_and(|newest| catches_up(glance, newest));
+        Some(member_status(glance, current))
+    });
+    told.collect()
+}
+
+/// Whether a majority of the leader's voters follow it. A leader that was paused may not know that it was replaced.
+fn has_quorum(leader: &StatusSnapshot, seen: &[Option<StatusSnapshot>]) -> bool {
+    let follows = |id: u64| {
+        let mut all = seen.iter().flatten();
+        all.any(|it| (it.id, it.leader, it.term) == (id, leader.id, leader.term))
+    };
+    let voters = leader.members.iter().filter(|(.., learner)| !learner);
+    let following = voters.clone().filter(|(id, ..)| follows(*id));
+    following.count() * 2 > voters.count()
+}
+
+fn member_status(glance: &StatusSnapshot, linearizable: bool) -> MemberStatus {
+    let mut members: Vec<ListedMember> = glance
+        .members
+        .iter()
+        .map(|(id, name, learner)| ListedMember { id: *id, name: name.clone(), learner: *learner })
+        .collect();
+    members.sort();
+    let list = MemberList { linearizable, members };
+    MemberStatus {
+        cluster: glance.cluster,
+        id: glance.id,
+        leader: glance.leader,
+        learner: glance.learner,
+        applied: glance.applied,
+        revision: glance.revision,
+        database: glance.database,
+        version: glance.version.clone(),
+        list: (!glance.learner).then_some(list),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member_state(id: u64, leader: u64, term: u64) -> Option<StatusSnapshot> {
+        Some(StatusSnapshot {
+            cluster: 7,
+            id,
+            leader,
+            term,
+            learner: false,
+            applied: 10,
+            revision: 1,
+            database: 0,
+            version: "3.5.21".to_owned(),
+            members: vec![(2, "b".to_owned(), false), (1, "a".to_owned(), false)],
+        })
+    }
+
+    fn linearizable_flags(glances: Vec<Option<StatusSnapshot>>) -> Vec<Option<bool>> {
+        let pod = || (chaos::observation::ObservedPod::default(), Some("10.0.0.1".to_owned()));
+        let pods: Vec<PodWithAddress> = glances.iter().map(|_| pod()).collect();
+        let told = member_statuses(&pods, glances).into_iter();
+        told.map(|member| Some(member?.list?.linearizable)).collect()
+    }
+
+    #[test]
+    fn member_list_is_linearizable_under_a_confirmed_leader() {
+        let both = linearizable_flags(vec![member_state(1, 1, 5), member_state(2, 1, 5)]);
+        assert_eq!(both, [Some(true), Some(true)]);
+        let of_three = |id, term| {
+            member_state(id, 1, term).map(|mut it| {
+                it.members.push((3, "c".to_owned(), false));
+                it
+            })
+        };
+        let left_behind = linearizable_flags(vec![of_three(1, 5), of_three(2, 4), of_three(3, 5)]);
+        assert_eq!(left_behind, [Some(true), Some(false), Some(true)]);
+        let nobody_follows = linearizable_flags(vec![member_state(1, 1, 5), member_state(2, 1, 4)]);
+        assert_eq!(nobody_follows, [Some(false), Some(false)]);
+        let leaderless =
+            linearizable_flags(vec![None, member_state(2, 1, 5), member_state(3, 0, 5)]);
+        assert_eq!(leaderless, [None, Some(false), Some(false)]);
+    }
+
+    #[test]
+    fn member_list_is_not_linearizable_on_a_lagging_member() {
+        let behind = |applied: u64, members: usize| {
+            member_state(1, 1, 5).map(|mut it| {
+                it.applied = applied;
+                it.members.truncate(members);
+                it
+            })
+        };
+        let told = |leader| linearizable_flags(vec![leader, member_state(2, 1, 5)]);
+        assert_eq!(told(behind(1, 2)), [Some(false), Some(true)], "far behind");
+        assert_eq!(told(behind(9, 1)), [Some(false), Some(true)], "membership change not applied");
+        assert_eq!(told(behind(9, 2)), [Some(true), Some(true)], "only a put not applied");
+    }
+
+    #[test]
+    fn a_member_in_a_pod_without_an_address_is_not_seen() {
+        let pods = [(chaos::observation::ObservedPod::default(), None)];
+        assert_eq!(member_statuses(&pods, vec![member_state(1, 1, 5)]), [None]);
+    }
+
+    #[test]
+    fn changed_objects_are_parsed_again() {
+        let stored = |ready: u32| StoredObjects {
+            cluster: Some(Arc::new(serde_json::json!({
+                "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
+                "metadata": {"name": "demo", "uid": "u"}, "status": {"readyReplicas": ready},
+            }))),
+            ..StoredObjects::default()
+        };
+        let ready = |told: ClusterAndPods| told.0.map(|(resource, _)| resource.ready);
+        let (mut remembered, first) = (ClusterCache::default(), stored(1));
+        let read = remembered.read(first.clone(), "demo", None).expect("readable");
+        assert_eq!(ready(read), Some(1));
+        let again = remembered.read(first, "demo", None).expect("readable");
+        assert_eq!(ready(again), Some(1));
+        let changed = remembered.read(stored(2), "demo", None).expect("readable");
+        assert_eq!(ready(changed), Some(2));
+    }
+}

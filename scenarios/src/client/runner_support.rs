@@ -1,0 +1,177 @@
+//! The [`User`] methods that the scenario runner needs besides actions: observations, client traffic and fault
+//! injection.
+
+use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
+
+use chaos::{
+    Observation,
+    faults::Fault,
+    history::{History, read_back},
+    target::FaultVictim,
+    traffic::{Connector, Traffic, TrafficRates, Watcher},
+    world::{WorldOperationError, WorldResult},
+};
+use simulator::kubernetes::api::ChurnCount;
+
+use super::{
+    Cluster, User, external_etcd, inventory, issuer, second_cluster_name, third_party_tools,
+    user_objects,
+};
+
+/// How often the endpoint is re-read from the status while a read-back is still running.
+const ENDPOINT_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The objects that remain after a cluster is deleted, each as `Kind/name`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Leftovers {
+    pub volumes: Vec<String>,
+    pub others: Vec<String>,
+}
+
+impl User {
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.world.clock().elapsed()
+    }
+
+    pub(crate) async fn sleep_for(&self, time: Duration) {
+        tokio::time::sleep(time).await;
+    }
+
+    /// Injects a fault. For a fault that targets a member, the caller supplies the `victim`.
+    pub(crate) async fn inject_fault(
+        &self,
+        cluster: &Cluster,
+        fault: Fault,
+        victim: Option<&FaultVictim>,
+    ) -> WorldResult {
+        self.faults.start_fault(&cluster.name, fault, victim).await
+    }
+
+    /// Ends a lasting fault that [`User::inject_fault`] started.
+    pub(crate) async fn heal_fault(
+        &self,
+        fault: &Fault,
+        victim: Option<&FaultVictim>,
+    ) -> WorldResult {
+        self.faults.end_fault(fault, victim).await
+    }
+
+    /// Ends all active faults, and returns an error message for each that could not be undone.
+    pub(crate) async fn heal_all_faults(&self) -> Vec<String> {
+        self.faults.undo_all_faults().await
+    }
+
+    /// Whether a fault prevents the operator from working, or did so very recently.
+    pub(crate) fn is_operator_hindered(&self) -> bool {
+        self.faults.is_operator_impaired()
+    }
+
+    /// Observes the cluster. An unresponsive member is not an error.
+    pub(crate) async fn observe(
+        &self,
+        cluster: &Cluster,
+    ) -> Result<Observation, WorldOperationError> {
+        let (mut seen, endpoint) = self.observe_cluster(&cluster.name, true).await?;
+        seen.destructive_calls = self.world.destructive_calls();
+        self.endpoint.set_cluster_endpoint(endpoint);
+        self.recalled.lock().observe(&seen);
+        *self.looked_at.lock() = Some(cluster.name.clone());
+        Ok(seen)
+    }
+
+    /// Observes the second cluster.
+    pub(crate) async fn observe_second_cluster(
+        &self,
+        cluster: &Cluster,
+    ) -> Result<Observation, WorldOperationError> {
+        Ok(self.observe_cluster(&second_cluster_name(&cluster.name), false).await?.0)
+    }
+
+    /// Lists the objects created since the first action, except the user's own and those of the second cluster.
+    pub(crate) async fn leftovers(
+        &self,
+        cluster: &Cluster,
+    ) -> Result<Leftovers, WorldOperationError> {
+        let mut left = Leftovers::default();
+        let beside = second_cluster_name(&cluster.name);
+        let own: Vec<String> =
+            self.own.lock().iter().map(user_objects::CreatedObject::identity).collect();
+        for object in inventory::list_objects(&*self.world, &self.namespace).await? {
+            if self.before.contains(&object.identity)
+                || own.contains(&object.identity)
+                || object.belongs_to(&beside)
+                || object.belongs_to(super::BACKUP_PVC_NAME)
+                || object.belongs_to(third_party_tools::USER_SERVICE_NAME)
+                || object.belongs_to(external_etcd::EXTERNAL_ETCD_NAME)
+                || object.belongs_to(issuer::ISSUER_NAME)
+            {
+                continue;
+            }
+            let kind = if object.volume { &mut left.volumes } else { &mut left.others };
+            kind.push(object.name);
+        }
+        Ok(left)
+    }
+
+    /// Describes each user-owned object that was modified or deleted.
+    pub(crate) async fn check_user_objects(&self) -> Result<Vec<String>, WorldOperationError> {
+        let made = self.own.lock().clone();
+        let mut touched = Vec::new();
+        for made in &made {
+            touched.extend(
+                user_objects::describe_change(self.world.kube(), &self.namespace, made).await?,
+            );
+        }
+        Ok(touched)
+    }
+
+    /// Starts a client that watches all keys.
+    pub(crate) fn start_watcher(&self) -> Watcher {
+        let door: Arc<dyn Connector> = self.endpoint.clone();
+        let spawn = |task| self.world.spawn(task);
+        Watcher::start(door, self.world.clock(), spawn)
+    }
+
+    /// Starts client traffic against the cluster's endpoint.
+    pub(crate) fn start_traffic(&self, rates: TrafficRates) -> Traffic {
+        let door: Arc<dyn Connector> = self.endpoint.clone();
+        Traffic::start(rates, &door, self.world.clock(), |task| self.world.spawn(task))
+    }
+
+    /// Reads every acknowledged write back.
+    pub(crate) async fn read_back(
+        &self,
+        history: &History,
+    ) -> Result<read_back::ReadBackReport, WorldOperationError> {
+        let mut reading = pin!(read_back::read_back(history, &*self.endpoint));
+        loop {
+            if let Ok(result) = tokio::time::timeout(ENDPOINT_REFRESH_INTERVAL, &mut reading).await
+            {
+                return result
+                    .map_err(|unreadable| WorldOperationError::Etcd(unreadable.to_string()));
+            }
+            // The endpoint may be changing. If the status cannot be read, keep the last known one.
+            let _ = self.refresh_endpoint().await;
+        }
+    }
+
+    /// Tells a simulated world whether no faults are coming, so that it can skip work that only matters under faults.
+    /// The caller turns this off some time before the next fault; see [`Net::rest`](simulator::net::Net::rest).
+    pub(crate) fn set_fault_free(&self, rests: bool) {
+        if let Some(kubernetes) = self.world.kubernetes() {
+            kubernetes.net().rest(rests);
+        }
+    }
+
+    /// Returns how often each object was created and deleted, keyed by `RESOURCE NAMESPACE/NAME`. Empty unless
+    /// Kubernetes is simulated.
+    pub(crate) fn object_counts(&self) -> BTreeMap<String, ChurnCount> {
+        let kubernetes = self.world.kubernetes();
+        kubernetes.map(|it| it.with_api(|api| api.churn_counts().clone())).unwrap_or_default()
+    }
+
+    /// Returns how often each coverage situation occurred in the operator's intercepted calls.
+    pub(crate) fn situation_counts(&self) -> BTreeMap<String, u64> {
+        self.world.wire().map(|wire| wire.situation_counts()).unwrap_or_default()
+    }
+}

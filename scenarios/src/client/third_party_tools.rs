@@ -1,0 +1,176 @@
+//! Imitates third-party tools and administrators: GitOps syncs, object migration, pod quotas and label-based Services.
+//! None of them relies on the operator's internals.
+
+use std::sync::Arc;
+
+use chaos::{
+    observation::ForbiddenAct,
+    world::{WorldOperationError, WorldResult},
+};
+use kube::{
+    Api, ResourceExt,
+    api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams},
+    runtime::wait::delete::delete_and_finalize,
+};
+use serde_json::{Value, json};
+
+use super::{
+    User,
+    backups::create_if_absent,
+    kubernetes_error,
+    manual_edits::{PODS, RESOURCE_QUOTAS, SERVICES, namespaced_api},
+    resource::force_apply,
+};
+
+/// The name of a user-owned Service, and the pod label that it selects.
+pub(super) const USER_SERVICE_NAME: &str = "way-in-of-ours";
+const SELECTOR_LABEL: &str = "scenarios/way-in";
+
+/// The name of the ResourceQuota that limits the pod count to the cluster size.
+const POD_QUOTA_NAME: &str = "just-fits";
+
+impl User {
+    pub(crate) async fn delete_pod_quota(&self) -> WorldResult {
+        let quotas = namespaced_api(self.world.kube(), &self.namespace, RESOURCE_QUOTAS);
+        let deleted = quotas.delete(POD_QUOTA_NAME, &DeleteParams::default()).await;
+        deleted.map(drop).map_err(|error| kubernetes_error("delete the ResourceQuota", error))
+    }
+
+    pub(crate) async fn recreate_backup_objects(&self) -> WorldResult {
+        let backups = self.operator_crd_api("EtcdBackup");
+        let found = backups.list(&ListParams::default()).await;
+        let found = found.map_err(|error| kubernetes_error("list the EtcdBackups", error))?;
+        for backup in found {
+            let (name, doing) = (backup.name_any(), "copy an EtcdBackup");
+            let params = DeleteParams::default();
+            let deleted = delete_and_finalize(backups.clone(), &name, &params).await;
+            deleted.map_err(|error| kubernetes_error(doing, error))?;
+            let copied = exported_copy(&backup).map_err(|error| kubernetes_error(doing, error))?;
+            let created = backups.create(&PostParams::default(), &copied).await;
+            created.map_err(|error| kubernetes_error(doing, error))?;
+        }
+        Ok(())
+    }
+
+    /// Force-applies the cluster with a common mistake: the version written as an image tag, with a leading `v`.
+    pub(crate) async fn force_apply_prefixed_version(&self, cluster: &str) -> WorldResult {
+        let clusters = self.clusters_api();
+        let found = clusters.get(cluster).await;
+        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+        let mut mistaken = exported_copy(&found)
+            .map_err(|error| kubernetes_error("copy the EtcdCluster", error))?;
+        let version = mistaken.data["spec"]["version"].as_str().unwrap_or_default();
+        let version = format!("v{}", version.trim_start_matches('v'));
+        mistaken.data["spec"]["version"] = json!(version);
+        force_apply(&clusters, &mistaken).await
+    }
+
+    pub(crate) async fn create_pod_quota(&self, cluster: &str) -> WorldResult {
+        let found = self.clusters_api().get(cluster).await;
+        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+        let pods = found.data["spec"]["size"].to_string();
+        let quota = json!({
+            "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": POD_QUOTA_NAME},
+            "spec": {"hard": {"pods": pods}},
+        });
+        let quotas = namespaced_api(self.world.kube(), &self.namespace, RESOURCE_QUOTAS);
+        create_if_absent(&quotas, quota, "create the ResourceQuota").await
+    }
+
+    pub(crate) async fn create_label_service(&self, cluster: &str) -> WorldResult {
+        let labels = json!({SELECTOR_LABEL: "yes"});
+        let service = json!({
+            "apiVersion": "v1", "kind": "Service", "metadata": {"name": USER_SERVICE_NAME},
+            "spec": {"selector": labels, "ports": [{"port": 2379}]},
+        });
+        let services = namespaced_api(self.world.kube(), &self.namespace, SERVICES);
+        create_if_absent(&services, service, "create a Service").await?;
+        let patch = json!({"spec": {"podTemplate": {"metadata": {"labels": labels}}}});
+        let clusters = self.clusters_api();
+        let params = PatchParams::default();
+        let patched = clusters.patch(cluster, &params, &Patch::Merge(patch)).await;
+        patched.map_err(|error| kubernetes_error("label the pods", error))?;
+        *self.leads_by_label.lock() = true;
+        Ok(())
+    }
+
+    /// Returns a violation for each ready pod that the user's Service selects but that is not a cluster member.
+    pub(super) async fn find_stray_pods(
+        &self,
+        cluster: &str,
+    ) -> Result<Vec<ForbiddenAct>, WorldOperationError> {
+        if !*self.leads_by_label.lock() {
+            return Ok(Vec::new());
+        }
+        let pods = match self.simulated_objects(cluster) {
+            Some(stored) => stored.pods,
+            None => {
+                let pods: Api<DynamicObject> =
+                    namespaced_api(self.world.kube(), &self.namespace, PODS);
+                let found = pods.list(&ListParams::default()).await;
+                let found = found.map_err(|error| kubernetes_error("list the pods", error))?;
+                let pods = found.items.into_iter().map(serde_json::to_value);
+                pods.filter_map(|pod| pod.ok().map(Arc::new)).collect()
+            }
+        };
+        let strays = pods.iter().filter(|pod| is_selected_non_member(pod, cluster));
+        let names = strays.filter_map(|pod| pod["metadata"]["name"].as_str());
+        Ok(names.map(|name| ForbiddenAct::Stray(name.to_owned())).collect())
+    }
+}
+
+/// Copies an object without its status and server-assigned metadata, as if exported from another API server.
+fn exported_copy(object: &DynamicObject) -> Result<DynamicObject, serde_json::Error> {
+    let object = serde_json::to_value(object)?;
+    let metadata = &object["metadata"];
+    serde_json::from_value(json!({
+        "apiVersion": object["apiVersion"], "kind": object["kind"],
+        "metadata": {
+            "name": metadata["name"], "namespace": metadata["namespace"],
+            "labels": metadata["labels"], "annotations": metadata["annotations"],
+        },
+        "spec": object["spec"],
+    }))
+}
+
+fn is_selected_non_member(pod: &Value, cluster: &str) -> bool {
+    let name = pod["metadata"]["name"].as_str().unwrap_or_default();
+    let ordinal = name.strip_prefix(cluster).and_then(|it| it.strip_prefix('-'));
+    let is_member = ordinal.is_some_and(|it| it.parse::<u32>().is_ok());
+    let conditions = pod["status"]["conditions"].as_array();
+    let is_ready =
+        conditions.into_iter().flatten().any(|it| it["type"] == "Ready" && it["status"] == "True");
+    pod["metadata"]["labels"][SELECTOR_LABEL] == "yes" && is_ready && !is_member
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_ready_pod_with_the_label_is_a_member_or_a_stray() {
+        let pod = |name: &str, label: &str| {
+            json!({
+                "metadata": {"name": name, "labels": {SELECTOR_LABEL: label}},
+                "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+            })
+        };
+        assert!(!is_selected_non_member(&pod("demo-0", "yes"), "demo"));
+        assert!(is_selected_non_member(&pod("demo-drill-0", "yes"), "demo"));
+        assert!(!is_selected_non_member(&pod("demo-drill-0", "no"), "demo"));
+    }
+
+    #[test]
+    fn copy_omits_status_and_server_metadata() {
+        let object = json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup",
+            "metadata": {"name": "b", "uid": "u", "resourceVersion": "7", "annotations": {"a": "b"}},
+            "spec": {"clusterRef": {"name": "demo"}}, "status": {"phase": "Completed"},
+        });
+        let object = serde_json::from_value(object).expect("an object");
+        let copy = exported_copy(&object).expect("a copy");
+        assert_eq!((copy.uid(), copy.resource_version()), (None, None));
+        assert_eq!(copy.annotations().get("a").map(String::as_str), Some("b"));
+        assert!(copy.data.get("status").is_none() && copy.data.get("spec").is_some());
+    }
+}

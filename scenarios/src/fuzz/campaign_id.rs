@@ -1,0 +1,32 @@
+//! Identifies the build and the shard that run a part of a campaign.
+
+use std::{str::FromStr, sync::LazyLock};
+
+/// The version, plus the commit if `BUILD_COMMIT` was set at build time. A seed only reproduces a run on the same
+/// build. Asking git instead would force a rebuild after every commit.
+pub static BUILD_VERSION: LazyLock<String> = LazyLock::new(|| {
+    let commit =
+        option_env!("BUILD_COMMIT").filter(|it| !it.is_empty()).map(|it| format!(" ({it})"));
+    format!("{}{}", env!("CARGO_PKG_VERSION"), commit.unwrap_or_default())
+});
+
+/// One of several equal parts of the work, written `I/N` on the command line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shard {
+    /// The zero-based index of this shard.
+    pub index: u64,
+    /// The total number of shards.
+    pub of: u64,
+}
+
+impl FromStr for Shard {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let parts = text.split_once('/').and_then(|(index, of)| {
+            let (index, of) = (index.parse::<u64>().ok()?, of.parse::<u64>().ok()?);
+            (1..=of).contains(&index).then(|| Self { index: index - 1, of })
+        });
+        parts.ok_or_else(|| format!("`{text}` is not a shard such as 1/1 or 3/8"))
+    }
+}

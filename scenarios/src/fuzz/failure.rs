@@ -1,0 +1,111 @@
+//! A failure found by fuzzing, with its saved scenario file and the command that reproduces it.
+//!
+//! Invariant: the same failure always gets the same file name and command.
+
+use std::path::{Path, PathBuf};
+
+use chaos::mutants::PlantedBug;
+use serde::{Deserialize, Serialize};
+
+use super::Attempt;
+use crate::{
+    report::reproduce,
+    scenario::{Action, Instruction, Scenario, ScenarioOptions},
+};
+
+/// A failed fuzzing run and its smallest known reproducing scenario.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct FuzzFailure {
+    pub attempt: Attempt,
+    /// The path of the file with the smallest failing scenario.
+    pub scenario: String,
+    pub faults: usize,
+    /// The number of candidate scenarios that shrinking ran.
+    pub tried: u32,
+    /// The command that reproduces the failure.
+    pub reproduce: String,
+    /// The number of instructions in the scenario.
+    pub lines: usize,
+    /// Whether an earlier campaign saved the file. Such a file is never changed.
+    pub is_saved: bool,
+    /// Whether shrinking was skipped because its time budget was used up by other failures.
+    #[serde(default)]
+    pub shrink_skipped: bool,
+}
+
+/// Returns the path at which the scenario of a failing seed is saved.
+#[must_use]
+pub fn scenario_path(folder: &Path, seed: u64) -> PathBuf {
+    folder.join(format!("fuzz-{seed}.scenario"))
+}
+
+/// Returns the `scenarios run` command that replays a saved scenario file.
+#[must_use]
+pub fn reproduce_command(file: &Path, seed: u64, planted: Option<&'static PlantedBug>) -> String {
+    let (file, seed) = (file.to_string_lossy(), seed.to_string());
+    let mut words = vec!["scenarios", "run", &file, "--seed", &seed];
+    words.extend(planted.iter().flat_map(|plant| ["--planted", plant.name]));
+    let words: Vec<String> = words.into_iter().map(str::to_owned).collect();
+    reproduce::join(&words)
+}
+
+/// Returns the number of fault instructions in a scenario.
+#[must_use]
+pub fn fault_count(scenario: &Scenario) -> usize {
+    let told = scenario.steps.iter().flat_map(|it| &it.instructions);
+    told.filter(|it| matches!(it, Instruction::Do(Action::Strike(_)))).count()
+}
+
+/// The number of instructions in a scenario.
+pub(crate) fn instruction_count(scenario: &Scenario) -> usize {
+    scenario.steps.iter().map(|step| step.instructions.len()).sum()
+}
+
+/// Returns a copy of `scenario` for saving, with a header comment that describes the failure and with the seed and
+/// planted bug that reproduce it.
+#[must_use]
+pub fn with_failure_header(
+    scenario: &Scenario,
+    failed: &Attempt,
+    planted: Option<&'static PlantedBug>,
+    is_smaller: bool,
+) -> Scenario {
+    let reason = failed.reason.as_deref().unwrap_or_default();
+    let smaller = if is_smaller { ", then shrunk" } else { "" };
+    let story = vec![
+        format!("Found by `scenarios fuzz`, seed {}{smaller}.", failed.seed),
+        format!("{}: {}", failed.symptom.verdict, reason.replace('\n', " ").trim()),
+    ];
+    let run_as = ScenarioOptions {
+        seed: Some(failed.seed),
+        planted: planted.map(|plant| plant.name.to_owned()),
+        known: None,
+    };
+    Scenario { story, run_as, ..scenario.clone() }
+}
+
+#[cfg(test)]
+impl FuzzFailure {
+    /// Builds a test safety failure with `what` as its reason and cause.
+    pub(crate) fn sample(seed: u64, what: &str) -> Self {
+        let verdict = crate::report::Verdict::Safety;
+        let attempt = Attempt {
+            seed,
+            symptom: super::Symptom { verdict: verdict.to_string(), what: what.to_owned() },
+            reason: Some(what.to_owned()),
+            cause: super::cause::Cause::from_message(verdict, what),
+            ..Attempt::default()
+        };
+        let (scenario, reproduce) = (format!("fuzz-{seed}.scenario"), "scenarios run x".to_owned());
+        Self {
+            attempt,
+            scenario,
+            faults: 1,
+            tried: 0,
+            reproduce,
+            lines: 5,
+            is_saved: false,
+            shrink_skipped: false,
+        }
+    }
+}

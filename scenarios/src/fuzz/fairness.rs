@@ -1,0 +1,193 @@
+//! Checks that a scenario is *fair*, which means that a correct operator can pass it.
+//!
+//! A fair scenario that fails shows a bug in the operator or in the test environment.
+
+use chaos::target::{FaultTarget, FaultTrigger};
+
+use crate::scenario::{
+    Action, Condition, Expectation, Instruction, Scenario, actions::data::APPROVE_RECOVERY,
+    state::ScenarioState,
+};
+
+/// Checks that a correct operator can pass the scenario: expectations come after faults are healed, and at most one
+/// member of three or more loses its data at a time.
+///
+/// # Errors
+///
+/// Returns the reason why the scenario is unfair.
+pub fn check(scenario: &Scenario) -> Result<(), &'static str> {
+    if scenario.unscripted {
+        return super::unscripted::check(scenario);
+    }
+    let mut told = scenario.steps.iter().flat_map(|step| &step.instructions);
+    let is_approved = told.clone().any(|it| *it == APPROVE_RECOVERY.once());
+    let mut state = FairnessChecker {
+        story: ScenarioState::new(&scenario.cluster, scenario.traffic.is_some(), &[]),
+        wrong: false,
+        lost: 0,
+        may_lose_quorum: scenario.traffic.is_none() && is_approved,
+    };
+    told.try_for_each(|instruction| state.check_instruction(instruction))
+}
+
+/// Whether shrinking `larger` to `smaller` kept the actions that lead to each expected status message or condition.
+///
+/// The responsible action is unknown, so the cluster size and all actions since the last member-count expectation must
+/// be the same. Otherwise even a correct operator would not report the expected status.
+pub(super) fn preserves_preconditions(larger: &Scenario, smaller: &Scenario) -> bool {
+    let known = expectation_preconditions(larger);
+    expectation_preconditions(smaller).iter().all(|cause| known.contains(cause))
+}
+
+fn expectation_preconditions(scenario: &Scenario) -> Vec<(&Expectation, u32, Vec<&Action>)> {
+    let (mut size, mut done, mut causes) = (scenario.cluster.size, Vec::new(), Vec::new());
+    for instruction in scenario.steps.iter().flat_map(|step| &step.instructions) {
+        match instruction {
+            Instruction::Do(action) => done.push(action),
+            Instruction::Expect(Expectation::Members { count, .. }) => {
+                (size, done) = (*count, Vec::new());
+            }
+            Instruction::Expect(it) if depends_on_prior_actions(it) => {
+                causes.push((it, size, done.clone()))
+            }
+            Instruction::Expect(_) => {}
+        }
+    }
+    causes
+}
+
+/// Whether the expectation holds only after specific actions, rather than for every healthy cluster.
+fn depends_on_prior_actions(expectation: &Expectation) -> bool {
+    match expectation {
+        Expectation::StatusNames { .. } | Expectation::BackupNames { .. } => true,
+        Expectation::Condition { kind, holds, .. } => {
+            *holds != matches!(kind, Condition::Available | Condition::Ready)
+        }
+        _ => false,
+    }
+}
+
+struct FairnessChecker {
+    story: ScenarioState,
+    /// Whether a fault may still be active or pending.
+    wrong: bool,
+    /// The number of members that lost their data since the cluster was last healthy.
+    lost: u32,
+    /// Whether a majority may lose its data: there is no client traffic, and the user approves a quorum recovery.
+    may_lose_quorum: bool,
+}
+
+impl FairnessChecker {
+    fn check_instruction(&mut self, instruction: &Instruction) -> Result<(), &'static str> {
+        match instruction {
+            Instruction::Do(Action::Strike(strike)) => {
+                let is_many = strike.fault.target().is_some_and(FaultTarget::is_group)
+                    || matches!(strike.trigger, FaultTrigger::Every(..));
+                if strike.fault.definition().destroys_data {
+                    self.lost = self.lost.saturating_add(if is_many { 2 } else { 1 });
+                }
+                if self.story.claims_go {
+                    self.lost = u32::MAX; // Any pod termination may destroy the last copy.
+                }
+                let announced = strike.trigger != FaultTrigger::Now;
+                let lasts =
+                    strike.fault.duration().is_some() || strike.fault.trigger_call().is_some();
+                self.wrong |= announced || lasts;
+            }
+            Instruction::Do(Action::Heal) => self.wrong = false,
+            Instruction::Do(_) => {}
+            Instruction::Expect(expectation) => self.check_expectation(expectation)?,
+        }
+        // The parser rejects invalid instructions, so the error can be ignored here.
+        let _ = self.story.apply_instruction(instruction);
+        let is_too_much = self.lost > 1 || (self.lost == 1 && self.story.least < 3);
+        if is_too_much && !self.may_lose_quorum {
+            return Err("more data is lost than a correct operator can recover");
+        }
+        Ok(())
+    }
+
+    fn check_expectation(&mut self, expectation: &Expectation) -> Result<(), &'static str> {
+        if self.story.is_admission_blocked() {
+            return Err("an expectation is checked while Kubernetes rejects new pods or PVCs");
+        }
+        let late =
+            "an expectation is checked while faults may be active; put `heal everything` before it";
+        match expectation {
+            Expectation::Members { .. } if self.wrong => Err(late),
+            Expectation::Members { .. } => {
+                self.lost = 0;
+                Ok(())
+            }
+            Expectation::Beside { .. } if self.wrong => Err(late),
+            Expectation::Stays { .. } if self.wrong || self.lost > 0 => Err(late),
+            Expectation::Stays { .. } if self.story.awaits_signer => {
+                Err("the cluster is expected to stay unchanged while members restart for a new \
+                     certificate")
+            }
+            Expectation::NothingLeft { .. } | Expectation::OnlyVolumesLeft { .. } if self.wrong => {
+                Err(late)
+            }
+            Expectation::WritesReadable | Expectation::SameData if self.wrong || self.lost > 0 => {
+                Err(late)
+            }
+            Expectation::BackedUp { .. }
+            | Expectation::Restored { .. }
+            | Expectation::Drilled { .. }
+            | Expectation::MomentStored { .. }
+            | Expectation::MomentReadable
+            | Expectation::BackupReadable
+                if self.wrong =>
+            {
+                Err(late)
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::parse;
+
+    fn check_lines(lines: &str) -> Result<(), &'static str> {
+        let text = format!("cluster demo: size 3, version 3.5.21\nstep \"a\"\n{lines}");
+        check(&parse(&text).unwrap_or_else(|wrong| panic!("{wrong:?}")))
+    }
+
+    #[test]
+    fn faults_must_be_healed_before_expectations() {
+        let cut = "create the cluster\nin 5s: cut off the leader for 1h\n";
+        let expect = "expect 3 members within 5m\n";
+        assert!(check_lines(&format!("{cut}{expect}")).is_err());
+        assert_eq!(check_lines(&format!("{cut}heal everything\n{expect}")), Ok(()));
+    }
+
+    #[test]
+    fn expectations_under_a_blocking_quota_are_unfair() {
+        let expect = "expect 3 members within 5m\n";
+        let rule = "create the cluster\na ResourceQuota named rule exists\n";
+        assert!(check_lines(&format!("{rule}{expect}")).is_err());
+        let back = "delete the ResourceQuota named rule\n";
+        assert_eq!(check_lines(&format!("{rule}{back}{expect}")), Ok(()));
+    }
+
+    #[test]
+    fn expecting_stability_after_an_issuer_change_is_unfair() {
+        let stays = "expect 3 members for 20s\n";
+        assert_eq!(check_lines(&format!("create the cluster\n{stays}")), Ok(()));
+        let signed = "create the cluster\nhave cert-manager sign the certificate\n";
+        assert!(check_lines(&format!("{signed}{stays}")).is_err());
+    }
+
+    #[test]
+    fn two_members_must_not_lose_their_data_before_the_first_is_replaced() {
+        let lose = "lose the data of a follower\n";
+        let expect = "expect 3 members within 5m\n";
+        let twice = format!("create the cluster\n{expect}{lose}");
+        assert!(check_lines(&format!("{twice}{lose}{expect}")).is_err());
+        assert_eq!(check_lines(&format!("{twice}{expect}{lose}{expect}")), Ok(()));
+        assert!(check_lines(&format!("create the cluster\nscale to 2\n{lose}")).is_err());
+    }
+}

@@ -1,0 +1,193 @@
+//! Counts how many of a scenario's faults *landed* (were actually injected), based on the events of its run.
+//!
+//! A repeating fault, or one with several targets, counts once. A fault does not land if it only extends an identical
+//! active fault, or if it waits for an operator call that is never made.
+
+use std::{collections::BTreeMap, ops::AddAssign, time::Duration};
+
+use chaos::{faults::ScheduledFault, target::FaultTrigger};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    report::run::{MarkerKind, RunEvent},
+    scenario::{Action, Instruction, Scenario},
+};
+
+/// The numbers of scheduled faults that were injected (`landed`), missed, or not yet due.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultCounts {
+    pub landed: u64,
+    /// Faults that were due but not injected: they had no target, were cancelled, or were still pending at the end.
+    pub missed: u64,
+    /// Faults that were not known to be due when a failure ended the run early. They do not count as missed.
+    pub not_due: u64,
+}
+
+impl FaultCounts {
+    /// Returns the fraction of due faults that were injected, from 0 to 1, or `None` if no fault was due.
+    #[must_use]
+    pub fn injected_fraction(&self) -> Option<f64> {
+        let due = self.landed + self.missed;
+        (due > 0).then(|| self.landed as f64 / due as f64)
+    }
+}
+
+impl AddAssign for FaultCounts {
+    fn add_assign(&mut self, other: Self) {
+        self.landed += other.landed;
+        self.missed += other.missed;
+        self.not_due += other.not_due;
+    }
+}
+
+/// Tracks which scenario instructions a run has executed and which faults it has injected.
+pub(super) struct FaultLog<'a> {
+    /// Every instruction, with the index of its step.
+    lines: Vec<(usize, &'a Instruction)>,
+    /// For each instruction known to have run, an upper bound on the time at which it ran.
+    executed_by: Vec<Duration>,
+    /// When each step began.
+    steps_began: Vec<Duration>,
+    /// The time and text of each injection.
+    injected: Vec<(Duration, String)>,
+    now: Duration,
+}
+
+impl<'a> FaultLog<'a> {
+    pub(super) fn new(scenario: &'a Scenario) -> Self {
+        let steps = scenario.steps.iter().enumerate();
+        let lines =
+            steps.flat_map(|(index, step)| step.instructions.iter().map(move |it| (index, it)));
+        Self {
+            lines: lines.collect(),
+            executed_by: Vec::new(),
+            steps_began: Vec::new(),
+            injected: Vec::new(),
+            now: Duration::ZERO,
+        }
+    }
+
+    pub(super) fn record(&mut self, event: &RunEvent) {
+        match event {
+            RunEvent::Began { .. } => self.steps_began.push(self.now),
+            RunEvent::Looked(snapshot) => self.now = self.now.max(snapshot.at),
+            RunEvent::Ended(step) => {
+                self.now = step.began + step.took;
+                if step.failed.is_none() {
+                    let begun = self.steps_began.len();
+                    let lines = self.lines.partition_point(|(step, _)| *step < begun);
+                    self.executed_by.resize(lines, self.now);
+                }
+            }
+            RunEvent::Marked(mark) if mark.about == MarkerKind::User => {
+                self.advance_to_action(&mark.what, mark.at)
+            }
+            RunEvent::Marked(mark)
+                if matches!(mark.about, MarkerKind::Fault | MarkerKind::FaultBegins) =>
+            {
+                let injection = (mark.at, mark.what.clone());
+                if self.injected.last() != Some(&injection) {
+                    self.injected.push(injection);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Marks all instructions up to the given user action as executed by time `at`.
+    fn advance_to_action(&mut self, action: &str, at: Duration) {
+        let (done, begun) = (self.executed_by.len(), self.steps_began.len());
+        let mut ahead = self.lines[done..].iter().take_while(|(step, _)| *step < begun);
+        let found = ahead.position(|(_, line)| {
+            matches!(line, Instruction::Do(Action::User(deed)) if deed.to_string() == action)
+        });
+        if let Some(offset) = found {
+            self.executed_by.resize(done + offset + 1, at);
+        }
+    }
+
+    /// Counts the injected and missed faults of a finished run. `situations` includes the calls at which the operator
+    /// was killed.
+    pub(super) fn count_faults(mut self, situations: &BTreeMap<String, u64>) -> FaultCounts {
+        let (mut landings, mut deaths) = (FaultCounts::default(), situations.clone());
+        for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
+            let Instruction::Do(Action::Strike(scheduled)) = line else { continue };
+            if self.take_injection(scheduled, step) && take_operator_kill(scheduled, &mut deaths) {
+                landings.landed += 1;
+            } else if self.was_due(scheduled, index) {
+                landings.missed += 1;
+            } else {
+                landings.not_due += 1;
+            }
+        }
+        landings
+    }
+
+    fn take_injection(&mut self, scheduled: &ScheduledFault, step: usize) -> bool {
+        let Some(began) = self.steps_began.get(step) else { return false };
+        let fault = scheduled.fault.to_string();
+        let found = self.injected.iter().position(|(at, what)| at >= began && *what == fault);
+        found.map(|index| self.injected.remove(index)).is_some()
+    }
+
+    /// Whether the fault at instruction index `line` should have been injected before the run ended.
+    fn was_due(&self, scheduled: &ScheduledFault, line: usize) -> bool {
+        let Some(scheduled_by) = self.executed_by.get(line) else { return false };
+        let ran_to_its_end = self.executed_by.len() == self.lines.len();
+        let mut later = self.lines[line..self.executed_by.len()].iter();
+        let is_cancelled = later.any(|(_, line)| matches!(line, Instruction::Do(Action::Heal)));
+        let is_overdue = match scheduled.trigger {
+            _ if scheduled.fault.trigger_call().is_some() => false,
+            FaultTrigger::In(delay) | FaultTrigger::Every(delay, _) => {
+                *scheduled_by + delay.duration() < self.now
+            }
+            trigger => trigger == FaultTrigger::Now,
+        };
+        ran_to_its_end || is_cancelled || is_overdue
+    }
+}
+
+/// For a fault that kills the operator at a call, consumes one matching entry of `deaths` and returns whether there was
+/// one. Returns true for all other faults.
+fn take_operator_kill(scheduled: &ScheduledFault, deaths: &mut BTreeMap<String, u64>) -> bool {
+    let fault = &scheduled.fault;
+    let Some(situation) =
+        fault.trigger_call().and_then(|(_, call)| (fault.definition().meets)(call))
+    else {
+        return true;
+    };
+    deaths.get_mut(&situation).filter(|left| **left > 0).map(|left| *left -= 1).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{fuzz::run_attempt, scenario::parse};
+
+    /// Runs the scenario lines and returns the fault counts as `[landed, missed, not_due]`.
+    fn run_and_count_faults(lines: &str) -> [u64; 3] {
+        let text = format!(
+            "cluster demo: size 1, version 3.5.21\nstep \"a\"\ncreate the cluster\n{lines}"
+        );
+        let scenario = parse(&text).expect("a scenario");
+        let FaultCounts { landed, missed, not_due } = run_attempt(&scenario, 1).landings;
+        [landed, missed, not_due]
+    }
+
+    #[test]
+    fn faults_without_a_victim_cancelled_or_never_triggered_are_misses() {
+        let lines = "in 100ms: kill the operator\nin 100ms: kill a learner\n\
+                     kill the operator before its next MemberAdd\nin 1m: kill the operator\n\
+                     wait 1s\nheal everything\nin 1m: kill the operator";
+        assert_eq!(run_and_count_faults(lines), [1, 4, 0]);
+    }
+
+    #[test]
+    fn a_failed_run_does_not_miss_the_faults_that_were_not_yet_due() {
+        let lines = "in 100ms: kill the operator\nin 100ms: kill a learner\n\
+                     in 1m: kill the leader\nwait 1s\nscale to 3\n\
+                     expect 3 members within 200ms\nkill the operator\n\
+                     step \"b\"\nkill the operator";
+        assert_eq!(run_and_count_faults(lines), [1, 1, 3]);
+    }
+}

@@ -1,0 +1,276 @@
+//! Generates disaster steps: user errors, cluster deletion, restores, permanent quorum loss and a full database.
+//!
+//! Invariant: the expectations after each disaster match the user's latest request.
+
+use std::time::Duration;
+
+use chaos::{
+    Span,
+    faults::{Fault, ScheduledFault},
+    target::{FaultTarget, FaultTrigger},
+};
+use rand::Rng;
+
+use super::{CONVERGE_TIMEOUT_MS, ScenarioGenerator, push_heal, wait_instruction};
+use crate::scenario::{
+    Action, Condition, Expectation, Instruction, Step,
+    actions::{
+        cluster::{CREATE, DELETE, GROW_VOLUMES, RECREATE_FROM_MANIFEST, UPGRADE},
+        data::{
+            APPROVE_RECOVERY, BACK_UP, CREATE_FROM_BACKUP, DELETE_FILLER_DATA,
+            ENABLE_CONTINUOUS_BACKUP, FILL_DATABASE, RECORD_RESTORE_TARGET, RESTORE_IN_PLACE,
+            RESTORE_TO_TARGET,
+        },
+        manual_changes::{
+            COPY_BACKUPS, DELETE_PVCS, FORCE_APPLY_INVALID, FORCE_APPLY_ORIGINAL, REMOVE_POD_QUOTA,
+            SET_POD_QUOTA,
+        },
+    },
+    slot::Value,
+    state::RestoreTargetStage,
+};
+
+/// Milliseconds allowed for a restore target to be archived. The kubelet's crash back-off can delay the log archiver
+/// pod by up to five minutes.
+const ARCHIVE_TIMEOUT_MS: u64 = 900_000;
+
+/// Milliseconds to wait for deleted pods to terminate. A pod that still ran would form a quorum with a survivor, which
+/// would consume the recovery approval.
+const POD_TERMINATION_DELAY_MS: u64 = 40_000;
+
+/// The probability that a restore step is repeated right away.
+const REPEAT_RESTORE_PROBABILITY: f64 = 0.5;
+
+/// The probability that a member is partitioned, and so lags, during a backup or log archiving.
+const LAGGING_MEMBER_PROBABILITY: f64 = 0.7;
+
+/// The probability that the EtcdBackups are recreated without their status.
+const BACKUP_STATUS_LOSS_PROBABILITY: f64 = 0.2;
+
+/// The probability that a ResourceQuota temporarily blocks the backup pod.
+const POD_QUOTA_PROBABILITY: f64 = 0.2;
+
+impl ScenarioGenerator {
+    /// Generates a step with a user error. If `claims` is true, the user deletes all PVCs of running pods. Otherwise
+    /// the user applies an invalid manifest or the original one.
+    pub(in crate::fuzz) fn user_error_step(&mut self, claims: bool) -> Step {
+        let (version, volume) = (self.told.version, self.told.volume);
+        let mut instructions = Vec::new();
+        if claims {
+            self.push_action(&mut instructions, DELETE_PVCS.once());
+        } else if self.random.random_bool(0.5) {
+            self.push_action(&mut instructions, FORCE_APPLY_INVALID.once());
+            instructions.extend(wait_instruction(5_000));
+            self.push_action(&mut instructions, UPGRADE.with([Value::Version(version)]));
+        } else {
+            self.push_action(&mut instructions, FORCE_APPLY_ORIGINAL.once());
+            instructions.extend(wait_instruction(5_000));
+            // Upgrades and volume expansions cannot be undone, so the user requests them again.
+            if self.told.version != version {
+                self.push_action(&mut instructions, UPGRADE.with([Value::Version(version)]));
+            }
+            if self.told.volume != volume {
+                self.push_action(&mut instructions, GROW_VOLUMES.with([Value::Number(volume)]));
+            }
+        }
+        instructions.extend(wait_instruction(20_000));
+        self.push_convergence_checks(&mut instructions, false);
+        Step { title: "somebody errs".to_owned(), instructions }
+    }
+
+    /// Generates a step that backs up the cluster, deletes it with its volumes, and recreates it from the backup under
+    /// faults.
+    pub(in crate::fuzz) fn delete_and_restore_step(&mut self) -> Step {
+        let mut instructions = self.backup_instructions();
+        self.push_action(&mut instructions, DELETE.once());
+        instructions.extend(expect_eventually(|within| Expectation::NothingLeft { within }));
+        instructions.extend(self.draw_faults(2, Duration::from_secs(10), false, false));
+        self.push_action(&mut instructions, CREATE_FROM_BACKUP.once());
+        self.push_convergence_checks(&mut instructions, true);
+        instructions.push(Instruction::Expect(Expectation::BackupReadable));
+        if self.random.random_bool(REPEAT_RESTORE_PROBABILITY) {
+            // Reapplies the manifest of the first restore, as GitOps would.
+            self.push_action(&mut instructions, DELETE.once());
+            instructions.extend(expect_eventually(|within| Expectation::NothingLeft { within }));
+            self.push_action(&mut instructions, RECREATE_FROM_MANIFEST.once());
+            self.push_convergence_checks(&mut instructions, false);
+            instructions.push(Instruction::Expect(Expectation::BackupReadable));
+        }
+        Step { title: "everything is lost".to_owned(), instructions }
+    }
+
+    /// Generates a step that deletes the cluster and recreates it under faults. The new cluster must wait, because the
+    /// retained PVCs still hold data.
+    pub(in crate::fuzz) fn recreate_with_volumes_step(&mut self) -> Step {
+        let mut instructions = vec![Instruction::Expect(Expectation::WritesReadable)];
+        self.push_action(&mut instructions, DELETE.once());
+        instructions.extend(expect_eventually(|within| Expectation::OnlyVolumesLeft { within }));
+        instructions.extend(self.draw_faults(2, Duration::from_secs(5), false, false));
+        self.push_action(&mut instructions, CREATE.once());
+        self.push_short_wait(&mut instructions);
+        push_heal(&mut instructions);
+        // The status must keep reporting this, not only at first.
+        instructions.extend(wait_instruction(20_000));
+        instructions.extend(expect_status_contains("EarlierClusterKept"));
+        Step { title: "beside its volumes".to_owned(), instructions }
+    }
+
+    /// Generates a step that backs up the cluster and restores it in place under faults.
+    pub(in crate::fuzz) fn in_place_restore_step(&mut self) -> Step {
+        let mut instructions = self.backup_instructions();
+        if self.random.random_bool(BACKUP_STATUS_LOSS_PROBABILITY) {
+            self.push_action(&mut instructions, COPY_BACKUPS.once());
+            instructions.extend(expect_eventually(|within| Expectation::BackedUp { within }));
+        }
+        let again = self.random.random_bool(REPEAT_RESTORE_PROBABILITY);
+        for _ in 0..=u32::from(again) {
+            instructions.extend(self.draw_faults(2, Duration::from_secs(15), false, false));
+            self.push_action(&mut instructions, RESTORE_IN_PLACE.once());
+            instructions.extend(wait_instruction(self.random.random_range(3..=9) * 5_000));
+            push_heal(&mut instructions);
+            instructions.extend(expect_eventually(|within| Expectation::Restored { within }));
+            self.push_convergence_checks(&mut instructions, false);
+            instructions.push(Instruction::Expect(Expectation::BackupReadable));
+        }
+        Step { title: "back to an earlier state".to_owned(), instructions }
+    }
+
+    /// Generates a step that deletes all keys and then performs a point-in-time recovery under faults.
+    pub(in crate::fuzz) fn point_in_time_recovery_step(&mut self) -> Step {
+        let mut instructions = Vec::new();
+        self.enable_continuous_backup(&mut instructions);
+        instructions.extend(wait_instruction(self.random.random_range(1..=12) * 5_000));
+        instructions.extend(self.maybe_partition_member());
+        self.push_action(&mut instructions, RECORD_RESTORE_TARGET.once());
+        instructions.extend(self.draw_faults(2, Duration::from_secs(15), true, false));
+        instructions.extend(wait_instruction(self.random.random_range(3..=24) * 5_000));
+        push_heal(&mut instructions);
+        let stored = Span::from_millis(ARCHIVE_TIMEOUT_MS)
+            .map(|within| Expectation::MomentStored { within });
+        instructions.extend(stored.map(Instruction::Expect));
+        instructions.extend(self.draw_faults(1, Duration::from_secs(15), false, false));
+        self.told.moment = Some(RestoreTargetStage::Stored);
+        self.push_action(&mut instructions, RESTORE_TO_TARGET.once());
+        instructions.extend(wait_instruction(self.random.random_range(3..=9) * 5_000));
+        push_heal(&mut instructions);
+        instructions.extend(expect_eventually(|within| Expectation::Restored { within }));
+        self.push_convergence_checks(&mut instructions, false);
+        Step { title: "back to a moment".to_owned(), instructions }
+    }
+
+    /// Generates a quorum recovery from a lagging member, then a point-in-time recovery. The backup store holds writes
+    /// that the survivor never received, and etcd reuses their revisions.
+    pub(in crate::fuzz) fn restore_after_quorum_loss_steps(&mut self) -> Vec<Step> {
+        if !self.can_restore() {
+            return vec![self.quorum_loss_step(), self.final_step()];
+        }
+        let mut instructions = Vec::new();
+        self.enable_continuous_backup(&mut instructions);
+        let survivors = self.desired_size() / 2 + 1..self.desired_size();
+        instructions
+            .extend(survivors.filter_map(|ordinal| self.fault_until_healed("cut off", ordinal)));
+        instructions.extend(wait_instruction(3_000));
+        instructions.push(FILL_DATABASE.with([Value::Number(1)]));
+        self.push_action(&mut instructions, RECORD_RESTORE_TARGET.once());
+        instructions.extend(wait_instruction(15_000));
+        instructions.extend(self.majority_loss_faults());
+        instructions.extend(wait_instruction(POD_TERMINATION_DELAY_MS));
+        push_heal(&mut instructions);
+        self.push_quorum_recovery(&mut instructions);
+        let recovery = Step { title: "a survivor that has fallen behind".to_owned(), instructions };
+        vec![recovery, self.point_in_time_recovery_step(), self.final_step()]
+    }
+
+    fn enable_continuous_backup(&mut self, instructions: &mut Vec<Instruction>) {
+        if let (None, Some(span)) = (self.told.moment, Span::from_millis(10_000)) {
+            self.push_action(instructions, ENABLE_CONTINUOUS_BACKUP.with([Value::Span(span)]));
+            // Only points in time after the first full backup can be restored.
+            instructions.extend(expect_status_contains("Continuous"));
+        }
+    }
+
+    /// Usually partitions one member so that it misses the next writes. Returns nothing for clusters of fewer than
+    /// three members.
+    fn maybe_partition_member(&mut self) -> Vec<Instruction> {
+        if self.desired_size() < 3 || !self.random.random_bool(LAGGING_MEMBER_PROBABILITY) {
+            return Vec::new();
+        }
+        self.fault_until_healed("cut off", 2).into_iter().chain(wait_instruction(3_000)).collect()
+    }
+
+    /// Returns instructions that take a backup under faults and expect it to complete.
+    fn backup_instructions(&mut self) -> Vec<Instruction> {
+        // With a pod quota, the backup would start only after the lagging member has caught up.
+        let fits = self.random.random_bool(POD_QUOTA_PROBABILITY);
+        let mut instructions = if fits { Vec::new() } else { self.maybe_partition_member() };
+        // The faults are delayed until the user has read the expected backup contents, which needs a quorum.
+        instructions.extend(self.draw_faults(2, Duration::from_secs(10), true, false));
+        if fits {
+            self.push_action(&mut instructions, SET_POD_QUOTA.once());
+        }
+        self.push_action(&mut instructions, BACK_UP.once());
+        instructions.extend(wait_instruction(12_000));
+        if fits {
+            self.push_action(&mut instructions, REMOVE_POD_QUOTA.once());
+        }
+        push_heal(&mut instructions);
+        instructions.extend(expect_eventually(|within| Expectation::BackedUp { within }));
+        instructions
+    }
+
+    /// Generates a step that destroys a majority of members with their volumes, then approves the recovery that the
+    /// status suggests.
+    fn quorum_loss_step(&mut self) -> Step {
+        let mut instructions = self.majority_loss_faults();
+        self.push_quorum_recovery(&mut instructions);
+        Step { title: "quorum is lost".to_owned(), instructions }
+    }
+
+    fn majority_loss_faults(&self) -> Vec<Instruction> {
+        let lost = Fault::from_name("delete the pod and the volume of");
+        let lose = |ordinal| {
+            let (trigger, fault) =
+                (FaultTrigger::Now, lost?.hitting(FaultTarget::Ordinal(ordinal)));
+            Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
+        };
+        (0..=self.desired_size() / 2).filter_map(lose).collect()
+    }
+
+    fn push_quorum_recovery(&mut self, instructions: &mut Vec<Instruction>) {
+        instructions.extend(expect_status_contains("kubectl annotate"));
+        instructions.push(APPROVE_RECOVERY.once());
+        self.push_convergence_checks(instructions, false);
+    }
+
+    /// Generates a step that fills the database to its quota, frees space by deleting keys or expanding volumes, and
+    /// then injects faults.
+    pub(in crate::fuzz) fn full_database_step(&mut self) -> Step {
+        let quota = (self.told.volume * 1024 - 512) / 2;
+        let mut instructions = vec![FILL_DATABASE.with([Value::Number(quota)])];
+        instructions.extend(wait_instruction(3_000));
+        if self.can_expand_volumes() && self.random.random_bool(0.5) {
+            let larger = Value::Number(self.told.volume + 1);
+            self.push_action(&mut instructions, GROW_VOLUMES.with([larger]));
+        } else {
+            instructions.push(DELETE_FILLER_DATA.once());
+        }
+        // Lets the request finish before faults start; a real client would retry it.
+        instructions.extend(wait_instruction(1_000));
+        instructions.extend(self.draw_faults(2, Duration::from_secs(15), true, false));
+        self.push_convergence_checks(&mut instructions, true);
+        let available =
+            |within| Expectation::Condition { kind: Condition::Available, holds: true, within };
+        instructions.extend(expect_eventually(available));
+        Step { title: "the database is full".to_owned(), instructions }
+    }
+}
+
+/// Builds an expectation with the standard convergence timeout.
+pub(super) fn expect_eventually(make: impl FnOnce(Span) -> Expectation) -> Option<Instruction> {
+    Span::from_millis(CONVERGE_TIMEOUT_MS).map(make).map(Instruction::Expect)
+}
+
+/// Builds an expectation that `text` appears in a reason or message of the cluster's status.
+pub(super) fn expect_status_contains(text: &str) -> Option<Instruction> {
+    expect_eventually(|within| Expectation::StatusNames { text: text.to_owned(), within })
+}

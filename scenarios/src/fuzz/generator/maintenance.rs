@@ -1,0 +1,107 @@
+//! Generates maintenance steps: a pause, edits that wait for an approval or the PodDisruptionBudget, and a CA rotation.
+//!
+//! Invariant: after a pause or hold, the step lets in-flight work finish before it gives the operator anything new to
+//! do.
+
+use std::time::Duration;
+
+use chaos::invariants::pause_is_respected::IN_FLIGHT_GRACE_PERIOD;
+use rand::Rng;
+
+use super::{
+    ScenarioGenerator,
+    disasters::{expect_eventually, expect_status_contains},
+    push_heal, wait_instruction,
+};
+use crate::scenario::{
+    Expectation, Instruction, Step,
+    actions::{
+        cluster::LIMIT_MEMORY,
+        maintenance::{APPROVE_RESTARTS, PAUSE, REQUIRE_RESTART_APPROVAL, RESUME},
+        manual_changes::DELETE_CA_SECRET,
+    },
+    slot::Value,
+};
+
+/// Milliseconds from the start of a CA rotation until shortly before members restart with certificates from the new CA.
+const NEW_CA_RESTART_DELAY_MS: u64 = 280_000;
+
+/// Milliseconds from the restart for the new CA until shortly before members restart again to stop trusting the old CA.
+const OLD_CA_REMOVAL_DELAY_MS: u64 = 580_000;
+
+/// The probability that a CA rotation step runs until the old CA is removed, which costs as much as two other
+/// scenarios.
+const OLD_CA_REMOVAL_PROBABILITY: f64 = 0.25;
+
+/// Milliseconds until Kubernetes marks the pods of an unresponsive kubelet as not ready.
+const POD_NOT_READY_DELAY_MS: u64 = 60_000;
+
+impl ScenarioGenerator {
+    /// Generates a step that pauses the cluster, injects faults, changes `spec.size`, and then resumes.
+    pub(in crate::fuzz) fn paused_cluster_step(&mut self) -> Step {
+        let mut instructions = vec![PAUSE.once()];
+        instructions.extend(wait_for_in_flight_work());
+        instructions.extend(self.draw_faults(2, Duration::from_secs(10), true, false));
+        self.push_random_scale(&mut instructions);
+        instructions.extend(self.random_wait());
+        instructions.push(RESUME.once());
+        self.push_convergence_checks(&mut instructions, true);
+        Step { title: "paused".to_owned(), instructions }
+    }
+
+    /// Generates a step in which an edit waits for the user's approval, and faults hit the rollout that follows.
+    pub(in crate::fuzz) fn restart_approval_step(&mut self) -> Step {
+        let mut instructions = vec![REQUIRE_RESTART_APPROVAL.once()];
+        instructions.extend(wait_for_in_flight_work());
+        // No other edit uses this value, so it always changes the spec.
+        instructions.push(LIMIT_MEMORY.with([Value::Number(768)]));
+        instructions.extend(self.random_wait());
+        instructions.push(APPROVE_RESTARTS.once());
+        instructions.extend(self.draw_faults(2, Duration::from_secs(10), true, false));
+        self.push_convergence_checks(&mut instructions, true);
+        Step { title: "restarts wait".to_owned(), instructions }
+    }
+
+    /// Generates a step in which the PodDisruptionBudget blocks a rollout, because the kubelet of member 0 is stopped.
+    /// The next step heals the fault.
+    ///
+    /// Member 0 never restarts first. The operator attempts an eviction because it checks container readiness, while
+    /// the budget counts ready pods.
+    pub(in crate::fuzz) fn blocked_eviction_step(&mut self) -> Option<Step> {
+        let mut instructions = vec![self.fault_until_healed("stop the kubelet of", 0)?];
+        instructions.extend(wait_instruction(POD_NOT_READY_DELAY_MS));
+        self.push_action(&mut instructions, LIMIT_MEMORY.with([Value::Number(768)]));
+        // The status must keep reporting this, not only at first.
+        instructions.extend(wait_instruction(20_000));
+        instructions.extend(expect_status_contains("DisruptionBudgetSpent"));
+        Some(Step { title: "no eviction now".to_owned(), instructions })
+    }
+
+    /// Generates a step that rotates the CA under faults, as after a key leak. Members keep restarting afterwards, so
+    /// only the final step may follow.
+    pub(in crate::fuzz) fn ca_rotation_step(&mut self) -> Step {
+        let mut instructions = self.draw_faults(2, Duration::from_secs(20), true, false);
+        self.push_action(&mut instructions, DELETE_CA_SECRET.once());
+        instructions.extend(self.random_wait());
+        push_heal(&mut instructions);
+        let forgets =
+            self.random.random_bool(OLD_CA_REMOVAL_PROBABILITY).then_some(OLD_CA_REMOVAL_DELAY_MS);
+        for soon in [NEW_CA_RESTART_DELAY_MS].into_iter().chain(forgets) {
+            instructions.extend(wait_instruction(soon));
+            instructions.extend(self.draw_faults(2, Duration::from_secs(40), true, false));
+            instructions.extend(wait_instruction(40_000));
+            push_heal(&mut instructions);
+        }
+        let count = self.desired_size();
+        instructions.extend(expect_eventually(|within| Expectation::Members { count, within }));
+        Step { title: "another authority".to_owned(), instructions }
+    }
+
+    fn random_wait(&mut self) -> Option<Instruction> {
+        wait_instruction(self.random.random_range(3..=20) * 1_000)
+    }
+}
+
+fn wait_for_in_flight_work() -> Option<Instruction> {
+    wait_instruction((IN_FLIGHT_GRACE_PERIOD.as_secs() + 1) * 1_000)
+}

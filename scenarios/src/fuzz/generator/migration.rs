@@ -1,0 +1,61 @@
+//! Generates steps that migrate from or to etcd members that the operator does not manage.
+//!
+//! Invariant: client traffic continues throughout, and every acknowledged write must be readable at the end.
+
+use std::time::Duration;
+
+use rand::Rng;
+
+use super::{ScenarioGenerator, disasters::expect_status_contains, push_heal, wait_instruction};
+use crate::scenario::{
+    Expectation, Instruction, Step,
+    actions::{
+        cluster::SCALE,
+        external::{
+            ADD_EXTERNAL_MEMBERS, APPROVE_EXTERNAL_REMOVAL, JOIN_EXTERNAL_CLUSTER,
+            RUN_EXTERNAL_CLUSTER,
+        },
+    },
+    slot::Value,
+};
+
+impl ScenarioGenerator {
+    /// Generates a step in which the cluster joins an external etcd cluster under faults and then replaces its members.
+    pub(in crate::fuzz) fn join_external_cluster_step(&mut self) -> Step {
+        let hosts = if self.random.random_bool(0.3) { 1 } else { 3 };
+        let mut instructions = vec![RUN_EXTERNAL_CLUSTER.with([Value::Number(hosts)])];
+        instructions.extend(self.draw_faults(2, Duration::from_secs(15), false, false));
+        instructions.push(JOIN_EXTERNAL_CLUSTER.once());
+        self.push_external_member_removal(&mut instructions);
+        Step { title: "join".to_owned(), instructions }
+    }
+
+    /// Generates a step that migrates to external members under faults, by scaling to zero, and then migrates back.
+    pub(in crate::fuzz) fn migrate_out_and_back_step(&mut self) -> Step {
+        let size = self.desired_size();
+        let mut instructions = vec![ADD_EXTERNAL_MEMBERS.with([Value::Number(size)])];
+        instructions.extend(self.draw_faults(2, Duration::from_secs(10), true, false));
+        self.push_action(&mut instructions, SCALE.with([Value::Number(0)]));
+        instructions.extend(wait_instruction(self.random.random_range(3..=25) * 1_000));
+        push_heal(&mut instructions);
+        instructions.extend(expect_status_contains("MovedOut"));
+        instructions.push(Instruction::Expect(Expectation::WritesReadable));
+        instructions.extend(self.draw_faults(2, Duration::from_secs(15), false, false));
+        self.push_action(&mut instructions, SCALE.with([Value::Number(size)]));
+        self.push_external_member_removal(&mut instructions);
+        Step { title: "out and in again".to_owned(), instructions }
+    }
+
+    /// Appends instructions that wait for the join to finish, remove the external members, and check that no write was
+    /// lost.
+    fn push_external_member_removal(&mut self, instructions: &mut Vec<Instruction>) {
+        self.has_moved = true;
+        instructions.extend(wait_instruction(self.random.random_range(3..=25) * 1_000));
+        push_heal(instructions);
+        instructions.extend(expect_status_contains("OthersStay"));
+        instructions.push(APPROVE_EXTERNAL_REMOVAL.once());
+        instructions.extend(self.draw_faults(1, Duration::from_secs(5), true, false));
+        self.push_convergence_checks(instructions, true);
+        instructions.push(Instruction::Expect(Expectation::WritesReadable));
+    }
+}

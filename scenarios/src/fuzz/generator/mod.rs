@@ -1,0 +1,344 @@
+//! Generates scenario steps one at a time: create the cluster, change it under faults, heal, and expect convergence.
+//!
+//! Invariants: each step continues from the state that the previous one left, and a correct operator passes it (see
+//! [`fairness`](super::fairness)).
+
+mod disasters;
+mod edits;
+mod maintenance;
+mod migration;
+mod triggers;
+
+use std::time::Duration;
+
+use chaos::{
+    Span,
+    faults::{Fault, FaultLocation, ScheduledFault},
+    target::{FaultTarget, FaultTrigger},
+};
+use rand::{Rng, rngs::SmallRng};
+use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
+
+use self::triggers::{KEEP_UNLIKELY_FAULT_PROBABILITY, SizeChange};
+use super::swarm::FaultGenerator;
+use crate::scenario::{
+    Action, Cluster, Condition, EtcdVersion, Expectation, Instruction, Step,
+    actions::{
+        cluster::{CREATE, DELETE, SCALE},
+        data::FILL_DATABASE,
+    },
+    slot::Value,
+    state::ScenarioState as Told,
+};
+
+/// Milliseconds allowed for the cluster to reach its desired state after all faults are healed.
+pub(super) const CONVERGE_TIMEOUT_MS: u64 = 300_000;
+/// Milliseconds for which a converged cluster must stay unchanged.
+const STABLE_PERIOD_MS: u64 = 20_000;
+
+/// The maximum volume size in GiB. A full volume must be copied within [`CONVERGE_TIMEOUT_MS`].
+const MAX_VOLUME_GIB: u32 = 5;
+
+/// The etcd versions that generated scenarios upgrade to, in order. The first is recent enough to allow an upgrade to
+/// the next minor version.
+pub const UPGRADE_VERSIONS: [EtcdVersion; 2] =
+    [EtcdVersion { major: 3, minor: 5, patch: 26 }, EtcdVersion { major: 3, minor: 6, patch: 17 }];
+
+/// Generates random scenario steps, and tracks the cluster state that they lead to.
+pub struct ScenarioGenerator {
+    /// How the step being generated changes the number of members.
+    resizes: SizeChange,
+    random: SmallRng,
+    swarm: FaultGenerator,
+    /// The desired state after the instructions generated so far.
+    told: Told,
+    /// Whether members have run the desired version. etcd cannot skip a release, even while the cluster is stopped.
+    runs_version: bool,
+    /// The etcd versions that the cluster may be upgraded to, the oldest first.
+    upgrades: Vec<EtcdVersion>,
+    volumes_grow: bool,
+    /// The volume topology: which nodes can mount a volume.
+    pub(super) volumes: VolumeTopology,
+    /// The minimum size that the cluster is scaled to.
+    pub(super) fewest: u32,
+    /// Whether a node has been removed permanently.
+    node_gone: bool,
+    /// Whether the database is filled with a large amount of data right after creation.
+    pub(super) fills: bool,
+    /// Whether the scenario may fill the database up to its quota.
+    pub(super) fills_up: bool,
+    /// Whether a majority of members lose their data at the same time.
+    pub(super) loses_quorum: bool,
+    /// Whether the scenario may restore the cluster in place.
+    pub(super) goes_back: bool,
+    /// Whether the cluster has taken over from external members.
+    has_moved: bool,
+}
+
+impl ScenarioGenerator {
+    /// Creates a generator for a cluster that does not exist yet. Faults are drawn from `swarm`.
+    #[must_use]
+    pub fn new(random: SmallRng, swarm: FaultGenerator, cluster: &Cluster) -> Self {
+        let mut told = Told::new(cluster, false, &[]);
+        // Every generated step assumes that the cluster exists or is being created.
+        let _ = told.apply_instruction(&CREATE.once());
+        Self {
+            resizes: SizeChange::default(),
+            random,
+            swarm,
+            told,
+            runs_version: true,
+            upgrades: UPGRADE_VERSIONS.to_vec(),
+            volumes_grow: true,
+            volumes: VolumeTopology::default(),
+            fewest: 0,
+            node_gone: false,
+            fills: false,
+            fills_up: false,
+            loses_quorum: false,
+            goes_back: false,
+            has_moved: false,
+        }
+    }
+
+    /// Disables steps that expand volumes.
+    #[must_use]
+    pub fn without_volume_expansion(self) -> Self {
+        Self { volumes_grow: false, ..self }
+    }
+
+    /// Restricts upgrades to these versions, which must be sorted oldest first.
+    #[must_use]
+    pub fn with_upgrades_to(self, upgrades: Vec<EtcdVersion>) -> Self {
+        Self { upgrades, ..self }
+    }
+
+    /// Draws a new random subset of `kinds` for the faults of later steps.
+    pub fn redraw_fault_kinds(&mut self, kinds: &[Fault]) {
+        self.swarm = FaultGenerator::new(Seed(self.random.random()), kinds);
+    }
+
+    /// Returns the desired number of members after the steps generated so far.
+    #[must_use]
+    pub fn desired_size(&self) -> u32 {
+        self.told.size.unwrap_or_default()
+    }
+
+    /// Appends a user action to `instructions` and applies it to the tracked state.
+    fn push_action(&mut self, instructions: &mut Vec<Instruction>, next: Instruction) {
+        // Callers pass only valid actions; an invalid one would make the scenario fail to parse.
+        let _ = self.told.apply_instruction(&next);
+        instructions.push(next);
+    }
+
+    pub(super) fn creation_step(&mut self) -> Step {
+        let count = self.random.random_range(0..=2);
+        let mut instructions = self.draw_faults(count, Duration::from_secs(8), false, false);
+        instructions.push(CREATE.once());
+        self.push_convergence_checks(&mut instructions, count > 0);
+        if self.fills && self.desired_size() > 0 {
+            let mebibytes = self.random.random_range(1..=10) * 200;
+            instructions.push(FILL_DATABASE.with([Value::Number(mebibytes)]));
+        }
+        Step { title: "create".to_owned(), instructions }
+    }
+
+    /// Generates a step that scales or edits the cluster under faults, heals them, and expects convergence.
+    pub fn random_change_step(&mut self, number: u32) -> Step {
+        let before = self.desired_size();
+        let mut edits = Vec::new();
+        let what = self.random.random_range(0..10);
+        if what < 7 {
+            self.push_random_scale(&mut edits);
+            if self.random.random_bool(0.3) {
+                self.push_short_wait(&mut edits);
+                self.push_random_scale(&mut edits);
+            }
+        }
+        if (6..9).contains(&what) {
+            self.push_random_edit(&mut edits);
+        }
+        let sizes = edits.iter().filter_map(|edit| match edit {
+            Instruction::Do(Action::User(deed)) if deed.is_kind(&SCALE) => Some(deed.number()),
+            _ => None,
+        });
+        let least = sizes.clone().chain([before]).min().unwrap_or(0);
+        self.resizes = SizeChange { grows: sizes.max() > Some(before), shrinks: least < before };
+        let count = self.random.random_range(1..=4);
+        let mut instructions = self.draw_faults(count, Duration::from_secs(20), true, least >= 3);
+        self.resizes = SizeChange::default();
+        instructions.extend(edits);
+        self.push_convergence_checks(&mut instructions, true);
+        Step { title: format!("change {number}"), instructions }
+    }
+
+    pub(super) fn can_restore_in_place(&self) -> bool {
+        self.goes_back && self.can_restore()
+    }
+
+    /// Whether a step may fill the database up to its quota. Requires etcd 3.5.23 or later: the operator does not
+    /// defragment earlier releases, where that can corrupt data.
+    pub(super) fn can_fill_database(&self) -> bool {
+        let release = |it: EtcdVersion| (it.major, it.minor, it.patch);
+        self.fills_up
+            && self.desired_size() > 0
+            && self.runs_version
+            && release(self.told.version) >= (3, 5, 23)
+    }
+
+    fn can_expand_volumes(&self) -> bool {
+        self.volumes_grow && self.told.volume < MAX_VOLUME_GIB
+    }
+
+    pub(super) fn can_restore(&self) -> bool {
+        let has_data = self.desired_size() > 0 && !self.node_gone;
+        // A nearly full volume has no room for the restored copy.
+        has_data && !self.fills && !self.fills_up && self.volumes == VolumeTopology::Everywhere
+    }
+
+    pub(super) fn has_restore_target(&self) -> bool {
+        self.told.moment.is_some()
+    }
+
+    pub(super) fn final_step(&mut self) -> Step {
+        let mut instructions = Vec::new();
+        if self.desired_size() > 0 && !self.loses_quorum {
+            instructions.push(Instruction::Expect(Expectation::WritesReadable));
+        }
+        // A quorum recovery retains the PVCs of the other members, even after the cluster is deleted.
+        if self.random.random_bool(0.3) && !self.loses_quorum && !self.has_moved {
+            let strikes = self.draw_faults(1, Duration::from_secs(3), false, false);
+            let struck = !strikes.is_empty();
+            instructions.extend(strikes);
+            self.push_action(&mut instructions, DELETE.once());
+            if struck {
+                instructions.extend(wait_instruction(10_000));
+                push_heal(&mut instructions);
+            }
+            if let Some(within) = Span::from_millis(CONVERGE_TIMEOUT_MS) {
+                instructions.push(Instruction::Expect(Expectation::NothingLeft { within }));
+            }
+        }
+        if instructions.is_empty() {
+            instructions.extend(wait_instruction(1_000));
+        }
+        Step { title: "end".to_owned(), instructions }
+    }
+
+    /// Whether a correct operator can survive this fault if it destroys a node. A lost node must not hold local
+    /// volumes. Permanent removal also needs volumes that every node can mount, and happens at most once.
+    fn is_node_loss_survivable(&self, fault: &Fault) -> bool {
+        match (destroys_node(fault), fault.duration()) {
+            (true, None) => self.volumes == VolumeTopology::Everywhere && !self.node_gone,
+            // A replacement node joins later.
+            (true, Some(_)) => self.volumes != VolumeTopology::Node,
+            (false, _) => true,
+        }
+    }
+
+    /// Draws up to `count` scheduled faults. Faults that target a member are included only if `members` is true, and at
+    /// most one destroys data, if `one_may_lose_data` is true.
+    fn draw_faults(
+        &mut self,
+        count: usize,
+        within: Duration,
+        members: bool,
+        one_may_lose_data: bool,
+    ) -> Vec<Instruction> {
+        let mut may_lose_data = one_may_lose_data;
+        let mut strikes = Vec::new();
+        for _ in 0..count * 8 {
+            let Some(strike) = self.swarm.draw_scheduled_fault(within) else {
+                break;
+            };
+            if strike.fault.target().is_some() && !members
+                || !self.is_node_loss_survivable(&strike.fault)
+            {
+                continue;
+            }
+            if !self.resizes.will_trigger(&strike)
+                && !self.swarm.random_bool(KEEP_UNLIKELY_FAULT_PROBABILITY)
+            {
+                continue;
+            }
+            if strike.fault.definition().destroys_data && !std::mem::take(&mut may_lose_data) {
+                continue;
+            }
+            self.node_gone |= destroys_node(&strike.fault) && strike.fault.duration().is_none();
+            strikes.push(Instruction::Do(Action::Strike(strike)));
+            if strikes.len() == count {
+                break;
+            }
+        }
+        strikes
+    }
+
+    /// Returns a fault of this kind on member `ordinal` that lasts until it is healed, or `None` if the kind is
+    /// excluded. The fault is scheduled rather than immediate, because another fault may have removed the pod.
+    fn fault_until_healed(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
+        let fault = self.swarm.allowed_kind(kind)?.hitting(FaultTarget::Ordinal(ordinal));
+        let fault = fault.lasting(Span::from_millis(1_200_000)?);
+        let trigger = FaultTrigger::In(Span::from_millis(1)?);
+        Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
+    }
+
+    fn push_convergence_checks(&mut self, instructions: &mut Vec<Instruction>, struck: bool) {
+        if struck {
+            let time = self.random.random_range(3..=25);
+            instructions.extend(wait_instruction(time * 1_000));
+            push_heal(instructions);
+        }
+        let spans = (Span::from_millis(CONVERGE_TIMEOUT_MS), Span::from_millis(STABLE_PERIOD_MS));
+        if let (Some(within), Some(lasting)) = spans {
+            let count = self.desired_size();
+            // The stability check is slow, so only some steps include it.
+            let stays = self.random.random_bool(0.4);
+            if stays {
+                // A repair may be delayed, because etcd rejects new members for a few seconds after a restart.
+                instructions.push(Instruction::Expect(Expectation::Condition {
+                    kind: Condition::Ready,
+                    holds: true,
+                    within,
+                }));
+            }
+            self.runs_version |= count > 0;
+            let members = Expectation::Members { count, within };
+            instructions.push(Instruction::Expect(members));
+            if stays {
+                let stays = Expectation::Stays { count, lasting };
+                instructions.push(Instruction::Expect(stays));
+            }
+        }
+    }
+}
+
+/// Appends `heal everything`, after a wait if delayed faults are still pending. A cancelled fault would test nothing.
+fn push_heal(instructions: &mut Vec<Instruction>) {
+    let heal = Instruction::Do(Action::Heal);
+    let healed = instructions.iter().rposition(|it| *it == heal).map_or(0, |last| last + 1);
+    let mut left = Duration::ZERO;
+    for instruction in &instructions[healed..] {
+        match instruction {
+            Instruction::Do(Action::Wait(span)) => left = left.saturating_sub(span.duration()),
+            Instruction::Do(Action::Strike(strike)) => {
+                if let FaultTrigger::In(span) = strike.trigger {
+                    left = left.max(span.duration());
+                }
+            }
+            _ => {}
+        }
+    }
+    if !left.is_zero() {
+        instructions.extend(wait_instruction(left.as_secs() * 1_000 + 2_000));
+    }
+    instructions.push(heal);
+}
+
+fn destroys_node(fault: &Fault) -> bool {
+    fault.definition().place == FaultLocation::Node && fault.definition().destroys_data
+}
+
+fn wait_instruction(millis: u64) -> Option<Instruction> {
+    let span = Span::from_millis(millis)?;
+    Some(Instruction::Do(Action::Wait(span)))
+}

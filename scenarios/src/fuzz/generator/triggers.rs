@@ -1,0 +1,58 @@
+//! Predicts the cluster states and operator calls that a step causes, so that the generator picks faults whose triggers
+//! fire.
+
+use chaos::{
+    faults::ScheduledFault,
+    target::{FaultTrigger, OperatorCall, TriggerSituation},
+};
+
+/// The probability of keeping a fault whose trigger is unlikely to fire. Repairs and restores sometimes fire such
+/// triggers.
+pub(super) const KEEP_UNLIKELY_FAULT_PROBABILITY: f64 = 0.1;
+
+/// How a step changes the number of members.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct SizeChange {
+    pub(super) grows: bool,
+    pub(super) shrinks: bool,
+}
+
+impl SizeChange {
+    /// Whether the step causes the cluster state and the operator call that this fault waits for.
+    pub(super) fn will_trigger(self, scheduled: &ScheduledFault) -> bool {
+        let has_situation = match scheduled.trigger {
+            FaultTrigger::When(TriggerSituation::Learner | TriggerSituation::Unstarted) => {
+                self.grows
+            }
+            FaultTrigger::When(TriggerSituation::PodGoing) => self.shrinks,
+            FaultTrigger::When(TriggerSituation::NoLeader) => false,
+            FaultTrigger::Now | FaultTrigger::In(_) | FaultTrigger::Every(..) => true,
+        };
+        let has_call = scheduled.fault.trigger_call().is_none_or(|(_, call)| match call {
+            OperatorCall::MemberAdd | OperatorCall::MemberPromote => self.grows,
+            OperatorCall::MemberRemove | OperatorCall::Deletion => self.shrinks,
+            OperatorCall::MoveLeader => false,
+            OperatorCall::Write
+            | OperatorCall::ConfigWrite
+            | OperatorCall::StatefulSetWrite
+            | OperatorCall::StatusWrite => self.grows || self.shrinks,
+        });
+        has_situation && has_call
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use chaos::faults::Fault;
+
+    use super::*;
+
+    #[test]
+    fn only_a_step_that_grows_the_cluster_has_a_learner() {
+        let fault = Fault::from_name("kill").expect("a kind of fault");
+        let scheduled =
+            ScheduledFault { trigger: FaultTrigger::When(TriggerSituation::Learner), fault };
+        assert!(SizeChange { grows: true, shrinks: false }.will_trigger(&scheduled));
+        assert!(!SizeChange { grows: false, shrinks: true }.will_trigger(&scheduled));
+    }
+}

@@ -1,0 +1,227 @@
+//! Inserts concurrent activities into the steps of a generated scenario, such as a second cluster, a quota, an EtcdUser
+//! or restore drills.
+//!
+//! Invariants: the inserted expectations come after `heal everything`. If no step fits, the scenario is unchanged.
+
+use chaos::Span;
+use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+
+use super::generator::CONVERGE_TIMEOUT_MS;
+use crate::scenario::{
+    Action, Expectation, Instruction, Step,
+    actions::{
+        cluster::{DISABLE_TLS, PREFER_TLS, REQUIRE_TLS},
+        data::{ENABLE_CONTINUOUS_BACKUP, RECORD_RESTORE_TARGET, SCHEDULE_BACKUPS},
+        external::{
+            CREATE_ETCD_USER, CREATE_SECOND_CLUSTER, CREATE_USER_OBJECT, DELETE_ETCD_USER,
+            DELETE_USER_OBJECT, REPLACE_ISSUER_CA, SCALE_SECOND_CLUSTER, USE_ISSUER,
+        },
+        maintenance::{APPROVE_RESTARTS, PAUSE, REQUIRE_RESTART_APPROVAL, RESTART_ALL, RESUME},
+        manual_changes::CREATE_USER_SERVICE,
+    },
+    own,
+    slot::Value,
+};
+
+/// A concurrent activity that a scenario theme can require.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SideActivity {
+    /// See [`switch_tls`].
+    SwitchOfTls,
+    /// See [`add_etcd_user`].
+    Tenant,
+    /// See [`schedule_drills`].
+    Drills,
+}
+
+/// The probability that a TLS change switches to certificates issued by cert-manager.
+const CERT_MANAGER_PROBABILITY: f64 = 0.3;
+
+/// The probabilities that, during faults, the user pauses the cluster, holds restarts for approval, or restarts all
+/// members.
+const PAUSE_PROBABILITY: f64 = 0.04;
+const HOLD_RESTARTS_PROBABILITY: f64 = 0.04;
+const RESTART_ALL_PROBABILITY: f64 = 0.04;
+
+/// The probability that continuous backup is enabled along with scheduled backups, so that drills replay the write log.
+const CONTINUOUS_BACKUP_PROBABILITY: f64 = 0.5;
+
+/// Milliseconds allowed for a restore drill to pass. The kubelet's crash back-off can delay a pod by up to five
+/// minutes.
+const DRILL_TIMEOUT_MS: u64 = 600_000;
+
+/// Picks a random step, other than the first and the last, that satisfies `fits` and contains `heal everything`.
+/// Returns the step and the index of that instruction.
+fn pick_step_with_faults<'a>(
+    steps: &'a mut [Step],
+    random: &mut SmallRng,
+    fits: impl Fn(&Step) -> bool,
+) -> Option<(&'a mut Step, usize)> {
+    let [_, changes @ .., _] = steps else {
+        return None;
+    };
+    let fitting = changes.iter_mut().filter_map(|step| {
+        let healed = first_heal_index(step)?;
+        fits(step).then_some((step, healed))
+    });
+    let mut fitting: Vec<_> = fitting.collect();
+    let chosen = (!fitting.is_empty()).then(|| random.random_range(0..fitting.len()))?;
+    Some(fitting.swap_remove(chosen))
+}
+
+fn first_heal_index(step: &Step) -> Option<usize> {
+    step.instructions.iter().position(|it| *it == Instruction::Do(Action::Heal))
+}
+
+/// Inserts a change of the client TLS mode into a random step, before its faults are healed.
+pub(super) fn switch_tls(steps: &mut [Step], has_tls: bool, random: &mut SmallRng) {
+    let other = if has_tls { &DISABLE_TLS } else { &REQUIRE_TLS };
+    let mode = [other, &PREFER_TLS].choose(random).copied();
+    let chosen = pick_step_with_faults(steps, random, |_| true);
+    let Some(((step, healed), mode)) = chosen.zip(mode) else {
+        return;
+    };
+    let Some(before) = last_wait_index(step, healed) else {
+        return;
+    };
+    let at = random.random_range(0..=before);
+    if !random.random_bool(CERT_MANAGER_PROBABILITY) {
+        return step.instructions.insert(at, mode.once());
+    }
+    if random.random_bool(0.5) {
+        let later = random.random_range(at..=before);
+        step.instructions.insert(later, REPLACE_ISSUER_CA.once());
+    }
+    step.instructions.insert(at, USE_ISSUER.once());
+    // Members restart whenever cert-manager issues a certificate or clients pick up its CA, so the cluster is not
+    // stable.
+    let lasts = |it: &Instruction| matches!(it, Instruction::Expect(Expectation::Stays { .. }));
+    for step in steps {
+        step.instructions.retain(|it| !lasts(it));
+    }
+}
+
+/// Occasionally pauses the cluster or holds restarts until a step's faults are healed, or requests a restart of all
+/// members.
+pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut SmallRng) {
+    let (first, last) = match random.random::<f64>() {
+        it if it < PAUSE_PROBABILITY => (&PAUSE, Some(&RESUME)),
+        it if it < PAUSE_PROBABILITY + HOLD_RESTARTS_PROBABILITY => {
+            (&REQUIRE_RESTART_APPROVAL, Some(&APPROVE_RESTARTS))
+        }
+        it if it < PAUSE_PROBABILITY + HOLD_RESTARTS_PROBABILITY + RESTART_ALL_PROBABILITY => {
+            (&RESTART_ALL, None)
+        }
+        _ => return,
+    };
+    let Some((step, healed)) = pick_step_with_faults(steps, random, is_change_step) else {
+        return;
+    };
+    let at = random.random_range(0..=last_wait_index(step, healed).unwrap_or(0));
+    step.instructions.splice(healed..healed, last.map(|it| it.once()));
+    step.instructions.insert(at, first.once());
+}
+
+/// Adds a ResourceQuota or LimitRange that rejects new PVCs or pods until a step's faults are healed. Meanwhile the
+/// operator must not take down a serving member that it cannot replace.
+pub(super) fn add_quota_or_limit_range(steps: &mut [Step], random: &mut SmallRng) {
+    // A restore target cannot be archived while the log archiver pod is rejected.
+    let fits = |step: &Step| !step.instructions.contains(&RECORD_RESTORE_TARGET.once());
+    let Some((step, healed)) = pick_step_with_faults(steps, random, fits) else {
+        return;
+    };
+    let kind = if random.random_bool(0.5) {
+        own::UserObjectKind::ResourceQuota
+    } else {
+        own::UserObjectKind::LimitRange
+    };
+    let rule = [Value::Kind(kind), Value::Text("of-the-house".to_owned())];
+    let at = random.random_range(0..=healed);
+    step.instructions.insert(healed, DELETE_USER_OBJECT.with(rule.clone()));
+    step.instructions.insert(at, CREATE_USER_OBJECT.with(rule));
+}
+
+/// Schedules backups during a step's faults and expects two restore drills to pass afterwards. Also adds a user's
+/// Service with its own label selector, which must not route clients to the drill cluster.
+pub(super) fn schedule_drills(steps: &mut [Step], random: &mut SmallRng) {
+    let [Some(every), Some(stored), Some(within)] =
+        [120_000, 10_000, DRILL_TIMEOUT_MS].map(Span::from_millis)
+    else {
+        return;
+    };
+    // Other steps delete the cluster or depend on a specific backup.
+    let fits = |step: &Step| is_change_step(step) && expects_running_members(step);
+    let Some((step, _)) = pick_step_with_faults(steps, random, fits) else {
+        return;
+    };
+    let mut before = vec![CREATE_USER_SERVICE.once(), SCHEDULE_BACKUPS.with([Value::Span(every)])];
+    if random.random_bool(CONTINUOUS_BACKUP_PROBABILITY) {
+        before.push(ENABLE_CONTINUOUS_BACKUP.with([Value::Span(stored)]));
+    }
+    step.instructions.splice(0..0, before);
+    // The second drill checks that the first one cleaned up, and runs with an older backup in the store.
+    let passes = Instruction::Expect(Expectation::Drilled { within });
+    step.instructions.extend([passes.clone(), passes]);
+}
+
+/// Returns the index of the last `wait` before `healed`, which is the latest position for a user request. Without a
+/// wait after the request, a stale status would look as if the request were complete.
+fn last_wait_index(step: &Step, healed: usize) -> Option<usize> {
+    step.instructions[..healed]
+        .iter()
+        .rposition(|it| matches!(it, Instruction::Do(Action::Wait(_))))
+}
+
+fn is_change_step(step: &Step) -> bool {
+    step.title.strip_prefix("change ").is_some_and(|number| number.parse::<u32>().is_ok())
+}
+
+/// Whether the step expects the cluster to have at least one member.
+fn expects_running_members(step: &Step) -> bool {
+    step.instructions.iter().any(
+        |it| matches!(it, Instruction::Expect(Expectation::Members { count, .. }) if *count > 0),
+    )
+}
+
+/// Creates an EtcdUser during a step's faults. Expects its certificate to be accepted, and to be denied once the
+/// EtcdUser is deleted. etcd authentication stays enabled.
+pub(super) fn add_etcd_user(steps: &mut [Step], random: &mut SmallRng) {
+    let Some(within) = Span::from_millis(CONVERGE_TIMEOUT_MS) else {
+        return;
+    };
+    let Some((step, healed)) = pick_step_with_faults(steps, random, expects_running_members) else {
+        return;
+    };
+    let expect = |admitted| Instruction::Expect(Expectation::Tenant { admitted, within });
+    let after = [expect(true), DELETE_ETCD_USER.once(), expect(false)];
+    step.instructions.splice(healed + 1..=healed, after);
+    let at = random.random_range(0..=healed);
+    step.instructions.insert(at, CREATE_ETCD_USER.once());
+}
+
+/// Adds a second EtcdCluster that exists from the first step and is scaled up while the main cluster has faults.
+pub(super) fn add_second_cluster(steps: &mut [Step], random: &mut SmallRng) {
+    let [create, _, .., _] = steps else {
+        return;
+    };
+    expect_second_cluster(create, 1);
+    create.instructions.insert(0, CREATE_SECOND_CLUSTER.with([Value::Number(1)]));
+    let Some((change, _)) = pick_step_with_faults(steps, random, |_| true) else {
+        return;
+    };
+    let Some(healed) = expect_second_cluster(change, 2) else {
+        return;
+    };
+    let at = random.random_range(0..=healed);
+    change.instructions.insert(at, SCALE_SECOND_CLUSTER.with([Value::Number(2)]));
+}
+
+/// Inserts an expectation for the second cluster right after `heal everything`, and returns the index of the heal. It
+/// comes first because later expectations may require an idle operator.
+fn expect_second_cluster(step: &mut Step, count: u32) -> Option<usize> {
+    let healed = first_heal_index(step)?;
+    let within = Span::from_millis(CONVERGE_TIMEOUT_MS)?;
+    let expected = Instruction::Expect(Expectation::Beside { count, within });
+    step.instructions.insert(healed + 1, expected);
+    Some(healed)
+}

@@ -1,0 +1,184 @@
+//! Running statistics of a fuzzing campaign: run counts, coverage and throughput.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Attempt,
+    coverage::{Coverage, add_counts},
+    fault_counts::FaultCounts,
+};
+
+/// The accumulated run counts and coverage of a fuzzing campaign.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct CampaignStats {
+    /// The number of finished runs, whatever their verdict.
+    pub runs: u64,
+    /// The number of runs that did not pass.
+    pub failed: u64,
+    /// The number of failed runs with the same cause as a scenario marked `known to fail`.
+    pub known: u64,
+    /// The CPU time of the workers for all runs.
+    pub cpu_ms: u64,
+    pub coverage: Coverage,
+    pub landings: FaultCounts,
+    /// The total simulated time of all runs, in milliseconds.
+    pub world_ms: u64,
+    /// How often each combination of fault kind and cluster state occurred.
+    pub situations: BTreeMap<String, u64>,
+    #[serde(skip)]
+    wanted: BTreeSet<String>,
+}
+
+impl CampaignStats {
+    /// Creates empty statistics with `wanted` as the coverage targets.
+    #[must_use]
+    pub fn with_targets(wanted: BTreeSet<String>) -> Self {
+        Self { wanted, ..Self::default() }
+    }
+
+    pub fn add(&mut self, attempt: &Attempt) {
+        self.runs += 1;
+        self.failed += u64::from(!attempt.passed());
+        self.world_ms += attempt.world_ms;
+        add_counts(&mut self.situations, &attempt.situations);
+        self.coverage.add(&attempt.coverage);
+        self.landings += attempt.landings;
+    }
+
+    /// Adds the counts of another shard.
+    pub(crate) fn add_shard(&mut self, shard: &Self) {
+        self.runs += shard.runs;
+        self.failed += shard.failed;
+        self.known += shard.known;
+        self.cpu_ms += shard.cpu_ms;
+        self.world_ms += shard.world_ms;
+        add_counts(&mut self.situations, &shard.situations);
+        self.coverage.add(&shard.coverage);
+        self.landings += shard.landings;
+    }
+
+    /// Returns the number of failed runs that match no known failure.
+    pub(crate) fn new_failures(&self) -> u64 {
+        self.failed.saturating_sub(self.known)
+    }
+
+    /// Returns the coverage targets that were reached fewer than `times` times.
+    #[must_use]
+    pub fn missing_targets(&self, times: u64) -> Vec<&str> {
+        let met = |situation: &str| self.situations.get(situation).copied().unwrap_or(0);
+        let missing = self.wanted.iter().filter(|it| met(it) < times);
+        missing.map(String::as_str).collect()
+    }
+
+    /// Returns the number of coverage targets.
+    #[must_use]
+    pub fn target_count(&self) -> usize {
+        self.wanted.len()
+    }
+
+    #[must_use]
+    pub fn simulated_days(&self) -> f64 {
+        self.world_ms as f64 / 86_400_000.0
+    }
+
+    /// Runs per minute of CPU time. Until a worker has reported its CPU time, `jobs` processes are
+    /// assumed to have been busy for `wall`.
+    #[must_use]
+    pub fn runs_per_cpu_minute(&self, wall: Duration, jobs: u32) -> f64 {
+        let cpu = if self.cpu_ms == 0 { wall * jobs } else { Duration::from_millis(self.cpu_ms) };
+        let minutes = cpu.as_secs_f64() / 60.0;
+        self.runs as f64 / minutes.max(f64::EPSILON)
+    }
+
+    /// Formats a progress line with the run count, throughput and estimated remaining time. The campaign ends after
+    /// `total` runs or after `time`.
+    #[must_use]
+    pub fn progress_line(
+        &self,
+        total: Option<u64>,
+        time: Option<Duration>,
+        wall: Duration,
+        jobs: u32,
+    ) -> String {
+        let for_all = total.map(|total| {
+            let left = total.saturating_sub(self.runs);
+            wall.mul_f64(left as f64 / self.runs.max(1) as f64)
+        });
+        let left = for_all.into_iter().chain(time.map(|time| time.saturating_sub(wall))).min();
+        let reached = self.target_count() - self.missing_targets(1).len();
+        format!(
+            "{}{} runs, {} failed, {reached} of {} situations, {:.0} runs per core and minute, \
+             {} to go",
+            self.runs,
+            total.map_or(String::new(), |total| format!(" of {total}")),
+            self.new_failures(),
+            self.target_count(),
+            self.runs_per_cpu_minute(wall, jobs),
+            format_duration(left.unwrap_or_default().as_secs()),
+        )
+    }
+}
+
+fn format_duration(seconds: u64) -> String {
+    match seconds {
+        0..=119 => format!("{seconds} s"),
+        120..=7199 => format!("{} min", seconds / 60),
+        _ => format!("{} h {} min", seconds / 3600, seconds % 3600 / 60),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fuzz::Symptom;
+
+    fn attempt_with(verdict: &str, situations: &[(&str, u64)]) -> Attempt {
+        let met = situations.iter().map(|(it, count)| ((*it).to_owned(), *count));
+        Attempt {
+            seed: 1,
+            symptom: Symptom { verdict: verdict.to_owned(), what: String::new() },
+            situations: met.collect(),
+            world_ms: 43_200_000,
+            ..Attempt::default()
+        }
+    }
+
+    #[test]
+    fn targets_reached_too_rarely_are_missing() {
+        let mut tally = CampaignStats::with_targets(["a", "b", "c"].map(str::to_owned).into());
+        tally.add(&attempt_with("pass", &[("a", 3), ("b", 1), ("other", 1)]));
+        assert_eq!(tally.missing_targets(1), ["c"]);
+        assert_eq!(tally.missing_targets(2), ["b", "c"]);
+        tally.add(&attempt_with("safety", &[("b", 1), ("c", 2)]));
+        assert_eq!(tally.missing_targets(2), Vec::<&str>::new());
+        assert_eq!((tally.runs, tally.failed), (2, 1));
+        assert!((tally.simulated_days() - 1.0).abs() < 1e-9);
+    }
+
+    #[test]
+    fn the_rate_is_in_cpu_time_summed_over_the_shards() {
+        let mut tally = CampaignStats::default();
+        for cpu_ms in [20_000, 40_000] {
+            tally.add_shard(&CampaignStats { runs: 15, cpu_ms, ..CampaignStats::default() });
+        }
+        assert!((tally.runs_per_cpu_minute(Duration::from_secs(3600), 8) - 30.0).abs() < 1e-9);
+    }
+
+    #[test]
+    fn progress_shows_rate_per_core_and_remaining_time() {
+        let mut tally = CampaignStats::with_targets(["a", "b"].map(str::to_owned).into());
+        (0..30).for_each(|_| tally.add(&attempt_with("pass", &[("a", 1)])));
+        let minute = Duration::from_secs(60);
+        let line = tally.progress_line(Some(120), None, minute, 2);
+        let expected =
+            "30 of 120 runs, 0 failed, 1 of 2 situations, 15 runs per core and minute, 3 min to go";
+        assert_eq!(line, expected);
+        let line = tally.progress_line(None, Some(minute * 2), minute, 2);
+        assert!(line.starts_with("30 runs, ") && line.ends_with(", 60 s to go"), "{line}");
+    }
+}

@@ -1,0 +1,159 @@
+//! Draws random faults from a seed, using swarm testing.
+//!
+//! Each seed disables about half of the fault kinds, because rare combinations appear only when other faults do not
+//! crowd them out (Groce et al., "Swarm testing", ISSTA 2012).
+//!
+//! Invariant: the same seed draws the same faults.
+
+pub(crate) mod environment;
+mod unscripted;
+
+use std::time::Duration;
+
+use chaos::{
+    Span,
+    faults::{Fault, ScheduledFault},
+    target::{FaultTarget, FaultTrigger, OperatorCall, TargetRole, TriggerSituation},
+};
+use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use simulator::determinism::Seed;
+
+use self::unscripted::UnscriptedFaults;
+
+/// The maximum duration of a fault in a scripted scenario.
+const MAX_FAULT_DURATION: Duration = Duration::from_secs(60);
+
+/// Draws random faults from a seed-specific subset of the fault kinds (swarm testing).
+pub struct FaultGenerator {
+    random: SmallRng,
+    /// All fault kinds that the campaign allows.
+    allowed: Vec<Fault>,
+    /// The subset of `allowed` that this seed draws from.
+    kinds: Vec<Fault>,
+    unscripted: UnscriptedFaults,
+}
+
+impl FaultGenerator {
+    /// Creates a generator that draws from a random subset of the fault kinds in `of`.
+    #[must_use]
+    pub fn new(seed: Seed, of: &[Fault]) -> Self {
+        let mut random = seed.stream("swarm");
+        let allowed = of.to_vec();
+        let of: Vec<Fault> = of.iter().copied().filter(|kind| kind.definition().is_drawn).collect();
+        let mut kinds = of.clone();
+        kinds.retain(|kind| random.random_bool(kind.definition().odds));
+        if kinds.is_empty() {
+            kinds.extend(of.choose(&mut random));
+        }
+        let unscripted = UnscriptedFaults::new(seed, &allowed);
+        Self { random, allowed, kinds, unscripted }
+    }
+
+    /// The next fault for an unscripted scenario; `None` when there are no kinds to draw from.
+    ///
+    /// It draws from all kinds that were passed to [`Swarm::new`], including those that are not
+    /// [`is_drawn`](chaos::faults::Row::is_drawn). Its targets fit any cluster size, and it lasts
+    /// up to 15 minutes.
+    pub(crate) fn draw_unscripted_fault(&mut self) -> Option<Fault> {
+        self.unscripted.draw()
+    }
+
+    /// Returns the fault kind with this name, or `None` if the campaign excludes it.
+    #[must_use]
+    pub fn allowed_kind(&self, name: &str) -> Option<Fault> {
+        self.allowed.iter().copied().find(|it| it.kind() == name)
+    }
+
+    /// Returns true with the given probability. Uses the faults' random stream, so it does not affect the generated
+    /// user actions.
+    pub(crate) fn random_bool(&mut self, probability: f64) -> bool {
+        self.random.random_bool(probability)
+    }
+
+    /// Draws a fault that fires after a delay of up to `within`, or in a specific cluster state. Returns `None` if
+    /// there are no kinds to draw from.
+    pub fn draw_scheduled_fault(&mut self, within: Duration) -> Option<ScheduledFault> {
+        let kind = *self.kinds.choose(&mut self.random)?;
+        let target = self.draw_target();
+        let lasts = log_uniform(&mut self.random, Duration::from_millis(500), MAX_FAULT_DURATION)?;
+        let mut fault = kind.hitting(target).lasting(lasts);
+        if fault.trigger_call().is_some() {
+            let (_, call) = *OperatorCall::ALL.choose(&mut self.random)?;
+            let nth = if call == OperatorCall::Write {
+                self.random.random_range(1..=12)
+            } else {
+                self.random.random_range(1..=2)
+            };
+            fault = fault.at(nth, call);
+        }
+        let trigger = if self.random.random_bool(0.25) {
+            let (_, situation) = *TriggerSituation::ALL.choose(&mut self.random)?;
+            FaultTrigger::When(situation)
+        } else {
+            FaultTrigger::In(log_uniform(&mut self.random, Duration::from_millis(1), within)?)
+        };
+        Some(ScheduledFault { trigger, fault })
+    }
+
+    fn draw_target(&mut self) -> FaultTarget {
+        match self.random.random_range(0..6) {
+            0 | 1 => FaultTarget::Leader,
+            2 => FaultTarget::OrAny(TargetRole::Follower),
+            3 => FaultTarget::OrAny(TargetRole::Learner),
+            // Every cluster has a member 0, and the operator treats it specially.
+            _ if self.random.random_range(0..5_u32) == 0 => FaultTarget::Ordinal(0),
+            _ => FaultTarget::Any,
+        }
+    }
+}
+
+/// Draws a duration from a log-uniform distribution, so that every order of magnitude is equally likely.
+fn log_uniform(random: &mut SmallRng, shortest: Duration, longest: Duration) -> Option<Span> {
+    let ratio = longest.as_secs_f64().max(0.002) / shortest.as_secs_f64();
+    let power: f64 = random.random_range(0.0..1.0);
+    let millis = shortest.as_millis() as f64 * ratio.max(1.0).powf(power);
+    let millis = millis as u64;
+    // Round for readability; more precision finds no more bugs.
+    let coarse = match millis {
+        0..=99 => millis.max(1),
+        100..=999 => millis / 10 * 10,
+        1_000..=9_999 => millis / 100 * 100,
+        _ => millis / 1_000 * 1_000,
+    };
+    Span::from_millis(coarse)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn draw_faults(seed: u64) -> Vec<String> {
+        let mut swarm = FaultGenerator::new(Seed(seed), &Fault::kinds());
+        let strikes = (0..40).filter_map(|_| swarm.draw_scheduled_fault(Duration::from_secs(30)));
+        strikes.map(|strike| strike.to_string()).collect()
+    }
+
+    #[test]
+    fn the_same_seed_draws_the_same_faults() {
+        assert_eq!(draw_faults(7), draw_faults(7));
+        assert_ne!(draw_faults(7), draw_faults(8));
+        assert_eq!(draw_faults(7).len(), 40);
+    }
+
+    #[test]
+    fn over_many_seeds_every_kind_is_drawn_and_each_seed_leaves_some_out() {
+        let kinds = |seed: u64| {
+            let mut swarm = FaultGenerator::new(Seed(seed), &Fault::kinds());
+            let strikes =
+                (0..60).filter_map(|_| swarm.draw_scheduled_fault(Duration::from_secs(30)));
+            let kinds = strikes.map(|strike| strike.fault.kind());
+            kinds.collect::<std::collections::BTreeSet<String>>()
+        };
+        let all: std::collections::BTreeSet<_> = (0..200).flat_map(kinds).collect();
+        let drawn = Fault::kinds()
+            .into_iter()
+            .filter(|kind| kind.definition().is_drawn && kind.definition().odds > 0.0);
+        assert_eq!(all.len(), drawn.count());
+        assert!((0..20).all(|seed| kinds(seed).len() < all.len()));
+    }
+}

@@ -1,0 +1,85 @@
+//! Runs [`super::shrink`] under a time limit, executing each candidate in a worker process.
+//!
+//! On a timeout or a stop signal, it returns the smallest failing scenario found so far.
+
+use std::{io, time::Duration};
+
+use simulator::determinism::wall_time;
+
+use super::{
+    Attempt,
+    shrink::shrink,
+    truncate::truncated_scenarios,
+    worker::{Task, TaskResult, Worker},
+};
+use crate::{scenario::Scenario, stop_signal};
+
+/// Limits on shrinking one failure.
+#[derive(Clone, Debug)]
+pub struct ShrinkLimits {
+    /// The maximum number of candidate scenarios to run.
+    pub tries: u32,
+    /// The wall-clock time limit for all candidates together.
+    pub time: Duration,
+    /// The wall-clock timeout after which a single run counts as hung.
+    pub run: Duration,
+}
+
+/// The smallest failing scenario found within the limits.
+#[derive(Clone, Debug)]
+pub struct SmallestFailure {
+    pub scenario: Scenario,
+    /// The result of running `scenario`; `None` if no smaller scenario failed.
+    pub answer: Option<TaskResult>,
+    /// The number of candidate scenarios that were run.
+    pub tried: u32,
+}
+
+/// Shrinks `scenario` while it fails with the symptom and cause of `failed`. Before each run, calls `tell` with the
+/// number of runs and the smallest scenario so far.
+///
+/// # Errors
+///
+/// Fails if a worker process cannot be spawned.
+pub fn shrink_with_limits(
+    scenario: &Scenario,
+    failed: &Attempt,
+    limits: &ShrinkLimits,
+    arguments: &[String],
+    tell: &mut dyn FnMut(u32, &Scenario),
+) -> io::Result<SmallestFailure> {
+    let until = wall_time() + limits.time;
+    let is_over = || wall_time() >= until || stop_signal::received().is_some();
+    let (mut worker, mut trouble) = (None, None);
+    let (mut answer, mut tried, mut smallest) = (None, 0, scenario.clone());
+    let mut fails = |candidate: &Scenario| {
+        if is_over() || tried >= limits.tries || trouble.is_some() {
+            return false;
+        }
+        let hired = worker.take().map_or_else(|| Worker::spawn(arguments), Ok);
+        let mut hired = match hired {
+            Ok(hired) => hired,
+            Err(error) => {
+                trouble = Some(error);
+                return false;
+            }
+        };
+        tried += 1;
+        tell(tried, &smallest);
+        let scenario = Some(candidate.to_string());
+        let task = Task { scenario, ..Task::from_seed(failed.seed) };
+        // A candidate that hangs or crashes its worker is a different failure.
+        let Ok(now) = hired.run_task(&task, limits.run, is_over) else { return false };
+        worker = Some(hired);
+        let fails = now.attempt.symptom == failed.symptom && now.attempt.cause == failed.cause;
+        if fails {
+            answer = Some(now);
+            smallest = candidate.clone();
+        }
+        fails
+    };
+    let mut endings = failed.broken.into_iter().flat_map(|at| truncated_scenarios(scenario, at));
+    let cut = endings.find(|ending| fails(ending));
+    let scenario = shrink(cut.as_ref().unwrap_or(scenario), limits.tries, &mut fails).scenario;
+    trouble.map_or(Ok(SmallestFailure { scenario, answer, tried }), Err)
+}

@@ -1,0 +1,270 @@
+//! Reduces a scenario to the parts that an operator supports, according to its adapter's `cannot` list.
+//!
+//! Invariant: a sentence is only skipped if the rest of the scenario makes sense without it, and every skipped sentence
+//! is reported.
+
+use chaos::{
+    adapter::{Adapter, ClusterChange},
+    faults,
+};
+
+use crate::scenario::{
+    Action, Condition, Expectation, Instruction, Scenario, Span, UserAction, VolumeRetention,
+    actions, actions::DataEffect,
+};
+
+const DOWNGRADES: &str = "downgrades";
+const VOLUMES_DELETED: &str = "volumes deleted with it";
+const VOLUMES_RETAINED: &str = "volumes stay when it is deleted";
+
+/// The maximum wait, in milliseconds, that replaces a skipped status expectation. It gives the operator time to start
+/// working before the next step.
+const MAX_SUBSTITUTE_WAIT_MS: u64 = 10_000;
+
+/// The actions that apply to any etcd operator, each with the adapter `change` template that it requires.
+const PORTABLE_ACTIONS: [(&str, Option<ClusterChange>); 20] = [
+    ("create the cluster", None),
+    ("create the cluster again from its manifest", None),
+    ("delete the cluster", None),
+    ("scale to <size>", Some(ClusterChange::Size)),
+    ("upgrade to <version>", Some(ClusterChange::Version)),
+    ("limit memory to <mebibytes> MiB", Some(ClusterChange::Memory)),
+    ("grow volumes to <gibibytes> GiB", Some(ClusterChange::Volume)),
+    ("use an image that nobody has", Some(ClusterChange::Image)),
+    ("use the right image again", Some(ClusterChange::Image)),
+    ("fill the database with <mebibytes> MiB", None),
+    ("delete what fills the database", None),
+    ("a <kind> named <name> exists", None),
+    ("delete the <kind> named <name>", None),
+    ("set the StatefulSet to <size> replicas by hand", None),
+    ("delete the StatefulSet by hand", None),
+    ("delete the ConfigMap by hand", None),
+    ("empty the ConfigMap by hand", None),
+    ("delete the Services by hand", None),
+    ("delete the disruption budget by hand", None),
+    ("delete all volume claims", None),
+];
+
+/// A scenario reduced to what one operator supports, with the sentences that were skipped.
+#[derive(Debug)]
+pub struct SupportedScenario {
+    pub scenario: Scenario,
+    /// The actions and faults that were skipped.
+    pub undone: Vec<String>,
+    /// The expectations that were skipped.
+    pub unjudged: Vec<String>,
+}
+
+/// The operator does not support this sentence, which the scenario depends on.
+#[derive(Debug, thiserror::Error)]
+#[error("not offered: `{0}`")]
+pub struct UnsupportedSentence(pub String);
+
+pub(super) fn instructions(scenario: &Scenario) -> impl Iterator<Item = &Instruction> {
+    scenario.steps.iter().flat_map(|step| &step.instructions)
+}
+
+/// Returns the first sentence of `scenario` that only this project's operator supports, such as taking a backup.
+#[must_use]
+pub fn first_non_portable_sentence(scenario: &Scenario) -> Option<String> {
+    let cluster = &scenario.cluster;
+    let heading = [
+        (cluster.tls, "clients connect over TLS"),
+        (cluster.quota_follows, "the quota follows the volumes"),
+    ];
+    let heading = heading.into_iter().find_map(|(is, words)| is.then(|| words.to_owned()));
+    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(deed)) if required_change(deed).is_none());
+    heading.or_else(|| instructions(scenario).find(is_ours).map(ToString::to_string))
+}
+
+fn required_change(deed: &UserAction) -> Option<Option<ClusterChange>> {
+    PORTABLE_ACTIONS.iter().find(|(words, _)| *words == deed.row.words).map(|(_, change)| *change)
+}
+
+/// Reduces `scenario` to the sentences that the adapter's operator supports.
+///
+/// # Errors
+/// Fails if the scenario depends on an unsupported sentence.
+pub fn reduce_to_supported(
+    adapter: &Adapter,
+    scenario: &Scenario,
+) -> Result<SupportedScenario, UnsupportedSentence> {
+    let size = Some(format!("scale to {}", scenario.cluster.size));
+    let size = size.filter(|it| adapter.cannot.contains(it));
+    let back = (is_declared_unsupported(adapter, DOWNGRADES) && has_downgrade(scenario))
+        .then(|| DOWNGRADES.to_owned());
+    if let Some(sentence) = first_non_portable_sentence(scenario).or(size).or(back) {
+        return Err(UnsupportedSentence(sentence));
+    }
+    let (mut scenario, mut undone, mut unjudged) = (scenario.clone(), Vec::new(), Vec::new());
+    let volumes = if scenario.cluster.volumes == VolumeRetention::Kept {
+        VOLUMES_RETAINED
+    } else {
+        VOLUMES_DELETED
+    };
+    let mut was_deleted = false;
+    for step in &mut scenario.steps {
+        for instruction in std::mem::take(&mut step.instructions) {
+            let sentence = instruction.to_string();
+            let data = match &instruction {
+                Instruction::Do(Action::User(deed)) => deed.row.data,
+                _ => DataEffect::Stays,
+            };
+            was_deleted |= data == DataEffect::Ends;
+            if was_deleted
+                && matches!(data, DataEffect::Begins | DataEffect::BeginsAgain)
+                && is_declared_unsupported(adapter, volumes)
+            {
+                return Err(UnsupportedSentence(volumes.to_owned()));
+            }
+            match instruction {
+                Instruction::Expect(it) if !supports_expectation(adapter, &it) => {
+                    step.instructions.extend(substitute_expectation(adapter, &it));
+                    unjudged.push(sentence);
+                }
+                Instruction::Do(it)
+                    if !supports_action(adapter, &it) && data == DataEffect::Stays =>
+                {
+                    undone.push(sentence)
+                }
+                Instruction::Do(it) if !supports_action(adapter, &it) => {
+                    return Err(UnsupportedSentence(sentence));
+                }
+                instruction => step.instructions.push(instruction),
+            }
+        }
+    }
+    unjudged.extend(
+        scenario
+            .finally
+            .extract_if(.., |it| !supports_expectation(adapter, it))
+            .map(|it| it.to_string()),
+    );
+    Ok(SupportedScenario { scenario, undone, unjudged })
+}
+
+fn has_downgrade(scenario: &Scenario) -> bool {
+    let versions = instructions(scenario).filter_map(|instruction| match instruction {
+        Instruction::Do(Action::User(deed)) => deed.version(),
+        _ => None,
+    });
+    ![scenario.cluster.version].into_iter().chain(versions).is_sorted()
+}
+
+fn supports_action(adapter: &Adapter, action: &Action) -> bool {
+    match action {
+        Action::User(deed)
+            if required_change(deed)
+                .flatten()
+                .is_some_and(|it| !adapter.change.contains_key(&it)) =>
+        {
+            false
+        }
+        Action::Strike(strike) => !is_declared_unsupported(adapter, &strike.fault.to_string()),
+        _ => !is_declared_unsupported(adapter, &action.to_string()),
+    }
+}
+
+fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
+    match expectation {
+        _ if is_declared_unsupported(adapter, &expectation.to_string()) => false,
+        Expectation::NothingLeft { .. } => !is_declared_unsupported(adapter, VOLUMES_DELETED),
+        Expectation::OnlyVolumesLeft { .. } => !is_declared_unsupported(adapter, VOLUMES_RETAINED),
+        Expectation::Condition { kind: Condition::Available, .. } => {
+            adapter.read.available.is_some()
+        }
+        Expectation::Condition { .. } | Expectation::StatusNames { .. } => false,
+        _ => true,
+    }
+}
+
+fn substitute_expectation(adapter: &Adapter, expectation: &Expectation) -> Option<Instruction> {
+    let other = match *expectation {
+        Expectation::NothingLeft { within }
+            if is_declared_unsupported(adapter, VOLUMES_DELETED) =>
+        {
+            Expectation::OnlyVolumesLeft { within }
+        }
+        Expectation::OnlyVolumesLeft { within }
+            if is_declared_unsupported(adapter, VOLUMES_RETAINED) =>
+        {
+            Expectation::NothingLeft { within }
+        }
+        _ => return substitute_wait(expectation),
+    };
+    supports_expectation(adapter, &other).then_some(Instruction::Expect(other))
+}
+
+pub(super) fn substitute_wait(expectation: &Expectation) -> Option<Instruction> {
+    let longest = u64::try_from(expectation.max_duration().as_millis()).ok()?;
+    Span::from_millis(longest.min(MAX_SUBSTITUTE_WAIT_MS))
+        .map(|span| Instruction::Do(Action::Wait(span)))
+}
+
+fn is_declared_unsupported(adapter: &Adapter, sentence: &str) -> bool {
+    adapter.cannot.iter().any(|words| starts_with_words(sentence, words))
+}
+
+fn starts_with_words(sentence: &str, words: &str) -> bool {
+    let mut sentence = sentence.split_whitespace();
+    words
+        .split_whitespace()
+        .all(|word| sentence.next().is_some_and(|it| it.eq_ignore_ascii_case(word)))
+}
+
+/// Returns the first entry of the adapter's `cannot` list that matches no scenario sentence.
+#[must_use]
+pub fn find_invalid_cannot_entry(adapter: &Adapter) -> Option<&str> {
+    let is_known = |words: &str| {
+        let rows = actions::action_definitions()
+            .map(|row| row.words)
+            .chain(faults::all_definitions().map(|row| row.words));
+        rows.chain([DOWNGRADES, VOLUMES_DELETED, VOLUMES_RETAINED, "expect <what>"]).any(
+            |sentence| {
+                let before_a_slot = sentence.split_once('<').map(|(fixed, _)| fixed);
+                starts_with_words(sentence, words)
+                    || before_a_slot.is_some_and(|it| starts_with_words(words, it))
+            },
+        )
+    };
+    adapter.cannot.iter().map(String::as_str).find(|it| it.trim().is_empty() || !is_known(it))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::library;
+
+    fn reduce_built_in(
+        adapter: &str,
+        story: &str,
+    ) -> Result<SupportedScenario, UnsupportedSentence> {
+        let adapter = Adapter::load(adapter.as_ref()).unwrap();
+        assert_eq!(find_invalid_cannot_entry(&adapter), None);
+        reduce_to_supported(&adapter, &library::find(story).unwrap().scenario)
+    }
+
+    #[test]
+    fn portable_actions_are_valid_sentences() {
+        for (words, _) in PORTABLE_ACTIONS {
+            assert!(actions::action_definitions().any(|row| row.words == words), "{words}");
+        }
+    }
+
+    #[test]
+    fn an_operator_that_retains_volumes_must_delete_everything_else() {
+        let walk = reduce_built_in("etcd-io", "walk-1-3-5-3-1").unwrap();
+        assert_eq!(walk.unjudged, ["expect nothing is left within 1m"]);
+        assert!(walk.scenario.to_string().contains("expect only volumes are left"));
+        assert!(reduce_built_in("ours", "walk-1-3-5-3-1").unwrap().unjudged.is_empty());
+    }
+
+    #[test]
+    fn upgrades_are_skipped_and_backup_scenarios_are_rejected() {
+        assert!(
+            reduce_built_in("cozystack", "upgrade-minor").unwrap().undone[0]
+                .starts_with("upgrade to")
+        );
+        assert!(reduce_built_in("etcd-k8s-operator", "backed-up-while-one-is-cut-off").is_err());
+    }
+}

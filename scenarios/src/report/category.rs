@@ -1,0 +1,45 @@
+//! The categories in which a score card counts failures.
+
+use chaos::invariants::{
+    Invariant, available_is_accurate::AvailableIsAccurate,
+    one_membership_change::OneMembershipChange, quorum_is_kept::QuorumIsKept,
+    ready_count_is_accurate::ReadyCountIsAccurate,
+    unowned_objects_untouched::UnownedObjectsUntouched,
+};
+use serde::{Deserialize, Serialize};
+
+/// The score card category of a failed check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CheckCategory {
+    Data,
+    Service,
+    GetsThere,
+    Status,
+    Manners,
+}
+
+impl CheckCategory {
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Data => "data",
+            Self::Service => "service",
+            Self::GetsThere => "gets there",
+            Self::Status => "status",
+            Self::Manners => "manners",
+        }
+    }
+
+    /// Returns the category of the named invariant. Defaults to `Data`.
+    pub(crate) fn from_invariant(name: &str) -> Self {
+        let rules: [(&dyn Invariant, Self); 5] = [
+            (&QuorumIsKept::default(), Self::Service),
+            (&OneMembershipChange, Self::Service),
+            (&ReadyCountIsAccurate::default(), Self::Status),
+            (&AvailableIsAccurate::default(), Self::Status),
+            (&UnownedObjectsUntouched, Self::Manners),
+        ];
+        rules.iter().find(|(rule, _)| rule.name() == name).map_or(Self::Data, |(_, aspect)| *aspect)
+    }
+}

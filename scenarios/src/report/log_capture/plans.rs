@@ -1,0 +1,185 @@
+//! Captures the operator's `planned` log events, and maps API calls to the plans that caused them.
+
+use std::{cell::RefCell, collections::VecDeque, fmt};
+
+use tracing::{
+    Event, Metadata,
+    field::{Field, Visit},
+};
+
+thread_local! {
+    static LOGGED: RefCell<PlanBuffer> =
+        const { RefCell::new(PlanBuffer { previous: None, pending: VecDeque::new() }) };
+}
+
+/// The maximum number of buffered plans. It bounds the memory of a thread that never calls [`take_plans`].
+const MAX_PENDING: usize = 4096;
+
+/// The Kubernetes and etcd calls that each planner action makes, named as in [`Calls`](chaos::world::Calls).
+const CALLS_BY_ACTION: [(&str, &[&str]); 18] = [
+    ("AddLearner", &["MemberAdd"]),
+    ("Promote", &["MemberPromote"]),
+    ("MoveLeader", &["MoveLeader"]),
+    ("RemoveMember", &["MemberRemove"]),
+    ("PassLeadership", &["MoveLeader"]),
+    ("RemoveOther", &["MemberRemove"]),
+    ("UpdatePeerUrl", &["MemberUpdate"]),
+    ("RestartPod", &["DELETE pods", "POST pods/eviction"]),
+    ("UpdateImage", &["PATCH pods"]),
+    ("WakeKubelet", &["PATCH pods"]),
+    ("GrowVolume", &["PATCH persistentvolumeclaims"]),
+    ("KeepVolume", &["PATCH persistentvolumes", "PATCH persistentvolumeclaims"]),
+    ("DisarmAlarm", &["Alarm"]),
+    ("Defragment", &["Defragment"]),
+    ("DisarmSpaceAlarm", &["Alarm"]),
+    ("EnableDowngrade", &["Downgrade"]),
+    ("CancelDowngrade", &["Downgrade"]),
+    ("DeleteClaim", &["DELETE persistentvolumeclaims"]),
+];
+
+struct PlanBuffer {
+    previous: Option<LoggedPlan>,
+    pending: VecDeque<LoggedPlan>,
+}
+
+/// One plan as the operator logged it: the planner rule, and its action or waiting reason.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LoggedPlan {
+    /// The name of the EtcdCluster.
+    pub cluster: String,
+    pub rule: Option<String>,
+    pub action: Option<String>,
+    pub waiting: Option<String>,
+}
+
+/// The plans that the operator logged between two observations.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LoggedPlans {
+    /// The last plan before the interval, which the operator may still have been carrying out.
+    pub previous: Option<LoggedPlan>,
+    /// The plans made in the interval, oldest first.
+    pub new: Vec<LoggedPlan>,
+}
+
+impl LoggedPlans {
+    /// Returns the new plans whose action makes `call`, oldest first. Falls back to the previous plan if there are
+    /// none.
+    #[must_use]
+    pub fn causing_call(&self, call: &str) -> Vec<&LoggedPlan> {
+        let new: Vec<_> = self.new.iter().filter(|plan| plan.makes_call(call)).collect();
+        if !new.is_empty() {
+            return new;
+        }
+        self.previous.iter().filter(|plan| plan.makes_call(call)).collect()
+    }
+
+    /// Returns the plans that were in effect during the interval: the new ones, or else the previous one.
+    #[must_use]
+    pub fn in_effect(&self) -> &[LoggedPlan] {
+        if self.new.is_empty() { self.previous.as_slice() } else { &self.new }
+    }
+}
+
+impl LoggedPlan {
+    fn makes_call(&self, call: &str) -> bool {
+        let mut rows = CALLS_BY_ACTION.iter();
+        rows.any(|(action, calls)| self.action.as_deref() == Some(action) && calls.contains(&call))
+    }
+}
+
+/// Takes the plans that the operator has logged on this thread since the last call.
+#[must_use]
+pub fn take_plans() -> LoggedPlans {
+    LOGGED.with_borrow_mut(|logged| {
+        let new: Vec<LoggedPlan> = logged.pending.drain(..).collect();
+        let previous = match new.last() {
+            Some(last) => logged.previous.replace(last.clone()),
+            None => logged.previous.clone(),
+        };
+        LoggedPlans { previous, new }
+    })
+}
+
+/// Whether this is the `planned` log event, judging by its fields.
+pub(super) fn is_planned_event(metadata: &Metadata<'_>) -> bool {
+    ["rule", "action", "waiting"].iter().all(|name| metadata.fields().field(name).is_some())
+}
+
+pub(super) fn record(event: &Event<'_>) {
+    let mut planned = LoggedPlan::default();
+    event.record(&mut planned);
+    LOGGED.with_borrow_mut(|logged| {
+        if logged.pending.len() == MAX_PENDING {
+            logged.pending.pop_front();
+        }
+        logged.pending.push_back(planned);
+    });
+}
+
+impl Visit for LoggedPlan {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        match field.name() {
+            "cluster" => value.clone_into(&mut self.cluster),
+            "rule" => self.rule = Some(value.to_owned()),
+            "action" => self.action = Some(value.to_owned()),
+            "waiting" => self.waiting = Some(value.to_owned()),
+            _ => {}
+        }
+    }
+
+    /// Skips the message and the whole plan, which is expensive to format.
+    fn record_debug(&mut self, _: &Field, _: &dyn fmt::Debug) {}
+}
+
+#[cfg(test)]
+impl LoggedPlan {
+    /// Builds a test plan with an action, for the cluster `demo`.
+    pub(crate) fn with_action(rule: &str, action: &str) -> Self {
+        let (rule, action) = (Some(rule.to_owned()), Some(action.to_owned()));
+        Self { cluster: "demo".to_owned(), rule, action, waiting: None }
+    }
+
+    /// Builds a test plan with a waiting reason, for the cluster `demo`.
+    pub(crate) fn with_waiting_reason(rule: &str, reason: &str) -> Self {
+        Self { action: None, waiting: Some(reason.to_owned()), ..Self::with_action(rule, "") }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use operator::plan::Action;
+    use tracing_subscriber::layer::SubscriberExt;
+
+    use super::*;
+    use crate::report::log_capture::{captured_errors, layer};
+
+    #[test]
+    fn every_action_of_the_operator_has_its_calls() {
+        assert_eq!(CALLS_BY_ACTION.map(|(action, _)| action), Action::NAMES);
+    }
+
+    #[test]
+    fn a_logged_plan_is_taken_once_and_is_not_an_error() {
+        let subscriber = tracing_subscriber::registry().with(layer());
+        tracing::subscriber::with_default(subscriber, || {
+            let (rule, action, waiting) = (Some("add members"), Some("AddLearner"), None::<&str>);
+            tracing::debug!(target: "operator::x", cluster = "demo", rule, action, waiting, "planned");
+            tracing::debug!(target: "operator::x", cluster = "demo", action, "not now");
+        });
+        let plan = LoggedPlan::with_action("add members", "AddLearner");
+        assert_eq!(take_plans(), LoggedPlans { previous: None, new: vec![plan.clone()] });
+        assert_eq!(take_plans(), LoggedPlans { previous: Some(plan), new: Vec::new() });
+        assert_eq!(captured_errors(), [""; 0]);
+    }
+
+    #[test]
+    fn a_call_is_attributed_to_the_plan_whose_action_makes_it() {
+        let (add, promote) =
+            (LoggedPlan::with_action("a", "AddLearner"), LoggedPlan::with_action("b", "Promote"));
+        let new = vec![promote.clone(), LoggedPlan::with_waiting_reason("c", "LearnerStarting")];
+        let plans = LoggedPlans { previous: Some(add.clone()), new };
+        assert_eq!(plans.causing_call("MemberPromote"), [&promote]);
+        assert_eq!(plans.causing_call("MemberAdd"), [&add]);
+        assert!(plans.causing_call("MemberRemove").is_empty());
+    }
+}

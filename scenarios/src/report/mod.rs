@@ -1,0 +1,343 @@
+//! Verdicts, their exit codes, and the report from which all output formats are rendered.
+//!
+//! Invariants: every report includes the command that reproduces its run.
+
+mod adapter_notes;
+pub mod card;
+mod category;
+pub mod log_capture;
+pub mod reproduce;
+pub mod run;
+mod untested;
+
+use std::{fmt, time::Duration};
+
+pub use adapter_notes::AdapterNotes;
+pub use category::CheckCategory;
+use chaos::{Violation, history::HistorySummary, world::CallCounts};
+use serde::{Deserialize, Serialize};
+
+pub use self::untested::{UntestedFault, UntestedReason};
+use crate::scenario::run_options::unexpected_pass_message;
+
+/// Time after an invariant violation that still belongs to the failure. Campaign runs, truncated scenarios and failure
+/// diagrams extend this far.
+pub(crate) const POST_VIOLATION_PERIOD: Duration = Duration::from_secs(3);
+
+/// The overall result of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Verdict {
+    /// All expectations were met.
+    Pass,
+    /// An invariant was violated, or data was wrong or lost.
+    Safety,
+    /// An expectation was not met in time, or stopped holding.
+    Liveness,
+    /// The operator, the world or the run itself ended unexpectedly.
+    Crash,
+    /// The same seed gave different runs.
+    Nondeterminism,
+    /// Nothing failed, but a check could not reach a decision.
+    Undecided,
+}
+
+/// Failure reason under `--strict` for a run in which no client write was acknowledged.
+const NO_WRITE_REASON: &str = "no write was acknowledged, so the data checks tested nothing";
+
+/// Exit code for an invalid command line or scenario file, or one that names something missing (`EX_USAGE`).
+pub const EXIT_BAD_INPUT: u8 = 64;
+
+impl Verdict {
+    /// Every verdict, in the order of their exit codes.
+    pub const ALL: [Self; 6] = [
+        Self::Pass,
+        Self::Safety,
+        Self::Liveness,
+        Self::Crash,
+        Self::Nondeterminism,
+        Self::Undecided,
+    ];
+
+    /// The verdicts that count as failures. [`Verdict::Undecided`] is neither a failure nor a pass.
+    pub const FAILED: [Self; 4] = [Self::Safety, Self::Liveness, Self::Crash, Self::Nondeterminism];
+
+    /// Returns the process exit code for this verdict.
+    #[must_use]
+    pub fn exit_code(self) -> u8 {
+        match self {
+            Self::Pass => 0,
+            Self::Safety => 1,
+            Self::Liveness => 2,
+            Self::Crash => 3,
+            Self::Nondeterminism => 4,
+            Self::Undecided => 5,
+        }
+    }
+
+    /// Returns the more severe verdict, to combine several runs into one exit code.
+    #[must_use]
+    pub fn worse(self, other: Self) -> Self {
+        let order = [
+            Self::Pass,
+            Self::Undecided,
+            Self::Liveness,
+            Self::Crash,
+            Self::Nondeterminism,
+            Self::Safety,
+        ];
+        let rank = |verdict| order.iter().position(|it| *it == verdict);
+        if rank(other) > rank(self) { other } else { self }
+    }
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Pass => "pass",
+            Self::Safety => "safety",
+            Self::Liveness => "liveness",
+            Self::Crash => "crash",
+            Self::Nondeterminism => "nondeterminism",
+            Self::Undecided => "undecided",
+        })
+    }
+}
+
+/// The parameters needed to reproduce a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct RunParameters {
+    /// The scenario's name or file path.
+    pub scenario: String,
+    /// The `--world` that the scenario ran in, such as `sim`.
+    pub world: String,
+    /// The seed from which all randomness is derived.
+    pub seed: u64,
+    pub etcd_version: String,
+    /// The command that reproduces the run.
+    pub reproduce: String,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Report {
+    pub subject: RunParameters,
+    pub verdict: Verdict,
+    /// The failure reason, if the run did not pass.
+    pub reason: Option<String>,
+    /// The scenario's `known to fail` reference, if it applies. The failure then counts as a pass.
+    pub known: Option<String>,
+    /// A report for each step that started.
+    pub steps: Vec<StepReport>,
+    /// Client traffic statistics, or `None` if the scenario has no traffic.
+    pub traffic: Option<HistorySummary>,
+    /// The invariant violations that were detected.
+    pub violations: Vec<Violation>,
+    /// Unhealthy status conditions and recent warning events, if the run failed.
+    pub said: Vec<String>,
+    /// Additional findings, for runs that use an adapter.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remarks: Option<AdapterNotes>,
+    /// Scheduled faults that never triggered.
+    pub never_came: Vec<String>,
+    /// Faults that tested nothing, with the reason. Includes those in `never_came`.
+    pub untested: Vec<UntestedFault>,
+    /// Duration on the world's clock, which is virtual in simulation.
+    #[serde(rename = "world_ms", serialize_with = "serialize_millis")]
+    pub took: Duration,
+    /// Wall-clock duration.
+    #[serde(rename = "wall_ms", serialize_with = "serialize_millis")]
+    pub wall: Duration,
+    /// Hash of the trace, if the world is deterministic.
+    pub trace_hash: Option<String>,
+    /// The work done by the simulator, or `None` in real-time worlds.
+    pub effort: Option<SimulationCost>,
+}
+
+impl Report {
+    /// Returns the verdict to aggregate over many runs: a known failure counts as a pass.
+    #[must_use]
+    pub fn effective_verdict(&self) -> Verdict {
+        if self.known.is_some() { Verdict::Pass } else { self.verdict }
+    }
+
+    /// Applies the scenario's `known to fail` marker: a failure is excused, and an unexpected pass fails. An undecided
+    /// run stays undecided.
+    #[must_use]
+    pub fn with_known_failure(mut self, known: Option<&str>) -> Self {
+        let Some(known) = known else { return self };
+        if self.verdict == Verdict::Pass {
+            self.verdict = Verdict::Liveness;
+            self.reason = Some(unexpected_pass_message(known));
+        } else if self.verdict != Verdict::Undecided {
+            self.known = Some(known.to_owned());
+        }
+        self
+    }
+
+    /// Fails a run that passed although a fault or the traffic tested nothing.
+    #[must_use]
+    pub fn with_strict_checks(mut self) -> Self {
+        if let (Verdict::Pass, Some(reason)) =
+            (self.verdict, self.untested_reasons().into_iter().next())
+        {
+            self.verdict = Verdict::Liveness;
+            self.reason = Some(reason);
+        }
+        self
+    }
+
+    /// One line for each fault that tested nothing, and one for traffic without an acknowledged write.
+    pub(crate) fn untested_reasons(&self) -> Vec<String> {
+        let no_write =
+            self.traffic.filter(|it| it.acknowledged == 0).map(|_| NO_WRITE_REASON.to_owned());
+        self.untested.iter().map(ToString::to_string).chain(no_write).collect()
+    }
+
+    /// Returns lines that explain the failure: violated invariants, the cluster's status and adapter notes.
+    #[must_use]
+    pub fn explanation(&self) -> Vec<String> {
+        let mut lines = explain_failure(&self.violations, &self.said);
+        lines.extend(self.remarks.iter().flat_map(AdapterNotes::lines));
+        lines
+    }
+}
+
+/// Formats each violated invariant once, with its count, followed by the status lines in `said`.
+#[must_use]
+pub fn explain_failure(violations: &[Violation], said: &[String]) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for (index, violation) in violations.iter().enumerate() {
+        let is_alike = |other: &&Violation| other.invariant == violation.invariant;
+        if violations[..index].iter().any(|it| is_alike(&it)) {
+            continue;
+        }
+        if index > 0 {
+            lines.push(format!("also: {violation}"));
+        }
+        let again = match violations.iter().filter(is_alike).count() {
+            1 => String::new(),
+            times => format!(", {times} times in all"),
+        };
+        lines.push(format!("rule: {}{again}", violation.describe_invariant()));
+    }
+    lines.extend(said.iter().cloned());
+    lines
+}
+
+/// Deterministic measures of a simulation's work: identical for the same build and seed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct SimulationCost {
+    /// Number of task polls.
+    pub polls: u64,
+    /// Number of packets sent on the simulated network.
+    pub packets: u64,
+}
+
+/// The result of one scenario step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct StepReport {
+    pub title: String,
+    /// Start time, relative to the start of the run.
+    #[serde(rename = "began_ms", serialize_with = "serialize_millis")]
+    pub began: Duration,
+    /// Duration on the world's clock, which is virtual in simulation.
+    #[serde(rename = "world_ms", serialize_with = "serialize_millis")]
+    pub took: Duration,
+    /// Wall-clock duration.
+    #[serde(rename = "wall_ms", serialize_with = "serialize_millis")]
+    pub wall: Duration,
+    /// The operator's API calls during the step, or `None` if the world does not count them.
+    pub calls: Option<CallCounts>,
+    /// The events of the step, in order.
+    pub timeline: Vec<TimelineEntry>,
+    /// The failure reason, if the step failed.
+    pub failed: Option<String>,
+}
+
+/// A timestamped line in a step's timeline.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct TimelineEntry {
+    /// Time since the start of the run.
+    #[serde(rename = "at_ms", serialize_with = "serialize_millis")]
+    pub at: Duration,
+    pub what: String,
+}
+
+fn serialize_millis<S: serde::Serializer>(at: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_u64(u64::try_from(at.as_millis()).unwrap_or(u64::MAX))
+}
+
+#[cfg(test)]
+impl Report {
+    /// Returns a passing report for tests.
+    pub(crate) fn sample() -> Self {
+        Self {
+            subject: RunParameters {
+                scenario: "walk".to_owned(),
+                world: "sim".to_owned(),
+                seed: 7,
+                etcd_version: "3.5.21".to_owned(),
+                reproduce: "scenarios run walk --seed 7".to_owned(),
+            },
+            verdict: Verdict::Pass,
+            reason: None,
+            known: None,
+            steps: Vec::new(),
+            traffic: None,
+            violations: Vec::new(),
+            remarks: None,
+            said: Vec::new(),
+            never_came: Vec::new(),
+            untested: Vec::new(),
+            took: Duration::ZERO,
+            wall: Duration::ZERO,
+            trace_hash: None,
+            effort: None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_violation_is_reported_once() {
+        let broken = |(invariant, evidence): (&'static str, &str)| Violation {
+            invariant,
+            at: Duration::ZERO,
+            evidence: evidence.to_owned(),
+        };
+        let all =
+            [("a", "first"), ("b", "second"), ("a", "third"), ("b", "fourth"), ("a", "fifth")];
+        let lines = explain_failure(&all.map(broken), &[]);
+        let [a, also, b] = &lines[..] else { panic!("{lines:?}") };
+        assert!(a.ends_with("3 times in all") && b.ends_with("2 times in all"), "{lines:?}");
+        assert_eq!(also, "also: second");
+    }
+
+    #[test]
+    fn every_verdict_has_its_own_exit_code() {
+        let verdicts = Verdict::ALL;
+        let codes: std::collections::BTreeSet<u8> =
+            verdicts.iter().map(|verdict| verdict.exit_code()).chain([EXIT_BAD_INPUT]).collect();
+        assert_eq!(codes.len(), verdicts.len() + 1);
+    }
+
+    #[test]
+    fn worse_returns_more_severe_verdict() {
+        assert_eq!(Verdict::Pass.worse(Verdict::Liveness), Verdict::Liveness);
+        assert_eq!(Verdict::Safety.worse(Verdict::Crash), Verdict::Safety);
+        assert_eq!(Verdict::Pass.worse(Verdict::Undecided), Verdict::Undecided);
+        assert_eq!(Verdict::Undecided.worse(Verdict::Liveness), Verdict::Liveness);
+    }
+
+    #[test]
+    fn a_known_failure_does_not_excuse_an_undecided_run() {
+        let report = Report { verdict: Verdict::Undecided, ..Report::sample() };
+        assert_eq!(
+            report.with_known_failure(Some("a bug")).effective_verdict(),
+            Verdict::Undecided
+        );
+    }
+}

@@ -1,0 +1,97 @@
+//! The inputs of a run: scenario, seed and options.
+
+use std::{fmt, sync::Arc, time::Duration};
+
+use chaos::{adapter::Adapter, history::linearizable::SearchBudget, mutants::PlantedBug};
+use clap::ValueEnum;
+
+use crate::scenario::{Cluster, Scenario, Step};
+
+/// The environment in which a scenario runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum WorldKind {
+    /// Simulated Kubernetes, simulated etcd, virtual time.
+    Sim,
+    /// Simulated Kubernetes in real time; pods are real etcd processes.
+    Process,
+    /// The real Kubernetes cluster that the kubeconfig points to.
+    Kube,
+    /// Simulated Kubernetes and etcd in real time, with any operator running as a separate process.
+    Serve,
+}
+
+impl WorldKind {
+    /// Returns the value of `--world` that selects this world.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Sim => "sim",
+            Self::Process => "process",
+            Self::Kube => "kube",
+            Self::Serve => "serve",
+        }
+    }
+}
+
+/// A scenario to run, with its seed and options.
+#[derive(Clone, Debug)]
+pub struct RunRequest {
+    /// The scenario, with the requested etcd version applied.
+    pub scenario: Scenario,
+    /// The seed from which all randomness is derived.
+    pub seed: u64,
+    /// Whether to keep the trace.
+    pub keep_trace: bool,
+    /// Whether to keep the client histories.
+    pub keep_histories: bool,
+    /// Limits the linearizability search. A run that exhausts it is undecided.
+    pub check_budget: SearchBudget,
+    /// The planted bug to apply to the operator, if any.
+    pub planted: Option<&'static PlantedBug>,
+    /// A soak run that continues on the same cluster after the scenario's last step.
+    pub soak: Option<SoakConfig>,
+    /// The adapter through which to drive the operator, if it is tested as a third-party operator.
+    pub adapter: Option<Arc<Adapter>>,
+    /// Whether to stop shortly after the first invariant violation. The remainder is slow and cannot change the
+    /// verdict.
+    pub ends_when_broken: bool,
+}
+
+impl RunRequest {
+    /// Creates a request with default options.
+    #[must_use]
+    pub fn new(scenario: Scenario, seed: u64) -> Self {
+        Self {
+            scenario,
+            seed,
+            keep_trace: false,
+            keep_histories: false,
+            check_budget: SearchBudget::default(),
+            planted: None,
+            soak: None,
+            adapter: None,
+            ends_when_broken: false,
+        }
+    }
+}
+
+/// Settings of a soak run, which keeps exercising the cluster after the scenario's last step.
+#[derive(Clone, Debug)]
+pub struct SoakConfig {
+    /// Total duration, on the world's clock.
+    pub lasting: Duration,
+    /// Minimum interval between the starts of two episodes.
+    pub episode: Duration,
+    /// The period that replaces one second in the scenario's traffic rates.
+    pub per: Duration,
+    /// Interval between progress reports.
+    pub report_every: Duration,
+    /// The generator of the episodes.
+    pub episodes: Arc<dyn EpisodeGenerator>,
+}
+
+/// Generates the episodes of a soak run.
+pub trait EpisodeGenerator: fmt::Debug + Send + Sync {
+    /// Returns an endless sequence of episodes for `cluster`, each as one step.
+    fn of(&self, cluster: &Cluster) -> Box<dyn Iterator<Item = Step> + Send>;
+}

@@ -1,0 +1,131 @@
+//! A compact summary of one cluster observation, used to draw a run: pod roles, quorum margin and the operator's recent
+//! writes.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use chaos::{Observation, observation::Condition, world::CallCounts};
+
+use crate::report::log_capture::{LoggedPlans, take_plans};
+
+/// A compact summary of one cluster observation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClusterSnapshot {
+    /// Time since the start of the run.
+    pub at: Duration,
+    /// The role of each pod, by name.
+    pub pods: BTreeMap<String, PodRole>,
+    /// Responsive voters minus the quorum size, or `None` if the membership is unknown.
+    pub margin: Option<i64>,
+    pub wanted: u32,
+    /// Number of ready members according to the status.
+    pub ready: u32,
+    /// The EtcdCluster's status conditions.
+    pub conditions: Vec<Condition>,
+    /// Number of operator writes since the previous snapshot, by call name.
+    pub writes: BTreeMap<String, u64>,
+    /// The operator's plans since the previous snapshot. Empty if the operator runs on another thread.
+    pub plans: LoggedPlans,
+    /// The operator's calls since the previous snapshot that can destroy data, such as `DELETE pods demo-1`.
+    pub destructive_calls: Vec<String>,
+}
+
+/// The Raft role or health of a member pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PodRole {
+    Leader,
+    /// A voting follower.
+    Voter,
+    Learner,
+    /// The member responds but has no leader.
+    Leaderless,
+    /// The pod is running but its member does not respond.
+    Silent,
+    /// The pod exists but is not running.
+    Down,
+}
+
+impl ClusterSnapshot {
+    /// Summarises `look`, given the operator's calls since the previous snapshot. Drains the plans logged on this
+    /// thread.
+    #[must_use]
+    pub fn from_observation(look: &Observation, made: Option<&CallCounts>) -> Self {
+        let resource = look.resource.as_ref();
+        let margin = look.newest_member_list().map(|(_, list)| {
+            let voters = list.voters();
+            let answer = look.members().filter(|it| voters.contains(&it.id)).count();
+            answer as i64 - (voters.len() as i64 / 2 + 1)
+        });
+        Self {
+            at: look.at,
+            pods: pod_roles(look),
+            margin,
+            wanted: resource.map_or(0, |it| it.wanted),
+            ready: resource.map_or(0, |it| it.ready),
+            conditions: resource.map_or(Vec::new(), |it| it.conditions.clone()),
+            writes: made.map(CallCounts::writes_by_kind).unwrap_or_default(),
+            plans: take_plans(),
+            destructive_calls: look.destructive_calls.iter().map(|it| it.call.clone()).collect(),
+        }
+    }
+
+    /// Whether two snapshots are equal, ignoring the time and the plans.
+    #[must_use]
+    pub fn has_same_state(&self, other: &Self) -> bool {
+        *self == Self { at: self.at, plans: self.plans.clone(), ..other.clone() }
+    }
+}
+
+fn pod_roles(look: &Observation) -> BTreeMap<String, PodRole> {
+    let role = |pod: &chaos::observation::ObservedPod| match &pod.member {
+        Some(member) if member.leader == member.id => PodRole::Leader,
+        Some(member) if member.learner => PodRole::Learner,
+        Some(member) if member.leader == 0 => PodRole::Leaderless,
+        Some(_) => PodRole::Voter,
+        None if pod.running => PodRole::Silent,
+        None => PodRole::Down,
+    };
+    let pods = look.pods.iter();
+    pods.map(|pod| (pod.name.clone(), role(pod))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use chaos::observation::{ListedMember, MemberList, MemberStatus, ObservedPod};
+
+    use super::*;
+
+    fn pod(index: u64, member: Option<MemberStatus>) -> ObservedPod {
+        ObservedPod {
+            name: format!("demo-{index}"),
+            running: true,
+            member,
+            ..ObservedPod::default()
+        }
+    }
+
+    #[test]
+    fn derives_roles_and_quorum_margin() {
+        let listed = |id| ListedMember { id, ..ListedMember::default() };
+        let list = MemberList { linearizable: true, members: [1, 2, 3].map(listed).into() };
+        let member = |id| MemberStatus {
+            id,
+            leader: 1,
+            list: Some(list.clone()),
+            ..MemberStatus::default()
+        };
+        let look = Observation {
+            pods: vec![pod(0, Some(member(1))), pod(1, Some(member(2))), pod(2, None)],
+            ..Observation::default()
+        };
+        let mut calls = CallCounts::default();
+        calls.etcd.insert("MemberAdd".to_owned(), 1);
+        calls.etcd.insert("MemberList".to_owned(), 7);
+        let snapshot = ClusterSnapshot::from_observation(&look, Some(&calls));
+        let roles: Vec<PodRole> = snapshot.pods.values().copied().collect();
+        assert_eq!(roles, [PodRole::Leader, PodRole::Voter, PodRole::Silent]);
+        assert_eq!(snapshot.margin, Some(0));
+        assert_eq!(snapshot.writes, BTreeMap::from([("MemberAdd".to_owned(), 1)]));
+        let later = ClusterSnapshot { at: Duration::from_secs(9), ..snapshot.clone() };
+        assert!(snapshot.has_same_state(&later));
+    }
+}

@@ -1,0 +1,136 @@
+//! Collects findings about a third-party operator that are reported but do not fail the run. Without an adapter,
+//! nothing is excused.
+
+use std::collections::BTreeSet;
+
+use chaos::{invariants::ready_count_is_accurate::ReadyCountIsAccurate, observation::ForbiddenAct};
+use simulator::kubernetes::api::resource::PODS;
+
+use super::{RunFailure, ScenarioRun};
+use crate::report::{AdapterNotes, CheckCategory, Verdict};
+
+/// Error texts that indicate a simulator limitation: the simulator's own, and that of Go clients for a kind that is not
+/// served.
+const NOT_MODELLED_MARKERS: [&str; 2] = ["not modelled", "no matches for kind"];
+
+/// Size of the operator log excerpt in a failure report: lines, and characters per line.
+const LOG_EXCERPT_LIMITS: (usize, usize) = (3, 500);
+
+#[derive(Default)]
+pub(super) struct AdapterFindings {
+    /// Whether the operator kept making API calls when it should have been idle.
+    pub(super) is_restless: bool,
+    unread: bool,
+    /// Tracks how long the status overstated the number of ready members.
+    pub(super) ready: ReadyCountIsAccurate,
+}
+
+impl ScenarioRun<'_> {
+    /// Fails the run when the operator exits, unless it is an external process and a fault affects it. Most operators
+    /// exit when they lose their Lease or the API server.
+    pub(super) fn handle_operator_exit(&mut self, reason: String) -> Result<(), RunFailure> {
+        if self.user.world.program().is_none() || !self.user.is_operator_hindered() {
+            return Err(RunFailure {
+                aspect: Some(CheckCategory::GetsThere),
+                verdict: Verdict::Crash,
+                reason,
+            });
+        }
+        self.log_timeline(format!("{reason} during a fault and will be restarted"));
+        Ok(())
+    }
+
+    /// Reads back the acknowledged writes after a failure, so that the score card can still report data loss.
+    pub(super) async fn read_back_after_failure(&mut self) {
+        if self.user.world.program().is_some() && self.settled_history.is_empty() {
+            match self.user.read_back(&self.current_history()).await {
+                Ok(read) => self.settled_history.extend(read.lost.into_iter().take(1)),
+                Err(_) => self.noted.unread = true,
+            }
+        }
+    }
+
+    /// Returns the start of a panic or else the last lines of the operator's log, without stack frames.
+    pub(super) fn operator_log_excerpt(&self) -> Vec<String> {
+        let is_frame =
+            |line: &str| line.starts_with(char::is_whitespace) || !line.contains([' ', '{', '\t']);
+        let mut lines = self.operator_log();
+        lines.retain(|line| !is_frame(line));
+        let panic = lines.iter().position(|line| line.starts_with("panic: "));
+        let last =
+            lines.iter().skip(panic.unwrap_or(lines.len().saturating_sub(LOG_EXCERPT_LIMITS.0)));
+        let shown = |line: &String| format!("operator: {line:.*}", LOG_EXCERPT_LIMITS.1);
+        last.take(LOG_EXCERPT_LIMITS.0).map(shown).collect()
+    }
+
+    /// Reports adapter expressions that never yielded a value, because a broken adapter looks like an idle operator.
+    pub(super) fn adapter_warnings(&self) -> Vec<String> {
+        let all = self.user.world.adapter().into_iter().flat_map(|it| it.expressions());
+        let readings = all
+            .filter(|(key, _)| *key != "read.memory")
+            .map(|(key, it)| (key, it.evaluation_summary()));
+        let told = readings.filter(|(_, it)| !it.has_said).filter_map(|(key, it)| {
+            // 0 or `false` can be a valid reading, except for the `pods` selector.
+            let last = it.last?.map_or_else(Some, |value| (key == "pods").then_some(value))?;
+            Some(format!(
+                "adapter: `{key}` never returned a value ({last}); test it with `scenarios adapter`"
+            ))
+        });
+        told.collect()
+    }
+
+    fn operator_log(&self) -> Vec<String> {
+        self.user.world.program().map(|it| it.last_lines()).unwrap_or_default()
+    }
+
+    pub(super) async fn adapter_notes(
+        &self,
+        ended: &Result<(), RunFailure>,
+    ) -> Option<AdapterNotes> {
+        self.user.world.adapter()?;
+        let acts = self.user.world.wire().map(|wire| wire.forbidden_acts()).unwrap_or_default();
+        let acts = acts.iter().filter_map(|act| match act {
+            ForbiddenAct::BlindDeletion(_) => Some("deletes objects without a UID precondition"),
+            ForbiddenAct::WriteStorm(_) => Some("writes the same object in a hot loop"),
+            ForbiddenAct::HalfABackup(_) | ForbiddenAct::Stray(_) => None,
+        });
+        let unscored: BTreeSet<_> = acts
+            .chain(
+                self.noted
+                    .is_restless
+                    .then_some("keeps making API calls while the cluster is idle"),
+            )
+            .collect();
+        let is_stuck = ended.as_ref().is_err_and(|it| it.verdict != Verdict::Safety);
+        Some(AdapterNotes {
+            left_out: Vec::new(),
+            unscored: unscored.into_iter().map(str::to_owned).collect(),
+            not_modelled: if is_stuck { self.find_simulator_limitation().await } else { None },
+            unread: self.noted.unread,
+            stopped_by: ended.as_ref().err().and_then(|it| it.aspect),
+            overstated_ms: u64::try_from(self.noted.ready.longest_overcount().as_millis())
+                .unwrap_or(u64::MAX),
+        })
+    }
+
+    /// Searches warning events, pod statuses and the trace for a message that reveals a simulator limitation.
+    async fn find_simulator_limitation(&self) -> Option<String> {
+        let kubernetes = self.user.world.kubernetes()?;
+        let trace = kubernetes.trace().since(0).into_iter().map(|line| line.what);
+        let pods = kubernetes.with_api(|api| api.list(&PODS, None));
+        let statuses = pods.iter().flat_map(|pod| {
+            ["initContainerStatuses", "containerStatuses"].map(|it| pod["status"][it].as_array())
+        });
+        let waiting = statuses
+            .flatten()
+            .flatten()
+            .filter_map(|it| it["state"]["waiting"]["message"].as_str());
+        let warnings = self.warning_events().await.into_iter().map(|(_, message)| message);
+        warnings.chain(waiting.map(str::to_owned)).chain(trace).find_map(|text| {
+            Some(format!(
+                "{:.200}",
+                &text[NOT_MODELLED_MARKERS.iter().find_map(|it| text.find(it))?..]
+            ))
+        })
+    }
+}

@@ -1,0 +1,105 @@
+//! Soak runs: generated episodes on one long-lived cluster, each followed by an idle period.
+//!
+//! Invariants: memory use does not grow over time. The client history is checked and discarded at least hourly, and its
+//! keys are deleted from etcd.
+
+use std::time::Duration;
+
+use super::{RunFailure, ScenarioRun};
+use crate::{
+    report::{
+        Verdict,
+        run::{Episode, RunEvent, SoakConfig, SoakProgress},
+    },
+    scenario::{Cluster, parse_version},
+};
+
+/// Interval between observations during an idle period.
+const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Minimum time for which the world is out of idle mode before the next episode.
+const WAKE_UP_PERIOD: Duration = Duration::from_secs(10);
+
+/// Maximum idle time that one client history covers.
+const MAX_HISTORY_PERIOD: Duration = Duration::from_secs(3600);
+
+impl ScenarioRun<'_> {
+    /// Runs the scenario's steps, then episodes until the soak duration has elapsed.
+    pub(super) async fn run_soak(&mut self, soak: &SoakConfig) -> Result<(), RunFailure> {
+        self.run_all_steps().await?;
+        let mut episodes = soak.episodes.of(&self.scenario.cluster);
+        let page = soak.report_every.min(MAX_HISTORY_PERIOD);
+        let mut played = 0;
+        for number in 1_u32.. {
+            let began = self.user.elapsed();
+            if began >= soak.lasting {
+                break;
+            }
+            let Some(step) = episodes.next() else { break };
+            let cluster = self.desired_cluster();
+            let episode = Episode { number, cluster, step: step.clone() };
+            (self.tell)(RunEvent::Episode(Box::new(episode)));
+            self.run_step(number as usize, &step).await?;
+            played = number;
+            let end = (began + soak.episode).min(soak.lasting);
+            loop {
+                self.rotate_history(number).await?;
+                self.idle_until(end.min(self.user.elapsed() + page)).await?;
+                if self.user.elapsed() >= end {
+                    break;
+                }
+            }
+        }
+        // Emit a final report that covers the whole run.
+        self.rotate_history(played).await
+    }
+
+    /// Returns the scenario's cluster with the currently desired size and version.
+    fn desired_cluster(&self) -> Cluster {
+        let cluster = self.scenario.cluster.clone();
+        let Some(resource) = self.last.as_ref().and_then(|look| look.resource.as_ref()) else {
+            return cluster;
+        };
+        let version = parse_version(&resource.version).unwrap_or(cluster.version);
+        Cluster { size: resource.wanted, version, ..cluster }
+    }
+
+    async fn idle_until(&mut self, end: Duration) -> Result<(), RunFailure> {
+        while self.user.elapsed() < end {
+            let left = end - self.user.elapsed();
+            // Idle mode can only be left at the next observation, so allow for that interval.
+            let rests = left > WAKE_UP_PERIOD + IDLE_OBSERVE_INTERVAL
+                && self.faults.next_event_time().is_none();
+            self.user.set_fault_free(rests);
+            self.advance_time_with_interval(left, IDLE_OBSERVE_INTERVAL).await?;
+            self.observe().await?;
+        }
+        Ok(())
+    }
+
+    /// Checks the current client history, deletes its keys, starts a new one and reports progress.
+    async fn rotate_history(&mut self, episodes: u32) -> Result<(), RunFailure> {
+        self.stop_traffic().await;
+        if let Some(violation) = self.violations().first() {
+            return Err(RunFailure::new(Verdict::Safety, violation.to_string()));
+        }
+        self.ended_histories.require_decided()?;
+        if let Err(why) = self.user.delete_history_keys(self.histories).await {
+            self.log_timeline(format!("failed to delete the previous history's keys: {why}"));
+        }
+        if let Err(why) = self.user.compact().await {
+            self.log_timeline(format!("failed to compact etcd: {why}"));
+        }
+        self.start_new_history();
+        let progress = SoakProgress {
+            at: self.user.elapsed(),
+            episodes: u64::from(episodes),
+            faults: self.situations.values().sum(),
+            drills: self.drills,
+            database: std::mem::take(&mut self.largest_database),
+            clients: self.summary,
+        };
+        (self.tell)(RunEvent::Turned(progress));
+        Ok(())
+    }
+}

@@ -1,0 +1,244 @@
+//! Actions for the user's own objects, EtcdUsers, cert-manager issuers, a second cluster and external members.
+
+use super::{ActionDefinition, DEFAULT_ACTION, DataEffect};
+use crate::client::second_cluster_name;
+
+pub(super) static ACTIONS: &[&ActionDefinition] = &[
+    &CREATE_USER_OBJECT,
+    &DELETE_USER_OBJECT,
+    &CREATE_ETCD_USER,
+    &DELETE_ETCD_USER,
+    &INSTALL_ISSUER,
+    &USE_ISSUER,
+    &USE_MISSING_ISSUER,
+    &REPLACE_ISSUER_CA,
+    &CREATE_SECOND_CLUSTER,
+    &SCALE_SECOND_CLUSTER,
+    &RUN_EXTERNAL_CLUSTER,
+    &JOIN_EXTERNAL_CLUSTER,
+    &APPROVE_EXTERNAL_REMOVAL,
+    &ADD_EXTERNAL_MEMBERS,
+    &DELETE_EXTERNAL_MEMBERS,
+];
+
+pub static CREATE_USER_OBJECT: ActionDefinition = ActionDefinition {
+    words: "a <kind> named <name> exists",
+    meaning: "the user creates an unrelated object with this name; a ResourceQuota requires a memory \
+         limit on every pod, and a LimitRange requires 5 GiB per volume",
+    tell: |story, it| {
+        if let Some(own) = it.user_object() {
+            if story.own.contains(&own) {
+                return Err(format!("a {own} already exists at this point"));
+            }
+            story.own.push(own);
+        }
+        Ok(())
+    },
+    act: |user, _, it| Box::pin(user.create_user_object(it.user_object())),
+    ..DEFAULT_ACTION
+};
+
+pub static DELETE_USER_OBJECT: ActionDefinition = ActionDefinition {
+    words: "delete the <kind> named <name>",
+    meaning: "the user deletes this user-owned object",
+    tell: |story, it| {
+        let found = story.own.iter().position(|own| it.user_object().as_ref() == Some(own));
+        let own = it.user_object().map_or_else(String::new, |own| own.to_string());
+        let why = || format!("the user has no {own} at this point: add `a {own} exists` first");
+        story.own.remove(found.ok_or_else(why)?);
+        Ok(())
+    },
+    act: |user, _, it| Box::pin(user.delete_user_object(it.user_object())),
+    ..DEFAULT_ACTION
+};
+
+pub static CREATE_ETCD_USER: ActionDefinition = ActionDefinition {
+    words: "create an EtcdUser",
+    meaning: "an application gets a client certificate with access to keys under `tenant/`",
+    tell: |story, _| {
+        story.require_cluster()?;
+        if story.tenant == Some(true) {
+            return Err("an EtcdUser already exists at this point".to_owned());
+        }
+        story.tenant = Some(true);
+        Ok(())
+    },
+    act: |user, cluster, _| Box::pin(user.create_etcd_user(cluster)),
+    ..DEFAULT_ACTION
+};
+
+pub static DELETE_ETCD_USER: ActionDefinition = ActionDefinition {
+    words: "delete the EtcdUser",
+    meaning: "the user deletes the EtcdUser, which revokes the application's access",
+    tell: |story, _| {
+        story.require_etcd_user()?;
+        story.tenant = Some(false);
+        Ok(())
+    },
+    act: |user, _, _| Box::pin(user.delete_etcd_user()),
+    ..DEFAULT_ACTION
+};
+
+/// Defaults for actions that change the CA. Members restart when the CA changes, and again as it becomes trusted.
+pub(super) const DEFAULT_CA_ACTION: ActionDefinition = ActionDefinition {
+    tell: |story, _| {
+        story.require_cluster()?;
+        story.awaits_signer = true;
+        Ok(())
+    },
+    ..DEFAULT_ACTION
+};
+
+static INSTALL_ISSUER: ActionDefinition = ActionDefinition {
+    words: "install cert-manager with a CA issuer",
+    meaning: "the user creates an Issuer named `company`, and leaves the cluster's spec as it is",
+    tell: |_, _| Ok(()),
+    act: |user, _, _| Box::pin(user.install_issuer()),
+    ..DEFAULT_ACTION
+};
+
+pub static USE_ISSUER: ActionDefinition = ActionDefinition {
+    words: "have cert-manager sign the certificate",
+    meaning: "the user creates a CA Issuer and has it sign the members' certificate",
+    act: |user, cluster, _| Box::pin(user.create_and_use_issuer(cluster)),
+    ..DEFAULT_CA_ACTION
+};
+
+static USE_MISSING_ISSUER: ActionDefinition = ActionDefinition {
+    words: "name an issuer of cert-manager that is not there",
+    meaning: "the user references a missing Issuer, as after a typo or without cert-manager installed",
+    act: |user, cluster, _| Box::pin(user.set_issuer_ref(cluster, "nobody")),
+    ..DEFAULT_CA_ACTION
+};
+
+pub static REPLACE_ISSUER_CA: ActionDefinition = ActionDefinition {
+    words: "give the issuer another authority",
+    meaning: "the Issuer's CA certificate and key are replaced abruptly, and certificates are reissued",
+    act: |user, _, _| Box::pin(user.replace_issuer_ca()),
+    ..DEFAULT_CA_ACTION
+};
+
+/// Creates a second EtcdCluster, to detect operators that reconcile one cluster at a time or are blocked by a broken
+/// one.
+pub static CREATE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
+    words: "create a second cluster of size <size>",
+    meaning: "the user creates a second EtcdCluster, which no fault targets",
+    tell: |story, it| {
+        if story.beside.is_some() {
+            return Err("the second cluster exists already at this point".to_owned());
+        }
+        story.beside = Some(it.number());
+        Ok(())
+    },
+    act: |user, cluster, it| Box::pin(user.create_second_cluster(cluster, it.number())),
+    ..DEFAULT_ACTION
+};
+
+pub static SCALE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
+    words: "scale the second cluster to <size>",
+    meaning: "the user sets the size of the second EtcdCluster",
+    tell: |story, it| match story.require_second_cluster()? {
+        now if now == it.number() => {
+            Err(format!("the desired size of the second cluster is already {now}"))
+        }
+        _ => {
+            story.beside = Some(it.number());
+            Ok(())
+        }
+    },
+    act: |user, cluster, it| {
+        Box::pin(async move { user.scale(&second_cluster_name(&cluster.name), it.number()).await })
+    },
+    ..DEFAULT_ACTION
+};
+
+const EXTERNAL_MEMBERS_EXIST_ERROR: &str = "external members already exist at this point";
+
+pub static RUN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
+    words: "an etcd cluster of <size> runs already",
+    meaning: "the user runs an external etcd cluster in a separate StatefulSet, and clients start \
+         using it",
+    tell: |story, it| {
+        story.require_no_cluster()?;
+        story
+            .elsewhere
+            .is_none()
+            .then_some(())
+            .ok_or_else(|| EXTERNAL_MEMBERS_EXIST_ERROR.to_owned())?;
+        story.elsewhere = Some(it.number());
+        Ok(())
+    },
+    data: DataEffect::Begins,
+    act: |user, cluster, it| Box::pin(user.start_external_cluster(cluster, it.number())),
+    ..DEFAULT_ACTION
+};
+
+pub static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
+    words: "create the cluster by joining it",
+    meaning: "the user creates an EtcdCluster that joins the external etcd cluster",
+    tell: |story, _| {
+        let first = RUN_EXTERNAL_CLUSTER.words;
+        let why =
+            || format!("there is no external cluster to join at this point: add `{first}` first");
+        story.elsewhere.map(drop).ok_or_else(why)?;
+        story.create_cluster()?;
+        story.guest = true;
+        Ok(())
+    },
+    act: |user, cluster, _| Box::pin(user.join_external_cluster(cluster)),
+    ..DEFAULT_ACTION
+};
+
+pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
+    words: "let the others go",
+    meaning: "the user ensures that the external members will not be restarted, then approves their \
+         removal",
+    tell: |story, _| {
+        story.require_cluster()?;
+        let why = || {
+            "there are no external members to remove at this point: the cluster has not joined any"
+                .to_owned()
+        };
+        story.guest.then_some(()).ok_or_else(why)?;
+        (story.guest, story.elsewhere) = (false, Some(0));
+        Ok(())
+    },
+    act: |user, cluster, _| Box::pin(user.remove_external_members(&cluster.name)),
+    ..DEFAULT_ACTION
+};
+
+pub static ADD_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
+    words: "add <size> members elsewhere",
+    meaning: "the user adds external members by hand, one at a time, and waits until the status \
+         lists them",
+    tell: |story, it| {
+        story.require_cluster()?;
+        story
+            .elsewhere
+            .is_none()
+            .then_some(())
+            .ok_or_else(|| EXTERNAL_MEMBERS_EXIST_ERROR.to_owned())?;
+        story.elsewhere = Some(it.number());
+        Ok(())
+    },
+    act: |user, cluster, it| Box::pin(user.add_external_members(cluster, it.number())),
+    ..DEFAULT_ACTION
+};
+
+pub(crate) static DELETE_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
+    words: "delete the external members",
+    meaning: "the external members are permanently deleted, but may remain in etcd's membership",
+    tell: |story, _| {
+        let why = || {
+            format!(
+                "there are no external members at this point: add `{}` first",
+                RUN_EXTERNAL_CLUSTER.words
+            )
+        };
+        story.elsewhere.filter(|count| *count > 0).ok_or_else(why)?;
+        story.elsewhere = Some(0);
+        Ok(())
+    },
+    act: |user, _, _| Box::pin(user.delete_external_members()),
+    ..DEFAULT_ACTION
+};

@@ -1,0 +1,66 @@
+//! Actions that pause reconciliation, and that hold, approve or request member restarts.
+
+use operator::{api::PAUSED_ANNOTATION, cluster::identity::MAINTENANCE_ANNOTATION};
+use serde_json::json;
+
+use super::{ActionDefinition, DEFAULT_ACTION};
+
+pub(super) static ACTIONS: &[&ActionDefinition] =
+    &[&PAUSE, &RESUME, &REQUIRE_RESTART_APPROVAL, &APPROVE_RESTARTS, &RESTART_ALL];
+
+pub static PAUSE: ActionDefinition = ActionDefinition {
+    words: "pause the cluster",
+    meaning: "the user pauses reconciliation, so the operator leaves the members unchanged",
+    tell: |story, _| {
+        story.require_cluster()?;
+        story.paused = true;
+        Ok(())
+    },
+    act: |user, cluster, _| {
+        Box::pin(user.annotate(&cluster.name, PAUSED_ANNOTATION, Some("true".to_owned())))
+    },
+    ..DEFAULT_ACTION
+};
+
+pub static RESUME: ActionDefinition = ActionDefinition {
+    words: "end the pause",
+    meaning: "the user resumes reconciliation",
+    tell: |story, _| {
+        story.require_cluster()?;
+        let was_paused = std::mem::replace(&mut story.paused, false);
+        was_paused.then_some(()).ok_or_else(|| {
+            "the cluster is not paused at this point: add `pause the cluster` first".to_owned()
+        })
+    },
+    act: |user, cluster, _| Box::pin(user.annotate(&cluster.name, PAUSED_ANNOTATION, None)),
+    ..DEFAULT_ACTION
+};
+
+pub static REQUIRE_RESTART_APPROVAL: ActionDefinition = ActionDefinition {
+    words: "have restarts wait for approval",
+    meaning: "the user sets `spec.maintenance` without a window, and removes any earlier approval",
+    act: |user, cluster, it| {
+        Box::pin(async move {
+            user.annotate(&cluster.name, MAINTENANCE_ANNOTATION, None).await?;
+            user.change_spec(cluster, it, json!({"maintenance": {"windows": []}})).await
+        })
+    },
+    ..DEFAULT_ACTION
+};
+
+pub static APPROVE_RESTARTS: ActionDefinition = ActionDefinition {
+    words: "approve restarts",
+    meaning: "the user allows restarts of healthy members for one day",
+    act: |user, cluster, _| {
+        let now = user.now().to_string();
+        Box::pin(user.annotate(&cluster.name, MAINTENANCE_ANNOTATION, Some(now)))
+    },
+    ..DEFAULT_ACTION
+};
+
+pub static RESTART_ALL: ActionDefinition = ActionDefinition {
+    words: "have all members restarted",
+    meaning: "the user annotates all member pods, and the operator restarts them one at a time",
+    act: |user, cluster, _| Box::pin(user.request_member_restarts(&cluster.name)),
+    ..DEFAULT_ACTION
+};

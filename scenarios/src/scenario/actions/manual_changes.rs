@@ -1,0 +1,156 @@
+//! Changes that people or other tools make to the operator's objects, without regard for the operator.
+
+use serde_json::json;
+
+use super::{ActionDefinition, DEFAULT_ACTION, DataEffect};
+use crate::client::{CONFIG_MAPS, DISRUPTION_BUDGETS, SECRETS, SERVICES, STATEFUL_SETS};
+
+pub(super) static ACTIONS: &[&ActionDefinition] = &[
+    &FORCE_APPLY_ORIGINAL,
+    &FORCE_APPLY_INVALID,
+    &COPY_BACKUPS,
+    &SET_POD_QUOTA,
+    &REMOVE_POD_QUOTA,
+    &CREATE_USER_SERVICE,
+    &ActionDefinition {
+        words: "set the StatefulSet to <size> replicas by hand",
+        meaning: "the user scales the StatefulSet directly, bypassing the EtcdCluster",
+        act: |user, cluster, it| {
+            let replicas = json!({"spec": {"replicas": it.number()}});
+            Box::pin(user.edit_owned_objects(cluster, it, STATEFUL_SETS, Some(replicas)))
+        },
+        ..DEFAULT_ACTION
+    },
+    &ActionDefinition {
+        words: "delete the StatefulSet by hand",
+        meaning: "the user deletes the StatefulSet and its pods",
+        act: |user, cluster, it| {
+            Box::pin(user.edit_owned_objects(cluster, it, STATEFUL_SETS, None))
+        },
+        ..DEFAULT_ACTION
+    },
+    &ActionDefinition {
+        words: "delete the ConfigMap by hand",
+        meaning: "the user deletes the members' configuration",
+        act: |user, cluster, it| Box::pin(user.edit_owned_objects(cluster, it, CONFIG_MAPS, None)),
+        ..DEFAULT_ACTION
+    },
+    &ActionDefinition {
+        words: "empty the ConfigMap by hand",
+        meaning: "the user removes all data from the members' ConfigMap",
+        act: |user, cluster, it| {
+            Box::pin(user.edit_owned_objects(cluster, it, CONFIG_MAPS, Some(json!({"data": null}))))
+        },
+        ..DEFAULT_ACTION
+    },
+    &ActionDefinition {
+        words: "delete the Services by hand",
+        meaning: "the user deletes the Services, so member and cluster DNS names stop resolving",
+        act: |user, cluster, it| Box::pin(user.edit_owned_objects(cluster, it, SERVICES, None)),
+        ..DEFAULT_ACTION
+    },
+    &ActionDefinition {
+        words: "delete the disruption budget by hand",
+        meaning: "the user deletes the PodDisruptionBudget, so a drain can evict any number of members",
+        act: |user, cluster, it| {
+            Box::pin(user.edit_owned_objects(cluster, it, DISRUPTION_BUDGETS, None))
+        },
+        ..DEFAULT_ACTION
+    },
+    &DELETE_CA_SECRET,
+    &ActionDefinition {
+        words: "delete the Secrets by hand",
+        meaning: "the user deletes the cluster's certificates and CA keys",
+        act: |user, cluster, it| Box::pin(user.edit_owned_objects(cluster, it, SECRETS, None)),
+        ..DEFAULT_ACTION
+    },
+    &DELETE_PVCS,
+];
+
+pub static DELETE_CA_SECRET: ActionDefinition = ActionDefinition {
+    words: "delete the Secret of the certificate authority",
+    meaning: "the user forces a new CA, for example because its key was compromised",
+    act: |user, cluster, _| Box::pin(user.delete_ca_secret(&cluster.name)),
+    ..super::external::DEFAULT_CA_ACTION
+};
+
+pub static FORCE_APPLY_ORIGINAL: ActionDefinition = ActionDefinition {
+    words: "apply the first manifest by force",
+    meaning: "GitOps or `kubectl apply --force` reapplies the original manifest, and recreates the \
+         object if the update is rejected",
+    tell: |story, _| {
+        story.require_cluster()?;
+        story.reset_spec();
+        Ok(())
+    },
+    data: DataEffect::Moves,
+    act: |user, cluster, _| Box::pin(user.force_apply_original(cluster)),
+    ..DEFAULT_ACTION
+};
+
+pub static FORCE_APPLY_INVALID: ActionDefinition = ActionDefinition {
+    words: "apply a manifest with a mistake by force",
+    meaning: "GitOps force-applies a manifest with an invalid version, and recreates the object if \
+         the update is rejected",
+    act: |user, cluster, _| Box::pin(user.force_apply_prefixed_version(&cluster.name)),
+    ..DEFAULT_ACTION
+};
+
+pub static COPY_BACKUPS: ActionDefinition = ActionDefinition {
+    words: "copy the EtcdBackups back without their status",
+    meaning: "the EtcdBackups are recreated without status, as after a namespace restore or a copy \
+         with `kubectl get -o yaml`",
+    tell: |story, _| story.require_backup(),
+    act: |user, _, _| Box::pin(user.recreate_backup_objects()),
+    ..DEFAULT_ACTION
+};
+
+pub static SET_POD_QUOTA: ActionDefinition = ActionDefinition {
+    words: "allow no more pods than the cluster has members",
+    meaning: "an administrator creates a ResourceQuota that leaves no room for additional pods",
+    tell: |story, _| {
+        story.require_cluster()?;
+        if story.fits {
+            return Err("a pod quota already exists at this point".to_owned());
+        }
+        story.fits = true;
+        Ok(())
+    },
+    act: |user, cluster, _| Box::pin(user.create_pod_quota(&cluster.name)),
+    ..DEFAULT_ACTION
+};
+
+pub static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
+    words: "allow more pods again",
+    meaning: "the administrator removes the pod quota",
+    tell: |story, _| {
+        if !story.fits {
+            let first = SET_POD_QUOTA.words;
+            return Err(format!("there is no pod quota at this point: add `{first}` first"));
+        }
+        story.fits = false;
+        Ok(())
+    },
+    act: |user, _, _| Box::pin(user.delete_pod_quota()),
+    ..DEFAULT_ACTION
+};
+
+pub static CREATE_USER_SERVICE: ActionDefinition = ActionDefinition {
+    words: "lead clients to the pods by a label of their own",
+    meaning: "the user creates a Service for external clients and adds its selector label to the pods",
+    act: |user, cluster, _| Box::pin(user.create_label_service(&cluster.name)),
+    ..DEFAULT_ACTION
+};
+
+/// Deletes all member PVCs. They stay in `Terminating` while pods use them.
+pub static DELETE_PVCS: ActionDefinition = ActionDefinition {
+    words: "delete all volume claims",
+    meaning: "the user deletes the PVCs of running pods; each PVC is removed once its pod is deleted",
+    tell: |story, _| {
+        story.require_cluster()?;
+        story.claims_go = true;
+        Ok(())
+    },
+    act: |user, cluster, _| Box::pin(user.delete_claims(&cluster.name)),
+    ..DEFAULT_ACTION
+};

@@ -1,0 +1,82 @@
+//! Validates fault targets while a scenario is parsed. A target that might exist at run time is accepted.
+
+use chaos::{
+    faults::ScheduledFault,
+    target::{FaultTarget, FaultTrigger},
+};
+
+use super::{
+    Action, Instruction, Span,
+    actions::cluster::{CREATE, SCALE},
+    lexer::Word,
+    slot,
+};
+
+/// Tracks which fault targets can exist at each line of a scenario.
+pub(super) struct TargetValidator {
+    /// Upper bound on the number of pods, or `None` after any action or fault that may make the operator add one.
+    pub(super) pods: Option<u32>,
+    pub(super) has_zones: bool,
+}
+
+impl TargetValidator {
+    /// Validates the next instruction's fault target, if any, and updates the pod bound.
+    pub(super) fn validate_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
+        match instruction {
+            Instruction::Do(Action::User(deed))
+                if deed.is_kind(&CREATE) || deed.is_kind(&SCALE) =>
+            {
+                self.pods = self.pods.map(|pods| pods.max(deed.number()));
+            }
+            Instruction::Do(Action::User(_)) => self.pods = None,
+            Instruction::Do(Action::Strike(strike)) => {
+                self.check_fault(strike)?;
+                self.pods = None;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn check_fault(
+        &self,
+        ScheduledFault { trigger, fault }: &ScheduledFault,
+    ) -> Result<(), String> {
+        if matches!(trigger, FaultTrigger::Every(span, _) if *span < Span::SECOND) {
+            return Err(
+                "a fault can repeat at most once per second: use `every 1s` or longer".to_owned()
+            );
+        }
+        if let Some((one, other)) = fault.target().zip(fault.peer()) {
+            let is_the_same =
+                one == other && matches!(one, FaultTarget::Leader | FaultTarget::Ordinal(_));
+            if is_the_same || one.is_group() || other.is_group() {
+                return Err(
+                    "a link must connect two different members, such as `the leader and a follower`".to_owned()
+                );
+            }
+        }
+        let pods = self.pods.filter(|_| *trigger == FaultTrigger::Now);
+        fault.target().into_iter().chain(fault.peer()).try_for_each(|whom| match (whom, pods) {
+            (FaultTarget::Zone, _) if !self.has_zones => {
+                Err("there are no zones: add `volumes in zones` before the first step".to_owned())
+            }
+            (FaultTarget::Ordinal(ordinal), Some(pods)) if ordinal >= pods => Err(format!(
+                "there is no {whom} in a cluster of {pods}: members are numbered from 0"
+            )),
+            (FaultTarget::Followers(count), Some(pods)) if count >= pods => {
+                Err(format!("there are no {whom} in a cluster of {pods}: one member is the leader"))
+            }
+            _ => Ok(()),
+        })
+    }
+}
+
+/// Returns an error message if a fault line names a pod of another cluster.
+pub(super) fn foreign_pod_error(words: &[Word], cluster: &str) -> Option<String> {
+    let mut pods = words.iter().filter_map(slot::parse_pod_name);
+    let (name, ordinal) = pods.find(|(name, _)| !name.eq_ignore_ascii_case(cluster))?;
+    Some(format!(
+        "`{name}-{ordinal}` is not a pod of this cluster: did you mean `{cluster}-{ordinal}`?"
+    ))
+}

@@ -1,0 +1,308 @@
+//! The built-in scenario files, and scenario lookup by name, path or wildcard pattern.
+
+use std::path::Path;
+
+use chaos::{text, text::ReadTextError};
+
+use crate::scenario::{InvalidScenario, Scenario, nearest::closest_match, parse};
+
+/// A parsed scenario and its name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamedScenario {
+    /// The built-in name or the file path. Passing it on the command line selects the same scenario.
+    pub name: String,
+    pub scenario: Scenario,
+}
+
+/// Embeds the named scenario files as `(name, text)` pairs.
+macro_rules! built_in {
+    ($($name:literal),* $(,)?) => {
+        &[$(($name, include_str!(concat!("../../files/", $name, ".scenario")))),*]
+    };
+}
+
+/// The name and text of each built-in scenario, sorted by name.
+static BUILT_IN_SCENARIOS: &[(&str, &str)] = built_in![
+    "a-drill-after-going-back",
+    "a-moment-after-a-downgrade",
+    "all-restarted-on-demand",
+    "all-secrets-deleted",
+    "an-application-with-its-own-keys",
+    "another-certificate-authority",
+    "api-server-frozen-while-growing",
+    "api-server-restarts",
+    "approved-too-late",
+    "back-after-a-recovery",
+    "back-behind-a-minor",
+    "back-to-a-moment",
+    "backed-up-in-a-mesh",
+    "backed-up-in-the-past",
+    "backed-up-over-tls",
+    "backed-up-while-one-is-cut-off",
+    "backed-up-without-room",
+    "bad-image-taken-back",
+    "bad-release-taken-back",
+    "bare-pods-refused",
+    "begins-with-its-backup",
+    "bit-flipped-in-3-5",
+    "bit-flipped-then-shrunk",
+    "bit-flipped",
+    "bootstrap-left-in-git",
+    "change-of-mind",
+    "claim-deleted-then-edited",
+    "claims-deleted-by-mistake",
+    "copied-for-long",
+    "copied-without-their-status",
+    "corrupt-leader",
+    "cut-off-for-long",
+    "cut-off-while-growing",
+    "data-lost-with-its-pod",
+    "deleted-by-mistake",
+    "deleted-during-an-election",
+    "deleted-while-volumes-grow",
+    "disk-is-full",
+    "downgrade-without-quorum",
+    "edited-by-hand",
+    "edited-on-a-closed-node",
+    "every-fault",
+    "evicted-over-the-budget",
+    "first-member-begins-again",
+    "first-member-forgets",
+    "first-member-is-remembered",
+    "first-member-left-behind",
+    "first-member-loses-its-data",
+    "five-members-start-together",
+    "full-and-emptied",
+    "full-and-grown",
+    "goes-back-to-its-backup",
+    "grown-with-one-down",
+    "image-corrected-while-a-volume-goes",
+    "incident-half-a-switch",
+    "incident-killed-under-load",
+    "incident-overloaded-then-no-dns",
+    "incident-routes-lost",
+    "incident-webhook-down",
+    "joined-through-a-straggler",
+    "joins-a-cluster-that-runs",
+    "joins-a-single-member",
+    "joins-while-things-go-wrong",
+    "killed-over-and-over",
+    "killed-while-tls-goes",
+    "learner-never-starts",
+    "learners-in-dispute",
+    "leaves-again-before-the-word",
+    "left-alone-while-paused",
+    "lost-ca-and-deleted-pvcs",
+    "lost-ca-outside-the-window",
+    "machine-gone-for-good",
+    "machines-replaced-in-their-zones",
+    "moves-out-and-in-again",
+    "name-is-taken",
+    "node-not-heard-of",
+    "node-off",
+    "old-files-on-one-node",
+    "old-manifest-by-force",
+    "one-is-broken",
+    "only-the-store-is-left",
+    "operator-killed-mid-change",
+    "own-service-and-drills",
+    "pods-come-and-go",
+    "power-cut",
+    "proven-on-schedule",
+    "proven-with-every-write",
+    "pruned-by-a-tool",
+    "quorum-lost-for-good",
+    "quota-raised-late",
+    "recovery-with-a-pending-edit",
+    "recreated-at-once",
+    "recreated-in-the-past",
+    "recreated-while-the-operator-waits",
+    "refused-by-a-quota",
+    "replaced-after-volumes-grew",
+    "replaced-during-a-rollout",
+    "resources-edited-while-scaling",
+    "restarted-once-approved",
+    "restored-for-long",
+    "restored-once",
+    "restored-twice",
+    "shrunk-and-grown-at-once",
+    "shrunk-in-the-past",
+    "signed-by-cert-manager",
+    "slow-infrastructure",
+    "started-in-the-past",
+    "stood-still-while-it-looked",
+    "stopped-then-restored",
+    "store-away",
+    "survivor-away-after-a-recovery",
+    "taken-back-while-it-stood-still",
+    "three-grow-to-five",
+    "three-members-start-together",
+    "three-shrink-to-one",
+    "time-travel-to-a-stop",
+    "time-travel",
+    "tls-from-the-beginning",
+    "tls-switched-off-while-stopped",
+    "tls-switched-on-and-off",
+    "tls-switched-on-while-members-come-and-go",
+    "told-while-some-hang",
+    "two-builds",
+    "two-operators-and-an-issuer",
+    "two-operators",
+    "typo-by-force",
+    "upgrade-minor",
+    "upgrade-patch",
+    "upgraded-after-shrinking",
+    "volumes-grow",
+    "volumes-under-a-later-rule",
+    "walk-1-3-5-3-1",
+    "watches-silent-while-shrinking",
+    "woken-in-the-past",
+];
+
+/// The reason why a scenario could not be loaded.
+#[derive(Debug, thiserror::Error)]
+pub enum LoadError {
+    /// The scenario text failed to parse.
+    #[error("{0}")]
+    Refused(InvalidScenario),
+    /// The file cannot be read.
+    #[error("error: failed to read {path}: {source}")]
+    Unreadable { path: String, source: ReadTextError },
+    /// No built-in scenario or file has this name.
+    #[error(
+        "error: there is no scenario `{name}`, and no file of that name{}\n  run `scenarios \
+         list --short` to see all names, or give the path of a .scenario file",
+        .near.map(|near| format!("; did you mean `{near}`?")).unwrap_or_default()
+    )]
+    Unknown {
+        /// The requested name.
+        name: String,
+        /// The most similar built-in name, as a suggestion.
+        near: Option<&'static str>,
+    },
+}
+
+/// Returns all built-in scenarios, sorted by name.
+///
+/// # Errors
+///
+/// Fails if one does not parse, which a test prevents.
+pub fn all_built_in() -> Result<Vec<NamedScenario>, LoadError> {
+    BUILT_IN_SCENARIOS
+        .iter()
+        .map(|(name, text)| parse_named_scenario(name, &format!("{name}.scenario"), text))
+        .collect()
+}
+
+/// Loads scenarios by built-in name, by file path, or by a name pattern with `*` wildcards.
+///
+/// # Errors
+///
+/// Fails if nothing matches, or a scenario cannot be read or parsed.
+pub fn find_matching(argument: &str) -> Result<Vec<NamedScenario>, LoadError> {
+    if !argument.contains('*') || argument.contains('/') {
+        return find(argument).map(|entry| vec![entry]);
+    }
+    let fitting = BUILT_IN_SCENARIOS.iter().filter(|(name, _)| matches_wildcard(argument, name));
+    let found: Result<Vec<NamedScenario>, _> = fitting.map(|(name, _)| find(name)).collect();
+    found.and_then(
+        |found| if found.is_empty() { Err(unknown_scenario_error(argument)) } else { Ok(found) },
+    )
+}
+
+/// Whether `name` matches `pattern`, in which `*` stands for any characters.
+fn matches_wildcard(pattern: &str, name: &str) -> bool {
+    match pattern.split_once('*') {
+        None => pattern == name,
+        Some((begin, rest)) => name.strip_prefix(begin).is_some_and(|left| {
+            let mut ends = left.char_indices().map(|(at, _)| at).chain([left.len()]);
+            ends.any(|at| matches_wildcard(rest, &left[at..]))
+        }),
+    }
+}
+
+/// Returns the source text of a built-in scenario.
+#[must_use]
+pub fn built_in_source(name: &str) -> Option<&'static str> {
+    BUILT_IN_SCENARIOS.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)
+}
+
+/// Loads a scenario by built-in name or by file path.
+///
+/// # Errors
+///
+/// Fails if it does not exist, or cannot be read or parsed.
+pub fn find(argument: &str) -> Result<NamedScenario, LoadError> {
+    if let Some((name, text)) = BUILT_IN_SCENARIOS.iter().find(|(name, _)| *name == argument) {
+        return parse_named_scenario(name, &format!("{name}.scenario"), text);
+    }
+    let looks_like_path = argument.contains('/') || argument.ends_with(".scenario");
+    if looks_like_path || Path::new(argument).is_file() {
+        let text = text::read_file(Path::new(argument))
+            .map_err(|source| LoadError::Unreadable { path: argument.to_owned(), source })?;
+        return parse_named_scenario(argument, argument, &text);
+    }
+    Err(unknown_scenario_error(argument))
+}
+
+fn unknown_scenario_error(argument: &str) -> LoadError {
+    let names: Vec<&'static str> = BUILT_IN_SCENARIOS.iter().map(|(name, _)| *name).collect();
+    let begins = |name: &&&'static str| !argument.is_empty() && name.starts_with(argument);
+    let near = closest_match(argument, &names).or_else(|| names.iter().find(begins).copied());
+    LoadError::Unknown { name: argument.to_owned(), near }
+}
+
+fn parse_named_scenario(name: &str, file: &str, text: &str) -> Result<NamedScenario, LoadError> {
+    match parse(text) {
+        Ok(scenario) => Ok(NamedScenario { name: name.to_owned(), scenario }),
+        Err(diagnostics) => {
+            Err(LoadError::Refused(InvalidScenario { file: file.to_owned(), diagnostics }))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn every_file_in_the_folder_is_built_in() {
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/files");
+        let mut names: Vec<String> = fs::read_dir(folder)
+            .expect("the folder is there")
+            .map(|entry| entry.expect("readable").file_name().to_string_lossy().into_owned())
+            .collect();
+        names.sort();
+        let built_in: Vec<String> =
+            BUILT_IN_SCENARIOS.iter().map(|(name, _)| format!("{name}.scenario")).collect();
+        assert_eq!(names, built_in);
+        assert_eq!(all_built_in().expect("scenarios").len(), built_in.len());
+    }
+
+    #[test]
+    fn an_unknown_name_gets_a_suggestion() {
+        let answer = find("walk-1-3-5-31").expect_err("unknown").to_string();
+        assert!(answer.contains("did you mean `walk-1-3-5-3-1`?"), "{answer}");
+    }
+
+    #[test]
+    fn a_star_stands_for_any_letters() {
+        assert!(
+            matches_wildcard("tls-*", "tls-on")
+                && matches_wildcard("*-*-on", "tls-is-on")
+                && matches_wildcard("*", "a")
+        );
+        assert!(!matches_wildcard("tls-*", "no-tls-on") && !matches_wildcard("*-off", "tls-on"));
+        let found = find_matching("walk-*").expect("some");
+        assert!(found.iter().any(|entry| entry.name == "walk-1-3-5-3-1"));
+        assert!(find_matching("nothing-*").is_err());
+    }
+
+    #[test]
+    fn a_file_that_is_not_there_is_named() {
+        let answer = find("no/such.scenario").expect_err("missing").to_string();
+        assert!(answer.contains("failed to read no/such.scenario"), "{answer}");
+    }
+}

@@ -1,0 +1,112 @@
+//! Sentences for the actions in a step: one per definition in [`actions`](crate::scenario::actions), plus steps, waits
+//! and fault scheduling.
+
+use std::{borrow::Cow, sync::LazyLock};
+
+use chaos::{faults::ScheduledFault, target::FaultTrigger};
+
+use super::{FileSection, Sentence, Statement, StatementBuilder, single_duration};
+use crate::scenario::{
+    Action, actions,
+    actions::{action_definitions, external::CREATE_USER_OBJECT},
+    slot::{Value, Value::Text},
+};
+
+static SENTENCES: &[Sentence] = &[
+    Sentence::new(
+        "step <title>",
+        &[FileSection::Heading, FileSection::Step],
+        "starts a new step",
+        StatementBuilder::Statement(parse_step),
+    ),
+    Sentence::new(
+        "wait <duration>",
+        &[FileSection::Step],
+        "waits for the duration",
+        StatementBuilder::Action(|values| single_duration(values).map(Action::Wait)),
+    ),
+    Sentence::new(
+        "wait for <duration>",
+        &[FileSection::Step],
+        "same as `wait DURATION`",
+        StatementBuilder::Action(|values| single_duration(values).map(Action::Wait)),
+    ),
+    Sentence::new(
+        "in <duration> : <fault>",
+        &[FileSection::Step],
+        "injects the fault after the delay; the step continues meanwhile",
+        StatementBuilder::Action(parse_delayed_fault),
+    ),
+    Sentence::new(
+        "every <duration> : <fault>",
+        &[FileSection::Step],
+        "injects the fault at this interval until `heal everything`; the step continues meanwhile",
+        StatementBuilder::Action(parse_repeated_fault),
+    ),
+    Sentence::new(
+        "every <duration> , <times> times : <fault>",
+        &[FileSection::Step],
+        "injects the fault at this interval, the given number of times",
+        StatementBuilder::Action(parse_repeated_fault),
+    ),
+    Sentence::new(
+        "heal everything",
+        &[FileSection::Step],
+        "ends all active faults and cancels all scheduled ones",
+        StatementBuilder::Always(Statement::Do(Action::Heal)),
+    ),
+];
+
+static USER_ACTION_SENTENCES: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
+    let forms =
+        action_definitions().flat_map(|row| [Some(row.words), row.also].map(|form| (row, form)));
+    forms.filter_map(|(row, form)| Some(user_action_sentence(row, form?))).collect()
+});
+
+pub(super) fn sentences() -> impl Iterator<Item = &'static Sentence> {
+    SENTENCES.iter().chain(USER_ACTION_SENTENCES.iter())
+}
+
+fn user_action_sentence(row: &'static actions::ActionDefinition, form: &'static str) -> Sentence {
+    // A user-owned object may exist before the cluster does, so the heading allows it too.
+    let places: &[FileSection] = if row.words == CREATE_USER_OBJECT.words {
+        &[FileSection::Heading, FileSection::Step]
+    } else {
+        &[FileSection::Step]
+    };
+    Sentence {
+        form: Cow::Borrowed(form),
+        places,
+        meaning: row.meaning,
+        make: StatementBuilder::Deed(row),
+    }
+}
+
+fn parse_step(values: &[Value]) -> Option<Statement> {
+    match values {
+        [Text(title)] => Some(Statement::Step(title.clone())),
+        _ => None,
+    }
+}
+
+fn parse_delayed_fault(values: &[Value]) -> Option<Action> {
+    let [Value::Span(span), Value::Fault(fault)] = values else {
+        return None;
+    };
+    let (trigger, fault) = (FaultTrigger::In(*span), *fault);
+    Some(Action::Strike(ScheduledFault { trigger, fault }))
+}
+
+fn parse_repeated_fault(values: &[Value]) -> Option<Action> {
+    let (span, times, fault) = match values {
+        [Value::Span(span), Value::Fault(fault)] => (span, None, fault),
+        [Value::Span(span), Value::Number(times), Value::Fault(fault)] => {
+            (span, Some(*times), fault)
+        }
+        _ => return None,
+    };
+    Some(Action::Strike(ScheduledFault {
+        trigger: FaultTrigger::Every(*span, times),
+        fault: *fault,
+    }))
+}

@@ -1,0 +1,103 @@
+//! Builds the diagnostic for a line that matches no sentence pattern: what was expected, what was found, and similar
+//! patterns.
+
+use super::{
+    Diagnostic,
+    lexer::Word,
+    matching::{Mismatch, matching_prefix_len},
+    nearest::closest_match,
+    sentence::{FileSection, format_pattern, sentences},
+};
+
+/// Maximum number of patterns to suggest for an unknown first word.
+const MAX_SUGGESTIONS: usize = 12;
+
+/// Leading keywords, each with synonyms that users are likely to try instead.
+const KEYWORD_SYNONYMS: &[(&str, &[&str])] = &[
+    ("cut", &["partition", "isolate", "disconnect", "split", "block", "drop"]),
+    ("in", &["after", "at", "later"]),
+    ("every", &["repeat", "loop", "each"]),
+    ("kill", &["crash", "terminate", "oom"]),
+    ("switch off", &["reboot", "shutdown", "shut", "power"]),
+    ("slow down", &["delay", "lag", "latency", "overload"]),
+    ("multiply the traffic", &["load", "increase", "burst", "traffic"]),
+    ("close the node", &["cordon"]),
+    ("wait", &["sleep"]),
+    ("expect", &["assert", "check", "verify", "ensure"]),
+    ("heal everything", &["recover", "repair", "fix", "reconnect"]),
+    ("scale to", &["resize", "shrink"]),
+    ("back up", &["backup", "snapshot"]),
+];
+
+/// Builds the syntax error for line `number`, whose content is `text`.
+pub(super) fn syntax_diagnostic(
+    words: &[Word],
+    mismatch: &Mismatch,
+    (number, text): (usize, &str),
+    place: FileSection,
+) -> Diagnostic {
+    let expected = join_alternatives(&mismatch.expected);
+    let found = words.get(mismatch.at);
+    let (column, length) = match found {
+        Some(word) => (word.column, word.length),
+        None => (text.trim_end().chars().count() + 1, 1),
+    };
+    let message = match (found, &mismatch.reason) {
+        (Some(_), Some(reason)) => reason.clone(),
+        (Some(word), None) => format!("expected {expected}, found `{}`", word.text),
+        (None, _) => format!("expected {expected}, found the end of the line"),
+    };
+    let near = found.and_then(|word| closest_match(&word.text, &mismatch.literals));
+    let mut diagnostic = Diagnostic::new(number, column, length, text, message);
+    diagnostic.label = match mismatch.expected.len() {
+        0..=3 => format!("expected {expected}"),
+        _ => "no sentence pattern continues like this".to_owned(),
+    };
+    diagnostic.help = near.map(|literal| format!("did you mean `{literal}`?"));
+    diagnostic.allowed = matching_patterns(words, mismatch, place);
+    let begins = mismatch.at == 0 || words[mismatch.at - 1].text == ":";
+    if let Some(word) = found.filter(|_| begins && mismatch.expected.len() > MAX_SUGGESTIONS) {
+        explain_unknown_keyword(&mut diagnostic, &word.text, near, place);
+    }
+    diagnostic
+}
+
+/// Rewrites the diagnostic for an unknown first word, listing only the likely patterns instead of all of them.
+fn explain_unknown_keyword(
+    diagnostic: &mut Diagnostic,
+    word: &str,
+    near: Option<&str>,
+    place: FileSection,
+) {
+    let typed = word.to_ascii_lowercase();
+    let is_mark = !typed.contains(char::is_alphabetic);
+    let meant = KEYWORD_SYNONYMS.iter().find(|(_, tried)| tried.contains(&typed.as_str()));
+    let meant = meant.map(|(begin, _)| *begin).or(near).filter(|_| !is_mark);
+    diagnostic.message = format!("no sentence allowed here starts with `{word}`");
+    diagnostic.help = Some(match meant {
+        Some(meant) => format!("did you mean `{meant}`?"),
+        None if is_mark => format!("remove `{word}`: lines do not take bullets or numbering"),
+        None => "`scenarios language` lists every sentence".to_owned(),
+    });
+    let here = sentences().filter(|sentence| sentence.places.contains(&place));
+    let is_meant = |line: &String| meant.is_some_and(|meant| line.starts_with(meant));
+    diagnostic.allowed =
+        here.map(|it| format_pattern(&it.form)).filter(is_meant).take(MAX_SUGGESTIONS).collect();
+}
+
+fn join_alternatives(expected: &[String]) -> String {
+    match expected {
+        [] => "nothing more".to_owned(),
+        [one] => one.clone(),
+        [rest @ .., last] => format!("{} or {last}", rest.join(", ")),
+    }
+}
+
+/// Returns the patterns that match the line up to the error.
+fn matching_patterns(words: &[Word], mismatch: &Mismatch, place: FileSection) -> Vec<String> {
+    sentences()
+        .filter(|sentence| sentence.places.contains(&place))
+        .filter(|sentence| matching_prefix_len(words, sentence) >= mismatch.at)
+        .map(|sentence| format_pattern(&sentence.form))
+        .collect()
+}

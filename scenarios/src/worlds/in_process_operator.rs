@@ -1,0 +1,117 @@
+//! Runs this build's operator in-process in a simulated world, restarts it after each kill, and starts the background
+//! task of a planted bug.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
+use chaos::{
+    mutants::{BugMechanism, extra_action},
+    world::{NAMESPACE, OPERATOR_RESTART_DELAY, OperatorUnderTest, WorldSetupError},
+};
+use simulator::{
+    net::{Death, HostId, Net},
+    world::{CallCounter, Interceptor, Operator, OperatorExit, World, operator_options},
+};
+use tokio::{task::JoinSet, time::sleep};
+
+use super::{replicas, simulated::OperatorStartResult};
+use crate::report::run::RunRequest;
+
+struct InProcessOperator {
+    operator: Operator,
+    net: Arc<dyn Net>,
+    stays_away: Arc<AtomicBool>,
+    /// Background tasks that restart the operator and run a planted bug. They are aborted on drop.
+    _tasks: JoinSet<()>,
+}
+
+pub(super) fn start(
+    world: &World,
+    request: &RunRequest,
+    wire: Arc<dyn Interceptor>,
+) -> OperatorStartResult {
+    world
+        .install_crd()
+        .map_err(|why| WorldSetupError(format!("failed to install the CRD: {why}")))?;
+    if request.scenario.surroundings.environment.two_operators {
+        return replicas::start(world, request, wire);
+    }
+    let operator = world.start_operator_on(operator_options(), Some(wire));
+    let operator =
+        operator.map_err(|why| WorldSetupError(format!("failed to start the operator: {why}")))?;
+    let (mut tasks, stays_away) =
+        (spawn_planted_bug_tasks(world, request, &operator), Arc::default());
+    tasks.spawn(restart_after_each_kill(operator.clone(), Arc::clone(&stays_away)));
+    Ok(Arc::new(InProcessOperator {
+        operator,
+        net: Arc::clone(world.net()),
+        stays_away,
+        _tasks: tasks,
+    }))
+}
+
+/// Spawns the planted bug's background task, if the request selects a bug that runs alongside the operator.
+pub(super) fn spawn_planted_bug_tasks(
+    world: &World,
+    request: &RunRequest,
+    operator: &Operator,
+) -> JoinSet<()> {
+    let mut tasks = JoinSet::new();
+    if let Some(BugMechanism::Besides(slips)) = request.planted.map(|plant| plant.how) {
+        tasks.spawn(extra_action::run_extra_actions(
+            slips,
+            world.clone(),
+            operator.clone(),
+            NAMESPACE,
+        ));
+    }
+    tasks
+}
+
+async fn restart_after_each_kill(operator: Operator, stays_away: Arc<AtomicBool>) {
+    loop {
+        operator.wait_until_killed().await;
+        sleep(OPERATOR_RESTART_DELAY).await;
+        restart_if_killed(&operator, &stays_away);
+    }
+}
+
+fn restart_if_killed(operator: &Operator, stays_away: &AtomicBool) {
+    if operator.ended() == Some(OperatorExit::Killed) && !stays_away.load(Ordering::Relaxed) {
+        operator.restart(operator_options());
+    }
+}
+
+impl OperatorUnderTest for InProcessOperator {
+    fn host(&self) -> HostId {
+        self.operator.host()
+    }
+
+    fn counter(&self) -> &CallCounter {
+        self.operator.counter()
+    }
+
+    fn crashed(&self) -> Option<String> {
+        let has_stopped = self.operator.ended() == Some(OperatorExit::Stopped);
+        has_stopped.then(|| "the operator exited unexpectedly".to_owned())
+    }
+
+    fn is_dead(&self) -> bool {
+        self.operator.ended().is_some()
+    }
+
+    fn kill(&self) {
+        self.operator.kill(Death::Process);
+    }
+
+    fn keep_away(&self, away: bool) {
+        self.stays_away.store(away, Ordering::Relaxed);
+        restart_if_killed(&self.operator, &self.stays_away);
+    }
+
+    fn pause(&self, paused: bool) {
+        if paused { self.net.pause(self.host()) } else { self.net.resume(self.host()) }
+    }
+}

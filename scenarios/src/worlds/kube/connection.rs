@@ -1,0 +1,85 @@
+//! Connects to the API server selected by a kubeconfig.
+//!
+//! Invariant: this process, kubectl and an operator child process all use the same cluster and credentials.
+
+use std::{io::Write, time::Duration};
+
+use chaos::{inspect::format_error_chain, world::WorldSetupError};
+use kube::{
+    Client, Config,
+    config::{KubeConfigOptions, Kubeconfig},
+};
+use tempfile::NamedTempFile;
+
+use super::KubeOptions;
+
+/// Time allowed for opening a connection to the API server.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A Kubernetes client, with the configuration and options that it was built from.
+pub(crate) struct Connection {
+    pub(crate) config: Config,
+    pub(crate) kube: Client,
+    options: KubeOptions,
+}
+
+impl Connection {
+    /// Loads the kubeconfig and creates a client.
+    pub(crate) async fn open(options: &KubeOptions) -> Result<Self, WorldSetupError> {
+        let config = load_config(options).await;
+        let mut config = config.map_err(|error| {
+            let why = format_error_chain(&*error);
+            WorldSetupError(format!(
+                "failed to find a cluster: {why}\n  pass --kubeconfig FILE (and --context \
+                 NAME), or set KUBECONFIG"
+            ))
+        })?;
+        config.connect_timeout = Some(CONNECT_TIMEOUT);
+        let kube = Client::try_from(config.clone()).map_err(|error| {
+            WorldSetupError(format!(
+                "failed to create a Kubernetes client: {}",
+                format_error_chain(&error)
+            ))
+        })?;
+        Ok(Self { config, kube, options: options.clone() })
+    }
+
+    /// Returns the `--kubeconfig` and `--context` arguments that point kubectl at the same cluster.
+    pub(crate) fn kubectl_arguments(&self) -> Vec<String> {
+        let mut words = Vec::new();
+        if let Some(path) = &self.options.kubeconfig {
+            words.extend(["--kubeconfig".to_owned(), path.display().to_string()]);
+        }
+        if let Some(context) = &self.options.context {
+            words.extend(["--context".to_owned(), context.clone()]);
+        }
+        words
+    }
+
+    /// Writes a temporary kubeconfig whose current context is the selected one, for programs that have no `--context`
+    /// flag. The file is readable only by its owner and is deleted on drop.
+    pub(crate) fn write_temp_kubeconfig(
+        &self,
+    ) -> Result<NamedTempFile, Box<dyn std::error::Error>> {
+        let mut kubeconfig = match &self.options.kubeconfig {
+            Some(path) => Kubeconfig::read_from(path)?,
+            None => Kubeconfig::read()?,
+        };
+        if let Some(context) = &self.options.context {
+            kubeconfig.current_context = Some(context.clone());
+        }
+        let mut file = NamedTempFile::with_prefix("kubeconfig-")?;
+        file.write_all(serde_json::to_string(&kubeconfig)?.as_bytes())?;
+        Ok(file)
+    }
+}
+
+async fn load_config(options: &KubeOptions) -> Result<Config, Box<dyn std::error::Error>> {
+    let choice =
+        KubeConfigOptions { context: options.context.clone(), ..KubeConfigOptions::default() };
+    Ok(match &options.kubeconfig {
+        Some(path) => Config::from_custom_kubeconfig(Kubeconfig::read_from(path)?, &choice).await?,
+        None if options.context.is_some() => Config::from_kubeconfig(&choice).await?,
+        None => Config::infer().await?,
+    })
+}

@@ -1,0 +1,223 @@
+//! User-supplied shell commands that inject the faults which the Kubernetes API cannot, such as powering off a node.
+//!
+//! Only these commands know whether a node is a machine, a container or a namespace. A missing command is reported by
+//! name, and a failed one with the last line of its stderr.
+//!
+//! The file is a YAML map from command name to a line for `sh`:
+//!
+//! ```yaml
+//! node-off: docker stop --time 0 "$NODE"
+//! node-on: docker start "$NODE"
+//! ```
+
+use std::{collections::BTreeMap, io, path::Path, process::Stdio, time::Duration};
+
+use chaos::{
+    text,
+    world::{WorldOperationError, unsupported_error},
+};
+use serde::{Deserialize, Serialize};
+use tokio::{process::Command, time::timeout};
+
+/// The timeout for one host command. It is longer than a node takes to start.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The name of a command in the `--commands` file. Every command gets all the environment variables that have a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum HostCommand {
+    /// `kill -9` on the process in container `$CONTAINER_ID` of pod `$POD` on `$NODE`.
+    Kill,
+    /// Suspends the container's process with `SIGSTOP`.
+    Pause,
+    /// Resumes the container's process with `SIGCONT`.
+    Resume,
+    /// Drops all packets from `$FROM_IP` to `$TO_IP`, in that direction only.
+    Cut,
+    /// Removes all network partitions.
+    Heal,
+    /// Powers off `$NODE` abruptly.
+    NodeOff,
+    /// Powers on `$NODE`, with its disk intact.
+    NodeOn,
+    /// Stops the kubelet of `$NODE`; its containers keep running.
+    KubeletDown,
+    KubeletUp,
+    /// Suspends the API server process, so that requests hang.
+    ApiFreeze,
+    /// Resumes the suspended API server process.
+    ApiThaw,
+    /// Kills the API server process, so that connections are refused.
+    ApiKill,
+    ApiStart,
+}
+
+impl HostCommand {
+    /// Returns the command's key in the `--commands` file.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Kill => "kill",
+            Self::Pause => "pause",
+            Self::Resume => "resume",
+            Self::Cut => "cut",
+            Self::Heal => "heal",
+            Self::NodeOff => "node-off",
+            Self::NodeOn => "node-on",
+            Self::KubeletDown => "kubelet-down",
+            Self::KubeletUp => "kubelet-up",
+            Self::ApiFreeze => "api-freeze",
+            Self::ApiThaw => "api-thaw",
+            Self::ApiKill => "api-kill",
+            Self::ApiStart => "api-start",
+        }
+    }
+}
+
+/// The shell command for each [`HostCommand`], as read from the `--commands` file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct HostCommandTable(BTreeMap<HostCommand, String>);
+
+/// The environment variables passed to a host command.
+pub(crate) type CommandEnv = Vec<(&'static str, String)>;
+
+impl HostCommandTable {
+    /// Reads a `--commands` file.
+    ///
+    /// # Errors
+    ///
+    /// Returns a message for the user if the file cannot be read or parsed.
+    pub fn from_file(path: &Path) -> Result<Self, String> {
+        let text = text::read_file(path);
+        let text = text.map_err(|error| format!("failed to read {}: {error}", path.display()))?;
+        serde_saphyr::from_str(&text::normalize_shell_script(&text))
+            .map_err(|error| format!("{} is not a valid commands file: {error}", path.display()))
+    }
+
+    /// Checks that the command is defined.
+    ///
+    /// # Errors
+    ///
+    /// Names the command to add to the `--commands` file.
+    pub(crate) fn check_defined(&self, offer: HostCommand) -> Result<(), WorldOperationError> {
+        if self.0.contains_key(&offer) {
+            return Ok(());
+        }
+        let name = offer.name();
+        Err(unsupported_error(&format!(
+            " (this needs access to the host: define the command `{name}` in a file and pass it \
+             with --commands FILE; see scenarios/README.md)"
+        )))
+    }
+
+    /// Runs a host command with the environment variables in `told`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the command is not defined, exits with an error, or times out.
+    pub(crate) async fn run(
+        &self,
+        offer: HostCommand,
+        told: &CommandEnv,
+    ) -> Result<(), WorldOperationError> {
+        self.check_defined(offer)?;
+        let line = &self.0[&offer];
+        let ended = timeout(COMMAND_TIMEOUT, run_shell(line, told)).await;
+        let why = match ended {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("timed out after {} s", COMMAND_TIMEOUT.as_secs()),
+        };
+        Err(WorldOperationError::Host { doing: format!("`{line}` ({})", offer.name()), why })
+    }
+}
+
+async fn run_shell(line: &str, told: &CommandEnv) -> io::Result<()> {
+    let mut command = Command::new("sh");
+    command
+        .args(["-c", line])
+        .envs(told.iter().map(|(name, value)| (name, value)))
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true);
+    let child = command.spawn()?;
+    let output = child.wait_with_output().await?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let words = String::from_utf8_lossy(&output.stderr);
+    let words = words.trim().lines().last().unwrap_or("no output on stderr").to_owned();
+    Err(io::Error::other(format!("{}: {words}", output.status)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    fn parse_table(text: &str) -> HostCommandTable {
+        serde_saphyr::from_str(text).expect("a table")
+    }
+
+    #[tokio::test]
+    async fn a_command_gets_its_target_in_the_environment() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("out").display().to_string();
+        let commands = parse_table(&format!("node-off: echo \"${{NODE#node-}}\" > {file}"));
+        let told = vec![("NODE", "node-3".to_owned())];
+        commands.run(HostCommand::NodeOff, &told).await.expect("it runs");
+        assert_eq!(std::fs::read_to_string(file).expect("written"), "3\n");
+    }
+
+    #[tokio::test]
+    async fn a_failed_command_reports_its_last_stderr_line() {
+        let commands = parse_table("heal: echo first >&2; echo no such switch >&2; exit 3");
+        let failed = commands.run(HostCommand::Heal, &CommandEnv::new()).await;
+        let text = failed.expect_err("it fails").to_string();
+        assert!(text.contains("no such switch"), "{text}");
+        assert!(!text.contains("first >&2; echo no such switch: "), "{text}");
+    }
+
+    #[tokio::test]
+    async fn an_undefined_command_is_named_in_the_error() {
+        let failed =
+            HostCommandTable::default().run(HostCommand::NodeOff, &CommandEnv::new()).await;
+        let text = failed.expect_err("it is not there").to_string();
+        assert!(text.contains("the command `node-off`"), "{text}");
+    }
+
+    #[test]
+    fn file_encoding_and_quote_style_are_normalized() {
+        let plain = "# don't\nnode-off: docker stop \"$NODE\"\nnode-on: docker start \"$NODE\"\n";
+        let typographic = plain.replace("\"$NODE\"", "\u{201c}$NODE\u{201d}");
+        let utf16 = [0xfeff].into_iter().chain(typographic.encode_utf16());
+        let saved = [
+            plain.as_bytes().to_vec(),
+            format!("\u{feff}{}", plain.replace('\n', "\r\n")).into_bytes(),
+            utf16.flat_map(u16::to_le_bytes).collect(),
+        ];
+        for bytes in saved {
+            let mut file = tempfile::NamedTempFile::new().expect("a file");
+            file.write_all(&bytes).expect("written");
+            assert_eq!(HostCommandTable::from_file(file.path()), Ok(parse_table(plain)));
+        }
+    }
+
+    #[test]
+    fn an_unsupported_encoding_is_rejected_with_the_line_number() {
+        let mut file = tempfile::NamedTempFile::new().expect("a file");
+        file.write_all(b"node-off: true\nnode-on: echo \x93on\x94\n").expect("written");
+        let refused = HostCommandTable::from_file(file.path()).expect_err("Windows-1252");
+        assert!(refused.contains("line 2"), "{refused}");
+    }
+
+    #[test]
+    fn an_unknown_command_name_is_rejected() {
+        let refused =
+            serde_saphyr::from_str::<HostCommandTable>("node-of: true").expect_err("refused");
+        assert!(refused.to_string().contains("node-off"), "{refused}");
+    }
+}

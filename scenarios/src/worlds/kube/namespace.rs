@@ -1,0 +1,176 @@
+//! Creates and cleans up the namespace of a scenario run.
+//!
+//! Invariant: an existing namespace is kept, and only the objects that the run created are removed from it.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use chaos::{
+    adapter::Adapter,
+    inspect::{cluster_api, format_error_chain},
+    world::WorldSetupError,
+};
+use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim};
+use kube::{
+    Api, Client,
+    api::{DeleteParams, ListParams, PostParams, PropagationPolicy},
+};
+use serde_json::json;
+use tokio::time::{sleep, timeout};
+
+/// How long to wait for Kubernetes to delete everything that the run created.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The namespace in which a scenario runs, either created for the run or given by the user.
+pub(crate) struct RunNamespace {
+    kube: Client,
+    pub(crate) name: String,
+    ours: bool,
+    /// The UIDs of the PVCs that existed before the run.
+    before: BTreeSet<String>,
+}
+
+impl RunNamespace {
+    /// Uses the existing namespace `given`, or creates a temporary one if that is `None`.
+    pub(crate) async fn use_or_create(
+        kube: &Client,
+        given: Option<&str>,
+    ) -> Result<Self, WorldSetupError> {
+        let namespaces: Api<Namespace> = Api::all(kube.clone());
+        let name = match given {
+            Some(name) => namespaces.get(name).await.map(|_| name.to_owned()),
+            None => create_temp_namespace(&namespaces).await,
+        };
+        let name = name.map_err(|error| {
+            let doing = given
+                .map_or("create a namespace".to_owned(), |it| format!("find the namespace {it}"));
+            WorldSetupError(format!("failed to {doing}: {}", format_error_chain(&error)))
+        })?;
+        let mut entered =
+            Self { kube: kube.clone(), name, ours: given.is_none(), before: BTreeSet::new() };
+        entered.before = entered.list_pvcs().await.map_or_else(
+            |error| {
+                Err(WorldSetupError(format!(
+                    "failed to list the PVCs in namespace {}: {}",
+                    entered.name,
+                    format_error_chain(&error)
+                )))
+            },
+            |found| Ok(found.into_iter().map(|(uid, _)| uid).collect()),
+        )?;
+        Ok(entered)
+    }
+
+    /// Fails if the namespace already has an EtcdCluster named `cluster`, which the run would mistake for its own and
+    /// delete.
+    pub(crate) async fn check_cluster_name_is_free(
+        &self,
+        cluster: &str,
+        adapter: Option<&Adapter>,
+    ) -> Result<(), WorldSetupError> {
+        if self.ours {
+            return Ok(());
+        }
+        let why = match cluster_api(self.kube.clone(), &self.name, adapter).get(cluster).await {
+            Err(kube::Error::Api(status)) if status.code == 404 => return Ok(()),
+            Err(error) => format_error_chain(&error),
+            Ok(_) => {
+                format!(
+                    "a cluster named `{cluster}` already exists; choose another --namespace, or \
+                     omit it to use a temporary one"
+                )
+            }
+        };
+        Err(WorldSetupError(format!("failed to run in namespace {}: {why}", self.name)))
+    }
+
+    /// Deletes what the run created and waits until it is gone. `made` names the other objects, besides `cluster`,
+    /// whose PVCs are deleted.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason for the failure and a command for manual cleanup.
+    pub(crate) async fn clean_up(
+        &self,
+        cluster: &str,
+        made: &[&str],
+        adapter: Option<&Adapter>,
+    ) -> Result<(), String> {
+        let by_hand = if self.ours {
+            format!("kubectl delete namespace {}", self.name)
+        } else {
+            format!("kubectl delete -n {} etcdcluster {cluster}", self.name)
+        };
+        let why =
+            match timeout(CLEANUP_TIMEOUT, self.delete_run_objects(cluster, made, adapter)).await {
+                Ok(Ok(())) => return Ok(()),
+                Ok(Err(error)) => format_error_chain(&error),
+                Err(_) => format!("deletion did not finish within {} s", CLEANUP_TIMEOUT.as_secs()),
+            };
+        Err(format!("failed to clean up: {why}; to finish by hand, run `{by_hand}`"))
+    }
+
+    async fn delete_run_objects(
+        &self,
+        cluster: &str,
+        made: &[&str],
+        adapter: Option<&Adapter>,
+    ) -> Result<(), kube::Error> {
+        if self.ours {
+            let namespaces: Api<Namespace> = Api::all(self.kube.clone());
+            ignore_not_found(namespaces.delete(&self.name, &DeleteParams::default()).await)?;
+            while namespaces.get_opt(&self.name).await?.is_some() {
+                sleep(Duration::from_millis(500)).await;
+            }
+            return Ok(());
+        }
+        let clusters = cluster_api(self.kube.clone(), &self.name, adapter);
+        let foreground = DeleteParams {
+            propagation_policy: Some(PropagationPolicy::Foreground),
+            ..DeleteParams::default()
+        };
+        ignore_not_found(clusters.delete(cluster, &foreground).await)?;
+        while clusters.get_opt(cluster).await?.is_some() {
+            sleep(Duration::from_millis(500)).await;
+        }
+        let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.kube.clone(), &self.name);
+        for (uid, name) in self.list_pvcs().await? {
+            // Other users of the namespace may have created PVCs during the run.
+            let is_named = |it: &&str| format!("-{name}-").contains(&format!("-{it}-"));
+            if !self.before.contains(&uid) && made.iter().chain([&cluster]).any(is_named) {
+                ignore_not_found(claims.delete(&name, &DeleteParams::default()).await)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the UID and name of each PVC in the namespace.
+    async fn list_pvcs(&self) -> Result<Vec<(String, String)>, kube::Error> {
+        let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.kube.clone(), &self.name);
+        let found = claims.list(&ListParams::default()).await?;
+        Ok(found
+            .items
+            .into_iter()
+            .filter_map(|claim| Some((claim.metadata.uid?, claim.metadata.name?)))
+            .collect())
+    }
+}
+
+async fn create_temp_namespace(namespaces: &Api<Namespace>) -> Result<String, kube::Error> {
+    let namespace: Namespace = serde_json::from_value(json!({
+        "metadata": {
+            "generateName": "scenario-",
+            "labels": {"app.kubernetes.io/managed-by": "scenarios"},
+        },
+    }))
+    .map_err(kube::Error::SerdeError)?;
+    let made = namespaces.create(&PostParams::default(), &namespace).await?;
+    Ok(made.metadata.name.unwrap_or_default())
+}
+
+/// Treats 404 Not Found as a successful deletion.
+fn ignore_not_found<T>(answer: Result<T, kube::Error>) -> Result<(), kube::Error> {
+    match answer {
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
+        other => other.map(drop),
+    }
+}

@@ -1,0 +1,221 @@
+//! An operator that is already deployed in the cluster. Its pods are found by label.
+//!
+//! Invariant: any container restart during the run, including an OOM kill, is reported as a crash.
+
+use std::{collections::BTreeMap, net::IpAddr};
+
+use chaos::{
+    adapter::Adapter,
+    inspect::{format_error_chain, kubernetes_error},
+    world::{WorldOperationError, WorldSetupError},
+};
+use futures::StreamExt;
+use k8s_openapi::api::{apps::v1::Deployment, core::v1::Pod};
+use kube::{
+    Api, Client,
+    api::{DeleteParams, ListParams, Patch, PatchParams},
+    core::Selector,
+    runtime::{WatchStreamExt, reflector, reflector::Store, watcher},
+};
+use parking_lot::Mutex;
+use serde_json::json;
+
+/// The label that the `kind-config` deployment sets on the operator's pods.
+const OPERATOR_POD_LABEL: &str = "app.kubernetes.io/name=etcd-operator";
+
+pub(crate) struct DeployedOperator {
+    pods: Store<Pod>,
+    kube: Client,
+    label: String,
+    first: Vec<String>,
+    /// The original replica counts of Deployments that were scaled to 0, by `namespace/name`.
+    scaled: Mutex<BTreeMap<String, i32>>,
+    /// Container restart counts at the start of the run, by pod UID. Later pods start at 0.
+    restarts: Mutex<BTreeMap<String, i32>>,
+}
+
+/// Finds the single Deployment that matches `label`, and returns the pod API of its namespace and its pod selector. It
+/// must be unique, because faults delete these pods and many operators use the same labels.
+async fn find_deployment_pod_selector(
+    kube: &Client,
+    label: &str,
+) -> Result<(Api<Pod>, String), WorldSetupError> {
+    let cannot = |why: String| {
+        WorldSetupError(format!("failed to find the operator by the label selector {label}: {why}"))
+    };
+    let found =
+        Api::<Deployment>::all(kube.clone()).list(&ListParams::default().labels(label)).await;
+    let found = found.map_err(|error| cannot(format_error_chain(&error)))?.items;
+    let [Deployment { metadata, spec: Some(spec), .. }] = &found[..] else {
+        return Err(cannot(format!(
+            "{} Deployments match; the adapter's `deployed` selector must match exactly one",
+            found.len()
+        )));
+    };
+    let selector =
+        Selector::try_from(spec.selector.clone()).map_err(|it| cannot(format_error_chain(&it)))?;
+    Ok((
+        Api::namespaced(kube.clone(), metadata.namespace.as_deref().unwrap_or_default()),
+        selector.to_string(),
+    ))
+}
+
+impl DeployedOperator {
+    pub(super) async fn find(
+        kube: &Client,
+        adapter: Option<&Adapter>,
+    ) -> Result<Self, WorldSetupError> {
+        let label = adapter
+            .map_or(Some(OPERATOR_POD_LABEL), |it| it.deployed.as_deref())
+            .ok_or_else(|| {
+                WorldSetupError(
+                    "on a real cluster, the adapter must set `deployed` to the labels of the \
+                 operator's Deployment"
+                        .to_owned(),
+                )
+            })?;
+        let (api, of_pods) = match adapter {
+            Some(_) => find_deployment_pod_selector(kube, label).await?,
+            None => (Api::all(kube.clone()), label.to_owned()),
+        };
+        let found = api.list(&ListParams::default().labels(&of_pods)).await;
+        let found = found.map_err(|error| {
+            WorldSetupError(format!(
+                "failed to list the operator's pods: {}",
+                format_error_chain(&error)
+            ))
+        })?;
+        let (store, writer) = reflector::store();
+        let watched = watcher(api, watcher::Config::default().labels(&of_pods)).default_backoff();
+        tokio::spawn(reflector(writer, watched).for_each(|_| async {}));
+        Ok(Self {
+            kube: kube.clone(),
+            label: label.to_owned(),
+            scaled: Mutex::default(),
+            pods: store,
+            first: found.items.iter().map(namespaced_name).collect(),
+            restarts: Mutex::new(
+                found.items.iter().map(|it| (uid(it), restart_count(it))).collect(),
+            ),
+        })
+    }
+
+    /// Returns the operator's pods at the start of the run, as `namespace/name`.
+    pub(super) fn initial_pods(&self) -> &[String] {
+        &self.first
+    }
+
+    pub(super) fn describe(&self) -> String {
+        if self.first.is_empty() {
+            return format!(
+                "the deployed operator (no pod has the label {}, so crashes cannot be detected)",
+                self.label
+            );
+        }
+        format!("the deployed operator ({})", self.first.join(", "))
+    }
+
+    /// Deletes the operator's pods with no grace period. Their Deployment recreates them.
+    pub(super) async fn kill(&self) -> Result<(), WorldOperationError> {
+        let at_once = DeleteParams::default().grace_period(0);
+        for pod in self.pods.state() {
+            let metadata = &pod.metadata;
+            let namespace = metadata.namespace.as_deref().unwrap_or_default();
+            let pods: Api<Pod> = Api::namespaced(self.kube.clone(), namespace);
+            let deleted = pods.delete(metadata.name.as_deref().unwrap_or_default(), &at_once).await;
+            deleted.map_err(|error| kubernetes_error("delete the operator's pod", error))?;
+        }
+        Ok(())
+    }
+
+    /// Scales the operator's Deployments to 0, or back to their previous size if `up` is true.
+    pub(super) async fn scale(&self, up: bool) -> Result<(), WorldOperationError> {
+        let all: Api<Deployment> = Api::all(self.kube.clone());
+        let found = all.list(&ListParams::default().labels(&self.label)).await;
+        let found =
+            found.map_err(|error| kubernetes_error("list the operator's Deployments", error))?;
+        for deployment in found.items {
+            let name = deployment.metadata.name.unwrap_or_default();
+            let namespace = deployment.metadata.namespace.unwrap_or_default();
+            let wanted = deployment.spec.and_then(|spec| spec.replicas).unwrap_or(1);
+            let key = format!("{namespace}/{name}");
+            let replicas = {
+                let mut scaled = self.scaled.lock();
+                if up {
+                    scaled.remove(&key).unwrap_or(wanted)
+                } else {
+                    scaled.insert(key, wanted);
+                    0
+                }
+            };
+            let api: Api<Deployment> = Api::namespaced(self.kube.clone(), &namespace);
+            let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
+            let patched = api.patch(&name, &PatchParams::default(), &patch).await;
+            patched
+                .map_err(|error| kubernetes_error(&format!("scale Deployment {name}"), error))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn pod_ips(&self) -> Vec<IpAddr> {
+        let pods = self.pods.state();
+        let address = |pod: &Pod| pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok();
+        pods.iter().filter_map(|pod| address(pod)).collect()
+    }
+
+    pub(super) fn crash_reason(&self) -> Option<String> {
+        let mut known = self.restarts.lock();
+        self.pods.state().iter().find_map(|pod| {
+            let before = *known.entry(uid(pod)).or_default();
+            (restart_count(pod) > before).then(|| {
+                let (name, why) = (namespaced_name(pod), describe_last_termination(pod));
+                format!("the operator's pod {name} was restarted{why}")
+            })
+        })
+    }
+}
+
+fn namespaced_name(pod: &Pod) -> String {
+    let metadata = &pod.metadata;
+    let namespace = metadata.namespace.as_deref().unwrap_or_default();
+    format!("{namespace}/{}", metadata.name.as_deref().unwrap_or_default())
+}
+
+fn uid(pod: &Pod) -> String {
+    pod.metadata.uid.clone().unwrap_or_default()
+}
+
+fn restart_count(pod: &Pod) -> i32 {
+    let status = pod.status.iter().flat_map(|it| &it.container_statuses);
+    status.flatten().map(|container| container.restart_count).sum()
+}
+
+fn describe_last_termination(pod: &Pod) -> String {
+    let mut containers = pod.status.iter().flat_map(|it| &it.container_statuses).flatten();
+    let ended = containers.find_map(|it| it.last_state.as_ref()?.terminated.as_ref());
+    ended.map_or(String::new(), |ended| {
+        let reason = ended.reason.as_deref().unwrap_or("reason unknown");
+        format!(": exit code {}, {reason}", ended.exit_code)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_restart_is_counted_with_its_reason() {
+        let pod: Pod = serde_json::from_value(json!({
+            "metadata": {"name": "op-1", "namespace": "sys", "uid": "u"},
+            "status": {"containerStatuses": [{
+                "name": "operator", "image": "i", "imageID": "i", "ready": true, "restartCount": 2,
+                "lastState": {"terminated": {"exitCode": 137, "reason": "OOMKilled"}},
+            }]},
+        }))
+        .expect("a pod");
+        assert_eq!((namespaced_name(&pod), restart_count(&pod)), ("sys/op-1".to_owned(), 2));
+        assert_eq!(describe_last_termination(&pod), ": exit code 137, OOMKilled");
+    }
+}

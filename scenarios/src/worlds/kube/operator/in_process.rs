@@ -1,0 +1,194 @@
+//! Runs this build's operator in this process, on its own Tokio runtime so that a kill stops all its tasks immediately.
+//!
+//! The operator uses real clients. Only its connections to pods go through the run's dialer, because pod IPs may be
+//! unreachable from this machine. If a fault kills it at a call, it restarts after a short delay.
+
+use std::sync::{Arc, Weak};
+
+use chaos::world::{CallCounts, WorldSetupError};
+use etcd_client::{Client, Error};
+use operator::{
+    Backend, Dial, Options,
+    backend::{BoxFuture, CONNECT_TIMEOUT, KEEP_ALIVE_INTERVAL, SystemClock},
+    tls::TlsClient,
+};
+use parking_lot::Mutex;
+use simulator::world::{CallCounter, ClientTap, Interceptor};
+use tokio::{
+    runtime::{Handle, Runtime},
+    time::sleep,
+};
+
+use super::RESTART_DELAY;
+use crate::worlds::kube::{
+    connection::Connection,
+    pod_dialer::{ConnectionTimeouts, PodDialer},
+};
+
+/// The same connection timeouts that the operator uses in production.
+const OPERATOR_TIMEOUTS: ConnectionTimeouts =
+    ConnectionTimeouts { connect: CONNECT_TIMEOUT, keep_alive: KEEP_ALIVE_INTERVAL };
+
+/// An operator that runs in this process.
+pub(crate) struct InProcessOperator(Arc<OperatorRuntime>);
+
+struct OperatorRuntime {
+    config: kube::Config,
+    namespace: String,
+    reach: Arc<PodDialer>,
+    wire: Arc<dyn Interceptor>,
+    counter: CallCounter,
+    /// The test runner's runtime, which outlives the operator's.
+    world: Handle,
+    running: Mutex<Option<Runtime>>,
+    /// The reason for the operator's exit, if it stopped unexpectedly.
+    ended: Mutex<Option<String>>,
+}
+
+impl Drop for OperatorRuntime {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+impl InProcessOperator {
+    pub(super) fn start(
+        connection: &Connection,
+        namespace: &str,
+        reach: &Arc<PodDialer>,
+        wire: Arc<dyn Interceptor>,
+    ) -> Result<Self, WorldSetupError> {
+        let operator = Self(Arc::new(OperatorRuntime {
+            config: connection.config.clone(),
+            namespace: namespace.to_owned(),
+            reach: Arc::clone(reach),
+            wire,
+            counter: CallCounter::default(),
+            world: Handle::current(),
+            running: Mutex::default(),
+            ended: Mutex::default(),
+        }));
+        let started = operator.launch();
+        started.map_err(|why| WorldSetupError(format!("failed to start the operator: {why}")))?;
+        Ok(operator)
+    }
+
+    /// Stops the operator like `kill -9`: no work in progress is finished.
+    pub(super) fn kill(&self) {
+        self.0.kill();
+    }
+
+    /// Starts or restarts the operator.
+    pub(super) fn launch(&self) -> std::io::Result<()> {
+        OperatorRuntime::launch(&self.0)
+    }
+
+    pub(super) fn call_counts(&self) -> CallCounts {
+        let counted = self.0.counter.calls();
+        CallCounts { kubernetes: counted.kubernetes, etcd: counted.etcd }
+    }
+
+    pub(super) fn is_dead(&self) -> bool {
+        self.0.running.lock().is_none()
+    }
+
+    pub(super) fn crash_reason(&self) -> Option<String> {
+        let ended = self.0.ended.lock().clone();
+        ended.map(|why| format!("the operator exited: {why}"))
+    }
+}
+
+impl OperatorRuntime {
+    fn kill(&self) {
+        if let Some(runtime) = self.running.lock().take() {
+            runtime.shutdown_background();
+        }
+    }
+
+    fn launch(life: &Arc<Self>) -> std::io::Result<()> {
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .thread_name("operator")
+            // Matches the main thread of the operator binary; a reconcile in a debug build needs 2 MiB.
+            .thread_stack_size(8 << 20)
+            .enable_all()
+            .build()?;
+        *life.ended.lock() = None;
+        let running = runtime.spawn(Arc::clone(life).run());
+        let life_of_it = Arc::downgrade(life);
+        runtime.spawn(async move {
+            let end = match running.await {
+                Ok(Ok(())) => "it stopped unexpectedly, without an error".to_owned(),
+                Ok(Err(why)) => why,
+                Err(panic) => panic.to_string(),
+            };
+            if let Some(life) = life_of_it.upgrade() {
+                *life.ended.lock() = Some(end);
+            }
+        });
+        *life.running.lock() = Some(runtime);
+        Ok(())
+    }
+
+    async fn run(self: Arc<Self>) -> Result<(), String> {
+        let kube = kube::Client::try_from(self.config.clone());
+        let kube = kube.map_err(|error| error.to_string())?;
+        let life = Arc::downgrade(&self);
+        let die = move || kill_and_schedule_restart(&life);
+        let tap = ClientTap::new(self.counter.clone(), self.wire.clone(), die);
+        let backend = Backend {
+            kube: tap.wrap_kube_client(&kube),
+            etcd: Arc::new(InterceptingDialer { reach: Arc::clone(&self.reach), tap }),
+            clock: Arc::new(SystemClock),
+        };
+        let options = Options { namespace: Some(self.namespace.clone()), ..Options::default() };
+        // Holding this reference inside the operator's own runtime would keep that runtime from being dropped.
+        drop(self);
+        operator::run(backend, options, std::future::pending()).await;
+        Ok(())
+    }
+}
+
+/// Kills the operator at an intercepted call, and restarts it after [`RESTART_DELAY`].
+fn kill_and_schedule_restart(life: &Weak<OperatorRuntime>) {
+    let Some(alive) = life.upgrade() else { return };
+    alive.kill();
+    let life = Weak::clone(life);
+    alive.world.spawn(async move {
+        sleep(RESTART_DELAY).await;
+        let Some(life) = life.upgrade() else { return };
+        if let Err(why) = OperatorRuntime::launch(&life) {
+            *life.ended.lock() = Some(why.to_string());
+        }
+    });
+}
+
+/// Connects to etcd members through the run's pod dialer, and passes the operator's requests through the interceptor.
+struct InterceptingDialer {
+    reach: Arc<PodDialer>,
+    tap: ClientTap,
+}
+
+impl Dial for InterceptingDialer {
+    fn dial(&self, host: &str, port: u16) -> BoxFuture<'_, Result<Client, Error>> {
+        let host = host.to_owned();
+        Box::pin(async move {
+            let channel = self.reach.open_channel(&host, port, OPERATOR_TIMEOUTS, None).await?;
+            self.tap.wrap_etcd_channel(channel).await
+        })
+    }
+
+    fn dial_tls(
+        &self,
+        host: &str,
+        port: u16,
+        tls: &TlsClient,
+    ) -> BoxFuture<'_, Result<Client, Error>> {
+        let (host, tls) = (host.to_owned(), tls.clone());
+        Box::pin(async move {
+            let channel =
+                self.reach.open_channel(&host, port, OPERATOR_TIMEOUTS, Some(&tls)).await?;
+            self.tap.wrap_etcd_channel(channel).await
+        })
+    }
+}

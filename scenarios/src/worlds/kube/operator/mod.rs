@@ -1,0 +1,218 @@
+//! The operator under test on a real cluster: already deployed, in this process, or a child process.
+//!
+//! Invariants: a local operator is not started if one is deployed. An unexpected exit is reported as a crash.
+
+mod deployed;
+mod in_process;
+mod program;
+
+use std::{net::IpAddr, sync::Arc};
+
+use chaos::{
+    adapter::Adapter,
+    inspect::{cluster_api, format_error_chain},
+    world::{CallCounts, WorldOperationError, WorldSetupError, unsupported_error},
+};
+use deployed::DeployedOperator;
+use in_process::InProcessOperator;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::{
+    Api, Client,
+    api::{ListParams, Patch, PatchParams},
+};
+use program::OperatorProcess;
+use simulator::world::Interceptor;
+use tokio::time::{Duration, sleep, timeout};
+
+use super::{OperatorChoice, connection::Connection, pod_dialer::PodDialer};
+
+/// The delay before a killed local operator is restarted.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
+
+/// How long to wait for a new CRD to become `Established`.
+const CRD_ESTABLISHED_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A handle to the operator under test.
+pub(crate) enum Operator {
+    Deployed(DeployedOperator),
+    InProcess(InProcessOperator),
+    Program(OperatorProcess),
+}
+
+impl Operator {
+    /// Finds the deployed operator, or installs the CRD and starts a local one. The requests of an in-process operator
+    /// pass through `wire`.
+    pub(crate) async fn find_or_start(
+        choice: &OperatorChoice,
+        connection: &Connection,
+        namespace: &str,
+        reach: &Arc<PodDialer>,
+        wire: Arc<dyn Interceptor>,
+        adapter: Option<&Adapter>,
+    ) -> Result<Self, WorldSetupError> {
+        let deployed = DeployedOperator::find(&connection.kube, adapter).await?;
+        if *choice == OperatorChoice::Deployed {
+            check_crd_installed(&connection.kube, namespace, adapter).await?;
+            return Ok(Self::Deployed(deployed));
+        }
+        if let Some(pod) = deployed.initial_pods().first() {
+            return Err(WorldSetupError(format!(
+                "an operator is already running in this cluster (pod {pod}) and would conflict \
+                 with a second one; use --operator deployed, or scale it to 0 first"
+            )));
+        }
+        install_crd(&connection.kube).await?;
+        match choice {
+            OperatorChoice::Program(path) => {
+                OperatorProcess::start(path, connection, namespace).map(Self::Program)
+            }
+            _ => InProcessOperator::start(connection, namespace, reach, wire).map(Self::InProcess),
+        }
+    }
+
+    /// Describes the operator for reports.
+    pub(crate) fn describe(&self) -> String {
+        match self {
+            Self::Deployed(operator) => operator.describe(),
+            Self::InProcess(_) => "operator in this process".to_owned(),
+            Self::Program(operator) => operator.describe(),
+        }
+    }
+
+    /// Kills the operator and lets it restart, as a Deployment's pod would.
+    pub(crate) async fn kill_and_restart(&self) -> Result<(), WorldOperationError> {
+        match self {
+            Self::Deployed(operator) => operator.kill().await,
+            Self::InProcess(_) | Self::Program(_) => {
+                self.stop().await?;
+                sleep(RESTART_DELAY).await;
+                self.start().await
+            }
+        }
+    }
+
+    /// Stops the operator until [`Operator::start`] is called.
+    pub(crate) async fn stop(&self) -> Result<(), WorldOperationError> {
+        match self {
+            Self::Deployed(operator) => operator.scale(false).await,
+            Self::InProcess(operator) => {
+                operator.kill();
+                Ok(())
+            }
+            Self::Program(operator) => {
+                operator.kill();
+                Ok(())
+            }
+        }
+    }
+
+    /// Restarts the operator after [`Operator::stop`].
+    pub(crate) async fn start(&self) -> Result<(), WorldOperationError> {
+        let started = match self {
+            Self::Deployed(operator) => return operator.scale(true).await,
+            Self::InProcess(operator) => operator.launch(),
+            Self::Program(operator) => operator.launch(),
+        };
+        started.map_err(|error| WorldOperationError::Host {
+            doing: "the operator again after stopping it".to_owned(),
+            why: error.to_string(),
+        })
+    }
+
+    /// Suspends or resumes the operator process. Only a child process supports this.
+    pub(crate) async fn set_paused(&self, paused: bool) -> Result<(), WorldOperationError> {
+        match self {
+            Self::Program(operator) => {
+                operator.set_paused(paused).map_err(|error| WorldOperationError::Host {
+                    doing: "kill -STOP on the operator".to_owned(),
+                    why: error.to_string(),
+                })
+            }
+            Self::Deployed(_) | Self::InProcess(_) => {
+                Err(unsupported_error(" (this needs --operator PATH)"))
+            }
+        }
+    }
+
+    /// Whether the operator runs in this process, where its requests can be intercepted.
+    pub(crate) fn is_in_process(&self) -> bool {
+        matches!(self, Self::InProcess(_))
+    }
+
+    /// Returns the operator's Kubernetes and etcd request counts, which are known only for an in-process operator.
+    pub(crate) fn call_counts(&self) -> Option<CallCounts> {
+        match self {
+            Self::InProcess(operator) => Some(operator.call_counts()),
+            Self::Deployed(_) | Self::Program(_) => None,
+        }
+    }
+
+    /// Whether the in-process operator has been killed and not yet restarted.
+    pub(crate) fn is_dead(&self) -> bool {
+        matches!(self, Self::InProcess(operator) if operator.is_dead())
+    }
+
+    /// Returns the IPs of the operator's pods; empty if it runs on this machine.
+    pub(crate) fn pod_ips(&self) -> Vec<IpAddr> {
+        match self {
+            Self::Deployed(operator) => operator.pod_ips(),
+            Self::InProcess(_) | Self::Program(_) => Vec::new(),
+        }
+    }
+
+    /// Returns a description of the crash if the operator exited unexpectedly.
+    pub(crate) fn crash_reason(&self) -> Option<String> {
+        match self {
+            Self::Deployed(operator) => operator.crash_reason(),
+            Self::InProcess(operator) => operator.crash_reason(),
+            Self::Program(operator) => operator.crash_reason(),
+        }
+    }
+}
+
+/// Checks that EtcdClusters can be listed. A deployed operator is expected to have installed its CRD.
+async fn check_crd_installed(
+    kube: &Client,
+    namespace: &str,
+    adapter: Option<&Adapter>,
+) -> Result<(), WorldSetupError> {
+    let listed =
+        cluster_api(kube.clone(), namespace, adapter).list(&ListParams::default().limit(1)).await;
+    let how = adapter
+        .map_or(" Deploy it with `kind-config/deploy`, or pass --operator in-process", |_| "");
+    listed.map(drop).map_err(|error| {
+        WorldSetupError(format!(
+            "failed to list EtcdClusters in {namespace}: {}\n  is the operator deployed?{how}",
+            format_error_chain(&error)
+        ))
+    })
+}
+
+async fn install_crd(kube: &Client) -> Result<(), WorldSetupError> {
+    let definitions: Api<CustomResourceDefinition> = Api::all(kube.clone());
+    let definition = operator::crd();
+    let name = definition.metadata.name.clone().unwrap_or_default();
+    let failed = |error: kube::Error| {
+        WorldSetupError(format!("failed to install the CRD {name}: {}", format_error_chain(&error)))
+    };
+    let params = PatchParams::apply("scenarios").force();
+    let applied = definitions.patch(&name, &params, &Patch::Apply(&definition)).await;
+    applied.map_err(failed)?;
+    let established = async {
+        loop {
+            let found = definitions.get(&name).await?;
+            let conditions = found.status.and_then(|status| status.conditions);
+            let mut conditions = conditions.into_iter().flatten();
+            if conditions.any(|it| it.type_ == "Established" && it.status == "True") {
+                return Ok(());
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    match timeout(CRD_ESTABLISHED_TIMEOUT, established).await {
+        Ok(result) => result.map_err(failed),
+        Err(_) => Err(WorldSetupError(format!(
+            "failed to install the CRD {name}: timed out waiting for it to become Established"
+        ))),
+    }
+}

@@ -1,0 +1,311 @@
+//! Connects from this machine to pods, by pod IP or Service name, either directly or through `kubectl port-forward`.
+//!
+//! Connections to a Service rotate through its ready endpoints and skip unreachable ones. While the API server is down,
+//! the last known endpoints are used.
+
+use std::{
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use chaos::inspect::format_error_chain;
+use etcd_client::{Channel, Client, Error};
+use futures::StreamExt;
+use k8s_openapi::api::{
+    core::v1::{Node, Pod},
+    discovery::v1::EndpointSlice,
+};
+use kube::{
+    Api, Resource,
+    runtime::{WatchStreamExt, reflector, reflector::Store, watcher},
+};
+use operator::{
+    backend::{Dial, TcpDial, member_endpoint},
+    cluster::identity::METRICS_PORT,
+    tls::TlsClient,
+};
+use serde::de::DeserializeOwned;
+use tokio::{net::TcpStream, sync::OnceCell, time::timeout};
+use tonic::transport;
+
+use super::{ReachChoice, connection::Connection, port_forward::PortForwarder};
+
+/// The connection timeout of test clients.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The timeouts of a connection to an etcd member.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ConnectionTimeouts {
+    /// The connection timeout. A pod on a lost node never responds.
+    pub(crate) connect: Duration,
+    /// The interval between HTTP/2 keep-alive pings, and the timeout for their replies.
+    pub(crate) keep_alive: Duration,
+}
+
+const CLIENT_TIMEOUTS: ConnectionTimeouts =
+    ConnectionTimeouts { connect: CONNECT_TIMEOUT, keep_alive: Duration::from_secs(3) };
+
+/// Whether pods are reached directly by IP or through `kubectl port-forward`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PodAccessMode {
+    Direct,
+    Forward,
+}
+
+/// Opens connections to the pods and Services of one namespace.
+pub(crate) struct PodDialer {
+    pods: Store<Pod>,
+    slices: Store<EndpointSlice>,
+    nodes: Store<Node>,
+    forwarder: PortForwarder,
+    way: OnceCell<PodAccessMode>,
+    turn: AtomicUsize,
+}
+
+impl PodDialer {
+    /// Starts watching pods, EndpointSlices and nodes.
+    pub(crate) fn start(connection: &Connection, namespace: &str, choice: ReachChoice) -> Self {
+        let way = match choice {
+            ReachChoice::Auto => OnceCell::new(),
+            ReachChoice::Direct => OnceCell::new_with(Some(PodAccessMode::Direct)),
+            ReachChoice::Forward => OnceCell::new_with(Some(PodAccessMode::Forward)),
+        };
+        Self {
+            pods: spawn_reflector(Api::namespaced(connection.kube.clone(), namespace)),
+            slices: spawn_reflector(Api::namespaced(connection.kube.clone(), namespace)),
+            nodes: spawn_reflector(Api::all(connection.kube.clone())),
+            forwarder: PortForwarder::new(connection.kubectl_arguments(), namespace),
+            way,
+            turn: AtomicUsize::new(0),
+        }
+    }
+
+    /// Returns how pods are reached, or `None` until the first connection has detected it.
+    pub(crate) fn access_mode(&self) -> Option<PodAccessMode> {
+        self.way.get().copied()
+    }
+
+    /// Returns the UID and IP of each pod that has an IP, sorted by pod name.
+    pub(crate) fn pod_ips(&self) -> Vec<(String, IpAddr)> {
+        let mut pods = self.pods.state();
+        pods.sort_by(|one, other| one.metadata.name.cmp(&other.metadata.name));
+        let address = |pod: &Pod| pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok();
+        pods.iter().filter_map(|pod| Some((pod.metadata.uid.clone()?, address(pod)?))).collect()
+    }
+
+    /// Returns the sorted node names.
+    pub(crate) fn node_names(&self) -> Vec<String> {
+        let nodes = self.nodes.state();
+        let mut names: Vec<String> =
+            nodes.iter().filter_map(|node| node.metadata.name.clone()).collect();
+        names.sort();
+        names
+    }
+
+    /// Returns the name of the first control plane node, if the cluster lists one.
+    pub(crate) fn control_plane_node(&self) -> Option<String> {
+        const CONTROL_PLANE_LABEL: &str = "node-role.kubernetes.io/control-plane";
+        let nodes = self.nodes.state();
+        let has_role = |node: &&Arc<Node>| {
+            let labels = node.metadata.labels.as_ref();
+            labels.is_some_and(|labels| labels.contains_key(CONTROL_PLANE_LABEL))
+        };
+        let names = nodes.iter().filter(has_role).filter_map(|it| it.metadata.name.clone());
+        names.min()
+    }
+
+    /// Connects to etcd at `host:port`, where `host` is a pod IP or a Service name.
+    pub(crate) async fn dial(
+        &self,
+        host: &str,
+        port: u16,
+        tls: Option<&TlsClient>,
+    ) -> Result<Client, Error> {
+        let channel = self.open_channel(host, port, CLIENT_TIMEOUTS, tls).await?;
+        Client::from_channel(Channel::Tonic(channel), None).await
+    }
+
+    /// Opens a gRPC channel to `host:port`. For a Service, tries each ready endpoint in turn.
+    pub(crate) async fn open_channel(
+        &self,
+        host: &str,
+        port: u16,
+        limits: ConnectionTimeouts,
+        tls: Option<&TlsClient>,
+    ) -> Result<transport::Channel, Error> {
+        let targets = match host.trim_matches(['[', ']']).parse::<IpAddr>() {
+            Ok(ip) => vec![SocketAddr::new(ip, port)],
+            Err(_) => self.service_endpoints(host.split('.').next().unwrap_or(host)),
+        };
+        let mut last = format!("the Service {host} has no ready endpoint");
+        for target in targets {
+            match self.connect(target, limits, tls).await {
+                Ok(channel) => return Ok(channel),
+                Err(error) => last = format!("{target}: {error}"),
+            }
+        }
+        Err(Error::EndpointError(last))
+    }
+
+    async fn connect(
+        &self,
+        pod: SocketAddr,
+        limits: ConnectionTimeouts,
+        tls: Option<&TlsClient>,
+    ) -> Result<transport::Channel, String> {
+        let at = match self.way.get_or_init(|| detect_access_mode(pod)).await {
+            PodAccessMode::Direct => pod,
+            PodAccessMode::Forward => self.forwarded_address(pod).await?,
+        };
+        let opening = member_endpoint(&at.ip().to_string(), at.port(), tls.is_some())
+            .map_err(|error| format_error_chain(&error))?
+            .connect_timeout(limits.connect)
+            .http2_keep_alive_interval(limits.keep_alive)
+            .keep_alive_timeout(limits.keep_alive);
+        let opened = match tls {
+            None => opening.connect().await,
+            Some(tls) => opening.connect_with_connector(tls.connector(at)).await,
+        };
+        opened.map_err(|error| format_error_chain(&error))
+    }
+
+    async fn forwarded_address(&self, to: SocketAddr) -> Result<SocketAddr, String> {
+        let address = to.ip().to_string();
+        let holds = |pod: &Pod| {
+            let status = pod.status.as_ref();
+            let live = status.is_some_and(|it| it.phase.as_deref() == Some("Running"));
+            live && status.and_then(|it| it.pod_ip.as_ref()) == Some(&address)
+        };
+        let pod = self.pods.find(holds);
+        let pod = pod.ok_or_else(|| format!("no running pod has the IP {address}"))?;
+        let name = pod.metadata.name.as_deref().unwrap_or_default();
+        let uid = pod.metadata.uid.as_deref().unwrap_or_default();
+        self.forwarder.local_address(name, uid, to.port()).await
+    }
+
+    /// Returns the ready endpoints of a Service, rotated by one on each call.
+    fn service_endpoints(&self, service: &str) -> Vec<SocketAddr> {
+        let slices = self.slices.state();
+        let mut all: Vec<SocketAddr> = slices
+            .iter()
+            .filter(|slice| {
+                let labels = slice.metadata.labels.as_ref();
+                labels.and_then(|it| it.get("kubernetes.io/service-name")).map(String::as_str)
+                    == Some(service)
+            })
+            .flat_map(|slice| ready_addresses(slice))
+            .collect();
+        all.sort_unstable();
+        all.dedup();
+        if !all.is_empty() {
+            let turn = self.turn.fetch_add(1, Ordering::Relaxed) % all.len();
+            all.rotate_left(turn);
+        }
+        all
+    }
+}
+
+/// Returns the addresses of the slice's ready endpoints, with its first port.
+fn ready_addresses(slice: &EndpointSlice) -> Vec<SocketAddr> {
+    let port = slice.ports.iter().flatten().find_map(|port| port.port);
+    let Some(port) = port.and_then(|port| u16::try_from(port).ok()) else {
+        return Vec::new();
+    };
+    let endpoints = slice.endpoints.iter().filter(|endpoint| {
+        let conditions = endpoint.conditions.as_ref();
+        conditions.and_then(|it| it.ready).unwrap_or(true)
+    });
+    endpoints
+        .flat_map(|endpoint| &endpoint.addresses)
+        .filter_map(|address| Some(SocketAddr::new(address.parse().ok()?, port)))
+        .collect()
+}
+
+/// Detects whether a pod IP is directly reachable: either the connection is refused, or etcd responds. An accepted
+/// connection is not enough, because in some networks a gateway accepts all of them.
+async fn detect_access_mode(pod: SocketAddr) -> PodAccessMode {
+    match timeout(CONNECT_TIMEOUT, TcpStream::connect(pod)).await {
+        Ok(Ok(_)) if is_etcd_responding(pod).await || has_metrics(pod).await => {
+            PodAccessMode::Direct
+        }
+        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => PodAccessMode::Direct,
+        Ok(Ok(_) | Err(_)) | Err(_) => PodAccessMode::Forward,
+    }
+}
+
+/// Whether the pod serves `/metrics`. This identifies members with client TLS, whose metrics port is plain HTTP.
+async fn has_metrics(pod: SocketAddr) -> bool {
+    let page = TcpDial.page(&pod.ip().to_string(), METRICS_PORT, "/metrics");
+    page.await.is_ok()
+}
+
+async fn is_etcd_responding(pod: SocketAddr) -> bool {
+    let Ok(endpoint) = transport::Endpoint::from_shared(format!("http://{pod}")) else {
+        return false;
+    };
+    let asked = async {
+        let channel = endpoint.connect().await.ok()?;
+        let client = Client::from_channel(Channel::Tonic(channel), None).await;
+        client.ok()?.status().await.ok()
+    };
+    timeout(CONNECT_TIMEOUT, asked).await.is_ok_and(|status| status.is_some())
+}
+
+fn spawn_reflector<K>(api: Api<K>) -> Store<K>
+where
+    K: Resource<DynamicType = ()>
+        + Clone
+        + std::fmt::Debug
+        + DeserializeOwned
+        + Send
+        + Sync
+        + 'static,
+{
+    let (store, writer) = reflector::store();
+    let stream = watcher(api, watcher::Config::default()).default_backoff();
+    tokio::spawn(reflector(writer, stream).for_each(|_| async {}));
+    store
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_gateway_that_accepts_every_connection_is_not_the_pod() {
+        let gateway = tokio::net::TcpListener::bind("127.0.0.1:0").await;
+        let gateway = gateway.expect("a port");
+        let address = gateway.local_addr().expect("an address");
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = gateway.accept().await {
+                let refusal = b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n";
+                let _ = tokio::io::AsyncWriteExt::write_all(&mut stream, refusal).await;
+            }
+        });
+        assert_eq!(detect_access_mode(address).await, PodAccessMode::Forward);
+    }
+
+    #[test]
+    fn only_ready_endpoints_count() {
+        let slice: EndpointSlice = serde_json::from_value(json!({
+            "addressType": "IPv4",
+            "endpoints": [
+                {"addresses": ["10.0.0.1"], "conditions": {"ready": true}},
+                {"addresses": ["10.0.0.2"], "conditions": {"ready": false}},
+                {"addresses": ["10.0.0.3"]},
+            ],
+            "ports": [{"name": "client", "port": 2379}],
+        }))
+        .expect("a slice");
+        let expected: Vec<SocketAddr> =
+            ["10.0.0.1:2379", "10.0.0.3:2379"].map(|it| it.parse().expect("an address")).into();
+        assert_eq!(ready_addresses(&slice), expected);
+    }
+}

@@ -1,0 +1,124 @@
+//! Checks that a real cluster has the setup that a scenario requires, by inspecting its Nodes and default StorageClass.
+//!
+//! A missing requirement is reported by name; nothing is created.
+
+use std::collections::BTreeSet;
+
+use chaos::{
+    inspect::{format_error_chain, kubernetes_error},
+    world::{WorldOperationError, WorldSetupError},
+};
+use k8s_openapi::api::{core::v1::Node, storage::v1::StorageClass};
+use kube::{Api, Client, ResourceExt, api::ListParams};
+use simulator::kubernetes::control_plane::{ClusterTopology, VolumeTopology};
+
+use crate::scenario::{
+    KubernetesSetup,
+    kubernetes_setup::{CONTROL_PLANE_SENTENCE, add_on_sentences, volume_topology_sentence},
+};
+
+/// Provisioners of node-local volumes.
+const LOCAL_PROVISIONERS: [&str; 3] =
+    ["rancher.io/local-path", "topolvm.io", "local.csi.openebs.io"];
+/// Provisioners of zonal volumes.
+const ZONAL_PROVISIONERS: [&str; 3] =
+    ["ebs.csi.aws.com", "pd.csi.storage.gke.io", "disk.csi.azure.com"];
+
+const CONTROL_PLANE_TAINT: &str = "node-role.kubernetes.io/control-plane";
+const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
+const DEFAULT_CLASS_ANNOTATION: &str = "storageclass.kubernetes.io/is-default-class";
+
+/// Fails if the cluster lacks the setup that the scenario requires.
+pub(crate) async fn check(kube: &Client, wanted: &KubernetesSetup) -> Result<(), WorldSetupError> {
+    if let Some(what) = add_on_sentences(wanted.installed).first() {
+        return Err(WorldSetupError(format!(
+            "the world `kube` cannot do this: {what}: add-ons are never installed in a real \
+             cluster; use the world `sim`"
+        )));
+    }
+    if let Some(setting) = wanted.environment.settings().next() {
+        return Err(WorldSetupError(format!(
+            "the world `kube` cannot do this: {setting}: use the world `sim`, or remove the line"
+        )));
+    }
+    let places = wanted.places;
+    if places == ClusterTopology::default() {
+        return Ok(());
+    }
+    let cannot = |failed: WorldOperationError| WorldSetupError(format_error_chain(&failed));
+    let (nodes, classes): (Api<Node>, Api<StorageClass>) =
+        (Api::all(kube.clone()), Api::all(kube.clone()));
+    let nodes = nodes.list(&ListParams::default()).await;
+    let nodes = nodes.map_err(|error| cannot(kubernetes_error("list the nodes", error)))?;
+    let classes = classes.list(&ListParams::default()).await;
+    let classes =
+        classes.map_err(|error| cannot(kubernetes_error("list the storage classes", error)))?;
+    match first_unmet_requirement(places, &nodes.items, &classes.items) {
+        None => Ok(()),
+        Some(what) => Err(WorldSetupError(format!(
+            "the world `kube` cannot do this: {what}: this cluster does not provide it; use \
+             another cluster or the world `sim`"
+        ))),
+    }
+}
+
+/// Returns the scenario text of the first requirement that the cluster does not meet.
+fn first_unmet_requirement(
+    places: ClusterTopology,
+    nodes: &[Node],
+    classes: &[StorageClass],
+) -> Option<&'static str> {
+    if places.control_plane && !nodes.iter().any(has_control_plane_taint) {
+        return Some(CONTROL_PLANE_SENTENCE);
+    }
+    let is_default = |class: &&StorageClass| {
+        let said = class.annotations().get(DEFAULT_CLASS_ANNOTATION);
+        said.is_some_and(|said| said == "true")
+    };
+    let class = classes.iter().find(is_default);
+    let provisioner = class.map_or("", |class| class.provisioner.as_str());
+    let zones: BTreeSet<&String> =
+        nodes.iter().filter_map(|it| it.labels().get(ZONE_LABEL)).collect();
+    let there = match places.volumes {
+        VolumeTopology::Everywhere => true,
+        VolumeTopology::Node => LOCAL_PROVISIONERS.contains(&provisioner),
+        VolumeTopology::Zone => ZONAL_PROVISIONERS.contains(&provisioner) && zones.len() > 1,
+    };
+    if there { None } else { volume_topology_sentence(places.volumes) }
+}
+
+fn has_control_plane_taint(node: &Node) -> bool {
+    let taints = node.spec.as_ref().and_then(|spec| spec.taints.as_ref());
+    let mut taints = taints.into_iter().flatten();
+    taints.any(|taint| taint.key == CONTROL_PLANE_TAINT && taint.effect == "NoSchedule")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_unmet_requirement_is_named() {
+        let node = |taints| {
+            let node = json!({"metadata": {"name": "a"}, "spec": {"taints": taints}});
+            serde_json::from_value::<Node>(node).expect("a node")
+        };
+        let class: StorageClass = serde_json::from_value(json!({
+            "metadata": {"name": "standard", "annotations": {DEFAULT_CLASS_ANNOTATION: "true"}},
+            "provisioner": LOCAL_PROVISIONERS[0],
+        }))
+        .expect("a class");
+        let places = |volumes, control_plane| ClusterTopology { volumes, control_plane };
+        let tainted = [node(json!([{"key": CONTROL_PLANE_TAINT, "effect": "NoSchedule"}]))];
+        let classes = [class];
+        let kind = |places| first_unmet_requirement(places, &tainted, &classes);
+        assert_eq!(kind(places(VolumeTopology::Node, true)), None);
+        assert_eq!(kind(places(VolumeTopology::Zone, true)), Some("volumes in zones"));
+        let plain = [node(json!([]))];
+        let found =
+            first_unmet_requirement(places(VolumeTopology::Everywhere, true), &plain, &classes);
+        assert_eq!(found, Some(CONTROL_PLANE_SENTENCE));
+    }
+}

@@ -1,0 +1,231 @@
+//! Runs a scenario on a real Kubernetes cluster, from setup to teardown.
+//!
+//! Invariants: faults are undone and created objects are removed whether the run passes, fails, panics or is
+//! interrupted.
+
+use std::{
+    panic::{AssertUnwindSafe, resume_unwind},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use chaos::world::{OperatorInterceptor, WorldSetupError};
+use futures::FutureExt;
+use jiff::Timestamp;
+use parking_lot::Mutex;
+use simulator::clock::Clock;
+use tokio::{
+    signal::unix::{Signal, SignalKind, signal},
+    time::sleep,
+};
+
+use super::{
+    KubeOptions,
+    connection::Connection,
+    host_commands::HostCommandTable,
+    namespace::RunNamespace,
+    operator::Operator,
+    pod_dialer::{PodAccessMode, PodDialer},
+    requirements,
+    sampler::StatusSampler,
+    world::KubeWorld,
+};
+use crate::{
+    client::{OBJECTS_WITH_PVCS, User},
+    report::{
+        TimelineEntry, Verdict,
+        run::{EventSink, RunEvent, RunRequest, RunResult},
+    },
+    runner,
+};
+
+/// The time that an interrupted run gets to finish. It may be stuck on a frozen API server.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(10);
+
+/// Runs a scenario on a real Kubernetes cluster.
+///
+/// # Errors
+///
+/// Fails if no usable cluster is available.
+pub fn run(
+    options: &KubeOptions,
+    commands: &HostCommandTable,
+    request: &RunRequest,
+    tell: EventSink<'_>,
+) -> Result<RunResult, WorldSetupError> {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()
+        .map_err(|error| WorldSetupError(format!("failed to start the world: {error}")))?;
+    let ran = runtime.block_on(run_with_cleanup(options, commands, request, tell));
+    // Do not wait for watches that are stuck on an unresponsive API server.
+    runtime.shutdown_background();
+    ran
+}
+
+async fn run_with_cleanup(
+    options: &KubeOptions,
+    commands: &HostCommandTable,
+    request: &RunRequest,
+    tell: EventSink<'_>,
+) -> Result<RunResult, WorldSetupError> {
+    let scenario = &request.scenario;
+    // Listen before creating anything, so that a signal during setup is not lost.
+    let mut signals = SignalListener::listen()?;
+    let connection = Connection::open(options).await?;
+    requirements::check(&connection.kube, &scenario.surroundings).await?;
+    let namespace =
+        RunNamespace::use_or_create(&connection.kube, options.namespace.as_deref()).await?;
+    namespace
+        .check_cluster_name_is_free(&scenario.cluster.name, request.adapter.as_deref())
+        .await?;
+    let settled = tokio::select! {
+        settled = set_up_world(options, commands, &connection, &namespace, request) => settled,
+        () = signals.next() => Err(WorldSetupError("the run was interrupted".to_owned())),
+    };
+    let (lived, unmended) = match settled {
+        Ok((world, user)) => {
+            let parts = (&*world, &user);
+            let living =
+                AssertUnwindSafe(run_scenario(&connection, &namespace, parts, tell, request));
+            let lived = tokio::select! {
+                lived = living.catch_unwind() => lived,
+                () = wait_for_interrupt(&mut signals, &world.interrupted) => Ok(Ok(RunResult::crashed("the run was interrupted".to_owned(), Duration::ZERO))),
+            };
+            (lived, user.heal_all_faults().await)
+        }
+        Err(cannot) => (Ok(Err(cannot)), Vec::new()),
+    };
+    for why in unmended {
+        eprintln!("{why}");
+    }
+    let passed = matches!(&lived, Ok(Ok(ran)) if ran.outcome.verdict == Verdict::Pass);
+    if options.keep && !passed {
+        eprintln!("kept namespace {} for inspection", namespace.name);
+    } else {
+        let left = tokio::select! {
+            left = namespace.clean_up(&scenario.cluster.name, &OBJECTS_WITH_PVCS, request.adapter.as_deref()) => left,
+            () = signals.next() => Err(format!("cleanup was interrupted; namespace {} was left behind", namespace.name)),
+        };
+        if let Err(why) = left {
+            eprintln!("{why}");
+        }
+    }
+    lived.unwrap_or_else(|panic| resume_unwind(panic))
+}
+
+/// Creates the world and the user for a run in its namespace.
+async fn set_up_world(
+    options: &KubeOptions,
+    commands: &HostCommandTable,
+    connection: &Connection,
+    namespace: &RunNamespace,
+    RunRequest { scenario, adapter, .. }: &RunRequest,
+) -> Result<(Arc<KubeWorld>, User), WorldSetupError> {
+    #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
+    let clock = Clock::starting_at(Timestamp::now());
+    let (kube, namespace) = (connection.kube.clone(), namespace.name.as_str());
+    let reach = Arc::new(PodDialer::start(connection, namespace, options.reach));
+    let wire = Arc::new(OperatorInterceptor::default());
+    let (choice, calls) = (&options.operator, wire.clone());
+    let operator =
+        Operator::find_or_start(choice, connection, namespace, &reach, calls, adapter.as_deref())
+            .await?;
+    let world = Arc::new(KubeWorld {
+        sampler: StatusSampler::start(
+            kube.clone(),
+            namespace,
+            &scenario.cluster.name,
+            clock,
+            adapter.clone(),
+        ),
+        adapter: adapter.clone(),
+        kube,
+        namespace: namespace.to_owned(),
+        commands: commands.clone(),
+        reach,
+        operator: Arc::new(operator),
+        wire,
+        clock,
+        tasks: Mutex::default(),
+        interrupted: Arc::default(),
+    });
+    let user = User::new(world.clone(), namespace).await;
+    let user = user.map_err(|failed| WorldSetupError(failed.to_string()))?;
+    Ok((world, user.with_image(options.image.clone())))
+}
+
+async fn run_scenario(
+    connection: &Connection,
+    namespace: &RunNamespace,
+    (world, user): (&KubeWorld, &User),
+    tell: EventSink<'_>,
+    request: &RunRequest,
+) -> Result<RunResult, WorldSetupError> {
+    let say = |tell: EventSink<'_>, what: String| {
+        let at = world.clock.elapsed();
+        tell(RunEvent::Happened(TimelineEntry { at, what }));
+    };
+    let (server, operator) = (&connection.config.cluster_url, world.operator.describe());
+    say(tell, format!("{server}, namespace {}; {operator}", namespace.name));
+    let outcome = runner::run_request(user, request, tell).await;
+    say(tell, sampling_summary(world));
+    Ok(RunResult { outcome, trace_hash: None, trace: Vec::new(), effort: None })
+}
+
+/// Summarizes the status samples, and how the pods were reached.
+fn sampling_summary(world: &KubeWorld) -> String {
+    let found = world.sampler.results();
+    let way = match world.reach.access_mode() {
+        Some(PodAccessMode::Direct) => "directly by IP address",
+        Some(PodAccessMode::Forward) => "through kubectl port-forward",
+        None => "at no time",
+    };
+    format!(
+        "status sampled {} times ({} without a response): READY exceeded the number of running \
+         pods for at most {} ms; pods were reached {way}",
+        found.samples,
+        found.unanswered,
+        found.longest_false.as_millis(),
+    )
+}
+
+/// Sets `flag` on the first signal. Completes after `SHUTDOWN_GRACE_PERIOD` or on a second signal.
+async fn wait_for_interrupt(signals: &mut SignalListener, flag: &AtomicBool) {
+    signals.next().await;
+    flag.store(true, Ordering::Relaxed);
+    tokio::select! {
+        () = sleep(SHUTDOWN_GRACE_PERIOD) => {}
+        () = signals.next() => {}
+    }
+}
+
+struct SignalListener {
+    interrupt: Signal,
+    terminate: Signal,
+}
+
+impl SignalListener {
+    fn listen() -> Result<Self, WorldSetupError> {
+        let listen = |kind| {
+            signal(kind).map_err(|error| {
+                WorldSetupError(format!("failed to install signal handlers: {error}"))
+            })
+        };
+        Ok(Self {
+            interrupt: listen(SignalKind::interrupt())?,
+            terminate: listen(SignalKind::terminate())?,
+        })
+    }
+
+    async fn next(&mut self) {
+        tokio::select! {
+            _ = self.interrupt.recv() => {}
+            _ = self.terminate.recv() => {}
+        }
+    }
+}

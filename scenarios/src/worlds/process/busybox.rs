@@ -1,0 +1,172 @@
+//! Runs shell-script init containers unmodified, using the host's busybox.
+//!
+//! Invariants: a script sees only its pod's files and network, and busybox.
+
+use std::{
+    collections::BTreeMap,
+    env, fs, io,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use simulator::{
+    kubernetes::runtime::StartFailed,
+    net::BoxFuture,
+    runtime::{Images, OneShotExit, OneShotProcess, Process, Program, StartRequest},
+    world::World,
+};
+use tempfile::TempDir;
+use tokio::sync::oneshot;
+
+use super::{
+    NamespaceSandbox,
+    bind::host_path,
+    bridge::BridgeFactory,
+    container,
+    container::{ContainerSpec, KillOnDrop},
+    image,
+    sandbox::{DNS_SEARCH_DOMAINS, resolv_conf},
+};
+
+/// The host's busybox executable and its list of applets.
+#[derive(Clone, Debug)]
+pub struct Busybox {
+    program: PathBuf,
+    applets: String,
+}
+
+impl Busybox {
+    /// Finds busybox on the `PATH`.
+    ///
+    /// # Errors
+    ///
+    /// If it is not installed or cannot be run.
+    pub fn find() -> io::Result<Self> {
+        let program = container::find_executable("busybox", &env::var("PATH").unwrap_or_default())?;
+        let listed = Command::new(&program).arg("--list").output()?;
+        Ok(Self { program, applets: String::from_utf8_lossy(&listed.stdout).into_owned() })
+    }
+
+    /// Returns a container image for `world` that runs busybox.
+    #[must_use]
+    pub fn image(&self, enclosure: &NamespaceSandbox, world: &World) -> Box<dyn Images> {
+        let disk = enclosure.disk().to_owned();
+        Box::new(BusyboxImage {
+            busybox: self.clone(),
+            disk,
+            bridges: BridgeFactory::from_world(world),
+        })
+    }
+
+    /// Writes the container's root filesystem. Busybox is mounted at the etcd binary's path, and each applet is a
+    /// symlink to it.
+    fn write_root_filesystem(&self, root: &Path, program: &Program) -> io::Result<()> {
+        image::unpack(root)?;
+        fs::write(root.join("etc/resolv.conf"), resolv_conf(&DNS_SEARCH_DOMAINS))?;
+        for folder in program.disks.keys().map(String::as_str).chain(["bin"]) {
+            fs::create_dir_all(checked_host_path(root, folder)?)?;
+        }
+        for (path, content) in &program.files {
+            let path = checked_host_path(root, path)?;
+            fs::create_dir_all(path.parent().unwrap_or(root))?;
+            fs::write(path, content)?;
+        }
+        self.applets.lines().try_for_each(|it| symlink(image::ETCD_PATH, root.join("bin").join(it)))
+    }
+}
+
+fn checked_host_path(root: &Path, path: &str) -> io::Result<PathBuf> {
+    if path.split('/').any(|part| part == "..") {
+        return Err(io::Error::other(format!("not modelled: `..` in {path}")));
+    }
+    Ok(host_path(root, path))
+}
+
+struct BusyboxImage {
+    busybox: Busybox,
+    disk: PathBuf,
+    bridges: BridgeFactory,
+}
+
+impl Images for BusyboxImage {
+    fn start(&mut self, start: StartRequest) -> Result<Box<dyn Process>, StartFailed> {
+        let failed = |error: io::Error| StartFailed {
+            reason: "RunContainerError".to_owned(),
+            message: error.to_string(),
+        };
+        Ok(Box::new(self.start_script(start).map_err(failed)?))
+    }
+}
+
+impl BusyboxImage {
+    fn start_script(
+        &self,
+        StartRequest { host, label, program, .. }: StartRequest,
+    ) -> io::Result<ScriptProcess> {
+        let root = tempfile::tempdir_in(&self.disk)?;
+        self.busybox.write_root_filesystem(root.path(), &program)?;
+        let usual = image::DEFAULT_ENV.into_iter().chain([("HOSTNAME", label.as_str())]);
+        let usual = usual.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let launch = ContainerSpec {
+            network: self.bridges.create_namespace(host, None)?,
+            env: usual.chain(program.env).collect(),
+            hostname: label,
+            root: root.path().to_owned(),
+            binds: image::bind_mounts(&self.busybox.program)?,
+            argv: program.argv,
+        };
+        let (ended, exit) = oneshot::channel();
+        let process = launch.start(|_| (), move |code| _ = ended.send(code))?;
+        let owned = KillOnDrop(process.clone());
+        let work = async move {
+            let code = exit.await.unwrap_or(-1);
+            drop(owned);
+            OneShotExit { code, words: String::new() }
+        };
+        let errand = OneShotProcess::start(&*self.bridges.net, host, Box::pin(work));
+        Ok(ScriptProcess { errand, process, root, scratch: program.disks.into_keys().collect() })
+    }
+}
+
+struct ScriptProcess {
+    errand: OneShotProcess,
+    process: container::Process,
+    root: TempDir,
+    /// Mount paths of the pod's scratch volumes.
+    scratch: Vec<String>,
+}
+
+impl Process for ScriptProcess {
+    fn terminate(&self) {
+        self.errand.terminate();
+    }
+
+    fn exited(&self) -> BoxFuture<i32> {
+        self.errand.exited()
+    }
+
+    fn logs(&self) -> Vec<String> {
+        self.process.log_lines()
+    }
+
+    fn left_files(&self) -> BTreeMap<String, Vec<u8>> {
+        let (mut files, mut folders) = (BTreeMap::new(), self.scratch.clone());
+        while let Some(folder) = folders.pop() {
+            for entry in
+                fs::read_dir(host_path(self.root.path(), &folder)).into_iter().flatten().flatten()
+            {
+                let path = format!("{folder}/{}", entry.file_name().display());
+                match entry.file_type() {
+                    Ok(kind) if kind.is_dir() => folders.push(path),
+                    Ok(kind) if kind.is_file() => {
+                        files.extend(fs::read(entry.path()).map(|it| (path, it)))
+                    }
+                    // Skip symlinks: resolved on the host, they could point outside the container.
+                    _ => {}
+                }
+            }
+        }
+        files
+    }
+}

@@ -1,0 +1,39 @@
+//! The `process` world's container runtime: pods of the simulated Kubernetes run as real etcd processes.
+//!
+//! [`enter_sandbox`] re-executes the command in private Linux namespaces. There the simulated kubelet uses
+//! [`ProcessRuntime`] to run an [`EtcdBinary`] from the host. [`OperatorProgram`] and [`Busybox`] are real processes
+//! that reach the simulated network through a `bridge`.
+//!
+//! Invariants: a run leaves no process, mount, interface or file behind, however it ends.
+
+mod address;
+mod bind;
+mod bridge;
+mod busybox;
+mod container;
+mod dns;
+mod etcd_binary;
+mod faults;
+mod files;
+mod image;
+mod libraries;
+mod network;
+mod operator_pod;
+mod operator_program;
+mod permission;
+mod probe;
+#[cfg(target_os = "linux")]
+pub(super) mod run;
+mod runtime;
+mod sandbox;
+mod supervisor;
+
+pub use address::harness_addresses;
+pub use busybox::Busybox;
+pub use etcd_binary::{EtcdBinary, FindEtcdError};
+pub use faults::{NoSuchPod, OneWayPartition, ProcessFaultInjector};
+pub use operator_program::{OperatorCommands, OperatorProgram};
+pub use permission::SandboxError;
+pub use runtime::ProcessRuntime;
+pub use sandbox::NamespaceSandbox;
+pub use supervisor::{ProcessRole, enter_sandbox};

@@ -1,0 +1,86 @@
+//! Runs an external operator executable in a pod-like environment on the host's filesystem.
+//!
+//! Only `PATH` and `HOME` are inherited, so the operator cannot pick up a proxy or another cluster's kubeconfig.
+
+use std::{
+    collections::BTreeMap,
+    env, fs, io,
+    net::SocketAddr,
+    os::{fd::OwnedFd, unix::process::CommandExt},
+    path::Path,
+    process::{Child, Command, Stdio},
+};
+
+use chaos::world::NAMESPACE;
+use nix::mount::{MsFlags, mount};
+use serde_json::json;
+
+use super::{
+    container::enter_container_namespaces,
+    sandbox::{DNS_SEARCH_DOMAINS, resolv_conf},
+};
+
+const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const KUBECONFIG: &str = "/var/run/kubeconfig";
+const RESOLV_CONF: &str = "/var/run/resolv.conf";
+
+#[derive(Clone)]
+pub(super) struct OperatorPod {
+    pub(super) name: String,
+    /// Command line passed to `sh -c`.
+    pub(super) command: String,
+    pub(super) environment: BTreeMap<String, String>,
+    pub(super) api_server: SocketAddr,
+}
+
+impl OperatorPod {
+    /// Starts the operator. Call this on a dedicated thread, which stays in the pod's namespaces afterwards.
+    pub(super) fn spawn(
+        self,
+        network: &OwnedFd,
+        [stdin, stdout, stderr]: [Stdio; 3],
+    ) -> io::Result<Child> {
+        enter_container_namespaces(network, &self.name)?;
+        self.set_up_pod_files()?;
+        let inherited = env::vars_os().filter(|(name, _)| name == "PATH" || name == "HOME");
+        Command::new("/bin/sh")
+            .args(["-c", &self.command])
+            .env_clear()
+            .envs(inherited)
+            .envs([("KUBECONFIG", KUBECONFIG), ("POD_NAMESPACE", NAMESPACE)])
+            .envs([("POD_NAME", &self.name), ("HOSTNAME", &self.name)])
+            .envs(&self.environment)
+            .process_group(0)
+            .stdin(stdin)
+            .stdout(stdout)
+            .stderr(stderr)
+            .spawn()
+    }
+
+    fn set_up_pod_files(&self) -> io::Result<()> {
+        let resolver = fs::canonicalize("/etc/resolv.conf")?;
+        mount(Some("run"), "/var/run", Some("tmpfs"), MsFlags::empty(), Some("mode=0755"))?;
+        fs::create_dir_all(SERVICE_ACCOUNT_DIR)?;
+        fs::write(Path::new(SERVICE_ACCOUNT_DIR).join("namespace"), NAMESPACE)?;
+        fs::write(Path::new(SERVICE_ACCOUNT_DIR).join("token"), "simulated")?;
+        fs::write(KUBECONFIG, self.kubeconfig())?;
+        fs::write(RESOLV_CONF, resolv_conf(&DNS_SEARCH_DOMAINS))?;
+        // With systemd-resolved, the file was under `/var/run`, which the tmpfs hides.
+        if let Some(folder) = resolver.parent().filter(|_| !resolver.exists()) {
+            fs::create_dir_all(folder)?;
+            fs::write(&resolver, "")?;
+        }
+        Ok(mount(Some(RESOLV_CONF), &resolver, None::<&str>, MsFlags::MS_BIND, None::<&str>)?)
+    }
+
+    fn kubeconfig(&self) -> String {
+        let context = json!({"cluster": "world", "user": "operator", "namespace": NAMESPACE});
+        let config = json!({
+            "apiVersion": "v1", "kind": "Config", "current-context": "world",
+            "clusters": [{"name": "world", "cluster": {"server": format!("http://{}", self.api_server)}}],
+            "users": [{"name": "operator", "user": {}}],
+            "contexts": [{"name": "world", "context": context}],
+        });
+        config.to_string()
+    }
+}

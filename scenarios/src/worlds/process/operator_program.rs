@@ -1,0 +1,246 @@
+//! Runs any operator executable as a host in the simulated network, and keeps its recent output.
+//!
+//! The process is restarted shortly after each exit unless it is held down. An exit that the harness did not cause is
+//! reported once. Dropping the handle kills the process.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    io,
+    net::SocketAddr,
+    sync::Arc,
+    time::Duration,
+};
+
+use chaos::world::{
+    ActiveFault, CallCounts, ExternalOperator, OPERATOR_RESTART_DELAY, OperatorUnderTest,
+    WorldResult, unsupported_error,
+};
+use nix::sys::signal::Signal;
+use parking_lot::Mutex;
+use simulator::{
+    net::{Death, HostId},
+    world::{API_PORT, CallCounter, ClientTap, Interceptor, World},
+};
+use tokio::{
+    sync::{oneshot, watch},
+    task::AbortHandle,
+    time::{Instant, sleep},
+};
+
+use super::{
+    bridge::BridgeFactory,
+    container::{KillOnDrop, Process},
+    operator_pod::OperatorPod,
+};
+
+/// Number of output lines kept: enough for the start of a Go panic.
+const MAX_LOG_LINES: usize = 200;
+
+/// Time a restarted operator may need to regain leadership: controller-runtime waits 15 s for the old Lease to expire,
+/// and retries about every 2 s.
+const LEASE_ACQUIRE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Shell commands and environment for starting the operator under test.
+#[derive(Clone, Debug)]
+pub struct OperatorCommands {
+    pub operator: String,
+    pub another_build: Option<String>,
+    pub environment: BTreeMap<String, String>,
+}
+
+pub struct OperatorProgram {
+    lives: Arc<OperatorSupervisor>,
+    supervisor: AbortHandle,
+}
+
+struct OperatorSupervisor {
+    world: World,
+    host: HostId,
+    commands: OperatorCommands,
+    wire: Option<Arc<dyn Interceptor>>,
+    counter: CallCounter,
+    stays_away: watch::Sender<bool>,
+    state: Mutex<SupervisorState>,
+    lines: Arc<Mutex<VecDeque<String>>>,
+}
+
+#[derive(Default)]
+struct SupervisorState {
+    process: Option<KillOnDrop>,
+    is_paused: bool,
+    was_killed: bool,
+    /// The time of the last kill, and the operator's write count at that time.
+    last_death: Option<(Instant, u64)>,
+    crash: Option<String>,
+}
+
+impl OperatorProgram {
+    /// Starts the operator on a new simulated host. Must be called inside a
+    /// [`NamespaceSandbox`](super::NamespaceSandbox).
+    ///
+    /// # Errors
+    ///
+    /// When the simulated network has no free address.
+    pub fn start(
+        world: &World,
+        commands: OperatorCommands,
+        wire: Option<Arc<dyn Interceptor>>,
+    ) -> io::Result<Self> {
+        let (world, host) = (world.clone(), world.net().add_host("operator")?);
+        let (counter, stays_away, state, lines) = Default::default();
+        let lives = Arc::new(OperatorSupervisor {
+            world,
+            host,
+            commands,
+            wire,
+            counter,
+            stays_away,
+            state,
+            lines,
+        });
+        let supervisor = tokio::spawn(Arc::clone(&lives).supervise()).abort_handle();
+        Ok(Self { lives, supervisor })
+    }
+
+    fn shut_down(&self) {
+        self.supervisor.abort();
+        self.lives.kill();
+    }
+}
+
+impl Drop for OperatorProgram {
+    fn drop(&mut self) {
+        self.shut_down();
+    }
+}
+
+impl OperatorSupervisor {
+    async fn supervise(self: Arc<Self>) {
+        let mut stays_away = self.stays_away.subscribe();
+        while stays_away.wait_for(|it| !it).await.is_ok() {
+            let end = match self.spawn_process() {
+                Ok(exit) => format!("the operator ended with code {}", exit.await.unwrap_or(-1)),
+                Err(error) => format!("failed to start the operator: {error}"),
+            };
+            self.record_exit(end);
+            sleep(OPERATOR_RESTART_DELAY).await;
+        }
+    }
+
+    fn spawn_process(self: &Arc<Self>) -> io::Result<oneshot::Receiver<i32>> {
+        self.state.lock().was_killed = false;
+        let lives = Arc::downgrade(self);
+        let die = move || lives.upgrade().iter().for_each(|lives| lives.kill());
+        let tap = self.wire.clone().map(|wire| ClientTap::new(self.counter.clone(), wire, die));
+        let network = BridgeFactory::from_world(&self.world).create_namespace(self.host, tap)?;
+        let pod = OperatorPod {
+            name: format!("operator-{}", self.host.0),
+            command: self.commands.operator.clone(),
+            environment: self.commands.environment.clone(),
+            api_server: SocketAddr::new(self.world.net().ip(self.world.api_host()), API_PORT),
+        };
+        let (trace, lines) = (self.world.trace().clone(), Arc::clone(&self.lines));
+        let on_line = move |line: &str| {
+            tracing::info!(target: "operator", "{line}");
+            trace.record("operator", line);
+            let mut lines = lines.lock();
+            if lines.len() == MAX_LOG_LINES {
+                lines.pop_front();
+            }
+            lines.push_back(line.to_owned());
+        };
+        let (ended, exit) = oneshot::channel();
+        let on_exit = move |code| _ = ended.send(code);
+        let process =
+            Process::start(move |streams| pod.spawn(&network, streams), on_line, on_exit)?;
+        let mut state = self.state.lock();
+        if state.is_paused {
+            process.signal_group(Signal::SIGSTOP);
+        }
+        state.process = Some(KillOnDrop(process));
+        Ok(exit)
+    }
+
+    fn write_count(&self) -> u64 {
+        CallCounts::from(&self.counter).writes()
+    }
+
+    fn record_exit(&self, how: String) {
+        self.world.net().kill(self.host, Death::Process);
+        let mut state = self.state.lock();
+        state.process = None;
+        if !state.was_killed {
+            state.crash = Some(how);
+        }
+    }
+
+    fn kill(&self) {
+        let mut state = self.state.lock();
+        (state.process, state.was_killed) = (None, true);
+        state.last_death = Some((Instant::now(), self.write_count()));
+        drop(state);
+        self.world.net().kill(self.host, Death::Process);
+    }
+}
+
+impl OperatorUnderTest for OperatorProgram {
+    fn host(&self) -> HostId {
+        self.lives.host
+    }
+
+    fn counter(&self) -> &CallCounter {
+        &self.lives.counter
+    }
+
+    fn crashed(&self) -> Option<String> {
+        self.lives.state.lock().crash.take()
+    }
+
+    fn is_dead(&self) -> bool {
+        let state = self.lives.state.lock();
+        let stands_by = |(at, writes): (Instant, u64)| {
+            at.elapsed() < LEASE_ACQUIRE_TIMEOUT && writes == self.lives.write_count()
+        };
+        state.was_killed || state.last_death.is_some_and(stands_by)
+    }
+
+    fn kill(&self) {
+        self.lives.kill();
+    }
+
+    fn keep_away(&self, away: bool) {
+        self.lives.stays_away.send_replace(away);
+    }
+
+    fn pause(&self, paused: bool) {
+        let mut state = self.lives.state.lock();
+        state.is_paused = paused;
+        if let Some(KillOnDrop(process)) = &state.process {
+            process.signal_group(if paused { Signal::SIGSTOP } else { Signal::SIGCONT });
+        }
+    }
+
+    fn program(&self) -> Option<&dyn ExternalOperator> {
+        Some(self)
+    }
+}
+
+impl ExternalOperator for OperatorProgram {
+    fn last_lines(&self) -> Vec<String> {
+        self.lives.lines.lock().iter().cloned().collect()
+    }
+
+    fn run_beside(&self, it: &ActiveFault, another_build: bool) -> WorldResult {
+        let mut commands = self.lives.commands.clone();
+        if another_build {
+            commands.operator = commands
+                .another_build
+                .take()
+                .ok_or_else(|| unsupported_error(" (pass --beside COMMAND to enable it)"))?;
+        }
+        let other = Self::start(&self.lives.world, commands, None);
+        let other = other.map_err(|error| unsupported_error(&format!(": {error}")))?;
+        it.ends_by(move || other.shut_down());
+        Ok(())
+    }
+}

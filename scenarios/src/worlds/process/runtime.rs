@@ -1,0 +1,368 @@
+//! The container runtime that the simulated kubelet uses to run pods as real processes.
+//!
+//! Invariants: a pod's IP and scratch volumes outlive its containers, and a persistent volume outlives its pods. Each
+//! container starts with a fresh root filesystem.
+
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    fs, io,
+    net::{IpAddr, SocketAddr},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use parking_lot::Mutex;
+use simulator::{
+    clock::Clock,
+    kubernetes::runtime::{
+        Container, ContainerId, ContainerRuntime, HttpProbe, Observation, Sandbox, Signal,
+        StartFailed, Volume,
+    },
+    runtime::probe::get,
+    trace::Trace,
+};
+use tokio::{runtime::Handle, sync::Notify};
+
+use super::{
+    address::PodIpAllocator,
+    bind::BindMount,
+    container::{ContainerSpec, Process},
+    etcd_binary::EtcdBinary,
+    files, image,
+    image::ImageRegistry,
+    network,
+    network::PodNetwork,
+    probe,
+    sandbox::{NamespaceSandbox, resolv_conf},
+};
+
+/// Runs containers as real processes.
+pub struct ProcessRuntime {
+    pub(super) pods: Arc<Mutex<PodRegistry>>,
+    images: ImageRegistry,
+    news: ObservationQueue,
+    executor: Handle,
+}
+
+/// All existing pods, with their IP and ID allocators.
+pub(super) struct PodRegistry {
+    disk: PathBuf,
+    by_uid: BTreeMap<String, Pod>,
+    addresses: PodIpAllocator,
+    next_pod: u64,
+    next_container: u64,
+}
+
+pub(super) struct Pod {
+    pub(super) sandbox: Sandbox,
+    pub(super) network: PodNetwork,
+    folder: PathBuf,
+    containers: BTreeMap<ContainerId, StartedContainer>,
+}
+
+struct StartedContainer {
+    process: Process,
+    /// Host directory of each [`Volume::Files`], by mount path.
+    files: BTreeMap<String, PathBuf>,
+}
+
+/// Container exits and probe results that the kubelet has not yet collected.
+#[derive(Clone)]
+struct ObservationQueue {
+    observations: Arc<Mutex<Vec<Observation>>>,
+    clock: Clock,
+    trace: Trace,
+    wake: Arc<Notify>,
+}
+
+impl ObservationQueue {
+    fn push(&self, observation: Observation) {
+        self.observations.lock().push(observation);
+        self.wake.notify_one();
+    }
+}
+
+impl ProcessRuntime {
+    /// Creates an empty runtime. Container output goes to `trace`, and `wake` is notified of each new observation.
+    ///
+    /// Only one runtime may exist at a time. Call this inside the tokio runtime that is to run the probes.
+    #[must_use]
+    pub fn new(
+        enclosure: &NamespaceSandbox,
+        programs: Vec<EtcdBinary>,
+        clock: Clock,
+        trace: Trace,
+        wake: Arc<Notify>,
+    ) -> Self {
+        let pods = PodRegistry {
+            disk: enclosure.disk().to_owned(),
+            by_uid: BTreeMap::new(),
+            addresses: PodIpAllocator::default(),
+            next_pod: 0,
+            next_container: 0,
+        };
+        Self {
+            pods: Arc::new(Mutex::new(pods)),
+            images: ImageRegistry::new(programs),
+            news: ObservationQueue { observations: Arc::default(), clock, trace, wake },
+            executor: Handle::current(),
+        }
+    }
+}
+
+/// Removes all pods and volumes, so that a later run in this process starts clean.
+impl Drop for ProcessRuntime {
+    fn drop(&mut self) {
+        let mut pods = self.pods.lock();
+        while let Some(uid) = pods.by_uid.keys().next().cloned() {
+            pods.remove_pod(&uid);
+        }
+        remove_dir_or_log(&pods.disk.join("volumes"));
+    }
+}
+
+impl ContainerRuntime for ProcessRuntime {
+    fn create_sandbox(&mut self, sandbox: &Sandbox) -> Result<IpAddr, StartFailed> {
+        let mut pods = self.pods.lock();
+        pods.create_pod(sandbox).map_err(|error| StartFailed {
+            reason: "FailedCreatePodSandBox".into(),
+            message: format!("failed to set up the network of pod {}: {error}", sandbox.name),
+        })
+    }
+
+    fn remove_sandbox(&mut self, pod_uid: &str) {
+        self.pods.lock().remove_pod(pod_uid);
+    }
+
+    fn start(&mut self, pod_uid: &str, container: &Container) -> Result<ContainerId, StartFailed> {
+        let program = self.images.pull(&container.image)?.path.clone();
+        self.pods.lock().start_container(pod_uid, container, &program, &self.news).map_err(
+            |error| StartFailed {
+                reason: "RunContainerError".into(),
+                message: format!("failed to start container {}: {error}", container.name),
+            },
+        )
+    }
+
+    fn refresh_files(
+        &mut self,
+        container: ContainerId,
+        mount: &str,
+        content: &BTreeMap<String, Vec<u8>>,
+    ) {
+        let pods = self.pods.lock();
+        if let Some(folder) = pods.find_container(container).and_then(|it| it.files.get(mount))
+            && let Err(error) = files::replace_contents(folder, content)
+        {
+            tracing::error!(%error, mount, "failed to update a ConfigMap or Secret volume");
+        }
+    }
+
+    fn signal(&mut self, container: ContainerId, signal: Signal) {
+        let pods = self.pods.lock();
+        if let Some(started) = pods.find_container(container) {
+            started.process.signal(match signal {
+                Signal::Terminate => nix::sys::signal::Signal::SIGTERM,
+                Signal::Kill => nix::sys::signal::Signal::SIGKILL,
+            });
+        }
+    }
+
+    fn probe(&mut self, container: ContainerId, probe: &HttpProbe, token: u64) {
+        let ip = self.pods.lock().pod_of_container(container).map(|pod| pod.network.ip());
+        let (news, asked) = (self.news.clone(), probe.clone());
+        self.executor.spawn(async move {
+            let result = match ip {
+                Some(ip) => {
+                    let to = SocketAddr::from((ip, asked.port));
+                    get(probe::connect(to), to, &asked).await
+                }
+                None => Err("the pod is gone".to_owned()),
+            };
+            news.push(Observation::Probed { container, token, result });
+        });
+    }
+
+    fn observe(&mut self) -> Vec<Observation> {
+        std::mem::take(&mut *self.news.observations.lock())
+    }
+
+    fn logs(&self, container: ContainerId) -> Vec<String> {
+        self.pods
+            .lock()
+            .find_container(container)
+            .map(|it| it.process.log_lines())
+            .unwrap_or_default()
+    }
+
+    fn delete_volume(&mut self, volume: &str) {
+        let folder = self.pods.lock().volume_dir(volume);
+        remove_dir_or_log(&folder);
+    }
+}
+
+impl PodRegistry {
+    fn create_pod(&mut self, sandbox: &Sandbox) -> io::Result<IpAddr> {
+        let Entry::Vacant(place) = self.by_uid.entry(sandbox.uid.clone()) else {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        };
+        let ip = self.addresses.allocate(&sandbox.node).ok_or(io::ErrorKind::AddrNotAvailable)?;
+        self.next_pod += 1;
+        let made = network::create_pod_network(self.next_pod, ip)
+            .and_then(|network| Pod::new(sandbox, network, &self.disk));
+        match made {
+            Ok(pod) => {
+                place.insert(pod);
+                Ok(ip.into())
+            }
+            Err(error) => {
+                self.addresses.release(ip);
+                Err(error)
+            }
+        }
+    }
+
+    fn remove_pod(&mut self, uid: &str) {
+        let Some(pod) = self.by_uid.remove(uid) else {
+            return;
+        };
+        for started in pod.containers.values() {
+            started.process.signal(nix::sys::signal::Signal::SIGKILL);
+        }
+        self.addresses.release(pod.network.ip());
+        if let Err(error) = pod.network.remove() {
+            tracing::error!(%error, uid, "failed to remove a pod's network");
+        }
+        remove_dir_or_log(&pod.folder);
+    }
+
+    fn start_container(
+        &mut self,
+        uid: &str,
+        container: &Container,
+        program: &Path,
+        news: &ObservationQueue,
+    ) -> io::Result<ContainerId> {
+        let volumes = self.disk.join("volumes");
+        let pod = self.by_uid.get_mut(uid).ok_or(io::ErrorKind::NotFound)?;
+        self.next_container += 1;
+        let id = ContainerId(self.next_container);
+        let (launch, files) = pod.prepare_container(id, container, program, &volumes)?;
+        let (trace, news) = (news.trace.clone(), news.clone());
+        let who = format!("{}/{}", pod.sandbox.name, container.name);
+        let on_line = move |line: &str| trace.record(&who, line);
+        let process = launch.start(on_line, move |code| {
+            let at = news.clock.now();
+            news.push(Observation::Exited {
+                container: id,
+                code,
+                // Memory limits are not enforced in this world.
+                out_of_memory: false,
+                at,
+            });
+        })?;
+        pod.containers.insert(id, StartedContainer { process, files });
+        Ok(id)
+    }
+
+    fn find_container(&self, container: ContainerId) -> Option<&StartedContainer> {
+        self.pod_of_container(container)?.containers.get(&container)
+    }
+
+    fn pod_of_container(&self, container: ContainerId) -> Option<&Pod> {
+        self.by_uid.values().find(|pod| pod.containers.contains_key(&container))
+    }
+
+    /// Looks up a pod by namespace and name.
+    pub(super) fn find_by_name(&self, namespace: &str, name: &str) -> Option<&Pod> {
+        self.by_uid
+            .values()
+            .find(|pod| pod.sandbox.namespace == namespace && pod.sandbox.name == name)
+    }
+
+    /// Returns the host directory of a persistent volume.
+    pub(super) fn volume_dir(&self, volume: &str) -> PathBuf {
+        self.disk.join("volumes").join(volume)
+    }
+}
+
+impl Pod {
+    fn new(sandbox: &Sandbox, network: PodNetwork, disk: &Path) -> io::Result<Self> {
+        let folder = disk.join("pods").join(&sandbox.uid);
+        fs::create_dir_all(&folder)?;
+        let search = format!("{}.svc.cluster.local", sandbox.namespace);
+        let resolv_conf = resolv_conf(&[&search, "svc.cluster.local", "cluster.local"]);
+        fs::write(folder.join("resolv.conf"), resolv_conf)?;
+        let names = sandbox.full_name.iter().chain([&sandbox.hostname]);
+        let names: Vec<&str> = names.map(String::as_str).collect();
+        let hosts = format!("127.0.0.1\tlocalhost\n{}\t{}\n", network.ip(), names.join("\t"));
+        fs::write(folder.join("hosts"), hosts)?;
+        fs::write(folder.join("hostname"), format!("{}\n", sandbox.hostname))?;
+        Ok(Self { sandbox: sandbox.clone(), network, folder, containers: BTreeMap::new() })
+    }
+
+    /// Returns the pod's running processes.
+    pub(super) fn running_processes(&self) -> impl Iterator<Item = &Process> {
+        self.containers.values().map(|it| &it.process).filter(|process| process.is_running())
+    }
+
+    /// Creates a container's root filesystem. Returns its spec and the host directories of its ConfigMap and Secret
+    /// volumes.
+    fn prepare_container(
+        &self,
+        id: ContainerId,
+        container: &Container,
+        program: &Path,
+        volumes: &Path,
+    ) -> io::Result<(ContainerSpec, BTreeMap<String, PathBuf>)> {
+        let folder = self.folder.join(format!("{}-{}", container.name, id.0));
+        let root = folder.join("root");
+        image::unpack(&root)?;
+        for file in ["resolv.conf", "hosts", "hostname"] {
+            fs::copy(self.folder.join(file), root.join("etc").join(file))?;
+        }
+        let mut binds = image::bind_mounts(program)?;
+        let mut files = BTreeMap::new();
+        for (target, volume) in &container.mounts {
+            let name = target.trim_matches('/').replace('/', "~");
+            let source = match volume {
+                Volume::Files(_) => folder.join("files").join(name),
+                Volume::Persistent { volume } => volumes.join(volume),
+                Volume::Scratch => self.folder.join("scratch").join(name),
+            };
+            fs::create_dir_all(&source)?;
+            let read_only = matches!(volume, Volume::Files(_));
+            if let Volume::Files(content) = volume {
+                files::replace_contents(&source, content)?;
+                files.insert(target.clone(), source.clone());
+            }
+            binds.push(BindMount { source, target: target.clone(), read_only });
+        }
+        let launch = ContainerSpec {
+            network: self.network.namespace()?,
+            hostname: self.sandbox.hostname.clone(),
+            root,
+            binds,
+            argv: image::argv(container),
+            env: self.environment(container),
+        };
+        Ok((launch, files))
+    }
+
+    fn environment(&self, container: &Container) -> BTreeMap<String, String> {
+        let image = image::DEFAULT_ENV.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let mut env = BTreeMap::from(image);
+        env.insert("HOSTNAME".into(), self.sandbox.hostname.clone());
+        env.extend(container.env.clone());
+        env
+    }
+}
+
+fn remove_dir_or_log(folder: &Path) {
+    match fs::remove_dir_all(folder) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            tracing::error!(%error, folder = %folder.display(), "failed to remove a folder");
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,189 @@
+//! Creates a run's private namespaces, re-executes the current command inside them, and forwards signals and the exit
+//! code.
+//!
+//! Invariants: nothing in the sandbox outlives the supervisor. When it dies, the kernel kills PID 1 of the sandbox and
+//! with it every other process there.
+
+use std::{
+    env, fs, io,
+    os::unix::process::{CommandExt, ExitStatusExt},
+    process::{Child, Command, ExitCode, ExitStatus},
+    thread,
+    time::Duration,
+};
+
+use nix::{
+    errno::Errno,
+    sched::{CloneFlags, unshare},
+    sys::{
+        prctl,
+        signal::{SigSet, Signal, kill},
+    },
+    unistd::{Pid, alarm, getegid, geteuid},
+};
+
+use super::{
+    permission::SandboxError,
+    sandbox::{NamespaceSandbox, SUPERVISOR_PID_ENV},
+};
+
+use crate::stop_signal::EXIT_WITH_PARENT_ENV;
+
+/// Time the sandboxed process has to exit after a signal before it is killed.
+const GRACE_PERIOD_SECONDS: u32 = 3;
+
+const FORWARDED_SIGNALS: [Signal; 4] =
+    [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT];
+
+/// Whether this process is the sandboxed command or its supervisor.
+pub enum ProcessRole {
+    /// The re-executed command, inside the sandbox.
+    Inside(NamespaceSandbox),
+    /// The supervisor, after the sandboxed command has exited with this code.
+    Outside(ExitCode),
+}
+
+/// Re-executes the current command in new network, mount and PID namespaces, plus a user namespace unless it runs as
+/// root.
+///
+/// Call this at the start of `main`: a multithreaded process cannot create a user namespace.
+///
+/// # Errors
+///
+/// If this user may not create namespaces. The message says how to allow it.
+pub fn enter_sandbox() -> Result<ProcessRole, SandboxError> {
+    if let Some(enclosure) = NamespaceSandbox::init_if_inside()? {
+        return Ok(ProcessRole::Inside(enclosure));
+    }
+    create_namespaces()?;
+    supervise().map(ProcessRole::Outside).map_err(|source| SandboxError::Start { source })
+}
+
+/// Creates the namespaces. Only children of this process enter the new PID namespace.
+fn create_namespaces() -> Result<(), SandboxError> {
+    let ours = CloneFlags::CLONE_NEWNET
+        | CloneFlags::CLONE_NEWNS
+        | CloneFlags::CLONE_NEWPID
+        | CloneFlags::CLONE_NEWIPC
+        | CloneFlags::CLONE_NEWUTS;
+    if geteuid().is_root() {
+        match unshare(ours) {
+            // Root lacks the capability in most containers. Fall back to a user namespace.
+            Err(Errno::EPERM) => {}
+            done => return done.map_err(SandboxError::from_unshare_errno),
+        }
+    }
+    let (user, group) = (geteuid(), getegid());
+    retry_until_single_threaded(|| unshare(ours | CloneFlags::CLONE_NEWUSER))
+        .map_err(SandboxError::from_unshare_errno)?;
+    // An unprivileged user must deny `setgroups` before writing the group map.
+    fs::write("/proc/self/setgroups", "deny")
+        .and_then(|()| fs::write("/proc/self/uid_map", format!("0 {user} 1")))
+        .and_then(|()| fs::write("/proc/self/gid_map", format!("0 {group} 1")))
+        .map_err(|source| {
+            SandboxError::from_failed_step("become root of the new user namespace", source)
+        })
+}
+
+/// Retries `attempt` while it fails with `EINVAL`, because a joined thread may still be exiting.
+#[expect(clippy::disallowed_methods, reason = "nothing is simulated yet")]
+fn retry_until_single_threaded(attempt: impl Fn() -> nix::Result<()>) -> nix::Result<()> {
+    for _ in 0..100 {
+        match attempt() {
+            Err(Errno::EINVAL) => thread::sleep(Duration::from_millis(1)),
+            done => return done,
+        }
+    }
+    attempt()
+}
+
+/// Runs the current command in the sandbox, forwards signals to it, and returns its exit code.
+fn supervise() -> io::Result<ExitCode> {
+    let mut awaited: SigSet = FORWARDED_SIGNALS.into_iter().collect();
+    awaited.add(Signal::SIGCHLD);
+    awaited.add(Signal::SIGALRM);
+    // Block the signals so that they queue up instead of terminating the supervisor.
+    awaited.thread_block()?;
+    if env::var_os(EXIT_WITH_PARENT_ENV).is_some() {
+        prctl::set_pdeathsig(Signal::SIGKILL)?;
+    }
+    let mut child = spawn_sandboxed()?;
+    let command = Pid::from_raw(child.id().cast_signed());
+    let mut asked_to_end = None;
+    loop {
+        let signal = awaited.wait()?;
+        if let Some(status) = child.try_wait()? {
+            return Ok(exit_code(status, asked_to_end));
+        }
+        match signal {
+            Signal::SIGCHLD => {}
+            // A second signal, or the end of the grace period, kills the command.
+            _ if asked_to_end.is_some() => kill(command, Signal::SIGKILL)?,
+            signal => {
+                asked_to_end = Some(signal);
+                terminate_gracefully(command, signal)?;
+            }
+        }
+    }
+}
+
+/// Forwards `signal` and starts the grace period. Kills the process if it has no handler, because PID 1 ignores
+/// unhandled signals.
+fn terminate_gracefully(command: Pid, signal: Signal) -> nix::Result<()> {
+    if !has_signal_handler(command, signal) {
+        return kill(command, Signal::SIGKILL);
+    }
+    // Use an alarm, because threads cannot be spawned after unsharing the PID namespace.
+    alarm::set(GRACE_PERIOD_SECONDS);
+    kill(command, signal)
+}
+
+fn has_signal_handler(process: Pid, signal: Signal) -> bool {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
+    parse_caught_signals(&status).is_some_and(|mask| mask >> (signal as i32 - 1) & 1 == 1)
+}
+
+/// Parses the `SigCgt` bit mask of handled signals from `/proc/PID/status`.
+fn parse_caught_signals(status: &str) -> Option<u64> {
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:"))?;
+    u64::from_str_radix(mask.trim(), 16).ok()
+}
+
+fn spawn_sandboxed() -> io::Result<Child> {
+    let mut arguments = env::args_os();
+    let name = arguments.next().unwrap_or_default();
+    Command::new("/proc/self/exe")
+        .arg0(name)
+        .args(arguments)
+        .env(SUPERVISOR_PID_ENV, std::process::id().to_string())
+        .spawn()
+}
+
+/// Converts `status` to a shell-style exit code: 128 + signal if killed. Reports the forwarded signal even if `SIGKILL`
+/// was needed.
+fn exit_code(status: ExitStatus, asked_to_end: Option<Signal>) -> ExitCode {
+    let killed = status.signal().map(|signal| asked_to_end.map_or(signal, |asked| asked as i32));
+    let code = status.code().or(killed.map(|signal| 128 + signal));
+    ExitCode::from(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn handled_signals_are_read_from_the_process_status() {
+        let status = "Name:\tx\nSigIgn:\t0000000000001000\nSigCgt:\t0000000000004002\n";
+        assert_eq!(parse_caught_signals(status), Some(1 << (15 - 1) | 1 << (2 - 1)));
+        assert_eq!(parse_caught_signals("Name:\tx\n"), None);
+    }
+
+    #[test]
+    fn killed_command_reports_forwarded_signal() {
+        let shown = |status, asked| format!("{:?}", exit_code(ExitStatus::from_raw(status), asked));
+        let code = |code: u8| format!("{:?}", ExitCode::from(code));
+        assert_eq!(shown(9, Some(Signal::SIGTERM)), code(143));
+        assert_eq!(shown(9, None), code(137));
+        assert_eq!(shown(7 << 8, Some(Signal::SIGTERM)), code(7));
+    }
+}

@@ -1,0 +1,145 @@
+//! Installs a third-party operator's CRDs in simulated Kubernetes, starts the operator, and waits until it is running.
+//!
+//! If it does not start, the error includes its output and no scenario runs.
+
+use std::{path::Path, sync::Arc, time::Duration};
+
+use chaos::{
+    adapter::{Adapter, ImageBehavior, cluster_api_resource},
+    world::{ExternalOperator, OperatorUnderTest, WorldSetupError},
+};
+use serde_json::Value;
+use simulator::world::{Interceptor, World};
+use tokio::time::{Instant, sleep};
+
+use super::{
+    process::{Busybox, OperatorCommands, OperatorProgram},
+    simulated::OperatorStartResult,
+};
+use crate::report::reproduce;
+
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The number of lines shown from each end of the operator's log when it fails to start.
+const LOG_EXCERPT_LINES: usize = 5;
+
+#[derive(Debug)]
+pub struct ThirdPartyOperator {
+    pub(super) adapter: Arc<Adapter>,
+    /// The busybox binary, if the operator's pods run scripts.
+    pub(super) busybox: Option<Busybox>,
+    commands: OperatorCommands,
+    definitions: Vec<Value>,
+}
+
+impl ThirdPartyOperator {
+    pub(super) fn from_commands(
+        adapter: &Arc<Adapter>,
+        operator: &str,
+        beside: Option<&str>,
+    ) -> Result<Self, WorldSetupError> {
+        let words = reproduce::split(operator).unwrap_or_default();
+        let program = words.iter().map(Path::new).find(|word| word.exists());
+        let definitions = adapter.load_crds(program.unwrap_or(Path::new("")));
+        let definitions = definitions.map_err(|why| WorldSetupError(format!("failed to {why}")))?;
+        check_crd_defined(adapter, &definitions)?;
+        let busybox =
+            adapter.images.values().any(|it| *it == ImageBehavior::Busybox).then(Busybox::find);
+        let busybox = busybox.transpose().map_err(|why| {
+            WorldSetupError(format!(
+                "failed to run busybox, which the adapter requires: {why}; install it (Debian: \
+                 busybox-static)"
+            ))
+        })?;
+        let commands = OperatorCommands {
+            operator: operator.to_owned(),
+            another_build: beside.map(str::to_owned),
+            environment: adapter.environment.clone(),
+        };
+        Ok(Self { adapter: Arc::clone(adapter), busybox, commands, definitions })
+    }
+
+    pub(super) async fn start(
+        &self,
+        world: &World,
+        wire: Arc<dyn Interceptor>,
+    ) -> OperatorStartResult {
+        for definition in &self.definitions {
+            let name = &definition["metadata"]["name"];
+            let installed =
+                world.with_api(|api| api.install_crd(world.clock().now(), definition.clone()));
+            installed.map_err(|why| WorldSetupError(format!("failed to install {name}: {why}")))?;
+        }
+        let operator = OperatorProgram::start(world, self.commands.clone(), Some(wire));
+        let operator = operator
+            .map_err(|why| WorldSetupError(format!("failed to start the operator: {why}")))?;
+        if let Err(why) = self.wait_until_running(world, &operator).await {
+            let lines = operator.last_lines();
+            // Include the first lines too: a flag error is printed above the usage text.
+            let (first, rest) = lines.split_at(lines.len().min(LOG_EXCERPT_LINES));
+            let last = first.iter().chain(&rest[rest.len().saturating_sub(LOG_EXCERPT_LINES)..]);
+            let failed = format!("failed to run `{}`: {why}", self.commands.operator);
+            return Err(WorldSetupError(last.fold(failed, |text, line| text + "\n  " + line)));
+        }
+        Ok(Arc::new(operator))
+    }
+
+    /// Waits until the operator has requested its custom resources from the API server.
+    async fn wait_until_running(
+        &self,
+        world: &World,
+        operator: &OperatorProgram,
+    ) -> Result<(), String> {
+        let (kind, began) = (cluster_api_resource(Some(&self.adapter)), Instant::now());
+        loop {
+            let served = world.with_api(|api| api.resource_of_kind(&kind.api_version, &kind.kind));
+            let calls = operator.counter().calls().kubernetes;
+            let missing = match served {
+                None => format!(
+                    "no CRD for {} of {} is installed: check `install` and `cluster` in the adapter",
+                    kind.kind, kind.api_version
+                ),
+                Some(served) if served.plural != kind.plural => {
+                    return Err(format!(
+                        "the adapter needs `plural: {}` in `cluster`",
+                        served.plural
+                    ));
+                }
+                Some(_) if calls.keys().any(|call| call.ends_with(&kind.plural)) => return Ok(()),
+                Some(_) => {
+                    format!(
+                        "the operator has not requested {} from the API server in KUBECONFIG",
+                        kind.plural
+                    )
+                }
+            };
+            if let Some(end) = operator.crashed() {
+                return Err(end);
+            }
+            if began.elapsed() > STARTUP_TIMEOUT {
+                return Err(format!("after {} s {missing}", STARTUP_TIMEOUT.as_secs()));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+fn check_crd_defined(adapter: &Adapter, definitions: &[Value]) -> Result<(), WorldSetupError> {
+    let kinds = definitions.iter().map(|it| &it["spec"]).flat_map(|spec| {
+        let versions = spec["versions"].as_array().into_iter().flatten();
+        versions.map(|it| {
+            format!("{} of {}/{}", spec["names"]["kind"], spec["group"], it["name"])
+                .replace('"', "")
+        })
+    });
+    let (kinds, cluster): (Vec<_>, _) = (kinds.collect(), &adapter.cluster);
+    let wanted = format!("{} of {}", cluster.kind, cluster.api_version);
+    if kinds.is_empty() || kinds.contains(&wanted) {
+        return Ok(());
+    }
+    Err(WorldSetupError(format!(
+        "the adapter's `cluster` is {wanted}, but its `install` defines only {}",
+        kinds.join(", ")
+    )))
+}

@@ -1,0 +1,110 @@
+//! Transfers a large database snapshot to a lagging peer, taking size / bandwidth of simulated time.
+//!
+//! Most of a large database is synthetic ([`grow_database`](crate::ProcessHandle::grow_database)), so its bytes are not
+//! sent: each chunk is an empty frame, delayed as if it carried the data.
+//!
+//! Invariants: as in etcd, a transfer has its own connection and does not delay other messages; it needs connectivity
+//! in both directions; an interrupted transfer restarts from the beginning.
+
+use std::{io, sync::Arc, time::Duration};
+
+use protobuf::Message as _;
+use raft::eraftpb::Message;
+use simulator_net::Stream;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    time::{sleep, timeout},
+};
+
+use super::{
+    dial::open_stream,
+    protocol::{PeerResponse, RequestKind, read_frame, write_frame},
+};
+use crate::server::Server;
+
+/// Chunks sent per second. A snapshot smaller than one chunk is sent on the regular message stream.
+const CHUNKS_PER_SECOND: u64 = 10;
+/// The receiver closes the connection after this long without data (`ConnReadTimeout` in etcd's `rafthttp`).
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time after which the kernel stops retransmitting unacknowledged TCP data.
+const TCP_RETRANSMIT_TIMEOUT: Duration = Duration::from_secs(924);
+
+/// Starts sending a snapshot on a dedicated connection. Returns `false` if it is small enough for the regular stream.
+pub(crate) fn start_if_large(server: &Arc<Server>, message: &Message) -> bool {
+    let size = server.with_member(|member| member.state().store.bytes());
+    let size = u64::try_from(size).unwrap_or_default();
+    if size < server.process().bandwidth() / CHUNKS_PER_SECOND {
+        return false;
+    }
+    let copying = run_transfer(Arc::clone(server), message.clone(), size);
+    server.process().spawn(copying);
+    true
+}
+
+async fn run_transfer(server: Arc<Server>, message: Message, size: u64) {
+    let (peer, process) = (message.to, server.process());
+    let mebibytes = size >> 20;
+    process.trace(format_args!("starts sending a {mebibytes} MiB snapshot to {peer:x}"));
+    match send_snapshot(&server, &message, size).await {
+        Ok(()) => {
+            process.trace(format_args!("finished sending a {mebibytes} MiB snapshot to {peer:x}"));
+            server.with_member_mut(|member, now| member.report_snapshot_sent(peer, now));
+        }
+        Err(error) => {
+            process.trace(format_args!("failed to send a snapshot to {peer:x}: {}", error.kind()));
+            server.with_member_mut(|member, _| member.report_unreachable(peer, true));
+        }
+    }
+}
+
+async fn send_snapshot(server: &Arc<Server>, message: &Message, size: u64) -> io::Result<()> {
+    let peers = server.peers();
+    let question = peers.build_request(RequestKind::Copy, message.to);
+    let limit = server.with_member(|member| member.config().peer_dial_timeout());
+    let url = peers.urls_of(message.to).into_iter().next();
+    let url = url.ok_or(io::ErrorKind::NotFound)?;
+    let (mut stream, reply) = open_stream(server.process(), &url, &question, limit).await?;
+    if reply.response() != Some(PeerResponse::Streaming) {
+        return Err(io::ErrorKind::ConnectionRefused.into());
+    }
+    let mut left = size;
+    while left > 0 {
+        let bandwidth = server.process().bandwidth().max(CHUNKS_PER_SECOND);
+        let part = left.min(bandwidth / CHUNKS_PER_SECOND);
+        sleep(Duration::from_micros(part * 1_000_000 / bandwidth)).await;
+        left -= part;
+        send_chunk(&mut stream, &[]).await?;
+    }
+    let body = message
+        .write_to_bytes()
+        .expect("encoding a Raft message should not fail: it has no required fields");
+    send_chunk(&mut stream, &body).await
+}
+
+/// Sends one chunk and waits for its acknowledgement.
+async fn send_chunk(stream: &mut Stream, part: &[u8]) -> io::Result<()> {
+    let arriving = async {
+        write_frame(stream, part).await?;
+        stream.read_u8().await.map(drop)
+    };
+    timeout(TCP_RETRANSMIT_TIMEOUT, arriving).await?
+}
+
+/// Receives a snapshot in chunks and passes it to Raft once it is complete.
+pub(super) async fn receive_snapshot(server: &Arc<Server>, mut stream: Stream) -> io::Result<()> {
+    loop {
+        let part = timeout(READ_TIMEOUT, read_frame(&mut stream)).await??;
+        let is_last = !part.is_empty();
+        if is_last {
+            let mut message = Message::default();
+            let read = message.merge_from_bytes(&part);
+            read.map_err(|_| io::Error::from(io::ErrorKind::InvalidData))?;
+            server.with_member_mut(|member, now| member.step(message, now));
+        }
+        stream.write_u8(1).await?;
+        stream.flush().await?;
+        if is_last {
+            return stream.shutdown().await;
+        }
+    }
+}

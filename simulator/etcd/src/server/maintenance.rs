@@ -1,0 +1,195 @@
+//! Database maintenance: auto-compaction, the compact hash check and defragmentation.
+//!
+//! Invariants: only the leader compacts and compares hashes; compactions and alarms go through the Raft log.
+//!
+//! Source: `v3compactor/periodic.go`, `v3compactor/revision.go` and `corrupt.go` in etcd.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use etcd_client::proto::{PbAlarmRequest, PbCompactionRequest};
+use tokio::time::{Instant, sleep};
+
+use super::Server;
+use crate::{
+    command::Op,
+    config::AutoCompaction,
+    failure::Failure,
+    member::Member,
+    membership::quorum,
+    peers::protocol::{PeerResponse, RequestKind},
+    state::ALARM_CORRUPT,
+    version::CorruptionAttribution,
+};
+
+const HOUR: Duration = Duration::from_secs(3600);
+/// Interval between runs of revision-based auto-compaction.
+const REVISION_COMPACTION_INTERVAL: Duration = Duration::from_secs(300);
+/// Defragmentation speed, in bytes of live data per second.
+const DEFRAG_BYTES_PER_SECOND: f64 = 100e6;
+
+impl Server {
+    /// Spawns the auto-compaction and corruption check tasks that the configuration enables.
+    pub(super) fn spawn_maintenance_tasks(self: &Arc<Self>) {
+        let (compaction, compares) = self.with_member(|member| {
+            let config = member.config();
+            (config.compaction, config.compares_hashes)
+        });
+        match compaction {
+            Some(AutoCompaction::After(period)) => {
+                self.process.spawn(Arc::clone(self).run_periodic_compaction(period));
+            }
+            Some(AutoCompaction::Beyond(revisions)) => {
+                let compacting = Arc::clone(self).run_revision_compaction(revisions);
+                self.process.spawn(compacting);
+            }
+            None => {}
+        }
+        if compares {
+            self.process.spawn(Arc::clone(self).run_compact_hash_check());
+        }
+        if let Some(interval) = self.with_member(|member| member.config().corrupt_check_interval) {
+            self.process.spawn(Arc::clone(self).check_for_corruption(interval));
+        }
+    }
+
+    /// Runs periodic auto-compaction: samples the revision ten times per `period` (at least every 6 minutes) and
+    /// compacts to the oldest sample.
+    async fn run_periodic_compaction(self: Arc<Self>, period: Duration) {
+        let interval = period.min(HOUR);
+        let pause = interval / 10;
+        let noted = period.as_nanos() / pause.as_nanos().max(1) + 1;
+        let (mut revisions, mut due_after) = (VecDeque::new(), period);
+        let mut last = Instant::now();
+        loop {
+            revisions.push_back(self.with_member(|member| member.state().store.revision()));
+            if revisions.len() as u128 > noted {
+                revisions.pop_front();
+            }
+            sleep(pause).await;
+            if !self.with_member(Member::is_leader) || last.elapsed() < due_after {
+                continue;
+            }
+            due_after = interval;
+            if self.compact(revisions.front().copied().unwrap_or(0)).await {
+                last = Instant::now();
+            }
+        }
+    }
+
+    async fn run_revision_compaction(self: Arc<Self>, kept: i64) {
+        let mut last = 0;
+        loop {
+            sleep(REVISION_COMPACTION_INTERVAL).await;
+            let revision = self.with_member(|member| member.state().store.revision()) - kept;
+            let is_due = revision > 0 && revision != last && self.with_member(Member::is_leader);
+            if is_due && self.compact(revision).await {
+                last = revision;
+            }
+        }
+    }
+
+    async fn compact(self: &Arc<Self>, revision: i64) -> bool {
+        let request = PbCompactionRequest { revision, physical: false };
+        let done = self.replicate(Op::Compact(request)).await;
+        matches!(done, Ok(_) | Err(Failure::Compacted))
+    }
+
+    /// Runs the compact hash check: after each compaction, the leader compares all members' hashes. Which members a
+    /// mismatch is attributed to depends on the release: see [`CorruptionAttribution`].
+    ///
+    /// Not modelled: before 3.5.10, a leader restarted during a compaction raises a false alarm (etcd issue 15919).
+    async fn run_compact_hash_check(self: Arc<Self>) {
+        let interval = self.with_member(|member| member.config().compact_hash_check_interval);
+        let mut compared = 0;
+        loop {
+            sleep(interval).await;
+            let (leads, revision) =
+                self.with_member(|member| (member.is_leader(), member.state().store.compacted()));
+            if leads && revision > compared && self.compare_hashes_at(revision).await {
+                compared = revision;
+            }
+        }
+    }
+
+    /// Compares the members' hashes at a compact revision and raises CORRUPT alarms on a mismatch. Returns whether all
+    /// peers responded.
+    async fn compare_hashes_at(self: &Arc<Self>, revision: i64) -> bool {
+        let (own, hash, others) = self.with_member(|member| {
+            let others = member.state().members.ids();
+            let others: Vec<u64> = others.filter(|id| *id != member.id()).collect();
+            (member.id(), member.hash_at_compaction(revision), others)
+        });
+        let Some(hash) = hash else { return false };
+        let (size, mut all_answered) = (others.len() + 1, true);
+        let mut by_hash = BTreeMap::from([(hash, vec![own])]);
+        for other in others {
+            match self.peers.send_request(other, RequestKind::Hash(revision)).await {
+                Some(PeerResponse::Hash(Some(hash))) => {
+                    by_hash.entry(hash).or_default().push(other)
+                }
+                _ => all_answered = false,
+            }
+        }
+        if by_hash.len() > 1 {
+            let names = self.with_member(|member| member.quirks().names_the_corrupt);
+            for member_id in members_reported_corrupt(names, own, by_hash, size) {
+                let alarm = PbAlarmRequest { action: 1, member_id, alarm: ALARM_CORRUPT };
+                // If this fails, the next comparison raises the alarm.
+                let _ = self.replicate(Op::Alarm(alarm)).await;
+            }
+        }
+        all_answered
+    }
+
+    /// Defragments the database to reclaim the space freed by compaction. Continues even if the caller cancels.
+    pub(crate) async fn defragment(self: &Arc<Self>) {
+        let bytes = self.with_member(|member| member.state().store.bytes());
+        #[expect(clippy::cast_precision_loss, reason = "sizes are far below 2^52")]
+        let lasts = Duration::from_secs_f64(bytes as f64 / DEFRAG_BYTES_PER_SECOND);
+        self.is_rewritten.send_replace(true);
+        let server = Arc::clone(self);
+        self.process.spawn(async move {
+            sleep(lasts).await;
+            server.with_member_mut(|member, _| member.defragment());
+            server.is_rewritten.send_replace(false);
+        });
+        self.wait_for_database().await;
+    }
+
+    /// Waits until no defragmentation is blocking the database. Raft keeps running meanwhile.
+    pub(crate) async fn wait_for_database(&self) {
+        if !*self.is_rewritten.borrow() {
+            return;
+        }
+        let mut is_rewritten = self.is_rewritten.subscribe();
+        // The sender lives as long as this server.
+        let _ = is_rewritten.wait_for(|is_rewritten| !is_rewritten).await;
+    }
+}
+
+/// Returns the member IDs to raise CORRUPT alarms for, given the members grouped by hash. ID 0 means the whole cluster.
+fn members_reported_corrupt(
+    names: CorruptionAttribution,
+    leader: u64,
+    by_hash: BTreeMap<u32, Vec<u64>>,
+    size: usize,
+) -> Vec<u64> {
+    let is_sound = |ids: &Vec<u64>| match names {
+        CorruptionAttribution::WhoDiffersFromTheLeader => ids.contains(&leader),
+        CorruptionAttribution::Nobody => false,
+        CorruptionAttribution::WhoDiffersFromAMajority => ids.len() >= quorum(size),
+    };
+    if !by_hash.values().any(is_sound) {
+        return vec![0];
+    }
+    let others = by_hash.into_values().filter(|ids| !is_sound(ids));
+    let others = others.flatten();
+    match names {
+        CorruptionAttribution::WhoDiffersFromTheLeader => others.min().into_iter().collect(),
+        _ => others.collect(),
+    }
+}

@@ -1,0 +1,112 @@
+//! Serves the custom kinds that stored CRDs define, and validates their objects. `kinds` validates the CRDs themselves.
+//!
+//! Invariants: a kind is served from when its names are accepted until its CRD is removed.
+
+mod conditions;
+mod controller;
+pub(super) mod queue;
+
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+use serde_json::Value;
+
+pub(super) use self::conditions::{initial_status, stored_versions};
+use super::{
+    ApiError, ApiServer, Resource, StatusCause, condition, jsonpath, kinds::CRD_CLEANUP_FINALIZER,
+    metadata, resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
+};
+use crate::object::Meta;
+
+/// Create requests that arrive within this time after a CRD is established are delayed by the same time.
+const NEW_CRD_CREATE_DELAY: SignedDuration = SignedDuration::from_secs(2);
+
+/// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.
+pub(super) fn mark_terminating(now: Timestamp, definition: &mut Value) {
+    conditions::set_condition(definition, "Terminating", conditions::DELETION_PENDING, now);
+    let mut held: Vec<Value> = definition.finalizers().into_iter().map(Value::from).collect();
+    held.push(CRD_CLEANUP_FINALIZER.into());
+    metadata::metadata_mut(definition).insert("finalizers".into(), held.into());
+}
+
+impl ApiServer {
+    /// Serves a newly stored CRD's kind if its names are accepted, and queues the CRD for reconciliation.
+    pub(super) fn register_crd(&mut self, now: Timestamp, definition: &Arc<Value>) {
+        if condition::is_true(definition, "NamesAccepted")
+            || condition::is_true(definition, "Established")
+        {
+            self.registry.register_crd(definition);
+        }
+        self.agenda.enqueue(now, definition.name());
+    }
+
+    /// Returns the time until which a create request is delayed, if its CRD was only just established.
+    pub(super) fn create_delayed_until(
+        &self,
+        arrived: Timestamp,
+        r: &Resource,
+    ) -> Option<Timestamp> {
+        let definition = self.store.get(&DEFINITIONS.id, "", &r.id)?;
+        let established =
+            condition::find(definition, "Established")?["lastTransitionTime"].as_str()?;
+        let established: Timestamp = established.parse().ok()?;
+        (arrived < established + NEW_CRD_CREATE_DELAY).then_some(arrived + NEW_CRD_CREATE_DELAY)
+    }
+
+    /// Rejects creating an object whose CRD is terminating.
+    pub(super) fn check_crd_not_terminating(
+        &self,
+        r: &Resource,
+        name: &str,
+    ) -> Result<(), ApiError> {
+        let definition = self.store.get(&DEFINITIONS.id, "", &r.id);
+        if definition.is_some_and(|definition| condition::is_true(definition, "Terminating")) {
+            let why = "create not allowed while custom resource definition is terminating";
+            return Err(ApiError::forbidden(r, name, why));
+        }
+        Ok(())
+    }
+
+    /// Returns the validation errors of a custom resource.
+    pub(super) fn validate_custom(
+        &self,
+        r: &Resource,
+        object: &Value,
+        live: Option<&Value>,
+    ) -> Vec<StatusCause> {
+        let Some(version) = self.registry.custom_version(r) else {
+            return Vec::new();
+        };
+        let errors = version.schema.validate(object, live);
+        let mut causes: Vec<StatusCause> = errors
+            .iter()
+            .map(|error| StatusCause::new(error.kind.reason(), &error.field, error.message()))
+            .collect();
+        let replicas = version.scale.as_ref().and_then(|scale| {
+            let at = format!(".{}", scale.spec);
+            match jsonpath::get_field(object, &scale.spec)? {
+                Value::Null => None,
+                value if value.as_i64().is_some_and(|number| number < 0) => {
+                    Some(StatusCause::invalid(at, value, "should be a non-negative integer"))
+                }
+                value if value.is_i64() || value.is_u64() => None,
+                Value::String(text) => {
+                    let why = format!(
+                        "{at} accessor error: {text} is of the type string, expected int64"
+                    );
+                    Some(StatusCause::invalid(at, 0, why))
+                }
+                other => {
+                    let why = format!("{at} accessor error: {other} is not of the type int64");
+                    Some(StatusCause::invalid(at, 0, why))
+                }
+            }
+        });
+        if let Some(cause) = replicas {
+            // A real server lists this error before the note that validation rules were not checked.
+            let last = causes.iter().position(|cause| cause.field == "<nil>");
+            causes.insert(last.unwrap_or(causes.len()), cause);
+        }
+        causes
+    }
+}

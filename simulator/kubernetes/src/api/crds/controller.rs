@@ -1,0 +1,157 @@
+//! The API server's CRD controllers: they accept names, establish CRDs, and delete the objects of terminating CRDs.
+//!
+//! Invariants: a CRD is removed only after its last object; each step is a separate write, shortly after its cause.
+
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+use serde_json::{Value, json};
+use tokio::sync::watch;
+
+use super::{
+    conditions,
+    conditions::{
+        DELETION_COMPLETED, DELETION_IN_PROGRESS, DELETION_UNCONFIRMED, NEVER_ESTABLISHED,
+    },
+    queue::QueuedCrd,
+};
+use crate::{
+    api::{
+        ApiError, ApiServer, condition,
+        custom::CustomKind,
+        kinds::CRD_CLEANUP_FINALIZER,
+        metadata,
+        resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
+        storage::{delete::DeleteOptions, write::WriteContext},
+    },
+    object::Meta,
+};
+
+/// Interval between checks for remaining objects of a terminating CRD.
+const CLEANUP_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
+const CLEANUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+/// How far [`ApiServer::install_crd`] backdates a CRD, so that requests for its kind are not delayed.
+const INSTALL_BACKDATE_PERIOD: SignedDuration = SignedDuration::from_secs(10);
+
+impl ApiServer {
+    /// Creates a CRD and establishes it, so that its kind is served immediately.
+    ///
+    /// # Errors
+    /// Fails if the CRD already exists or is invalid.
+    pub fn install_crd(&mut self, now: Timestamp, definition: Value) -> Result<(), ApiError> {
+        self.create(now - INSTALL_BACKDATE_PERIOD, "kubectl", &DEFINITIONS, definition)?;
+        self.step(now);
+        Ok(())
+    }
+
+    /// Reconciles all CRDs that are due at `now`.
+    pub fn step(&mut self, now: Timestamp) {
+        while let Some((name, task)) = self.agenda.pop_due(now) {
+            let writer = WriteContext::new(task.due, "kube-apiserver");
+            self.reconcile_crd(&writer, &name, task);
+        }
+    }
+
+    /// Subscribes to the time at which the CRD controllers next have work to do.
+    #[must_use]
+    pub fn due(&self) -> watch::Receiver<Option<Timestamp>> {
+        self.agenda.next.subscribe()
+    }
+
+    fn reconcile_crd(&mut self, writer: &WriteContext, name: &str, task: QueuedCrd) {
+        let Some(stored) = self.store.get(&DEFINITIONS.id, "", name).cloned() else {
+            return self.requeue_crd_group(writer, name);
+        };
+        if stored.is_terminating() {
+            if stored.finalizers().contains(&CRD_CLEANUP_FINALIZER) {
+                self.finalize_crd(writer, name, &stored, task);
+            }
+            return;
+        }
+        let group = &stored["spec"]["group"];
+        let others: Vec<Arc<Value>> = self
+            .store
+            .list(&DEFINITIONS.id, None)
+            .filter(|other| other["spec"]["group"] == *group)
+            .cloned()
+            .collect();
+        let others = others.iter().map(AsRef::as_ref);
+        if let Some(judged) = conditions::reconcile_names(&stored, others, writer.now) {
+            self.write_crd_status(writer, judged);
+            self.requeue_crd_group(writer, name);
+        } else if condition::is_true(&stored, "NamesAccepted")
+            && !condition::is_true(&stored, "Established")
+        {
+            let mut established = (*stored).clone();
+            let said = ["True", "InitialNamesAccepted", "the initial names have been accepted"];
+            conditions::set_condition(&mut established, "Established", said, writer.now);
+            self.write_crd_status(writer, established);
+        }
+    }
+
+    /// Queues the other CRDs of the same group, whose name conflicts may now be resolved.
+    fn requeue_crd_group(&mut self, writer: &WriteContext, name: &str) {
+        let group = name.split_once('.').map_or("", |(_, group)| group);
+        let others: Vec<String> = self
+            .store
+            .list(&DEFINITIONS.id, None)
+            .filter(|other| other["spec"]["group"] == group && other.name() != name)
+            .map(|other| other.name().to_owned())
+            .collect();
+        for other in others {
+            self.agenda.enqueue(writer.now, &other);
+        }
+    }
+
+    /// Deletes a terminating CRD's objects, and removes its finalizer once none remain.
+    fn finalize_crd(&mut self, writer: &WriteContext, name: &str, stored: &Value, task: QueuedCrd) {
+        let mut said = stored.clone();
+        if !condition::is_true(stored, "Established") {
+            conditions::set_condition(&mut said, "Terminating", NEVER_ESTABLISHED, writer.now);
+            return self.remove_cleanup_finalizer(writer, said);
+        }
+        if task.waits.is_none() {
+            conditions::set_condition(&mut said, "Terminating", DELETION_IN_PROGRESS, writer.now);
+            self.write_crd_status(writer, said.clone());
+            self.delete_custom_resources(writer, name);
+        }
+        let until = task.waits.unwrap_or(writer.now + CLEANUP_TIMEOUT);
+        if self.store.list(name, None).next().is_none() {
+            conditions::set_condition(&mut said, "Terminating", DELETION_COMPLETED, writer.now);
+            self.remove_cleanup_finalizer(writer, said);
+        } else if writer.now < until {
+            self.agenda.requeue_cleanup(name, writer.now + CLEANUP_POLL_INTERVAL, until);
+        } else {
+            conditions::set_condition(&mut said, "Terminating", DELETION_UNCONFIRMED, writer.now);
+            self.write_crd_status(writer, said);
+        }
+    }
+
+    fn delete_custom_resources(&mut self, writer: &WriteContext, definition: &str) {
+        let kind = self.registry.custom_kind(definition);
+        let Some(kind) = kind.and_then(CustomKind::storage_version) else {
+            return;
+        };
+        let r = Arc::clone(&kind.resource);
+        for object in self.list(&r, None) {
+            let place = (object.namespace(), object.name());
+            // An object that cannot be deleted also blocks the deletion of the CRD.
+            let _ = self.delete_as(writer, &r, place, &DeleteOptions::default());
+        }
+    }
+
+    /// Removes the cleanup finalizer, which deletes the CRD unless it has other finalizers.
+    fn remove_cleanup_finalizer(&mut self, writer: &WriteContext, mut definition: Value) {
+        let mut held: Vec<&str> = definition.finalizers();
+        held.retain(|finalizer| *finalizer != CRD_CLEANUP_FINALIZER);
+        let held = (!held.is_empty()).then(|| json!(held));
+        metadata::set_or_remove(metadata::metadata_mut(&mut definition), "finalizers", held);
+        self.write_crd_status(writer, definition);
+    }
+
+    fn write_crd_status(&mut self, writer: &WriteContext, mut definition: Value) {
+        metadata::metadata_mut(&mut definition).remove("resourceVersion");
+        self.update_as(writer, &DEFINITIONS, "status", definition)
+            .expect("the API server's own status update of a stored CRD should succeed");
+    }
+}

@@ -1,0 +1,182 @@
+//! The CustomResourceDefinition (CRD) kind: defaults and validation. Conversion webhooks are not modelled.
+//!
+//! Invariants: an accepted CRD has exactly one storage version and valid structural schemas.
+
+use std::borrow::Cow::Borrowed;
+
+use serde_json::{Value, json};
+
+use super::{Kind, array_items, role, set_if_empty};
+use crate::{
+    api::{Resource, StatusCause, crds, metadata::ensure_object, names},
+    object::Meta,
+    schema::{SchemaError, StructuralSchema},
+};
+
+/// The apiextensions.k8s.io/v1 CustomResourceDefinition resource.
+pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::built_in(&Kind {
+    id: "customresourcedefinitions.apiextensions.k8s.io",
+    api: ("apiextensions.k8s.io", "v1"),
+    names: ["customresourcedefinitions", "customresourcedefinition", "CustomResourceDefinition"],
+    short_names: &[Borrowed("crd"), Borrowed("crds")],
+    categories: &[Borrowed("api-extensions")],
+    namespaced: false,
+    status: true,
+    generation: true,
+    unconditional_update: false,
+    default,
+    begin: |definition| definition["status"] = crds::initial_status(definition),
+    validate,
+    validate_update,
+    complete: |definition| {
+        definition["status"]["storedVersions"] = crds::stored_versions(definition);
+    },
+    mark: Some(crds::mark_terminating),
+    columns: &[("Name", 0), ("Created At", 0)],
+    cells: role::table_cells,
+    ..Kind::DEFAULTS
+});
+
+/// The finalizer that keeps a CRD until its custom resources are deleted.
+pub(crate) const CRD_CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
+
+fn default(definition: &mut Value) {
+    let spec = ensure_object(&mut definition["spec"]);
+    let names = ensure_object(spec.entry("names").or_insert(Value::Null));
+    if let Some(kind) = names.get("kind").and_then(Value::as_str).map(str::to_owned) {
+        set_if_empty(names, "singular", kind.to_lowercase());
+        set_if_empty(names, "listKind", format!("{kind}List"));
+    }
+    spec.entry("conversion").or_insert_with(|| json!({"strategy": "None"}));
+}
+
+fn validate(definition: &Value) -> Vec<StatusCause> {
+    let spec = &definition["spec"];
+    let mut causes = Vec::new();
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let (plural, group) = (text(&spec["names"]["plural"]), text(&spec["group"]));
+    let name = definition.name();
+    if name != format!("{plural}.{group}") {
+        let why = "must be spec.names.plural+\".\"+spec.group";
+        causes.push(StatusCause::invalid("metadata.name", format!("{name:?}"), why));
+    }
+    if group.is_empty() {
+        causes.push(StatusCause::required("spec.group", ""));
+    } else if let Some(wrong) = names::check_dns_subdomain(&group) {
+        causes.push(StatusCause::invalid("spec.group", format!("{group:?}"), wrong));
+    }
+    let scope = text(&spec["scope"]);
+    if !["Cluster", "Namespaced"].contains(&scope.as_str()) {
+        causes.push(StatusCause::unsupported("spec.scope", &scope, &["Cluster", "Namespaced"]));
+    }
+    for field in ["plural", "kind"] {
+        if text(&spec["names"][field]).is_empty() {
+            causes.push(StatusCause::required(format!("spec.names.{field}"), ""));
+        }
+    }
+    check_names(&spec["names"], &mut causes);
+    if spec["preserveUnknownFields"] == true {
+        let why = "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead";
+        causes.push(StatusCause::invalid("spec.preserveUnknownFields", true, why));
+    }
+    if spec["conversion"]["strategy"] != "None" {
+        let message = "not modelled: a conversion strategy other than None";
+        causes.push(StatusCause::new(
+            "FieldValueNotSupported",
+            "spec.conversion.strategy",
+            message,
+        ));
+    }
+    check_versions(spec, &mut causes);
+    causes
+}
+
+/// Checks that a CRD's names are RFC 1035 labels, because they appear in URL paths. Kind names may have capitals.
+fn check_names(given: &Value, causes: &mut Vec<StatusCause>) {
+    let mut check = |at: String, name: &Value, cased: bool| {
+        let name = name.as_str().unwrap_or_default();
+        let plain = if cased { name.to_lowercase() } else { name.to_owned() };
+        let wrong = names::check_dns_1035_label(&plain).filter(|_| !name.is_empty());
+        let hint = if cased { "may have mixed case, but should otherwise match: " } else { "" };
+        causes.extend(wrong.map(|wrong| {
+            StatusCause::invalid(
+                format!("spec.names.{at}"),
+                format!("{name:?}"),
+                format!("{hint}{wrong}"),
+            )
+        }));
+    };
+    check("plural".to_owned(), &given["plural"], false);
+    check("singular".to_owned(), &given["singular"], false);
+    check("kind".to_owned(), &given["kind"], true);
+    check("listKind".to_owned(), &given["listKind"], true);
+    for (index, name) in array_items(&given["shortNames"]).enumerate() {
+        check(format!("shortNames[{index}]"), name, false);
+    }
+}
+
+fn check_versions(spec: &Value, causes: &mut Vec<StatusCause>) {
+    let versions: Vec<&Value> = array_items(&spec["versions"]).collect();
+    if versions.iter().filter(|version| version["storage"] == true).count() != 1 {
+        let why = "must have exactly one version marked as storage version";
+        causes.push(StatusCause::invalid("spec.versions", &spec["versions"], why));
+        let why = "must have at least one stored version";
+        causes.push(StatusCause::invalid("status.storedVersions", "null", why));
+    }
+    for (index, version) in versions.iter().enumerate() {
+        let at = format!("spec.versions[{index}].schema.openAPIV3Schema");
+        let schema = &version["schema"]["openAPIV3Schema"];
+        if !schema.is_object() {
+            causes.push(StatusCause::required(at, ""));
+        } else if let Err(wrong) = StructuralSchema::from_crd(schema) {
+            let inside = match versions.len() {
+                1 => "spec.validation.".to_owned(),
+                _ => format!("spec.versions[{index}].schema."),
+            };
+            causes.push(schema_error_to_cause(&inside, &wrong));
+        }
+        let scale = &version["subresources"]["scale"];
+        for (field, root) in [("specReplicasPath", ".spec."), ("statusReplicasPath", ".status.")] {
+            let path = scale[field].as_str().unwrap_or_default();
+            if scale.is_object() && !path.starts_with(root) {
+                let at = format!("spec.versions[{index}].subresources.scale.{field}");
+                let why = format!("should be a json path under {root}");
+                causes.push(StatusCause::invalid(
+                    at,
+                    format!("{path:?}"),
+                    why.trim_end_matches('.'),
+                ));
+            }
+        }
+    }
+}
+
+fn schema_error_to_cause(inside: &str, wrong: &SchemaError) -> StatusCause {
+    match wrong {
+        SchemaError::Invalid { path, problem } => {
+            let reason = match problem.split(':').next() {
+                Some("Required value") => "FieldValueRequired",
+                Some("Forbidden") => "FieldValueForbidden",
+                Some("Unsupported value") => "FieldValueNotSupported",
+                _ => "FieldValueInvalid",
+            };
+            StatusCause::new(reason, format!("{inside}{path}"), problem.as_str())
+        }
+        SchemaError::NotModelled { path, what } => StatusCause::new(
+            "FieldValueInvalid",
+            format!("{inside}{path}"),
+            format!("not modelled: {what}"),
+        ),
+    }
+}
+
+fn validate_update(definition: &Value, live: &Value) -> Vec<StatusCause> {
+    ["group", "scope"]
+        .iter()
+        .filter(|field| definition["spec"][**field] != live["spec"][**field])
+        .map(|field| {
+            let value = &definition["spec"][*field];
+            StatusCause::invalid(format!("spec.{field}"), value, "field is immutable")
+        })
+        .collect()
+}

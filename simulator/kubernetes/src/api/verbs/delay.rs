@@ -1,0 +1,56 @@
+//! Decides which requests the API server delays, and until when.
+//!
+//! Invariants: a delayed request has had no effect yet. The caller sleeps and then checks again.
+
+use http::Method;
+use jiff::{SignedDuration, Timestamp};
+
+use crate::api::{
+    ApiServer, Resource,
+    resource::is_built_in,
+    wire::{query::Query, response::Request},
+};
+
+/// How long a read waits for the store to reach its `resourceVersion`.
+const REVISION_WAIT_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
+
+impl ApiServer {
+    /// Returns the time until which a request received at `arrived` must wait, or `None` if it can be handled now. A
+    /// change to the store may end the wait earlier.
+    pub fn waits(
+        &mut self,
+        arrived: Timestamp,
+        now: Timestamp,
+        request: &Request,
+    ) -> Option<Timestamp> {
+        self.step(now);
+        let until = match *request.method() {
+            Method::GET => self.revision_wait_deadline(arrived, request.uri().query()?),
+            Method::POST => {
+                let r = self.custom_resource_at(request.uri().path())?;
+                self.create_delayed_until(arrived, r)
+            }
+            _ => None,
+        };
+        until.filter(|until| now < *until)
+    }
+
+    fn revision_wait_deadline(&self, arrived: Timestamp, query: &str) -> Option<Timestamp> {
+        if !query.contains("resourceVersion=") {
+            return None;
+        }
+        let query = Query::parse(Some(query));
+        let asked = query.resource_version().ok()??;
+        // A watch does not wait: it reports the error in its event stream.
+        (asked > self.store.revision() && !query.is_enabled("watch"))
+            .then_some(arrived + REVISION_WAIT_TIMEOUT)
+    }
+
+    /// Returns the custom resource whose collection is served at `path`.
+    fn custom_resource_at(&self, path: &str) -> Option<&Resource> {
+        let mut parts = path.strip_prefix("/apis/")?.split('/');
+        let (group, version) = (parts.next()?, parts.next()?);
+        let r = self.registry.find(group, version, parts.next_back()?)?;
+        (!is_built_in(r)).then_some(r)
+    }
+}

@@ -1,0 +1,84 @@
+//! Routes the non-resource URLs: `/version`, health checks, discovery and OpenAPI.
+//!
+//! Invariants: these responses depend only on the served resources, never on stored objects.
+
+use http::Method;
+use serde_json::{Value, json};
+
+use super::response::{Reply, encode_json};
+use crate::api::{ApiError, ApiServer, verbs::rest::RequestContext};
+
+const AGGREGATED_DISCOVERY_MEDIA_TYPE: &str =
+    "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
+
+impl ApiServer {
+    /// Handles a non-resource URL. Returns `None` if `path` refers to a resource.
+    pub(crate) fn handle_non_resource_url(
+        &self,
+        call: &RequestContext,
+        path: &str,
+    ) -> Result<Option<Reply>, ApiError> {
+        let segments: Vec<&str> = path.trim_matches('/').split('/').collect();
+        let aggregated = accepts_aggregated_discovery(call.header("accept"));
+        let answer = match segments.as_slice() {
+            ["version"] => Reply::json(200, &version_info()),
+            ["healthz" | "livez" | "readyz", ..] => Reply::text(200, "ok"),
+            [""] => Reply::json(
+                200,
+                &json!({"paths": ["/api", "/apis", "/healthz", "/livez", "/openapi/v2", "/openapi/v3", "/readyz", "/version"]}),
+            ),
+            ["api"] if aggregated => self.aggregated_discovery_reply(true),
+            ["apis"] if aggregated => self.aggregated_discovery_reply(false),
+            ["api"] => Reply::json(
+                200,
+                &json!({
+                    "kind": "APIVersions", "versions": ["v1"],
+                    "serverAddressByClientCIDRs": [{"clientCIDR": "0.0.0.0/0", "serverAddress": "kubernetes"}],
+                }),
+            ),
+            ["apis"] => Reply::json(200, &self.api_group_list()),
+            ["apis", group] => {
+                Reply::json(200, &self.api_group(group).ok_or_else(ApiError::page_not_found)?)
+            }
+            ["api", version] => Reply::json(200, &self.api_resource_list("", version)?),
+            ["apis", group, version] => Reply::json(200, &self.api_resource_list(group, version)?),
+            ["openapi", "v2"] => self.openapi_v2(call.header("accept")),
+            ["openapi", "v3"] => Reply::json(200, &self.openapi_index()),
+            ["openapi", "v3", "api", version] => self.openapi_document("", version)?,
+            ["openapi", "v3", "apis", group, version] => self.openapi_document(group, version)?,
+            ["api" | "apis", ..] => return Ok(None),
+            _ => return Err(ApiError::page_not_found()),
+        };
+        if call.request.method() != Method::GET && call.request.method() != Method::HEAD {
+            return Err(ApiError::method_not_allowed());
+        }
+        Ok(Some(answer))
+    }
+
+    fn aggregated_discovery_reply(&self, core: bool) -> Reply {
+        Reply::from_bytes(
+            200,
+            AGGREGATED_DISCOVERY_MEDIA_TYPE,
+            encode_json(&self.aggregated_discovery(core)),
+        )
+    }
+}
+
+fn accepts_aggregated_discovery(accept: &str) -> bool {
+    accept.split(',').any(|range| {
+        let parts: Vec<&str> = range.split(';').map(str::trim).collect();
+        ["g=apidiscovery.k8s.io", "v=v2", "as=APIGroupDiscoveryList"]
+            .iter()
+            .all(|part| parts.contains(part))
+    })
+}
+
+fn version_info() -> Value {
+    json!({
+        "major": "1", "minor": "34", "gitVersion": "v1.34.4", "gitCommit": "simulated",
+        "gitTreeState": "clean", "buildDate": "2026-01-01T00:00:00Z", "goVersion": "none",
+        "compiler": "rustc", "platform": "simulated",
+        "emulationMajor": "1", "emulationMinor": "34",
+        "minCompatibilityMajor": "1", "minCompatibilityMinor": "33",
+    })
+}

@@ -1,0 +1,75 @@
+//! Tracks the unacknowledged bytes of each TCP connection, to detect ACKs that unblock a sender.
+//!
+//! Other ACKs need no further work. This matters because half of all packets are ACKs, and polling every kernel for
+//! output is the network's most expensive operation.
+
+#![expect(clippy::disallowed_types, reason = "looked up and never iterated, with a fixed hasher")]
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    net::IpAddr,
+};
+
+use turmoil_net::{Packet, TcpSegment, Transport};
+
+use super::tcp_workarounds::{Connection, sender_connection};
+
+/// The maximum unacknowledged bytes per connection. turmoil-net has no window scaling.
+const MAX_WINDOW_BYTES: u32 = u16::MAX as u32;
+
+/// The acknowledged and next sequence numbers of one direction of a connection.
+#[derive(Clone, Copy)]
+struct SendSequence {
+    acknowledged: u32,
+    next: u32,
+}
+
+#[derive(Default)]
+pub(super) struct InFlightTracker(HashMap<Connection, SendSequence, ahash::RandomState>);
+
+impl InFlightTracker {
+    /// Updates the sender's next sequence number from an outgoing packet.
+    pub(super) fn on_send(&mut self, packet: &Packet) {
+        let Transport::Tcp(segment) = &packet.payload else {
+            return;
+        };
+        if segment.payload.is_empty() {
+            return;
+        }
+        let length = u32::try_from(segment.payload.len()).unwrap_or(MAX_WINDOW_BYTES);
+        let next = segment.seq.wrapping_add(length);
+        let fresh = SendSequence { acknowledged: segment.seq, next };
+        self.0.entry(sender_connection(packet, segment)).or_insert(fresh).next = next;
+    }
+
+    /// Records a packet before delivery. Returns whether the receiving kernel may send something in response.
+    pub(super) fn on_arrival(&mut self, packet: &Packet) -> bool {
+        let Transport::Tcp(segment) = &packet.payload else {
+            return true;
+        };
+        let (peer, local) = sender_connection(packet, segment);
+        let waited = segment.flags.ack
+            && self.0.get_mut(&(local, peer)).is_some_and(|sent| {
+                let waited = sent.next.wrapping_sub(sent.acknowledged) >= MAX_WINDOW_BYTES;
+                sent.acknowledged = segment.ack;
+                waited
+            });
+        waited || !is_pure_ack(segment)
+    }
+
+    /// Drops the state of all connections to or from `ip`.
+    pub(super) fn clear_host(&mut self, ip: IpAddr) {
+        self.0.retain(|(local, peer), _| local.ip() != ip && peer.ip() != ip);
+    }
+
+    /// Drops the state of connections that are not in `live`.
+    pub(super) fn prune(&mut self, live: &BTreeSet<Connection>) {
+        self.0.retain(|connection, _| live.contains(connection));
+    }
+}
+
+/// Whether the segment is a pure ACK, with no payload, SYN, FIN or RST.
+pub(super) fn is_pure_ack(segment: &TcpSegment) -> bool {
+    let flags = segment.flags;
+    segment.payload.is_empty() && flags.ack && !flags.syn && !flags.fin && !flags.rst
+}
