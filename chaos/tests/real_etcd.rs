@@ -143,7 +143,7 @@ fn a_wiped_data_dir_is_noticed_as_lost_writes() {
         let _wiped = Server::start(&program, &data.path().join("after"), ports);
         let back = read_back(&history, &*door).await.expect("readable");
         assert_eq!(back.lost.len(), history.acknowledged().count());
-        assert!(back.lost[0].evidence.contains("read back, there is nothing"), "{back:?}");
+        assert!(back.lost[0].evidence.contains("but reading it back returned nothing"), "{back:?}");
     });
 }
 

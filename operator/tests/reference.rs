@@ -98,7 +98,7 @@ fn reasons_in_file(file: &str) -> Vec<String> {
     let code = fs::read_to_string(path).expect("a source file");
     let words = code.split('"').skip(1).step_by(2).filter(|it| it.starts_with(char::is_uppercase));
     let reasons = words.filter(|it| it.chars().all(char::is_alphanumeric));
-    let others = ["StatefulSet", "True", "False", "Maintenance"];
+    let others = ["StatefulSet", "True", "False", "Maintenance", "TLS"];
     reasons.filter(|word| !others.contains(word)).map(str::to_owned).collect()
 }
 

@@ -76,7 +76,7 @@ fn unwritable_output_paths_are_rejected_before_the_run() {
     let output = spawn_campaign(folder.path(), &[]).wait_with_output().expect("it ends");
     assert_eq!(output.status.code(), Some(64));
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(text.contains("failed to make the folder found"), "{text}");
+    assert!(text.contains("failed to create the directory found"), "{text}");
 }
 
 /// Fuzzes one seed with the saved failures in `folder`. Returns standard error and the exit code.
@@ -117,7 +117,7 @@ fn saved_failures_run_first_and_known_failures_do_not_stop_the_campaign() {
     assert_eq!(fs::read_to_string(&file).expect("read"), story, "the saved file is unchanged");
     fs::write(&file, format!("known to fail: \"issue 7\"\n{story}")).expect("written");
     let (told, _) = fuzz_with_saved_failures(folder.path());
-    assert!(told.contains("fuzz-5.scenario: fails as is known: issue 7"), "{told}");
+    assert!(told.contains("fuzz-5.scenario: fails as expected: issue 7"), "{told}");
     assert!(told.contains("seed 9: "), "the campaign continues: {told}");
 }
 
@@ -156,7 +156,7 @@ fn ci_skips_no_saved_failure_file() {
 fn reports_state_that_nothing_was_tested() {
     let folder = tempfile::tempdir().expect("a folder");
     let (told, code) = run_with_scenario_file(folder.path(), "ci a.scenario --shard 2/2 --for 1ms");
-    assert!(code == Some(2) && told.contains("share 2/2 has none"), "{told}");
+    assert!(code == Some(2) && told.contains("shard 2/2 has no runs"), "{told}");
     assert!(!read_file(folder.path(), "report/scenarios.xml").contains("<testcase"));
     for file in ["report/summary.md", "report/stories.xml"] {
         assert!(read_file(folder.path(), file).contains("nothing was tested"), "{file}");
@@ -169,7 +169,7 @@ fn report_path_cannot_overwrite_a_scenario_file() {
     for option in ["--html", "--junit", "--trace"] {
         let line = format!("run {option} a.scenario walk-1-3-5-3-1");
         let (told, code) = run_with_scenario_file(folder.path(), &line);
-        assert!(code == Some(64) && told.contains("would be written over"), "{told}");
+        assert!(code == Some(64) && told.contains("would be overwritten"), "{told}");
         assert_eq!(read_file(folder.path(), "a.scenario"), WAIT_ONLY_SCENARIO);
     }
 }
@@ -266,7 +266,7 @@ fn a_file_that_is_known_to_fail_and_passes_fails_the_campaign() {
         &format!("known to fail: \"bug 7\"\n{WAIT_ONLY_SCENARIO}"),
     );
     let (text, code) = run_scenarios(root.path(), "fuzz --seeds 1");
-    assert!(code == Some(2) && text.contains("take that line out"), "{text}");
+    assert!(code == Some(2) && text.contains("remove that line"), "{text}");
 }
 
 #[test]
@@ -342,7 +342,7 @@ fn merge_writes_its_reports_before_it_shrinks() {
     let mut merge =
         command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it starts");
     let mut lines = stderr_lines(&mut merge);
-    let is_shrinking = lines.any(|line| line.contains("making it smaller"));
+    let is_shrinking = lines.any(|line| line.contains("shrinking for at most"));
     let reports = ["summary.md", "index.html", "junit.xml", "report.json"]
         .map(|file| fs::read_to_string(root.join("merged").join(file)).unwrap_or_default());
     send_signal(&merge, "TERM");

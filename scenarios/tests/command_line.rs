@@ -66,7 +66,7 @@ fn an_unknown_option_is_bad_input_and_help_is_not() {
 fn an_etcd_program_is_refused_in_the_simulated_world() {
     let output = scenarios(&["run", "walk-1-3-5-3-1", "--etcd", "/bin/etcd"]);
     assert_eq!(output.status.code(), Some(64));
-    assert!(stderr(&output).contains("say --etcd-version"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("use --etcd-version"), "{}", stderr(&output));
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn an_option_of_a_real_cluster_is_refused_elsewhere() {
     let output = scenarios(&["run", "walk-1-3-5-3-1", "--namespace", "demo"]);
     assert_eq!(output.status.code(), Some(64));
     let text = stderr(&output);
-    assert!(text.contains("--namespace is for `--world kube`"), "{text}");
+    assert!(text.contains("--namespace requires `--world kube`"), "{text}");
 }
 
 #[test]

@@ -114,7 +114,7 @@ fn a_cluster_is_created_written_to_and_deleted_and_nothing_is_left() {
     let text = text(&output);
     assert_eq!(output.status.code(), Some(0), "{text}");
     assert!(text.contains("operator in this process"), "{text}");
-    assert!(text.contains("pods were reached by their addresses"), "{text}");
+    assert!(text.contains("pods were reached directly by IP address"), "{text}");
     assert_eq!(served.namespaces(), Vec::<String>::new());
 }
 
@@ -157,7 +157,10 @@ fn what_only_the_host_can_do_is_done_by_its_command_or_refused_by_name() {
     let refused = served.scenarios(&story).wait_with_output().expect("it ends");
     let said = text(&refused);
     assert_eq!(refused.status.code(), Some(3), "{said}");
-    assert!(said.contains("the command `node-off` by --commands"), "{said}");
+    assert!(
+        said.contains("the command `node-off` in a file and pass it with --commands"),
+        "{said}"
+    );
 
     let folder = tempfile::tempdir().expect("a folder");
     let (table, log) = (folder.path().join("table.yaml"), folder.path().join("log"));

@@ -43,7 +43,7 @@ error: expected `members`, found `membr`
                   expect SIZE members
                   expect SIZE members for DURATION
 
-error: a.scenario is not a scenario: 1 mistake";
+error: a.scenario is not a valid scenario: 1 error";
     assert_eq!(refused(&text), expected);
 }
 
@@ -107,42 +107,48 @@ fn an_action_after_finally_is_refused_with_what_may_stand_there() {
 #[test]
 fn a_story_that_cannot_be_is_refused() {
     let cases = [
-        ("scale to 3", "not created yet at this point: `create the cluster` comes first"),
-        ("create the cluster\ncreate the cluster", "exists already"),
+        ("scale to 3", "not created yet at this point: add `create the cluster` first"),
+        ("create the cluster\ncreate the cluster", "already exists"),
         ("create the cluster\ncut off member 1 for 5s", "members are numbered from 0"),
-        ("create the cluster\nkill two followers", "one of them leads"),
+        ("create the cluster\nkill two followers", "one member is the leader"),
         ("create the cluster\nkill other-0", "did you mean `demo-0`?"),
-        ("create the cluster\nkill a zone", "say `volumes in zones`"),
-        ("create the cluster\ncut the link between leader and leader for 1s", "two members"),
-        ("multiply the traffic by 5 for 1s", "no `traffic:` line"),
+        ("create the cluster\nkill a zone", "add `volumes in zones`"),
+        (
+            "create the cluster\ncut the link between leader and leader for 1s",
+            "two different members",
+        ),
+        ("multiply the traffic by 5 for 1s", "add a `traffic:` line"),
         ("multiply the traffic by 101 for 1s", "not a number from 2 to 100"),
-        ("every 10ms: kill the operator", "once a second at most"),
-        ("create the cluster\nscale to 1", "wanted at size 1 already"),
-        ("create the cluster\nexpect 3 members within 1s", "wanted at size 1 at this point"),
-        ("create the cluster\nexpect nothing is left within 1s", "nothing was deleted"),
+        ("every 10ms: kill the operator", "at most once per second"),
+        ("create the cluster\nscale to 1", "desired cluster size is already 1"),
+        ("create the cluster\nexpect 3 members within 1s", "desired size is 1 at this point"),
+        ("create the cluster\nexpect nothing is left within 1s", "the cluster was not deleted"),
         ("create the cluster\ndelete the cluster\nscale to 2", "was deleted before this point"),
         ("create the cluster\ndelete the cluster\nexpect nothing is left within 1s", "are kept"),
-        ("create the cluster\nexpect every acknowledged write is readable", "no `traffic:` line"),
+        (
+            "create the cluster\nexpect every acknowledged write is readable",
+            "add a `traffic:` line",
+        ),
         (
             "create the cluster\nscale the second cluster to 3",
-            "no second cluster at this point: `create a second cluster",
+            "no second cluster at this point: add `create a second cluster",
         ),
         (
             "create the cluster\nexpect the user's own objects are untouched",
-            "the user has nothing of their own",
+            "the user owns no objects",
         ),
         (
             "create the cluster\ndelete the Service named demo-client",
-            "`a Service named demo-client exists` comes first",
+            "add `a Service named demo-client exists` first",
         ),
         ("create the cluster again from its manifest", "not created yet at this point"),
         (
             "create the cluster\ncopy the EtcdBackups back without their status",
-            "there is no backup: `back up the cluster` comes first",
+            "there is no backup: add `back up the cluster` first",
         ),
         (
             "create the cluster\nexpect a drill passes within 5m",
-            "`schedule backups and drills every 2m` comes first",
+            "add `schedule backups and drills every 2m` first",
         ),
         (
             "create the cluster\nscale to 0\nexpect a drill passes within 5m",
@@ -150,16 +156,19 @@ fn a_story_that_cannot_be_is_refused() {
         ),
         (
             "create the cluster\nallow more pods again",
-            "`allow no more pods than the cluster has members` comes first",
+            "add `allow no more pods than the cluster has members` first",
         ),
         (
             "create the cluster\nexpect the EtcdBackup names \"quota\" within 1s",
-            "no backup was asked for before this point",
+            "no backup was requested before this point",
         ),
-        ("create the cluster\ngive the word that was noted", "no word was noted before this point"),
+        (
+            "create the cluster\ngive the word that was noted",
+            "no approval was saved before this point",
+        ),
         (
             "create a second cluster of size 1\nexpect the second cluster at size 3 within 1s",
-            "wanted at size 1 at this point",
+            "desired size is 1 at this point",
         ),
     ];
     for (step, why) in cases {
@@ -173,7 +182,7 @@ fn missing_parts_are_named() {
     for (text, why) in [
         ("", "the file ends without a line `cluster NAME: size SIZE, version VERSION`"),
         (HEADING, "the file ends without a single `step"),
-        ("cluster demo: size 1, version 3.5.21\nstep \"a\"\n", "nothing is done or expected"),
+        ("cluster demo: size 1, version 3.5.21\nstep \"a\"\n", "has no actions or expectations"),
     ] {
         let shown = refused(text);
         assert!(shown.contains(why), "{shown}");
@@ -461,7 +470,7 @@ fn an_unknown_first_word_is_answered_by_its_meaning_and_in_few_lines() {
         ("in 5s: isolate the leader", "cut off MEMBER for DURATION"),
         ("after 5s: kill the leader", "in DURATION: FAULT"),
         ("repeat 20 times", "every DURATION, TIMES times: FAULT"),
-        ("- kill the leader", "leave out `-`"),
+        ("- kill the leader", "remove `-`"),
         ("xylophone", "`scenarios language`"),
     ] {
         let shown = refused(&format!("{HEADING}step \"a\"\n{typed}\n"));

@@ -314,13 +314,13 @@ fn a_cluster_that_never_gets_there_fails_liveness_with_what_is_missing() {
 #[test]
 fn a_cluster_that_changes_without_being_asked_fails_liveness() {
     let script = Script { restarts_at: Some(Duration::from_secs(5)), ..Script::default() };
-    fails(script, Verdict::Liveness, "did not hold: pods or members are others than before");
+    fails(script, Verdict::Liveness, "did not hold: a pod or member was replaced or restarted");
 }
 
 #[test]
 fn what_is_left_behind_is_named() {
     let script = Script { leaves_behind: true, ..Script::default() };
-    fails(script, Verdict::Liveness, "still there: ConfigMap/demo-config");
+    fails(script, Verdict::Liveness, "objects remain: ConfigMap/demo-config");
 }
 
 #[test]
@@ -333,7 +333,7 @@ fn what_becomes_of_the_users_own_objects_is_told() {
     let (outcome, ..) = run(script, text);
     assert_eq!(outcome.verdict, Verdict::Safety);
     let reason = outcome.reason.expect("a reason");
-    assert!(reason.contains("demo-config is gone"), "{reason}");
+    assert!(reason.contains("demo-config was deleted"), "{reason}");
 }
 
 #[test]
@@ -386,7 +386,7 @@ fn a_fault_that_a_file_asks_for_at_once_must_hit_somebody() {
     let (outcome, ..) = run(Script::default(), text);
     assert_eq!(outcome.verdict, Verdict::Crash);
     let reason = outcome.reason.expect("a reason");
-    assert!(reason.contains("found nobody to hit"), "{reason}");
+    assert!(reason.contains("found no target"), "{reason}");
 }
 
 #[test]
@@ -415,16 +415,16 @@ fn a_fault_that_has_tested_nothing_is_told_with_why() {
     };
     assert_eq!(
         untested(" in 30s: kill the leader\n wait 20s"),
-        ["never came, since the run was over before: `in 30s: kill the leader`"]
+        ["never triggered because the run ended first: `in 30s: kill the leader`"]
     );
     assert_eq!(
         untested(" in 30s: kill the leader\n take the API server away for 4h\n heal everything"),
         [
-            "never came, since `heal everything` came first: `in 30s: kill the leader`",
-            "lasted no time, since `heal everything` came at once: `take the API server away for 4h`",
+            "never triggered because `heal everything` cancelled it: `in 30s: kill the leader`",
+            "had no time to take effect because `heal everything` followed immediately: `take the API server away for 4h`",
         ]
     );
-    let nobody = "nothing was expected and nobody waited after it: `kill the leader`";
+    let nobody = "was not followed by an expectation or a wait: `kill the leader`";
     assert_eq!(untested(" kill the leader"), [nobody]);
     assert_eq!(untested(" kill the leader\nfinally\n expect no invariant was violated"), [nobody]);
     assert!(untested(" kill the leader\n expect 1 member within 20s").is_empty());

@@ -58,7 +58,7 @@ fn a_link_is_cut_both_ways_and_nothing_else() {
     let lines = "cut the link between demo-0 and demo-2 for 1s\nwait 2s";
     run_steps(lines, &["--trace", &trace.path().to_string_lossy()]);
     let trace = fs::read_to_string(trace.path()).expect("a trace");
-    let cuts: Vec<_> = trace.lines().filter(|line| line.contains(" cut: ")).collect();
+    let cuts: Vec<_> = trace.lines().filter(|line| line.contains(" partitioned: ")).collect();
     assert_eq!(cuts.len(), 2, "{cuts:?}");
     assert!(cuts.iter().all(|it| it.contains("demo-0") && it.contains("demo-2")), "{cuts:?}");
 }
@@ -69,7 +69,7 @@ fn partition_persists_across_pod_recreation() {
         "cut the link between demo-0 and demo-2 for 1m\ndelete the pod of member 2\nwait 9s\n\
          heal everything\nexpect 3 members",
     );
-    assert!(run["steps"][1]["timeline"].to_string().contains("goes on with the new pod"), "{run}");
+    assert!(run["steps"][1]["timeline"].to_string().contains("continues on the new pod"), "{run}");
     assert_eq!(run["verdict"], "pass", "{run}");
 }
 
@@ -94,7 +94,7 @@ fn traffic_multiplier_lasts_for_the_given_duration() {
 #[test]
 fn fault_without_a_target_fails_a_strict_run() {
     let run = run_steps_strict("in 1s: kill a learner\nwait 2s");
-    assert_eq!(run["reason"], "found nobody to hit when it was due: `kill a learner`");
+    assert_eq!(run["reason"], "found no target when it was due: `kill a learner`");
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn jobs_and_timeout_do_not_change_traces_or_their_order() {
 fn a_run_that_takes_too_long_is_a_crash_and_the_next_one_begins() {
     let runs = run_steps("wait 24h", &["--seeds=2", "--timeout=1ms"]);
     assert_eq!([&runs[0]["verdict"], &runs[1]["verdict"]], ["crash"; 2]);
-    assert!(runs[1]["reason"].to_string().contains("did not end within 1ms"));
+    assert!(runs[1]["reason"].to_string().contains("did not finish within 1ms"));
 }
 
 /// The start of a scenario that creates a one-member cluster with client traffic.

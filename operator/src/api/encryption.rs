@@ -154,11 +154,11 @@ mod tests {
             ),
             (json!({"encryption": {"recipients": [PUBLIC_KEY, other_kind]}}), "keys of one kind"),
             (json!({"encryption": {"recipients": []}}), "has 0 keys"),
-            (json!({"encryption": {"recipient": PUBLIC_KEY}}), "write recipients"),
+            (json!({"encryption": {"recipient": PUBLIC_KEY}}), "did you mean recipients?"),
             (json!({"encryption": true}), "recipients is missing"),
-            (json!({"encrytion": {"recipients": [PUBLIC_KEY]}}), "write encryption"),
-            (json!({"encryption": null, "recipients": [PUBLIC_KEY]}), "is no field"),
-            (json!({"age": PUBLIC_KEY}), "is no field"),
+            (json!({"encrytion": {"recipients": [PUBLIC_KEY]}}), "did you mean encryption?"),
+            (json!({"encryption": null, "recipients": [PUBLIC_KEY]}), "is not a valid field"),
+            (json!({"age": PUBLIC_KEY}), "is not a valid field"),
         ] {
             let spec = spec_with_backup(written.clone());
             assert!(spec.refused.concat().contains(told), "{written}: {:?}", spec.refused);

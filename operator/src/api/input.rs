@@ -530,6 +530,6 @@ mod tests {
         for revision in [json!(812_344), json!(812_344.0), json!("812344")] {
             assert_eq!(target(revision).as_deref(), Ok("812344"));
         }
-        assert!(target(json!("8Gi")).is_err_and(|why| why.contains("neither a revision")));
+        assert!(target(json!("8Gi")).is_err_and(|why| why.contains("neither an etcd revision")));
     }
 }

@@ -139,7 +139,10 @@ async fn log_has_every_write_across_archiver_restarts() {
         let folders = AgentFixture::new();
         let refused = LogArchiver::start(&folders, member.port).wait_for_exit().await;
         let refused = refused.expect_err("no full backup exists yet");
-        assert!(refused.starts_with("a full backup is needed: the store has none"), "{refused}");
+        assert!(
+            refused.starts_with("a full backup is needed: the store has no full backup"),
+            "{refused}"
+        );
         back_up(&folders, member.port, "b", "2026-12-24T06:00:00Z", &[]).await;
 
         let mut random = Rng::with_seed(3);
@@ -170,7 +173,7 @@ async fn log_has_every_write_across_archiver_restarts() {
         compact(&mut client, now).await;
         let refused = LogArchiver::start(&folders, member.port).wait_for_exit().await;
         let refused = refused.expect_err("a gap");
-        assert!(refused.contains("history is compacted up to"), "{refused}");
+        assert!(refused.contains("etcd has compacted its history up to"), "{refused}");
         back_up(&folders, member.port, "c", "2026-12-24T07:00:00Z", &[]).await;
         let fourth = LogArchiver::start(&folders, member.port);
         write_randomly(&mut client, &mut random, 20, 30).await;
@@ -216,11 +219,11 @@ async fn assert_detects_diverged_history(more: &'static [&str]) {
         let mut client = member.client(None).await;
         let refused = LogArchiver::start_with_args(&folders, port, more).wait_for_exit().await;
         let refused = refused.expect_err("an earlier state");
-        assert!(refused.contains("the cluster is at 2"), "{refused}");
+        assert!(refused.contains("the cluster is only at revision 2"), "{refused}");
         client.put("k", "there", None).await.expect("a put");
         let refused = LogArchiver::start_with_args(&folders, port, more).wait_for_exit().await;
         let refused = refused.expect_err("another state");
-        assert!(refused.contains("has other writes than those in the log"), "{refused}");
+        assert!(refused.contains("differ from those in the log"), "{refused}");
     }
 }
 

@@ -81,12 +81,15 @@ async fn assert_log_converges(cause: &str, outrun: impl AsyncFn(&mut Client)) {
 
 #[tokio::test]
 async fn the_log_converges_with_over_20_000_revisions_during_each_backup() {
-    assert_log_converges("the cluster is at", async |client| put_many(client, 20_001).await).await;
+    assert_log_converges("too far behind the cluster's revision", async |client| {
+        put_many(client, 20_001).await
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn the_log_converges_with_a_compaction_during_each_backup() {
-    assert_log_converges("history is compacted", async |client| {
+    assert_log_converges("etcd has compacted its history", async |client| {
         put_many(client, 10).await;
         let now = current_revision(client).await;
         // A running agent has received these writes long before a periodic compaction removes them.

@@ -154,7 +154,10 @@ async fn restore_to_a_time_never_includes_later_writes() {
         }
         let refused = fetch_snapshot(&folders, &["--to", "2026-12-01T00:00:00Z"]).await;
         let refused = refused.expect_err("before the first backup");
-        assert!(refused.contains("what there was at 2026-12-01T00:00:00Z is in no"), "{refused}");
+        assert!(
+            refused.contains("the state at 2026-12-01T00:00:00Z is not covered by any"),
+            "{refused}"
+        );
     }
 }
 
@@ -177,11 +180,11 @@ async fn log_gap_error_names_the_nearest_restorable_revisions() {
         folders.store.put(&lost, packed.into()).await.expect("room");
         let refused =
             fetch_snapshot(&folders, &["--to", &to(&noted[6])]).await.expect_err("damaged");
-        assert!(refused.contains("of the log"), "{refused}");
+        assert!(refused.contains("change log file"), "{refused}");
         folders.store.delete(&lost).await.expect("it goes");
         let refused = fetch_snapshot(&folders, &["--to", &to(&noted[6])]).await.expect_err("a gap");
         let nearest =
-            format!("the nearest that can be restored are {} and ", first_revision_of(&lost) - 1);
+            format!("the nearest restorable revisions are {} and ", first_revision_of(&lost) - 1);
         assert!(refused.contains(&nearest), "{refused}");
         let port = member.port.to_string();
         let job = ["backup", "--member", "127.0.0.1", "--port", &port, "--cluster", "shop/demo/u1"];

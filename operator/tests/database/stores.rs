@@ -156,7 +156,7 @@ async fn ambiguous_cluster_name_is_rejected() {
     let only = folders.fetch_backup("prod", &["--from", "c"]).await;
     assert_eq!(only, Ok("c 55".to_owned()));
     let none = folders.fetch_backup("prod", &["--from", "d"]).await;
-    assert!(none.expect_err("none").contains("but there are b, c, b"));
+    assert!(none.expect_err("none").contains("available backups: b, c, b"));
 }
 
 #[tokio::test]
@@ -178,7 +178,7 @@ async fn revision_is_restored_from_the_backup_that_contains_it() {
     );
     let refused = folders.fetch_backup("", &["--to", "25"]).await;
     let refused = refused.expect_err("no such revision");
-    assert!(refused.contains("revision 25 is in no backup of shop/demo"), "{refused}");
+    assert!(refused.contains("revision 25 is not covered by any backup of shop/demo"), "{refused}");
 }
 
 #[tokio::test]
@@ -311,18 +311,18 @@ async fn plain_etcd_snapshots_can_be_restored() {
     fetch("member/snap/db", &["--to", "40"]).await.expect("an earlier revision");
     assert_eq!(has_come().await, answers.hashes[&40]);
     for (file, told) in [
-        ("changed.db", "does not have the checksum that it names"),
-        ("cut.db", "in the middle of a page"),
-        ("packed.db.gz", "packed with gzip: unpack it"),
+        ("changed.db", "does not match its checksum"),
+        ("cut.db", "the snapshot is truncated after"),
+        ("packed.db.gz", "unsupported format gzip: extract the snapshot"),
         ("notes.txt", "not an etcd database"),
         ("empty.db", "Büro/empty.db is empty"),
         (
             "etcd/Montag.db",
-            "there is no file Büro/etcd/Montag.db in the store, but there are Büro/etcd/Montag #1.db",
+            "file Büro/etcd/Montag.db was not found in the store (found instead: Büro/etcd/Montag #1.db",
         ),
         (
             "elsewhere/x.db",
-            "there is no file Büro/elsewhere/x.db in the store, but there are Büro/",
+            "file Büro/elsewhere/x.db was not found in the store (found instead: Büro/",
         ),
     ] {
         let refused = fetch(file, &[]).await.expect_err(file);
@@ -349,6 +349,6 @@ async fn data_dir_copy_includes_only_the_member_directory() {
     assert_eq!(found, ["copied/member/snap/db", "copied/member/wal/0-0.wal"]);
     let refused =
         folders.run_agent("", &["copy", "--folder", "data/member"]).await.expect_err("no");
-    assert!(refused.contains("name the folder that has `member` in it"), "{refused}");
+    assert!(refused.contains("specify the directory that contains `member`"), "{refused}");
     assert!(refused.contains("data/member/snap/db"), "{refused}");
 }

@@ -50,8 +50,7 @@ fn drill_cluster(created: Timestamp) -> DrillCluster {
 #[test]
 fn scheduled_backup_is_created_once() {
     let (mut desired, mut observed) = with_backups(HEALTHY_CLUSTER, 8, 9);
-    let due =
-        "create EtcdBackup demo-20270115-0800: the schedule asks for one of 2027-01-15T08:00:00Z";
+    let due = "create EtcdBackup demo-20270115-0800: it is scheduled for 2027-01-15T08:00:00Z";
     assert_eq!(planned_tasks(&desired, &observed), [due]);
     desired.deleting = true;
     assert_eq!(planned_tasks(&desired, &observed), [""; 0]);
@@ -67,7 +66,7 @@ fn upgrade_creates_its_pre_upgrade_backup() {
     let (desired, mut observed) = with_backups(HEALTHY_CLUSTER, 9, 9);
     let backups = observed.backups.as_mut().expect("backups");
     backups.before_upgrade = Some("up".into());
-    let due = "create EtcdBackup up: members go to another minor release of etcd after it";
+    let due = "create EtcdBackup up: a backup is required before etcd's minor version changes";
     assert_eq!(planned_tasks(&desired, &observed), [due]);
     let made = PreUpgradeBackup { created: NOW, is_complete: false };
     let backups = observed.backups.as_mut().expect("backups");
@@ -95,7 +94,7 @@ fn drill_result_is_recorded_before_its_cluster_is_deleted() {
     };
     assert_eq!((status.passed, status.backup.as_deref()), (Some(true), Some("b")));
     observed.backups.as_mut().expect("backups").drill = status.clone();
-    let end = "delete EtcdCluster demo-drill: its drill is over";
+    let end = "delete EtcdCluster demo-drill: its restore drill has finished";
     assert_eq!(planned_tasks(&desired, &observed), [end]);
     // The user disables backups.
     observed.drill = Some(drill_cluster(NOW));
@@ -143,8 +142,8 @@ fn continuous_backup_runs_one_archiver_pod() {
         let (desired, observed) = with_continuous_backup(sketch, follower);
         planned_tasks(&desired, &observed)
     };
-    let make = "create pod demo-follow: it stores every write";
-    let end = "delete pod demo-follow: it is not the one that is to store every write";
+    let make = "create pod demo-follow to archive writes for continuous backup";
+    let end = "delete pod demo-follow: this log archiver is outdated or no longer needed";
     assert_eq!(planned(HEALTHY_CLUSTER, None), [make]);
     assert_eq!(planned("want 3 on 3.5.21", None), [""; 0], "the cluster is not bootstrapped yet");
     assert_eq!(planned(HEALTHY_CLUSTER, Some(follower("now"))), [""; 0]);
@@ -171,14 +170,14 @@ fn archiver_that_cannot_resume_gets_one_full_backup() {
     };
     let (desired, mut observed) = with_continuous_backup(HEALTHY_CLUSTER, Some(lost));
     let due =
-        "create EtcdBackup demo-log-20270115-075940: whoever stores every write goes on from it";
+        "create EtcdBackup demo-log-20270115-075940: continuous backup needs a new base backup";
     assert_eq!(planned_tasks(&desired, &observed), [due]);
     let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("one");
     latest.begun = Some(("demo-log-20270115-075940".into(), 1));
     assert_eq!(planned_tasks(&desired, &observed), [""; 0]);
     let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("one");
     (latest.begun, latest.completed) = (None, Some(NOW));
-    let end = "delete pod demo-follow: it is not the one that is to store every write";
+    let end = "delete pod demo-follow: this log archiver is outdated or no longer needed";
     assert_eq!(planned_tasks(&desired, &observed), [end], "a new pod avoids the restart backoff");
 }
 

@@ -55,7 +55,7 @@ fn member_with_a_deleted_pvc_is_removed_after_its_replacement_joins() {
     );
     third(
         "demo-2 voter\n claim 2 gone\n demo-3 voter",
-        "4 pods, 4 configs, remove member 2 to add it anew: its volume is being deleted",
+        "4 pods, 4 configs, remove member 2 to replace it: its volume is being deleted",
     );
     check(
         "want 1 on 3.5.21 bootstrapped
@@ -82,7 +82,7 @@ fn pod_with_a_deleted_pvc_gets_its_image_updated_in_place() {
     pod.image = Some("nobody/has:it".into());
     assert_eq!(
         audited_plan_summary(&desired, &observed),
-        "3 pods, 3 configs, update the image of the pod of member 2, whose volume would go with the pod"
+        "3 pods, 3 configs, update the image of the pod of member 2 in place, because recreating the pod would delete its volume"
     );
     observed.pods.get_mut(&2).expect("a pod").image = Some(desired.image.clone());
     assert_eq!(
@@ -101,7 +101,7 @@ fn member_that_lost_its_volume_is_removed_first() {
          demo-3 voter
          claim 0 other
          claim 2 gone",
-        "4 pods, 4 configs, remove member 0 to add it anew: its volume is being deleted",
+        "4 pods, 4 configs, remove member 0 to replace it: its volume is being deleted",
     );
 }
 
@@ -201,7 +201,7 @@ fn one_start_without_data_is_no_proof_of_a_loss() {
     let line = audited_plan_summary(&desired, &observed);
     assert!(line.ends_with("nothing to do; waits: MemberUnhealthy"), "{line}");
     observed.pods.get_mut(&2).expect("a pod").restarts = 1;
-    assert!(audited_plan_summary(&desired, &observed).contains("remove member 2 to add it anew"));
+    assert!(audited_plan_summary(&desired, &observed).contains("remove member 2 to replace it"));
 }
 
 #[test]
@@ -231,7 +231,7 @@ fn pvc_without_its_volume_is_data_loss() {
     );
     assert!(!audited_plan_summary(&desired, &observed).contains("remove"));
     observed.claims.get_mut(&2).expect("a claim").home = VolumeReachability::Gone;
-    assert!(audited_plan_summary(&desired, &observed).contains("remove member 2 to add it anew"));
+    assert!(audited_plan_summary(&desired, &observed).contains("remove member 2 to replace it"));
 }
 
 #[test]
@@ -330,7 +330,7 @@ fn a_member_that_was_restarted_without_a_majority_is_a_survivor() {
     observed.unserved = [(0, 42)].into();
     let told = plan(&desired, &observed, NOW).waiting.expect("a reason");
     let told = told.to_string();
-    assert!(told.contains("demo-0 has its data (no clients, index 42)"), "{told}");
+    assert!(told.contains("demo-0 has its data (not serving clients, index 42)"), "{told}");
     assert!(told.contains("recover-quorum=c/1"), "{told}");
     let asked = Desired { recovery_token: Some("c/1".into()), ..desired };
     observed.config = plan(&asked, &observed, NOW).config;
@@ -369,7 +369,7 @@ fn volumes_are_retained_before_force_new_cluster() {
     observed.config = plan(&desired, &observed, NOW).config;
     for ordinal in [1, 2] {
         let line = audited_plan_summary(&desired, &observed);
-        assert!(line.contains(&format!("of the earlier member {ordinal}")), "{line}");
+        assert!(line.contains(&format!("of the former member {ordinal}")), "{line}");
         let claim = observed.claims.get_mut(&ordinal).expect("a claim");
         claim.kept = Some(operator::observe::DataRetention::Volume);
     }

@@ -40,7 +40,7 @@ fn describe_next_step(desired: &Desired, observed: &Observed) -> String {
 #[test]
 fn databases_are_prepared_before_any_restart() {
     let (desired, mut observed) = downgrading_cluster(HEALTHY_CLUSTER, "3.6.0");
-    let enables = "have databases written in the format of etcd 3.5";
+    let enables = "enable the downgrade to etcd 3.5";
     assert_eq!(describe_next_step(&desired, &observed), enables);
     for database in observed.databases.values_mut() {
         database.back_to = "3.5.0".parse().ok();
@@ -65,7 +65,7 @@ fn reverted_downgrade_is_canceled_in_etcd() {
     for database in observed.databases.values_mut() {
         database.back_to = "3.5.0".parse().ok();
     }
-    let cancels = "have databases written in the format of the release that runs";
+    let cancels = "cancel the etcd downgrade";
     assert_eq!(describe_next_step(&desired, &observed), cancels);
 }
 

@@ -21,7 +21,7 @@ fn it_shows_the_gate_and_the_next_step() {
     .to_string();
     for line in [
         "spec        3 members of etcd 3.5.21",
-        "quorum      1 of 1 voters healthy, 1 needed: none may be lost",
+        "quorum      1 of 1 voters healthy, 1 needed: no further failure tolerated",
         "  demo-0  voter, healthy",
         "  add member 1 as learner",
     ] {
@@ -40,7 +40,7 @@ fn it_says_why_nothing_more_is_done() {
     let waiting = explanation.waiting.as_ref().unwrap();
     let text = explanation.to_string();
     assert!(text.contains(&waiting.message), "{text}");
-    assert!(text.contains("2 needed: none may be lost"), "{text}");
+    assert!(text.contains("2 needed: no further failure tolerated"), "{text}");
     assert!(text.contains("demo-2  voter, NOT healthy"), "{text}");
 }
 
@@ -59,7 +59,7 @@ fn what_cannot_be_reached_is_unknown_and_the_status_speaks() {
         "membership  unknown",
         "quorum      unknown",
         "no member could be reached from here",
-        "the operator's last word: Creating, 2 healthy voters",
+        "last status written by the operator: Creating, 2 healthy voters",
     ] {
         assert!(text.contains(line), "{line} in\n{text}");
     }
@@ -71,7 +71,7 @@ fn it_names_a_backup_that_is_due_and_a_drill_that_is_to_begin() {
     let explained = Explanation::of(&desired, &observed, &plan(&desired, &observed, NOW));
     let next = [
         "create EtcdCluster demo-drill, to prove that EtcdBackup b can be restored",
-        "create EtcdBackup demo-20270115-0800: the schedule asks for one of 2027-01-15T08:00:00Z",
+        "create EtcdBackup demo-20270115-0800: it is scheduled for 2027-01-15T08:00:00Z",
     ];
     let json = serde_json::to_value(&explained).expect("JSON");
     assert_eq!([&json["next"][0], &json["next"][1]], next);

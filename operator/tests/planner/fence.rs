@@ -36,7 +36,7 @@ fn stop_config_is_written_before_the_pod_restarts() {
     let (desired, mut observed) = read(ONE_FENCED);
     let (first, second) = plan_twice(&desired, &mut observed);
     assert_eq!((stopped_config_files(&first), &first.action), (vec!["demo-1.yaml"], &None));
-    let expected = "3 pods, 3 configs, restart the pod of member 1: it is to stop, since the annotation etcd.etcd.io/fenced names it";
+    let expected = "3 pods, 3 configs, restart the pod of member 1: it is fenced by the annotation etcd.etcd.io/fenced and must stop";
     assert_eq!(print(&second), expected);
 }
 
@@ -92,7 +92,7 @@ fn fenced_member_stays_stopped_and_is_not_replaced() {
     let (_, second) = plan_twice(&desired, &mut observed);
     assert_eq!((stopped_config_files(&second), &second.action), (vec!["demo-1.yaml"], &None));
     let told = second.waiting.expect("a reason").to_string();
-    assert!(told.contains("demo-1 is stopped, since the annotation"), "{told}");
+    assert!(told.contains("demo-1 is stopped because the annotation"), "{told}");
 
     // The cluster is not resized: scaling down would delete the fenced member's volume, and etcd rejects new members
     // while one is down. This also holds for a new pod that has not exited yet.
@@ -108,7 +108,7 @@ fn fenced_member_stays_stopped_and_is_not_replaced() {
                 "{sketch}"
             );
             let told = plan.waiting.expect("a reason").to_string();
-            assert!(told.contains("the cluster keeps its size meanwhile"), "{told}");
+            assert!(told.contains("the cluster is not scaled in the meantime"), "{told}");
         }
     }
 }
@@ -124,7 +124,7 @@ fn fence_by_member_id_does_not_apply_to_a_replacement() {
     let (first, second) = plan_twice(&desired, &mut observed);
     assert_eq!((stopped_config_files(&first), &second.action), (vec![], &None));
     let told = second.waiting.expect("a reason").to_string();
-    assert!(told.contains("another member has its place by now"), "{told}");
+    assert!(told.contains("it has been replaced by a member with another ID"), "{told}");
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn unfenced_member_restarts_even_without_quorum() {
         demo-0 leader
         demo-1 voter down dead says fenced crashes 6
         demo-2 voter";
-    check(released, "3 pods, 3 configs, restart the pod of member 1: it is to run again");
+    check(released, "3 pods, 3 configs, restart the pod of member 1: it is no longer fenced");
     let (desired, mut observed) = read(&format!("{released} down\n membership unknown"));
     let file = member_config::started_member_file(&desired, 1, 1);
     observed.config = Some([("demo-1.yaml".to_owned(), member_config::with_fence(&file))].into());
@@ -143,5 +143,5 @@ fn unfenced_member_restarts_even_without_quorum() {
     assert_eq!((stopped_config_files(&still), &still.action), (vec!["demo-1.yaml"], &None));
     let (first, second) = plan_twice(&desired, &mut observed);
     assert_eq!((stopped_config_files(&first), &first.action), (vec![], &None));
-    assert!(print(&second).contains("restart the pod of member 1: it is to run again"));
+    assert!(print(&second).contains("restart the pod of member 1: it is no longer fenced"));
 }

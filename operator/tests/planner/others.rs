@@ -45,7 +45,7 @@ fn external_members_keep_quorum_until_their_removal_is_approved() {
     );
     check(
         &format!("{complete}\n dismiss etcd1"),
-        "3 pods, 3 configs, remove member etcd1 (e1), which somebody else runs, as requested by the annotation",
+        "3 pods, 3 configs, remove external member etcd1 (e1), as requested by the annotation",
     );
     let one = "want 1 on 3.5.21 bootstrapped
                guest
@@ -66,7 +66,7 @@ fn external_members_are_removed_after_the_join_and_leader_last() {
     check(&all, "3 pods, 3 configs, nothing to do; waits: OthersStay");
     check(
         &format!("{all}\n dismiss etcd0 etcd1 etcd2"),
-        "3 pods, 3 configs, remove member etcd1 (e1), which somebody else runs, as requested by the annotation",
+        "3 pods, 3 configs, remove external member etcd1 (e1), as requested by the annotation",
     );
     check(
         "want 3 on 3.5.21 bootstrapped
@@ -92,7 +92,7 @@ fn dead_external_members_are_removed_before_the_join_completes() {
          demo-1 voter
          demo-2 learner
          dismiss etcd0 etcd1 etcd2",
-        "3 pods, 3 configs, remove member etcd2 (e2), which somebody else runs, as requested by the annotation",
+        "3 pods, 3 configs, remove external member etcd2 (e2), as requested by the annotation",
     );
 }
 
@@ -117,7 +117,7 @@ fn no_quorum_recovery_while_external_members_may_serve() {
          demo-1 voter"
     ));
     let told = cut.waiting.expect("a reason").to_string();
-    assert!(told.contains("serve without the members here"), "{told}");
+    assert!(told.contains("may be serving without this operator's members"), "{told}");
     assert!(told.contains("remove-members") && !told.contains("recover-quorum"), "{told}");
 }
 
@@ -149,7 +149,7 @@ fn rebootstrapped_external_cluster_does_not_remove_managed_members() {
     }
     let plan = plan(&desired, &observed, NOW);
     let told = plan.waiting.as_ref().expect("a reason").to_string();
-    assert!(told.contains("begun anew"), "{told}");
+    assert!(told.contains("bootstrapped again"), "{told}");
     assert_eq!((plan.replicas, plan.action), (None, None));
 }
 
@@ -225,7 +225,7 @@ fn scale_to_zero_leaves_only_if_enough_external_voters_remain() {
     );
     check(
         &format!("want 0 on 3.5.21 bootstrapped\n guest {THREE_EXTERNAL_VOTERS}\n claim 0"),
-        "0 pods, 0 configs, keep volume  of the earlier member 0, which may hold what is nowhere else; when nobody needs it, set its persistentVolumeReclaimPolicy to Delete",
+        "0 pods, 0 configs, keep volume  of the former member 0, which may hold the only copy of some writes; when it is no longer needed, set its persistentVolumeReclaimPolicy to Delete",
     );
 }
 
@@ -290,7 +290,7 @@ fn join_is_rejected_if_a_precondition_fails() {
         (|_, host| host.members[1].learner = true, "etcd1: it is a learner"),
         (
             |_, host| host.members[0].peer_urls = vec!["https://etcd0.old:2380".to_owned()],
-            "over TLS",
+            "peer URL uses TLS",
         ),
         (
             |desired, host| host.members[2].peer_urls = vec![desired.identity.peer_url(2)],

@@ -318,11 +318,11 @@ fn every_rule_of_the_audit_on_repair_and_recovery_fires() {
     let (silent, lost) = read(alone);
     assert_eq!(
         found(&silent, &lost, None, force(&silent)),
-        [Finding::Forced("without the user's word")]
+        [Finding::Forced("without the user's approval")]
     );
     assert_eq!(
         found(&desired, &three, None, force(&desired)),
-        [Finding::Forced("while a majority answers")]
+        [Finding::Forced("while the cluster has quorum")]
     );
     let (asked, lost) = read(&format!("word c/1\n {alone}"));
     assert_eq!(found(&asked, &lost, None, force(&asked)), []);

@@ -20,7 +20,10 @@ fn removing_a_healthy_member_rechecks_size_volumes_and_health() {
          demo-2 voter
          demo-3 voter",
     );
-    let all = ["the size is the same and the others keep their volumes", "the others still answer"];
+    let all = [
+        "spec.size is unchanged and the other members keep their volumes",
+        "the other members still answer",
+    ];
     assert_eq!(questions, all);
 }
 

@@ -30,7 +30,7 @@ pub(super) fn third(is: &str, expected: &str) {
 fn a_member_on_another_volume_than_before_is_removed_at_once() {
     third(
         "demo-2 voter down\n claim 2 other",
-        "3 pods, 3 configs, remove member 2 to add it anew: the volume with its data is gone",
+        "3 pods, 3 configs, remove member 2 to replace it: the volume with its data is gone",
     );
 }
 
@@ -44,7 +44,7 @@ fn a_member_that_says_that_its_data_is_lost_is_removed() {
              demo-2 voter down says {words}"
         ));
         let line = print(&plan(&desired, &observed, NOW));
-        assert!(line.contains("remove member 2 to add it anew"), "{words}: {line}");
+        assert!(line.contains("remove member 2 to replace it"), "{words}: {line}");
     }
 }
 
@@ -60,7 +60,7 @@ fn a_learner_that_lost_its_log_before_it_was_heard_of_does_not_use_up_its_deadli
              demo-2 learner says {words}"
         ));
         let line = print(&plan(&desired, &observed, NOW));
-        assert!(line.contains("remove member 2 to add it anew"), "{words}: {line}");
+        assert!(line.contains("remove member 2 to replace it"), "{words}: {line}");
     }
     third(
         "demo-2 learner says no-data",
@@ -95,7 +95,7 @@ fn silence_alone_replaces_nobody() {
 fn a_volume_on_a_node_that_is_no_more_is_lost_and_on_one_that_is_away_is_not() {
     third(
         "demo-2 voter down silent 90s pending no-node",
-        "3 pods, 3 configs, remove member 2 to add it anew: its volume is bound to a node that is no more",
+        "3 pods, 3 configs, remove member 2 to replace it: its volume is bound to a node that no longer exists",
     );
     third(
         "demo-2 voter down silent 30s pending no-node",
@@ -142,7 +142,7 @@ fn a_corrupt_leader_hands_over_before_it_is_removed() {
     );
     third(
         "demo-2 voter corrupt",
-        "3 pods, 3 configs, remove member 2 to add it anew: its data differs from the others'",
+        "3 pods, 3 configs, remove member 2 to replace it: its data differs from that of the other members",
     );
 }
 
@@ -168,10 +168,10 @@ fn the_alarm_of_a_corrupt_member_that_has_left_is_disarmed() {
 fn a_name_in_an_alarm_is_never_believed() {
     for (version, corruption, expected) in [
         ("3.5.6", Corruption::Unclear, "nothing to do"),
-        ("3.5.6", Corruption::Of([0x12].into()), "remove member 2 to add it anew"),
+        ("3.5.6", Corruption::Of([0x12].into()), "remove member 2 to replace it"),
         ("3.5.6", Corruption::Nobody, "disarm the CORRUPT alarm of 11"),
         ("3.6.17", Corruption::NotAsked, "nothing to do"),
-        ("3.6.17", Corruption::Of([0x12].into()), "remove member 2 to add it anew"),
+        ("3.6.17", Corruption::Of([0x12].into()), "remove member 2 to replace it"),
     ] {
         let (desired, mut observed) = read(&format!(
             "want 3 on {version} bootstrapped
@@ -224,7 +224,7 @@ fn all_that_are_lost_go_before_any_is_added() {
          claim 1 other
          demo-3 voter
          demo-4 voter",
-        "5 pods, 4 configs, remove member 1 to add it anew: the volume with its data is gone",
+        "5 pods, 4 configs, remove member 1 to replace it: the volume with its data is gone",
     );
 }
 
@@ -340,7 +340,7 @@ fn a_voter_without_a_name_has_started() {
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(
         print(&plan),
-        "3 pods, 3 configs, remove member 2 to add it anew: its data directory is empty"
+        "3 pods, 3 configs, remove member 2 to replace it: its data directory is empty"
     );
     assert_eq!(
         plan.config.expect("files")["demo-2.yaml"],
@@ -400,7 +400,8 @@ fn a_learner_that_took_itself_for_the_member_before_it_is_added_anew() {
         exit.message = "the member has been permanently removed from the cluster".into();
         print(&plan(&desired, &observed, NOW))
     };
-    let anew = "3 pods, 3 configs, remove learner 2, which took itself for the member before it";
+    let anew =
+        "3 pods, 3 configs, remove learner 2, which started with the ID of the previous member";
     assert_eq!(planned("10s"), anew);
     assert_ne!(planned("0s"), anew, "the pod is that of the member before");
 }

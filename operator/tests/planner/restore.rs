@@ -84,7 +84,7 @@ fn backup_larger_than_the_quota_is_not_restored() {
     let refused = plan(&desired, &observed, NOW).waiting.expect("a reason");
     let told = refused.to_string();
     assert!(
-        told.contains("takes 300 MiB and the quota is 256 MiB: raise spec.storage.size"),
+        told.contains("needs 300 MiB but the database quota is 256 MiB: raise spec.storage.size"),
         "{told}"
     );
 }
@@ -306,7 +306,7 @@ fn pre_restore_backup_is_created_only_when_needed_and_possible() {
         desired.size = size;
         plan(&desired, &observed, NOW).tasks.iter().map(ToString::to_string).collect::<Vec<_>>()
     };
-    let due = "create EtcdBackup before: b is restored in place of the cluster after it";
+    let due = "create EtcdBackup before: a backup is required before the in-place restore of b";
     assert_eq!(tasks(PreRestoreBackup::Make("before".into()), 3), [due]);
     assert_eq!(
         tasks(PreRestoreBackup::Make("before".into()), 0),
@@ -482,7 +482,7 @@ fn pod_stuck_terminating_during_a_restore_is_a_fault() {
     };
     assert!(!told("60s").is_fault());
     let stuck = told("400s");
-    assert!(stuck.is_fault() && stuck.to_string().contains("once pod demo-0 is gone"));
+    assert!(stuck.is_fault() && stuck.to_string().contains("waiting for pod demo-0 to be deleted"));
 }
 
 #[test]

@@ -161,7 +161,10 @@ fn a_pending_request_makes_the_cluster_not_ready_and_pins_its_source() {
     let tasks = cluster.reconcile(0).tasks;
     assert_eq!(cluster.condition("Ready"), ("False", "RestorePending"));
     let tasks: Vec<String> = tasks.iter().map(ToString::to_string).collect();
-    assert_eq!(tasks, ["create EtcdBackup before: b is restored in place of the cluster after it"]);
+    assert_eq!(
+        tasks,
+        ["create EtcdBackup before: a backup is required before the in-place restore of b"]
+    );
 }
 
 #[test]

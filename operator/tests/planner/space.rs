@@ -93,7 +93,7 @@ fn defragmentation_waits_for_backups_learners_and_unhealthy_members() {
     let (desired, mut observed) = cluster_with_databases(THREE_VOTERS, 2048, &free);
     observed.is_backed_up = true;
     let told = plan(&desired, &observed, NOW).waiting.expect("a reason");
-    let expected = "the database of demo-2 is defragmented once no backup is being read";
+    let expected = "demo-2 will be defragmented once no backup is in progress";
     assert_eq!(told.to_string(), expected);
     let sick = THREE_VOTERS.replace("demo-1 voter", "demo-1 voter down");
     let joins = format!("{THREE_VOTERS}\n    demo-3 learner").replace("want 3", "want 4");
@@ -154,6 +154,6 @@ fn nospace_alarm_is_disarmed_once_every_database_has_room() {
 
     let (desired, mut observed) = cluster_with_databases(THREE_VOTERS, 256, &[(100, 100); 3]);
     raise_nospace_alarm(&mut observed);
-    let expected = "disarm the NOSPACE alarm of 11: there is room again";
+    let expected = "disarm the NOSPACE alarm of 11: the database is below its quota again";
     assert_eq!(planned_step(&desired, &observed), expected);
 }

@@ -102,7 +102,7 @@ fn healthy_members_restart_only_in_a_window_or_on_approval() {
         assert_eq!(planned_step(&desired, &observed), expected, "{approval}");
     }
     let (_, _, message) = condition_fields(&desired, &observed, "Progressing");
-    assert!(message.contains("\"yes\", which is no time"), "{message}");
+    assert!(message.contains("\"yes\" is not a valid timestamp"), "{message}");
     // A broken member is repaired outside the window too.
     let sick = "want 3 on 3.5.21 bootstrapped
         demo-0 leader
@@ -126,7 +126,9 @@ fn requested_restart_ignores_windows_but_needs_healthy_peers() {
         observed.pods.get_mut(&ordinal).expect("there").restart_asked = asked;
         planned_step(&desired, &observed)
     };
-    assert!(ask(1, true).contains("restart the pod of member 1: its annotation asks for it"));
+    assert!(
+        ask(1, true).contains("restart the pod of member 1: a restart was requested by annotation")
+    );
     ask(1, false);
     assert!(ask(0, true).contains("move leadership from member 0"));
     observed.pods.get_mut(&2).expect("there").ready = false;

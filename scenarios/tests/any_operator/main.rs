@@ -47,7 +47,7 @@ impl Checkout {
             .output()
             .unwrap();
         let said = String::from_utf8([ran.stdout, ran.stderr].concat()).unwrap();
-        if ["does not let this user make one", "failed to run busybox"]
+        if ["this user is not allowed to create one", "failed to run busybox"]
             .iter()
             .any(|it| said.contains(it))
         {
@@ -88,9 +88,9 @@ fn score_card_reports_data_loss_and_incorrect_status() {
     let card = ["card", "story.scenario", "upgrade-minor", "--html", "card.html"];
     let says = [
         "lost or put at risk in 1 of 1 runs",
-        "untrue for too long in 1 of 1 runs",
+        "inaccurate for too long in 1 of 1 runs",
         "not offered: upgrade to",
-        "deletes by name",
+        "deletes objects without a UID precondition",
     ];
     if checkout.assert_command(&[&card, &CARELESS_OPERATOR_ARGS], 1, &says) {
         let page = fs::read_to_string(checkout.0.path().join("card.html")).unwrap();
@@ -111,7 +111,7 @@ fn unexpected_exit_is_reported_as_a_crash_with_its_output() {
     let story = format!(
         "{HEALTHY_CLUSTER_STEPS}\ndelete the pod of member 0\nscale to 5\nexpect 5 members within 60s"
     );
-    let says = ["ended with code 7", "operator: five are too many"];
+    let says = ["exited with code 7", "operator: five are too many"];
     Checkout::with_steps(&story).assert_run(("./operator", "adapter.yaml"), 3, &says);
     Checkout::with_steps(HEALTHY_CLUSTER_STEPS).assert_run(
         ("./missing", "adapter.yaml"),
@@ -123,7 +123,7 @@ fn unexpected_exit_is_reported_as_a_crash_with_its_output() {
 #[test]
 fn unmodelled_kubernetes_feature_is_reported() {
     let operator = r#"./operator '"hostNetwork": true,'"#;
-    let says = ["the world's fault: not modelled: hostNetwork"];
+    let says = ["possibly a simulator limitation: not modelled: hostNetwork"];
     Checkout::with_steps("expect 1 member within 10s").assert_run(
         (operator, "adapter.yaml"),
         2,
@@ -156,8 +156,12 @@ fn adapter_expression_that_never_has_a_value_is_reported() {
 #[test]
 fn usage_errors_are_reported_before_the_run() {
     let (checkout, run) = (Checkout::with_steps(HEALTHY_CLUSTER_STEPS), ["run", "story.scenario"]);
-    checkout.assert_command(&[&run, &CARELESS_OPERATOR_ARGS[2..]], 64, &["wants the command"]);
-    checkout.assert_command(&[&run, &CARELESS_OPERATOR_ARGS[..2]], 64, &["goes with --adapter"]);
+    checkout.assert_command(&[&run, &CARELESS_OPERATOR_ARGS[2..]], 64, &["requires the command"]);
+    checkout.assert_command(
+        &[&run, &CARELESS_OPERATOR_ARGS[..2]],
+        64,
+        &["--operator requires `--world kube` or --adapter"],
+    );
     checkout.assert_command(
         &[&run, &CARELESS_OPERATOR_ARGS, &["--world", "sim"]],
         64,
@@ -186,6 +190,6 @@ fn unknown_field_or_kind_in_the_adapter_is_reported() {
     checkout.assert_run(
         ("./operator", "adapter.yaml"),
         64,
-        &["`install` has Store of example.org/v1"],
+        &["`install` defines only Store of example.org/v1"],
     );
 }

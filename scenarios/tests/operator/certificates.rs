@@ -92,7 +92,7 @@ fn cluster_keeps_running_while_the_user_certificate_is_missing_or_invalid() {
         stage.until_ready(3).await;
 
         stage.store_user_certificate("etcd.example.org").await;
-        stage.wait_for_certificates_condition("False", "it is for etcd.example.org").await;
+        stage.wait_for_certificates_condition("False", "it is valid for etcd.example.org").await;
         stage.store_user_certificate("demo-client.default.svc").await;
         stage.wait_for_certificates_condition("True", "").await;
         stage.until("demo", |status| status["endpoints"] == over_tls).await;
@@ -101,7 +101,7 @@ fn cluster_keeps_running_while_the_user_certificate_is_missing_or_invalid() {
         let explained = explain(&operator.backend(), "cluster.local", "default", "demo").await;
         let explained = explained.expect("an explanation");
         let text = explained.to_string();
-        let shows = "tls     shows a certificate by CN=corp-ca-";
+        let shows = "tls     presents a certificate issued by CN=corp-ca-";
         assert_eq!(text.matches(shows).count(), 3, "{text}");
         for member in explained.members {
             let tls = member.tls.expect("certificates");
@@ -114,7 +114,7 @@ fn cluster_keeps_running_while_the_user_certificate_is_missing_or_invalid() {
         stage.store_user_certificate("etcd.example.org").await;
         stage.scale(5).await;
         stage.until_ready(5).await;
-        let goes_on = "members go on with the certificate that they have";
+        let goes_on = "members keep using their current certificate";
         stage.wait_for_certificates_condition("False", goes_on).await;
     });
     run.expect("a simulation");
@@ -130,7 +130,7 @@ fn client_certificates_from_the_server_ca_are_accepted_only_if_trusted() {
         stage.edit(json!({"tls": {"secretRef": {"name": "own"}}})).await;
         let over_tls = json!(["https://demo-client.default.svc.cluster.local:2379"]);
         stage.until("demo", |status| status["endpoints"] == over_tls).await;
-        let told = "are refused, also where an earlier cluster of this name has let them in";
+        let told = "are rejected, even if an earlier cluster of this name accepted them";
         stage.wait_for_certificates_condition("True", told).await;
         stage.until_ready(1).await;
         assert!(!stage.accepts_client(&stranger).await);
@@ -144,7 +144,7 @@ fn client_certificates_from_the_server_ca_are_accepted_only_if_trusted() {
         }
         // Unset, as in a cluster created by a release that did not have this field.
         stage.edit(trusted(Value::Null)).await;
-        let told = "whoever has a certificate by CN=corp-ca-";
+        let told = "any certificate signed by CN=corp-ca-";
         stage.wait_for_certificates_condition("True", told).await;
         stage.until_ready(1).await;
         assert!(stage.accepts_client(&stranger).await);

@@ -91,7 +91,7 @@ async fn create_with_continuous_backup(stage: &Stage) {
         json!({"store": volume_store(), "schedule": "0 0 1 6 *", "continuous": {"interval": "2s"}});
     create_cluster_with_backup_volume(stage, 1, json!({})).await;
     stage.edit(json!({"backup": options})).await;
-    wait_for_condition_text(stage, "every write is stored").await;
+    wait_for_condition_text(stage, "every write is archived").await;
 }
 
 /// Applies `spec`, waits for the log archiver to pick it up, writes `value` and waits until it is archived. Returns the
@@ -169,11 +169,11 @@ fn members_keep_running_if_the_backup_cannot_be_decrypted() {
             let id = restore_in_place(&stage, word).await;
             wait_for_condition_text(&stage, "spec.backup.identitySecretRef").await;
             set_identity_secret_ref(&stage).await;
-            wait_for_condition_text(&stage, "is not there or has no line").await;
+            wait_for_condition_text(&stage, "is missing or has no").await;
             store_private_keys(&stage, &[&AgeKey::new()]).await;
             wait_for_condition_text(
                 &stage,
-                &format!("(for {}): it is encrypted for another", key.public_key()),
+                &format!("(recipients: {}): it is encrypted with a different", key.public_key()),
             )
             .await;
             assert_eq!(first_pod_uid(&stage).await, pod);
@@ -213,7 +213,8 @@ fn log_archiving_continues_across_key_changes() {
         store_private_keys(&stage, &[&new]).await;
         set_identity_secret_ref(&stage).await;
         let id = restore_in_place(&stage, &format!("@{moment}")).await;
-        wait_for_condition_text(&stage, ".jsonl.zst.age: it is encrypted for another key").await;
+        wait_for_condition_text(&stage, ".jsonl.zst.age: it is encrypted with a different key")
+            .await;
         assert_eq!(first_pod_uid(&stage).await, pod);
         store_private_keys(&stage, &[&new, &old]).await;
         wait_for_new_cluster_id(&stage, &id).await;
@@ -228,7 +229,7 @@ fn nothing_is_stored_while_the_encryption_spec_is_invalid() {
         let (stage, key) = (Stage::set(&simulation).await, AgeKey::new());
         create_with_continuous_backup(&stage).await;
         stage.edit(json!({"backup": {"encrytion": {"recipients": [key.public_key()]}}})).await;
-        wait_for_condition_text(&stage, "nothing is backed up").await;
+        wait_for_condition_text(&stage, "backups are suspended").await;
         sleep(Duration::from_secs(10)).await;
         let before = files_with_suffix(&stage, "").await;
         request_backup(&stage, "b").await;
@@ -238,7 +239,7 @@ fn nothing_is_stored_while_the_encryption_spec_is_invalid() {
         edit_spec_and_write(&stage, json!({"backup": pasted}), "secret").await;
         wait_for_condition_text(&stage, "recipients[0] is a secret key").await;
         assert!(!stage.status().await.to_string().contains("AGE-SECRET-KEY-1"));
-        assert!(backup_status(&stage, "b").await.message.unwrap().contains("asks for encryption"));
+        assert!(backup_status(&stage, "b").await.message.unwrap().contains("requests encryption"));
         assert_eq!(files_with_suffix(&stage, "").await, before);
 
         edit_spec_and_write(&stage, key.cluster_spec(), "at that time").await;
@@ -263,7 +264,7 @@ fn drills_need_the_private_key_but_pruning_does_not() {
         assert_eq!(wait_for_drill(&stage).await["passed"], false);
         wait_for_condition_text(
             &stage,
-            "spec.backup.identitySecretRef, or take spec.backup.drill out",
+            "spec.backup.identitySecretRef, or remove spec.backup.drill",
         )
         .await;
         let (first, _) = files_with_suffix(&stage, ".db.zst.age").await.pop_first().unwrap();
@@ -301,7 +302,7 @@ fn unrelated_spec_error_does_not_block_encryption() {
         create_with_continuous_backup(&stage).await;
         let backup = json!({"encryption": {"recipients": [key.public_key()]}});
         edit_spec_and_write(&stage, json!({"version": "latest", "backup": backup}), "secret").await;
-        wait_for_condition_text(&stage, "goes on as it was before").await;
+        wait_for_condition_text(&stage, "keeps its last valid spec").await;
         assert!(!files_with_suffix(&stage, ".age").await.is_empty());
     })
     .unwrap();

@@ -32,7 +32,7 @@ fn approve_reuses_the_volumes_of_a_deleted_cluster() {
         stage.put(0, "kept", "october").await;
         let refused = approve::approve(&session, "demo", Some("use-volumes")).await;
         let refused = refused.expect_err("nothing waits for that").to_string();
-        assert!(refused.contains("does not wait for use-volumes"), "{refused}");
+        assert!(refused.contains("has no pending approval use-volumes"), "{refused}");
         let noted = async || {
             let claims = stage.all::<k8s_openapi::api::core::v1::PersistentVolumeClaim>().await;
             claims.iter().all(|it| it.annotations().contains_key("etcd.etcd.io/member"))
@@ -110,7 +110,7 @@ fn a_member_restarts_on_demand_but_not_while_the_cluster_is_paused() {
         stage.until("paused", paused).await;
         let unknown = lifecycle::restart(&session, "demo", Some("7")).await;
         let unknown = unknown.expect_err("there is none").to_string();
-        assert!(unknown.contains("it has demo-0, demo-1, demo-2"), "{unknown}");
+        assert!(unknown.contains("its members are demo-0, demo-1, demo-2"), "{unknown}");
         lifecycle::restart(&session, "demo", Some("1")).await.expect("it is written");
         tokio::time::sleep(std::time::Duration::from_secs(60)).await;
         assert_eq!(uid("demo-1").await, first, "no restart while paused");
@@ -132,13 +132,13 @@ fn fenced_member_stays_stopped_while_the_others_serve() {
         stage.until_settled(3).await;
         lifecycle::fence(&session, "demo", "1", true).await.expect("it is written");
         let says = async |words: &str| stage.condition("Degraded").await.2.contains(words);
-        stage.until("stopped", async || says("demo-1 is stopped, since").await).await;
+        stage.until("stopped", async || says("demo-1 is stopped because").await).await;
         stage.put(0, "kept", "meanwhile").await;
         // As in a node drain: the replacement pod stays fenced too.
         let delete = stage.objects::<Pod>().delete("demo-1", &DeleteParams::default()).await;
         delete.expect("it was there");
         tokio::time::sleep(std::time::Duration::from_secs(600)).await;
-        assert!(says("demo-1 is stopped, since").await, "{:?}", stage.condition("Degraded").await);
+        assert!(says("demo-1 is stopped because").await, "{:?}", stage.condition("Degraded").await);
 
         let refused = lifecycle::fence(&session, "demo", "2", true).await;
         refused.expect("it is written, and the operator says why not");

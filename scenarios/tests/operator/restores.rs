@@ -148,7 +148,7 @@ fn new_cluster_restores_a_raw_snapshot_file() {
         create_from_backup(&stage, 3, json!({"store": volume_store(), "file": "etcd/tuesday.db"}))
             .await;
         let told =
-            async || stage.condition("Degraded").await.2.contains("but there are etcd/monday.db");
+            async || stage.condition("Degraded").await.2.contains("found instead: etcd/monday.db");
         stage.until("told", told).await;
         stage.edit(json!({"bootstrap": {"restore": {"file": "etcd/monday.db"}}})).await;
         stage.until_settled(3).await;
@@ -165,7 +165,7 @@ fn no_member_starts_from_a_corrupt_backup() {
         corrupt_backup(&stage, "b").await;
         delete_cluster_and_wait(&stage).await;
         create_from_backup(&stage, 1, json!({"backupRef": {"name": "b"}})).await;
-        let told = async || stage.condition("Degraded").await.2.contains("backup b is damaged");
+        let told = async || stage.condition("Degraded").await.2.contains("backup b is corrupt");
         stage.until("told", told).await;
         sleep(Duration::from_secs(60)).await;
         let members = stage.all::<Pod>().await;
@@ -262,7 +262,7 @@ fn a_damaged_backup_is_found_by_a_drill() {
         let found = async || stage.condition("BackedUp").await.1 == "DrillFailed";
         wait_up_to_hours(&stage, "found", found).await;
         let told = stage.condition("BackedUp").await.2;
-        assert!(told.contains("backup b is damaged"), "{told}");
+        assert!(told.contains("backup b is corrupt"), "{told}");
     })
     .unwrap();
 }
@@ -382,7 +382,7 @@ fn aborted_restore_of_a_corrupt_backup_keeps_the_original_data() {
         corrupt_backup(&stage, "b").await;
         stage.put(0, "later", "too").await;
         let id = restore_in_place(&stage, "b").await;
-        let told = async || stage.condition("Degraded").await.2.contains("backup b is damaged");
+        let told = async || stage.condition("Degraded").await.2.contains("backup b is corrupt");
         stage.until("told", told).await;
         let never = json!({"annotations": {"etcd.etcd.io/restore": null}});
         stage.patch(json!({"metadata": never})).await;

@@ -145,7 +145,7 @@ fn user_is_limited_to_its_own_keys_until_deleted() {
             let mut conditions = status["conditions"].as_array().into_iter().flatten();
             conditions.any(|it| {
                 let message = it["message"].as_str().unwrap_or_default();
-                message.contains("etcd knows EtcdUser billing by certificates only")
+                message.contains("EtcdUser billing authenticates by certificate only")
             })
         };
         stage.until("demo", refused).await;

@@ -169,7 +169,7 @@ fn external_certificate_is_validated_and_used_after_its_ca_is_trusted() {
     let other = made(&["etcd.example.org".to_owned()], day(0));
     assert!(
         refused(&other, day(1))
-            .contains("it is for etcd.example.org; clients connect to demo-client")
+            .contains("it is valid for etcd.example.org, but clients connect to demo-client")
     );
     assert!(refused(&own, day(400)).contains("expired"));
     let mut mixed = own.clone();
