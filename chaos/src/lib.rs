@@ -19,7 +19,7 @@ pub mod observation;
 pub mod recorder;
 mod settled;
 pub mod span;
-pub mod target;
+pub mod targeting;
 pub mod text;
 pub mod traffic;
 pub mod violation;

@@ -18,7 +18,7 @@ use super::{
     ready_future,
 };
 use crate::{
-    target::DamageKind,
+    targeting::DamageKind,
     world::{ActiveFault, STALE_READ_SITUATION, WorldResult, reject_call, unsupported_error},
 };
 

@@ -9,7 +9,7 @@ use simulator::determinism::Seed;
 
 use super::{Fault, FaultLocation, World};
 use crate::{
-    target::FaultVictim,
+    targeting::FaultVictim,
     world::{ActiveFault, WorldOperationError, WorldResult},
 };
 

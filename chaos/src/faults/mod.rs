@@ -39,7 +39,7 @@ use simulator::determinism::Seed;
 pub use self::{injector::FaultInjector, nodes::node_zones};
 use crate::{
     Observation, Span,
-    target::{DamageKind, FaultTarget, FaultTrigger, FaultVictim, Occurrence, OperatorCall},
+    targeting::{DamageKind, FaultTarget, FaultTrigger, FaultVictim, Occurrence, OperatorCall},
     world::{ActiveFault, World, WorldResult},
 };
 

@@ -12,7 +12,7 @@ use super::{
     ready_future,
 };
 use crate::{
-    target::CallTiming,
+    targeting::CallTiming,
     world::{ActiveFault, WorldResult, kill_situation_name, unsupported_error},
 };
 

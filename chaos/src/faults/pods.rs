@@ -13,7 +13,7 @@ use simulator::etcd::Disk;
 use super::{DEFAULT_DEFINITION, FaultDefinition, ready_future};
 use crate::{
     inspect::{claims, ignore_not_found_or_conflict, kubernetes_error},
-    target::DamageKind,
+    targeting::DamageKind,
     world::{ActiveFault, NAMESPACE, WorldOperationError, WorldResult},
 };
 

@@ -7,7 +7,7 @@ use rand::{Rng, seq::IndexedRandom};
 use super::{DEFAULT_DEFINITION, FaultDefinition, FaultLocation, ready_future};
 use crate::{
     Observation,
-    target::{DamageKind, FaultTarget, FaultVictim},
+    targeting::{DamageKind, FaultTarget, FaultVictim},
     world::{ActiveFault, SimPods, StoreObject, World, WorldOperationError, WorldResult},
 };
 

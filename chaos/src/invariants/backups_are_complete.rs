@@ -4,7 +4,7 @@
 //! that an interrupted upload is never mistaken for a backup.
 
 use super::Invariant;
-use crate::{Observation, observation::ForbiddenAct, target::DamageKind};
+use crate::{Observation, observation::ForbiddenAct, targeting::DamageKind};
 
 /// Checks that every backup manifest in a store has its complete snapshot.
 pub struct BackupsAreComplete;

@@ -16,7 +16,7 @@ use super::Invariant;
 use crate::{
     Observation,
     observation::{BackupContent, ObservedBackup},
-    target::DamageKind,
+    targeting::DamageKind,
 };
 
 /// The time for which an EtcdBackup may remain after retention has pruned it from the store.

@@ -4,7 +4,7 @@
 //! mechanisms worked.
 
 use super::Invariant;
-use crate::{Observation, target::DamageKind};
+use crate::{Observation, targeting::DamageKind};
 
 /// The reason of the `BackedUp` condition after a failed drill.
 const DRILL_FAILED_REASON: &str = "DrillFailed";

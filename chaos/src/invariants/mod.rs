@@ -46,7 +46,7 @@ pub mod unowned_objects_untouched;
 
 use std::time::Duration;
 
-use crate::{Observation, Violation, target::DamageKind};
+use crate::{Observation, Violation, targeting::DamageKind};
 
 /// A rule that is checked against each observation, and may keep state between them.
 pub trait Invariant {

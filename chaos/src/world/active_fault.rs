@@ -10,7 +10,7 @@ use simulator::{determinism::Seed, net::BoxFuture, world::World as Kubernetes};
 use super::{
     OperatorInterceptor, SimPods, World, WorldOperationError, WorldResult, unsupported_error,
 };
-use crate::target::{FaultVictim, OperatorCall};
+use crate::targeting::{FaultVictim, OperatorCall};
 
 /// A fault that is being injected, with its target and the steps that undo it.
 pub struct ActiveFault {

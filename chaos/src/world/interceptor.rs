@@ -16,7 +16,7 @@ use tokio::{sync::watch, time::Instant};
 use crate::{
     invariants::no_write_storm::WriteRateTracker,
     observation::ForbiddenAct,
-    target::{CallTiming, OperatorCall},
+    targeting::{CallTiming, OperatorCall},
 };
 
 /// Decides how a fault treats a call to the API server. The flag is true for every second call, for faults that let

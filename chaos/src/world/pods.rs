@@ -15,7 +15,7 @@ use simulator::{
 };
 
 use super::{NAMESPACE, store::StoreFaults, volume_snapshots::VolumeSnapshots};
-use crate::target::FaultVictim;
+use crate::targeting::FaultVictim;
 
 /// Backup pods reach the simulated S3 at `http://s3.test:9000`, with any credentials.
 const S3_HOST: &str = "s3.test";

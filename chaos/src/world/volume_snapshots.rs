@@ -8,7 +8,7 @@ use simulator::{
 };
 
 use super::{NAMESPACE, SimPods, pods::pod_volume_names};
-use crate::target::FaultVictim;
+use crate::targeting::FaultVictim;
 
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 

@@ -20,7 +20,7 @@ mod round;
 mod status_patch;
 mod status_writer;
 mod stopped_members;
-mod users;
+pub mod users;
 mod watches;
 
 use std::{

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use chaos::{
     observation::ObservedPod,
-    target::FaultVictim,
+    targeting::FaultVictim,
     world::{WorldOperationError, read_files},
 };
 use kube::api::ListParams;

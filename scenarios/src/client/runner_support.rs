@@ -7,7 +7,7 @@ use chaos::{
     Observation,
     faults::Fault,
     history::{History, read_back},
-    target::FaultVictim,
+    targeting::FaultVictim,
     traffic::{Connector, Traffic, TrafficRates, Watcher},
     world::{WorldOperationError, WorldResult},
 };

@@ -2,7 +2,7 @@
 //!
 //! A fair scenario that fails shows a bug in the operator or in the test environment.
 
-use chaos::target::{FaultTarget, FaultTrigger};
+use chaos::targeting::{FaultTarget, FaultTrigger};
 
 use crate::scenario::{
     Action, Condition, Expectation, Instruction, Scenario, actions::data::APPROVE_RECOVERY,

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, ops::AddAssign, time::Duration};
 
-use chaos::{faults::ScheduledFault, target::FaultTrigger};
+use chaos::{faults::ScheduledFault, targeting::FaultTrigger};
 use serde::{Deserialize, Serialize};
 
 use crate::{

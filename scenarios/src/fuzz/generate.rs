@@ -180,7 +180,7 @@ pub(super) fn draw_kubernetes_setup(seed: Seed, shares_volumes: bool) -> Kuberne
 mod tests {
     use std::time::Duration;
 
-    use chaos::target::FaultTrigger;
+    use chaos::targeting::FaultTrigger;
 
     use super::*;
     use crate::{

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use chaos::{Span, faults::ScheduledFault, target::FaultTrigger};
+use chaos::{Span, faults::ScheduledFault, targeting::FaultTrigger};
 
 use super::fairness;
 use crate::scenario::{
@@ -266,7 +266,7 @@ fn shorter_spans(span: Span) -> Vec<Span> {
 
 #[cfg(test)]
 mod tests {
-    use chaos::{faults::Fault, target::FaultTarget};
+    use chaos::{faults::Fault, targeting::FaultTarget};
 
     use super::*;
     use crate::fuzz::generate;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use chaos::{
     faults::Fault,
-    target::{FaultCircumstance, OperatorCall},
+    targeting::{FaultCircumstance, OperatorCall},
 };
 
 /// Returns the names of all combinations of fault kind and cluster state (or operator call) that a campaign with these
@@ -35,7 +35,7 @@ fn can_occur_in(fault: &Fault, circumstance: FaultCircumstance) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use chaos::{target::CallTiming, world::kill_situation_name};
+    use chaos::{targeting::CallTiming, world::kill_situation_name};
 
     use super::*;
 

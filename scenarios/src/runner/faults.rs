@@ -12,7 +12,7 @@ use std::{
 use chaos::{
     Observation,
     faults::{Fault, FaultLocation, ScheduledFault, node_zones},
-    target::{FaultCircumstance, FaultTarget, FaultTrigger, FaultVictim},
+    targeting::{FaultCircumstance, FaultTarget, FaultTrigger, FaultVictim},
     world::{World, WorldOperationError},
 };
 

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 use chaos::{
     Observation,
     faults::{Fault, FaultLocation, ScheduledFault},
-    target::{FaultTrigger, FaultVictim, TriggerSituation},
+    targeting::{FaultTrigger, FaultVictim, TriggerSituation},
 };
 
 /// The scheduled and active faults of a run.

@@ -2,7 +2,7 @@
 
 use chaos::{
     faults::ScheduledFault,
-    target::{FaultTarget, FaultTrigger},
+    targeting::{FaultTarget, FaultTrigger},
 };
 
 use super::{

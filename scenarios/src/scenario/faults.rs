@@ -4,7 +4,7 @@ use std::{borrow::Cow, sync::LazyLock};
 
 use chaos::{
     faults::{Fault, FaultDefinition, ScheduledFault, all_definitions},
-    target::{FaultTrigger, TriggerSituation},
+    targeting::{FaultTrigger, TriggerSituation},
 };
 
 use super::{

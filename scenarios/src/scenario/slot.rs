@@ -4,7 +4,7 @@ use std::fmt;
 
 use chaos::{
     faults::Fault,
-    target::{FaultTarget, Occurrence, OperatorCall, TargetRole},
+    targeting::{FaultTarget, Occurrence, OperatorCall, TargetRole},
 };
 
 use super::{Condition, EtcdVersion, MAX_CLUSTER_SIZE, Span, lexer::Word, own, parse_version};

@@ -13,7 +13,7 @@ use chaos::{
     destructive_call::DestructiveCall,
     mutants::PlantedBugInterceptor,
     recorder::CallRecorder,
-    target::DamageKind,
+    targeting::DamageKind,
     world::{
         ActiveFault, CallCounts, ExternalOperator, NAMESPACE, NetworkFault, OperatorInterceptor,
         OperatorUnderTest, SimPods, World, WorldOperationError, WorldResult, WorldSetupError,

@@ -179,7 +179,8 @@ fn print_language_reference() {
     println!(
         "NTH is `next`, `2nd`, `3rd` and so on. CONDITION is available, progressing, degraded, ready."
     );
-    let calls: Vec<&str> = chaos::target::OperatorCall::ALL.iter().map(|(word, _)| *word).collect();
+    let calls: Vec<&str> =
+        chaos::targeting::OperatorCall::ALL.iter().map(|(word, _)| *word).collect();
     println!("CALL is {}.", calls.join(", "));
     println!("SIZE is 0 to 9, DURATION is like 500ms, 60s, 2m or 1h, VERSION is like 3.5.21.");
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use chaos::{
     Span,
     faults::{Fault, FaultLocation, ScheduledFault},
-    target::{FaultTrigger, OperatorCall},
+    targeting::{FaultTrigger, OperatorCall},
 };
 use simulator::determinism::wall_time;
 

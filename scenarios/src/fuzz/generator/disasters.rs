@@ -7,7 +7,7 @@ use std::time::Duration;
 use chaos::{
     Span,
     faults::{Fault, ScheduledFault},
-    target::{FaultTarget, FaultTrigger},
+    targeting::{FaultTarget, FaultTrigger},
 };
 use rand::Rng;
 

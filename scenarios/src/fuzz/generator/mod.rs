@@ -14,7 +14,7 @@ use std::time::Duration;
 use chaos::{
     Span,
     faults::{Fault, FaultLocation, ScheduledFault},
-    target::{FaultTarget, FaultTrigger},
+    targeting::{FaultTarget, FaultTrigger},
 };
 use rand::{Rng, rngs::SmallRng};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};

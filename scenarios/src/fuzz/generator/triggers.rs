@@ -3,7 +3,7 @@
 
 use chaos::{
     faults::ScheduledFault,
-    target::{FaultTrigger, OperatorCall, TriggerSituation},
+    targeting::{FaultTrigger, OperatorCall, TriggerSituation},
 };
 
 /// The probability of keeping a fault whose trigger is unlikely to fire. Repairs and restores sometimes fire such

@@ -13,7 +13,7 @@ use std::time::Duration;
 use chaos::{
     Span,
     faults::{Fault, ScheduledFault},
-    target::{FaultTarget, FaultTrigger, OperatorCall, TargetRole, TriggerSituation},
+    targeting::{FaultTarget, FaultTrigger, OperatorCall, TargetRole, TriggerSituation},
 };
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use chaos::{
     Span,
     faults::{Fault, FaultLocation},
-    target::{DamageKind, FaultTarget, OperatorCall, TargetRole},
+    targeting::{DamageKind, FaultTarget, OperatorCall, TargetRole},
 };
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;

@@ -1,6 +1,6 @@
 //! The last steps of an unscripted scenario: they remove everything that blocks the operator, then run the oracles.
 
-use chaos::target::DamageKind;
+use chaos::targeting::DamageKind;
 use rand::Rng;
 
 use super::{UnscriptedGenerator, span_from_secs};

@@ -14,7 +14,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use chaos::{faults::Fault, target::DamageKind};
+use chaos::{faults::Fault, targeting::DamageKind};
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 

@@ -2,7 +2,7 @@
 
 use chaos::{
     faults::{Fault, FaultLocation, ScheduledFault},
-    target::{DamageKind, FaultTarget, FaultTrigger, TargetRole},
+    targeting::{DamageKind, FaultTarget, FaultTrigger, TargetRole},
 };
 use rand::{Rng, seq::IndexedRandom};
 

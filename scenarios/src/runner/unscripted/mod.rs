@@ -9,7 +9,7 @@ mod requests;
 mod state;
 
 use chaos::{
-    Observation, Violation, faults::Fault, target::DamageKind, world::WorldOperationError,
+    Observation, Violation, faults::Fault, targeting::DamageKind, world::WorldOperationError,
 };
 
 pub(super) use self::state::OracleState;

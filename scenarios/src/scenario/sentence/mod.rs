@@ -83,7 +83,7 @@ pub(super) enum StatementBuilder {
     /// Builds a fault by filling this template with the slot values.
     Fault(Fault),
     /// Injects the fault that ends the sentence as soon as this situation is observed.
-    When(chaos::target::TriggerSituation),
+    When(chaos::targeting::TriggerSituation),
 }
 
 impl Sentence {

@@ -3,7 +3,7 @@
 
 use std::{borrow::Cow, sync::LazyLock};
 
-use chaos::{faults::ScheduledFault, target::FaultTrigger};
+use chaos::{faults::ScheduledFault, targeting::FaultTrigger};
 
 use super::{FileSection, Sentence, Statement, StatementBuilder, single_duration};
 use crate::scenario::{

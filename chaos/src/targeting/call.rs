@@ -1,0 +1,119 @@
+//! The operator calls at which a fault can kill the operator, and their scenario syntax.
+
+use std::{fmt, str::FromStr};
+
+use super::lookup_text;
+
+/// Whether the operator is killed before or after a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CallTiming {
+    /// The call is never sent.
+    Before,
+    /// The call takes effect, but the operator never receives the response.
+    After,
+}
+
+/// A kind of call that the operator makes to Kubernetes or etcd.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum OperatorCall {
+    /// Any call that changes something, in Kubernetes or etcd.
+    Write,
+    /// etcd's `MemberAdd`.
+    MemberAdd,
+    /// etcd's `MemberPromote`.
+    MemberPromote,
+    /// etcd's `MemberRemove`.
+    MemberRemove,
+    /// etcd's `MoveLeader`.
+    MoveLeader,
+    /// A write to the members' ConfigMap.
+    ConfigWrite,
+    /// A write to the StatefulSet.
+    StatefulSetWrite,
+    /// A write to the EtcdCluster status.
+    StatusWrite,
+    /// A deletion in Kubernetes.
+    Deletion,
+}
+
+impl OperatorCall {
+    /// Every kind of call, with its name in scenario files.
+    pub const ALL: [(&'static str, Self); 9] = [
+        ("write", Self::Write),
+        ("MemberAdd", Self::MemberAdd),
+        ("MemberPromote", Self::MemberPromote),
+        ("MemberRemove", Self::MemberRemove),
+        ("MoveLeader", Self::MoveLeader),
+        ("config-write", Self::ConfigWrite),
+        ("StatefulSet-write", Self::StatefulSetWrite),
+        ("status-write", Self::StatusWrite),
+        ("deletion", Self::Deletion),
+    ];
+}
+
+impl fmt::Display for OperatorCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(lookup_text(&Self::ALL, self))
+    }
+}
+
+impl FromStr for OperatorCall {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let found = Self::ALL.iter().find(|(word, _)| *word == text);
+        found.map(|(_, call)| *call).ok_or_else(|| {
+            let words: Vec<&str> = Self::ALL.iter().map(|(word, _)| *word).collect();
+            format!("`{text}` is not a call; expected one of: {}", words.join(", "))
+        })
+    }
+}
+
+/// A 1-based occurrence count, written `next`, `2nd`, `3rd` and so on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Occurrence(pub u32);
+
+impl fmt::Display for Occurrence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let suffix = match (self.0 % 100, self.0 % 10) {
+            (11..=13, _) => "th",
+            (_, 1) => "st",
+            (_, 2) => "nd",
+            (_, 3) => "rd",
+            _ => "th",
+        };
+        match self.0 {
+            1 => f.write_str("next"),
+            number => write!(f, "{number}{suffix}"),
+        }
+    }
+}
+
+impl FromStr for Occurrence {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let digits = text.trim_end_matches(|c: char| c.is_ascii_lowercase());
+        let number = if text == "next" { Some(1) } else { digits.parse().ok() };
+        number
+            .map(Self)
+            .filter(|nth| nth.0 > 0 && nth.to_string() == text)
+            .ok_or_else(|| format!("`{text}` is not one of `next`, `2nd`, `3rd`, `4th` and so on"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn occurrences_round_trip_through_text() {
+        for number in 1..=130 {
+            let text = Occurrence(number).to_string();
+            assert_eq!(text.parse(), Ok(Occurrence(number)), "{text}");
+        }
+        for text in ["", "1st", "0th", "2th", "nd", "-1st"] {
+            assert!(text.parse::<Occurrence>().is_err(), "{text}");
+        }
+    }
+}

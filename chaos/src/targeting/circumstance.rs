@@ -1,0 +1,110 @@
+//! Classifies the cluster's state when a fault fires, so that campaigns can measure their coverage.
+//!
+//! Invariants: each observation has exactly one circumstance, the most specific one.
+
+use super::{TriggerSituation, lookup_text};
+use crate::Observation;
+
+/// The state of the cluster at the time a fault fires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FaultCircumstance {
+    /// There is no cluster.
+    NoCluster,
+    /// No member responds.
+    NobodyAnswers,
+    /// Members respond, but none has a leader.
+    NoLeader,
+    /// A member was added and has not started.
+    Unstarted,
+    /// There is a learner.
+    Learner,
+    /// A pod is being deleted.
+    PodGoing,
+    /// The cluster has converged to its spec.
+    Calm,
+    /// The cluster has not converged, and no other variant applies.
+    UnderWay,
+}
+
+impl FaultCircumstance {
+    /// Every circumstance, with its label in reports.
+    pub const ALL: [(&'static str, Self); 8] = [
+        ("without a cluster", Self::NoCluster),
+        ("while nobody answers", Self::NobodyAnswers),
+        ("without a leader", Self::NoLeader),
+        ("while a member has not started", Self::Unstarted),
+        ("while there is a learner", Self::Learner),
+        ("while a pod is going", Self::PodGoing),
+        ("in calm", Self::Calm),
+        ("while something is under way", Self::UnderWay),
+    ];
+
+    /// Classifies an observation. Returns [`Self::NoCluster`] if there is none.
+    #[must_use]
+    pub fn from_observation(look: Option<&Observation>) -> Self {
+        let Some(look) = look.filter(|look| look.resource.is_some()) else {
+            return Self::NoCluster;
+        };
+        let seen = |situation: TriggerSituation| situation.holds_in(look);
+        let wanted = look.resource.as_ref().map_or(0, |resource| resource.wanted);
+        if look.check_converged(wanted).is_ok() {
+            Self::Calm
+        } else if look.members().next().is_none() {
+            Self::NobodyAnswers
+        } else if seen(TriggerSituation::NoLeader) {
+            Self::NoLeader
+        } else if seen(TriggerSituation::Unstarted) {
+            Self::Unstarted
+        } else if seen(TriggerSituation::Learner) {
+            Self::Learner
+        } else if seen(TriggerSituation::PodGoing) {
+            Self::PodGoing
+        } else {
+            Self::UnderWay
+        }
+    }
+
+    /// Returns the label for reports.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        lookup_text(&Self::ALL, &self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observation::example::{learner, observation_at, unstarted_voter, voter};
+
+    #[test]
+    fn observation_gets_the_most_specific_circumstance() {
+        let voters = [voter(1), voter(2)];
+        let calm = observation_at(1, 10, &voters, &[1, 2]);
+        let mut going = calm.clone();
+        going.pods[0].deleting = true;
+        let mut silent = calm.clone();
+        silent.pods.iter_mut().for_each(|pod| pod.member = None);
+        let mut leaderless = calm.clone();
+        for pod in &mut leaderless.pods {
+            pod.member.as_mut().expect("answers").leader = 0;
+        }
+        let mut under_way = calm.clone();
+        under_way.pods[0].ready = false;
+        let looks = [
+            (calm, FaultCircumstance::Calm),
+            (observation_at(1, 10, &[voter(1), learner(2)], &[1]), FaultCircumstance::Learner),
+            (
+                observation_at(1, 10, &[voter(1), unstarted_voter(2)], &[1]),
+                FaultCircumstance::Unstarted,
+            ),
+            (going, FaultCircumstance::PodGoing),
+            (silent, FaultCircumstance::NobodyAnswers),
+            (leaderless, FaultCircumstance::NoLeader),
+            (under_way, FaultCircumstance::UnderWay),
+        ];
+        for (look, expected) in looks {
+            assert_eq!(FaultCircumstance::from_observation(Some(&look)), expected);
+        }
+        assert_eq!(FaultCircumstance::from_observation(None), FaultCircumstance::NoCluster);
+    }
+}

@@ -1,0 +1,29 @@
+//! Selects the target and the timing of a fault. The faults themselves are defined in `scenarios/src/faults`.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | [`target`] | the members that a fault hits |
+//! | [`trigger`] | the time at which it fires |
+//! | [`call`] | the operator call at which it fires |
+//! | [`circumstance`] | the cluster's state when it fired |
+
+pub mod call;
+pub mod circumstance;
+mod damage;
+mod fallback;
+pub mod trigger;
+pub mod victim;
+
+pub use self::{
+    call::{CallTiming, Occurrence, OperatorCall},
+    circumstance::FaultCircumstance,
+    damage::DamageKind,
+    fallback::TargetRole,
+    trigger::{FaultTrigger, TriggerSituation},
+};
+pub use victim::{FaultTarget, FaultVictim};
+
+/// Looks up the text for a value in a table of `(text, value)` pairs.
+fn lookup_text<T: PartialEq>(all: &[(&'static str, T)], wanted: &T) -> &'static str {
+    all.iter().find(|(_, it)| it == wanted).map_or("", |(words, _)| words)
+}

@@ -1,0 +1,94 @@
+//! The times and cluster situations at which a fault can fire.
+
+use std::fmt;
+
+use super::lookup_text;
+use crate::{Observation, Span};
+
+/// The time or situation at which a fault fires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FaultTrigger {
+    /// Immediately.
+    Now,
+    /// After a delay. The scenario continues in the meantime.
+    In(Span),
+    /// As soon as the situation is observed. The scenario continues in the meantime.
+    When(TriggerSituation),
+    /// At this interval, either the given number of times or until it is cancelled.
+    Every(Span, Option<u32>),
+}
+
+/// A cluster state that a trigger can wait for. A single observation is enough to detect it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TriggerSituation {
+    /// The membership has a learner.
+    Learner,
+    /// A member was added and has not started yet.
+    Unstarted,
+    /// A pod of the cluster is being deleted.
+    PodGoing,
+    /// Members respond, but none has a leader.
+    NoLeader,
+}
+
+impl TriggerSituation {
+    /// Every situation, with its text in scenario files.
+    pub const ALL: [(&'static str, Self); 4] = [
+        ("there is a learner", Self::Learner),
+        ("a member has not started", Self::Unstarted),
+        ("a pod is going", Self::PodGoing),
+        ("there is no leader", Self::NoLeader),
+    ];
+
+    /// Whether the observation shows this situation.
+    #[must_use]
+    pub fn holds_in(self, look: &Observation) -> bool {
+        let listed = || look.newest_member_list().map(|(_, list)| list.members.iter());
+        match self {
+            Self::Learner => listed().is_some_and(|mut it| it.any(|member| member.learner)),
+            Self::Unstarted => listed().is_some_and(|mut it| it.any(|m| m.name.is_empty())),
+            Self::PodGoing => look.pods.iter().any(|pod| pod.deleting),
+            Self::NoLeader => {
+                look.members().next().is_some() && look.members().all(|member| member.leader == 0)
+            }
+        }
+    }
+}
+
+impl fmt::Display for FaultTrigger {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Now => Ok(()),
+            Self::In(span) => write!(f, "in {span}"),
+            Self::Every(span, None) => write!(f, "every {span}"),
+            Self::Every(span, Some(times)) => write!(f, "every {span}, {times} times"),
+            Self::When(situation) => {
+                write!(f, "when {}", lookup_text(&TriggerSituation::ALL, situation))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observation::example::{learner, observation_at, unstarted_voter, voter};
+
+    #[test]
+    fn each_situation_is_detected_only_when_it_holds() {
+        let calm = observation_at(1, 10, &[voter(1), voter(2)], &[1, 2]);
+        let with_learner = observation_at(1, 10, &[voter(1), learner(2)], &[1]);
+        let with_unstarted = observation_at(1, 10, &[voter(1), unstarted_voter(2)], &[1]);
+        let mut going = calm.clone();
+        going.pods[0].deleting = true;
+        let mut leaderless = calm.clone();
+        for pod in &mut leaderless.pods {
+            pod.member.as_mut().expect("answers").leader = 0;
+        }
+        let looks = [&with_learner, &with_unstarted, &going, &leaderless];
+        for (index, (words, situation)) in TriggerSituation::ALL.iter().enumerate() {
+            assert!(situation.holds_in(looks[index]), "{words}");
+            assert!(!situation.holds_in(&calm), "{words}");
+        }
+    }
+}

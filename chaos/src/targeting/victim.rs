@@ -1,0 +1,267 @@
+//! Resolves a fault's target, such as "the leader", to pods in an observation.
+//!
+//! Invariants: the same observation gives the same result, and only existing pods are selected.
+
+use std::{collections::BTreeMap, fmt};
+
+use super::TargetRole;
+use crate::{Observation, observation::ObservedPod};
+
+/// The member or members that a fault hits, selected by role or pod ordinal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FaultTarget {
+    /// The leader, according to the member with the highest applied index.
+    Leader,
+    /// The first follower.
+    Follower,
+    /// The first learner.
+    Learner,
+    /// The member in the pod with this ordinal.
+    Ordinal(u32),
+    /// This number of followers, in pod order.
+    Followers(u32),
+    /// The leader and just enough followers to form a majority of the voters.
+    Majority,
+    /// All members in the leader's zone.
+    Zone,
+    /// Every member that has a pod.
+    All,
+    /// One member, chosen by the seed when the fault fires.
+    Any,
+    /// A member with this role, or any member if none has it.
+    OrAny(TargetRole),
+}
+
+/// The pod that a fault hits.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FaultVictim {
+    pub pod: String,
+    /// The pod's UID, which distinguishes it from a replacement with the same name.
+    pub uid: String,
+    /// The pod's node; empty if it is not scheduled yet.
+    pub node: String,
+    /// The other end, if the fault hits the network link between two members.
+    pub peer: Option<Box<FaultVictim>>,
+}
+
+impl FaultTarget {
+    /// Whether the target selects several members.
+    #[must_use]
+    pub fn is_group(self) -> bool {
+        matches!(self, Self::Followers(_) | Self::Majority | Self::Zone | Self::All)
+            || self == Self::OrAny(TargetRole::Majority)
+    }
+
+    /// Returns the first pod that the target selects in this observation, if any.
+    #[must_use]
+    pub fn find_victim(self, look: &Observation) -> Option<FaultVictim> {
+        self.ranked_victims(look, 0).into_iter().next()
+    }
+
+    /// Returns all pods that the target selects, or none if a group has too few members. `zones` maps node names to
+    /// zones.
+    #[must_use]
+    pub fn find_all_victims(
+        self,
+        look: &Observation,
+        zones: &BTreeMap<String, String>,
+    ) -> Vec<FaultVictim> {
+        let exactly =
+            |count, found: Vec<FaultVictim>| found.get(..count).unwrap_or_default().to_vec();
+        match self {
+            Self::All => self.candidates(look).collect(),
+            Self::Followers(count) => exactly(count as usize, self.candidates(look).collect()),
+            Self::Majority => {
+                let count =
+                    look.newest_member_list().map_or(0, |(_, list)| list.voters().len() / 2 + 1);
+                let voters = Self::Leader.candidates(look).chain(Self::Follower.candidates(look));
+                exactly(count, voters.collect())
+            }
+            Self::Zone => {
+                let zone =
+                    Self::Leader.find_victim(look).and_then(|leader| zones.get(&leader.node));
+                let is_there = |it: &FaultVictim| zone.is_some() && zones.get(&it.node) == zone;
+                Self::All.candidates(look).filter(is_there).collect()
+            }
+            Self::OrAny(TargetRole::Majority) => {
+                let majority = Self::Majority.find_all_victims(look, zones);
+                if majority.is_empty() { Self::Any.find_all_victims(look, zones) } else { majority }
+            }
+            _ => self.find_victim(look).into_iter().collect(),
+        }
+    }
+
+    /// Resolves the network link between this target and `other`: a victim whose `peer` is a different pod.
+    #[must_use]
+    pub fn find_link(self, other: Self, look: &Observation) -> Option<FaultVictim> {
+        self.choose_link(other, look, 0)
+    }
+
+    /// Like [`FaultTarget::find_link`], with the `choice` of [`FaultTarget::ranked_victims`].
+    #[must_use]
+    pub fn choose_link(self, other: Self, look: &Observation, choice: u64) -> Option<FaultVictim> {
+        self.ranked_victims(look, choice).into_iter().find_map(|one| {
+            let mut peers = other.ranked_victims(look, choice.rotate_right(32)).into_iter();
+            let peer = peers.find(|it| it.pod != one.pod)?;
+            Some(FaultVictim { peer: Some(Box::new(peer)), ..one })
+        })
+    }
+
+    pub(super) fn candidates(self, look: &Observation) -> impl Iterator<Item = FaultVictim> {
+        let leader = leader_id(look);
+        let found = look.pods.iter().filter(move |pod| match (self, &pod.member) {
+            (Self::All | Self::Any | Self::OrAny(_), _) => true,
+            // Generated pod names have no ordinal, so pods are numbered by age, oldest first.
+            (Self::Ordinal(nth), _) if look.pods.iter().any(|pod| pod.ordinal().is_none()) => {
+                look.pods.get(nth as usize) == Some(pod)
+            }
+            (Self::Ordinal(ordinal), _) => pod.ordinal() == Some(ordinal),
+            (Self::Leader | Self::Majority | Self::Zone, Some(member)) => Some(member.id) == leader,
+            (Self::Follower | Self::Followers(_), Some(member)) => {
+                !member.learner && Some(member.id) != leader
+            }
+            (Self::Learner, Some(member)) => member.learner,
+            (Self::Learner, None) => is_listed_as_learner(look, pod),
+            (_, None) => false,
+        });
+        found.map(victim_from_pod)
+    }
+}
+
+pub(super) fn victim_from_pod(pod: &ObservedPod) -> FaultVictim {
+    FaultVictim { pod: pod.name.clone(), uid: pod.uid.clone(), node: pod.node.clone(), peer: None }
+}
+
+impl FaultVictim {
+    /// Returns the running pod that currently has this victim's name, with its peer resolved in the same way.
+    #[must_use]
+    pub fn current_pod(&self, look: &Observation) -> Option<Self> {
+        let pod = look.pods.iter().find(|pod| pod.name == self.pod && pod.running)?;
+        let peer = match &self.peer {
+            Some(peer) => Some(Box::new(peer.current_pod(look)?)),
+            None => None,
+        };
+        Some(Self { peer, ..victim_from_pod(pod) })
+    }
+}
+
+impl fmt::Display for FaultVictim {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.pod)?;
+        self.peer.iter().try_for_each(|peer| write!(f, " and {peer}"))
+    }
+}
+
+/// Whether the membership lists the pod's member as a learner.
+///
+/// Learners rarely respond: one that received a snapshot serves clients only after publishing its name, and is a voter
+/// by then. An unstarted member has no name, so it matches any pod whose name is not listed.
+fn is_listed_as_learner(look: &Observation, pod: &ObservedPod) -> bool {
+    let Some((_, list)) = look.newest_member_list() else {
+        return false;
+    };
+    let named = list.members.iter().find(|listed| listed.name == pod.name);
+    let mut unnamed = list.members.iter().filter(|it| it.name.is_empty());
+    named.map_or_else(|| unnamed.any(|it| it.learner), |listed| listed.learner)
+}
+
+/// Returns the leader's ID according to the member with the highest applied index.
+fn leader_id(look: &Observation) -> Option<u64> {
+    let newest = look.members().max_by_key(|member| member.applied)?;
+    (newest.leader != 0).then_some(newest.leader)
+}
+
+impl fmt::Display for FaultTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Leader => f.write_str("the leader"),
+            Self::Follower => f.write_str("a follower"),
+            Self::Learner => f.write_str("a learner"),
+            Self::Ordinal(ordinal) => write!(f, "member {ordinal}"),
+            Self::Followers(count) => write!(f, "{count} followers"),
+            Self::Majority => f.write_str("a majority"),
+            Self::Zone => f.write_str("a zone"),
+            Self::All => f.write_str("all members"),
+            Self::Any => f.write_str("any member"),
+            Self::OrAny(role) => write!(f, "{} or any member", role.exact_target()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observation::{
+        ListedMember,
+        example::{learner, observation_at, voter},
+    };
+
+    #[test]
+    fn roles_are_resolved_from_member_reports() {
+        let look = observation_at(1, 10, &[voter(1), voter(2), learner(3)], &[1, 2, 3]);
+        let name = |target: FaultTarget| target.find_victim(&look).map(|victim| victim.pod);
+        assert_eq!(name(FaultTarget::Leader).as_deref(), Some("demo-0"));
+        assert_eq!(name(FaultTarget::Follower).as_deref(), Some("demo-1"));
+        assert_eq!(name(FaultTarget::Learner).as_deref(), Some("demo-2"));
+        assert_eq!(name(FaultTarget::Ordinal(1)).as_deref(), Some("demo-1"));
+        assert_eq!(name(FaultTarget::Ordinal(7)), None);
+    }
+
+    #[test]
+    fn group_is_selected_completely_or_not_at_all() {
+        let mut look = observation_at(1, 10, &[1, 2, 3, 4, 5].map(voter), &[1, 2, 3, 4, 5]);
+        let mut zones = BTreeMap::new();
+        for (index, pod) in look.pods.iter_mut().enumerate() {
+            pod.node = format!("node-{index}");
+            zones.insert(pod.node.clone(), format!("zone-{}", index % 3));
+        }
+        let names = |target: FaultTarget| {
+            target.find_all_victims(&look, &zones).into_iter().map(|it| it.pod).collect::<Vec<_>>()
+        };
+        assert_eq!(names(FaultTarget::Followers(2)), ["demo-1", "demo-2"]);
+        assert_eq!(names(FaultTarget::Majority), ["demo-0", "demo-1", "demo-2"]);
+        assert_eq!(names(FaultTarget::Zone), ["demo-0", "demo-3"]);
+        assert_eq!(names(FaultTarget::All).len(), 5);
+        assert!(names(FaultTarget::Followers(5)).is_empty());
+        assert!(FaultTarget::Zone.find_all_victims(&look, &BTreeMap::new()).is_empty());
+    }
+
+    #[test]
+    fn a_link_has_two_different_ends() {
+        let look = observation_at(1, 10, &[1, 2, 3].map(voter), &[1, 2, 3]);
+        let ends = |one: FaultTarget, other| one.find_link(other, &look).map(|it| it.to_string());
+        assert_eq!(
+            ends(FaultTarget::Follower, FaultTarget::Follower).as_deref(),
+            Some("demo-1 and demo-2")
+        );
+        assert_eq!(
+            ends(FaultTarget::Follower, FaultTarget::Ordinal(1)).as_deref(),
+            Some("demo-2 and demo-1")
+        );
+        assert_eq!(ends(FaultTarget::Leader, FaultTarget::Ordinal(0)), None);
+    }
+
+    #[test]
+    fn a_learner_is_found_before_it_answers() {
+        let new = ListedMember { name: String::new(), ..learner(3) };
+        for listed in [learner(3), new] {
+            let list = [voter(1), voter(2), listed];
+            let mut look = observation_at(1, 10, &list, &[1, 2, 3]);
+            look.pods[2].member = None;
+            let found = FaultTarget::Learner.find_victim(&look);
+            assert_eq!(found.map(|victim| victim.pod).as_deref(), Some("demo-2"));
+        }
+        let mut silent_voter = observation_at(1, 10, &[voter(1), voter(2), learner(3)], &[1, 2]);
+        silent_voter.pods[1].member = None;
+        assert_eq!(FaultTarget::Learner.find_victim(&silent_voter), None);
+    }
+
+    #[test]
+    fn leader_target_selects_nothing_without_a_leader() {
+        let mut look = observation_at(1, 10, &[voter(1), voter(2)], &[1, 2]);
+        for pod in &mut look.pods {
+            pod.member.as_mut().expect("answers").leader = 0;
+        }
+        assert_eq!(FaultTarget::Leader.find_victim(&look), None);
+    }
+}
