@@ -2,6 +2,7 @@
 
 use std::{fs, time::Duration};
 
+pub use crate::compat::cost::*;
 use scenarios::cli::memory_usage::memory_kib;
 
 /// The unit of the CPU times in `/proc` (`USER_HZ`), which is 10 ms on all supported platforms.

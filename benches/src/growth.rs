@@ -7,6 +7,7 @@ use std::{env, error::Error, fs, path::Path, process::Command};
 use clap::ValueEnum;
 use serde_json::json;
 
+pub use crate::compat::growth::*;
 use crate::idle::{Idle, IdleMeasurements};
 
 /// The dimension to scale.

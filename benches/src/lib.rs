@@ -2,6 +2,7 @@
 //! the results.
 
 pub mod api;
+mod compat;
 pub mod cost;
 pub mod fleet;
 pub mod growth;

@@ -1,5 +1,6 @@
 //! Scenarios for benchmarks. A failing run panics, because an early failure would look fast.
 
+pub use crate::compat::runs::*;
 use scenarios::{
     scenario::{Scenario, parse},
     sim,

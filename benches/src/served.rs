@@ -25,6 +25,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
+pub use crate::compat::served::*;
 use crate::{cost::memory_mib, fleet::Fleet, idle::Idle};
 
 /// The binaries to measure.

@@ -4,6 +4,7 @@
 //! Only calls of the operator that took effect are recorded. The placement is read from objects and disks, not from the
 //! status.
 
+pub use crate::compat::destructive_call::*;
 use std::{collections::BTreeSet, time::Duration};
 
 /// An operator call that took effect and can destroy data or disrupt a cluster.

@@ -7,6 +7,7 @@
 //! [`destructive_call`], [`invariants`] and [`rest`] (the cluster), [`violation`] (the result of a failed check).
 
 pub mod adapter;
+mod compat;
 pub mod destructive_call;
 pub mod faults;
 pub mod history;
@@ -25,6 +26,7 @@ pub mod traffic;
 pub mod violation;
 pub mod world;
 
+pub use crate::compat::root::*;
 pub use observation::Observation;
 pub use span::Span;
 pub use violation::Violation;

@@ -10,6 +10,7 @@ use std::{
 
 use jiff::Timestamp;
 
+pub use crate::compat::observation::*;
 use crate::destructive_call::DestructiveCall;
 
 /// One snapshot of an EtcdCluster, its pods and its etcd members.

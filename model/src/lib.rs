@@ -13,6 +13,7 @@
 //! configuration files, and changes between an observation and the resulting action. All timestamps in a view have the
 //! same age, so an old pod never appears beside a new one.
 
+mod compat;
 mod convergence;
 mod decision;
 mod display;
@@ -29,6 +30,7 @@ mod translate;
 pub mod trust;
 mod world;
 
+pub use crate::compat::root::*;
 pub use decision::Planner;
 pub use safety::BrokenRule;
 pub use search::{SearchBounds, SearchProgress, SearchReport, Violation, search};

@@ -8,6 +8,7 @@
 
 pub mod cli;
 pub mod client;
+mod compat;
 pub mod fuzz;
 pub mod inputs;
 mod oracles;
@@ -17,4 +18,5 @@ pub mod scenario;
 pub mod stop_signal;
 pub mod worlds;
 
+pub use crate::compat::root::*;
 pub use worlds::sim;

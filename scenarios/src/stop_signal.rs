@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+pub use crate::compat::stop_signal::*;
 use simulator::determinism::wall_time;
 use tokio::{
     runtime,

@@ -6,6 +6,7 @@
 //! Invariants: the state machines have no I/O, async code or clock. They take a request and the time, and return
 //! responses and effects; only thin wrappers use sockets. None of the three packages depends on the operator.
 
+mod compat;
 pub mod guide;
 pub mod runtime;
 pub mod s3;

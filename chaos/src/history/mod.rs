@@ -24,6 +24,7 @@ pub use self::{
     operation::{Operation, Request, Response},
 };
 use crate::Violation;
+pub use crate::compat::history::*;
 
 /// A recorded write to a single-writer key.
 #[derive(Clone, Debug, PartialEq, Eq)]

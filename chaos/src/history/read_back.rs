@@ -11,6 +11,7 @@ use etcd_client::{Error, GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse};
 use tokio::time::Instant;
 
 use super::{History, RecordedPut};
+pub use crate::compat::history_read_back::*;
 use crate::{
     Violation,
     traffic::{Connection, Connector},

@@ -46,6 +46,7 @@ pub mod unowned_objects_untouched;
 
 use std::time::Duration;
 
+pub use crate::compat::invariants::*;
 use crate::{Observation, Violation, targeting::DamageKind};
 
 /// A rule that is checked against each observation, and may keep state between them.

@@ -10,6 +10,7 @@ use std::{
 };
 
 use super::Invariant;
+pub use crate::compat::invariants_no_write_storm::*;
 use crate::{Observation, observation::ForbiddenAct};
 
 /// The maximum number of writes to one object per [`COUNTING_PERIOD`].

@@ -12,6 +12,7 @@ use std::{
 };
 
 use super::{ConditionTimer, Invariant, membership::MembershipTracker};
+pub use crate::compat::invariants_removed_stays_removed::*;
 use crate::{Observation, destructive_call::CallEffect, observation::ObservedPod};
 
 /// How long the operator has to stop a removed member that the kubelet restarted and that leads its own cluster.

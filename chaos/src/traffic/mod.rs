@@ -34,6 +34,7 @@ pub(crate) use rng::SplitMix64;
 pub use watcher::{ReceivedWrites, Watcher};
 
 use self::contender::{CONTENDER_COUNT, Contender};
+pub use crate::compat::traffic::*;
 use crate::history::{History, RecordedPut, RecordedRead};
 use request_mix::RequestMix;
 

@@ -10,6 +10,7 @@ use operator::{
     cluster::identity::{MAINTENANCE_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION},
 };
 
+pub use crate::compat::approve::*;
 use crate::{
     PluginError, Session,
     restore::{DEFAULT_TIMEOUT, request::submit_and_wait},

@@ -26,6 +26,7 @@ use operator::{
 use tokio::time::timeout;
 use tower::{BoxError, util::MapFutureLayer};
 
+pub use crate::compat::connect::*;
 use crate::{PluginError, Session, port_forward::PortForwarder};
 
 /// Connection options from the command line.

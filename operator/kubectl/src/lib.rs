@@ -5,6 +5,7 @@
 
 pub mod approve;
 pub mod backup;
+mod compat;
 pub mod connect;
 pub mod lifecycle;
 pub mod list;
@@ -19,6 +20,7 @@ mod table;
 
 use std::io::{self, Write};
 
+pub use crate::compat::root::*;
 use k8s_openapi::{
     NamespaceResourceScope,
     api::core::v1::{PersistentVolumeClaim, Pod},

@@ -7,6 +7,7 @@ use kube::{Api, ResourceExt, api::ListParams};
 use operator::{EtcdCluster, api::DEGRADED, cluster::identity::CLUSTER_UID_LABEL};
 use serde_json::json;
 
+pub use crate::compat::list::*;
 use crate::{
     MEMBER_SELECTOR, PluginError, Session, kube_error, status::problem_conditions,
     table::format_table,

@@ -1,6 +1,7 @@
 //! Looks up sections of the troubleshooting guide by condition reason or alert name.
 
 use crate::PluginError;
+pub use crate::compat::manual::*;
 
 /// The troubleshooting guide of this release, embedded so that it works offline.
 const TROUBLESHOOTING_GUIDE: &str = include_str!("../../../docs/troubleshooting.md");

@@ -10,6 +10,7 @@ use std::fmt::Write;
 
 use kube::ResourceExt;
 
+pub use crate::compat::report::*;
 use crate::{PluginError, Session, status};
 
 /// Builds the diagnostic report for the named cluster.

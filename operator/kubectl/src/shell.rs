@@ -18,6 +18,7 @@ use tokio::{
     signal::unix::{SignalKind, signal},
 };
 
+pub use crate::compat::shell::*;
 use crate::{PluginError, Session, io_error, kube_error, print_to_stderr};
 
 /// The etcd user and member that the shell connects with.

@@ -15,6 +15,7 @@ use operator::{
 };
 use serde_json::json;
 
+pub use crate::compat::status::*;
 use crate::{PluginError, Session, manual, members};
 
 /// Maximum number of warning events to show. Further ones tend to be repeats.

@@ -49,6 +49,7 @@ pub use retention::{RetainedBackups, retained_backups};
 pub use store::StoreError;
 pub(crate) use termination::{SuccessMessage, split_reason};
 
+pub use crate::compat::agent::*;
 use crate::{
     api::{Keep, Store, restore_target::RestoreTarget},
     backend::{Clock, Dial},

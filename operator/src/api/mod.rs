@@ -41,6 +41,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::CustomResourceExt;
 use serde_json::Value;
 
+pub use crate::compat::api::*;
 pub(crate) use backup::ASKED_AT_ANNOTATION;
 pub use backup::{
     BackupPhase, BackupWaitReason, ClusterReference, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
@@ -84,7 +85,7 @@ pub(crate) use workload_identity::google_audiences;
 /// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 /// The revision of the CRD schemas. Increment it with every CRD change.
-pub(crate) const CRD_REVISION: u32 = 27;
+pub(crate) const CRD_REVISION: u32 = 28;
 
 /// The CustomResourceDefinition of [`EtcdCluster`].
 #[must_use]

@@ -284,14 +284,6 @@ impl EtcdVersion {
         }
     }
 
-    /// Whether a CORRUPT alarm always names the member that differs from a majority. No release guarantees that: the periodic
-    /// check takes the leader's data as correct (`PeriodicCheck` in etcd's `corrupt.go`).
-    #[must_use]
-    #[deprecated = "always false: compare the members' hashes instead"]
-    pub fn alarm_identifies_corrupt_member(self) -> bool {
-        false
-    }
-
     /// Whether the compaction hash check is safe to enable. Before 3.5.10, a member that restarts during a compaction
     /// computes a wrong hash, and the cluster stops accepting writes (etcd issue 15919).
     #[must_use]

@@ -19,4 +19,5 @@ pub use drill::{DrillStep, finished_drill_status, plan_drill};
 pub use freshness::{backed_up_condition, backup_status};
 pub use schedule::{DueBackup, Schedule, due_backup};
 
+pub use crate::compat::backup::*;
 pub use crate::observe::DrillCluster;

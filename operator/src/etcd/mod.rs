@@ -18,6 +18,7 @@ pub use access::{AccessChange, KeyRange, Permissions};
 pub use failure::{CallFailed, LOGIN_REQUIRED_MESSAGE};
 
 use crate::api::version::EtcdVersion;
+pub use crate::compat::etcd::*;
 
 /// Timeout for calls that a member answers locally, or that either complete immediately or not at all.
 pub const LOCAL_CALL_TIMEOUT: Duration = Duration::from_millis(1500);

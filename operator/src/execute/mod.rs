@@ -31,6 +31,7 @@ pub use outcome::{DeferReason, Outcome, WriteFailed};
 use write::ObservedVersion;
 pub(crate) use write::{delete_by_uid, force_delete, write_status};
 
+pub use crate::compat::execute::*;
 use crate::{
     api::{EtcdCluster, SpecVersion},
     backend::Backend,

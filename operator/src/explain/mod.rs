@@ -21,6 +21,7 @@ use crate::{
     validate::{Desired, InvalidSpec},
 };
 
+pub use crate::compat::explain::*;
 pub use certificates::TlsSummary;
 pub use inspect::explain;
 

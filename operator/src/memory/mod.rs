@@ -37,6 +37,7 @@ use kube::{
 };
 
 use crate::api::EtcdCluster;
+pub use crate::compat::memory::*;
 
 /// A cluster's namespace and name.
 type ClusterKey = (String, String);

@@ -30,6 +30,7 @@ use crate::{
     validate::Desired,
 };
 
+pub use crate::compat::metrics::*;
 use clusters::ClusterCollector;
 pub use requests::CountRequestsLayer;
 

@@ -46,6 +46,7 @@ use crate::{
     tls::CertificatesState,
 };
 
+pub use crate::compat::observe::*;
 pub use admission::admission_rejection;
 pub use backups::{
     BackupsView,

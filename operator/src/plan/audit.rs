@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use super::{Action, DataLoss, Plan, RemovalReason, RestartReason};
+pub use crate::compat::plan_audit::*;
 use crate::{
     cluster::desired::PeerListeners,
     etcd::Member,

@@ -57,6 +57,7 @@ pub(crate) use storage::{
 pub use task::{BackupReason, Task};
 pub use waiting::Waiting;
 
+pub use crate::compat::plan::*;
 pub use crate::{cluster::quorum::quorum, resources::seed_pod::InitialCluster};
 use crate::{
     etcd::{LOGIN_REQUIRED_MESSAGE, Member, MemberReport},

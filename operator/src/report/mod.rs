@@ -34,6 +34,7 @@ use crate::{
 };
 
 pub use crate::api::{AVAILABLE, DEGRADED, PROGRESSING, READY};
+pub use crate::compat::report::*;
 pub(crate) use conditions::{new_condition, set_transition_times};
 pub use connections::peer_connections;
 pub use stopped::{has_unreported_quorum_loss, quorum_lost_status};

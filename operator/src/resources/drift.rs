@@ -4,6 +4,7 @@
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde_json::{Map, Value};
 
+pub use crate::compat::resources_drift::*;
 use crate::k8s::quantity;
 
 /// Whether `live` has every field of `wanted`. NetworkPolicy ingress rules are compared in both directions, because an

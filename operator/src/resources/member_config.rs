@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::tls;
+pub use crate::compat::resources_member_config::*;
 use crate::{
     api::flag_lines,
     cluster::{

@@ -20,6 +20,7 @@ pub use pod::template_hash;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+pub use crate::compat::resources::*;
 use crate::{api::PodMetadata, cluster::desired::Desired};
 
 /// The operator's field manager name for server-side apply.

@@ -15,6 +15,7 @@ use super::{
     rendering::{RENDERING_ANNOTATION, RENDERING_VERSION},
     tls,
 };
+pub use crate::compat::resources_pod::*;
 use crate::{
     api::PodTemplate,
     cluster::{

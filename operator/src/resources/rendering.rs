@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+pub use crate::compat::resources_rendering::*;
 use k8s_openapi::api::apps::v1::StatefulSet;
 
 /// The version of this release's pod template rendering. Increment it whenever the same spec renders differently.

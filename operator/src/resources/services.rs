@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use sha1::{Digest, Sha1};
 
 use super::{add_user_metadata, owned_metadata};
+pub use crate::compat::resources_services::*;
 use crate::{
     cluster::{
         desired::Desired,

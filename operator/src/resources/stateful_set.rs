@@ -19,6 +19,7 @@ use super::{
     member_annotation::MEMBER_ANNOTATION, member_object_metadata, owner_reference, pod,
     rendering::RENDERING_ANNOTATION,
 };
+pub use crate::compat::resources_stateful_set::*;
 use crate::{
     api::{PodMetadata, RetentionPolicy},
     cluster::{desired::Desired, identity::CLUSTER_UID_LABEL},

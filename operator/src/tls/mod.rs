@@ -18,6 +18,7 @@ mod state;
 
 use std::fmt;
 
+pub use crate::compat::tls::*;
 pub use active::{ActiveCertificates, DesiredCertificates, ExternalCaPolicy};
 pub use authority::{ClusterCas, RotatingCa};
 pub(crate) use bundle::read_bundle;

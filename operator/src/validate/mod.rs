@@ -21,6 +21,7 @@ pub(crate) use last_valid_spec::{
 
 use rustls::pki_types::ServerName;
 
+pub use crate::compat::validate::*;
 use crate::{
     api::{
         EtcdCluster, EtcdClusterSpec, EtcdClusterStatus, MAX_CLUSTER_SIZE, PAUSED_ANNOTATION,

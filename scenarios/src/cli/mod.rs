@@ -19,6 +19,7 @@ pub use args::{
     soak::{Compare, Soak},
 };
 
+pub use crate::compat::cli::*;
 pub use crate::fuzz::{BUILD_VERSION, Shard};
 
 /// Runs test scenarios against an etcd operator, in simulation or on real clusters, and checks its behaviour.

@@ -48,6 +48,7 @@ use self::{
     cause::{Cause, FailureContext},
     coverage::Coverage,
 };
+pub use crate::compat::fuzz::*;
 use crate::{
     report::{
         Verdict, explain_failure,

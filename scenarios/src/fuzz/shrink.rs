@@ -8,6 +8,7 @@ use std::ops::Range;
 use chaos::{Span, faults::ScheduledFault, targeting::FaultTrigger};
 
 use super::fairness;
+pub use crate::compat::fuzz_shrink::*;
 use crate::scenario::{
     Action, Expectation, Instruction, KubernetesSetup, Scenario, Step,
     actions::{DataEffect, cluster::CREATE},

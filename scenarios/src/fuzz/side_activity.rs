@@ -131,9 +131,9 @@ pub(super) fn add_quota_or_limit_range(steps: &mut [Step], random: &mut SmallRng
         return;
     };
     let kind = if random.random_bool(0.5) {
-        own::UserObjectKind::ResourceQuota
+        UserObjectKind::ResourceQuota
     } else {
-        own::UserObjectKind::LimitRange
+        UserObjectKind::LimitRange
     };
     let rule = [Value::Kind(kind), Value::Text("of-the-house".to_owned())];
     let at = random.random_range(0..=healed);

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+pub use crate::compat::fuzz_situations::*;
 use chaos::{
     faults::Fault,
     targeting::{FaultCircumstance, OperatorCall},

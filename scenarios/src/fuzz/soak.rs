@@ -8,6 +8,7 @@ use rand::Rng;
 use simulator::determinism::Seed;
 
 use super::{generator::ScenarioGenerator, swarm::FaultGenerator};
+pub use crate::compat::fuzz_soak::*;
 use crate::{
     report::run::EpisodeGenerator,
     scenario::{

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use simulator::determinism::wall_time;
 
 use super::Attempt;
+pub use crate::compat::fuzz_worker::*;
 
 /// A request for a worker process to run one scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]

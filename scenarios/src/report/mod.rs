@@ -18,6 +18,7 @@ use chaos::{Violation, history::HistorySummary, world::CallCounts};
 use serde::{Deserialize, Serialize};
 
 pub use self::untested::{UntestedFault, UntestedReason};
+pub use crate::compat::report::*;
 use crate::scenario::run_options::unexpected_pass_message;
 
 /// Time after an invariant violation that still belongs to the failure. Campaign runs, truncated scenarios and failure

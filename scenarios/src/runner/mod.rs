@@ -26,6 +26,7 @@ use chaos::{
 };
 
 use self::{expect::last_passed_drill, schedule::FaultSchedule};
+pub use crate::compat::runner::*;
 pub use crate::report::run::{RunEvent, RunOutcome};
 use crate::{
     client::User,

@@ -6,6 +6,7 @@ use super::{
     sentence::{FileSection, Sentence, Statement, sentences},
     slot::{Value, describe, parse_value, word_count},
 };
+pub use crate::compat::scenario_matching::*;
 
 /// Describes why a line matches no sentence pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]

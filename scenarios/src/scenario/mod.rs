@@ -45,7 +45,11 @@ pub use schedule::cron_schedule;
 pub use simulator::etcd::Version as EtcdVersion;
 pub use version::parse_version;
 
-pub use crate::client::{Cluster, VolumeRetention, objects as own, objects::UserObject};
+pub use crate::client::{
+    Cluster, VolumeRetention,
+    objects::{UserObject, UserObjectKind},
+};
+pub use crate::compat::scenario::*;
 
 /// Maximum cluster size in a scenario. Matches the limit in the EtcdCluster schema.
 pub const MAX_CLUSTER_SIZE: u32 = 9;

@@ -1,5 +1,6 @@
 //! Converts an interval such as `every 6h` to a cron schedule.
 
+pub use crate::compat::scenario_schedule::*;
 use chaos::Span;
 
 const MINUTE: u64 = 60_000;

@@ -35,7 +35,7 @@ pub enum Value {
     Condition(Condition),
     Truth(bool),
     /// A Kubernetes object kind.
-    Kind(own::UserObjectKind),
+    Kind(UserObjectKind),
     /// The value of an annotation.
     Quoted(String),
     /// A patch or a manifest.

@@ -32,6 +32,7 @@ use process::enter_sandbox as enter_namespaces;
 #[cfg(target_os = "linux")]
 use third_party::ThirdPartyOperator;
 
+pub use crate::compat::worlds::*;
 pub use crate::report::{SimulationCost, run::RunRequest};
 use crate::{
     report::run::{EventSink, RunResult, WorldKind},

@@ -22,6 +22,7 @@
 mod auth;
 mod bootstrap;
 mod command;
+mod compat;
 mod config;
 mod consensus;
 mod contents;
@@ -58,6 +59,7 @@ pub use process::{Exit, Running};
 pub use restore::{RestoreError, restore};
 pub use version::{ParseVersionError, Quirks, Version};
 
+pub use crate::compat::root::*;
 use config::Config;
 use process::Process;
 use simulator_net::{HostId, Net, Resolve, clock::Clock, trace::Trace};

@@ -3,6 +3,7 @@
 //! This crate does not depend on etcd; kubelets start containers through [`runtime`].
 
 pub mod api;
+mod compat;
 pub mod control_plane;
 pub mod controllers;
 pub mod dns;

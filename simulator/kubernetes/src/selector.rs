@@ -2,6 +2,7 @@
 //!
 //! An empty selector selects everything; a missing one selects nothing.
 
+pub use crate::compat::selector::*;
 use serde_json::Value;
 
 /// Whether `selector` (with `matchLabels` and `matchExpressions`) selects `labels`.

@@ -6,6 +6,7 @@
 //! Invariants: killing a host ends the streams that it opened and the tasks that it spawned.
 
 pub mod clock;
+mod compat;
 #[cfg(test)]
 mod contract;
 pub mod determinism;
@@ -25,6 +26,7 @@ use std::{
     sync::Arc,
 };
 
+pub use crate::compat::root::*;
 pub use crate::real_listener::RealListener;
 pub use loopback::LoopbackNet;
 pub use real_time::run_in_real_time;

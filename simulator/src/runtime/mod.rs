@@ -30,6 +30,7 @@ pub use program::{Process, Program, StartRequest};
 pub use stand_in::StandIn;
 
 use self::{stand_in::repository, volumes::Volumes};
+pub use crate::compat::runtime::*;
 use crate::{
     clock::Clock,
     etcd::{Disk, StatusSnapshot},

@@ -17,6 +17,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 pub use bucket::{Bucket, S3Response, UploadRule};
 
+pub use crate::compat::s3::*;
 use crate::{clock::Clock, net::Listener};
 
 /// A fault injected into the S3 server.

@@ -24,6 +24,7 @@ pub use self::{
     kubeconfig::KubeconfigError,
     member::{MemberStartError, run_member},
 };
+pub use crate::compat::serve::*;
 use crate::{
     clock::Clock,
     determinism::Seed,

@@ -45,6 +45,7 @@ pub use self::{
     simulated::SimWorld,
     tap::ClientTap,
 };
+pub use crate::compat::world::*;
 use crate::{
     clock::Clock,
     determinism::Seed,

@@ -19,6 +19,7 @@ use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
 use self::unscripted::UnscriptedFaults;
+pub use crate::compat::fuzz_swarm::*;
 
 /// The maximum duration of a fault in a scripted scenario.
 const MAX_FAULT_DURATION: Duration = Duration::from_secs(60);

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::{ActionDefinition, DEFAULT_ACTION, DataEffect};
+pub use crate::compat::scenario_actions_cluster::*;
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CREATE,

@@ -1,6 +1,7 @@
 //! Actions for backups, restores, database size and quorum recovery.
 
 use super::{ActionDefinition, DEFAULT_ACTION, DataEffect};
+pub use crate::compat::scenario_actions_data::*;
 use crate::scenario::{cron_schedule, state::RestoreTargetStage};
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[

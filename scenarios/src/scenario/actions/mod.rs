@@ -25,6 +25,7 @@ use futures::future::LocalBoxFuture;
 use super::{
     Action, EtcdVersion, Instruction, Span, UserObject, slot::Value, state::ScenarioState,
 };
+pub use crate::compat::scenario_actions::*;
 use crate::{
     client::{Cluster, User},
     inputs::Yaml,

@@ -13,6 +13,7 @@ use chaos::faults::Fault;
 use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{Action, Cluster, Expectation, Setting, Span, Traffic, actions, faults, slot::Value};
+pub use crate::compat::scenario_sentence::*;
 
 /// A section of a scenario file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

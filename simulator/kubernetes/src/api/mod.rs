@@ -24,6 +24,7 @@ mod types;
 mod verbs;
 mod wire;
 
+pub use crate::compat::api::*;
 pub(crate) use admission::namespace_usage;
 pub use admission::{
     add_ons::{AdmissionAddOns, MESH_CONTAINER, MESH_IMAGE},

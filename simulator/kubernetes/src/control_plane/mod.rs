@@ -47,6 +47,7 @@ use super::{
     proxy::Proxy,
     runtime::{ContainerId, ContainerRuntime},
 };
+pub use crate::compat::control_plane::*;
 use crate::controllers::client::{ControllerClient, TraceEntry};
 pub use driver::{DriverSignals, SharedRuntime, log_source, run_control_plane};
 pub use topology::{ClusterTopology, VolumeTopology, node_affinity};

@@ -13,6 +13,7 @@ use crate::api::{
     ApiError, ApiServer, ObjectChange, Resource,
     resource::{CONFIG_MAPS, NAMESPACES, SERVICE_ACCOUNTS},
 };
+pub use crate::compat::controllers_accounts::*;
 
 const DEFAULT_SERVICE_ACCOUNT: &str = "default";
 const ROOT_CA_CONFIG_MAP: &str = "kube-root-ca.crt";

@@ -15,6 +15,7 @@ use crate::api::{
     ApiError, ApiServer, ObjectChange, Resource, decode_base64,
     resource::{CUSTOM_RESOURCE_DEFINITIONS, SECRETS},
 };
+pub use crate::compat::controllers_cert_manager::*;
 
 const API_VERSION: &str = "cert-manager.io/v1";
 

@@ -19,6 +19,7 @@ use crate::api::{
     ApiError, ApiServer, ObjectChange,
     resource::{POD_DISRUPTION_BUDGETS, PODS, STATEFUL_SETS},
 };
+pub use crate::compat::controllers_disruption::*;
 
 /// How long an evicted pod stays in `disruptedPods` if it is not deleted.
 const DELETION_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);

@@ -24,3 +24,4 @@ pub mod unmodelled;
 pub mod volumes;
 
 pub use super::{object, selector};
+pub use crate::compat::controllers::*;

@@ -15,6 +15,7 @@ use super::{
 use crate::api::{
     ApiError, ApiServer, DeleteOptions, ObjectChange, Propagation, resource::NAMESPACES,
 };
+pub use crate::compat::controllers_namespaces::*;
 
 /// The controller that empties and finalizes terminating namespaces.
 #[derive(Debug, Default)]

@@ -23,6 +23,7 @@ use crate::api::{
     ApiError, ApiServer, DeleteOptions, ObjectChange,
     resource::{NODES, PODS},
 };
+pub use crate::compat::controllers_node_lifecycle::*;
 
 const UNREACHABLE_TAINT: &str = "node.kubernetes.io/unreachable";
 const UNSCHEDULABLE_TAINT: &str = "node.kubernetes.io/unschedulable";

@@ -4,6 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::object::{Meta, timestamp_from_json};
+pub use crate::compat::controllers_pods::*;
 
 /// `status.phase`; empty before the server or a kubelet has set one.
 #[must_use]

@@ -9,6 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{client::ControllerClient, object::Key};
 use crate::api::{ApiError, ApiServer, ObjectChange};
+pub use crate::compat::controllers_queue::*;
 
 /// A simulated Kubernetes controller, which maps changes to keys and reconciles them.
 pub trait Controller: Send {

@@ -13,6 +13,7 @@ use crate::api::{
     ApiError, ApiServer, ObjectChange, namespace_usage,
     resource::{PODS, RESOURCE_QUOTAS},
 };
+pub use crate::compat::controllers_quotas::*;
 
 /// The interval between full recounts of quota usage (`--resource-quota-sync-period`).
 const RESYNC_PERIOD: SignedDuration = SignedDuration::from_mins(5);

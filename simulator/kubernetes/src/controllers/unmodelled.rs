@@ -10,6 +10,7 @@ use crate::api::{
     ApiError, ApiServer, ObjectChange, Resource,
     resource::{DEPLOYMENTS, JOBS, REPLICA_SETS},
 };
+pub use crate::compat::controllers_unmodelled::*;
 
 const UNMODELLED_KINDS: [&Resource; 3] = [&DEPLOYMENTS, &JOBS, &REPLICA_SETS];
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::api::decode_base64;
+pub use crate::compat::kubelet_content::*;
 
 /// Returns the decoded entries of a ConfigMap or Secret, by key.
 #[must_use]

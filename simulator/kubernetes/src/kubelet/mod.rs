@@ -44,6 +44,7 @@ use super::{
     },
     runtime::{ContainerId, ContainerRuntime, Observation, Signal},
 };
+pub use crate::compat::kubelet::*;
 use crate::controllers::client::{ControllerClient, TraceEntry};
 use sync_queue::{PodLocation, PodSyncQueue};
 

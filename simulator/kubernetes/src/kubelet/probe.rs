@@ -6,6 +6,7 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
+pub use crate::compat::kubelet_probe::*;
 use crate::runtime::{ContainerId, HttpProbe};
 
 /// The kind of a container probe.

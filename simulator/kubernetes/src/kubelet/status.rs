@@ -7,6 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::container_status::{ContainerView, ReportedState, container_status};
+pub use crate::compat::kubelet_status::*;
 use crate::controllers::object::{Meta, set_condition, timestamp_to_json};
 
 /// A pod as its kubelet sees it.

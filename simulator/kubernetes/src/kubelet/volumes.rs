@@ -10,6 +10,7 @@ use super::{
     content,
     environment::{PodAddresses, expand_variables, resolve_field_ref},
 };
+pub use crate::compat::kubelet_volumes::*;
 use crate::{
     api::{
         ApiServer,

@@ -11,6 +11,7 @@ mod recorded;
 mod structural;
 mod types;
 
+pub use crate::compat::schema::*;
 pub use ownership::{
     ApplyError, Conflict, Manager, ScaleOwners, TypeMismatch, apply, owns_field,
     restore_times_if_unchanged, track_update,

@@ -9,3 +9,4 @@ mod binder;
 mod protection;
 
 pub use self::{binder::VolumeBinder, protection::VolumeProtection};
+pub use crate::compat::controllers_volumes::*;

@@ -1,0 +1,1434 @@
+//! Deprecated names from earlier releases, kept so that existing code compiles.
+//!
+//! Each module below is re-exported by the module that it is named after. New code must not use these names.
+
+use crate::{
+    Dial, EtcdCluster, Metrics,
+    agent::{Agent, AgentContext, BackupJob},
+    api::{
+        Access, EtcdBackup, EtcdClusterStatus, EtcdOptions, EtcdUser, MemberStatus,
+        PeerConnections, PodMetadata, Restore, ServerSideEncryption, SpecVersion, Store,
+        restore_target::RestoreTarget,
+        version::{EtcdVersion, KnownBugError, RunningVersions, VersionChangeError},
+    },
+    backup::Schedule,
+    cluster::{defaults::Defaults, desired::PeerListeners, identity::ClusterIdentity},
+    etcd::{CallFailed, KeyRange, Member, MemberClient, MemberReport},
+    execute::{DeferReason, Executor, Outcome, WriteFailed},
+    manager::{crds::CrdMonitor, server_clock::ServerClock},
+    memory::{CorruptionVerdict, ReconcileMemory, UserSyncOutcome},
+    metrics::{CountRequestsLayer, CrdProblem},
+    observe::{
+        CachesSynced, ClusterObjects, ConnectionPool, LatestBackup, LatestBackups, LiveObjects,
+        MemberEndpoint, Membership, Observed, PodView, RestoreResolver, RestoreView, Stores,
+    },
+    plan::{Action, Gate, Plan, Precondition, QuorumError, RestoreStep, Task, Waiting},
+    tls::{
+        ActiveCertificates, CertKeyPair, Certificates, ClusterCas, DesiredCertificates,
+        ExternalCaPolicy, ExternalCertificate, PresentedCertificate, RotatingCa, TlsClient,
+        TlsError,
+    },
+    validate::Desired,
+};
+use http::Response;
+use jiff::Timestamp;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use kube::{Client, runtime::watcher::Event};
+use serde_json::Value;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    time::Instant,
+};
+use tokio_rustls::client::TlsStream;
+
+pub mod root {
+    #[deprecated]
+    pub use crate::{
+        LeaderElectionConfig as Leadership,
+        cluster::{defaults, quorum},
+        manager::{http, own_pod, server_clock},
+    };
+    #[deprecated]
+    pub mod at_once {
+        pub use crate::k8s::concurrency_limit::{
+            ConcurrencyLimit as Waiting, ConcurrencyLimitLayer as AtOnce,
+        };
+    }
+    #[deprecated]
+    pub mod causes {
+        pub use crate::error::error_chain as chain;
+    }
+    #[deprecated]
+    pub mod client {
+        pub use crate::manager::client::{
+            build_client as client, disable_retries as configured, server_clock_layer as listening,
+        };
+    }
+    #[deprecated]
+    pub mod deadline {
+        pub use crate::k8s::timeout::{
+            ADMISSION_TIMEOUT as WRITTEN_WITHIN, REQUEST_TIMEOUT as ANSWER_WITHIN,
+            RequestTimedOut as NoAnswer, RequestTimeoutLayer as Deadline,
+            RequestTimeoutService as Bounded, WriteTimedOut as NotWritten,
+        };
+    }
+    #[deprecated]
+    pub mod definition {
+        pub use crate::manager::crds::{
+            CrdMonitor as Watched, InstallOutcome as Installed, install_crds as install,
+        };
+    }
+    #[deprecated]
+    pub mod desired {
+        pub use crate::{
+            cluster::desired::{
+                DesiredTls as Tls, Downgrade, PeerListeners as Listeners, RestoreSource,
+            },
+            validate::Desired,
+        };
+    }
+    #[deprecated]
+    pub mod heap {
+        pub use crate::manager::heap::trim_periodically as give_back_regularly;
+    }
+    #[deprecated]
+    pub mod identity {
+        pub use crate::cluster::identity::{
+            CA_BUNDLE_MOUNT as AUTHORITIES_MOUNT, CLIENT_PORT, CLUSTER_UID_LABEL as CLUSTER_UID,
+            CONFIG_MOUNT, ClusterIdentity as Identity, DATA_MOUNT, DEFAULT_DOMAIN,
+            DRILL_ANNOTATION, MAINTENANCE_ANNOTATION, METRICS_PORT, PEER_PORT, RECOVERY_ANNOTATION,
+            REMOVE_MEMBERS_ANNOTATION, RESTART_ANNOTATION, RESTORE_ANNOTATION, SECURE_PEER_PORT,
+            START_EMPTY_ANNOTATION, TLS_MOUNT, USE_VOLUMES_ANNOTATION, data_dir,
+            domain_from_resolv_conf as domain_of_resolver, domain_from_status as domain_of,
+        };
+    }
+    #[deprecated]
+    pub mod last_words {
+        pub use crate::etcd::exit_cause::ExitCause as LastWords;
+    }
+    #[deprecated]
+    pub mod lease {
+        pub use crate::{
+            LeaderElectionConfig as Leadership,
+            controller::leader_election::{
+                LEASE_DURATION as DURATION, RENEW_INTERVAL as RENEW_EVERY,
+                RENEW_TIMEOUT as RENEW_WITHIN,
+            },
+        };
+    }
+    #[deprecated]
+    pub mod moment {
+        pub use crate::api::restore_target::{
+            InvalidRestoreTarget as NoMoment, RestoreTarget as Moment,
+        };
+    }
+    #[deprecated]
+    pub mod page {
+        pub use crate::backend::http_get::{
+            HttpGetError as PageFailed, http_get as read, parse_metric as metric,
+        };
+    }
+    #[deprecated]
+    pub mod quantity {
+        pub use crate::k8s::quantity::{
+            is_less as less, larger, normalize as meant, round_up_to_units as in_whole_units,
+            smaller, to_thousandths as thousandths, to_units as units,
+        };
+    }
+    #[deprecated]
+    pub mod users {
+        pub use crate::controller::users::diff::{
+            AuthChanges as Changes, AuthState as Found, describe_permissions as in_words,
+            desired_permissions as wanted, is_enabled_by_operator as is_ours,
+            is_relevant_user as concerns, permissions, plan_auth_changes as changes,
+            role_name as role_of, user_of_role, user_warnings as caveats,
+        };
+    }
+    #[deprecated]
+    pub mod version {
+        pub use crate::api::version::{
+            BackupTooNew as TooNew, DEFAULT_VERSION, EtcdVersion, KnownBugError as Faulty,
+            MAX_LEARNERS as MOST_LEARNERS, ParseVersionError as NotAVersion,
+            RunningVersions as Running, SUPPORTED_VERSIONS as SUPPORTED,
+            VersionChangeError as PathRefused,
+        };
+    }
+}
+
+pub mod agent {
+    #[deprecated]
+    pub use crate::agent::{
+        AgentError as AgentFailed, AgentOutcome as Done, COPIED_DATA_DIR as COPIED,
+        ClusterPath as Name, DirectoryOpener as Folders, EXIT_NEEDS_BACKUP as WANTS_BACKUP,
+        EXIT_NEEDS_NEW_POD as WANTS_POD, HttpClientError as NoHttp, HttpServerStarter as ServePage,
+        InvalidProxy as UnknownProxy, LATEST_BACKUP as LATEST,
+        MISSING_IDENTITY_MESSAGE as WANTS_IDENTITY, RequestHandler as Page,
+        RetainedBackups as Kept, SNAPSHOT_FILE as SNAPSHOT, STAGING_DIR as STAGING,
+        ShutdownSignal as Stop, StoreError as StoreFailed, open_directory as open_folder,
+        production_http_client as live_http_client, retained_backups as keep,
+        serve_http_connection as answer, start_http_server as serve_page,
+    };
+}
+
+pub mod api {
+    #[deprecated]
+    pub use crate::api::{
+        FENCED_ANNOTATION as FENCED, InvalidRecipients as RecipientsRefused,
+        InvalidWindow as WindowRefused, MAX_CLUSTER_SIZE as MAX_SIZE, PAUSED_ANNOTATION as PAUSED,
+        STORE_CA_FILE as STORE_AUTHORITIES_FILE, STORE_CA_KEY as STORE_AUTHORITIES,
+        spec_schemas as specs,
+    };
+}
+
+pub mod backend {
+    #[deprecated]
+    pub use crate::backend::{KEEP_ALIVE_INTERVAL as KEEP_ALIVE, member_endpoint as endpoint};
+}
+
+pub mod backup {
+    #[deprecated]
+    pub use crate::backup::{
+        BackupAttempt as Attempt, BackupStep as Step, DueBackup as Due, ObservedBackup as Seen,
+        backed_up_condition as condition, backup_status as status, blocked_backup_step as held_up,
+        due_backup as due, finished_drill_status as drilled, next_backup_step as next,
+        plan_drill as drill,
+    };
+}
+
+pub mod etcd {
+    #[deprecated]
+    pub use crate::etcd::{
+        DEFRAGMENT_TIMEOUT as DEFRAGMENT_DEADLINE, DatabaseStatus as Database,
+        HASH_TIMEOUT as HASH_DEADLINE, KeyRange as Keys, KvHash as Hash,
+        LOCAL_CALL_TIMEOUT as LOCAL_DEADLINE, LOGIN_REQUIRED_MESSAGE as WANTS_LOGIN,
+        QUORUM_CALL_TIMEOUT as QUORUM_DEADLINE,
+    };
+}
+
+pub mod execute {
+    #[deprecated]
+    pub use crate::execute::DeferReason as NotNow;
+}
+
+pub mod explain {
+    #[deprecated]
+    pub use crate::explain::{
+        MemberSummary as MemberSeen, QuorumSummary as GateSeen, TlsSummary as TlsSeen,
+        WaitReason as Reason,
+    };
+}
+
+pub mod memory {
+    #[deprecated]
+    pub use crate::memory::{
+        CorruptionVerdict as Corruption, ReconcileMemory as Memory, UserSyncOutcome as UsersLook,
+    };
+}
+
+pub mod metrics {
+    #[deprecated]
+    pub use crate::metrics::{
+        CountRequestsLayer as CountRequests, CrdProblem as Lacking, OperatorState as Standing,
+    };
+}
+
+pub mod observe {
+    #[deprecated]
+    pub use crate::{
+        memory::CorruptionVerdict as Corruption,
+        observe::{
+            ArchiverView as Follower, BEFORE_RESTORE_ANNOTATION as BEFORE_RESTORE,
+            BEFORE_UPGRADE_ANNOTATION as BEFORE_UPGRADE, BackupsView as Backups,
+            ClusterObjects as Objects, ConnectionPool as Connections, ContainerExit as Exit,
+            ContinuousBackupView as LogView, DataRetention as Kept, ExternalMembers as Others,
+            JoinTarget as Host, JoinTargetCluster as HostCluster, JoinTargetMember as HostMember,
+            LatestBackup as Latest, MemberEndpoint as Door, NO_ETCDUTL_MESSAGE as NO_ETCDUTL,
+            PreRestoreBackup as First, PreUpgradeBackup as BeforeUpgrade,
+            RestoreResolver as Restores, UnownedObject as Stranger, VolumeReachability as Home,
+            admission_rejection as refusal, agent_pod_view as agent_pod,
+            find_unowned_objects as strangers, find_unowned_pods as foreign_pods,
+            list_live_pods as live_pods, lookup_volume_topology as home,
+            members_receiving_snapshot as receiving, observe_volume_topology as find_homes,
+        },
+    };
+}
+
+pub mod plan {
+    #[deprecated]
+    pub use crate::plan::{
+        DataLoss as Damage, Precondition as Question, QuorumError as Refusal, QuorumLoss as Loss,
+        RemovalReason as Removal, RestartReason as Restart, RestoreStep as Restoring,
+        SeedStep as Seeding,
+    };
+}
+
+pub mod plan_audit {
+    #[deprecated]
+    pub use crate::plan::audit::AuditFinding as Finding;
+}
+
+pub mod report {
+    #[deprecated]
+    pub use crate::report::{
+        compute_status as status, differ_only_in_messages as differ_by_words,
+        differ_only_in_progress as differ_by_a_step, has_unreported_quorum_loss as lacks_majority,
+        invalid_spec_status as refused, peer_connections as peers, provisional_status as in_doubt,
+        quorum_lost_status as without_majority,
+    };
+}
+
+pub mod resources {
+    #[deprecated]
+    pub use crate::resources::pod_disruption_budget as budget;
+    #[deprecated]
+    pub mod agent_pod {
+        pub use crate::resources::backup::agent_pod::{
+            AGENT_CONTAINER as AGENT, BACKUP_LABEL, BackupPodInputs as BackupSource,
+            COPY_CONTAINER as COPY, RESTORE_CONTAINER as RESTORE, backup_pod, backup_pod_name,
+            legacy_backup_pod_name as earlier_backup_pod_name, restore_pod, restore_pod_name,
+            with_pull_policy as pulled, with_snapshot_storage as with_room,
+        };
+    }
+    #[deprecated]
+    pub mod data_of {
+        pub use crate::resources::member_annotation::{
+            InvalidMemberAnnotation as NoMember, MemberAnnotation as DataOf,
+        };
+    }
+    #[deprecated]
+    pub mod follow_pod {
+        pub use crate::resources::backup::archiver_pod::{
+            ArchiverPodInputs as FollowSource, archiver_pod as follow_pod,
+            archiver_pod_name as follow_pod_name,
+        };
+    }
+}
+
+pub mod resources_drift {
+    #[deprecated]
+    pub use crate::resources::drift::{contains_fields as covers, is_in_sync as says};
+}
+
+pub mod resources_member_config {
+    #[deprecated]
+    pub use crate::resources::member_config::{
+        config_files as files, files_with_external_members as files_beside,
+        force_new_cluster_file as forced_file, is_fenced as is_stopped,
+        previous_pod_uid as earlier_pod, started_member_file as started_file,
+        with_desired_settings as with_settings, with_existing_state as joining,
+        with_fence as stopped, with_previous_pod as in_place_of, without_fence as started_again,
+    };
+}
+
+pub mod resources_pod {
+    #[deprecated]
+    pub use crate::resources::pod::{
+        ETCD_CONTAINER as CONTAINER, TEMPLATE_HASH_ANNOTATION as TEMPLATE_HASH,
+    };
+}
+
+pub mod resources_rendering {
+    #[deprecated]
+    pub use crate::resources::rendering::{
+        RENDERING_VERSION as RENDERING, rendering_version as rendering,
+    };
+}
+
+pub mod resources_services {
+    #[deprecated]
+    pub use crate::resources::services::{client_service as client, peer_service as peer};
+}
+
+pub mod resources_stateful_set {
+    #[deprecated]
+    pub use crate::resources::{
+        rendering::{RENDERING_VERSION as RENDERING, rendering_version as rendering},
+        stateful_set::{
+            claim_template as claim, owned_claim as own_claim, resize_claim_patch as claim_growth,
+        },
+    };
+}
+
+pub mod tls {
+    #[deprecated]
+    pub use crate::tls::{
+        ActiveCertificates as InUse, CertKeyPair as Pair, ClusterCas as Signers,
+        DesiredCertificates as Wanted, ExternalCaPolicy as Others, PresentedCertificate as Shown,
+        RotatingCa as Authorities, TlsError as TlsFailed, expiry_time as expires,
+        split_pem_bundle as split,
+    };
+}
+
+pub mod validate {
+    #[deprecated]
+    pub use crate::validate::{InvalidSpec as Invalid, apply_downgrade as downgraded};
+}
+
+impl Access {
+    #[deprecated = "renamed to `union`"]
+    pub fn and(self, other: Self) -> Self {
+        self.union(other)
+    }
+}
+
+impl Action {
+    #[deprecated = "renamed to `preconditions`"]
+    pub fn asked_before(&self, observed: &Observed) -> Vec<Precondition> {
+        self.preconditions(observed)
+    }
+}
+
+impl ActiveCertificates {
+    #[deprecated = "renamed to `ca_bundle_hash`"]
+    pub fn accepted_id(&self) -> String {
+        self.ca_bundle_hash()
+    }
+
+    #[deprecated = "renamed to `external_certificate`"]
+    pub fn brought(&self, signers: &ClusterCas) -> Option<ExternalCertificate> {
+        self.external_certificate(signers)
+    }
+
+    #[deprecated = "renamed to `initial`"]
+    pub fn first(wanted: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
+        Self::initial(wanted)
+    }
+
+    #[deprecated = "renamed to `initial_with_policy`"]
+    pub fn first_with(
+        wanted: &DesiredCertificates<'_>,
+        others: ExternalCaPolicy,
+    ) -> Result<Self, TlsError> {
+        Self::initial_with_policy(wanted, others)
+    }
+
+    #[deprecated = "renamed to `loses_ca_in`"]
+    pub fn forgets_with(&self, next: &Self) -> bool {
+        self.loses_ca_in(next)
+    }
+
+    #[deprecated = "renamed to `is_well_formed`"]
+    pub fn is_whole(&self) -> bool {
+        self.is_well_formed()
+    }
+
+    #[deprecated = "renamed to `anonymous_certificate`"]
+    pub fn nameless(
+        &self,
+        has: Option<CertKeyPair>,
+        signers: &ClusterCas,
+        now: Timestamp,
+    ) -> Result<Option<CertKeyPair>, TlsError> {
+        self.anonymous_certificate(has, signers, now)
+    }
+
+    #[deprecated = "renamed to `next_step`"]
+    pub fn next(&self, wanted: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
+        self.next_step(wanted)
+    }
+
+    #[deprecated = "renamed to `next_step_with_policy`"]
+    pub fn next_with(
+        &self,
+        wanted: &DesiredCertificates<'_>,
+        others: ExternalCaPolicy,
+    ) -> Result<Self, TlsError> {
+        self.next_step_with_policy(wanted, others)
+    }
+
+    #[deprecated = "renamed to `user_certificate`"]
+    pub fn of_user(
+        &self,
+        name: &str,
+        has: Option<CertKeyPair>,
+        signers: &ClusterCas,
+        now: Timestamp,
+    ) -> Result<Option<CertKeyPair>, TlsError> {
+        self.user_certificate(name, has, signers, now)
+    }
+
+    #[deprecated = "renamed to `external_ca_policy`"]
+    pub fn others(&self, signers: &ClusterCas) -> ExternalCaPolicy {
+        self.external_ca_policy(signers)
+    }
+}
+
+impl Agent {
+    #[deprecated = "renamed to `run_to_exit_status`"]
+    pub async fn last_words(&self, context: &AgentContext) -> (u8, String) {
+        self.run_to_exit_status(context).await
+    }
+}
+
+impl BackupJob {
+    #[deprecated = "renamed to `clean_store_volume`"]
+    pub fn tidy_volume(&self) {
+        self.clean_store_volume()
+    }
+}
+
+impl CertKeyPair {
+    #[deprecated = "renamed to `is_well_formed`"]
+    pub fn is_whole(&self) -> bool {
+        self.is_well_formed()
+    }
+
+    #[deprecated = "renamed to `issue_server_certificate`"]
+    pub fn sign_server(&self, names: &[String], now: Timestamp) -> Result<Self, TlsError> {
+        self.issue_server_certificate(names, now)
+    }
+}
+
+impl Certificates {
+    #[deprecated = "renamed to `unavailable`"]
+    pub fn refused(why: String) -> Self {
+        Self::unavailable(why)
+    }
+}
+
+impl ClusterCas {
+    #[deprecated = "renamed to `is_well_formed`"]
+    pub fn is_whole(&self) -> bool {
+        self.is_well_formed()
+    }
+
+    #[deprecated = "renamed to `rotate_if_due`"]
+    pub fn successors(&self, cluster: &str, now: Timestamp) -> Result<Option<Self>, TlsError> {
+        self.rotate_if_due(cluster, now)
+    }
+}
+
+impl ClusterIdentity {
+    #[deprecated = "renamed to `ca_bundle_name`"]
+    pub fn accepted_authorities(&self, id: &str) -> String {
+        self.ca_bundle_name(id)
+    }
+
+    #[deprecated = "renamed to `ca_secret_name`"]
+    pub fn authority_secret(&self) -> String {
+        self.ca_secret_name()
+    }
+
+    #[deprecated = "renamed to `pvc_name`"]
+    pub fn claim(&self, ordinal: u32) -> String {
+        self.pvc_name(ordinal)
+    }
+
+    #[deprecated = "renamed to `client_dns_names`"]
+    pub fn client_names(&self) -> [String; 4] {
+        self.client_dns_names()
+    }
+
+    #[deprecated = "renamed to `client_service_name`"]
+    pub fn client_service(&self) -> String {
+        self.client_service_name()
+    }
+
+    #[deprecated = "renamed to `client_tls_secret_name`"]
+    pub fn client_tls_secret(&self) -> String {
+        self.client_tls_secret_name()
+    }
+
+    #[deprecated = "renamed to `config_map_name`"]
+    pub fn config_map(&self) -> String {
+        self.config_map_name()
+    }
+
+    #[deprecated = "renamed to `domain_from_peer_urls`"]
+    pub fn domain_of_members<'a>(
+        &self,
+        peer_urls: impl IntoIterator<Item = &'a String>,
+    ) -> Option<&'a str> {
+        self.domain_from_peer_urls(peer_urls)
+    }
+
+    #[deprecated = "renamed to `drill_cluster_name`"]
+    pub fn drill(&self) -> String {
+        self.drill_cluster_name()
+    }
+
+    #[deprecated = "renamed to `client_endpoint`"]
+    pub fn endpoint(&self) -> String {
+        self.client_endpoint()
+    }
+
+    #[deprecated = "renamed to `is_single_member_bootstrap`"]
+    pub fn has_begun_alone(&self, member: u64, cluster: u64) -> bool {
+        self.is_single_member_bootstrap(member, cluster)
+    }
+
+    #[deprecated = "renamed to `member_host`"]
+    pub fn host(&self, ordinal: u32) -> String {
+        self.member_host(ordinal)
+    }
+
+    #[deprecated = "renamed to `member_dns_names`"]
+    pub fn member_names(&self) -> [String; 5] {
+        self.member_dns_names()
+    }
+
+    #[deprecated = "renamed to `external_member_name`"]
+    pub fn name_of_other(&self, id: u64, name: &str) -> String {
+        self.external_member_name(id, name)
+    }
+
+    #[deprecated = "renamed to `peer_service_name`"]
+    pub fn peer_service(&self) -> String {
+        self.peer_service_name()
+    }
+
+    #[deprecated = "renamed to `peer_url_with_tls`"]
+    pub fn peer_url_over(&self, ordinal: u32, tls: bool) -> String {
+        self.peer_url_with_tls(ordinal, tls)
+    }
+
+    #[deprecated = "renamed to `parse_recovery_number`"]
+    pub fn recovery_of_name(&self, name: &str) -> Option<u32> {
+        self.parse_recovery_number(name)
+    }
+
+    #[deprecated = "renamed to `server_certificate_name`"]
+    pub fn server_certificate(&self) -> String {
+        self.server_certificate_name()
+    }
+
+    #[deprecated = "renamed to `tls_secret_name`"]
+    pub fn tls_secret(&self) -> String {
+        self.tls_secret_name()
+    }
+
+    #[deprecated = "renamed to `volume_name`"]
+    pub fn volume(&self) -> String {
+        self.volume_name()
+    }
+}
+
+impl ConnectionPool {
+    #[deprecated = "renamed to `connect_to_url`"]
+    pub async fn at(&self, dial: &dyn Dial, url: &str) -> Result<MemberClient, String> {
+        self.connect_to_url(dial, url).await
+    }
+
+    #[deprecated = "renamed to `evict_pod_connection`"]
+    pub fn forget(&self, pod: &PodView) {
+        self.evict_pod_connection(pod)
+    }
+
+    #[deprecated = "renamed to `with_tls`"]
+    pub fn over_tls(&self, tls: Option<TlsClient>, may_be_plain: bool) -> Self {
+        self.with_tls(tls, may_be_plain)
+    }
+
+    #[deprecated = "renamed to `connect`"]
+    pub async fn through(
+        &self,
+        dial: &dyn Dial,
+        door: MemberEndpoint<'_>,
+    ) -> Result<MemberClient, String> {
+        self.connect(dial, door).await
+    }
+
+    #[deprecated = "renamed to `connect_to_pod`"]
+    pub async fn to(&self, dial: &dyn Dial, pod: &PodView) -> Result<MemberClient, String> {
+        self.connect_to_pod(dial, pod).await
+    }
+
+    #[deprecated = "renamed to `with_search_domain`"]
+    pub fn within(self, namespace: &str, domain: &str) -> Self {
+        self.with_search_domain(namespace, domain)
+    }
+}
+
+impl CorruptionVerdict {
+    #[deprecated = "renamed to `is_member_corrupt`"]
+    pub fn is_of(&self, id: u64) -> bool {
+        self.is_member_corrupt(id)
+    }
+}
+
+impl CrdMonitor {
+    #[deprecated = "renamed to `run`"]
+    pub async fn keep(self, kube: Client, metrics: Metrics) {
+        self.run(kube, metrics).await
+    }
+
+    #[deprecated = "renamed to `check_crds`"]
+    pub async fn look(&mut self, kube: &Client, metrics: &Metrics) {
+        self.check_crds(kube, metrics).await
+    }
+}
+
+impl Defaults {
+    #[deprecated = "renamed to `apply_to`"]
+    pub fn complete(self, options: &EtcdOptions, volume: i128) -> EtcdOptions {
+        self.apply_to(options, volume)
+    }
+
+    #[deprecated = "renamed to `raise_quota_advice`"]
+    pub fn larger_quota(self) -> &'static str {
+        self.raise_quota_advice()
+    }
+
+    #[deprecated = "renamed to `max_learners`"]
+    pub fn learners(self) -> usize {
+        self.max_learners()
+    }
+
+    #[deprecated = "renamed to `from_recorded_name`"]
+    pub fn of(word: &str) -> Self {
+        Self::from_recorded_name(word)
+    }
+
+    #[deprecated = "renamed to `recorded_name`"]
+    pub fn word(self) -> Option<&'static str> {
+        self.recorded_name()
+    }
+}
+
+impl Desired {
+    #[deprecated = "renamed to `requires_client_certificates`"]
+    pub fn asks_for_certificates(&self) -> bool {
+        self.requires_client_certificates()
+    }
+
+    #[deprecated = "renamed to `allows_plaintext`"]
+    pub fn serves_plain(&self) -> bool {
+        self.allows_plaintext()
+    }
+}
+
+impl EtcdCluster {
+    #[deprecated = "renamed to `fenced_member_names`"]
+    pub fn fenced(&self) -> Vec<String> {
+        self.fenced_member_names()
+    }
+}
+
+impl EtcdClusterStatus {
+    #[deprecated = "renamed to `with_first_release_fields`"]
+    pub fn as_of_first_release(self) -> Self {
+        self.with_first_release_fields()
+    }
+}
+
+impl EtcdOptions {
+    #[deprecated = "renamed to `effective_election_ms`"]
+    pub fn election_ms(&self) -> i64 {
+        self.effective_election_ms()
+    }
+
+    #[deprecated = "renamed to `effective_heartbeat_ms`"]
+    pub fn heartbeat_ms(&self) -> i64 {
+        self.effective_heartbeat_ms()
+    }
+
+    #[deprecated = "renamed to `quota_bytes`"]
+    pub fn quota(&self) -> i64 {
+        self.quota_bytes()
+    }
+
+    #[deprecated = "renamed to `config_entries`"]
+    pub fn settings(&self) -> Vec<(&'static str, String)> {
+        self.config_entries()
+    }
+}
+
+impl EtcdVersion {
+    #[deprecated = "renamed to `known_issue_warning`"]
+    pub fn caution(self) -> Option<&'static str> {
+        self.known_issue_warning()
+    }
+
+    #[deprecated = "renamed to `check_known_bugs`"]
+    pub fn check(self) -> Result<(), KnownBugError> {
+        self.check_known_bugs()
+    }
+
+    #[deprecated = "renamed to `has_safe_hash_check`"]
+    pub fn compares_soundly(self) -> bool {
+        self.has_safe_hash_check()
+    }
+
+    #[deprecated = "renamed to `watch_leak_fixed_in`"]
+    pub fn keeps_users_apart_from(self) -> Option<Self> {
+        self.watch_leak_fixed_in()
+    }
+
+    #[deprecated = "renamed to `check_change_to`"]
+    pub fn may_become(self, wanted: Self, value2: bool) -> Result<(), VersionChangeError> {
+        self.check_change_to(wanted, value2)
+    }
+
+    /// No etcd release guarantees that a CORRUPT alarm names the member that differs from the majority: the periodic
+    /// check takes the leader's data as correct (`PeriodicCheck` in etcd's `corrupt.go`).
+    #[deprecated = "always false: compare the members' hashes instead"]
+    pub fn names_the_corrupt(self) -> bool {
+        false
+    }
+}
+
+impl Executor<'_> {
+    #[deprecated = "renamed to `execute_action`"]
+    pub async fn act(&self, plan: &Plan, observed: &Observed) -> Result<Outcome, WriteFailed> {
+        self.execute_action(plan, observed).await
+    }
+
+    #[deprecated = "renamed to `check_preconditions`"]
+    pub async fn ask_all(
+        &self,
+        questions: impl IntoIterator<Item = Precondition>,
+        since: Instant,
+        observed: &Observed,
+    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+        self.check_preconditions(questions, since, observed).await
+    }
+
+    #[deprecated = "renamed to `resync_stateful_set`"]
+    pub async fn ask_for_pods(&self, set: &StatefulSet, now: Timestamp) -> Result<(), WriteFailed> {
+        self.resync_stateful_set(set, now).await
+    }
+
+    #[deprecated = "renamed to `apply_objects`"]
+    pub async fn declare(
+        &self,
+        plan: &Plan,
+        observed: &Observed,
+        live: &LiveObjects,
+    ) -> Result<(), WriteFailed> {
+        self.apply_objects(plan, observed, live).await
+    }
+
+    #[deprecated = "renamed to `run_tasks`"]
+    pub async fn do_tasks(
+        &self,
+        tasks: &[Task],
+        observed: &mut Observed,
+    ) -> Result<(), WriteFailed> {
+        self.run_tasks(tasks, observed).await
+    }
+
+    #[deprecated = "renamed to `is_spec_current`"]
+    pub async fn is_latest(&self) -> Result<bool, WriteFailed> {
+        self.is_spec_current().await
+    }
+
+    #[deprecated = "renamed to `reconcile_pvc_ownership`"]
+    pub async fn own_claims(
+        &self,
+        live: &LiveObjects,
+        status: &EtcdClusterStatus,
+    ) -> Result<(), WriteFailed> {
+        self.reconcile_pvc_ownership(live, status).await
+    }
+
+    #[deprecated = "renamed to `execute_restore_step`"]
+    pub async fn restore(
+        &self,
+        step: &RestoreStep,
+        observed: &Observed,
+    ) -> Result<Result<(), DeferReason>, WriteFailed> {
+        self.execute_restore_step(step, observed).await
+    }
+}
+
+impl ExternalCertificate {
+    #[deprecated = "renamed to `issuer_name`"]
+    pub fn signer(&self) -> Option<String> {
+        self.issuer_name()
+    }
+}
+
+impl Gate {
+    #[deprecated = "renamed to `healthy_count`"]
+    pub fn healthy(&self) -> usize {
+        self.healthy_count()
+    }
+
+    #[deprecated = "renamed to `check_promotion`"]
+    pub fn promotion(&self) -> Result<(), QuorumError> {
+        self.check_promotion()
+    }
+
+    #[deprecated = "renamed to `check_unresponsive_promotion`"]
+    pub fn promotion_unseen(&self) -> Result<(), QuorumError> {
+        self.check_unresponsive_promotion()
+    }
+
+    #[deprecated = "renamed to `check_removal`"]
+    pub fn removal(&self, id: u64) -> Result<(), QuorumError> {
+        self.check_removal(id)
+    }
+
+    #[deprecated = "renamed to `check_restart`"]
+    pub fn restart(&self, id: u64) -> Result<(), QuorumError> {
+        self.check_restart(id)
+    }
+
+    #[deprecated = "renamed to `unhealthy_voters`"]
+    pub fn sick(&self) -> impl Iterator<Item = u64> + '_ {
+        self.unhealthy_voters()
+    }
+
+    #[deprecated = "renamed to `check_stop`"]
+    pub fn stop(&self, id: u64) -> Result<(), QuorumError> {
+        self.check_stop(id)
+    }
+
+    #[deprecated = "renamed to `voter_count`"]
+    pub fn voters(&self) -> usize {
+        self.voter_count()
+    }
+}
+
+impl KeyRange {
+    #[deprecated = "renamed to `single_key`"]
+    pub fn one(key: &str) -> Self {
+        Self::single_key(key)
+    }
+
+    #[deprecated = "renamed to `from_prefix`"]
+    pub fn starting_with(prefix: &str) -> Self {
+        Self::from_prefix(prefix)
+    }
+}
+
+impl LatestBackup {
+    #[deprecated = "renamed to `record_backup`"]
+    pub fn see(&mut self, backup: &EtcdBackup) {
+        self.record_backup(backup)
+    }
+}
+
+impl LatestBackups {
+    #[deprecated = "renamed to `apply_event`"]
+    pub fn hear(&self, event: &Event<EtcdBackup>) {
+        self.apply_event(event)
+    }
+
+    #[deprecated = "renamed to `for_cluster`"]
+    pub fn of(&self, identity: &ClusterIdentity) -> Option<LatestBackup> {
+        self.for_cluster(identity)
+    }
+
+    #[deprecated = "renamed to `record_backup`"]
+    pub fn see(&self, backup: &EtcdBackup) {
+        self.record_backup(backup)
+    }
+}
+
+impl Member {
+    #[deprecated = "renamed to `has_started`"]
+    pub fn started(&self) -> bool {
+        self.has_started()
+    }
+}
+
+impl MemberClient {
+    #[deprecated = "renamed to `is_auth_enabled`"]
+    pub async fn authentication_is_on(&self) -> Result<bool, CallFailed> {
+        self.is_auth_enabled().await
+    }
+
+    #[deprecated = "renamed to `confirm_quorum`"]
+    pub async fn confirm_majority(&self) -> Result<(), CallFailed> {
+        self.confirm_quorum().await
+    }
+
+    #[deprecated = "renamed to `disarm_corrupt_alarm`"]
+    pub async fn disarm_corrupt(&self, id: u64) -> Result<(), CallFailed> {
+        self.disarm_corrupt_alarm(id).await
+    }
+
+    #[deprecated = "renamed to `disarm_space_alarm`"]
+    pub async fn disarm_space(&self, id: u64) -> Result<(), CallFailed> {
+        self.disarm_space_alarm(id).await
+    }
+
+    #[deprecated = "renamed to `granted_lease_ttl`"]
+    pub async fn granted(&self, lease: i64) -> Result<Option<i64>, CallFailed> {
+        self.granted_lease_ttl(lease).await
+    }
+
+    #[deprecated = "renamed to `member_report`"]
+    pub async fn report(&self) -> Result<MemberReport, CallFailed> {
+        self.member_report().await
+    }
+
+    #[deprecated = "renamed to `user_roles`"]
+    pub async fn roles_of(&self, user: &str) -> Result<BTreeSet<String>, CallFailed> {
+        self.user_roles(user).await
+    }
+}
+
+impl MemberReport {
+    #[deprecated = "renamed to `members_with_space_alarm`"]
+    pub fn full_members(&self) -> impl Iterator<Item = u64> + '_ {
+        self.members_with_space_alarm()
+    }
+
+    #[deprecated = "renamed to `has_unattributed_corrupt_alarm`"]
+    pub fn has_corrupt_alarm_of_nobody(&self) -> bool {
+        self.has_unattributed_corrupt_alarm()
+    }
+
+    #[deprecated = "renamed to `has_any_corrupt_alarm`"]
+    pub fn has_corrupt_alarm_of_unknown(&self) -> bool {
+        self.has_any_corrupt_alarm()
+    }
+}
+
+impl Membership {
+    #[deprecated = "renamed to `is_quorum_confirmed`"]
+    pub fn is_confirmed(&self) -> bool {
+        self.is_quorum_confirmed()
+    }
+}
+
+impl Metrics {
+    #[deprecated = "renamed to `request_counter_layer`"]
+    pub fn count_requests(&self) -> CountRequestsLayer {
+        self.request_counter_layer()
+    }
+
+    #[deprecated = "renamed to `crd_problem`"]
+    pub fn lacking(&self) -> Option<CrdProblem> {
+        self.crd_problem()
+    }
+}
+
+impl Observed {
+    #[deprecated = "renamed to `report_by_ordinal`"]
+    pub fn answer_of(&self, ordinal: u32) -> Option<&MemberReport> {
+        self.report_by_ordinal(ordinal)
+    }
+
+    #[deprecated = "renamed to `responding_voters`"]
+    pub fn answering_voters(&self) -> Vec<(&PodView, &MemberReport)> {
+        self.responding_voters()
+    }
+
+    #[deprecated = "renamed to `has_external_voters`"]
+    pub fn others_vote(&self, identity: &ClusterIdentity) -> bool {
+        self.has_external_voters(identity)
+    }
+
+    #[deprecated = "renamed to `discard_split_brain_report`"]
+    pub fn recall_first_member(&mut self) {
+        self.discard_split_brain_report()
+    }
+
+    #[deprecated = "renamed to `recorded_member`"]
+    pub fn recorded(&self, id: u64) -> Option<&MemberStatus> {
+        self.recorded_member(id)
+    }
+
+    #[deprecated = "renamed to `recorded_external_members`"]
+    pub fn recorded_others(
+        &self,
+        identity: &ClusterIdentity,
+    ) -> impl Iterator<Item = &MemberStatus> {
+        self.recorded_external_members(identity)
+    }
+
+    #[deprecated = "renamed to `unresponsive_reason`"]
+    pub fn silence(&self, ordinal: u32) -> String {
+        self.unresponsive_reason(ordinal)
+    }
+
+    #[deprecated = "renamed to `external_unresponsive_reason`"]
+    pub fn silence_of_other(&self, member: &Member) -> String {
+        self.external_unresponsive_reason(member)
+    }
+
+    #[deprecated = "renamed to `responding_voter_endpoints`"]
+    pub fn voters_to_ask(&self) -> Vec<(MemberEndpoint<'_>, &MemberReport)> {
+        self.responding_voter_endpoints()
+    }
+}
+
+impl PeerListeners {
+    #[deprecated = "renamed to `for_transition`"]
+    pub fn between(peers: PeerConnections, over_tls: bool) -> Self {
+        Self::for_transition(peers, over_tls)
+    }
+}
+
+impl Plan {
+    #[deprecated = "renamed to `stop_precondition`"]
+    pub fn asked_before_a_stop(
+        &self,
+        desired: &Desired,
+        observed: &Observed,
+    ) -> Option<Precondition> {
+        self.stop_precondition(desired, observed)
+    }
+}
+
+impl PodMetadata {
+    #[deprecated = "renamed to `first_reserved_key`"]
+    pub fn reserved(&self) -> Option<&str> {
+        self.first_reserved_key()
+    }
+}
+
+impl PodView {
+    #[deprecated = "renamed to `is_active`"]
+    pub fn runs_on(&self) -> bool {
+        self.is_active()
+    }
+}
+
+impl ReconcileMemory {
+    #[deprecated = "renamed to `record_webhook_additions`"]
+    pub fn adds_by_rule(&self, cluster: &EtcdCluster, object: String, part: &Value) {
+        self.record_webhook_additions(cluster, object, part)
+    }
+
+    #[deprecated = "renamed to `record_applied`"]
+    pub fn applied(
+        &self,
+        cluster: &EtcdCluster,
+        object: String,
+        wanted: &Value,
+        seen: Option<String>,
+    ) {
+        self.record_applied(cluster, object, wanted, seen)
+    }
+
+    #[deprecated = "renamed to `cached_certificates`"]
+    pub fn certificates(&self, cluster: &EtcdCluster, picture: u64) -> Option<Certificates> {
+        self.cached_certificates(cluster, picture)
+    }
+
+    #[deprecated = "renamed to `cached_corruption_verdict`"]
+    pub fn corruption(&self, cluster: &EtcdCluster) -> CorruptionVerdict {
+        self.cached_corruption_verdict(cluster)
+    }
+
+    #[deprecated = "renamed to `release_rollout_slot`"]
+    pub fn end_turn(&self, cluster: &EtcdCluster) {
+        self.release_rollout_slot(cluster)
+    }
+
+    #[deprecated = "renamed to `record_live_cluster`"]
+    pub fn hear(&self, cluster: &EtcdCluster) {
+        self.record_live_cluster(cluster)
+    }
+
+    #[deprecated = "renamed to `recent_live_status`"]
+    pub fn heard_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
+        self.recent_live_status(cluster)
+    }
+
+    #[deprecated = "renamed to `is_added_by_webhook`"]
+    pub fn is_added_by_rule(&self, cluster: &EtcdCluster, object: &str, part: &Value) -> bool {
+        self.is_added_by_webhook(cluster, object, part)
+    }
+
+    #[deprecated = "renamed to `is_already_applied`"]
+    pub fn is_applied(
+        &self,
+        cluster: &EtcdCluster,
+        object: &str,
+        wanted: &Value,
+        seen: Option<&str>,
+    ) -> bool {
+        self.is_already_applied(cluster, object, wanted, seen)
+    }
+
+    #[deprecated = "renamed to `is_spec_confirmed`"]
+    pub fn is_latest(&self, cluster: &EtcdCluster) -> bool {
+        self.is_spec_confirmed(cluster)
+    }
+
+    #[deprecated = "renamed to `is_superseded`"]
+    pub fn is_past(&self, cluster: &EtcdCluster, object: &str, revision: &str) -> bool {
+        self.is_superseded(cluster, object, revision)
+    }
+
+    #[deprecated = "renamed to `is_known_in_sync`"]
+    pub fn is_unchanged(&self, cluster: &EtcdCluster, picture: u64) -> bool {
+        self.is_known_in_sync(cluster, picture)
+    }
+
+    #[deprecated = "renamed to `cache_certificates`"]
+    pub fn know_certificates(
+        &self,
+        cluster: &EtcdCluster,
+        picture: u64,
+        settled: bool,
+        lasts: Duration,
+        certificates: &Certificates,
+    ) {
+        self.cache_certificates(cluster, picture, settled, lasts, certificates)
+    }
+
+    #[deprecated = "renamed to `cache_corruption_verdict`"]
+    pub fn know_corruption(&self, cluster: &EtcdCluster, corruption: &CorruptionVerdict) {
+        self.cache_corruption_verdict(cluster, corruption)
+    }
+
+    #[deprecated = "renamed to `record_user_sync`"]
+    pub fn know_users(&self, cluster: &EtcdCluster, picture: u64, look: UserSyncOutcome) {
+        self.record_user_sync(cluster, picture, look)
+    }
+
+    #[deprecated = "renamed to `is_user_sync_current`"]
+    pub fn knows_users(&self, cluster: &EtcdCluster, picture: u64) -> bool {
+        self.is_user_sync_current(cluster, picture)
+    }
+
+    #[deprecated = "renamed to `is_secret_check_due`"]
+    pub fn may_miss_secrets(&self, cluster: &EtcdCluster) -> bool {
+        self.is_secret_check_due(cluster)
+    }
+
+    #[deprecated = "renamed to `record_in_sync`"]
+    pub fn nothing_differs(&self, cluster: &EtcdCluster, picture: u64) {
+        self.record_in_sync(cluster, picture)
+    }
+
+    #[deprecated = "renamed to `record_superseded`"]
+    pub fn passed(&self, cluster: &EtcdCluster, object: String, revision: &str) {
+        self.record_superseded(cluster, object, revision)
+    }
+
+    #[deprecated = "renamed to `next_backoff_delay`"]
+    pub fn pause(&self, cluster: &EtcdCluster, what: String, longest: Duration) -> Duration {
+        self.next_backoff_delay(cluster, what, longest)
+    }
+
+    #[deprecated = "renamed to `record_rejection`"]
+    pub fn refused(&self, cluster: &EtcdCluster, write: (String, String)) {
+        self.record_rejection(cluster, write)
+    }
+
+    #[deprecated = "renamed to `recent_rejection`"]
+    pub fn refused_lately(&self, cluster: &EtcdCluster) -> Option<(String, String)> {
+        self.recent_rejection(cluster)
+    }
+
+    #[deprecated = "renamed to `time_since_status_write`"]
+    pub fn since_status(&self, cluster: &EtcdCluster) -> Option<Duration> {
+        self.time_since_status_write(cluster)
+    }
+
+    #[deprecated = "renamed to `starting_status`"]
+    pub fn status(&self, cluster: &EtcdCluster) -> EtcdClusterStatus {
+        self.starting_status(cluster)
+    }
+
+    #[deprecated = "renamed to `take_concurrent_status`"]
+    pub fn take_told(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
+        self.take_concurrent_status(cluster)
+    }
+
+    #[deprecated = "renamed to `record_concurrent_status`"]
+    pub fn told_meanwhile(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
+        self.record_concurrent_status(cluster, status)
+    }
+
+    #[deprecated = "renamed to `request_rollout_slot`"]
+    pub fn turns_ahead(
+        &self,
+        cluster: &EtcdCluster,
+        outdated: usize,
+        edited: bool,
+    ) -> Option<String> {
+        self.request_rollout_slot(cluster, outdated, edited)
+    }
+
+    #[deprecated = "renamed to `recent_resource_version`"]
+    pub fn version(&self, cluster: &EtcdCluster) -> Option<String> {
+        self.recent_resource_version(cluster)
+    }
+
+    #[deprecated = "renamed to `was_recently_applied`"]
+    pub fn was_applied_lately(&self, cluster: &EtcdCluster, object: &str) -> bool {
+        self.was_recently_applied(cluster, object)
+    }
+
+    #[deprecated = "renamed to `record_status_write`"]
+    pub fn wrote_status(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
+        self.record_status_write(cluster, status)
+    }
+}
+
+impl Restore {
+    #[deprecated = "renamed to `is_unset`"]
+    pub fn is_nothing(&self) -> bool {
+        self.is_unset()
+    }
+
+    #[deprecated = "renamed to `restore_target`"]
+    pub fn moment(&self) -> Result<Option<RestoreTarget>, String> {
+        self.restore_target()
+    }
+
+    #[deprecated = "renamed to `from_backup`"]
+    pub fn of_backup(name: &str) -> Self {
+        Self::from_backup(name)
+    }
+}
+
+impl RestoreResolver<'_> {
+    #[deprecated = "renamed to `observe`"]
+    pub async fn look(&self, observed: &Observed, now: Timestamp) -> Option<RestoreView> {
+        self.observe(observed, now).await
+    }
+}
+
+impl RotatingCa {
+    #[deprecated = "renamed to `legacy_ca_rotation_time`"]
+    pub fn better_from(&self) -> Option<Timestamp> {
+        self.legacy_ca_rotation_time()
+    }
+
+    #[deprecated = "renamed to `is_well_formed`"]
+    pub fn is_whole(&self) -> bool {
+        self.is_well_formed()
+    }
+
+    #[deprecated = "renamed to `rotate_if_due`"]
+    pub fn successors(&self, cluster: &str, now: Timestamp) -> Result<Option<Self>, TlsError> {
+        self.rotate_if_due(cluster, now)
+    }
+}
+
+impl RunningVersions {
+    #[deprecated = "renamed to `is_minor_downgrade`"]
+    pub fn goes_behind(self, to: EtcdVersion) -> bool {
+        self.is_minor_downgrade(to)
+    }
+
+    #[deprecated = "renamed to `check_change_to`"]
+    pub fn may_become(self, to: EtcdVersion) -> Result<(), VersionChangeError> {
+        self.check_change_to(to)
+    }
+}
+
+impl Schedule {
+    #[deprecated = "renamed to `next_after`"]
+    pub fn after(&self, time: Timestamp) -> Option<Timestamp> {
+        self.next_after(time)
+    }
+
+    #[deprecated = "renamed to `last_at_or_before`"]
+    pub fn until(&self, time: Timestamp) -> Option<Timestamp> {
+        self.last_at_or_before(time)
+    }
+}
+
+impl ServerClock {
+    #[deprecated = "renamed to `sync_from_response`"]
+    pub fn listen<Body>(&self, answer: Response<Body>) -> Response<Body> {
+        self.sync_from_response::<Body>(answer)
+    }
+}
+
+impl ServerSideEncryption {
+    #[deprecated = "renamed to `header_value`"]
+    pub const fn word(self) -> &'static str {
+        self.header_value()
+    }
+}
+
+impl SpecVersion {
+    #[deprecated = "renamed to `from_cluster`"]
+    pub fn of(cluster: &EtcdCluster) -> Self {
+        Self::from_cluster(cluster)
+    }
+}
+
+impl Store {
+    #[deprecated = "renamed to `is_same_location`"]
+    pub fn is_same_place(&self, other: &Self) -> bool {
+        self.is_same_location(other)
+    }
+}
+
+impl Stores {
+    #[deprecated = "renamed to `wait_until_synced`"]
+    pub fn filled(&self) -> CachesSynced {
+        self.wait_until_synced()
+    }
+
+    #[deprecated = "renamed to `is_backup_running`"]
+    pub fn is_backed_up(&self, identity: &ClusterIdentity) -> bool {
+        self.is_backup_running(identity)
+    }
+
+    #[deprecated = "renamed to `cluster_objects`"]
+    pub fn objects(&self, identity: &ClusterIdentity, cluster: &EtcdCluster) -> ClusterObjects {
+        self.cluster_objects(identity, cluster)
+    }
+
+    #[deprecated = "renamed to `member_pods`"]
+    pub fn pods_of(&self, identity: &ClusterIdentity) -> BTreeMap<u32, PodView> {
+        self.member_pods(identity)
+    }
+
+    #[deprecated = "renamed to `etcd_users`"]
+    pub fn users_of(&self, identity: &ClusterIdentity) -> Option<Vec<Arc<EtcdUser>>> {
+        self.etcd_users(identity)
+    }
+}
+
+impl TlsClient {
+    #[deprecated = "renamed to `clone_for_new_server`"]
+    pub fn afresh(&self) -> Self {
+        self.clone_for_new_server()
+    }
+
+    #[deprecated = "renamed to `handshake`"]
+    pub async fn greet<S>(&self, stream: S) -> std::io::Result<TlsStream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        self.handshake::<S>(stream).await
+    }
+
+    #[deprecated = "renamed to `server_name`"]
+    pub fn name(&self) -> String {
+        self.server_name()
+    }
+
+    #[deprecated = "renamed to `from_server_certificate`"]
+    pub fn of_server(
+        authorities: &[String],
+        own: Option<&CertKeyPair>,
+        server: &str,
+        names: &[String],
+    ) -> Result<Self, TlsError> {
+        Self::from_server_certificate(authorities, own, server, names)
+    }
+
+    #[deprecated = "renamed to `presented_certificate`"]
+    pub fn shown(&self) -> Option<&PresentedCertificate> {
+        self.presented_certificate()
+    }
+}
+
+impl Waiting {
+    #[deprecated = "renamed to `is_spec_rejected`"]
+    pub fn is_for_good(&self) -> bool {
+        self.is_spec_rejected()
+    }
+
+    #[deprecated = "renamed to `awaits_maintenance_window`"]
+    pub fn is_scheduled(&self) -> bool {
+        self.awaits_maintenance_window()
+    }
+}
+
+impl WriteFailed {
+    #[deprecated = "renamed to `permanent_rejection`"]
+    pub fn refusal(&self) -> Option<Waiting> {
+        self.permanent_rejection()
+    }
+}

@@ -1,0 +1,714 @@
+//! Deprecated names from earlier releases, kept so that existing code compiles.
+//!
+//! Each module below is re-exported by the module that it is named after. New code must not use these names.
+
+use crate::{
+    cli::{
+        AnyOperator, Fuzz,
+        output::{color::Colorizer, page::run_log::RunLog, progress::Progress},
+    },
+    client::{Cluster, UserObject},
+    fuzz::{
+        generator::ScenarioGenerator,
+        stats::CampaignStats,
+        swarm::FaultGenerator,
+        worker::{Task, TaskResult, Worker, WorkerError},
+    },
+    report::{
+        Report, UntestedFault, Verdict,
+        card::score::{ScoreCard, ScoredRun},
+        run::ClusterSnapshot,
+    },
+    runner::RunEvent,
+    scenario::{
+        Condition, Expectation, Instruction, Step, UserAction, actions::ActionDefinition,
+        state::ScenarioState,
+    },
+    worlds::kube::{KubeOptions, host_commands::HostCommandTable},
+};
+use chaos::{
+    Observation, Span,
+    faults::{Fault, ScheduledFault},
+    world::CallCounts,
+};
+use clap::ColorChoice;
+use std::{collections::BTreeSet, path::Path, time::Duration};
+
+pub mod root {
+    #[deprecated]
+    pub use crate::{cli::memory_usage as memory, report::reproduce};
+    #[deprecated]
+    pub mod adapter {
+        pub use chaos::adapter::{
+            Adapter, AdapterError as AdapterFailed, ClusterChange as Change, ClusterKind as Kind,
+            EvaluationSummary as Reading, Expression, ImageBehavior as Image,
+            ReadExpressions as Read, Template, cluster_api_resource as resource_of,
+            cluster_kind as kind_of,
+        };
+    }
+    #[deprecated]
+    pub mod card {
+        pub mod fair {
+            pub use crate::report::card::fair::{
+                is_scored_by_default as is_on_cards, relax_scenario as fair,
+            };
+        }
+        pub mod offered {
+            pub use crate::report::card::offered::{
+                SupportedScenario as Offered, UnsupportedSentence as NotOffered,
+                find_invalid_cannot_entry as unknown, first_non_portable_sentence as ours_alone,
+                reduce_to_supported as offered,
+            };
+        }
+        pub mod score {
+            pub use crate::report::{
+                CheckCategory as Aspect,
+                card::score::{ScoreCard as Card, ScoredRun as Played},
+            };
+        }
+    }
+    #[deprecated]
+    pub mod commands {
+        pub use crate::cli::commands::{CommandError as CommandFailed, execute};
+    }
+    #[deprecated]
+    pub mod faults {
+        pub use chaos::faults::{
+            Fault, FaultDefinition as Row, FaultInjector as Injector, FaultLocation as Place,
+            ScheduledFault, all_definitions as rows,
+        };
+    }
+    #[deprecated]
+    pub mod kubernetes {
+        pub use crate::worlds::kube::{KubeOptions, OperatorChoice, ReachChoice};
+        pub mod commands {
+            pub use crate::worlds::kube::host_commands::{
+                HostCommand as Offer, HostCommandTable as Commands,
+            };
+        }
+    }
+    #[deprecated]
+    pub mod library {
+        pub use crate::scenario::library::{
+            LoadError as NotFound, NamedScenario as Entry, all_built_in as all,
+            built_in_source as text_of, find, find_matching as matching,
+        };
+    }
+    #[deprecated]
+    pub mod overheard {
+        pub use crate::report::log_capture::{
+            CaptureLayer as Overhear, captured_errors as heard, layer,
+        };
+    }
+    #[deprecated]
+    pub mod planted {
+        pub use chaos::mutants::{
+            BugMechanism as How, ExtraAction as Slip, ObservedObjects as Seen,
+            PLANTED_BUGS as PLANTS, PlantedBug as Plant, PlantedBugInterceptor as Planted, table,
+        };
+        pub mod card {
+            pub use chaos::mutants::card::{
+                BugScore as Score, median_seeds, render_markdown as page,
+            };
+        }
+        pub mod habit {
+            pub use chaos::mutants::{
+                ExtraAction as Slip, ObservedObjects as Seen,
+                extra_action::run_extra_actions as live,
+            };
+        }
+    }
+    #[deprecated]
+    pub mod process {
+        pub use crate::worlds::process::{
+            Busybox, EtcdBinary, FindEtcdError as NoEtcd, NamespaceSandbox as Enclosure, NoSuchPod,
+            OneWayPartition as Cut, OperatorCommands as Commands, OperatorProgram,
+            ProcessFaultInjector as Faults, ProcessRole as Side, ProcessRuntime,
+            SandboxError as CannotEnter, enter_sandbox as enter,
+            harness_addresses as own_addresses,
+        };
+    }
+    #[deprecated]
+    pub mod run {
+        pub use crate::{
+            cli::WorldKind,
+            report::run::{
+                ClusterSnapshot, Episode, EpisodeGenerator as Episodes, EventSink as Tell,
+                Marker as Mark, MarkerKind as About, PodRole as Role, RunResult as Ran,
+                SoakConfig as Soak, SoakProgress,
+            },
+            runner::{RunEvent as Event, RunOutcome as Outcome},
+            worlds::RunRequest as Request,
+        };
+    }
+    #[deprecated]
+    pub mod show {
+        pub use crate::cli::output::{RunReporter as Show, progress};
+        pub mod campaign {
+            pub use crate::cli::output::campaign::{
+                CampaignResult as Campaign, campaign_name as name, format_failed_run as failure,
+                render_json as document, render_junit as junit, render_text as text,
+            };
+        }
+        pub mod card {
+            pub use crate::cli::output::card::{
+                render_html as page, render_text as text, summarize_run as in_short,
+            };
+        }
+        pub mod corpus {
+            pub use crate::cli::output::corpus::render_markdown as page;
+        }
+        pub mod human {
+            pub use crate::cli::output::console::ConsoleReporter as Human;
+        }
+        pub mod index {
+            pub use crate::cli::output::index::render_html as page;
+        }
+        pub mod json {
+            pub use crate::cli::output::json::{
+                ProgressReporter as Quiet, render_json as document,
+            };
+        }
+        pub mod junit {
+            pub use crate::cli::output::junit::render_xml as report;
+        }
+        pub mod page {
+            pub use crate::cli::output::page::render_html as page;
+            pub mod chronicle {
+                pub use crate::cli::output::page::run_log::{
+                    FaultSpan as Bar, RunLog as Chronicle,
+                };
+            }
+        }
+        pub mod paint {
+            pub use crate::cli::output::color::Colorizer as Paint;
+        }
+        pub mod summary {
+            pub use crate::cli::output::summary::render_markdown as page;
+        }
+        pub mod table {
+            pub use crate::cli::output::table::format_step_table as table;
+        }
+    }
+    #[deprecated]
+    pub mod text {
+        pub use chaos::text::{
+            ReadTextError as NotText, decode, is_blank, normalize_shell_line as line_for_shell,
+            normalize_shell_script as lines_for_shell, read_file as read,
+            to_ascii_quote as plain_quote,
+        };
+    }
+    #[deprecated]
+    pub mod user {
+        pub use crate::client::{
+            Cluster, Leftovers, User, UserObject as Own, VolumeRetention as Volumes,
+        };
+        pub mod objects {
+            pub use crate::client::{UserObject as Own, objects::UserObjectKind as Kind};
+        }
+    }
+    #[deprecated]
+    pub mod witness {
+        pub use chaos::recorder::CallRecorder as Witness;
+    }
+    #[deprecated]
+    pub mod world {
+        pub use chaos::world::{
+            ActiveFault as Strike, CallCounts as Calls, ExternalOperator as Program,
+            NetworkFault as Packets, OPERATOR_RESTART_DELAY as COMES_BACK,
+            OperatorInterceptor as OperatorWire, OperatorUnderTest as UnderTest,
+            STALE_READ_SITUATION as READ_THE_PAST, SimPods, World,
+            WorldOperationError as WorldFailed, WorldResult as Done,
+            WorldSetupError as CannotBegin, kill_situation_name as died, reject_call as refuse,
+        };
+    }
+}
+
+pub mod cli {
+    #[deprecated]
+    pub use crate::cli::BUILD_VERSION as BUILD;
+}
+
+pub mod fuzz {
+    #[deprecated]
+    pub use crate::fuzz::{
+        fairness as fair, panic_message as panicked, run_attempt as attempt,
+        run_with_listener as attempt_heard, run_with_planted_bug as attempt_with,
+    };
+    #[deprecated]
+    pub mod crew {
+        pub use crate::fuzz::worker_pool::WorkerPool as Crew;
+    }
+    #[deprecated]
+    pub mod cut {
+        pub use crate::fuzz::truncate::ScenarioPosition as Position;
+    }
+    #[deprecated]
+    pub mod found {
+        pub use crate::fuzz::failure::{
+            FuzzFailure as Found, fault_count as faults, reproduce_command as reproduce,
+            scenario_path as file, with_failure_header as written,
+        };
+    }
+    #[deprecated]
+    pub mod lives {
+        pub use crate::fuzz::object_churn::churn_above_baseline as more_than_in_calm;
+    }
+    #[deprecated]
+    pub mod smaller {
+        pub use crate::fuzz::timed_shrink::{
+            ShrinkLimits as Limits, SmallestFailure as Smallest, shrink_with_limits as make_smaller,
+        };
+    }
+    #[deprecated]
+    pub mod story {
+        pub use crate::fuzz::generator::{
+            ScenarioGenerator as Story, UPGRADE_VERSIONS as UPGRADES,
+        };
+    }
+    #[deprecated]
+    pub mod tally {
+        pub use crate::fuzz::stats::CampaignStats as Tally;
+    }
+}
+
+pub mod fuzz_shrink {
+    #[deprecated]
+    pub use crate::fuzz::shrink::ShrinkResult as Shrunk;
+}
+
+pub mod fuzz_situations {
+    #[deprecated]
+    pub use crate::fuzz::situations::coverage_targets as to_reach;
+}
+
+pub mod fuzz_soak {
+    #[deprecated]
+    pub use crate::fuzz::soak::GeneratedEpisodes as MadeUpEpisodes;
+}
+
+pub mod fuzz_swarm {
+    #[deprecated]
+    pub use crate::fuzz::swarm::FaultGenerator as Swarm;
+}
+
+pub mod fuzz_worker {
+    #[deprecated]
+    pub use crate::fuzz::worker::{TaskResult as Answer, WorkerError as NoAnswer};
+}
+
+pub mod report {
+    #[deprecated]
+    pub use crate::report::{
+        AdapterNotes as Remarks, RunParameters as Subject, SimulationCost as Effort,
+        TimelineEntry as Moment, UntestedFault as Untested, UntestedReason as WhyUntested,
+        explain_failure as explanation,
+    };
+}
+
+pub mod runner {
+    #[deprecated]
+    pub use crate::runner::{
+        RunEvent as Event, RunOutcome as Outcome, run_request as run_as, run_with_soak as run_on,
+    };
+}
+
+pub mod scenario {
+    #[deprecated]
+    pub use crate::{
+        client::{UserObject as Own, VolumeRetention as Volumes},
+        scenario::{
+            InvalidScenario as Refused, KubernetesSetup as Surroundings,
+            MAX_CLUSTER_SIZE as MAX_SIZE, ScenarioOptions as RunAs, UserAction as Deed,
+            cron_schedule as schedule, parse_version as version,
+        },
+    };
+    #[deprecated]
+    pub mod own {
+        pub use crate::scenario::{UserObject as Own, UserObjectKind as Kind};
+    }
+    #[deprecated]
+    pub mod run_as {
+        pub use crate::scenario::{
+            ScenarioOptions as RunAs, run_options::unexpected_pass_message as fixed,
+        };
+    }
+    #[deprecated]
+    pub mod story {
+        pub use crate::scenario::state::{RestoreTargetStage as Moment, ScenarioState as Story};
+    }
+    #[deprecated]
+    pub mod surroundings {
+        pub use crate::scenario::{
+            KubernetesSetup as Surroundings,
+            kubernetes_setup::{
+                CONTROL_PLANE_SENTENCE as CONTROL_PLANE, MESH_SENTENCE as MESH,
+                OWNED_PODS_ONLY_SENTENCE as OWNED_PODS_ONLY, add_on_sentences as installed,
+                volume_topology_sentence as volumes,
+            },
+        };
+    }
+    #[deprecated]
+    pub mod words {
+        pub use crate::scenario::lexer::{
+            UnclosedDelimiter as Unclosed, Word, split_words as words,
+        };
+    }
+}
+
+pub mod scenario_actions {
+    #[deprecated]
+    pub use crate::scenario::{
+        UserAction as Deed,
+        actions::{ActionDefinition as Row, DataEffect as Data, action_definitions as rows},
+    };
+    #[deprecated]
+    pub mod meddling {
+        pub use crate::scenario::actions::manual_changes::{
+            COPY_BACKUPS, CREATE_USER_SERVICE as OWN_SERVICE, DELETE_CA_SECRET as DELETE_AUTHORITY,
+            DELETE_PVCS as DELETE_CLAIMS, FORCE_APPLY_INVALID as APPLY_MISTAKE,
+            FORCE_APPLY_ORIGINAL as REAPPLY, REMOVE_POD_QUOTA as ALLOW_PODS,
+            SET_POD_QUOTA as FIT_PODS,
+        };
+    }
+    #[deprecated]
+    pub mod others {
+        pub use crate::scenario::actions::external::{
+            ADD_EXTERNAL_MEMBERS as ADD_ELSEWHERE, APPROVE_EXTERNAL_REMOVAL as LEAVE_ELSEWHERE,
+            CREATE_ETCD_USER as CREATE_TENANT, CREATE_SECOND_CLUSTER as CREATE_BESIDE,
+            CREATE_USER_OBJECT as MAKE, DELETE_ETCD_USER as DELETE_TENANT,
+            DELETE_USER_OBJECT as GIVE_UP, JOIN_EXTERNAL_CLUSTER as JOIN_ELSEWHERE,
+            REPLACE_ISSUER_CA as ANOTHER_AUTHORITY, RUN_EXTERNAL_CLUSTER as RUN_ELSEWHERE,
+            SCALE_SECOND_CLUSTER as SCALE_BESIDE, USE_ISSUER as ISSUE,
+        };
+    }
+    #[deprecated]
+    pub mod upkeep {
+        pub use crate::scenario::actions::maintenance::{
+            APPROVE_RESTARTS as APPROVE, PAUSE, REQUIRE_RESTART_APPROVAL as HOLD, RESTART_ALL,
+            RESUME,
+        };
+    }
+}
+
+pub mod scenario_actions_cluster {
+    #[deprecated]
+    pub use crate::scenario::actions::cluster::{
+        RECREATE_FROM_MANIFEST as CREATE_AGAIN, USE_MISSING_IMAGE as MISSING_IMAGE,
+        USE_VALID_IMAGE as RIGHT_IMAGE,
+    };
+}
+
+pub mod scenario_actions_data {
+    #[deprecated]
+    pub use crate::scenario::actions::data::{
+        APPROVE_RECOVERY as APPROVE, CREATE_FROM_ARCHIVED_LOG as RETURN,
+        CREATE_FROM_BACKUP as RESTORE, DELETE_FILLER_DATA as EMPTY,
+        ENABLE_CONTINUOUS_BACKUP as STORE_WRITES, FILL_DATABASE as FILL,
+        RECORD_RESTORE_TARGET as NOTE_MOMENT, RESTORE_IN_PLACE as GO_BACK,
+        RESTORE_TO_TARGET as UNDO, SCHEDULE_BACKUPS as SCHEDULE,
+    };
+}
+
+pub mod scenario_diagnostic {
+    #[deprecated]
+    pub use crate::scenario::InvalidScenario as Refused;
+}
+
+pub mod scenario_matching {
+    #[deprecated]
+    pub use crate::scenario::matching::{
+        matching_prefix_len as fits_up_to, parse_statement as read,
+    };
+}
+
+pub mod scenario_nearest {
+    #[deprecated]
+    pub use crate::scenario::nearest::closest_match as nearest;
+}
+
+pub mod scenario_schedule {
+    #[deprecated]
+    pub use crate::scenario::cron_schedule as schedule;
+}
+
+pub mod scenario_sentence {
+    #[deprecated]
+    pub use crate::scenario::sentence::{FileSection as Place, format_pattern as wording};
+}
+
+pub mod scenario_version {
+    #[deprecated]
+    pub use crate::scenario::parse_version as version;
+}
+
+pub mod stop_signal {
+    #[deprecated]
+    pub use crate::stop_signal::install_handlers as listen;
+}
+
+pub mod worlds {
+    #[deprecated]
+    pub use crate::{
+        report::SimulationCost as Effort,
+        worlds::{
+            PrepareOutcome as Entered, PreparedWorld as Ground, RunRequest as Request,
+            prepare_with_operator as enter_with, prepare_world as enter,
+        },
+    };
+}
+
+impl AnyOperator {
+    #[deprecated = "renamed to `to_args`"]
+    pub fn words(&self) -> Vec<String> {
+        self.to_args()
+    }
+}
+
+impl CampaignStats {
+    #[deprecated = "renamed to `simulated_days`"]
+    pub fn days(&self) -> f64 {
+        self.simulated_days()
+    }
+
+    #[deprecated = "renamed to `missing_targets`"]
+    pub fn missing(&self, times: u64) -> Vec<&str> {
+        self.missing_targets(times)
+    }
+
+    #[deprecated = "renamed to `with_targets`"]
+    pub fn of(wanted: BTreeSet<String>) -> Self {
+        Self::with_targets(wanted)
+    }
+
+    #[deprecated = "renamed to `progress_line`"]
+    pub fn progress(
+        &self,
+        total: Option<u64>,
+        time: Option<Duration>,
+        wall: Duration,
+        jobs: u32,
+    ) -> String {
+        self.progress_line(total, time, wall, jobs)
+    }
+
+    #[deprecated = "renamed to `runs_per_cpu_minute`"]
+    pub fn rate(&self, wall: Duration, jobs: u32) -> f64 {
+        self.runs_per_cpu_minute(wall, jobs)
+    }
+
+    #[deprecated = "renamed to `target_count`"]
+    pub fn to_reach(&self) -> usize {
+        self.target_count()
+    }
+}
+
+impl Cluster {
+    #[deprecated = "renamed to `second_cluster`"]
+    pub fn beside(&self, size: u32) -> Self {
+        self.second_cluster(size)
+    }
+}
+
+impl ClusterSnapshot {
+    #[deprecated = "renamed to `from_observation`"]
+    pub fn of(look: &Observation, made: Option<&CallCounts>) -> Self {
+        Self::from_observation(look, made)
+    }
+
+    #[deprecated = "renamed to `has_same_state`"]
+    pub fn shows_the_same(&self, other: &Self) -> bool {
+        self.has_same_state(other)
+    }
+}
+
+impl Colorizer {
+    #[deprecated = "renamed to `set_color_choice`"]
+    pub fn choose(choice: ColorChoice) {
+        Self::set_color_choice(choice)
+    }
+
+    #[deprecated = "renamed to `for_stdout`"]
+    pub fn of_stdout() -> Self {
+        Self::for_stdout()
+    }
+}
+
+impl Condition {
+    #[deprecated = "renamed to `type_name`"]
+    pub fn kind(self) -> &'static str {
+        self.type_name()
+    }
+}
+
+impl Expectation {
+    #[deprecated = "renamed to `max_duration`"]
+    pub fn longest(&self) -> Duration {
+        self.max_duration()
+    }
+}
+
+impl FaultGenerator {
+    #[deprecated = "renamed to `allowed_kind`"]
+    pub fn allowed(&self, name: &str) -> Option<Fault> {
+        self.allowed_kind(name)
+    }
+
+    #[deprecated = "renamed to `draw_scheduled_fault`"]
+    pub fn strike(&mut self, within: Duration) -> Option<ScheduledFault> {
+        self.draw_scheduled_fault(within)
+    }
+}
+
+impl Fuzz {
+    #[deprecated = "renamed to `seed_count`"]
+    pub fn wanted(&self) -> Option<u64> {
+        self.seed_count()
+    }
+}
+
+impl HostCommandTable {
+    #[deprecated = "renamed to `from_file`"]
+    pub fn read(path: &Path) -> Result<Self, String> {
+        Self::from_file(path)
+    }
+}
+
+impl KubeOptions {
+    #[deprecated = "renamed to `to_arguments`"]
+    pub fn words(&self) -> Vec<String> {
+        self.to_arguments()
+    }
+}
+
+impl Progress {
+    #[deprecated = "renamed to `is_visible`"]
+    pub fn is_seen(&self) -> bool {
+        self.is_visible()
+    }
+}
+
+impl Report {
+    #[deprecated = "renamed to `effective_verdict`"]
+    pub fn counted(&self) -> Verdict {
+        self.effective_verdict()
+    }
+
+    #[deprecated = "renamed to `with_known_failure`"]
+    pub fn knowing(self, known: Option<&str>) -> Self {
+        self.with_known_failure(known)
+    }
+
+    #[deprecated = "renamed to `with_strict_checks`"]
+    pub fn strictly(self) -> Self {
+        self.with_strict_checks()
+    }
+}
+
+impl RunLog {
+    #[deprecated = "renamed to `record_event`"]
+    pub fn hear(&mut self, event: &RunEvent) {
+        self.record_event(event)
+    }
+}
+
+impl ScenarioGenerator {
+    #[deprecated = "renamed to `random_change_step`"]
+    pub fn change(&mut self, number: u32) -> Step {
+        self.random_change_step(number)
+    }
+
+    #[deprecated = "renamed to `desired_size`"]
+    pub fn size(&self) -> u32 {
+        self.desired_size()
+    }
+
+    #[deprecated = "renamed to `redraw_fault_kinds`"]
+    pub fn swarm_anew(&mut self, kinds: &[Fault]) {
+        self.redraw_fault_kinds(kinds)
+    }
+
+    #[deprecated = "renamed to `without_volume_expansion`"]
+    pub fn with_volumes_as_they_are(self) -> Self {
+        self.without_volume_expansion()
+    }
+}
+
+impl ScenarioState {
+    #[deprecated = "renamed to `is_admission_blocked`"]
+    pub fn refuses(&self) -> bool {
+        self.is_admission_blocked()
+    }
+
+    #[deprecated = "renamed to `apply_instruction`"]
+    pub fn tell(&mut self, instruction: &Instruction) -> Result<(), String> {
+        self.apply_instruction(instruction)
+    }
+}
+
+impl ScoreCard {
+    #[deprecated = "renamed to `conclusive_runs`"]
+    pub fn judged(&self) -> impl Iterator<Item = &ScoredRun> {
+        self.conclusive_runs()
+    }
+
+    #[deprecated = "renamed to `summary_rows`"]
+    pub fn lines(&self) -> Vec<(&'static str, String)> {
+        self.summary_rows()
+    }
+}
+
+impl Task {
+    #[deprecated = "renamed to `from_seed`"]
+    pub fn made_up(seed: u64) -> Self {
+        Self::from_seed(seed)
+    }
+}
+
+impl UntestedFault {
+    #[deprecated = "renamed to `never_triggered`"]
+    pub fn never_came(&self) -> bool {
+        self.never_triggered()
+    }
+}
+
+impl UserAction {
+    #[deprecated = "renamed to `is_kind`"]
+    pub fn is(&self, row: &ActionDefinition) -> bool {
+        self.is_kind(row)
+    }
+
+    #[deprecated = "renamed to `user_object`"]
+    pub fn own(&self) -> Option<UserObject> {
+        self.user_object()
+    }
+
+    #[deprecated = "renamed to `duration_arg`"]
+    pub fn span(&self) -> Span {
+        self.duration_arg()
+    }
+}
+
+impl UserObject {
+    #[deprecated = "renamed to `restricts_admission`"]
+    pub fn rules(&self) -> bool {
+        self.restricts_admission()
+    }
+}
+
+impl Worker {
+    #[deprecated = "renamed to `run_task`"]
+    pub fn ask(
+        &mut self,
+        task: &Task,
+        limit: Duration,
+        is_unwanted: impl Fn() -> bool,
+    ) -> Result<TaskResult, WorkerError> {
+        self.run_task(task, limit, is_unwanted)
+    }
+
+    #[deprecated = "renamed to `spawn`"]
+    pub fn hire(arguments: &[String]) -> std::io::Result<Self> {
+        Self::spawn(arguments)
+    }
+}

@@ -1,0 +1,506 @@
+//! Deprecated names from earlier releases, kept so that existing code compiles.
+//!
+//! Each module below is re-exported by the module that it is named after. New code must not use these names.
+
+use crate::{
+    api::{AdmissionAddOns, ApiError, ApiServer, ChurnCount, ObjectChange, Outage, Resource},
+    control_plane::ControlPlane,
+    controllers::{
+        client::{ControllerClient, TraceEntry},
+        events::EventRecorder,
+        queue::{Requeue, WorkQueue},
+    },
+    dns::Zone,
+    firewall::Firewall,
+    kubelet::{
+        ContainerRuns, Kubelets,
+        backoff::Backoff,
+        probe::{Probe, ProbeKind, ProbeSettings, ProbeTarget, UnsupportedSpec},
+    },
+    object::Key,
+    proxy::Proxy,
+    runtime::{ContainerId, ContainerRuntime, HttpProbe},
+    schema::{ScaleOwners, StructuralSchema},
+};
+use jiff::{SignedDuration, Timestamp};
+use serde_json::Value;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Display,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
+use tokio::sync::watch::Receiver;
+
+pub mod api {
+    #[deprecated]
+    pub use crate::api::{
+        AdmissionAddOns as Installed, ApiResponse as Answer, ChurnCount as Lives,
+        ObjectChange as Changed, StatusCause as Cause, WatchOutput as Step,
+    };
+}
+
+pub mod control_plane {
+    #[deprecated]
+    pub use crate::control_plane::{
+        ClusterTopology as Places, DriverSignals as Calls, SharedRuntime as Shared,
+        VolumeTopology as Reach, log_source as logs, run_control_plane as drive,
+    };
+}
+
+pub mod controllers {
+    #[deprecated]
+    pub mod cluster {
+        pub use crate::controllers::client::{ControllerClient as Cluster, TraceEntry as Note};
+    }
+}
+
+pub mod controllers_accounts {
+    #[deprecated]
+    pub use crate::controllers::accounts::ServiceAccountController as Accounts;
+}
+
+pub mod controllers_cert_manager {
+    #[deprecated]
+    pub use crate::controllers::cert_manager::{
+        PemKeyPair as Pair, SignFn as Sign, crds as definitions,
+    };
+}
+
+pub mod controllers_disruption {
+    #[deprecated]
+    pub use crate::controllers::disruption::DisruptionController as Disruption;
+}
+
+pub mod controllers_endpoints {
+    #[deprecated]
+    pub use crate::controllers::endpoints::EndpointsController as Endpoints;
+}
+
+pub mod controllers_events {
+    #[deprecated]
+    pub use crate::controllers::events::{EventRecorder as Recorder, EventStyle as Style};
+}
+
+pub mod controllers_garbage {
+    #[deprecated]
+    pub use crate::controllers::garbage::GarbageCollector as Garbage;
+}
+
+pub mod controllers_namespaces {
+    #[deprecated]
+    pub use crate::controllers::namespaces::NamespaceController as Namespaces;
+}
+
+pub mod controllers_node_lifecycle {
+    #[deprecated]
+    pub use crate::controllers::node_lifecycle::NodeLifecycleController as NodeLifecycle;
+}
+
+pub mod controllers_pods {
+    #[deprecated]
+    pub use crate::controllers::pods::{claim_names as claims, node_name as node};
+}
+
+pub mod controllers_queue {
+    #[deprecated]
+    pub use crate::controllers::queue::{Requeue as Again, WorkQueue as Queue};
+}
+
+pub mod controllers_quotas {
+    #[deprecated]
+    pub use crate::controllers::quotas::ResourceQuotaController as Quotas;
+}
+
+pub mod controllers_scheduler_tolerations {
+    #[deprecated]
+    pub use crate::controllers::scheduler::tolerations::allows_scheduling as admits;
+}
+
+pub mod controllers_timings {
+    #[deprecated]
+    pub use crate::controllers::timings::DelaySampler as Draw;
+}
+
+pub mod controllers_unmodelled {
+    #[deprecated]
+    pub use crate::controllers::unmodelled::UnmodelledKindWarner as Unmodelled;
+}
+
+pub mod controllers_volumes {
+    #[deprecated]
+    pub use crate::controllers::volumes::{VolumeBinder as Binder, VolumeProtection as Protection};
+}
+
+pub mod kubelet {
+    #[deprecated]
+    pub use crate::kubelet::ContainerRuns as Runs;
+}
+
+pub mod kubelet_container_status {
+    #[deprecated]
+    pub use crate::kubelet::container_status::{
+        ContainerExit as Ended, ReportedState as Shown, TerminationCause as Cause,
+    };
+}
+
+pub mod kubelet_content {
+    #[deprecated]
+    pub use crate::kubelet::content::decode_entries as files;
+}
+
+pub mod kubelet_environment {
+    #[deprecated]
+    pub use crate::kubelet::environment::{
+        ContainerConfigError as NotConfigurable, PodAddresses as Place, expand_arguments as words,
+        expand_variables as expand, resolve_env as variables, resolve_field_ref as field,
+    };
+}
+
+pub mod kubelet_probe {
+    #[deprecated]
+    pub use crate::kubelet::probe::{
+        ProbeKind as Purpose, ProbeSettings as Settings, ProbeTarget as Target,
+        UnsupportedSpec as Unusable,
+    };
+}
+
+pub mod kubelet_status {
+    #[deprecated]
+    pub use crate::kubelet::status::pod_status as status;
+}
+
+pub mod kubelet_volumes {
+    #[deprecated]
+    pub use crate::kubelet::volumes::{
+        MountError as NotMounted, container_mounts as mounts, receives_updates as follows,
+        resolve_volumes as contents,
+    };
+}
+
+pub mod object {
+    #[deprecated]
+    pub use crate::object::{
+        ensure_object_at as object_at, timestamp_from_json as time_at, timestamp_to_json as stamp,
+    };
+}
+
+pub mod schema {
+    #[deprecated]
+    pub use crate::schema::{owns_field as owns, restore_times_if_unchanged as restore_times};
+}
+
+pub mod selector {
+    #[deprecated]
+    pub use crate::selector::matches_expression as expression_holds;
+}
+
+impl ApiError {
+    #[deprecated = "renamed to `stale_resource_version`"]
+    pub fn modified(resource: &Resource, name: &str) -> Self {
+        Self::stale_resource_version(resource, name)
+    }
+
+    #[deprecated = "renamed to `to_status`"]
+    pub fn status(&self) -> Value {
+        self.to_status()
+    }
+}
+
+impl ApiServer {
+    #[deprecated = "renamed to `subscribe_revisions`"]
+    pub fn changed(&self) -> Receiver<u64> {
+        self.subscribe_revisions()
+    }
+
+    #[deprecated = "renamed to `collection_delete_targets`"]
+    pub fn collection(&self, path: &str) -> Option<Vec<Arc<Value>>> {
+        self.collection_delete_targets(path)
+    }
+
+    #[deprecated = "renamed to `install_crd`"]
+    pub fn install(&mut self, now: Timestamp, definition: Value) -> Result<(), ApiError> {
+        self.install_crd(now, definition)
+    }
+
+    #[deprecated = "renamed to `churn_counts`"]
+    pub fn lives(&self) -> &BTreeMap<String, ChurnCount> {
+        self.churn_counts()
+    }
+
+    #[deprecated = "renamed to `set_admission_add_ons`"]
+    pub fn set_installed(&mut self, installed: AdmissionAddOns) {
+        self.set_admission_add_ons(installed)
+    }
+}
+
+impl Backoff {
+    #[deprecated = "renamed to `record_retry`"]
+    pub fn lengthen(&mut self, failed: Timestamp, now: Timestamp) {
+        self.record_retry(failed, now)
+    }
+
+    #[deprecated = "renamed to `active_delay`"]
+    pub fn pause(&self, failed: Timestamp, now: Timestamp) -> Option<SignedDuration> {
+        self.active_delay(failed, now)
+    }
+}
+
+impl ControlPlane {
+    #[deprecated = "renamed to `next_due_time`"]
+    pub fn next(&self) -> Option<Timestamp> {
+        self.next_due_time()
+    }
+
+    #[deprecated = "renamed to `container_runs`"]
+    pub fn runs(&self, namespace: &str, pod: &str, container: &str) -> ContainerRuns {
+        self.container_runs(namespace, pod, container)
+    }
+}
+
+impl EventRecorder {
+    #[deprecated = "renamed to `record_for_field`"]
+    pub fn record_about(
+        &mut self,
+        api: &mut ApiServer,
+        now: Timestamp,
+        about: &Value,
+        field: &str,
+        value5: (&str, &str),
+        message: &str,
+    ) {
+        self.record_for_field(api, now, about, field, value5, message)
+    }
+}
+
+impl Firewall {
+    #[deprecated = "renamed to `allows_connection`"]
+    pub fn admits(&self, from: IpAddr, to: SocketAddr) -> bool {
+        self.allows_connection(from, to)
+    }
+}
+
+impl HttpProbe {
+    #[deprecated = "renamed to `is_tcp_only`"]
+    pub fn only_connects(&self) -> bool {
+        self.is_tcp_only()
+    }
+}
+
+impl Key {
+    #[deprecated = "renamed to `from_object`"]
+    pub fn of(object: &Value) -> Self {
+        Self::from_object(object)
+    }
+}
+
+impl Kubelets {
+    #[deprecated = "renamed to `add_node`"]
+    pub fn add(&mut self, name: &str, ip: &str) {
+        self.add_node(name, ip)
+    }
+
+    #[deprecated = "renamed to `next_deadline`"]
+    pub fn next(&self) -> Option<Timestamp> {
+        self.next_deadline()
+    }
+
+    #[deprecated = "renamed to `remove_node`"]
+    pub fn remove(
+        &mut self,
+        api: &mut ApiServer,
+        runtime: &mut dyn ContainerRuntime,
+        notes: &mut Vec<TraceEntry>,
+        now: Timestamp,
+        node: &str,
+    ) {
+        self.remove_node(api, runtime, notes, now, node)
+    }
+
+    #[deprecated = "renamed to `container_runs`"]
+    pub fn runs(&self, namespace: &str, pod: &str, container: &str) -> ContainerRuns {
+        self.container_runs(namespace, pod, container)
+    }
+
+    #[deprecated = "renamed to `missing_heartbeats`"]
+    pub fn silent(&self) -> BTreeMap<String, Timestamp> {
+        self.missing_heartbeats()
+    }
+}
+
+impl ObjectChange {
+    #[deprecated = "renamed to `is_for_resource`"]
+    pub fn is_of(&self, resource: &Resource) -> bool {
+        self.is_for_resource(resource)
+    }
+}
+
+impl Outage {
+    #[deprecated = "renamed to `to_api_error`"]
+    pub fn refusal(self) -> ApiError {
+        self.to_api_error()
+    }
+}
+
+impl Probe {
+    #[deprecated = "renamed to `abandon_attempt`"]
+    pub fn abandon(&mut self) {
+        self.abandon_attempt()
+    }
+
+    #[deprecated = "renamed to `start_attempt`"]
+    pub fn begin(&mut self, target: ProbeTarget, token: u64, now: Timestamp) -> bool {
+        self.start_attempt(target, token, now)
+    }
+
+    #[deprecated = "renamed to `finish_attempt`"]
+    pub fn end(&mut self, token: u64, success: bool) -> Option<bool> {
+        self.finish_attempt(token, success)
+    }
+
+    #[deprecated = "renamed to `trigger_now`"]
+    pub fn hurry(&mut self, now: Timestamp) {
+        self.trigger_now(now)
+    }
+
+    #[deprecated = "renamed to `next_attempt_time`"]
+    pub fn next(&self) -> Option<Timestamp> {
+        self.next_attempt_time()
+    }
+
+    #[deprecated = "renamed to `has_passed`"]
+    pub fn passed(&self, container: ContainerId) -> bool {
+        self.has_passed(container)
+    }
+}
+
+impl ProbeKind {
+    #[deprecated = "renamed to `spec_field`"]
+    pub fn field(self) -> &'static str {
+        self.spec_field()
+    }
+
+    #[deprecated = "renamed to `event_name`"]
+    pub fn title(self) -> &'static str {
+        self.event_name()
+    }
+}
+
+impl ProbeSettings {
+    #[deprecated = "renamed to `from_container`"]
+    pub fn of(container: &Value, purpose: ProbeKind) -> Result<Option<Self>, UnsupportedSpec> {
+        Self::from_container(container, purpose)
+    }
+}
+
+impl Proxy {
+    #[deprecated = "renamed to `pick_endpoint`"]
+    pub fn backend(&mut self, ip: IpAddr, port: u16, now: Timestamp) -> Option<SocketAddr> {
+        self.pick_endpoint(ip, port, now)
+    }
+}
+
+impl Requeue {
+    #[deprecated = "renamed to `earliest`"]
+    pub fn or(self, other: Self) -> Self {
+        self.earliest(other)
+    }
+}
+
+impl Resource {
+    #[deprecated = "renamed to `qualified_name`"]
+    pub fn qualified(&self) -> String {
+        self.qualified_name()
+    }
+
+    #[deprecated = "renamed to `api_path`"]
+    pub fn root(&self) -> String {
+        self.api_path()
+    }
+}
+
+impl StructuralSchema {
+    #[deprecated = "renamed to `apply_defaults`"]
+    pub fn default(&self, object: &mut Value) {
+        self.apply_defaults(object)
+    }
+}
+
+impl WorkQueue {
+    #[deprecated = "renamed to `record_outcome`"]
+    pub fn done(&mut self, key: Key, outcome: &Result<Requeue, ApiError>, now: Timestamp) {
+        self.record_outcome(key, outcome, now)
+    }
+
+    #[deprecated = "renamed to `next_due_time`"]
+    pub fn next(&self) -> Option<Timestamp> {
+        self.next_due_time()
+    }
+}
+
+impl Zone {
+    #[deprecated = "renamed to `is_affected_by`"]
+    pub fn concerns(change: &ObjectChange) -> bool {
+        Self::is_affected_by(change)
+    }
+
+    #[deprecated = "renamed to `addresses_by_name`"]
+    pub fn names(&mut self, now: Timestamp) -> BTreeMap<String, BTreeSet<IpAddr>> {
+        self.addresses_by_name(now)
+    }
+}
+
+impl<'a> ControllerClient<'a> {
+    #[deprecated = "renamed to `record_container_event`"]
+    pub fn container_event(
+        &mut self,
+        pod: &Value,
+        container: &str,
+        value3: (&str, &str),
+        message: &str,
+    ) {
+        self.record_container_event(pod, container, value3, message)
+    }
+
+    #[deprecated = "renamed to `record_event`"]
+    pub fn event(&mut self, about: &Value, reason: &str, message: &str) {
+        self.record_event(about, reason, message)
+    }
+
+    #[deprecated = "renamed to `trace`"]
+    pub fn note(&mut self, what: impl Display) {
+        self.trace(what)
+    }
+
+    #[deprecated = "renamed to `update_subresource`"]
+    pub fn update_part(
+        &mut self,
+        resource: &Resource,
+        subresource: &str,
+        object: Value,
+    ) -> Result<Arc<Value>, ApiError> {
+        self.update_subresource(resource, subresource, object)
+    }
+
+    #[deprecated = "renamed to `record_warning`"]
+    pub fn warning(&mut self, about: &Value, reason: &str, message: &str) {
+        self.record_warning(about, reason, message)
+    }
+}
+
+impl<'a> ScaleOwners<'a> {
+    #[deprecated = "renamed to `copy_to_scale`"]
+    pub fn in_scale(&self, scale: Value) -> Value {
+        self.copy_to_scale(scale)
+    }
+
+    #[deprecated = "renamed to `copy_to_object`"]
+    pub fn into_object(self, scale: &Value, api_version: &str, object: &mut Value) {
+        self.copy_to_object(scale, api_version, object)
+    }
+
+    #[deprecated = "renamed to `from_object`"]
+    pub fn of(object: &Value, replicas: &'a [&'a str]) -> Self {
+        Self::from_object(object, replicas)
+    }
+}
