@@ -8,7 +8,7 @@ use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 
 use super::generator::CONVERGE_TIMEOUT_MS;
 use crate::scenario::{
-    Action, Expectation, Instruction, Step,
+    Action, Expectation, Instruction, Step, UserObjectKind,
     actions::{
         cluster::{DISABLE_TLS, PREFER_TLS, REQUIRE_TLS},
         data::{ENABLE_CONTINUOUS_BACKUP, RECORD_RESTORE_TARGET, SCHEDULE_BACKUPS},
@@ -19,7 +19,6 @@ use crate::scenario::{
         maintenance::{APPROVE_RESTARTS, PAUSE, REQUIRE_RESTART_APPROVAL, RESTART_ALL, RESUME},
         manual_changes::CREATE_USER_SERVICE,
     },
-    own,
     slot::Value,
 };
 

@@ -7,7 +7,9 @@ use chaos::{
     targeting::{FaultTarget, Occurrence, OperatorCall, TargetRole},
 };
 
-use super::{Condition, EtcdVersion, MAX_CLUSTER_SIZE, Span, lexer::Word, own, parse_version};
+use super::{
+    Condition, EtcdVersion, MAX_CLUSTER_SIZE, Span, UserObjectKind, lexer::Word, parse_version,
+};
 use crate::inputs::{Yaml, placeholder};
 
 /// The number words that a slot accepts in place of digits, indexed by value.
