@@ -127,7 +127,8 @@ fn claim_in_use(observed: &Observed, ordinal: u32, is_recorded: bool) -> Option<
     let pod = observed.pods.get(&ordinal);
     let started = pod.and_then(|pod| pod.started.and(pod.started.max(pod.created)));
     let is_newer = started.is_some_and(|started| claim.created > Some(started));
-    (!(is_recorded && is_newer)).then_some(claim)
+    // A stale cache may still show the deleted PVC of the previous member.
+    (!(is_recorded && (is_newer || claim.terminating))).then_some(claim)
 }
 
 /// Returns the time at which the member stopped responding. It is `None` while the member responds, so a healthy

@@ -219,3 +219,31 @@ fn a_recovery_retains_the_volume_of_another_members_deleted_pvc() {
     let planned = plan(&desired, &observed, NOW).action;
     assert!(matches!(planned, Some(Action::KeepVolume { ordinal: 1, .. })), "{planned:?}");
 }
+
+#[test]
+fn a_deleted_claim_from_a_stale_cache_does_not_replace_the_recorded_one() {
+    let (desired, mut observed) = read(THREE_MEMBERS);
+    observed.status = planned_status(&desired, &observed);
+    let claim = observed.claims.get_mut(&1).expect("a claim");
+    (claim.uid, claim.terminating) = ("previous".into(), true);
+    assert_eq!(planned_status(&desired, &observed).members[1].volume.as_deref(), Some("u"));
+}
+
+#[test]
+fn a_partitioned_member_that_started_from_its_claim_is_kept_despite_a_wrong_record() {
+    let hour = SignedDuration::from_hours(1);
+    for (claim_created, joined, is_removed) in
+        [(NOW - hour, true, false), (NOW - hour, false, true), (NOW, true, true)]
+    {
+        let (desired, mut observed) = read(THREE_MEMBERS);
+        observed.status = planned_status(&desired, &observed);
+        observed.status.members[1].volume = Some("previous".into());
+        observed.reports.insert(1, Err("timed out".into()));
+        observed.claims.get_mut(&1).expect("a claim").created = Some(claim_created);
+        let pod = observed.pods.get_mut(&1).expect("a pod");
+        (pod.created, pod.joined) = (Some(NOW - hour), joined);
+        let action = audited_action(&desired, &observed);
+        let removes = matches!(action, Some(Action::RemoveMember { ordinal: 1, .. }));
+        assert_eq!(removes, is_removed, "{claim_created} {joined}: {action:?}");
+    }
+}

@@ -94,7 +94,10 @@ pub(in crate::plan) fn detect_data_loss(
         return Some(DataLoss::VolumeGoing);
     }
     let known = before.and_then(|member| member.volume.as_ref());
-    if known.is_some_and(|known| claim.is_none_or(|claim| claim.uid != *known)) {
+    // The record can be wrong: it may come from a stale PVC cache.
+    let has_data =
+        claim.zip(observed.pods.get(&ordinal)).is_some_and(|(it, pod)| started_from(pod, it));
+    if !has_data && known.is_some_and(|known| claim.is_none_or(|claim| claim.uid != *known)) {
         return Some(DataLoss::VolumeReplaced);
     }
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating)?;
@@ -125,6 +128,12 @@ fn runs_cluster_release(observed: &Observed, pod: &PodView) -> bool {
         it.version.parse::<EtcdVersion>().is_ok_and(|it| !it.is_later_minor_than(own))
     };
     observed.membership.members().is_some() && observed.all_reports().all(is_not_later)
+}
+
+/// Whether etcd in this pod has started from the data on this PVC. A member that has run before exits on an empty volume.
+fn started_from(pod: &PodView, claim: &ClaimView) -> bool {
+    let is_mounted = claim.created.zip(pod.created).is_some_and(|(claim, pod)| claim <= pod);
+    is_mounted && pod.running && pod.joined
 }
 
 /// Whether the pod keeps a deleted PVC alive. Kubernetes removes a PVC only after the last scheduled pod that uses it,
