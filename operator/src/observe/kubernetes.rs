@@ -58,8 +58,13 @@ impl KubernetesObserver<'_> {
         let now = self.backend.clock.now();
         let ClusterObjects { observed, live } = objects;
         recover_members_from_claims(identity, observed, self.desired.recovery_token.as_deref());
-        observed.backups =
-            BackupsView::from_caches(self.stores, self.cluster, self.desired, &observed.status);
+        observed.backups = BackupsView::from_caches(
+            self.stores,
+            self.cluster,
+            self.desired,
+            &observed.status,
+            now,
+        );
         let drill = ObjectRef::new(&identity.drill_cluster_name()).within(&identity.namespace);
         let drill = self.clusters.get(&drill);
         observed.drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));

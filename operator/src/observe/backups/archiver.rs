@@ -10,8 +10,6 @@ use kube::ResourceExt;
 use crate::{
     agent::{EXIT_NEEDS_BACKUP, EXIT_NEEDS_NEW_POD},
     api::{BACKED_UP, ContinuousStatus, EtcdClusterStatus},
-    cluster::identity::ClusterIdentity,
-    observe::Stores,
     resources::backup::{agent_pod::AGENT_CONTAINER, archiver_pod::POD_HASH_ANNOTATION},
 };
 
@@ -96,23 +94,17 @@ impl ContinuousBackupView {
     /// Reason of the `BackedUp` condition while writes are not being stored.
     pub(crate) const FALLING_BEHIND: &str = "FallingBehind";
 
-    pub(in crate::observe) fn from_stores(
-        stores: &Stores,
-        identity: &ClusterIdentity,
-        is_wanted: bool,
+    pub(super) fn new(
+        archiver: Option<ArchiverView>,
+        stalled_since: Option<Timestamp>,
         status: &EtcdClusterStatus,
     ) -> Self {
-        let follower = stores.archiver_pod(identity).filter(|_| is_wanted);
         let mut conditions = status.conditions.iter();
         Self {
-            stalled_since: stores.latest_backups.track_stall(
-                identity,
-                is_wanted,
-                follower.as_ref(),
-            ),
+            stalled_since,
             was_behind: conditions
                 .any(|it| it.type_ == BACKED_UP && it.reason == Self::FALLING_BEHIND),
-            follower,
+            follower: archiver,
             made_from: None,
             known: status.backup.as_ref().and_then(|it| it.continuous.clone()).unwrap_or_default(),
         }

@@ -44,6 +44,8 @@ struct TrackerState {
     listed: BTreeSet<ObjectKey>,
     /// Per cluster, its UID and the time at which its continuous backup stopped storing writes.
     stalls: BTreeMap<ObjectKey, (String, Timestamp)>,
+    /// Per cluster, the time of the log archiver's request for a full backup: as reported, and as corrected.
+    requests: BTreeMap<ObjectKey, (Timestamp, Timestamp)>,
 }
 
 impl LatestBackups {
@@ -89,6 +91,27 @@ impl LatestBackups {
                 && pod.metadata.namespace.as_ref() == Some(&identity.namespace)
                 && is_agent_running(pod)
         })
+    }
+
+    /// Returns the time of the log archiver's request for a full backup, but no later than when it was first observed.
+    ///
+    /// The reported time comes from the node's clock. If that is ahead, a backup made for the request would seem to
+    /// predate it, and the operator would create the backup again under the same name once it is pruned.
+    pub(super) fn date_request(
+        &self,
+        identity: &ClusterIdentity,
+        reported: Option<Timestamp>,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        let key = (identity.namespace.clone(), identity.name.clone());
+        let requests = &mut self.lock().requests;
+        let earlier = requests.remove(&key).filter(|(it, _)| Some(*it) == reported);
+        let reported = reported?;
+        // Kubernetes timestamps, with which the result is compared, have whole seconds.
+        let now = Timestamp::from_second(now.as_second()).unwrap_or(now);
+        let corrected = earlier.map_or(reported.min(now), |(_, corrected)| corrected);
+        requests.insert(key, (reported, corrected));
+        Some(corrected)
     }
 
     /// Records the state of the log archiver pod. Returns when writes stopped being stored, tracked across pod
@@ -413,6 +436,21 @@ mod tests {
             let mut latest = LatestBackup::default();
             order.into_iter().for_each(|it| latest.record_backup(it));
             assert_eq!((latest.name.as_deref(), latest.revision), (Some("waited"), Some(68)));
+        }
+    }
+
+    #[test]
+    fn a_request_from_a_node_whose_clock_is_ahead_keeps_the_time_of_its_first_observation() {
+        let (identity, known) = (ClusterIdentity::example(), LatestBackups::default());
+        let at = |second| Timestamp::from_second(second).expect("a time");
+        for (reported, now, expected) in [
+            (Some(5), 9, Some(5)),
+            (Some(130), 10, Some(10)),
+            (Some(130), 200, Some(10)),
+            (None, 210, None),
+            (Some(340), 220, Some(220)),
+        ] {
+            assert_eq!(known.date_request(&identity, reported.map(at), at(now)), expected.map(at));
         }
     }
 }

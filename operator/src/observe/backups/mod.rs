@@ -45,17 +45,20 @@ impl BackupsView {
         cluster: &EtcdCluster,
         desired: &Desired,
         status: &EtcdClusterStatus,
+        now: Timestamp,
     ) -> Option<Self> {
         let mut members = status.members.iter();
         let others = members.any(|it| desired.identity.ordinal_of_name(&it.name).is_none());
         let is_stopped = desired.size == 0 && !others;
         let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
-        let log = ContinuousBackupView::from_stores(
-            stores,
-            &desired.identity,
-            continuous.is_some() && !is_stopped,
-            status,
-        );
+        let is_enabled = continuous.is_some() && !is_stopped;
+        let (identity, tracker) = (&desired.identity, &stores.latest_backups);
+        let mut archiver = stores.archiver_pod(identity).filter(|_| is_enabled);
+        if let Some(archiver) = &mut archiver {
+            archiver.wants_backup = tracker.date_request(identity, archiver.wants_backup, now);
+        }
+        let stalled_since = tracker.track_stall(identity, is_enabled, archiver.as_ref());
+        let log = ContinuousBackupView::new(archiver, stalled_since, status);
         if is_stopped {
             // A stopped cluster's data does not change, and it has no member to back up.
             return None;
