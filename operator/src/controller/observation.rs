@@ -43,22 +43,41 @@ impl ReconcileRound<'_> {
         &mut self,
         mut objects: ClusterObjects,
     ) -> Result<ControlFlow<NextRound, Observation>, ReconcileFailed> {
-        let (context, desired) = (self.context, self.desired);
         let began = Instant::now();
-        objects.observed.status = self.progress.written.clone();
-        objects.observed.certificates = self.certificates.state.clone();
-        objects.observed.corruption = context.memory.cached_corruption_verdict(self.cluster);
-        let looked_afresh = self.progress.pods.is_some();
-        if let Some(pods) = self.progress.pods.take() {
-            objects.observed.pods = pods;
+        let has_live_pods = self.add_known_state(&mut objects.observed);
+        if !self.desired.deleting {
+            self.apply_retention_policy(&mut objects).await?;
+            let can_create_pods = self.observe_kubernetes(&mut objects).await?;
+            if can_create_pods {
+                self.prompt_pod_creation(&mut objects).await?;
+            }
         }
-        self.observe_kubernetes(&mut objects).await?;
         let ClusterObjects { observed, live } = objects;
+        let observed = self.observe_members(observed).await;
+        Ok(match self.check_observation(observed, has_live_pods).await {
+            Some(observed) => ControlFlow::Continue(Observation { observed, live, began }),
+            None => ControlFlow::Break(NextRound::Now),
+        })
+    }
+
+    /// Adds the state that earlier rounds have established. Returns whether the pods were read from the API server
+    /// instead of the cache.
+    fn add_known_state(&mut self, observed: &mut Observed) -> bool {
+        observed.status = self.progress.written.clone();
+        observed.certificates = self.certificates.state.clone();
+        observed.corruption = self.context.memory.cached_corruption_verdict(self.cluster);
+        let Some(pods) = self.progress.pods.take() else { return false };
+        observed.pods = pods;
+        true
+    }
+
+    /// Queries every member.
+    async fn observe_members(&self, observed: Observed) -> Observed {
+        let context = self.context;
         let dial = context.backend.etcd.as_ref();
-        let observed = observe(&desired.identity, observed, dial, self.connections).await;
+        let mut observed = observe(&self.desired.identity, observed, dial, self.connections).await;
         context.memory.cache_corruption_verdict(self.cluster, &observed.corruption);
-        let is_compacting = context.memory.is_compacting(self.cluster, &observed.databases);
-        let mut observed = Observed { is_compacting, ..observed };
+        observed.is_compacting = context.memory.is_compacting(self.cluster, &observed.databases);
         if let Some(host) =
             observed.others.host.as_mut().filter(|_| context.old_crd.is_first_release())
         {
@@ -67,38 +86,44 @@ impl ReconcileRound<'_> {
                  release: apply this release's CRD first";
             host.found = Err(why.to_owned());
         }
+        observed
+    }
+
+    /// Returns the observation if it is fit for planning. Otherwise prepares the next round: the members use another
+    /// setup than assumed, or the pod cache is stale.
+    async fn check_observation(
+        &mut self,
+        observed: Observed,
+        has_live_pods: bool,
+    ) -> Option<Observed> {
+        let (context, desired) = (self.context, self.desired);
         let now = context.backend.clock.now();
         if let Some(setup) = detect_setup_change(&self.progress.setup, desired, &observed, now) {
             self.progress.setup = setup;
             self.progress.certificates = None;
-            self.progress.pods = looked_afresh.then_some(observed.pods);
-            return Ok(ControlFlow::Break(NextRound::Now));
+            self.progress.pods = has_live_pods.then_some(observed.pods);
+            return None;
         }
-        if !looked_afresh && self.has_newly_unresponsive_member(&observed) {
+        if !has_live_pods && self.has_newly_unresponsive_member(&observed) {
             let pods = list_live_pods(&context.backend.kube, &desired.identity).await;
             self.progress.pods = pods.ok().filter(|pods| *pods != observed.pods);
             if self.progress.pods.is_some() {
-                return Ok(ControlFlow::Break(NextRound::Now));
+                return None;
             }
         }
-        Ok(ControlFlow::Continue(Observation { observed, live, began }))
+        Some(observed)
     }
 
-    /// Observes the Kubernetes state that the caches lack. First updates the PVCs' owner references for the retention
-    /// policy, before any slow step.
-    async fn observe_kubernetes(
+    /// Updates the PVCs' owner references. This comes before any slow step, because the user may delete the cluster
+    /// right after setting `Retain`, which therefore applies even while the cluster is paused.
+    async fn apply_retention_policy(
         &self,
         objects: &mut ClusterObjects,
     ) -> Result<(), ReconcileFailed> {
-        if self.desired.deleting {
-            return Ok(());
-        }
         let (context, executor) = (self.context, self.executor());
-        // Apply `Retain` even while paused: the user may delete the cluster right after setting it.
         let keeps = self.desired.retention == RetentionPolicy::Retain;
-        let is_left_alone = self.desired.paused;
         objects.observed.refused_write = context.memory.recent_rejection(self.cluster);
-        if objects.observed.refused_write.is_none() && (keeps || !is_left_alone) {
+        if objects.observed.refused_write.is_none() && (keeps || !self.desired.paused) {
             let owned =
                 executor.reconcile_pvc_ownership(&objects.live, &objects.observed.status).await;
             if !record_rejection(&mut objects.observed, &owned) {
@@ -108,8 +133,18 @@ impl ReconcileRound<'_> {
                 context.memory.record_rejection(self.cluster, write.clone());
             }
         }
+        Ok(())
+    }
+
+    /// Observes the Kubernetes state that the caches lack. Returns whether pods are missing although nothing prevents
+    /// their creation.
+    async fn observe_kubernetes(
+        &self,
+        objects: &mut ClusterObjects,
+    ) -> Result<bool, ReconcileFailed> {
+        let context = self.context;
         objects.observed.release_waits = self.rollout_wait_reason(&objects.observed);
-        let surroundings = KubernetesObserver {
+        let observer = KubernetesObserver {
             backend: &context.backend,
             stores: &context.stores,
             clusters: &context.clusters,
@@ -119,16 +154,23 @@ impl ReconcileRound<'_> {
             learner_timeout: LEARNER_TIMEOUT,
             is_ours: &|object| context.memory.was_recently_applied(self.cluster, object),
         };
-        let may_be_made =
-            surroundings.observe_uncached(objects).await.map_err(ReconcileFailed::Objects)?;
-        let follower = executor.desired_archiver_pod(&objects.observed);
+        let can_create_pods =
+            observer.observe_uncached(objects).await.map_err(ReconcileFailed::Objects)?;
+        let archiver = self.executor().desired_archiver_pod(&objects.observed);
         if let Some(backups) = &mut objects.observed.backups {
-            backups.log.made_from = follower.as_ref().and_then(pod_hash);
+            backups.log.made_from = archiver.as_ref().and_then(pod_hash);
         }
-        if let Some(set) =
-            objects.live.stateful_set.as_ref().filter(|_| may_be_made && !is_left_alone)
-        {
-            let asked = executor.resync_stateful_set(set, context.backend.clock.now()).await;
+        Ok(can_create_pods)
+    }
+
+    /// Prompts the StatefulSet controller to create missing pods. After failures, it backs off for minutes.
+    async fn prompt_pod_creation(
+        &self,
+        objects: &mut ClusterObjects,
+    ) -> Result<(), ReconcileFailed> {
+        if let Some(set) = objects.live.stateful_set.as_ref().filter(|_| !self.desired.paused) {
+            let asked =
+                self.executor().resync_stateful_set(set, self.context.backend.clock.now()).await;
             if !record_rejection(&mut objects.observed, &asked) {
                 asked?;
             }

@@ -32,11 +32,11 @@ impl ReconcileRound<'_> {
         objects: ClusterObjects,
     ) -> Result<NextRound, ReconcileFailed> {
         let (context, desired) = (self.context, self.desired);
-        let mut look = match self.observe_cluster(objects).await? {
-            ControlFlow::Continue(look) => look,
-            ControlFlow::Break(again) => return Ok(again),
+        let mut observation = match self.observe_cluster(objects).await? {
+            ControlFlow::Continue(observation) => observation,
+            ControlFlow::Break(next) => return Ok(next),
         };
-        let mut plan = plan(desired, &look.observed, context.backend.clock.now());
+        let mut plan = plan(desired, &observation.observed, context.backend.clock.now());
         debug!(
             cluster = desired.identity.name,
             rule = plan.rule,
@@ -45,9 +45,9 @@ impl ReconcileRound<'_> {
             ?plan,
             "planned"
         );
-        let may_act = self.audit_and_run_tasks(&plan, &mut look.observed).await;
+        let may_act = self.audit_and_run_tasks(&plan, &mut observation.observed).await;
         let done = match may_act {
-            Ok(true) => self.execute_plan(&plan, &look).await,
+            Ok(true) => self.execute_plan(&plan, &observation).await,
             _ => Ok(Outcome::Nothing),
         };
         if let Err(ReconcileFailed::Write(failed)) = &done
@@ -56,16 +56,16 @@ impl ReconcileRound<'_> {
             plan.waiting = Some(refusal);
         }
         let outcome = done.as_ref().unwrap_or(&Outcome::Nothing);
-        let electing = self.may_be_electing(&look.observed, look.began);
-        let is_told = self.report_status(&plan, &look, outcome, electing).await?;
+        let electing = self.may_be_electing(&observation.observed, observation.began);
+        let is_reported = self.report_status(&plan, &observation, outcome, electing).await?;
         let (may_act, done) = (may_act?, done?);
-        if !is_told {
+        if !is_reported {
             return Ok(NextRound::Now);
         }
         if !may_act {
             return Ok(NextRound::In(AUTH_RETRY_DELAY));
         }
-        Ok(self.schedule_next_round(&plan, done, &look.observed, electing))
+        Ok(self.schedule_next_round(&plan, done, &observation.observed, electing))
     }
 
     /// Audits the plan, then reconciles backups, drills and users. Returns `false` if members must not change until
@@ -92,13 +92,13 @@ impl ReconcileRound<'_> {
     async fn report_status(
         &mut self,
         plan: &Plan,
-        look: &Observation,
+        observation: &Observation,
         outcome: &Outcome,
         electing: bool,
     ) -> Result<bool, ReconcileFailed> {
-        let (context, desired, observed) = (self.context, self.desired, &look.observed);
-        if let Some(told) = context.memory.take_concurrent_status(self.cluster) {
-            self.progress.written = told;
+        let (context, desired, observed) = (self.context, self.desired, &observation.observed);
+        if let Some(status) = context.memory.take_concurrent_status(self.cluster) {
+            self.progress.written = status;
             return Ok(false);
         }
         let now = context.backend.clock.now();
@@ -110,8 +110,9 @@ impl ReconcileRound<'_> {
         let status = fit_to_installed_crd(context, status);
         let metrics = &context.options.metrics;
         metrics.record_observation(desired, observed, plan, &status);
-        let goes_on = matches!(outcome, Outcome::Done(_)) && !self.is_repeated(outcome);
-        let can_wait = goes_on && report::differ_only_in_progress(&self.progress.written, &status);
+        let continues = matches!(outcome, Outcome::Done(_)) && !self.is_repeated(outcome);
+        let can_wait =
+            continues && report::differ_only_in_progress(&self.progress.written, &status);
         let just_written = context.memory.time_since_status_write(self.cluster);
         self.progress.status_is_due =
             report::differ_only_in_messages(&self.progress.written, &status)
@@ -134,12 +135,12 @@ impl ReconcileRound<'_> {
     async fn execute_plan(
         &self,
         plan: &Plan,
-        look: &Observation,
+        observation: &Observation,
     ) -> Result<Outcome, ReconcileFailed> {
         if self.desired.paused {
             return Ok(Outcome::Nothing);
         }
-        let (executor, observed) = (self.executor(), &look.observed);
+        let (executor, observed) = (self.executor(), &observation.observed);
         let asked = plan.stop_precondition(self.desired, observed);
         let asked = asked.into_iter().chain(restore_precondition(plan, observed));
         if executor.check_preconditions(asked, Instant::now(), observed).await?.is_err() {
@@ -156,7 +157,7 @@ impl ReconcileRound<'_> {
         }
         // The rejected object may belong to the member that is being removed.
         let leaves = matches!(plan.action, Some(Action::RemoveMember { .. }));
-        let refused = match executor.apply_objects(plan, observed, &look.live).await {
+        let refused = match executor.apply_objects(plan, observed, &observation.live).await {
             Err(failed) if leaves && failed.permanent_rejection().is_some() => None,
             // A rejected Service must not block changes to members.
             Err(failed)

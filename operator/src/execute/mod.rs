@@ -1,4 +1,5 @@
 //! Executes a plan: writes Kubernetes objects and changes etcd's membership. All decisions are made by the planner.
+//! The controllers for certificates, EtcdBackups and EtcdUsers write their own objects.
 //!
 //! Invariants:
 //! - A managed object is written only when it has drifted.
