@@ -3,8 +3,11 @@
 use serde_json::{Value, json};
 use simulator::etcd::Version as EtcdVersion;
 
-/// etcd's default quota.
-const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
+/// The quota of a scenario's cluster: the size of its volumes. With a larger one, the cluster would be `Degraded`.
+const DEFAULT_QUOTA_BYTES: i64 = 1 << 30;
+
+/// etcd's default quota, which external clusters have.
+const ETCD_QUOTA_BYTES: i64 = 2 << 30;
 
 /// The initial settings of a scenario's EtcdCluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,7 +21,7 @@ pub struct Cluster {
     pub volumes: VolumeRetention,
     /// Whether clients use TLS from the start.
     pub tls: bool,
-    /// Whether the database quota follows the volume size. Otherwise the spec sets etcd's default of 2 GiB.
+    /// Whether the database quota follows the volume size. Otherwise the spec sets it to 1 GiB.
     pub quota_follows: bool,
 }
 
@@ -69,4 +72,13 @@ impl Cluster {
 /// Returns the name of the second cluster, given the name of the first.
 pub(crate) fn second_cluster_name(name: &str) -> String {
     format!("{name}-beside")
+}
+
+/// Raises the default quota in the spec of a joining cluster, which needs at least the quota of the cluster that it joins.
+pub(super) fn raise_quota_for_join(spec: &mut Value) {
+    let joins = spec.pointer("/bootstrap/join").is_some();
+    let quota = spec.pointer_mut("/options/quotaBackendBytes");
+    if let Some(quota) = quota.filter(|it| joins && **it == DEFAULT_QUOTA_BYTES) {
+        *quota = json!(ETCD_QUOTA_BYTES);
+    }
 }

@@ -28,6 +28,7 @@ impl User {
         let mut resource = self.cluster_manifest(cluster)?;
         if let Some(bootstrap) = bootstrap {
             resource.data["spec"]["bootstrap"] = bootstrap;
+            super::cluster::raise_quota_for_join(&mut resource.data["spec"]);
         }
         let created = self.clusters_api().create(&PostParams::default(), &resource).await;
         created.map_err(|error| kubernetes_error("create the EtcdCluster", error))?;

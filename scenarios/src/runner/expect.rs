@@ -36,6 +36,9 @@ const MIN_IDLE_CHECK_PERIOD: Duration = Duration::from_secs(5);
 /// Time that clients have to get a first write acknowledged before the read-back check fails.
 const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long `expect N members for DURATION` waits for a cluster that is still being created.
+const CREATION_TIMEOUT: Duration = Duration::from_secs(60);
+
 impl ScenarioRun<'_> {
     pub(super) async fn dispatch_expectation(
         &mut self,
@@ -227,13 +230,17 @@ impl ScenarioRun<'_> {
     }
 
     /// Checks that the cluster stays settled with the same pods and members for `lasting`, and that the operator is
-    /// idle.
+    /// idle. If the cluster is still being created, the period starts when it first converges.
     async fn check_stays_stable(
         &mut self,
         expectation: &Expectation,
         count: u32,
         lasting: Span,
     ) -> Result<(), RunFailure> {
+        if !self.has_converged {
+            let converged = |observation: &Observation| observation.check_converged(count);
+            self.wait_for(expectation, CREATION_TIMEOUT, converged).await?;
+        }
         self.wait_for_fault_recovery(expectation, count).await?;
         let began = self.user.elapsed();
         let seen = self.faults.last_fault_end().map(|over| over + WATCH_RECONNECT_PERIOD);

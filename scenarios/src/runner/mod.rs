@@ -116,6 +116,7 @@ pub async fn run_request(
         histories: 0,
         drills: 0,
         largest_database: 0,
+        has_converged: false,
         told: 0,
         noted: adapter_notes::AdapterFindings::default(),
         went_back: 0,
@@ -199,6 +200,8 @@ struct ScenarioRun<'a> {
     drills: u64,
     /// Largest database file of any member since the last soak report, in bytes.
     largest_database: i64,
+    /// Whether the cluster has converged at least once in this run, at any size.
+    has_converged: bool,
     /// The highest revision that clients have seen for this cluster's data.
     told: i64,
     noted: adapter_notes::AdapterFindings,
@@ -404,6 +407,9 @@ impl ScenarioRun<'_> {
             self.log_timeline_at(look.at, format!("VIOLATION {violation}"));
         }
         self.noted.ready.judge(&look);
+        let ready = look.resource.as_ref().map(|it| it.ready);
+        self.has_converged =
+            self.has_converged || ready.is_some_and(|it| look.check_converged(it).is_ok());
         self.last = Some(look);
         if self.said_then.is_none() && !self.watch.violations().is_empty() {
             self.said_then = Some(self.status_summary().await);
