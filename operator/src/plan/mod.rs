@@ -15,6 +15,7 @@ pub(crate) mod effective_spec;
 mod gate;
 mod membership;
 mod names;
+mod outcome;
 mod pending_approvals;
 mod pods;
 mod precondition;
@@ -34,9 +35,9 @@ pub use gate::{Gate, QuorumError};
 use jiff::Timestamp;
 pub use membership::data_loss::DataLoss;
 pub(crate) use membership::{
-    evacuate::{deleted_claim_waiting, member_on_deleted_claim},
-    grow::LEARNER_TIMEOUT,
+    deleted_claim::member_on_deleted_claim, evacuate::deleted_claim_waiting, grow::LEARNER_TIMEOUT,
 };
+use outcome::RuleOutcome;
 pub use pending_approvals::Approval;
 pub(crate) use pending_approvals::pending_approvals;
 pub(crate) use pods::{maintenance::is_window_closed, rollout::is_rendered_by_newer_operator};
@@ -48,7 +49,6 @@ pub(crate) use restore::{
     abort::is_reverting,
     in_place::{restore_precondition, restored_cluster_id},
 };
-use rules::RuleOutcome;
 pub use rules::rule_names;
 pub(crate) use storage::{
     downgrade::is_downgrade_prepared,
@@ -141,18 +141,18 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
     if let Some(stranger) = observed.strangers.first()
         && !bootstrap::is_bootstrapped(observed)
     {
-        return Plan::wait(Waiting::NotOurs(stranger.clone())).with_rule(rules::SPARE_OTHERS);
+        return Plan::wait(Waiting::NotOurs(stranger.clone())).with_rule(names::SPARE_OTHERS);
     }
     if observed.stateful_set.as_ref().is_some_and(|set| !set.owned) {
         return Plan::wait(Waiting::Leftovers {
             member: desired.identity.name.clone(),
             what: "StatefulSet",
         })
-        .with_rule(rules::SPARE_OTHERS);
+        .with_rule(names::SPARE_OTHERS);
     }
     let mut plan = match restore::in_place::plan(desired, observed, now) {
         Some(plan) => {
-            with_pod_repairs(plan, desired, observed, now).with_rule(rules::RESTORE_IN_PLACE)
+            with_pod_repairs(plan, desired, observed, now).with_rule(names::RESTORE_IN_PLACE)
         }
         None => match membership::evacuate::desired_before_stop(desired, observed) {
             Some(first) => plan_by_membership(&first, observed, now),
@@ -179,7 +179,7 @@ fn with_pod_repairs(plan: Plan, desired: &Desired, observed: &Observed, now: Tim
 fn plan_normal_operation(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let plan = plan_by_membership(desired, observed, now);
     match restore::in_place::pending_reason(desired, observed) {
-        Some(waiting) => Plan { waiting: Some(waiting), ..plan }.with_rule(rules::RESTORE_IN_PLACE),
+        Some(waiting) => Plan { waiting: Some(waiting), ..plan }.with_rule(names::RESTORE_IN_PLACE),
         None => plan,
     }
 }
@@ -231,25 +231,25 @@ fn plan_unknown_membership(
     let happened = bootstrap::is_bootstrapped(observed);
     if desired.size > 0 && happened {
         let plan = recovery::recover::plan(desired, observed, now, why);
-        return bootstrap::report_first_start(plan, desired, observed).with_rule(rules::RECOVER);
+        return bootstrap::report_first_start(plan, desired, observed).with_rule(names::RECOVER);
     }
     if desired.size > 0
         && let Some(plan) = bootstrap::adopt_volumes::plan(desired, observed)
     {
-        return plan.with_rule(rules::BEGIN);
+        return plan.with_rule(names::BEGIN);
     }
     if desired.size > 0
         && let Some(plan) = bootstrap::join::plan(desired, observed)
     {
-        return plan.with_rule(rules::BEGIN);
+        return plan.with_rule(names::BEGIN);
     }
     if desired.size > 0
         && (observed.restore.is_some() || bootstrap::restored_backup(observed).is_some())
     {
-        return restore::plan(desired, observed, now).with_rule(rules::BEGIN);
+        return restore::plan(desired, observed, now).with_rule(names::BEGIN);
     }
     if desired.size > 0 || (!happened && observed.stateful_set.is_none()) {
-        return bootstrap::plan(desired, observed, now).with_rule(rules::BEGIN);
+        return bootstrap::plan(desired, observed, now).with_rule(names::BEGIN);
     }
     let files = observed.config.as_ref().map_or(0, BTreeMap::len);
     let live = observed.stateful_set.as_ref().map_or(0, |set| set.replicas);
@@ -329,7 +329,7 @@ fn plan_known_membership(
         RuleOutcome::Act(action) => return Plan { action: Some(action), ..plan },
         RuleOutcome::Wait(waiting) => {
             plan.approvals
-                .extend(membership::external_members::offered_removal(&cluster, &waiting));
+                .extend(membership::external_removal::offered_removal(&cluster, &waiting));
             plan.waiting = Some(waiting);
         }
         RuleOutcome::Settled => {}

@@ -1,4 +1,4 @@
-//! Variant names of actions and waiting reasons, as used in the `planned` log event.
+//! The names of actions, waiting reasons and the rules outside `rules::RULES`, as used in the `planned` log event.
 
 use super::{Action, Waiting};
 
@@ -34,4 +34,21 @@ variant_names! {
     VolumeShrinkRefused, StorageClassRefused, NewerOperator, Stopping, ForeignMember, JoinRefused,
     Joining, OthersStay, OtherMembers, OthersTooFew, OtherCluster, NotOurs, EarlierCluster,
     VolumesNotTaken, LoginRequired, KubernetesRefuses,
+}
+
+/// Defines a constant for each rule outside `RULES`, and lists them for [`rule_names`](super::rule_names).
+macro_rules! other_rules {
+    ($($constant:ident = $name:literal;)+) => {
+        $(pub(super) const $constant: &str = $name;)+
+        pub(super) const OTHER_RULES: &[&str] = &[$($constant),+];
+    };
+}
+
+// Rules outside `RULES`, most of which run before there is a membership to work on.
+other_rules! {
+    SPARE_OTHERS = "leave objects of others as they are";
+    BEGIN = "begin the cluster";
+    RESTORE_IN_PLACE = "have a backup take the place of the cluster's data";
+    RECOVER = "recover a lost quorum";
+    GROW_VOLUMES = "have volumes grow";
 }

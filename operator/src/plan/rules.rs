@@ -7,7 +7,9 @@ use jiff::Timestamp;
 
 use super::{
     Action, Cluster, Waiting,
-    membership::{evacuate, external_members, grow, peer_urls, replace, shrink},
+    membership::{evacuate, external_members, external_removal, grow, peer_urls, replace, shrink},
+    names::{GROW_VOLUMES, OTHER_RULES, RECOVER},
+    outcome::RuleOutcome,
     pods::{
         blocking_pod, crash_backoff, fence, isolated_member, lost_ca, rollout, startup_deadlock,
     },
@@ -15,13 +17,6 @@ use super::{
     storage::{defragment, downgrade, volumes},
 };
 use crate::{observe::Observed, validate::Desired};
-
-/// The result of one planner rule: an action, a reason to wait, or nothing to do.
-pub(super) enum RuleOutcome {
-    Act(Action),
-    Wait(Waiting),
-    Settled,
-}
 
 /// A planner rule that runs while the membership is known.
 type QuorumRule = fn(&Cluster<'_>, Timestamp) -> RuleOutcome;
@@ -109,23 +104,6 @@ const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
         None,
     ),
 ];
-
-/// Defines a constant for each rule outside [`RULES`], and lists them for [`rule_names`].
-macro_rules! other_rules {
-    ($($constant:ident = $name:literal;)+) => {
-        $(pub(super) const $constant: &str = $name;)+
-        const OTHER_RULES: &[&str] = &[$($constant),+];
-    };
-}
-
-// Rules outside `RULES`, most of which run before there is a membership to work on.
-other_rules! {
-    SPARE_OTHERS = "leave objects of others as they are";
-    BEGIN = "begin the cluster";
-    RESTORE_IN_PLACE = "have a backup take the place of the cluster's data";
-    RECOVER = "recover a lost quorum";
-    GROW_VOLUMES = "have volumes grow";
-}
 
 /// Every name that [`Plan::rule`](super::Plan::rule) can have.
 pub fn rule_names() -> impl Iterator<Item = &'static str> {
@@ -215,7 +193,7 @@ fn report_unhealthy_voter(cluster: &Cluster<'_>) -> RuleOutcome {
     match sick {
         Some(id) => {
             let why =
-                [Some(cluster.unhealthy_reason(id)), external_members::removal_advice(cluster, id)];
+                [Some(cluster.unhealthy_reason(id)), external_removal::removal_advice(cluster, id)];
             let why = why.into_iter().flatten().collect::<Vec<_>>().join("; ");
             RuleOutcome::Wait(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
         }

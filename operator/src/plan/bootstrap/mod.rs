@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Plan, Task, Waiting, first_pod_problem, rules};
+use super::{Plan, Task, Waiting, first_pod_problem, names};
 use crate::{
     api::{AVAILABLE, MAX_CLUSTER_SIZE},
     cluster::identity::ClusterIdentity,
@@ -78,7 +78,7 @@ pub(super) fn report_first_start(plan: Plan, desired: &Desired, observed: &Obser
     }
     let wanted = u32::try_from(observed.status.members.len()).unwrap_or(MAX_CLUSTER_SIZE);
     Plan { waiting: Some(first_members_waiting(desired, observed, wanted)), ..plan }
-        .with_rule(rules::BEGIN)
+        .with_rule(names::BEGIN)
 }
 
 fn first_members_waiting(desired: &Desired, observed: &Observed, wanted: u32) -> Waiting {

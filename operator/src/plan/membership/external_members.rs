@@ -5,45 +5,16 @@
 //! they keep a quorum of their own until the user approves their removal, so a partition or deleting the EtcdCluster
 //! does not affect them.
 
-use super::steps;
+use super::{
+    external_removal::{removal_command, voter_removal_approval},
+    steps,
+};
 use crate::{
-    cluster::identity::{ClusterIdentity, REMOVE_MEMBERS_ANNOTATION},
+    cluster::identity::ClusterIdentity,
     etcd::Member,
     observe::Observed,
-    plan::{Action, Approval, Cluster, RuleOutcome, Waiting, quorum, recovery::advice::Advice},
+    plan::{Action, Cluster, Waiting, outcome::RuleOutcome, quorum, recovery::advice::Advice},
 };
-
-/// Returns the `remove-members` annotation that approves removing these member IDs.
-fn removal_approval(identity: &ClusterIdentity, ids: impl Iterator<Item = String>) -> Approval {
-    let value = format!("{}/{}", identity.short_uid(), ids.collect::<Vec<_>>().join(","));
-    Approval { annotation: REMOVE_MEMBERS_ANNOTATION, value }
-}
-
-fn removal_approval_for(cluster: &Cluster<'_>, members: &[&Member]) -> Approval {
-    removal_approval(&cluster.desired.identity, members.iter().map(|it| format!("{:x}", it.id)))
-}
-
-fn removal_command(cluster: &Cluster<'_>, members: &[&Member]) -> String {
-    removal_approval_for(cluster, members).kubectl_command(&cluster.desired.identity)
-}
-
-/// Returns the removal approval that this waiting reason offers to the user, if any.
-pub(in crate::plan) fn offered_removal(
-    cluster: &Cluster<'_>,
-    waiting: &Waiting,
-) -> Option<Approval> {
-    match waiting {
-        Waiting::OthersStay { .. } | Waiting::OtherMembers { .. } => {
-            Some(removal_approval_for(cluster, &cluster.others))
-        }
-        Waiting::VoterUnhealthy { member, .. } => {
-            let external =
-                cluster.others.iter().find(|it| cluster.member_name(it.id) == *member)?;
-            Some(removal_approval_for(cluster, &[external]))
-        }
-        _ => None,
-    }
-}
 
 /// Returns the external members whose removal the user has not approved.
 fn staying_members<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Member> {
@@ -136,13 +107,6 @@ pub(in crate::plan) fn version_change_blocker(cluster: &Cluster<'_>) -> Option<S
     })
 }
 
-/// Returns advice on how to remove an unresponsive external member.
-pub(in crate::plan) fn removal_advice(cluster: &Cluster<'_>, id: u64) -> Option<String> {
-    let member = cluster.others.iter().find(|it| it.id == id)?;
-    let word = removal_command(cluster, &[member]);
-    Some(format!("it is an external member; if it is permanently gone, remove it: {word}"))
-}
-
 /// Reports the external members and how to remove them, unless a removal is already approved.
 pub(in crate::plan) fn report_external_members(cluster: &Cluster<'_>) -> RuleOutcome {
     let named = &cluster.observed.others.dismissed;
@@ -180,31 +144,4 @@ pub(in crate::plan) fn partition_advice(
          first: {word}"
     );
     Some(Advice { message, approvals: vec![approval] })
-}
-
-/// Returns the names of the external voters in the status and the annotation that removes them, unless it already names
-/// them all. The new value replaces the current one, so it repeats the members named there.
-pub(in crate::plan) fn voter_removal_approval(
-    identity: &ClusterIdentity,
-    observed: &Observed,
-) -> Option<(String, Approval)> {
-    let voters = || observed.recorded_external_members(identity).filter(|it| !it.learner);
-    let names =
-        voters().filter(|it| !observed.others.is_removal_approved(it)).map(|it| it.name.as_str());
-    let names: Vec<&str> = names.collect();
-    let approval = removal_approval(identity, voters().map(|it| it.id.clone()));
-    (!names.is_empty()).then(|| (names.join(", "), approval))
-}
-
-/// Returns the reason for waiting if an external voter is down: etcd then rejects new members, and only the user can
-/// repair or remove it. A voter that only the operator cannot reach blocks nothing.
-pub(in crate::plan) fn wait_for_down_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
-    let observed = cluster.observed;
-    let is_down =
-        |id| observed.others.unreached.contains(&id) || observed.others.dismissed.contains(&id);
-    let mut voters = cluster.external_voters().map(|it| it.id);
-    let id = voters.find(|id| observed.report_of(*id).is_none() && is_down(*id))?;
-    let (why, way_out) = (cluster.unhealthy_reason(id), removal_advice(cluster, id)?);
-    let why = format!("{why}; etcd rejects new members until it is back; {way_out}");
-    Some(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
 }

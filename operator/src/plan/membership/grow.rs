@@ -10,8 +10,8 @@ use crate::{
     api::version::EtcdVersion,
     etcd::Member,
     plan::{
-        Action, Cluster, RemovalReason, RuleOutcome, Waiting, bootstrap::join,
-        cluster::MAX_LAG_ENTRIES, pods::fence, storage::database_format,
+        Action, Cluster, RemovalReason, Waiting, bootstrap::join, cluster::MAX_LAG_ENTRIES,
+        outcome::RuleOutcome, pods::fence, storage::database_format,
     },
     validate::Desired,
 };

@@ -1,8 +1,10 @@
 //! Rules that add, promote, replace and remove members.
 
 pub(super) mod data_loss;
+pub(super) mod deleted_claim;
 pub(super) mod evacuate;
 pub(super) mod external_members;
+pub(super) mod external_removal;
 pub(super) mod grow;
 pub(super) mod peer_urls;
 pub(super) mod replace;

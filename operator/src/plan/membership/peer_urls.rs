@@ -7,7 +7,7 @@
 use crate::{
     cluster::desired::PeerListeners,
     etcd::Member,
-    plan::{Action, Cluster, RuleOutcome, Waiting},
+    plan::{Action, Cluster, Waiting, outcome::RuleOutcome},
 };
 
 /// Updates the next member's peer URL, the leader's last.

@@ -10,7 +10,9 @@ use super::{data_loss, steps};
 use crate::{
     etcd::{MemberReport, exit_cause::ExitCause},
     observe::{ClaimView, CorruptionVerdict, Observed, PodView},
-    plan::{Action, Cluster, RemovalReason, RestartReason, RuleOutcome, Waiting},
+    plan::{
+        Action, Cluster, RemovalReason, RestartReason, Waiting, outcome::RuleOutcome, pods::restart,
+    },
     validate::Desired,
 };
 
@@ -71,7 +73,7 @@ pub(in crate::plan) fn restart_unusable_pod(cluster: &Cluster<'_>, now: Timestam
     let unusable = cluster.members.iter().find_map(|(ordinal, member)| {
         let observed = cluster.observed;
         if lacks_volume(observed, *ordinal, now) {
-            return restart_pod_action(observed, *ordinal, RestartReason::VolumeGone);
+            return restart::restart_pod_action(observed, *ordinal, RestartReason::VolumeGone);
         }
         let pod = observed.pods.get(ordinal).filter(|pod| !pod.terminating)?;
         if member.has_started() {
@@ -82,7 +84,9 @@ pub(in crate::plan) fn restart_unusable_pod(cluster: &Cluster<'_>, now: Timestam
         let lacks_file = is_pod_stuck(pod, now)
             && data_loss::last_exit_cause(pod) == Some(ExitCause::NoConfiguration);
         let unusable = holds_old_volume || lacks_file;
-        unusable.then(|| restart_pod_action(observed, *ordinal, RestartReason::EarlierMember))?
+        unusable.then(|| {
+            restart::restart_pod_action(observed, *ordinal, RestartReason::EarlierMember)
+        })?
     });
     unusable.map_or(RuleOutcome::Settled, RuleOutcome::Act)
 }
@@ -95,7 +99,7 @@ pub(in crate::plan) fn restart_unusable_pod_without_quorum(
 ) -> Option<Action> {
     let mut pods = observed.pods.keys().filter(|_| desired.size > 0);
     let ordinal = pods.find(|ordinal| lacks_volume(observed, **ordinal, now))?;
-    restart_pod_action(observed, *ordinal, RestartReason::VolumeGone)
+    restart::restart_pod_action(observed, *ordinal, RestartReason::VolumeGone)
 }
 
 /// Whether a pod waits for a volume that it will never get. The StatefulSet controller does not look for the
@@ -119,14 +123,4 @@ fn was_recreated_after_scheduling(claim: &ClaimView, pod: &PodView) -> bool {
 fn is_pod_stuck(pod: &PodView, now: Timestamp) -> bool {
     let age = pod.created.map(|created| now.duration_since(created));
     !pod.terminating && !pod.running && age.is_some_and(|age| age > POD_STARTUP_GRACE_PERIOD)
-}
-
-/// Returns the action that restarts the pod at `ordinal`, if that pod exists.
-pub(in crate::plan) fn restart_pod_action(
-    observed: &Observed,
-    ordinal: u32,
-    why: RestartReason,
-) -> Option<Action> {
-    let uid = observed.pods.get(&ordinal)?.uid.clone();
-    Some(Action::RestartPod { ordinal, uid, why })
 }

@@ -10,7 +10,7 @@ use crate::{
     etcd::Member,
     observe::{ClaimView, DataRetention, PodView},
     plan::{
-        Action, Cluster, RemovalReason, RuleOutcome, Waiting, pods::fence, quorum,
+        Action, Cluster, RemovalReason, Waiting, outcome::RuleOutcome, pods::fence, quorum,
         recovery::recover,
     },
     validate::Desired,

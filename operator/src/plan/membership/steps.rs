@@ -2,13 +2,13 @@
 //!
 //! Invariants: a leader transfers leadership before it is removed.
 
-use super::external_members;
-use crate::plan::{Action, Cluster, QuorumError, RuleOutcome, Waiting};
+use super::external_removal;
+use crate::plan::{Action, Cluster, QuorumError, Waiting, outcome::RuleOutcome};
 
 /// Adds a learner at the lowest free ordinal. Above the highest member, it first waits until the previous pod and PVC
 /// are gone. In a gap between members, the old PVC is deleted when the pod restarts.
 pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
-    if let Some(waiting) = external_members::wait_for_down_voter(cluster) {
+    if let Some(waiting) = wait_for_down_voter(cluster) {
         return RuleOutcome::Wait(waiting);
     }
     let ordinal = (0..).find(|o| !cluster.members.contains_key(o)).unwrap_or(0);
@@ -69,4 +69,18 @@ pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Optio
             (applied, std::cmp::Reverse(*ordinal))
         })
         .map(|(ordinal, member)| (ordinal, member.id))
+}
+
+/// Returns the reason for waiting if an external voter is down: etcd then rejects new members, and only the user can
+/// repair or remove it. A voter that only the operator cannot reach blocks nothing.
+fn wait_for_down_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
+    let observed = cluster.observed;
+    let is_down =
+        |id| observed.others.unreached.contains(&id) || observed.others.dismissed.contains(&id);
+    let mut voters = cluster.external_voters().map(|it| it.id);
+    let id = voters.find(|id| observed.report_of(*id).is_none() && is_down(*id))?;
+    let (why, way_out) =
+        (cluster.unhealthy_reason(id), external_removal::removal_advice(cluster, id)?);
+    let why = format!("{why}; etcd rejects new members until it is back; {way_out}");
+    Some(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
 }

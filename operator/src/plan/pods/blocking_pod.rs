@@ -9,9 +9,10 @@
 
 use std::collections::BTreeSet;
 
+use super::restart;
 use crate::{
     observe::Observed,
-    plan::{Action, Cluster, RestartReason, membership::replace},
+    plan::{Action, Cluster, RestartReason},
     resources::member_config,
     validate::Desired,
 };
@@ -44,5 +45,5 @@ fn blocking_pod_action(observed: &Observed, members: &BTreeSet<u32>) -> Option<A
             && !members.contains(ordinal)
             && claim.is_some_and(|claim| claim.terminating)
     })?;
-    replace::restart_pod_action(observed, *ordinal, RestartReason::VolumeGone)
+    restart::restart_pod_action(observed, *ordinal, RestartReason::VolumeGone)
 }

@@ -8,13 +8,10 @@
 
 use jiff::{SignedDuration, Timestamp};
 
+use super::restart;
 use crate::{
     observe::{Observed, PodView},
-    plan::{
-        Action, RestartReason,
-        membership::{data_loss, replace},
-        recovery::approval,
-    },
+    plan::{Action, RestartReason, membership::data_loss, recovery::approval},
     validate::Desired,
 };
 
@@ -41,7 +38,7 @@ pub(in crate::plan) fn skip_backoff(
     let (ordinal, _) = pods.find(|(it, pod)| {
         is_killed_and_backing_off(pod, now) && observed.report_by_ordinal(**it).is_none()
     })?;
-    replace::restart_pod_action(observed, *ordinal, RestartReason::HeldBack)
+    restart::restart_pod_action(observed, *ordinal, RestartReason::HeldBack)
 }
 
 /// Triggers a resync of a pod that the kubelet saw just before its PVC was bound. The kubelet retries only after 10 to

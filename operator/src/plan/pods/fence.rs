@@ -6,12 +6,14 @@
 
 use std::collections::BTreeMap;
 
+use super::restart;
 use crate::{
     etcd::{Member, exit_cause::ExitCause},
     observe::{Observed, PodView},
     plan::{
-        Action, Cluster, RestartReason, RuleOutcome, Waiting,
-        membership::{data_loss, replace, steps},
+        Action, Cluster, RestartReason, Waiting,
+        membership::{data_loss, steps},
+        outcome::RuleOutcome,
     },
     resources::member_config,
     validate::Desired,
@@ -63,7 +65,7 @@ pub(in crate::plan) fn stop_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
         let leads = observed.leader() == Some(member.id);
         let handover =
             leads.then(|| steps::transfer_leadership(cluster, ordinal, member.id)).flatten();
-        let stop = || replace::restart_pod_action(observed, ordinal, RestartReason::Fenced);
+        let stop = || restart::restart_pod_action(observed, ordinal, RestartReason::Fenced);
         if let Some(action) = handover.or_else(stop) {
             return RuleOutcome::Act(action);
         }
@@ -102,7 +104,7 @@ pub(in crate::plan) fn restart_unfenced(desired: &Desired, observed: &Observed) 
             && !pod.terminating
             && !is_config_fenced(desired, observed, **ordinal)
     })?;
-    replace::restart_pod_action(observed, *ordinal, RestartReason::Released)
+    restart::restart_pod_action(observed, *ordinal, RestartReason::Released)
 }
 
 /// Whether any member is fenced, according to the configuration files and the annotation.

@@ -10,9 +10,10 @@
 
 use jiff::{SignedDuration, Timestamp};
 
+use super::restart;
 use crate::{
     observe::Observed,
-    plan::{Action, Cluster, RestartReason, membership::replace, quorum, recovery::approval},
+    plan::{Action, Cluster, RestartReason, quorum, recovery::approval},
     validate::Desired,
 };
 
@@ -35,7 +36,7 @@ pub(in crate::plan) fn restart_isolated_voter(
     let (mut voters, patience) = (cluster.voters(), isolation_timeout(cluster.desired));
     let (ordinal, _) =
         voters.find(|(ordinal, _)| is_isolated(cluster.observed, *ordinal, now, patience))?;
-    replace::restart_pod_action(cluster.observed, ordinal, RestartReason::Stranded)
+    restart::restart_pod_action(cluster.observed, ordinal, RestartReason::Stranded)
 }
 
 /// Restarts one isolated voter when a majority is running but has no leader. A restarted member reconnects to all
@@ -63,7 +64,7 @@ pub(in crate::plan) fn restart_without_quorum(
     }
     let mut ordinals = observed.pods.keys().rev();
     let ordinal = ordinals.find(|ordinal| is_isolated(observed, **ordinal, now, patience))?;
-    replace::restart_pod_action(observed, *ordinal, RestartReason::Stranded)
+    restart::restart_pod_action(observed, *ordinal, RestartReason::Stranded)
 }
 
 fn is_isolated(

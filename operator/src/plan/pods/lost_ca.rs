@@ -4,10 +4,10 @@
 //! while all others are ready or already restarted. Restarted members cannot connect to the remaining ones, so the
 //! cluster has no leader for a few seconds, until a majority has restarted.
 
-use super::rollout;
+use super::restart;
 use crate::{
     observe::{Observed, PodView},
-    plan::{Action, RestartReason, membership::evacuate::loses_data_with_pod, quorum},
+    plan::{Action, RestartReason, membership::deleted_claim, quorum},
     validate::Desired,
 };
 
@@ -26,7 +26,7 @@ fn unrestartable_members(desired: &Desired, observed: &Observed) -> Vec<u32> {
     let locked = observed.pods.iter().filter(|(_, pod)| trusts_only_lost_cas(observed, pod));
     locked
         .map(|(ordinal, _)| *ordinal)
-        .filter(|it| loses_data_with_pod(desired, observed, *it))
+        .filter(|it| deleted_claim::loses_data_with_pod(desired, observed, *it))
         .collect()
 }
 
@@ -56,7 +56,7 @@ pub(in crate::plan) fn restart_next_member(
         let mut others = observed.pods.iter().filter(|(other, _)| other != ordinal);
         trusts_only_lost_cas(observed, pod) && !pinned.contains(ordinal) && others.all(can_be_left)
     })?;
-    rollout::restart_outdated_pod(desired, observed, *ordinal).map(|_| Action::RestartPod {
+    restart::restart_outdated_pod(desired, observed, *ordinal).map(|_| Action::RestartPod {
         ordinal: *ordinal,
         uid: pod.uid.clone(),
         why: RestartReason::Locked,

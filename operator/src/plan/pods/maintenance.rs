@@ -4,7 +4,7 @@
 
 use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 
-use super::rollout::is_outdated;
+use super::template;
 use crate::{
     api::WindowState, cluster::identity::MAINTENANCE_ANNOTATION, etcd::MemberReport,
     observe::Observed, plan::Waiting, resources::stateful_set::RENDERING_VERSION,
@@ -53,7 +53,8 @@ pub(in crate::plan) fn wait_for_window(
     );
     // Differences that come from a new operator release are not a spec edit.
     let mut pods = observed.pods.values();
-    let is_edited = pods.any(|pod| is_outdated(desired, pod) && pod.rendering == RENDERING_VERSION);
+    let is_edited =
+        pods.any(|pod| template::is_outdated(desired, pod) && pod.rendering == RENDERING_VERSION);
     Some(Waiting::OutsideWindow { what, opens, word, unread, is_edited })
 }
 

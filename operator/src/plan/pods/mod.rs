@@ -6,5 +6,7 @@ pub(super) mod fence;
 pub(super) mod isolated_member;
 pub(super) mod lost_ca;
 pub(super) mod maintenance;
+pub(super) mod restart;
 pub(super) mod rollout;
 pub(super) mod startup_deadlock;
+pub(super) mod template;

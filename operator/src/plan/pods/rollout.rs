@@ -10,17 +10,22 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::maintenance;
+use super::{
+    maintenance,
+    restart::{self, AWAITING_TEMPLATE_MESSAGE},
+    template,
+};
 use crate::{
-    api::{AVAILABLE, EtcdClusterStatus, RESUMING, STOPPED, version::EtcdVersion},
+    api::version::EtcdVersion,
     etcd::Member,
-    observe::{Observed, PodView, StatefulSetView},
+    observe::{Observed, PodView},
     plan::{
-        Action, Cluster, RestartReason, RuleOutcome, Waiting,
+        Action, Cluster, RestartReason, Waiting,
         cluster::MAX_LAG_ENTRIES,
         effective_spec,
-        membership::{evacuate, external_members, steps},
-        recovery::approval,
+        membership::{deleted_claim, external_members, steps},
+        outcome::RuleOutcome,
+        recovery::{approval, quorum_loss},
         storage::database_format,
         waiting::describe_rollout,
     },
@@ -51,7 +56,7 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
     let found = cluster.members.iter().find(|(ordinal, member)| {
         let pod = observed.pods.get(*ordinal);
         pod.is_some_and(|pod| {
-            is_outdated(desired, pod)
+            template::is_outdated(desired, pod)
                 && !is_on_deleted_empty_claim(desired, observed, **ordinal)
                 && useless(**ordinal, member, pod)
                 && restart_helps(desired, observed, pod, now)
@@ -67,7 +72,7 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
 /// the restart would starve the rule that replaces the member.
 fn is_on_deleted_empty_claim(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
-        && !evacuate::loses_data_with_pod(desired, observed, ordinal)
+        && !deleted_claim::loses_data_with_pod(desired, observed, ordinal)
 }
 
 /// Whether recreating the pod would change anything. While the live template is kept, that is only so if the pod has
@@ -75,19 +80,8 @@ fn is_on_deleted_empty_claim(desired: &Desired, observed: &Observed, ordinal: u3
 fn restart_helps(desired: &Desired, observed: &Observed, pod: &PodView, now: Timestamp) -> bool {
     pod.misconfigured
         || pod.restart_asked
-        || predates_template(observed, pod)
+        || template::predates_template(observed, pod)
         || !effective_spec::keeps_template(desired, observed, now)
-}
-
-/// The StatefulSet, if its controller has seen its current template.
-fn synced_stateful_set(observed: &Observed) -> Option<&StatefulSetView> {
-    observed.stateful_set.as_ref().filter(|set| set.up_to_date && !set.terminating)
-}
-
-/// Whether the StatefulSet controller would create this pod from another template now.
-pub(in crate::plan) fn predates_template(observed: &Observed, pod: &PodView) -> bool {
-    let set = synced_stateful_set(observed);
-    set.is_some_and(|set| set.template != pod.template)
 }
 
 /// Restarts a broken member with the effective template, which need not be the one that the spec asks for.
@@ -97,7 +91,7 @@ fn restart_with_effective_template(
     ordinal: u32,
     now: Timestamp,
 ) -> RuleOutcome {
-    let set = synced_stateful_set(observed);
+    let set = template::synced_stateful_set(observed);
     let is_kept = set.is_some() && effective_spec::keeps_template(desired, observed, now);
     match observed.pods.get(&ordinal).filter(|pod| is_kept && !pod.restart_asked) {
         Some(pod) => RuleOutcome::Act(Action::RestartPod {
@@ -105,7 +99,7 @@ fn restart_with_effective_template(
             uid: pod.uid.clone(),
             why: RestartReason::Outdated,
         }),
-        None => restart_when_template_synced(desired, observed, ordinal),
+        None => restart::restart_when_template_synced(desired, observed, ordinal),
     }
 }
 
@@ -120,25 +114,13 @@ pub(in crate::plan) fn restart_broken_without_quorum(
         return None;
     }
     let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {
-        is_outdated(desired, pod)
+        template::is_outdated(desired, pod)
             && !is_on_deleted_empty_claim(desired, observed, **ordinal)
             && !is_running_but_unreported(observed, **ordinal, pod)
             && (!pod.running || is_unready_in_long_outage(observed, **ordinal, now))
             && restart_helps(desired, observed, pod, now)
     })?;
     match restart_with_effective_template(desired, observed, *ordinal, now) {
-        RuleOutcome::Act(action) => Some(action),
-        RuleOutcome::Wait(_) | RuleOutcome::Settled => None,
-    }
-}
-
-/// Returns the action that restarts an outdated pod, once the StatefulSet would recreate it from the new template.
-pub(in crate::plan) fn restart_outdated_pod(
-    desired: &Desired,
-    observed: &Observed,
-    ordinal: u32,
-) -> Option<Action> {
-    match restart_when_template_synced(desired, observed, ordinal) {
         RuleOutcome::Act(action) => Some(action),
         RuleOutcome::Wait(_) | RuleOutcome::Settled => None,
     }
@@ -154,7 +136,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
         .voters()
         .filter(|(ordinal, _)| {
             let pod = cluster.observed.pods.get(ordinal);
-            pod.is_some_and(|pod| is_outdated(desired, pod))
+            pod.is_some_and(|pod| template::is_outdated(desired, pod))
         })
         .collect();
     let is_asked = |(ordinal, _): &(u32, &Member)| {
@@ -177,7 +159,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
     let wait =
         |why| RuleOutcome::Wait(rollout_progress(desired, cluster, outdated.len(), ordinal, why));
     if !is_asked(&(ordinal, member)) {
-        let what = describe_rollout(version_change(desired, cluster.observed).as_ref());
+        let what = describe_rollout(template::version_change(desired, cluster.observed).as_ref());
         if let Some(waiting) = maintenance::wait_for_window(desired, cluster.observed, now, what) {
             return RuleOutcome::Wait(waiting);
         }
@@ -186,11 +168,8 @@ pub(in crate::plan) fn restart_next_outdated_member(
         }
     }
     // A pod that is recreated from the same template keeps its etcd version, so the upgrade checks do not apply.
-    let comes_back = cluster
-        .observed
-        .pods
-        .get(&ordinal)
-        .is_some_and(|pod| is_restart_only(cluster.observed, pod));
+    let pod = cluster.observed.pods.get(&ordinal);
+    let comes_back = pod.is_some_and(|pod| template::is_restart_only(cluster.observed, pod));
     let unready = || {
         let unsaved =
             upgrade_backup_blocker(cluster.observed).or_else(|| version_record_blocker(cluster));
@@ -203,7 +182,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
         return wait(refusal.to_string());
     }
     if Some(member.id) != leader || cluster.gate.voter_count() == 1 {
-        return match restart_when_template_synced(desired, cluster.observed, ordinal) {
+        return match restart::restart_when_template_synced(desired, cluster.observed, ordinal) {
             RuleOutcome::Wait(_) => wait(AWAITING_TEMPLATE_MESSAGE.to_owned()),
             decided => decided,
         };
@@ -229,47 +208,6 @@ pub(crate) fn is_rendered_by_newer_operator(observed: &Observed) -> bool {
     set.is_some_and(|set| set.rendering > RENDERING_VERSION)
 }
 
-/// Whether the user requested a restart of the pod and it would be recreated from the same template.
-fn is_restart_only(observed: &Observed, pod: &PodView) -> bool {
-    let set = synced_stateful_set(observed);
-    pod.restart_asked && set.is_some_and(|set| set.template == pod.template)
-}
-
-const AWAITING_TEMPLATE_MESSAGE: &str = "the StatefulSet controller has seen the new template";
-
-/// Restarts the pod, or waits until the StatefulSet controller has seen the new template. An earlier restart would
-/// recreate the old pod.
-fn restart_when_template_synced(
-    desired: &Desired,
-    observed: &Observed,
-    ordinal: u32,
-) -> RuleOutcome {
-    let set = observed.stateful_set.as_ref().filter(|set| !set.terminating);
-    let seen = set.is_some_and(|set| {
-        set.up_to_date && set.template.as_deref() == Some(desired.template_hash.as_str())
-    });
-    match observed.pods.get(&ordinal) {
-        Some(pod) if seen || is_restart_only(observed, pod) => {
-            let why =
-                if pod.restart_asked { RestartReason::Requested } else { RestartReason::Outdated };
-            RuleOutcome::Act(Action::RestartPod { ordinal, uid: pod.uid.clone(), why })
-        }
-        _ => RuleOutcome::Wait(Waiting::Rollout {
-            change: version_change(desired, observed),
-            done: 0,
-            total: observed.pods.len(),
-            next: desired.identity.member(ordinal),
-            asked: false,
-            why: AWAITING_TEMPLATE_MESSAGE.to_owned(),
-        }),
-    }
-}
-
-pub(in crate::plan) fn is_outdated(desired: &Desired, pod: &PodView) -> bool {
-    let is_wanted = pod.template.as_deref() == Some(desired.template_hash.as_str());
-    !pod.terminating && (!is_wanted || pod.misconfigured || pod.restart_asked)
-}
-
 /// Whether the member responds although the kubelet has not yet reported its pod as running.
 fn is_running_but_unreported(observed: &Observed, ordinal: u32, pod: &PodView) -> bool {
     !pod.running && observed.report_by_ordinal(ordinal).is_some()
@@ -287,19 +225,8 @@ fn is_rejoining(observed: &Observed, member: &Member, pod: &PodView, now: Timest
 fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let ready = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
     !ready
-        && unavailable_since(&observed.status)
+        && quorum_loss::unavailable_since(&observed.status)
             .is_some_and(|since| now.duration_since(since) >= BROKEN_MEMBER_TIMEOUT)
-}
-
-/// Returns when the cluster became unavailable. A cluster that is stopped or resuming does not count as unavailable.
-pub(in crate::plan) fn unavailable_since(status: &EtcdClusterStatus) -> Option<Timestamp> {
-    let mut conditions = status.conditions.iter();
-    conditions
-        .find(|it| {
-            let wanted = ![STOPPED, RESUMING].contains(&it.reason.as_str());
-            it.type_ == AVAILABLE && it.status == "False" && wanted
-        })
-        .map(|condition| condition.last_transition_time.0)
 }
 
 /// Returns the condition to wait for if a restarted member could not start because all members already run a later
@@ -373,19 +300,11 @@ fn rollout_progress(
 ) -> Waiting {
     let total = cluster.voters().count();
     Waiting::Rollout {
-        change: version_change(desired, cluster.observed),
+        change: template::version_change(desired, cluster.observed),
         done: total.saturating_sub(outdated),
         total,
         next: desired.identity.member(next),
         asked: cluster.observed.pods.get(&next).is_some_and(|pod| pod.restart_asked),
         why,
     }
-}
-
-/// Returns the current and desired etcd versions, if they differ.
-fn version_change(desired: &Desired, observed: &Observed) -> Option<(String, String)> {
-    let wanted = desired.version.to_string();
-    let reports = observed.reports.values().flatten();
-    let mut others = reports.filter(|report| report.version != wanted);
-    others.next().map(|report| (report.version.clone(), wanted.clone()))
 }

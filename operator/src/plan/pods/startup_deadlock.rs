@@ -9,7 +9,8 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::plan::{Action, Cluster, RestartReason, membership::replace};
+use super::restart;
+use crate::plan::{Action, Cluster, RestartReason};
 
 /// New members that have not joined after this time are deadlocked. Longer than an empty member takes to start once all
 /// DNS names resolve.
@@ -30,5 +31,5 @@ pub(in crate::plan) fn break_deadlock(cluster: &Cluster<'_>, now: Timestamp) -> 
         .iter()
         .all(|(_, since)| since.is_some_and(|since| now.duration_since(since) >= JOIN_TIMEOUT));
     let (last, _) = starting.last().filter(|_| starting.len() > 1 && patient)?;
-    replace::restart_pod_action(observed, *last, RestartReason::Standoff)
+    restart::restart_pod_action(observed, *last, RestartReason::Standoff)
 }

@@ -15,7 +15,7 @@ use crate::{
     observe::{OUTAGE_PREFIX, Observed},
     plan::{
         Approval, QuorumLoss, Survivor,
-        membership::{evacuate::loses_data_with_pod, external_members},
+        membership::{deleted_claim, external_removal},
         restore::request::outage_start,
     },
     restorable::{DataCopies, RecoverySource, RestorableRevisions},
@@ -108,7 +108,7 @@ pub(in crate::plan) fn save_data_advice(
     let has_lasting_copy = |it: &u32| {
         let has_data =
             observed.report_by_ordinal(*it).is_some() || observed.unserved.contains_key(it);
-        has_data && !loses_data_with_pod(desired, observed, *it)
+        has_data && !deleted_claim::loses_data_with_pod(desired, observed, *it)
     };
     let has_backup = observed
         .backups
@@ -130,7 +130,7 @@ fn prepend_external_removal(
     observed: &Observed,
     mut advice: Advice,
 ) -> Advice {
-    if let Some((names, removal)) = external_members::voter_removal_approval(identity, observed) {
+    if let Some((names, removal)) = external_removal::voter_removal_approval(identity, observed) {
         let command = removal.kubectl_command(identity);
         advice.message = format!(
             "first confirm the permanent loss of {names}: {command}. Then: {}",
@@ -185,7 +185,7 @@ fn unresponsive_voter_advice(
         steps.push(format!("{member} still has its volume: bring back its node"));
     }
     // Giving up on external members helps only if that leaves a backup or a learner to continue with.
-    let external = external_members::voter_removal_approval(identity, observed);
+    let external = external_removal::voter_removal_approval(identity, observed);
     if let Some((names, removal)) = external.filter(|_| silent.is_none() || has_learner) {
         let command = removal.kubectl_command(identity);
         steps.push(format!(

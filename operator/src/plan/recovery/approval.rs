@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::recover::has_survivor_lost_data;
 use crate::{
     api::{AVAILABLE, EtcdClusterStatus, QUORUM_LOST},
     etcd::Member,
     observe::Observed,
+    plan::membership::data_loss,
     resources::member_config,
     validate::Desired,
 };
@@ -74,4 +74,28 @@ pub(in crate::plan) fn is_outage_long_enough(observed: &Observed, now: Timestamp
     });
     let mut silent = observed.status.members.iter().filter_map(|it| it.last_seen.as_ref());
     is_lost && silent.all(long)
+}
+
+/// Whether the member that an approved recovery starts from has lost its data, so that the recovery can never finish.
+pub(super) fn has_survivor_lost_data(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> bool {
+    let is_lost = |(ordinal, id)| {
+        observed.report_of(id).is_none()
+            && data_loss::detect_data_loss(observed, ordinal, id, now).is_some()
+    };
+    configured_survivor(desired, observed).is_some_and(is_lost)
+}
+
+/// Returns the ordinal and ID of the member that is configured with `force-new-cluster` for an unfinished recovery.
+pub(super) fn configured_survivor(desired: &Desired, observed: &Observed) -> Option<(u32, u64)> {
+    let identity = &desired.identity;
+    observed.config.as_ref()?.iter().find_map(|(name, file)| {
+        let recovery = identity.parse_recovery_number(member_config::member_name(file)?)?;
+        let current = recovery == observed.status.recoveries + 1;
+        let ordinal = member_config::ordinal_of_file(identity, name)?;
+        Some((ordinal, member_config::member_id(file)?)).filter(|_| current)
+    })
 }

@@ -6,13 +6,12 @@ use std::{cmp::Reverse, fmt};
 
 use jiff::Timestamp;
 
-use super::recover::parse_member_id;
 use crate::{
-    api::MemberStatus,
+    api::{AVAILABLE, EtcdClusterStatus, MemberStatus, RESUMING, STOPPED},
     observe::Observed,
     plan::{
         DataLoss,
-        membership::{data_loss, evacuate},
+        membership::{data_loss, deleted_claim},
         quorum,
     },
     validate::Desired,
@@ -96,7 +95,7 @@ impl QuorumLoss {
         // term.
         let revision = |it: &Survivor| observed.revision_from_metrics(it.ordinal);
         let is_pinned =
-            |it: &Survivor| evacuate::loses_data_with_pod(desired, observed, it.ordinal);
+            |it: &Survivor| deleted_claim::loses_data_with_pod(desired, observed, it.ordinal);
         let survivors = &mut loss.survivors;
         survivors.sort_by_key(|it| (Reverse((revision(it), it.index)), is_pinned(it), it.ordinal));
         loss
@@ -158,4 +157,19 @@ impl fmt::Display for QuorumLoss {
         }
         f.write_str(&parts.join("; "))
     }
+}
+
+/// Returns when the cluster became unavailable. A cluster that is stopped or resuming does not count as unavailable.
+pub(in crate::plan) fn unavailable_since(status: &EtcdClusterStatus) -> Option<Timestamp> {
+    let mut conditions = status.conditions.iter();
+    conditions
+        .find(|it| {
+            let wanted = ![STOPPED, RESUMING].contains(&it.reason.as_str());
+            it.type_ == AVAILABLE && it.status == "False" && wanted
+        })
+        .map(|condition| condition.last_transition_time.0)
+}
+
+pub(super) fn parse_member_id(id: &str) -> Option<u64> {
+    u64::from_str_radix(id, 16).ok()
 }

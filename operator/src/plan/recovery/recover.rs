@@ -19,17 +19,20 @@ use jiff::{SignedDuration, Timestamp};
 use super::{
     advice::{Advice, deleted_claim_advice, quorum_loss_advice},
     approval::{
-        expected_approval, is_forced_start_configured, is_new_outage, is_outage_long_enough,
+        configured_survivor, expected_approval, has_survivor_lost_data, is_forced_start_configured,
+        is_new_outage, is_outage_long_enough,
     },
+    quorum_loss::parse_member_id,
 };
 use crate::{
     observe::{ClaimView, Observed},
     plan::{
-        Action, Cluster, Plan, QuorumLoss, RestartReason, RuleOutcome, Survivor, Task, Waiting,
+        Action, Cluster, Plan, QuorumLoss, RestartReason, Survivor, Task, Waiting,
         bootstrap::CONFIG_REFRESH_PERIOD,
         first_pod_problem,
-        membership::{data_loss, evacuate::loses_data_with_pod, external_members},
-        pods::{fence, rollout},
+        membership::{deleted_claim::loses_data_with_pod, external_members},
+        outcome::RuleOutcome,
+        pods::{fence, template},
         quorum,
     },
     resources::member_config,
@@ -131,19 +134,6 @@ fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> 
     Some(plan)
 }
 
-/// Whether the member that an approved recovery starts from has lost its data, so that the recovery can never finish.
-pub(in crate::plan) fn has_survivor_lost_data(
-    desired: &Desired,
-    observed: &Observed,
-    now: Timestamp,
-) -> bool {
-    let is_lost = |(ordinal, id)| {
-        observed.report_of(id).is_none()
-            && data_loss::detect_data_loss(observed, ordinal, id, now).is_some()
-    };
-    configured_survivor(desired, observed).is_some_and(is_lost)
-}
-
 /// Stage 1: configures only the survivor, with `force-new-cluster`.
 fn plan_forced_start(
     desired: &Desired,
@@ -192,7 +182,7 @@ fn restart_with_force_flag(
             earlier_pod == Some(pod.uid.as_str()) || (pod.joined && ran >= SERVING_TIMEOUT)
         }
         // The configuration may need something that only the current pod template has, such as a mount.
-        (None, None) => rollout::predates_template(observed, pod),
+        (None, None) => template::predates_template(observed, pod),
         (Some(_), None) => false,
     };
     is_old.then(|| Action::RestartPod {
@@ -346,17 +336,6 @@ pub(in crate::plan) fn retain_volume(ordinal: u32, claim: &ClaimView) -> Action 
     }
 }
 
-/// Returns the ordinal and ID of the member that is configured with `force-new-cluster` for an unfinished recovery.
-fn configured_survivor(desired: &Desired, observed: &Observed) -> Option<(u32, u64)> {
-    let identity = &desired.identity;
-    observed.config.as_ref()?.iter().find_map(|(name, file)| {
-        let recovery = identity.parse_recovery_number(member_config::member_name(file)?)?;
-        let current = recovery == observed.status.recoveries + 1;
-        let ordinal = member_config::ordinal_of_file(identity, name)?;
-        Some((ordinal, member_config::member_id(file)?)).filter(|_| current)
-    })
-}
-
 /// Returns the current configuration files without bootstrap flags and with the desired settings, because pods are also
 /// recreated without quorum. A file that is missing, invalid or from a finished recovery is rebuilt from the status.
 fn config_without_quorum(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
@@ -395,8 +374,4 @@ pub(in crate::plan) fn config_from_status(
         Some((name, file))
     });
     files.collect()
-}
-
-pub(in crate::plan) fn parse_member_id(id: &str) -> Option<u64> {
-    u64::from_str_radix(id, 16).ok()
 }

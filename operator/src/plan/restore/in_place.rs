@@ -20,11 +20,11 @@ use crate::{
     observe::{Membership, Observed, PreRestoreBackup, has_restore_started},
     plan::{
         Plan, Precondition, Waiting, first_pod_problem,
-        membership::evacuate,
+        membership::deleted_claim,
         pod_creation_rejected,
-        pods::{fence, rollout::unavailable_since},
+        pods::fence,
         quorum,
-        recovery::recover,
+        recovery::{quorum_loss, recover},
         restore,
     },
     validate::Desired,
@@ -78,7 +78,7 @@ pub(in crate::plan) fn plan(
         return Some(stop_all_members(desired, observed));
     }
     if let Some(trouble) = describe_blocking_pod(desired, observed) {
-        let since = unavailable_since(&observed.status);
+        let since = quorum_loss::unavailable_since(&observed.status);
         let lasts = since.is_some_and(|since| now.duration_since(since) >= STOP_TIMEOUT);
         return Some(with_abort_hint(restore::restoring_plan(None, Some(trouble), lasts)));
     }
@@ -185,7 +185,9 @@ fn blocking_reason(
         return Some(why.to_owned());
     }
     let serves = runs && observed.membership.is_quorum_confirmed();
-    if let Some(member) = evacuate::member_on_deleted_claim(desired, observed).filter(|_| serves) {
+    if let Some(member) =
+        deleted_claim::member_on_deleted_claim(desired, observed).filter(|_| serves)
+    {
         return Some(format!(
             "the PVC of {member} was deleted, and stopping its pod would delete its data: the member is replaced first"
         ));

@@ -12,9 +12,10 @@ use crate::{
     k8s::quantity,
     observe::Observed,
     plan::{
-        Action, Cluster, RuleOutcome, Waiting,
+        Action, Cluster, Waiting,
         membership::steps,
-        pods::{maintenance, rollout},
+        outcome::RuleOutcome,
+        pods::{maintenance, rollout, template},
     },
     resources::pod::max_defragmentable_bytes,
 };
@@ -40,7 +41,7 @@ pub(in crate::plan) fn reclaim_space(cluster: &Cluster<'_>, now: Timestamp) -> R
     let mut pods = observed.pods.values();
     let restarts_wait =
         observed.release_waits.is_some() || maintenance::is_window_closed(desired, observed, now);
-    if !restarts_wait && pods.any(|pod| rollout::is_outdated(desired, pod)) {
+    if !restarts_wait && pods.any(|pod| template::is_outdated(desired, pod)) {
         // The pending rollout may change the quota.
         return RuleOutcome::Settled;
     }

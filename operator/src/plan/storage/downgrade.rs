@@ -9,7 +9,8 @@ use super::database_format::{describe_format_wait, downgrade_target, incompatibl
 use crate::{
     observe::Observed,
     plan::{
-        Action, Cluster, RuleOutcome, Waiting,
+        Action, Cluster, Waiting,
+        outcome::RuleOutcome,
         pods::{maintenance, rollout},
         waiting::describe_rollout,
     },

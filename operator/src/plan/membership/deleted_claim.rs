@@ -1,0 +1,55 @@
+//! Detects members that still run on a deleted PVC, whose data lasts only as long as their pod.
+
+use crate::{
+    api::MemberStatus,
+    observe::{Observed, PodView},
+    validate::Desired,
+};
+
+/// Whether deleting this member's pod would lose its data, because its PVC was deleted.
+pub(in crate::plan) fn loses_data_with_pod(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+) -> bool {
+    let member = desired.identity.member(ordinal);
+    let known = observed.membership.members();
+    // The status entry may belong to the previous member with this name.
+    let is_member =
+        |id: &str| known.is_none_or(|all| all.iter().any(|it| format!("{:x}", it.id) == id));
+    let records = observed.status.members.iter();
+    let mut records = records.filter(|it| it.name == member && is_member(&it.id));
+    is_claim_deleted(observed, ordinal, records.next())
+}
+
+/// Returns the name of the first member whose data is on a deleted PVC.
+pub(crate) fn member_on_deleted_claim(desired: &Desired, observed: &Observed) -> Option<String> {
+    let mut members = observed.status.members.iter();
+    let member = members.find(|member| {
+        let ordinal = desired.identity.ordinal_of_name(&member.name);
+        ordinal.is_some_and(|ordinal| {
+            let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating);
+            // A container that was killed is about to restart.
+            let has_data = pod.is_some_and(PodView::has_run);
+            has_data && is_claim_deleted(observed, ordinal, Some(member))
+        })
+    })?;
+    Some(member.name.clone())
+}
+
+/// Whether the PVC on which the member last responded is terminating, gone or replaced. This can happen before the
+/// status records the PVC, so a serving member whose PVC is missing or unbound also counts.
+pub(super) fn is_claim_deleted(
+    observed: &Observed,
+    ordinal: u32,
+    member: Option<&MemberStatus>,
+) -> bool {
+    let known = member.and_then(|member| member.volume.as_ref());
+    let runs = observed.pods.get(&ordinal).is_some_and(PodView::is_active);
+    let serves = runs && observed.report_by_ordinal(ordinal).is_some();
+    match (observed.claims.get(&ordinal), known) {
+        (Some(claim), Some(known)) if claim.uid == *known => claim.terminating,
+        (Some(claim), None) => serves && (claim.terminating || !claim.has_volume()),
+        _ => serves,
+    }
+}

@@ -1,0 +1,61 @@
+//! The approvals and advice that let the user remove an external member.
+
+use crate::{
+    cluster::identity::{ClusterIdentity, REMOVE_MEMBERS_ANNOTATION},
+    etcd::Member,
+    observe::Observed,
+    plan::{Approval, Cluster, Waiting},
+};
+
+/// Returns the `remove-members` annotation that approves removing these member IDs.
+fn removal_approval(identity: &ClusterIdentity, ids: impl Iterator<Item = String>) -> Approval {
+    let value = format!("{}/{}", identity.short_uid(), ids.collect::<Vec<_>>().join(","));
+    Approval { annotation: REMOVE_MEMBERS_ANNOTATION, value }
+}
+
+fn removal_approval_for(cluster: &Cluster<'_>, members: &[&Member]) -> Approval {
+    removal_approval(&cluster.desired.identity, members.iter().map(|it| format!("{:x}", it.id)))
+}
+
+pub(super) fn removal_command(cluster: &Cluster<'_>, members: &[&Member]) -> String {
+    removal_approval_for(cluster, members).kubectl_command(&cluster.desired.identity)
+}
+
+/// Returns the removal approval that this waiting reason offers to the user, if any.
+pub(in crate::plan) fn offered_removal(
+    cluster: &Cluster<'_>,
+    waiting: &Waiting,
+) -> Option<Approval> {
+    match waiting {
+        Waiting::OthersStay { .. } | Waiting::OtherMembers { .. } => {
+            Some(removal_approval_for(cluster, &cluster.others))
+        }
+        Waiting::VoterUnhealthy { member, .. } => {
+            let external =
+                cluster.others.iter().find(|it| cluster.member_name(it.id) == *member)?;
+            Some(removal_approval_for(cluster, &[external]))
+        }
+        _ => None,
+    }
+}
+
+/// Returns advice on how to remove an unresponsive external member.
+pub(in crate::plan) fn removal_advice(cluster: &Cluster<'_>, id: u64) -> Option<String> {
+    let member = cluster.others.iter().find(|it| it.id == id)?;
+    let word = removal_command(cluster, &[member]);
+    Some(format!("it is an external member; if it is permanently gone, remove it: {word}"))
+}
+
+/// Returns the names of the external voters in the status and the annotation that removes them, unless it already names
+/// them all. The new value replaces the current one, so it repeats the members named there.
+pub(in crate::plan) fn voter_removal_approval(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+) -> Option<(String, Approval)> {
+    let voters = || observed.recorded_external_members(identity).filter(|it| !it.learner);
+    let names =
+        voters().filter(|it| !observed.others.is_removal_approved(it)).map(|it| it.name.as_str());
+    let names: Vec<&str> = names.collect();
+    let approval = removal_approval(identity, voters().map(|it| it.id.clone()));
+    (!names.is_empty()).then(|| (names.join(", "), approval))
+}

@@ -1,0 +1,61 @@
+//! Builds the actions that restart a pod.
+
+use super::template;
+use crate::{
+    observe::Observed,
+    plan::{Action, RestartReason, Waiting, outcome::RuleOutcome},
+    validate::Desired,
+};
+
+pub(super) const AWAITING_TEMPLATE_MESSAGE: &str =
+    "the StatefulSet controller has seen the new template";
+
+/// Returns the action that restarts the pod at `ordinal`, if that pod exists.
+pub(in crate::plan) fn restart_pod_action(
+    observed: &Observed,
+    ordinal: u32,
+    why: RestartReason,
+) -> Option<Action> {
+    let uid = observed.pods.get(&ordinal)?.uid.clone();
+    Some(Action::RestartPod { ordinal, uid, why })
+}
+
+/// Returns the action that restarts an outdated pod, once the StatefulSet would recreate it from the new template.
+pub(super) fn restart_outdated_pod(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+) -> Option<Action> {
+    match restart_when_template_synced(desired, observed, ordinal) {
+        RuleOutcome::Act(action) => Some(action),
+        RuleOutcome::Wait(_) | RuleOutcome::Settled => None,
+    }
+}
+
+/// Restarts the pod, or waits until the StatefulSet controller has seen the new template. An earlier restart would
+/// recreate the old pod.
+pub(super) fn restart_when_template_synced(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+) -> RuleOutcome {
+    let set = observed.stateful_set.as_ref().filter(|set| !set.terminating);
+    let seen = set.is_some_and(|set| {
+        set.up_to_date && set.template.as_deref() == Some(desired.template_hash.as_str())
+    });
+    match observed.pods.get(&ordinal) {
+        Some(pod) if seen || template::is_restart_only(observed, pod) => {
+            let why =
+                if pod.restart_asked { RestartReason::Requested } else { RestartReason::Outdated };
+            RuleOutcome::Act(Action::RestartPod { ordinal, uid: pod.uid.clone(), why })
+        }
+        _ => RuleOutcome::Wait(Waiting::Rollout {
+            change: template::version_change(desired, observed),
+            done: 0,
+            total: observed.pods.len(),
+            next: desired.identity.member(ordinal),
+            asked: false,
+            why: AWAITING_TEMPLATE_MESSAGE.to_owned(),
+        }),
+    }
+}

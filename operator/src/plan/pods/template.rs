@@ -1,0 +1,36 @@
+//! Compares a member's pod with the pod template.
+
+use crate::{
+    observe::{Observed, PodView, StatefulSetView},
+    validate::Desired,
+};
+
+pub(in crate::plan) fn is_outdated(desired: &Desired, pod: &PodView) -> bool {
+    let is_wanted = pod.template.as_deref() == Some(desired.template_hash.as_str());
+    !pod.terminating && (!is_wanted || pod.misconfigured || pod.restart_asked)
+}
+
+/// Whether the StatefulSet controller would create this pod from another template now.
+pub(in crate::plan) fn predates_template(observed: &Observed, pod: &PodView) -> bool {
+    let set = synced_stateful_set(observed);
+    set.is_some_and(|set| set.template != pod.template)
+}
+
+/// The StatefulSet, if its controller has seen its current template.
+pub(super) fn synced_stateful_set(observed: &Observed) -> Option<&StatefulSetView> {
+    observed.stateful_set.as_ref().filter(|set| set.up_to_date && !set.terminating)
+}
+
+/// Whether the user requested a restart of the pod and it would be recreated from the same template.
+pub(super) fn is_restart_only(observed: &Observed, pod: &PodView) -> bool {
+    let set = synced_stateful_set(observed);
+    pod.restart_asked && set.is_some_and(|set| set.template == pod.template)
+}
+
+/// Returns the current and desired etcd versions, if they differ.
+pub(super) fn version_change(desired: &Desired, observed: &Observed) -> Option<(String, String)> {
+    let wanted = desired.version.to_string();
+    let reports = observed.reports.values().flatten();
+    let mut others = reports.filter(|report| report.version != wanted);
+    others.next().map(|report| (report.version.clone(), wanted.clone()))
+}
