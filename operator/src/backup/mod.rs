@@ -10,13 +10,14 @@ mod drill;
 mod freshness;
 mod schedule;
 
+pub(crate) use attempt::is_superseded;
 pub use attempt::{
     BackupAttempt, BackupStep, ObservedBackup, blocked_backup_step, next_backup_step,
 };
-pub(crate) use attempt::{SCHEDULED_ANNOTATION, is_superseded};
 pub(crate) use copied_backup::predates_cluster;
 pub use drill::{DrillStep, finished_drill_status, plan_drill};
 pub use freshness::{backed_up_condition, backup_status};
+pub(crate) use schedule::SCHEDULED_ANNOTATION;
 pub use schedule::{DueBackup, Schedule, due_backup};
 
 pub use crate::compat::backup::*;

@@ -5,6 +5,9 @@ use jiff::{Timestamp, tz::TimeZone};
 pub use crate::api::schedule::Schedule;
 use crate::observe::BackupsView;
 
+/// Annotation that marks a scheduled backup, to which the schedule's retention policy applies.
+pub(crate) const SCHEDULED_ANNOTATION: &str = "etcd.etcd.io/scheduled";
+
 /// A scheduled backup that is due.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DueBackup {

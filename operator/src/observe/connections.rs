@@ -10,7 +10,7 @@ use std::{
 
 use tokio::time::{Instant, timeout};
 
-use super::{PodView, external_members::parse_endpoint};
+use super::PodView;
 use crate::{
     backend::{CONNECT_TIMEOUT, Dial},
     cluster::identity::CLIENT_PORT,
@@ -240,6 +240,20 @@ impl ConnectionPool {
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, PooledConnection>> {
         self.by_pod.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Parses a client URL into whether it uses TLS, its host and its port.
+pub(super) fn parse_endpoint(url: &str) -> Result<(bool, String, u16), String> {
+    let wrong =
+        || format!("{url:?} is not a valid etcd endpoint: use the form http://etcd.shop.svc:2379");
+    let parsed: http::Uri = url.trim().parse().map_err(|_| wrong())?;
+    let is_secure = match parsed.scheme_str() {
+        Some("http") => false,
+        Some("https") => true,
+        _ => return Err(wrong()),
+    };
+    let host = parsed.host().ok_or_else(wrong)?.trim_matches(['[', ']']);
+    Ok((is_secure, host.to_owned(), parsed.port_u16().ok_or_else(wrong)?))
 }
 
 #[cfg(test)]

@@ -11,7 +11,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
     ConnectionPool, Observed,
-    members::{STATUS_TIMEOUT, STRAGGLER_TIMEOUT, StatusError},
+    connections::parse_endpoint,
+    status_request::{STATUS_TIMEOUT, STRAGGLER_TIMEOUT, StatusError},
 };
 use crate::{
     api::{EtcdCluster, MemberStatus},
@@ -328,20 +329,6 @@ async fn fetch_leader_metrics(
     let (ordinal, _) = observed.reports.iter().find(|(_, answer)| leads(answer))?;
     let ip = observed.pods.get(ordinal)?.ip.as_deref()?;
     dial.page(ip, METRICS_PORT, "/metrics").await.ok()
-}
-
-/// Parses a client URL into whether it uses TLS, its host and its port.
-pub(super) fn parse_endpoint(url: &str) -> Result<(bool, String, u16), String> {
-    let wrong =
-        || format!("{url:?} is not a valid etcd endpoint: use the form http://etcd.shop.svc:2379");
-    let parsed: http::Uri = url.trim().parse().map_err(|_| wrong())?;
-    let is_secure = match parsed.scheme_str() {
-        Some("http") => false,
-        Some("https") => true,
-        _ => return Err(wrong()),
-    };
-    let host = parsed.host().ok_or_else(wrong)?.trim_matches(['[', ']']);
-    Ok((is_secure, host.to_owned(), parsed.port_u16().ok_or_else(wrong)?))
 }
 
 #[cfg(test)]

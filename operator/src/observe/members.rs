@@ -2,46 +2,24 @@
 //!
 //! Invariants: nothing here writes. Members are queried concurrently, so their timeouts do not add up.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    ConnectionPool, JoinTarget, Membership, Observed, PodView, corruption::check_corruption,
+    ConnectionPool, JoinTarget, Membership, Observed, PodView,
+    corruption::check_corruption,
     external_members, foreign_cluster, seeds,
+    status_request::{STATUS_TIMEOUT, STRAGGLER_TIMEOUT, StatusError},
 };
 use crate::{
     agent::SAVED_REVISION_METRIC,
     backend::{Dial, http_get::parse_metric},
     cluster::identity::{ClusterIdentity, METRICS_PORT},
-    error::error_chain,
-    etcd::{CallFailed, DatabaseStatus, LOGIN_REQUIRED_MESSAGE, MemberReport},
+    etcd::{DatabaseStatus, MemberReport},
     resources::backup::archiver_pod,
 };
-
-/// Why a member did not report its status.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum StatusError {
-    #[error("{LOGIN_REQUIRED_MESSAGE}")]
-    LoginRequired,
-    #[error("request timed out")]
-    Timeout,
-    #[error("{0}")]
-    Failed(String),
-}
-
-impl From<CallFailed> for StatusError {
-    fn from(failed: CallFailed) -> Self {
-        match failed {
-            CallFailed::WantsLogin => Self::LoginRequired,
-            other => Self::Failed(error_chain(&other)),
-        }
-    }
-}
 
 /// Adds each member's status and the cluster's membership to `observed`.
 pub async fn observe(
@@ -173,13 +151,6 @@ const APPLIED_METRIC: &str = "etcd_server_proposals_applied_total";
 const REVISION_METRIC: &str = "etcd_debugging_mvcc_current_revision";
 /// Metric for the number of Raft snapshots that the member is receiving.
 const SNAPSHOT_RECEIVE_METRIC: &str = "etcd_network_snapshot_receive_inflights_total";
-
-/// Timeout for a member's status, including a reconnect. It bounds how quickly the operator detects an outage.
-pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Minimum timeout for a member that was unhealthy in the last observation. Such a member gets ten times the latency of
-/// the slowest healthy one, so that a starting learner does not delay every reconcile by the full timeout.
-pub(super) const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(250);
 
 async fn fetch_all_statuses(
     identity: &ClusterIdentity,

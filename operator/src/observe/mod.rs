@@ -18,6 +18,7 @@ mod packed;
 mod retained_claims;
 mod seeds;
 mod split_brain;
+mod status_request;
 mod unowned;
 mod views;
 mod volume_topology;

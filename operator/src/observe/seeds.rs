@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt;
 use tokio::time::timeout;
 
-use super::{PodView, members::STRAGGLER_TIMEOUT, views};
+use super::{PodView, status_request::STRAGGLER_TIMEOUT, views};
 use crate::{
     api::MAX_CLUSTER_SIZE,
     backend::{

@@ -373,6 +373,12 @@ fn readiness_probe(desired: &Desired) -> Value {
     })
 }
 
+pub(super) fn push_to_array(list: &mut Value, item: Value) {
+    if let Some(list) = list.as_array_mut() {
+        list.push(item);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,77 +2,23 @@
 //!
 //! Invariants: the result depends only on the arguments. The template hash is computed last.
 
-use std::{collections::BTreeMap, sync::Arc};
-
 use kube::ResourceExt;
-use serde_json::{Map, Value, json};
 
 use super::{
-    InvalidSpec, LastValidSpec, apply_downgrade, client_certificates::keep_requiring_certificates,
-    defaults::apply_defaults, validate_without_hash,
+    DesiredStateInputs, EtcdRelease, InvalidSpec, LastValidSpec, apply_downgrade,
+    client_certificates::keep_requiring_certificates, defaults::apply_defaults,
+    validate_without_hash,
 };
 use crate::{
-    api::{
-        EtcdCluster, EtcdClusterSpec, EtcdUser, Maintenance, PeerConnections, version::EtcdVersion,
-    },
-    cluster::{
-        desired::{Desired, PeerListeners},
-        identity::domain_from_status,
-    },
-    observe::{LiveObjects, PodView},
+    api::{EtcdCluster, PeerConnections},
+    cluster::desired::{Desired, PeerListeners},
+    observe::LiveObjects,
     resources::{
         member_annotation::{MEMBER_ANNOTATION, MemberAnnotation},
         template_hash,
     },
     tls::Certificates,
 };
-
-/// The members' current configuration. It comes from the status until the members themselves have been queried.
-#[derive(Clone, Debug)]
-pub(crate) struct MemberSetup {
-    /// The Kubernetes cluster domain in the members' DNS names.
-    pub(crate) domain: String,
-    /// Whether peer connections use TLS. `None` before bootstrap.
-    pub(crate) peers: Option<PeerConnections>,
-    /// Whether the members' databases are ready for the requested minor version downgrade.
-    pub(crate) may_go_back: bool,
-    /// The etcd release that members keep during a repair, even though the spec names another.
-    pub(crate) held: Option<EtcdRelease>,
-}
-
-/// An etcd version and its image.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct EtcdRelease {
-    pub(crate) version: EtcdVersion,
-    pub(crate) image: String,
-}
-
-impl MemberSetup {
-    /// Reads the setup from the cluster's status. `domain` applies only to a new cluster.
-    pub(crate) fn from_status(cluster: &EtcdCluster, domain: &str) -> Self {
-        let status = cluster.status.as_ref();
-        let told = status.and_then(|it| it.tls.as_ref()).map(|tls| tls.peers);
-        let has_begun = status.is_some_and(|it| it.cluster_id.is_some());
-        Self {
-            domain: domain_from_status(cluster).unwrap_or(domain).to_owned(),
-            peers: told.or(has_begun.then_some(PeerConnections::Plain)),
-            may_go_back: false,
-            held: None,
-        }
-    }
-}
-
-/// The inputs other than the spec that determine [`Desired`].
-pub(crate) struct DesiredStateInputs<'a> {
-    pub(crate) setup: &'a MemberSetup,
-    /// The cluster's Kubernetes objects.
-    pub(crate) live: &'a LiveObjects,
-    pub(crate) pods: &'a BTreeMap<u32, PodView>,
-    /// The cluster's EtcdUsers, or `None` if the operator has not read them yet.
-    pub(crate) users: Option<&'a [Arc<EtcdUser>]>,
-    /// The cluster's certificates, or `None` if they have not been reconciled yet.
-    pub(crate) certificates: Option<&'a Certificates>,
-}
 
 /// Computes the desired state of a cluster from its last valid spec and its current state.
 ///
@@ -146,34 +92,11 @@ fn adopted_peer_mode(live: &LiveObjects) -> Option<PeerConnections> {
     Some(if data.over_tls { PeerConnections::Secure } else { PeerConnections::Plain })
 }
 
-/// Rejects spec errors that earlier releases accepted, unless `last_valid_spec` already has them. Without that
-/// exception, an operator upgrade would leave a running cluster with no valid spec, and the operator would stop
-/// repairing it.
-pub(super) fn check_new_spec_errors(
-    cluster: &EtcdCluster,
-    last_valid_spec: Option<&Map<String, Value>>,
-) -> Result<(), InvalidSpec> {
-    let mut found = strict_spec_errors(&cluster.spec);
-    if found.is_empty() {
-        return Ok(());
-    }
-    let known = match last_valid_spec.and_then(|it| serde_json::from_value(json!(it)).ok()) {
-        Some(spec) => strict_spec_errors(&spec),
-        None if cluster.is_bootstrapped() => return Ok(()),
-        None => Vec::new(),
-    };
-    found.retain(|it| !known.contains(it));
-    if found.is_empty() { Ok(()) } else { Err(InvalidSpec::Fields(found.join("; "))) }
-}
-
-fn strict_spec_errors(spec: &EtcdClusterSpec) -> Vec<String> {
-    let windows = spec.maintenance.iter().flat_map(Maintenance::never_opening_warnings);
-    windows.chain(spec.cipher_suite_conflict()).collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use serde_json::{Value, json};
+
+    use crate::validate::last_valid_spec::check_new_spec_errors;
 
     fn is_accepted(spec: &Value, status: Value, last_valid_spec: Option<&Value>) -> bool {
         let cluster = json!({"metadata": {"name": "demo"}, "spec": spec, "status": status});

@@ -11,9 +11,9 @@ use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{Desired, InvalidSpec, desired_state::check_new_spec_errors, validate_without_hash};
+use super::{Desired, InvalidSpec, validate_without_hash};
 use crate::{
-    api::{EtcdCluster, EtcdClusterSpec, RetentionPolicy, SpecError},
+    api::{EtcdCluster, EtcdClusterSpec, Maintenance, RetentionPolicy, SpecError},
     cluster::identity::DEFAULT_DOMAIN,
     observe::is_owned_by,
     resources::LAST_VALID_SPEC_ANNOTATION,
@@ -89,6 +89,31 @@ pub(crate) fn resolve_valid_spec<'a>(
             })
         }
     }
+}
+
+/// Rejects spec errors that earlier releases accepted, unless `last_valid_spec` already has them. Without that
+/// exception, an operator upgrade would leave a running cluster with no valid spec, and the operator would stop
+/// repairing it.
+pub(super) fn check_new_spec_errors(
+    cluster: &EtcdCluster,
+    last_valid_spec: Option<&Map<String, Value>>,
+) -> Result<(), InvalidSpec> {
+    let mut found = strict_spec_errors(&cluster.spec);
+    if found.is_empty() {
+        return Ok(());
+    }
+    let known = match last_valid_spec.and_then(|it| serde_json::from_value(json!(it)).ok()) {
+        Some(spec) => strict_spec_errors(&spec),
+        None if cluster.is_bootstrapped() => return Ok(()),
+        None => Vec::new(),
+    };
+    found.retain(|it| !known.contains(it));
+    if found.is_empty() { Ok(()) } else { Err(InvalidSpec::Fields(found.join("; "))) }
+}
+
+fn strict_spec_errors(spec: &EtcdClusterSpec) -> Vec<String> {
+    let windows = spec.maintenance.iter().flat_map(Maintenance::never_opening_warnings);
+    windows.chain(spec.cipher_suite_conflict()).collect()
 }
 
 /// Returns `earlier` with the encryption recipients of the current spec, unless the spec's errors affect backups.

@@ -9,12 +9,14 @@
 mod client_certificates;
 mod defaults;
 pub(crate) mod desired_state;
+mod inputs;
 mod last_valid_spec;
 
 use kube::ResourceExt;
 
 pub use crate::cluster::desired::Desired;
-pub(crate) use desired_state::{DesiredStateInputs, EtcdRelease, MemberSetup, desired_state};
+pub(crate) use desired_state::desired_state;
+pub(crate) use inputs::{DesiredStateInputs, EtcdRelease, MemberSetup};
 pub(crate) use last_valid_spec::{
     LastValidSpec, SpecForBackups, resolve_valid_spec, spec_for_backups,
 };

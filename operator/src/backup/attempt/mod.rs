@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
-use super::predates_cluster;
+use super::{SCHEDULED_ANNOTATION, predates_cluster};
 use crate::{
     agent::{AgentOutcome, split_reason},
     api::{
@@ -34,9 +34,6 @@ const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(10);
 const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 /// Requeue interval while a backup waits for another backup, which may finish within seconds.
 const QUEUED_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(2);
-
-/// Annotation that marks a scheduled backup, to which the schedule's retention policy applies.
-pub(crate) const SCHEDULED_ANNOTATION: &str = "etcd.etcd.io/scheduled";
 
 /// The observed state of an EtcdBackup, its cluster and its pod.
 pub struct ObservedBackup<'a> {

@@ -5,10 +5,11 @@
 
 use serde_json::{Value, json};
 
-use super::agent_pod::{AGENT_CONTAINER, push_to_array};
+use super::agent_template::AGENT_CONTAINER;
 use crate::{
     agent::KEYS_MOUNT,
     api::{BackupOptions, SecretReference},
+    resources::pod::push_to_array,
 };
 
 /// Returns the `--recipient` arguments with the public keys that an agent encrypts backups to.

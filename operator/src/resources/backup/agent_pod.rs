@@ -13,7 +13,8 @@ use k8s_openapi::{
 use serde_json::{Value, json};
 
 use super::{
-    agent_keys::mount_decryption_keys, agent_template as template,
+    agent_keys::mount_decryption_keys,
+    agent_template::{self as template, INSTANCE_LABEL},
     workload_identity::with_workload_identity,
 };
 use crate::{
@@ -28,15 +29,13 @@ use crate::{
     resources::{
         VELERO_EXCLUDE_LABEL, member_object_metadata,
         pod::{
-            insert_optional_fields, restricted_security_context, scheduling_fields,
+            insert_optional_fields, push_to_array, restricted_security_context, scheduling_fields,
             security_context, select_linux_nodes,
         },
         tls,
     },
 };
 
-/// The name of the agent container, whose termination message carries the result.
-pub const AGENT_CONTAINER: &str = "agent";
 /// The name of the container that runs `etcdutl snapshot restore` to create a data directory.
 pub const RESTORE_CONTAINER: &str = "restore";
 /// The name of the init container that copies an existing data directory.
@@ -53,7 +52,6 @@ pub(crate) const CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
 
 /// The annotation of a restore pod with the peer URL from which etcd derives the restored member's ID.
 pub(crate) const PEER_URL_ANNOTATION: &str = "etcd.etcd.io/peer-url";
-pub(in crate::resources) const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
 /// Returns the name of the cluster that a backup pod reads. Pods of earlier releases have only the instance label.
 pub(crate) fn cluster_of_backup(pod: &Pod) -> Option<&String> {
@@ -73,7 +71,7 @@ const FAILED_NODE_TOLERATION_SECONDS: i64 = 30;
 /// The mount path of the backup store's CA bundle.
 const STORE_CA_MOUNT: &str = "/store";
 
-pub use super::agent_template::with_snapshot_storage;
+pub use super::agent_template::{AGENT_CONTAINER, with_snapshot_storage};
 pub(crate) use super::agent_template::{is_mesh_label, without_default_requests};
 
 /// The inputs for rendering a backup pod.
@@ -412,12 +410,6 @@ fn restore_arguments(
 
 pub(in crate::resources) fn to_strings<const N: usize>(words: [&str; N]) -> Vec<String> {
     words.map(str::to_owned).into()
-}
-
-pub(in crate::resources) fn push_to_array(list: &mut Value, item: Value) {
-    if let Some(list) = list.as_array_mut() {
-        list.push(item);
-    }
 }
 
 pub(in crate::resources) fn agent_labels<const N: usize>(

@@ -11,8 +11,7 @@ use sha2::{Digest, Sha256};
 use super::{
     agent_keys::recipient_args,
     agent_pod::{
-        CLUSTER_LABEL, agent_container, agent_labels, base_pod_spec, literal_env_vars,
-        push_to_array, to_strings,
+        CLUSTER_LABEL, agent_container, agent_labels, base_pod_spec, literal_env_vars, to_strings,
     },
     agent_template as template,
     workload_identity::with_workload_identity,
@@ -20,7 +19,7 @@ use super::{
 use crate::{
     api::{BackupOptions, Continuous},
     cluster::{desired::Desired, identity::ClusterIdentity},
-    resources::{owner_reference, tls},
+    resources::{owner_reference, pod::push_to_array, tls},
     tls::hex,
 };
 

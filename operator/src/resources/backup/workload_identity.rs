@@ -6,8 +6,11 @@
 
 use serde_json::{Value, json};
 
-use super::agent_pod::{AGENT_CONTAINER, push_to_array};
-use crate::api::{STORE_TOKEN_FILE, Store, google_audiences};
+use super::agent_template::AGENT_CONTAINER;
+use crate::{
+    api::{STORE_TOKEN_FILE, Store, google_audiences},
+    resources::pod::push_to_array,
+};
 
 /// The mount path of the projected ServiceAccount token for Google Cloud.
 const TOKEN_MOUNT: &str = "/identity";

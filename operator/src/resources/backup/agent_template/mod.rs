@@ -12,10 +12,14 @@ use k8s_openapi::{
 use kube::core::{Expression, Selector, SelectorExt};
 use serde_json::{Value, json};
 
-use super::agent_pod::INSTANCE_LABEL;
 use crate::{api::PodTemplate, k8s::quantity::larger, resources::pod::ETCD_CONTAINER};
 
 type Labels = BTreeMap<String, String>;
+
+/// The name of the agent container, whose termination message carries the result.
+pub const AGENT_CONTAINER: &str = "agent";
+
+pub(super) const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
 /// A readiness gate condition that is never set, so that the pod never becomes ready.
 const NEVER_READY_CONDITION: &str = "etcd.etcd.io/member";

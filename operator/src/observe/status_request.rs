@@ -1,0 +1,35 @@
+//! The timeouts and errors of a status request, for both managed and external members.
+
+use std::time::Duration;
+
+use crate::{
+    error::error_chain,
+    etcd::{CallFailed, LOGIN_REQUIRED_MESSAGE},
+};
+
+/// Timeout for a member's status, including a reconnect. It bounds how quickly the operator detects an outage.
+pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Minimum timeout for a member that was unhealthy in the last observation. Such a member gets ten times the latency of
+/// the slowest healthy one, so that a starting learner does not delay every reconcile by the full timeout.
+pub(super) const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// Why a member did not report its status.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum StatusError {
+    #[error("{LOGIN_REQUIRED_MESSAGE}")]
+    LoginRequired,
+    #[error("request timed out")]
+    Timeout,
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<CallFailed> for StatusError {
+    fn from(failed: CallFailed) -> Self {
+        match failed {
+            CallFailed::WantsLogin => Self::LoginRequired,
+            other => Self::Failed(error_chain(&other)),
+        }
+    }
+}

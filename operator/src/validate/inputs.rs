@@ -1,0 +1,57 @@
+//! The inputs other than the spec that determine a cluster's desired state.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use crate::{
+    api::{EtcdCluster, EtcdUser, PeerConnections, version::EtcdVersion},
+    cluster::identity::domain_from_status,
+    observe::{LiveObjects, PodView},
+    tls::Certificates,
+};
+
+/// The members' current configuration. It comes from the status until the members themselves have been queried.
+#[derive(Clone, Debug)]
+pub(crate) struct MemberSetup {
+    /// The Kubernetes cluster domain in the members' DNS names.
+    pub(crate) domain: String,
+    /// Whether peer connections use TLS. `None` before bootstrap.
+    pub(crate) peers: Option<PeerConnections>,
+    /// Whether the members' databases are ready for the requested minor version downgrade.
+    pub(crate) may_go_back: bool,
+    /// The etcd release that members keep during a repair, even though the spec names another.
+    pub(crate) held: Option<EtcdRelease>,
+}
+
+/// An etcd version and its image.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct EtcdRelease {
+    pub(crate) version: EtcdVersion,
+    pub(crate) image: String,
+}
+
+impl MemberSetup {
+    /// Reads the setup from the cluster's status. `domain` applies only to a new cluster.
+    pub(crate) fn from_status(cluster: &EtcdCluster, domain: &str) -> Self {
+        let status = cluster.status.as_ref();
+        let told = status.and_then(|it| it.tls.as_ref()).map(|tls| tls.peers);
+        let has_begun = status.is_some_and(|it| it.cluster_id.is_some());
+        Self {
+            domain: domain_from_status(cluster).unwrap_or(domain).to_owned(),
+            peers: told.or(has_begun.then_some(PeerConnections::Plain)),
+            may_go_back: false,
+            held: None,
+        }
+    }
+}
+
+/// The inputs other than the spec that determine [`Desired`](super::Desired).
+pub(crate) struct DesiredStateInputs<'a> {
+    pub(crate) setup: &'a MemberSetup,
+    /// The cluster's Kubernetes objects.
+    pub(crate) live: &'a LiveObjects,
+    pub(crate) pods: &'a BTreeMap<u32, PodView>,
+    /// The cluster's EtcdUsers, or `None` if the operator has not read them yet.
+    pub(crate) users: Option<&'a [Arc<EtcdUser>]>,
+    /// The cluster's certificates, or `None` if they have not been reconciled yet.
+    pub(crate) certificates: Option<&'a Certificates>,
+}
