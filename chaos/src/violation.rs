@@ -4,8 +4,6 @@ use std::{fmt, time::Duration};
 
 use serde::Serialize;
 
-use crate::invariants::rule_source;
-
 /// A violation of a safety invariant, with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Violation {
@@ -22,16 +20,6 @@ pub struct Violation {
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.evidence)
-    }
-}
-
-impl Violation {
-    /// Formats the invariant's name, the time of the violation, and the invariant's source.
-    #[must_use]
-    pub fn describe_invariant(&self) -> String {
-        let source = rule_source(self.invariant).map(|source| format!("; {source}"));
-        let at = self.at.as_secs_f64();
-        format!("{} (violated at {at:.1} s{})", self.invariant, source.unwrap_or_default())
     }
 }
 

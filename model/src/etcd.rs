@@ -6,17 +6,13 @@
 //! Invariants: a leader exists only while a majority of the voters is running, and is one of them.
 
 use crate::{
+    quorum::quorum,
     safety::BrokenRule,
     world::{
         Claim, Data, File, KubeSlot, MemberState, MembershipChange, Pod, Role, Template, Told,
         Volume, Whom, World, ordinal_to_u8, ordinals,
     },
 };
-
-/// Returns the number of voters that form a majority.
-pub fn quorum(voters: usize) -> usize {
-    voters / 2 + 1
-}
 
 impl World {
     /// Whether the etcd process at this ordinal is running.

@@ -22,6 +22,7 @@ mod fingerprint_set;
 mod kubernetes;
 mod operator_view;
 mod packed;
+mod quorum;
 mod reconcile;
 mod safety;
 mod search;

@@ -7,7 +7,7 @@ use operator::plan::{RemovalReason, RestartReason};
 
 use crate::{
     decision::ModelAction,
-    etcd::quorum,
+    quorum::quorum,
     world::{Claim, Data, File, Role, World, ordinal_to_u8, ordinals},
 };
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::time::timeout;
 
-use super::infrastructure::{REPEAT_INTERVAL, repeat_during_fault};
+use super::repeat::{REPEAT_INTERVAL, repeat_during_fault};
 use crate::{
     inspect::{MemberDialer, pods, status},
     world::{ActiveFault, World, WorldResult},

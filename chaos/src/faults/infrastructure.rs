@@ -2,22 +2,15 @@
 //!
 //! Invariant: each fault is temporary and causes no permanent damage by itself.
 
-use std::{
-    future::Future,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    time::Duration,
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
 };
 
 use super::{
     DEFAULT_DEFINITION, FaultDefinition, FaultLocation, election_storm, pruning, ready_future,
 };
 use crate::world::{ActiveFault, WorldResult};
-
-/// The interval between the actions of a repeating fault.
-pub(super) const REPEAT_INTERVAL: Duration = Duration::from_millis(500);
 
 const INFRASTRUCTURE_DEFAULTS: FaultDefinition =
     FaultDefinition { place: FaultLocation::Around, ..DEFAULT_DEFINITION };
@@ -90,24 +83,4 @@ fn set_flag_during_fault(it: &ActiveFault, trouble: &Arc<AtomicBool>) {
     let trouble = Arc::clone(trouble);
     trouble.store(true, Relaxed);
     it.ends_by(move || trouble.store(false, Relaxed));
-}
-
-/// Runs `once` repeatedly on the user's host until the fault ends.
-pub(super) fn repeat_during_fault<F>(
-    it: &ActiveFault,
-    once: impl Fn() -> F + Send + Sync + 'static,
-) -> WorldResult
-where
-    F: Future<Output = ()> + Send + 'static,
-{
-    let over = Arc::new(AtomicBool::new(false));
-    let is_over = Arc::clone(&over);
-    it.ends_by(move || over.store(true, Relaxed));
-    it.world.spawn(Box::pin(async move {
-        while !is_over.load(Relaxed) {
-            once().await;
-            tokio::time::sleep(REPEAT_INTERVAL).await;
-        }
-    }));
-    Ok(())
 }

@@ -29,6 +29,7 @@ mod operator;
 mod other_build;
 mod pods;
 mod pruning;
+mod repeat;
 mod storage;
 
 use std::fmt;

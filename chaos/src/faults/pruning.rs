@@ -8,7 +8,7 @@ use kube::{
     api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams},
 };
 
-use super::infrastructure::repeat_during_fault;
+use super::repeat::repeat_during_fault;
 use crate::world::{ActiveFault, WorldResult};
 
 const SYNC_OPTIONS_ANNOTATION: &str = "argocd.argoproj.io/sync-options";

@@ -112,6 +112,16 @@ pub fn rule_source(rule: &str) -> Option<&'static str> {
     all.invariants.iter().find(|it| it.name() == rule).map(|it| it.source())
 }
 
+impl Violation {
+    /// Formats the invariant's name, the time of the violation, and the invariant's source.
+    #[must_use]
+    pub fn describe_invariant(&self) -> String {
+        let source = rule_source(self.invariant).map(|source| format!("; {source}"));
+        let at = self.at.as_secs_f64();
+        format!("{} (violated at {at:.1} s{})", self.invariant, source.unwrap_or_default())
+    }
+}
+
 /// Runs all invariants on each observation and collects their violations.
 pub struct InvariantMonitor {
     invariants: Vec<Box<dyn Invariant>>,

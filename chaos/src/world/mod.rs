@@ -6,6 +6,7 @@
 mod active_fault;
 mod calls;
 mod interceptor;
+mod pod_volumes;
 mod pods;
 mod store;
 mod store_objects;

@@ -4,17 +4,15 @@
 use std::{io, sync::Arc};
 
 use bytes::Bytes;
-use serde_json::Value;
 use simulator::{
     etcd::Disk,
-    kubernetes::api::resource::{PERSISTENT_VOLUME_CLAIMS, PODS},
     net::SimNet,
     runtime::SimRuntime,
     s3::S3,
     world::{SimWorld, World as Kubernetes},
 };
 
-use super::{NAMESPACE, store::StoreFaults, volume_snapshots::VolumeSnapshots};
+use super::{pod_volumes::pod_volume_names, store::StoreFaults, volume_snapshots::VolumeSnapshots};
 use crate::targeting::FaultVictim;
 
 /// Backup pods reach the simulated S3 at `http://s3.test:9000`, with any credentials.
@@ -30,7 +28,7 @@ pub struct SimPods {
     pub store: StoreFaults,
     pub(super) world: Kubernetes,
     pub(super) s3: S3,
-    pub(super) snapshots: VolumeSnapshots,
+    snapshots: VolumeSnapshots,
 }
 
 impl SimPods {
@@ -66,19 +64,20 @@ impl SimPods {
         let volumes = pod_volume_names(&self.world, &of.pod);
         volumes.iter().filter_map(|volume| self.runtime.disk(volume)).collect()
     }
-}
 
-/// Returns the names of the PersistentVolumes behind a pod's PVCs.
-pub(super) fn pod_volume_names(world: &Kubernetes, pod: &str) -> Vec<String> {
-    world.with_api(|api| {
-        let pod = api.get(&PODS, NAMESPACE, pod);
-        let volumes = pod.and_then(|pod| pod.pointer("/spec/volumes").cloned());
-        let volumes = volumes.as_ref().and_then(Value::as_array).cloned();
-        let claims = volumes.unwrap_or_default().into_iter().filter_map(|volume| {
-            let name = volume.pointer("/persistentVolumeClaim/claimName")?.as_str()?.to_owned();
-            let claim = api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, &name)?;
-            Some(claim.pointer("/spec/volumeName")?.as_str()?.to_owned())
-        });
-        claims.collect()
-    })
+    /// Takes snapshots of the members' volumes for as long as the returned future is polled.
+    pub fn take_volume_snapshots(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.snapshots.clone().take_periodically(self.world.clone(), self.runtime.clone())
+    }
+
+    /// Returns a `(live disk, snapshot)` pair for each snapshot of the member's volumes.
+    pub(crate) fn volume_snapshots(&self, member: &FaultVictim) -> Vec<(Disk, Disk)> {
+        let mut pairs = Vec::new();
+        for volume in pod_volume_names(&self.world, &member.pod) {
+            let Some(disk) = self.runtime.disk(&volume) else { continue };
+            let snapshots = self.snapshots.of_volume(&volume);
+            pairs.extend(snapshots.into_iter().map(|snapshot| (disk.clone(), snapshot)));
+        }
+        pairs
+    }
 }

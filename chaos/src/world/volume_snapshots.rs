@@ -7,8 +7,7 @@ use simulator::{
     etcd::Disk, kubernetes::api::resource::PODS, runtime::SimRuntime, world::World as Kubernetes,
 };
 
-use super::{NAMESPACE, SimPods, pods::pod_volume_names};
-use crate::targeting::FaultVictim;
+use super::{NAMESPACE, pod_volumes::pod_volume_names};
 
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -25,6 +24,17 @@ const MIN_VOTERS: usize = 3;
 pub(super) struct VolumeSnapshots(Arc<Mutex<BTreeMap<String, Vec<Disk>>>>);
 
 impl VolumeSnapshots {
+    pub(super) async fn take_periodically(self, world: Kubernetes, runtime: SimRuntime) {
+        loop {
+            tokio::time::sleep(SNAPSHOT_INTERVAL).await;
+            self.snapshot_all_volumes(&world, &runtime);
+        }
+    }
+
+    pub(super) fn of_volume(&self, volume: &str) -> Vec<Disk> {
+        self.0.lock().get(volume).cloned().unwrap_or_default()
+    }
+
     fn snapshot_all_volumes(&self, world: &Kubernetes, runtime: &SimRuntime) {
         for pod in world.with_api(|api| api.list(&PODS, Some(NAMESPACE))) {
             let text = |field: &str| pod["metadata"][field].as_str().unwrap_or_default();
@@ -42,30 +52,5 @@ impl VolumeSnapshots {
                 }
             }
         }
-    }
-}
-
-impl SimPods {
-    /// Takes snapshots for as long as the returned future is polled.
-    pub fn take_volume_snapshots(&self) -> impl Future<Output = ()> + Send + use<> {
-        let (snapshots, world) = (self.snapshots.clone(), self.world.clone());
-        let runtime = self.runtime.clone();
-        async move {
-            loop {
-                tokio::time::sleep(SNAPSHOT_INTERVAL).await;
-                snapshots.snapshot_all_volumes(&world, &runtime);
-            }
-        }
-    }
-
-    /// Returns a `(live disk, snapshot)` pair for each snapshot of the member's volumes.
-    pub(crate) fn volume_snapshots(&self, member: &FaultVictim) -> Vec<(Disk, Disk)> {
-        let mut pairs = Vec::new();
-        for volume in pod_volume_names(&self.world, &member.pod) {
-            let Some(disk) = self.runtime.disk(&volume) else { continue };
-            let snapshots = self.snapshots.0.lock().get(&volume).cloned().unwrap_or_default();
-            pairs.extend(snapshots.into_iter().map(|snapshot| (disk.clone(), snapshot)));
-        }
-        pairs
     }
 }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use simulator::net::BoxFuture;
 use tokio::time::timeout;
 
-use super::members::CLIENT_PORT;
+pub(super) const CLIENT_PORT: u16 = 2379;
 
 /// The client endpoint that the EtcdCluster's status last reported.
 pub(super) struct Endpoint {

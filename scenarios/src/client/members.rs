@@ -13,11 +13,10 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::Endpoint;
+pub(super) use super::endpoint::CLIENT_PORT;
 
 /// The timeout for each request to a member.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-
-pub(super) const CLIENT_PORT: u16 = 2379;
 
 /// Cached etcd clients, keyed by pod UID.
 #[derive(Default)]

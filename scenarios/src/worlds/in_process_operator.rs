@@ -1,22 +1,18 @@
-//! Runs this build's operator in-process in a simulated world, restarts it after each kill, and starts the background
-//! task of a planted bug.
+//! Runs this build's operator in-process in a simulated world, and restarts it after each kill.
 
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
 };
 
-use chaos::{
-    mutants::{BugMechanism, extra_action},
-    world::{NAMESPACE, OPERATOR_RESTART_DELAY, OperatorUnderTest, WorldSetupError},
-};
+use chaos::world::{OPERATOR_RESTART_DELAY, OperatorUnderTest, WorldSetupError};
 use simulator::{
     net::{Death, HostId, Net},
     world::{CallCounter, Interceptor, Operator, OperatorExit, World, operator_options},
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{replicas, simulated::OperatorStartResult};
+use super::{planted_bug::spawn_planted_bug_tasks, replicas, simulated::OperatorStartResult};
 use crate::report::run::RunRequest;
 
 struct InProcessOperator {
@@ -50,24 +46,6 @@ pub(super) fn start(
         stays_away,
         _tasks: tasks,
     }))
-}
-
-/// Spawns the planted bug's background task, if the request selects a bug that runs alongside the operator.
-pub(super) fn spawn_planted_bug_tasks(
-    world: &World,
-    request: &RunRequest,
-    operator: &Operator,
-) -> JoinSet<()> {
-    let mut tasks = JoinSet::new();
-    if let Some(BugMechanism::Besides(slips)) = request.planted.map(|plant| plant.how) {
-        tasks.spawn(extra_action::run_extra_actions(
-            slips,
-            world.clone(),
-            operator.clone(),
-            NAMESPACE,
-        ));
-    }
-    tasks
 }
 
 async fn restart_after_each_kill(operator: Operator, stays_away: Arc<AtomicBool>) {

@@ -6,6 +6,7 @@
 mod environment;
 mod in_process_operator;
 pub mod kube;
+mod planted_bug;
 #[cfg(target_os = "linux")]
 pub mod process;
 mod replicas;

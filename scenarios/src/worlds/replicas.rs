@@ -15,7 +15,7 @@ use simulator::{
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{in_process_operator::spawn_planted_bug_tasks, simulated::OperatorStartResult};
+use super::{planted_bug::spawn_planted_bug_tasks, simulated::OperatorStartResult};
 use crate::report::run::RunRequest;
 
 /// The Lease is outside the scenario's namespace, where it would count as left behind.

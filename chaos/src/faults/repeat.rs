@@ -1,0 +1,34 @@
+//! Repeats an action for as long as a fault lasts.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use crate::world::{ActiveFault, WorldResult};
+
+/// The interval between the actions of a repeating fault.
+pub(super) const REPEAT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Runs `once` repeatedly on the user's host until the fault ends.
+pub(super) fn repeat_during_fault<F>(
+    it: &ActiveFault,
+    once: impl Fn() -> F + Send + Sync + 'static,
+) -> WorldResult
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let over = Arc::new(AtomicBool::new(false));
+    let is_over = Arc::clone(&over);
+    it.ends_by(move || over.store(true, Relaxed));
+    it.world.spawn(Box::pin(async move {
+        while !is_over.load(Relaxed) {
+            once().await;
+            tokio::time::sleep(REPEAT_INTERVAL).await;
+        }
+    }));
+    Ok(())
+}

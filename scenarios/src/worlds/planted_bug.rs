@@ -1,0 +1,28 @@
+//! Starts the background task of a planted bug.
+
+use chaos::{
+    mutants::{BugMechanism, extra_action},
+    world::NAMESPACE,
+};
+use simulator::world::{Operator, World};
+use tokio::task::JoinSet;
+
+use crate::report::run::RunRequest;
+
+/// Spawns the planted bug's background task, if the request selects a bug that runs alongside the operator.
+pub(super) fn spawn_planted_bug_tasks(
+    world: &World,
+    request: &RunRequest,
+    operator: &Operator,
+) -> JoinSet<()> {
+    let mut tasks = JoinSet::new();
+    if let Some(BugMechanism::Besides(slips)) = request.planted.map(|plant| plant.how) {
+        tasks.spawn(extra_action::run_extra_actions(
+            slips,
+            world.clone(),
+            operator.clone(),
+            NAMESPACE,
+        ));
+    }
+    tasks
+}
