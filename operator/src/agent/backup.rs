@@ -13,10 +13,8 @@ use tracing::info;
 
 use super::{
     AgentContext, AgentOutcome, BackupJob, Manifest, SNAPSHOT_FILE, StoreError,
-    catalog::{
-        CatalogError, StoredBackup, find_backups_by_name, format_backup_list, list_files_by_uid,
-    },
-    fetch::FetchError,
+    backup_error::BackupError,
+    catalog::{CatalogError, StoredBackup, find_backups_by_name, list_files_by_uid},
     log::HistoryId,
     manifest::{
         PACKED_FORMAT_VERSION, PLAIN_FORMAT_VERSION, PLAIN_SNAPSHOT_SUFFIX, backup_file_stem,
@@ -25,120 +23,14 @@ use super::{
     packing::{Packer, Recipients},
     prune::prune_backups,
     restore_preflight, snapshot,
-    snapshot::{SnapshotError, VerifiedSnapshot},
+    snapshot::VerifiedSnapshot,
     store::open_store,
     upload::{upload_manifest, upload_snapshot},
 };
 use crate::{
-    api::{BackupWaitReason, InvalidRecipients},
     database::{Database, DatabaseMetadata, KeyHash, ReadError, hash_kv},
-    etcd::{CallFailed, MemberClient, MemberReport},
-    tls::TlsError,
+    etcd::{MemberClient, MemberReport},
 };
-
-/// An error while taking a full backup.
-#[derive(Debug, thiserror::Error)]
-pub enum BackupError {
-    /// The backup store cannot be opened.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// The backups in the store cannot be listed or read.
-    #[error(transparent)]
-    Unknown(#[from] CatalogError),
-    /// Several earlier clusters have a backup with this name.
-    #[error(
-        "the store has several backups with this name: {}. To take a new backup, choose another \
-         name", format_backup_list(.0)
-    )]
-    Several(Vec<StoredBackup>),
-    /// An earlier cluster has a backup with this name, and it is unclear whether the user means that one or a new one.
-    #[error(
-        "an earlier cluster with this name already has a backup with this name: {0}. To back up \
-         the current data, choose another name. To restore the earlier backup, reference it and \
-         its cluster in spec.bootstrap.restore of a new cluster"
-    )]
-    Unclear(Box<StoredBackup>),
-    /// The EtcdBackup refers to data that predates this cluster, and the store does not have that backup.
-    #[error(
-        "this EtcdBackup is a copy that predates the cluster, so it cannot be taken again, and \
-         the store has no such backup of {0}. To restore it, set the original cluster's store, \
-         prefix, namespace and name in spec.bootstrap.restore of a new cluster"
-    )]
-    NotFound(String),
-    /// The `age` recipients are invalid.
-    #[error(transparent)]
-    Recipients(#[from] InvalidRecipients),
-    /// The TLS certificates for etcd are invalid.
-    #[error(transparent)]
-    Tls(#[from] TlsError),
-    /// The member cannot be reached.
-    #[error("failed to reach member {0}")]
-    Unreachable(String, #[source] Box<etcd_client::Error>),
-    /// The member has no leader, or rejected the request.
-    #[error("member {0} cannot serve a linearizable read")]
-    Behind(String, #[source] CallFailed),
-    /// The snapshot download failed.
-    #[error("failed to read a snapshot from member {0}")]
-    Snapshot(String, #[source] SnapshotError),
-    /// The snapshot is not a valid etcd database.
-    #[error("failed to parse the snapshot from member {0}")]
-    Unreadable(String, #[source] ReadError),
-    /// The snapshot is older than the revision that the linearizable read returned.
-    #[error(
-        "member {member} sent a snapshot at revision {sent}, although it had already confirmed \
-         revision {confirmed}"
-    )]
-    Older {
-        member: String,
-        /// The last revision in the snapshot.
-        sent: i64,
-        /// The revision that the linearizable read returned.
-        confirmed: i64,
-    },
-    /// The store cannot restore the target of the in-place restore that follows this backup.
-    #[error("the backup store cannot restore {0}")]
-    NoWay(String, #[source] Box<FetchError>),
-    /// No decryption key matches the restore target. Reported whether or not the backup itself succeeded.
-    #[error("the backup store cannot restore {0} without the decryption key")]
-    NoKey(String, #[source] Box<FetchError>),
-    /// Compressing or encrypting the snapshot failed.
-    #[error("failed to compress or encrypt the snapshot")]
-    Packing(#[from] std::io::Error),
-    /// The upload to the store failed.
-    #[error("failed to store {0}")]
-    Upload(String, #[source] object_store::Error),
-    /// The stored object's size differs from the number of bytes uploaded.
-    #[error("incomplete upload: the store has {found} bytes of {path}, but {sent} were sent")]
-    Cut {
-        path: String,
-        /// The object's size in the store, in bytes.
-        found: u64,
-        /// The number of bytes uploaded.
-        sent: u64,
-    },
-}
-
-impl BackupError {
-    pub(super) fn reason(&self) -> BackupWaitReason {
-        match self {
-            Self::Unreachable(..)
-            | Self::Behind(..)
-            | Self::Snapshot(..)
-            | Self::Unreadable(..)
-            | Self::Older { .. } => BackupWaitReason::MemberUnavailable,
-            Self::Upload(..) | Self::Cut { .. } => BackupWaitReason::UploadFailed,
-            Self::NoWay(..) | Self::NoKey(..) => BackupWaitReason::RestoreSourceUnusable,
-            Self::Store(_)
-            | Self::Unknown(_)
-            | Self::Several(_)
-            | Self::Unclear(_)
-            | Self::NotFound(_)
-            | Self::Recipients(_)
-            | Self::Tls(_)
-            | Self::Packing(_) => BackupWaitReason::AttemptFailed,
-        }
-    }
-}
 
 pub(super) async fn run_backup(
     job: &BackupJob,

@@ -13,13 +13,12 @@ use tracing::info;
 
 use super::{
     AgentContext, AgentOutcome, COPIED_DATA_DIR, CopyJob, FetchJob, Manifest, StoreError,
-    fetch::{FETCHED_SNAPSHOT_FILE, FetchError, download_to_staging as copy_file},
+    fetch_error::{FetchError, RawSnapshotError},
     manifest::PLAIN_FORMAT_VERSION,
     packing::Identities,
-    raw_snapshot::{
-        RawSnapshotError, StagedDatabase, candidate_paths, list_nearby_files, validate_and_rewrite,
-    },
+    raw_snapshot::{StagedDatabase, candidate_paths, list_nearby_files, validate_and_rewrite},
     snapshot,
+    staging::{FETCHED_SNAPSHOT_FILE, download_to_staging as copy_file},
     store::open_store,
 };
 use crate::{

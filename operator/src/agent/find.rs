@@ -3,9 +3,9 @@
 //! Invariants: if several clusters with the same name match, the error lists them instead of guessing. If a revision
 //! cannot be restored, the error names the nearest ones that can.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::TryStreamExt;
 use jiff::{SignedDuration, Timestamp};
 use object_store::{ObjectStore, path::Path};
 
@@ -15,23 +15,20 @@ use super::{
         CatalogError, ClusterFiles, StoredBackup, find_backups_by_name, list_files_by_uid,
         read_manifest, read_manifest_if_valid,
     },
-    fetch::{FetchError, MAX_CONCURRENT_DOWNLOADS},
+    fetch_error::{FetchError, NearestRevisions},
     latest,
-    log::{
-        HistoryId, LogChain, LogEntry, LogFileEntry, LogSpan, RevisionFingerprint, build_chain,
-        read_entries,
-    },
+    log::{HistoryId, LogChain, LogEntry, LogSpan, build_chain, read_entries},
     packing::{Identities, decrypt_stream, read_chunks},
-    termination::RestoredState,
+    selection::{
+        LogFilesByHistory, MAX_LISTED_BACKUPS, RestoreSelection, backup_history, log_files_for,
+        select_with_remaining_log,
+    },
 };
 use crate::api::{restore_target::RestoreTarget, version::EtcdVersion};
 
 /// The maximum gap between a target time and the last timestamp in the log before it. A running log archiver writes one
 /// at least every five minutes, so a longer gap may hide writes.
 const MAX_TIMESTAMP_GAP: SignedDuration = SignedDuration::from_mins(6);
-
-/// The maximum number of backups that an error or result lists.
-const MAX_LISTED_BACKUPS: usize = 5;
 
 /// The criteria for selecting a backup to restore.
 #[derive(Clone, Copy)]
@@ -55,73 +52,6 @@ pub(super) struct BackupQuery<'a> {
 impl BackupQuery<'_> {
     fn can_read(&self, backup: &StoredBackup) -> bool {
         self.reader.is_none_or(|it| it.check_can_restore(&backup.manifest.etcd_version).is_ok())
-    }
-}
-
-/// A full backup, with the log files and target revision needed to restore the requested state.
-#[derive(Clone, Debug)]
-pub(super) struct RestoreSelection {
-    pub(super) stored: StoredBackup,
-    /// The change log files to replay after the backup.
-    pub(super) log: Vec<Path>,
-    /// The target revision. `None` means the backup's own revision.
-    pub(super) to: Option<i64>,
-    /// The revision to compact the result to, so that it matches the backup under test.
-    pub(super) compact: Option<i64>,
-    /// The result contains every write that was acknowledged before this time.
-    pub(super) time: Option<Timestamp>,
-    /// The names of backups closer to the target that were skipped because their snapshots are not in the store.
-    pub(super) skipped: Vec<String>,
-}
-
-impl RestoreSelection {
-    /// A backup with the log files that lead from it to revision `to`.
-    fn with_log_files(stored: StoredBackup, files: Vec<LogFileEntry>, to: i64) -> Self {
-        let whole = files.iter().filter(|(span, _)| span.last <= to).map(|(span, _)| span.until);
-        let time = whole.chain([stored.manifest.time]).max();
-        let log = files.into_iter().map(|(_, file)| file).collect();
-        Self { log, to: Some(to), time, ..stored.into() }
-    }
-
-    pub(super) fn restored_state(&self) -> RestoredState {
-        let revision = self.to.unwrap_or(self.stored.manifest.revision);
-        RestoredState {
-            revision,
-            time: self.time,
-            skipped: self.skipped.iter().take(MAX_LISTED_BACKUPS).cloned().collect(),
-        }
-    }
-
-    /// Checks that `keys` can decrypt the snapshot and every log file. Reads only the file headers.
-    pub(super) async fn check_keys(
-        &self,
-        store: &Arc<dyn ObjectStore>,
-        keys: &Identities,
-    ) -> Result<(), FetchError> {
-        let open = async |file: Path| {
-            let opened = decrypt_stream(read_chunks(store, &file), keys).await;
-            opened.map(drop).map_err(|why| FetchError::from_unpack_error(&file, why))
-        };
-        let backup = &self.stored.manifest;
-        if !backup.recipients.is_empty() {
-            open(self.stored.snapshot_path())
-                .await
-                .map_err(|why| why.with_backup_context(backup))?;
-        }
-        let log: Vec<Path> = self
-            .log
-            .iter()
-            .filter(|it| RevisionFingerprint::from_path(it).is_some())
-            .cloned()
-            .collect();
-        stream::iter(log).map(open).buffered(MAX_CONCURRENT_DOWNLOADS).try_collect().await
-    }
-}
-
-impl From<StoredBackup> for RestoreSelection {
-    fn from(stored: StoredBackup) -> Self {
-        let time = Some(stored.manifest.time);
-        Self { stored, log: Vec::new(), to: None, compact: None, time, skipped: Vec::new() }
     }
 }
 
@@ -272,64 +202,6 @@ async fn select_via_previous_backup(
         return Ok((!is_locked).then_some(way));
     }
     Ok(None)
-}
-
-type LogFilesByHistory = BTreeMap<HistoryId, Vec<LogFileEntry>>;
-
-pub(super) fn backup_history(backup: &StoredBackup) -> Option<HistoryId> {
-    backup.manifest.history.as_ref()?.parse().ok()
-}
-
-pub(super) fn log_files_for<'a>(
-    backup: &StoredBackup,
-    log: &'a LogFilesByHistory,
-) -> &'a [LogFileEntry] {
-    let files = backup_history(backup).and_then(|it| log.get(&it));
-    files.map_or(&[], Vec::as_slice)
-}
-
-/// Selects `stored` and all log files that follow it without a gap.
-pub(super) fn select_with_remaining_log(
-    stored: StoredBackup,
-    log: &LogFilesByHistory,
-) -> RestoreSelection {
-    let revision = stored.manifest.revision;
-    let LogChain { files, last } = build_chain(log_files_for(&stored, log), revision, i64::MAX);
-    RestoreSelection {
-        to: Some(last).filter(|last| *last > revision),
-        ..RestoreSelection::with_log_files(stored, files, last)
-    }
-}
-
-/// The nearest restorable revisions before and after a restore target that cannot be reached.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct NearestRevisions {
-    before: Option<i64>,
-    after: Option<i64>,
-}
-
-impl NearestRevisions {
-    fn add_candidate(&mut self, revision: i64, wanted: i64) {
-        if revision <= wanted {
-            self.before = self.before.max(Some(revision));
-        } else {
-            self.after = Some(self.after.map_or(revision, |it| it.min(revision)));
-        }
-    }
-}
-
-impl fmt::Display for NearestRevisions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.before, self.after) {
-            (Some(before), Some(after)) => {
-                write!(f, " (the nearest restorable revisions are {before} and {after})")
-            }
-            (Some(it), None) | (None, Some(it)) => {
-                write!(f, " (the nearest restorable revision is {it})")
-            }
-            (None, None) => Ok(()),
-        }
-    }
 }
 
 /// Selects a backup from which revision `to` can be restored. Prefers replaying the log onto an earlier backup to

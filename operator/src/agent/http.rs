@@ -36,7 +36,8 @@ use rustls::CertificateError;
 use tokio::time::{Instant, Sleep, error::Elapsed, sleep, timeout};
 
 use super::{
-    proxy::{InvalidProxy, ProxyConnector, ProxyRules},
+    http_error::HttpClientError,
+    proxy::{ProxyConnector, ProxyRules},
     trust,
 };
 use crate::{api::STORE_CA_FILE, backend::CONNECT_TIMEOUT, error::error_chain};
@@ -70,26 +71,6 @@ where
         has_answered: AtomicBool::new(false),
         unknown_since: OnceLock::new(),
     })
-}
-
-/// An error while building the HTTP client for a backup store.
-#[derive(Debug, thiserror::Error)]
-pub enum HttpClientError {
-    /// The rustls configuration could not be built.
-    #[error("failed to configure TLS")]
-    Tls(#[from] rustls::Error),
-    /// A proxy environment variable is invalid.
-    #[error(transparent)]
-    Proxy(#[from] InvalidProxy),
-    /// `ca.crt` in the store's Secret exists but cannot be read.
-    #[error("failed to read ca.crt from the store's Secret")]
-    Unreadable(#[source] io::Error),
-    /// `ca.crt` in the store's Secret contains no valid certificate.
-    #[error(
-        "ca.crt in the store's Secret is not a valid certificate: provide PEM text that begins \
-         with -----BEGIN CERTIFICATE-----"
-    )]
-    NoAuthority,
 }
 
 /// Builds the production HTTP client, which uses TCP, TLS for `https` URLs, and the proxies set in `variables`. It

@@ -2,7 +2,7 @@
 //!
 //! If the store knows of later writes than it can restore, the search fails rather than return an older state.
 
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
 use object_store::ObjectStore;
 
@@ -12,43 +12,11 @@ use super::{
         CatalogError, ClusterFiles, StoredBackup, list_files_by_uid, read_manifest,
         read_manifest_if_valid,
     },
-    fetch::FetchError,
-    find::{RestoreSelection, backup_history, log_files_for, select_with_remaining_log},
+    fetch_error::{FetchError, LatestStateIncomplete},
     log::HistoryId,
+    selection::{RestoreSelection, backup_history, log_files_for, select_with_remaining_log},
 };
 use crate::restorable::{DataCopies, RestorableRevisions, RevisionGap};
-
-/// The latest state cannot be restored, because a snapshot or log file is missing from the store.
-#[derive(Debug, thiserror::Error)]
-pub struct LatestStateIncomplete {
-    gap: RevisionGap,
-    /// A backup beyond the gap whose snapshot is missing.
-    backup: Option<String>,
-}
-
-impl fmt::Display for LatestStateIncomplete {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the latest state (revision {}) cannot be restored, because ", self.gap.known)?;
-        match (&self.backup, self.gap.restorable) {
-            (Some(name), _) => write!(f, "the snapshot of backup {name} is not in the store")?,
-            (None, Some(last)) => {
-                write!(f, "the log file after revision {last} is not in the store")?
-            }
-            (None, None) => {
-                f.write_str("the full backup that its log starts from is not in the store")?
-            }
-        }
-        match self.gap.restorable {
-            Some(last) => write!(
-                f,
-                ". Unless the store is a replica that is still being copied, it will not arrive. To accept the loss and restore \
-                 revision {last}, set `to: {last}` in spec.bootstrap.restore, or replace `@latest` with `@{last}` in the \
-                 restore annotation"
-            ),
-            None => f.write_str(". Wait for it to arrive, or restore an older backup by its name"),
-        }
-    }
-}
 
 /// Selects the backup and log files that restore the latest state. Returns `None` if the cluster has no backup.
 pub(super) async fn find_latest_state(
@@ -164,7 +132,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::agent::{log::LogSpan, termination::RestoredState};
+    use crate::agent::{log::LogSpan, protocol::RestoredState};
 
     fn at_hour(hour: i64) -> Timestamp {
         format!("2026-12-20T{hour:02}:00:00Z").parse().expect("a time")

@@ -1,4 +1,4 @@
-//! The backup manifest, and the store layout `NAMESPACE/NAME/UID/TIME-REVISION-ID.{db[.zst][.age],json}`.
+//! The manifest format versions, and the store layout `NAMESPACE/NAME/UID/TIME-REVISION-ID.{db[.zst][.age],json}`.
 //!
 //! Invariants: a backup exists exactly when its manifest does, which is written last and deleted first. The manifest
 //! and the snapshot share a directory and file stem. A cluster's file names sort by time. The user's prefix is used
@@ -8,58 +8,15 @@ use std::{fmt, str::FromStr};
 
 use jiff::{Timestamp, tz::TimeZone};
 use object_store::path::{Path, PathPart};
-use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use super::protocol::Manifest;
 use crate::tls::hex;
 
 /// The manifest format version for an uncompressed, unencrypted snapshot. Every release reads it.
 pub(super) const PLAIN_FORMAT_VERSION: u32 = 1;
 /// The manifest format version for a compressed or encrypted snapshot, and the newest that this release reads.
 pub(super) const PACKED_FORMAT_VERSION: u32 = 2;
-
-/// The metadata of a backup, stored as JSON next to its snapshot.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Manifest {
-    /// The manifest format version.
-    pub format: u32,
-    /// Name of the backup.
-    pub name: String,
-    /// The cluster that was backed up, as `NAMESPACE/NAME/UID`.
-    pub cluster: String,
-    /// The time at which the backup was requested.
-    pub time: Timestamp,
-    /// Whether the backup is a scheduled one, and so subject to the retention policy.
-    #[serde(default)]
-    pub scheduled: bool,
-    /// The snapshot has every write up to this revision. Backups from earlier releases may also have some later writes.
-    pub revision: i64,
-    /// The snapshot's compaction revision, or -1 if it was never compacted.
-    pub compact_revision: i64,
-    /// etcd's own hash (`HashKV`) of all keys at `revision`.
-    pub hash: u32,
-    /// The snapshot's size in bytes, before compression and encryption.
-    pub size: u64,
-    /// The SHA-256 of the snapshot, excluding its last 32 bytes, which hold the same hash.
-    pub sha256: String,
-    /// The etcd version of the member that the snapshot was taken from.
-    pub etcd_version: String,
-    /// Whether etcd authentication was enabled. `None` if that was not recorded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub authentication: Option<bool>,
-    /// The cluster ID and the number of quorum recoveries. Earlier releases recorded it only with continuous backup.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub history: Option<String>,
-    /// Path of the snapshot in the store.
-    pub path: String,
-    /// Whether the snapshot is compressed with zstd.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub compressed: bool,
-    /// The `age` public keys that the snapshot is encrypted to. Post-quantum keys are truncated.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub recipients: Vec<String>,
-}
 
 /// The snapshot file suffixes: plain, compressed, encrypted, and both.
 const SNAPSHOT_SUFFIXES: [&str; 4] = [PLAIN_SNAPSHOT_SUFFIX, ".db.zst", ".db.age", ".db.zst.age"];

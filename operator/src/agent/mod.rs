@@ -7,26 +7,31 @@
 
 mod archiver;
 mod backup;
+mod backup_error;
 mod catalog;
 mod data_dir;
 mod fetch;
+mod fetch_error;
 mod find;
 mod http;
+mod http_error;
 mod http_server;
 mod latest;
 mod log;
 mod manifest;
 mod mounted_dir;
 mod packing;
+pub mod protocol;
 mod proxy;
 mod prune;
 mod raw_snapshot;
 mod restore_preflight;
 mod retention;
 mod retry;
+mod selection;
 mod snapshot;
+mod staging;
 mod store;
-mod termination;
 mod trust;
 mod upload;
 
@@ -35,19 +40,26 @@ use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 use clap::{Args, Subcommand};
 use futures::future::{BoxFuture, Shared};
 use object_store::{ObjectStore, client::HttpClient};
-use serde::{Deserialize, Serialize};
 
-pub(crate) use fetch::CERTIFICATES_REQUIRED_MESSAGE;
-pub use http::{HttpClientError, http_client, production_http_client};
+pub use http::{http_client, production_http_client};
+pub use http_error::HttpClientError;
 pub use http_server::{
     HttpServerStarter, RequestHandler, serve_http_connection, start_http_server,
 };
-pub use manifest::{ClusterPath, Manifest};
+pub use manifest::ClusterPath;
 pub use mounted_dir::open_directory;
+pub use protocol::{
+    AgentOutcome, COPIED_DATA_DIR, EXIT_NEEDS_BACKUP, EXIT_NEEDS_NEW_POD, KEYS_MOUNT,
+    LATEST_BACKUP, MISSING_IDENTITY_MESSAGE, Manifest, SNAPSHOT_FILE, STAGING_DIR, STORE_MOUNT,
+};
+pub(crate) use protocol::{
+    CA_ENV_VAR, CERTIFICATES_REQUIRED_MESSAGE, CLIENT_CERT_ENV_VAR, CLIENT_KEY_ENV_VAR,
+    LATEST_TARGET, NO_AGENT_IMAGE_MESSAGE, SAVED_REVISION_METRIC, SERVER_NAME_ENV_VAR,
+    SuccessMessage, split_reason,
+};
 pub use proxy::{InvalidProxy, proxy_variables};
 pub use retention::{RetainedBackups, retained_backups};
 pub use store::StoreError;
-pub(crate) use termination::{SuccessMessage, split_reason};
 
 pub use crate::compat::agent::*;
 use crate::{
@@ -242,44 +254,6 @@ pub struct FetchJob {
     pub backed_up: Vec<String>,
 }
 
-/// Message fragment for an encrypted backup without a configured decryption key. The caller adds the subject before it
-/// and the spec field after it.
-pub const MISSING_IDENTITY_MESSAGE: &str = "is encrypted, but no decryption key is configured: put the `age-keygen` key file in a \
-     Secret and reference it in";
-
-/// Error message for backups and restores when the operator has no image for agent pods.
-pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str =
-    "the operator does not know its own image: start it with --agent-image";
-
-/// The directory for an agent's temporary files.
-pub const STAGING_DIR: &str = "/staging";
-/// The mount path of a volume-based backup store.
-pub const STORE_MOUNT: &str = "/backups";
-/// The mount path of the Secret that holds the `age` secret keys.
-pub const KEYS_MOUNT: &str = "/keys";
-/// The name of the snapshot file in the staging directory.
-pub const SNAPSHOT_FILE: &str = "snapshot.db";
-/// The name of the copied data directory in the staging directory.
-pub const COPIED_DATA_DIR: &str = "copied";
-/// Exit code of a log archiver that needs a new full backup before it can continue.
-pub const EXIT_NEEDS_BACKUP: u8 = 3;
-/// Exit code of an agent whose pod must be recreated, because cloud identities are injected only at pod creation.
-pub const EXIT_NEEDS_NEW_POD: u8 = 4;
-/// The alias that selects the newest backup.
-pub const LATEST_BACKUP: &str = "latest";
-/// The target of an in-place restore that stands for the highest revision in the store. No EtcdBackup can have this name.
-pub(crate) const LATEST_TARGET: &str = "@latest";
-
-/// The metric with the last revision that the continuous backup has stored.
-pub(crate) const SAVED_REVISION_METRIC: &str = "etcd_backup_saved_revision";
-
-/// Environment variables that configure an agent's TLS connection to etcd: the CA bundle, the expected server name, and
-/// the client certificate and key.
-pub(crate) const CA_ENV_VAR: &str = "ETCD_CA";
-pub(crate) const SERVER_NAME_ENV_VAR: &str = "ETCD_SERVER_NAME";
-pub(crate) const CLIENT_CERT_ENV_VAR: &str = "ETCD_CERT";
-pub(crate) const CLIENT_KEY_ENV_VAR: &str = "ETCD_KEY";
-
 /// A function that opens a mounted directory as an object store.
 pub type DirectoryOpener = dyn Fn(&str) -> object_store::Result<Arc<dyn ObjectStore>> + Send + Sync;
 
@@ -308,26 +282,15 @@ pub struct AgentContext {
 /// A cloneable future that completes when shutdown is requested.
 pub type ShutdownSignal = Shared<BoxFuture<'static, ()>>;
 
-/// The result that a successful agent reports to the operator.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct AgentOutcome {
-    /// The manifest of the backup that was taken or fetched.
-    pub backup: Manifest,
-    /// The names of the backups that the retention policy deleted.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub pruned: Vec<String>,
-}
-
 /// An error from any agent subcommand.
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {
     /// Taking a full backup failed.
     #[error(transparent)]
-    Backup(#[from] backup::BackupError),
+    Backup(#[from] backup_error::BackupError),
     /// Fetching a backup or copying a data directory failed.
     #[error(transparent)]
-    Fetch(#[from] fetch::FetchError),
+    Fetch(#[from] fetch_error::FetchError),
     /// Archiving the change log failed.
     #[error(transparent)]
     Follow(#[from] archiver::ArchiverError),
@@ -405,7 +368,7 @@ impl Agent {
                 let message = store::with_configuration_hint(told);
                 match failed {
                     AgentError::Backup(why) => {
-                        (code, termination::with_reason(&message, why.reason()))
+                        (code, protocol::with_reason(&message, why.reason()))
                     }
                     _ => (code, message),
                 }

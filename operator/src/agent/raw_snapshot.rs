@@ -15,10 +15,13 @@ use tracing::info;
 
 use super::{
     AgentContext, FetchJob, Manifest,
-    fetch::{FETCHED_SNAPSHOT_FILE, FetchError, download_to_staging, rewrite_snapshot},
+    fetch_error::{FetchError, RawSnapshotError},
     manifest::PLAIN_FORMAT_VERSION,
     packing::Identities,
     snapshot::{self, SnapshotError, VerifiedSnapshot},
+    staging::{
+        FETCHED_SNAPSHOT_FILE, check_supported_format, download_to_staging, rewrite_snapshot,
+    },
     store::open_store,
 };
 use crate::{
@@ -26,78 +29,8 @@ use crate::{
     database::{Database, DatabaseMetadata, RewriteOptions, hash_kv},
 };
 
-/// The reason why a raw snapshot or data directory cannot be restored.
-#[derive(Debug, thiserror::Error)]
-pub enum RawSnapshotError {
-    /// The file does not exist.
-    #[error("file {file} was not found in the store{}", describe_nearby_files(.others))]
-    NotFound {
-        /// The requested path.
-        file: String,
-        /// Some files that exist near that path.
-        others: Vec<String>,
-    },
-    /// The source changed while it was being copied.
-    #[error(
-        "{0} is in use by a running member: stop the member first, or take a snapshot with \
-         `etcdctl snapshot save`"
-    )]
-    InUse(String),
-    /// The directory has no `member` subdirectory.
-    #[error("data directory {folder} was not found on the volume{}: specify the directory that \
-         contains `member`", describe_nearby_files(.others))]
-    NoDataDir {
-        /// The requested directory.
-        folder: String,
-        /// Some files that exist near that directory.
-        others: Vec<String>,
-    },
-    /// The file is empty.
-    #[error("{0} is empty")]
-    Empty(String),
-    /// The file uses an unsupported compression or archive format.
-    #[error(
-        "{file} is in the unsupported format {with}: extract the snapshot and store that instead"
-    )]
-    Packed {
-        file: String,
-        /// The name of the format, such as `gzip`.
-        with: &'static str,
-    },
-    /// The file is from a newer minor version of etcd. It does not record a patch version.
-    #[error(
-        "{file} was written by etcd {made}, which {wanted} cannot read: set spec.version to a \
-         {made} release"
-    )]
-    Version {
-        file: String,
-        /// The minor version of etcd that wrote the file.
-        made: String,
-        /// The version of etcd that would restore the file.
-        wanted: EtcdVersion,
-    },
-}
-
-fn describe_nearby_files(names: &[String]) -> String {
-    match names {
-        [] => " (no other files found)".to_owned(),
-        names => format!(" (found instead: {})", names.join(", ")),
-    }
-}
-
 /// The maximum number of nearby files that a "not found" error lists.
 const MAX_LISTED_FILES: usize = 5;
-
-/// The magic bytes and names of formats that are recognized but not supported. Only zstd and binary `age` are.
-const UNSUPPORTED_FORMATS: [(&[u8], &str); 7] = [
-    (b"\x50\x2a\x4d\x18", "pzstd"),
-    (b"\x1f\x8b", "gzip"),
-    (b"-----BEG", "ASCII armor"),
-    (b"\xfd7zXZ", "xz"),
-    (b"BZh", "bzip2"),
-    (b"PK\x03\x04", "zip"),
-    (b"\x04\x22\x4d\x18", "lz4"),
-];
 
 /// Downloads the raw snapshot `file` into the staging directory and applies `edit` to it.
 pub(super) async fn fetch_raw_snapshot(
@@ -224,14 +157,6 @@ async fn find_snapshot_file(
     }
     let others = list_nearby_files(store, folder).await;
     Err(RawSnapshotError::NotFound { file: paths[0].to_string(), others }.into())
-}
-
-/// Fails if `begins`, the first bytes of `file`, indicate an unsupported compression or archive format.
-pub(super) fn check_supported_format(begins: &[u8], file: &Path) -> Result<(), FetchError> {
-    let packed = UNSUPPORTED_FORMATS.iter().find(|(with, _)| begins.starts_with(with));
-    packed.map_or(Ok(()), |(_, with)| {
-        Err(RawSnapshotError::Packed { file: file.to_string(), with }.into())
-    })
 }
 
 /// Reads the start of a database, which holds the two meta pages. Every write changes one of them.

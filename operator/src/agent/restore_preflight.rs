@@ -10,8 +10,8 @@ use object_store::ObjectStore;
 
 use super::{
     AgentContext, AgentOutcome, BackupJob, LATEST_BACKUP, LATEST_TARGET,
-    backup::BackupError,
-    fetch::FetchError,
+    backup_error::BackupError,
+    fetch_error::FetchError,
     find::{BackupQuery, select_backup},
     packing::Identities,
 };

@@ -9,7 +9,7 @@ use object_store::{ObjectStore, ObjectStoreExt, PutPayload, path::Path};
 
 use super::{
     Manifest,
-    backup::BackupError,
+    backup_error::BackupError,
     manifest::{MANIFEST_SUFFIX, replace_suffix},
     packing::Packer,
     snapshot,

@@ -19,7 +19,7 @@ use rustls::{
 };
 use x509_parser::parse_x509_certificate;
 
-use super::HttpClientError;
+use super::http_error::HttpClientError;
 use crate::tls::read_bundle;
 
 /// Builds a TLS client configuration that trusts the certificates in `own` in addition to the default root CAs.

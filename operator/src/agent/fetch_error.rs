@@ -1,0 +1,289 @@
+//! The errors of selecting, downloading and preparing a backup for a restore.
+
+use std::fmt;
+
+use jiff::Timestamp;
+use object_store::path::Path;
+
+use super::{
+    CERTIFICATES_REQUIRED_MESSAGE, Manifest, StoreError,
+    catalog::{CatalogError, StoredBackup, format_backup_list},
+    log::LogReadError,
+    packing::{DecryptionKeyError, KeyFileError, UnpackError},
+    snapshot::SnapshotError,
+};
+use crate::{
+    api::{
+        restore_target::RestoreTarget,
+        version::{BackupTooNew, EtcdVersion},
+    },
+    database::{self, RewriteError},
+    etcd::CallFailed,
+    restorable::RevisionGap,
+};
+
+/// An error while fetching a backup for a restore.
+#[derive(Debug, thiserror::Error)]
+pub enum FetchError {
+    /// The backup store cannot be opened.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The backups in the store cannot be listed or read.
+    #[error(transparent)]
+    Unknown(#[from] CatalogError),
+    /// A read from the store failed or was denied.
+    #[error("failed to read {0} from the store")]
+    Read(String, #[source] object_store::Error),
+    /// The `age` secret keys cannot be read.
+    #[error(transparent)]
+    Keys(#[from] KeyFileError),
+    /// No secret key decrypts the file.
+    #[error("failed to decrypt {0}")]
+    Encrypted(String, #[source] DecryptionKeyError),
+    /// A compressed or encrypted file is corrupt or truncated.
+    #[error("failed to decrypt or decompress {0}")]
+    Unpack(String, #[source] UnpackError),
+    /// The store has no backup with the requested name.
+    #[error("there is no backup {name} of {cluster} in the store{}", describe_available_backups(.others))]
+    NotFound {
+        name: String,
+        /// The cluster whose backups were searched.
+        cluster: String,
+        /// The names of the newest backups that do exist.
+        others: Vec<String>,
+    },
+    /// Several clusters had this name, and each has a matching backup.
+    #[error(
+        "several clusters named {cluster} have a matching backup: {}. Select one by giving the \
+         cluster as NAMESPACE/NAME/UID, as listed", format_backup_list(.found)
+    )]
+    Several {
+        /// The name that the clusters share.
+        cluster: String,
+        /// The matching backup of each cluster.
+        found: Vec<StoredBackup>,
+    },
+    /// Neither a backup nor the change log covers the restore target.
+    #[error("{} is not covered by any backup of {cluster}{nearest}; available backups: {}", describe_target(*.to), format_backup_list(.others))]
+    NoMoment {
+        /// The requested restore target.
+        to: RestoreTarget,
+        /// The cluster whose backups were searched.
+        cluster: String,
+        /// The nearest revisions that can be restored.
+        nearest: NearestRevisions,
+        /// The newest backups in the store.
+        others: Vec<StoredBackup>,
+    },
+    /// The store lacks an object that the latest state needs.
+    #[error(transparent)]
+    Incomplete(#[from] LatestStateIncomplete),
+    /// A change log file is unreadable.
+    #[error("failed to read change log file {0}")]
+    Log(String, #[source] LogReadError),
+    /// The backup was taken by a newer minor version of etcd than the one that would restore it.
+    #[error("backup {} {}: set spec.version to {}", .0, .1, .1.made)]
+    Version(String, BackupTooNew),
+    /// The restore target is a time, but a raw snapshot has no timestamps.
+    #[error(
+        "cannot restore a snapshot file to {0}, because it has no timestamps: specify a \
+         revision instead"
+    )]
+    NoTimes(Timestamp),
+    /// The raw snapshot or data directory is missing or unusable.
+    #[error(transparent)]
+    Unfit(#[from] RawSnapshotError),
+    /// The file is not a valid etcd database.
+    #[error("failed to read the database in {0}")]
+    Unreadable(String, #[source] database::ReadError),
+    /// The database exceeds the backend quota, so etcd would reject all writes.
+    #[error(
+        "the data of {name} takes {} MiB and the quota is {} MiB: raise spec.options.quotaBackendBytes, or spec.storage.size if that is not set", size >> 20, quota >> 20
+    )]
+    Quota {
+        /// The name of the backup.
+        name: String,
+        /// The database size in bytes.
+        size: u64,
+        /// The backend quota in bytes.
+        quota: u64,
+    },
+    /// The backup has etcd authentication enabled, but the new cluster's clients would have no certificates.
+    #[error("backup {} {CERTIFICATES_REQUIRED_MESSAGE}", .0)]
+    Authentication(String),
+    /// The snapshot does not match its checksum.
+    #[error("backup {0} is corrupt")]
+    Damaged(String, #[source] SnapshotError),
+    /// Rewriting the snapshot to the requested revisions failed.
+    #[error("failed to prepare backup {0}")]
+    Rewrite(String, #[source] RewriteError),
+    /// The sidecar etcd that reads a copied data directory did not start serving.
+    #[error("etcd did not start serving data directory {0}: check `kubectl logs POD -c etcd`")]
+    NotServed(String, #[source] Box<CallFailed>),
+    /// The data directory has etcd authentication enabled, so the sidecar etcd denies access.
+    #[error(
+        "data directory {0} has etcd authentication enabled, so it cannot be restored with its \
+         WAL: set spec.bootstrap.restore.file to its `member/snap/db` file instead, which may \
+         lack the last writes"
+    )]
+    Locked(String),
+    /// The snapshot download from the sidecar etcd failed.
+    #[error("failed to take a snapshot of data directory {0}")]
+    NotRead(String, #[source] SnapshotError),
+    /// A write to the member's volume or the staging directory failed.
+    #[error("failed to write to {0}")]
+    Write(String, #[source] object_store::Error),
+}
+
+impl FetchError {
+    pub(super) fn from_unpack_error(file: &Path, why: UnpackError) -> Self {
+        match why {
+            UnpackError::Store(error) => Self::Read(file.to_string(), error),
+            UnpackError::Locked(why) => Self::Encrypted(file.to_string(), why),
+            why => Self::Unpack(file.to_string(), why),
+        }
+    }
+
+    /// Adds the backup's name and recipients to a decryption error. Other errors are returned unchanged.
+    pub(super) fn with_backup_context(self, backup: &Manifest) -> Self {
+        let Self::Encrypted(_, why) = self else { return self };
+        let keys = backup.recipients.join(" or ");
+        Self::Encrypted(format!("backup {} (recipients: {keys})", backup.name), why)
+    }
+}
+
+fn describe_available_backups(names: &[String]) -> String {
+    match names {
+        [] => ", and the cluster has no other backups".to_owned(),
+        names => format!("; available backups: {}", names.join(", ")),
+    }
+}
+
+fn describe_target(moment: RestoreTarget) -> String {
+    match moment {
+        RestoreTarget::Revision(revision) => format!("revision {revision}"),
+        RestoreTarget::Time(time) => format!("the state at {time}"),
+    }
+}
+
+/// The nearest restorable revisions before and after a restore target that cannot be reached.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct NearestRevisions {
+    pub(super) before: Option<i64>,
+    pub(super) after: Option<i64>,
+}
+
+impl NearestRevisions {
+    pub(super) fn add_candidate(&mut self, revision: i64, wanted: i64) {
+        if revision <= wanted {
+            self.before = self.before.max(Some(revision));
+        } else {
+            self.after = Some(self.after.map_or(revision, |it| it.min(revision)));
+        }
+    }
+}
+
+impl fmt::Display for NearestRevisions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.before, self.after) {
+            (Some(before), Some(after)) => {
+                write!(f, " (the nearest restorable revisions are {before} and {after})")
+            }
+            (Some(it), None) | (None, Some(it)) => {
+                write!(f, " (the nearest restorable revision is {it})")
+            }
+            (None, None) => Ok(()),
+        }
+    }
+}
+
+/// The latest state cannot be restored, because a snapshot or log file is missing from the store.
+#[derive(Debug, thiserror::Error)]
+pub struct LatestStateIncomplete {
+    pub(super) gap: RevisionGap,
+    /// A backup beyond the gap whose snapshot is missing.
+    pub(super) backup: Option<String>,
+}
+
+impl fmt::Display for LatestStateIncomplete {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the latest state (revision {}) cannot be restored, because ", self.gap.known)?;
+        match (&self.backup, self.gap.restorable) {
+            (Some(name), _) => write!(f, "the snapshot of backup {name} is not in the store")?,
+            (None, Some(last)) => {
+                write!(f, "the log file after revision {last} is not in the store")?
+            }
+            (None, None) => {
+                f.write_str("the full backup that its log starts from is not in the store")?
+            }
+        }
+        match self.gap.restorable {
+            Some(last) => write!(
+                f,
+                ". Unless the store is a replica that is still being copied, it will not arrive. To accept the loss and restore \
+                 revision {last}, set `to: {last}` in spec.bootstrap.restore, or replace `@latest` with `@{last}` in the \
+                 restore annotation"
+            ),
+            None => f.write_str(". Wait for it to arrive, or restore an older backup by its name"),
+        }
+    }
+}
+
+/// The reason why a raw snapshot or data directory cannot be restored.
+#[derive(Debug, thiserror::Error)]
+pub enum RawSnapshotError {
+    /// The file does not exist.
+    #[error("file {file} was not found in the store{}", describe_nearby_files(.others))]
+    NotFound {
+        /// The requested path.
+        file: String,
+        /// Some files that exist near that path.
+        others: Vec<String>,
+    },
+    /// The source changed while it was being copied.
+    #[error(
+        "{0} is in use by a running member: stop the member first, or take a snapshot with \
+         `etcdctl snapshot save`"
+    )]
+    InUse(String),
+    /// The directory has no `member` subdirectory.
+    #[error("data directory {folder} was not found on the volume{}: specify the directory that \
+         contains `member`", describe_nearby_files(.others))]
+    NoDataDir {
+        /// The requested directory.
+        folder: String,
+        /// Some files that exist near that directory.
+        others: Vec<String>,
+    },
+    /// The file is empty.
+    #[error("{0} is empty")]
+    Empty(String),
+    /// The file uses an unsupported compression or archive format.
+    #[error(
+        "{file} is in the unsupported format {with}: extract the snapshot and store that instead"
+    )]
+    Packed {
+        file: String,
+        /// The name of the format, such as `gzip`.
+        with: &'static str,
+    },
+    /// The file is from a newer minor version of etcd. It does not record a patch version.
+    #[error(
+        "{file} was written by etcd {made}, which {wanted} cannot read: set spec.version to a \
+         {made} release"
+    )]
+    Version {
+        file: String,
+        /// The minor version of etcd that wrote the file.
+        made: String,
+        /// The version of etcd that would restore the file.
+        wanted: EtcdVersion,
+    },
+}
+
+fn describe_nearby_files(names: &[String]) -> String {
+    match names {
+        [] => " (no other files found)".to_owned(),
+        names => format!(" (found instead: {})", names.join(", ")),
+    }
+}

@@ -1,0 +1,25 @@
+//! The error type for building the HTTP client of a backup store.
+
+use std::io;
+
+use super::proxy::InvalidProxy;
+
+/// An error while building the HTTP client for a backup store.
+#[derive(Debug, thiserror::Error)]
+pub enum HttpClientError {
+    /// The rustls configuration could not be built.
+    #[error("failed to configure TLS")]
+    Tls(#[from] rustls::Error),
+    /// A proxy environment variable is invalid.
+    #[error(transparent)]
+    Proxy(#[from] InvalidProxy),
+    /// `ca.crt` in the store's Secret exists but cannot be read.
+    #[error("failed to read ca.crt from the store's Secret")]
+    Unreadable(#[source] io::Error),
+    /// `ca.crt` in the store's Secret contains no valid certificate.
+    #[error(
+        "ca.crt in the store's Secret is not a valid certificate: provide PEM text that begins \
+         with -----BEGIN CERTIFICATE-----"
+    )]
+    NoAuthority,
+}

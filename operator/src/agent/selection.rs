@@ -1,0 +1,113 @@
+//! The result of a search for a backup: a full backup and the change log files to replay after it.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use futures::{StreamExt, TryStreamExt, stream};
+use jiff::Timestamp;
+use object_store::{ObjectStore, path::Path};
+
+use super::{
+    catalog::StoredBackup,
+    fetch_error::FetchError,
+    log::{HistoryId, LogChain, LogFileEntry, RevisionFingerprint, build_chain},
+    packing::{Identities, decrypt_stream, read_chunks},
+    protocol::RestoredState,
+    staging::MAX_CONCURRENT_DOWNLOADS,
+};
+
+/// The maximum number of backups that an error or result lists.
+pub(super) const MAX_LISTED_BACKUPS: usize = 5;
+
+/// A full backup, with the log files and target revision needed to restore the requested state.
+#[derive(Clone, Debug)]
+pub(super) struct RestoreSelection {
+    pub(super) stored: StoredBackup,
+    /// The change log files to replay after the backup.
+    pub(super) log: Vec<Path>,
+    /// The target revision. `None` means the backup's own revision.
+    pub(super) to: Option<i64>,
+    /// The revision to compact the result to, so that it matches the backup under test.
+    pub(super) compact: Option<i64>,
+    /// The result contains every write that was acknowledged before this time.
+    pub(super) time: Option<Timestamp>,
+    /// The names of backups closer to the target that were skipped because their snapshots are not in the store.
+    pub(super) skipped: Vec<String>,
+}
+
+impl RestoreSelection {
+    /// A backup with the log files that lead from it to revision `to`.
+    pub(super) fn with_log_files(stored: StoredBackup, files: Vec<LogFileEntry>, to: i64) -> Self {
+        let whole = files.iter().filter(|(span, _)| span.last <= to).map(|(span, _)| span.until);
+        let time = whole.chain([stored.manifest.time]).max();
+        let log = files.into_iter().map(|(_, file)| file).collect();
+        Self { log, to: Some(to), time, ..stored.into() }
+    }
+
+    pub(super) fn restored_state(&self) -> RestoredState {
+        let revision = self.to.unwrap_or(self.stored.manifest.revision);
+        RestoredState {
+            revision,
+            time: self.time,
+            skipped: self.skipped.iter().take(MAX_LISTED_BACKUPS).cloned().collect(),
+        }
+    }
+
+    /// Checks that `keys` can decrypt the snapshot and every log file. Reads only the file headers.
+    pub(super) async fn check_keys(
+        &self,
+        store: &Arc<dyn ObjectStore>,
+        keys: &Identities,
+    ) -> Result<(), FetchError> {
+        let open = async |file: Path| {
+            let opened = decrypt_stream(read_chunks(store, &file), keys).await;
+            opened.map(drop).map_err(|why| FetchError::from_unpack_error(&file, why))
+        };
+        let backup = &self.stored.manifest;
+        if !backup.recipients.is_empty() {
+            open(self.stored.snapshot_path())
+                .await
+                .map_err(|why| why.with_backup_context(backup))?;
+        }
+        let log: Vec<Path> = self
+            .log
+            .iter()
+            .filter(|it| RevisionFingerprint::from_path(it).is_some())
+            .cloned()
+            .collect();
+        stream::iter(log).map(open).buffered(MAX_CONCURRENT_DOWNLOADS).try_collect().await
+    }
+}
+
+impl From<StoredBackup> for RestoreSelection {
+    fn from(stored: StoredBackup) -> Self {
+        let time = Some(stored.manifest.time);
+        Self { stored, log: Vec::new(), to: None, compact: None, time, skipped: Vec::new() }
+    }
+}
+
+pub(super) type LogFilesByHistory = BTreeMap<HistoryId, Vec<LogFileEntry>>;
+
+pub(super) fn backup_history(backup: &StoredBackup) -> Option<HistoryId> {
+    backup.manifest.history.as_ref()?.parse().ok()
+}
+
+pub(super) fn log_files_for<'a>(
+    backup: &StoredBackup,
+    log: &'a LogFilesByHistory,
+) -> &'a [LogFileEntry] {
+    let files = backup_history(backup).and_then(|it| log.get(&it));
+    files.map_or(&[], Vec::as_slice)
+}
+
+/// Selects `stored` and all log files that follow it without a gap.
+pub(super) fn select_with_remaining_log(
+    stored: StoredBackup,
+    log: &LogFilesByHistory,
+) -> RestoreSelection {
+    let revision = stored.manifest.revision;
+    let LogChain { files, last } = build_chain(log_files_for(&stored, log), revision, i64::MAX);
+    RestoreSelection {
+        to: Some(last).filter(|last| *last > revision),
+        ..RestoreSelection::with_log_files(stored, files, last)
+    }
+}

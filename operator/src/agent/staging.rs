@@ -1,0 +1,135 @@
+//! Downloads snapshots and change log files into the staging directory, and rewrites them into the snapshot to restore.
+
+use std::sync::Arc;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use object_store::{ObjectStore, ObjectStoreExt, buffered::BufWriter, path::Path};
+use tracing::info;
+
+use super::{
+    SNAPSHOT_FILE,
+    fetch_error::{FetchError, RawSnapshotError},
+    log::{LOG_DIR, replay_log},
+    packing::{Identities, decrypt_stream, read_chunks, unpack_stream},
+    snapshot::{self, ChecksumVerifier, SnapshotError, VerifiedSnapshot},
+};
+use crate::database::{Database, ReplaySource, RewriteOptions, rewrite_with_replay};
+
+/// The staging file name of a downloaded snapshot that still has to be rewritten.
+pub(super) const FETCHED_SNAPSHOT_FILE: &str = "fetched.db";
+
+/// The magic bytes and names of formats that are recognized but not supported. Only zstd and binary `age` are.
+const UNSUPPORTED_FORMATS: [(&[u8], &str); 7] = [
+    (b"\x50\x2a\x4d\x18", "pzstd"),
+    (b"\x1f\x8b", "gzip"),
+    (b"-----BEG", "ASCII armor"),
+    (b"\xfd7zXZ", "xz"),
+    (b"BZh", "bzip2"),
+    (b"PK\x03\x04", "zip"),
+    (b"\x04\x22\x4d\x18", "lz4"),
+];
+
+/// The number of change log files that are downloaded concurrently, and the buffer size for each.
+pub(super) const MAX_CONCURRENT_DOWNLOADS: usize = 8;
+const DOWNLOAD_BUFFER_BYTES: usize = 1 << 20;
+
+/// Downloads and decrypts change log files into the staging directory, because the rewrite reads them twice.
+pub(super) async fn download_log_files(
+    store: &Arc<dyn ObjectStore>,
+    files: Vec<Path>,
+    keys: &Identities,
+    staging: &Arc<dyn ObjectStore>,
+) -> Result<Vec<Path>, FetchError> {
+    if !files.is_empty() {
+        info!(files = files.len(), "fetching the change log");
+    }
+    let bring = async |(number, from): (usize, Path)| {
+        let to = Path::from(LOG_DIR).join(number.to_string());
+        let written = |error| FetchError::Write(to.to_string(), error);
+        let mut writer =
+            BufWriter::with_capacity(Arc::clone(staging), to.clone(), DOWNLOAD_BUFFER_BYTES);
+        let copied = async {
+            let read = |why| FetchError::from_unpack_error(&from, why);
+            let mut pieces = decrypt_stream(read_chunks(store, &from), keys).await.map_err(read)?;
+            while let Some(piece) = pieces.try_next().await.map_err(read)? {
+                writer.put(piece).await.map_err(written)?;
+            }
+            Ok(())
+        };
+        let copied: Result<(), FetchError> = copied.await;
+        snapshot::finish_or_abort(writer, copied).await.map_err(written)??;
+        Ok(to)
+    };
+    stream::iter(files.into_iter().enumerate())
+        .map(bring)
+        .buffered(MAX_CONCURRENT_DOWNLOADS)
+        .try_collect()
+        .await
+}
+
+/// Fails if `begins`, the first bytes of `file`, indicate an unsupported compression or archive format.
+pub(super) fn check_supported_format(begins: &[u8], file: &Path) -> Result<(), FetchError> {
+    let packed = UNSUPPORTED_FORMATS.iter().find(|(with, _)| begins.starts_with(with));
+    packed.map_or(Ok(()), |(_, with)| {
+        Err(RawSnapshotError::Packed { file: file.to_string(), with }.into())
+    })
+}
+
+/// Downloads, decrypts and decompresses `from` into the staging directory as `name`. Keeps the file only if `judge`
+/// accepts the result of the checksum verification.
+pub(super) async fn download_to_staging<T>(
+    store: &Arc<dyn ObjectStore>,
+    from: &Path,
+    keys: &Identities,
+    staging: &Arc<dyn ObjectStore>,
+    name: &str,
+    judge: impl FnOnce(Result<VerifiedSnapshot, SnapshotError>) -> Result<T, FetchError>,
+) -> Result<T, FetchError> {
+    let written = |error| FetchError::Write(name.to_owned(), error);
+    let mut writer = snapshot::multipart_writer(staging, &Path::from(name), 0);
+    let copied = async {
+        let read = |why| FetchError::from_unpack_error(from, why);
+        let mut pieces = unpack_stream(read_chunks(store, from), keys).await.map_err(read)?;
+        let (mut check, mut is_first) = (ChecksumVerifier::default(), true);
+        while let Some(piece) = pieces.try_next().await.map_err(read)? {
+            if std::mem::take(&mut is_first) {
+                check_supported_format(&piece, from)?;
+            }
+            check.update(&piece);
+            writer.put(piece).await.map_err(written)?;
+        }
+        judge(check.finish())
+    };
+    let copied = copied.await;
+    snapshot::finish_or_abort(writer, copied).await.map_err(written)?
+}
+
+/// Rewrites the downloaded snapshot into the one to restore, and deletes the inputs. `log` holds the snapshot's
+/// revision and the change log files to replay after it.
+pub(super) async fn rewrite_snapshot(
+    staging: &Arc<dyn ObjectStore>,
+    edit: RewriteOptions,
+    name: &str,
+    log: Option<(i64, &[Path])>,
+) -> Result<(), FetchError> {
+    let (from, to) = (Path::from(FETCHED_SNAPSHOT_FILE), Path::from(SNAPSHOT_FILE));
+    let log = log.filter(|(_, files)| !files.is_empty());
+    let (after, files) = log.unwrap_or_default();
+    let later = || replay_log(staging, files, after);
+    let later = log.is_some().then_some(&later as &ReplaySource<'_>);
+    let changed = async {
+        let database = Database::open(staging, &from).await?;
+        rewrite_with_replay(&database, later, edit, staging, &to).await
+    };
+    let written = changed.await;
+    let written = written.map_err(|failed| FetchError::Rewrite(name.to_owned(), failed))?;
+    info!(
+        revision = written.revision,
+        "prepared the snapshot; the new cluster starts at this revision"
+    );
+    for file in [&from].into_iter().chain(files) {
+        let deleted = staging.delete(file).await;
+        deleted.map_err(|error| FetchError::Write(file.to_string(), error))?;
+    }
+    Ok(())
+}
