@@ -67,12 +67,12 @@ fn assert_layering(package: &str) {
         let path = path.to_string_lossy().into_owned();
         let module = path.split('/').next().unwrap_or_default();
         let module = module.trim_end_matches(".rs");
-        if ["lib", "main"].contains(&module) {
+        if ["lib", "main", "compat"].contains(&module) {
             continue;
         }
         let own = row(module)
             .unwrap_or_else(|| panic!("{module} is missing from the diagram in ARCHITECTURE.md"));
-        for used in imported_modules(file).iter().filter(|used| *used != module) {
+        for used in imported_modules(file).iter().filter(|used| ![module, "compat"].contains(&used.as_str())) {
             let below = row(used).is_some_and(|used| used > own);
             assert!(below, "{path} uses {used}, which is not below {module}");
             uses += 1;

@@ -20,9 +20,10 @@ use simulator::etcd::Version as EtcdVersion;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Cluster, ClusterAndPods, User, kubernetes_error,
+    Cluster, ClusterAndPods, User,
+    endpoint::CLIENT_PORT,
+    kubernetes_error,
     manual_edits::{SERVICES, STATEFUL_SETS, namespaced_api},
-    members::CLIENT_PORT,
 };
 
 /// The name of the external members' StatefulSet and Service.

@@ -13,7 +13,6 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::Endpoint;
-pub(super) use super::endpoint::CLIENT_PORT;
 
 /// The timeout for each request to a member.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
