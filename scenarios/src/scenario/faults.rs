@@ -1,53 +1,11 @@
-//! Sentence patterns for faults, one for each definition in [`chaos::faults`].
+//! Builds a fault from the slot values of its sentence.
 
-use std::{borrow::Cow, sync::LazyLock};
+use chaos::faults::Fault;
 
-use chaos::{
-    faults::{Fault, FaultDefinition, ScheduledFault, all_definitions},
-    targeting::{FaultTrigger, TriggerSituation},
-};
+use super::slot::Value;
 
-use super::{
-    Action,
-    sentence::{FileSection, Sentence, Statement, StatementBuilder},
-    slot::Value,
-};
-
-/// Patterns that inject a fault immediately.
-static FAULT_SENTENCES: LazyLock<Vec<Sentence>> =
-    LazyLock::new(|| all_definitions().map(sentence_for_fault).collect());
-
-/// Patterns of the form `when <situation> : <fault>`.
-static CONDITIONAL_FAULT_SENTENCES: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
-    let announced = TriggerSituation::ALL.iter().map(|(words, situation)| Sentence {
-        form: Cow::Owned(format!("when {words} : <fault>")),
-        places: &[FileSection::Step],
-        meaning: "injects the fault as soon as this is observed; the step continues without waiting",
-        make: StatementBuilder::When(*situation),
-    });
-    announced.collect()
-});
-
-pub(super) fn sentences() -> impl Iterator<Item = &'static Sentence> {
-    FAULT_SENTENCES.iter().chain(CONDITIONAL_FAULT_SENTENCES.iter())
-}
-
-/// Returns the fault patterns that can fill a `<fault>` slot.
-pub(super) fn immediate_fault_sentences() -> impl Iterator<Item = &'static Sentence> {
-    FAULT_SENTENCES.iter()
-}
-
-fn sentence_for_fault(row: &'static FaultDefinition) -> Sentence {
-    Sentence {
-        form: Cow::Borrowed(row.words),
-        places: &[FileSection::Step],
-        meaning: row.cause,
-        make: StatementBuilder::Fault(Fault::from_definition(row)),
-    }
-}
-
-/// Builds a statement that injects `kind` immediately, with its slots filled from `values`.
-pub(super) fn immediate_fault_statement(kind: Fault, values: &[Value]) -> Option<Statement> {
+/// Returns `kind` with its slots filled from `values`, or `None` if a value fits no slot.
+pub(super) fn fill_slots(kind: Fault, values: &[Value]) -> Option<Fault> {
     let mut fault = kind;
     let slots = kind.definition().words.split(' ').filter(|word| word.starts_with('<'));
     for (slot, value) in slots.zip(values) {
@@ -62,19 +20,5 @@ pub(super) fn immediate_fault_statement(kind: Fault, values: &[Value]) -> Option
             _ => return None,
         };
     }
-    Some(fault_statement(FaultTrigger::Now, fault))
-}
-
-pub(super) fn conditional_fault_statement(
-    situation: TriggerSituation,
-    values: &[Value],
-) -> Option<Statement> {
-    match values {
-        [Value::Fault(fault)] => Some(fault_statement(FaultTrigger::When(situation), *fault)),
-        _ => None,
-    }
-}
-
-fn fault_statement(trigger: FaultTrigger, fault: Fault) -> Statement {
-    Statement::Do(Action::Strike(ScheduledFault { trigger, fault }))
+    Some(fault)
 }

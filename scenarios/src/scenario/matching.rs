@@ -1,9 +1,9 @@
 //! Matches a tokenised line against the sentence patterns. An error points to the first word that no pattern accepts.
 
 use super::{
-    Action, faults,
+    Action,
     lexer::Word,
-    sentence::{FileSection, Sentence, Statement, sentences},
+    sentence::{FileSection, Sentence, Statement, alias_sentences, canonical_sentences},
     slot::{Value, describe, parse_value, word_count},
 };
 pub use crate::compat::scenario_matching::*;
@@ -27,8 +27,24 @@ pub struct Mismatch {
 ///
 /// When the line matches no pattern that is allowed at `place`.
 pub fn parse_statement(words: &[Word], place: FileSection) -> Result<Statement, Mismatch> {
-    let here = sentences().filter(|sentence| sentence.places.contains(&place));
-    match_first_sentence(words, here)
+    match_sentence_or_alias(words, |sentence| sentence.places.contains(&place))
+}
+
+/// Tries the canonical sentences before the aliases, so that an alias cannot change the meaning of a valid line.
+fn match_sentence_or_alias(
+    words: &[Word],
+    is_allowed: impl Fn(&Sentence) -> bool,
+) -> Result<Statement, Mismatch> {
+    let allowed = canonical_sentences().filter(|it| is_allowed(it));
+    let aliases = alias_sentences().filter(|it| is_allowed(it));
+    match_first_sentence(words, allowed).or_else(|canonical| {
+        match_first_sentence(words, aliases).map_err(|alias| {
+            // A mistyped canonical sentence can match one more word of an alias by chance. Report the alias's error
+            // only for an invalid value after that word, or for a wrong word further on.
+            let lead = if alias.reason.is_some() { 1 } else { 2 };
+            if (canonical.at + lead..words.len()).contains(&alias.at) { alias } else { canonical }
+        })
+    })
 }
 
 fn match_first_sentence(
@@ -134,7 +150,7 @@ fn slot_mismatch(slot: &str, words: &[Word], at: usize, reason: Option<String>) 
 /// Parses the words from `at` onwards as a fault.
 fn parse_fault(words: &[Word], at: usize) -> Result<Value, Mismatch> {
     let rest = words.get(at..).unwrap_or_default();
-    match match_first_sentence(rest, faults::immediate_fault_sentences()) {
+    match match_sentence_or_alias(rest, Sentence::is_immediate_fault) {
         Ok(Statement::Do(Action::Strike(strike))) => Ok(Value::Fault(strike.fault)),
         Ok(_) => Err(Mismatch {
             at,
@@ -143,5 +159,70 @@ fn parse_fault(words: &[Word], at: usize) -> Result<Value, Mismatch> {
             reason: None,
         }),
         Err(mismatch) => Err(Mismatch { at: at + mismatch.at, ..mismatch }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::{aliases::ALIASES, lexer::split_words};
+
+    fn parse_sample(form: &str, place: FileSection) -> Result<Statement, Mismatch> {
+        let samples = [
+            ("<name>", "demo"),
+            ("<size>", "2"),
+            ("<duration>", "5s"),
+            ("<title>", "\"quorum\""),
+            ("<member>", "member 2"),
+            ("<peer>", "the leader"),
+            ("<fault>", "kill the leader"),
+        ];
+        let line =
+            samples.iter().fold(form.to_owned(), |line, (slot, value)| line.replace(slot, value));
+        parse_statement(&split_words(&line).expect("no open quote"), place)
+    }
+
+    #[test]
+    fn each_alias_names_a_sentence_with_the_same_slots() {
+        let slots = |form: &'static str| form.split(' ').filter(|word| word.starts_with('<'));
+        for &(alias, form) in ALIASES {
+            assert!(canonical_sentences().any(|it| it.form == form), "no sentence `{form}`");
+            assert!(slots(alias).eq(slots(form)), "{alias}");
+        }
+    }
+
+    #[test]
+    fn each_alias_parses_like_its_sentence() {
+        for &(alias, form) in ALIASES {
+            let sentence = canonical_sentences().find(|it| it.form == form).expect(form);
+            let mut prefixes = vec![""];
+            if sentence.is_immediate_fault() {
+                prefixes.extend(["in 2s: ", "every 2s: ", "when a pod is terminating: "]);
+            }
+            for &place in sentence.places {
+                for prefix in &prefixes {
+                    let expected = parse_sample(&format!("{prefix}{form}"), place).expect(form);
+                    let found = parse_sample(&format!("{prefix}{alias}"), place);
+                    assert_eq!(found, Ok(expected), "{prefix}{alias}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn aliases_do_not_change_the_error_for_a_mistyped_sentence() {
+        for line in ["remove the pod of leader", "delete the pod and the volum of leader", "stop"] {
+            let words = split_words(line).expect("no open quote");
+            let allowed = canonical_sentences().filter(|it| it.places.contains(&FileSection::Step));
+            let expected = match_first_sentence(&words, allowed).expect_err(line);
+            assert_eq!(parse_statement(&words, FileSection::Step), Err(expected));
+        }
+    }
+
+    #[test]
+    fn an_error_in_an_alias_points_to_the_wrong_word() {
+        for (line, at) in [("partition the leadr for 5s", 2), ("partition leader for 5x", 3)] {
+            assert_eq!(parse_sample(line, FileSection::Step).expect_err(line).at, at);
+        }
     }
 }

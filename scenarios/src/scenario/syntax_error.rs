@@ -6,7 +6,7 @@ use super::{
     lexer::Word,
     matching::{Mismatch, matching_prefix_len},
     nearest::closest_match,
-    sentence::{FileSection, format_pattern, sentences},
+    sentence::{FileSection, canonical_sentences, format_pattern},
 };
 
 /// Maximum number of patterns to suggest for an unknown first word.
@@ -79,7 +79,7 @@ fn explain_unknown_keyword(
         None if is_mark => format!("remove `{word}`: lines do not take bullets or numbering"),
         None => "`scenarios language` lists every sentence".to_owned(),
     });
-    let here = sentences().filter(|sentence| sentence.places.contains(&place));
+    let here = canonical_sentences().filter(|sentence| sentence.places.contains(&place));
     let is_meant = |line: &String| meant.is_some_and(|meant| line.starts_with(meant));
     diagnostic.allowed =
         here.map(|it| format_pattern(&it.form)).filter(is_meant).take(MAX_SUGGESTIONS).collect();
@@ -95,7 +95,7 @@ fn join_alternatives(expected: &[String]) -> String {
 
 /// Returns the patterns that match the line up to the error.
 fn matching_patterns(words: &[Word], mismatch: &Mismatch, place: FileSection) -> Vec<String> {
-    sentences()
+    canonical_sentences()
         .filter(|sentence| sentence.places.contains(&place))
         .filter(|sentence| matching_prefix_len(words, sentence) >= mismatch.at)
         .map(|sentence| format_pattern(&sentence.form))

@@ -1,18 +1,21 @@
 //! The grammar of scenario files: each sentence pattern, the sections that allow it, and the statement it produces.
 //!
-//! The tables are in `heading`, `step_actions` and `expectations`; fault sentences are in [`super::faults`].
+//! The tables are in `heading`, `step_actions`, `expectations` and `faults`; their aliases are in `scenario::aliases`.
 //! [`super::matching`] matches input lines against them.
 
 mod expectations;
+mod faults;
 mod heading;
 mod step_actions;
 
-use std::borrow::Cow;
+use std::{borrow::Cow, iter, sync::LazyLock};
 
 use chaos::faults::Fault;
 use simulator::kubernetes::control_plane::VolumeTopology;
 
-use super::{Action, Cluster, Expectation, Setting, Span, Traffic, actions, faults, slot::Value};
+use super::{
+    Action, Cluster, Expectation, Setting, Span, Traffic, actions, aliases::ALIASES, slot::Value,
+};
 pub use crate::compat::scenario_sentence::*;
 
 /// A section of a scenario file.
@@ -70,6 +73,7 @@ pub struct Sentence {
 }
 
 /// The way a matched sentence is converted to a [`Statement`].
+#[derive(Clone)]
 pub(super) enum StatementBuilder {
     /// A fixed statement that takes no values.
     Always(Statement),
@@ -95,6 +99,11 @@ impl Sentence {
         make: StatementBuilder,
     ) -> Self {
         Self { form: Cow::Borrowed(form), places, meaning, make }
+    }
+
+    /// Whether this sentence can fill a `<fault>` slot.
+    pub(super) fn is_immediate_fault(&self) -> bool {
+        matches!(self.make, StatementBuilder::Fault(_))
     }
 
     /// Builds the statement, or returns `None` if `values` do not match the sentence's slots.
@@ -123,8 +132,29 @@ static FINALLY_SENTENCE: Sentence = Sentence::new(
     StatementBuilder::Always(Statement::Finally),
 );
 
-/// Returns all sentence patterns of the scenario language.
+/// Each alias with the pattern of its canonical sentence.
+static ALIAS_SENTENCES: LazyLock<Vec<(&str, Sentence)>> = LazyLock::new(|| {
+    let aliases = ALIASES.iter().filter_map(|&(alias, form)| {
+        let Sentence { places, make, .. } = canonical_sentences().find(|it| it.form == form)?;
+        Some((form, Sentence::new(alias, places, "alias of the sentence above", make.clone())))
+    });
+    aliases.collect()
+});
+
+/// Returns all sentence patterns of the scenario language. An alias follows its canonical sentence.
 pub fn sentences() -> impl Iterator<Item = &'static Sentence> {
+    canonical_sentences().flat_map(|sentence| {
+        let aliases = ALIAS_SENTENCES.iter().filter(move |(form, _)| sentence.form == *form);
+        iter::once(sentence).chain(aliases.map(|(_, alias)| alias))
+    })
+}
+
+pub(super) fn alias_sentences() -> impl Iterator<Item = &'static Sentence> {
+    ALIAS_SENTENCES.iter().map(|(_, alias)| alias)
+}
+
+/// Returns the sentence patterns without those of the alias table.
+pub(super) fn canonical_sentences() -> impl Iterator<Item = &'static Sentence> {
     let written = heading::SENTENCES.iter().chain(step_actions::sentences());
     let written = written.chain(expectations::SENTENCES);
     written.chain(faults::sentences()).chain([&FINALLY_SENTENCE])

@@ -1,0 +1,58 @@
+//! Sentence patterns for faults, one for each definition in [`chaos::faults`].
+
+use std::{borrow::Cow, sync::LazyLock};
+
+use chaos::{
+    faults::{Fault, FaultDefinition, ScheduledFault, all_definitions},
+    targeting::{FaultTrigger, TriggerSituation},
+};
+
+use super::{FileSection, Sentence, Statement, StatementBuilder};
+use crate::scenario::{Action, faults::fill_slots, slot::Value};
+
+/// Patterns that inject a fault immediately.
+static FAULT_SENTENCES: LazyLock<Vec<Sentence>> =
+    LazyLock::new(|| all_definitions().map(sentence_for_fault).collect());
+
+/// Patterns of the form `when <situation> : <fault>`.
+static CONDITIONAL_FAULT_SENTENCES: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
+    let announced = TriggerSituation::ALL.iter().map(|(words, situation)| Sentence {
+        form: Cow::Owned(format!("when {words} : <fault>")),
+        places: &[FileSection::Step],
+        meaning: "injects the fault as soon as this is observed; the step continues without waiting",
+        make: StatementBuilder::When(*situation),
+    });
+    announced.collect()
+});
+
+pub(super) fn sentences() -> impl Iterator<Item = &'static Sentence> {
+    FAULT_SENTENCES.iter().chain(CONDITIONAL_FAULT_SENTENCES.iter())
+}
+
+fn sentence_for_fault(row: &'static FaultDefinition) -> Sentence {
+    Sentence {
+        form: Cow::Borrowed(row.words),
+        places: &[FileSection::Step],
+        meaning: row.cause,
+        make: StatementBuilder::Fault(Fault::from_definition(row)),
+    }
+}
+
+/// Builds a statement that injects `kind` immediately, with its slots filled from `values`.
+pub(super) fn immediate_fault_statement(kind: Fault, values: &[Value]) -> Option<Statement> {
+    fill_slots(kind, values).map(|fault| fault_statement(FaultTrigger::Now, fault))
+}
+
+pub(super) fn conditional_fault_statement(
+    situation: TriggerSituation,
+    values: &[Value],
+) -> Option<Statement> {
+    match values {
+        [Value::Fault(fault)] => Some(fault_statement(FaultTrigger::When(situation), *fault)),
+        _ => None,
+    }
+}
+
+fn fault_statement(trigger: FaultTrigger, fault: Fault) -> Statement {
+    Statement::Do(Action::Strike(ScheduledFault { trigger, fault }))
+}
