@@ -39,10 +39,18 @@ use std::{
 
 pub mod root {
     #[deprecated]
+    pub mod deed {
+        pub use crate::destructive_call::{
+            CallEffect as Act, DataPlacement as Holdings, DestructiveCall as Deed,
+            MemberData as Data, VolumeState as Volume,
+        };
+    }
+    #[deprecated]
     pub mod fault {
+        pub use crate::faults::{Fault, ScheduledFault, ScheduledFault as Strike};
         pub use crate::targeting::{
             CallTiming as Moment, FaultCircumstance as Circumstance, FaultTarget as Target,
-            FaultTrigger as Trigger, FaultVictim as Victim, Occurrence as Nth,
+            FaultTrigger as Trigger, FaultVictim as Hit, FaultVictim as Victim, Occurrence as Nth,
             OperatorCall as Call, TriggerSituation as Situation,
         };
         pub mod call {
@@ -53,8 +61,15 @@ pub mod root {
         pub mod circumstance {
             pub use crate::targeting::FaultCircumstance as Circumstance;
         }
+        pub mod operator {
+            pub use crate::targeting::{
+                CallTiming as Moment, Occurrence as Nth, OperatorCall as Call,
+            };
+        }
         pub mod target {
-            pub use crate::targeting::{FaultTarget as Target, FaultVictim as Victim};
+            pub use crate::targeting::{
+                FaultTarget as Target, FaultVictim as Hit, FaultVictim as Victim,
+            };
         }
         pub mod trigger {
             pub use crate::targeting::{FaultTrigger as Trigger, TriggerSituation as Situation};
@@ -157,9 +172,9 @@ pub mod invariants_removed_stays_removed {
 pub mod observation {
     #[deprecated]
     pub use crate::observation::{
-        BackupContent as Content, ListedMember as Listed, MemberList as List,
-        MemberStatus as Member, ObservedBackup as Backup, ObservedCluster as Resource,
-        ObservedPod as Pod,
+        BackupContent as Content, ForbiddenAct as Misdeed, ListedMember as Listed,
+        MemberList as List, MemberStatus as Member, ObservedBackup as Backup,
+        ObservedCluster as Resource, ObservedPod as Pod,
     };
 }
 
@@ -324,6 +339,11 @@ impl Fault {
 }
 
 impl FaultCircumstance {
+    #[deprecated = "use `scenarios::fuzz::situations::coverage_targets`"]
+    pub fn can_meet(self, fault: &Fault) -> bool {
+        (fault.target().is_none() || self != Self::NoCluster) && fault.trigger_call().is_none()
+    }
+
     #[deprecated = "renamed to `from_observation`"]
     pub fn of(look: Option<&Observation>) -> Self {
         Self::from_observation(look)

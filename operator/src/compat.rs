@@ -60,6 +60,25 @@ pub mod root {
         };
     }
     #[deprecated]
+    pub mod build {
+        pub use crate::resources::{
+            FIELD_MANAGER, config_map, drift, member_config, pod, pod_disruption_budget as budget,
+            services, template_hash,
+        };
+        pub mod stateful_set {
+            pub use crate::resources::stateful_set::{
+                claim_template as claim, resize_claim_patch as claim_growth, stateful_set,
+            };
+
+            pub fn claim_ownership(
+                desired: &crate::validate::Desired,
+                claim: &str,
+            ) -> serde_json::Value {
+                crate::resources::stateful_set::claim_ownership(desired, claim, None)
+            }
+        }
+    }
+    #[deprecated]
     pub mod causes {
         pub use crate::error::error_chain as chain;
     }
@@ -200,6 +219,11 @@ pub mod backup {
     };
 }
 
+pub mod controller {
+    #[deprecated]
+    pub use crate::controller::ReconcileFailed as PassFailed;
+}
+
 pub mod etcd {
     #[deprecated]
     pub use crate::etcd::{
@@ -213,6 +237,12 @@ pub mod etcd {
 pub mod execute {
     #[deprecated]
     pub use crate::execute::DeferReason as NotNow;
+
+    #[deprecated = "use `SpecVersion::from_cluster`"]
+    pub fn edition(cluster: &crate::EtcdCluster) -> (Option<&str>, Option<i64>, bool) {
+        let metadata = &cluster.metadata;
+        (metadata.uid.as_deref(), metadata.generation, metadata.deletion_timestamp.is_some())
+    }
 }
 
 pub mod explain {
@@ -240,18 +270,20 @@ pub mod metrics {
 pub mod observe {
     #[deprecated]
     pub use crate::{
+        error::error_chain as chain,
         memory::CorruptionVerdict as Corruption,
         observe::{
             ArchiverView as Follower, BEFORE_RESTORE_ANNOTATION as BEFORE_RESTORE,
             BEFORE_UPGRADE_ANNOTATION as BEFORE_UPGRADE, BackupsView as Backups,
-            ClusterObjects as Objects, ConnectionPool as Connections, ContainerExit as Exit,
-            ContinuousBackupView as LogView, DataRetention as Kept, ExternalMembers as Others,
-            JoinTarget as Host, JoinTargetCluster as HostCluster, JoinTargetMember as HostMember,
-            LatestBackup as Latest, MemberEndpoint as Door, NO_ETCDUTL_MESSAGE as NO_ETCDUTL,
-            PreRestoreBackup as First, PreUpgradeBackup as BeforeUpgrade,
-            RestoreResolver as Restores, UnownedObject as Stranger, VolumeReachability as Home,
-            admission_rejection as refusal, agent_pod_view as agent_pod,
-            find_unowned_objects as strangers, find_unowned_pods as foreign_pods,
+            CachesSynced as Filled, ClusterObjects as Objects, ConnectionPool as Connections,
+            ContainerExit as Exit, ContinuousBackupView as LogView, DataRetention as Kept,
+            ExternalMembers as Others, JoinTarget as Host, JoinTargetCluster as HostCluster,
+            JoinTargetMember as HostMember, LatestBackup as Latest, MemberEndpoint as Door,
+            NO_ETCDUTL_MESSAGE as NO_ETCDUTL, PreRestoreBackup as First,
+            PreUpgradeBackup as BeforeUpgrade, RestoreResolver as Restores,
+            UnownedObject as Stranger, VolumeReachability as Home, admission_rejection as refusal,
+            agent_pod_view as agent_pod, find_unowned_objects as strangers,
+            find_unowned_pods as foreign_pods, list_live_pods as pods_afresh,
             list_live_pods as live_pods, lookup_volume_topology as home,
             members_receiving_snapshot as receiving, observe_volume_topology as find_homes,
         },
@@ -277,8 +309,9 @@ pub mod report {
     pub use crate::report::{
         compute_status as status, differ_only_in_messages as differ_by_words,
         differ_only_in_progress as differ_by_a_step, has_unreported_quorum_loss as lacks_majority,
-        invalid_spec_status as refused, peer_connections as peers, provisional_status as in_doubt,
-        quorum_lost_status as without_majority,
+        invalid_spec_status as refused, lists_stopped_members as counts_the_gone,
+        mark_stopped_members as without_the_gone, peer_connections as peers,
+        provisional_status as in_doubt, quorum_lost_status as without_majority,
     };
 }
 
@@ -312,6 +345,11 @@ pub mod resources {
 pub mod resources_drift {
     #[deprecated]
     pub use crate::resources::drift::{contains_fields as covers, is_in_sync as says};
+
+    #[deprecated = "compare the values with `==`"]
+    pub fn same(live: Option<&serde_json::Value>, wanted: &serde_json::Value) -> bool {
+        live.unwrap_or(&serde_json::Value::Null) == wanted
+    }
 }
 
 pub mod resources_member_config {
@@ -367,6 +405,20 @@ pub mod tls {
 pub mod validate {
     #[deprecated]
     pub use crate::validate::{InvalidSpec as Invalid, apply_downgrade as downgraded};
+    use crate::{api::PeerConnections, cluster::desired::PeerListeners, validate::Desired};
+
+    #[deprecated = "set the fields of `Desired`, then its `template_hash`"]
+    pub fn with_peers(
+        mut desired: Desired,
+        accepted: Option<String>,
+        peers: PeerConnections,
+    ) -> Desired {
+        desired.peers = PeerListeners::for_transition(peers, desired.tls.is_some());
+        desired.identity.secure_peers = peers == PeerConnections::Secure;
+        desired.accepted = accepted;
+        desired.template_hash = crate::resources::template_hash(&desired);
+        desired
+    }
 }
 
 impl Access {
@@ -760,8 +812,8 @@ impl EtcdVersion {
     }
 
     #[deprecated = "renamed to `check_change_to`"]
-    pub fn may_become(self, wanted: Self, value2: bool) -> Result<(), VersionChangeError> {
-        self.check_change_to(wanted, value2)
+    pub fn may_become(self, wanted: Self, recovered: bool) -> Result<(), VersionChangeError> {
+        self.check_change_to(wanted, recovered)
     }
 
     /// No etcd release guarantees that a CORRUPT alarm names the member that differs from the majority: the periodic
@@ -773,6 +825,18 @@ impl EtcdVersion {
 }
 
 impl Executor<'_> {
+    #[deprecated = "use `check_preconditions` with `Precondition::MakesRoom`"]
+    pub async fn makes_room(&self, observed: &Observed) -> Result<bool, WriteFailed> {
+        let checked = self.check_preconditions([Precondition::MakesRoom], Instant::now(), observed);
+        Ok(checked.await?.is_ok())
+    }
+
+    #[deprecated = "use `check_preconditions` with `Precondition::MayStop`"]
+    pub async fn may_stop(&self, observed: &Observed) -> bool {
+        let checked = self.check_preconditions([Precondition::MayStop], Instant::now(), observed);
+        matches!(checked.await, Ok(Ok(())))
+    }
+
     #[deprecated = "renamed to `execute_action`"]
     pub async fn act(&self, plan: &Plan, observed: &Observed) -> Result<Outcome, WriteFailed> {
         self.execute_action(plan, observed).await

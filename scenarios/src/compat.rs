@@ -77,6 +77,10 @@ pub mod root {
             Fault, FaultDefinition as Row, FaultInjector as Injector, FaultLocation as Place,
             ScheduledFault, all_definitions as rows,
         };
+        pub use chaos::world::{
+            OperatorInterceptor as OperatorWire, STALE_READ_SITUATION as READ_THE_PAST, SimPods,
+            kill_situation_name as died,
+        };
     }
     #[deprecated]
     pub mod kubernetes {
@@ -85,6 +89,20 @@ pub mod root {
             pub use crate::worlds::kube::host_commands::{
                 HostCommand as Offer, HostCommandTable as Commands,
             };
+        }
+        use crate::{
+            report::run::{EventSink, RunResult},
+            worlds::{PreparedWorld, RunRequest, kube::host_commands::HostCommandTable},
+        };
+
+        pub fn run(
+            options: &KubeOptions,
+            commands: &HostCommandTable,
+            request: &RunRequest,
+            tell: EventSink<'_>,
+        ) -> Result<RunResult, chaos::world::WorldSetupError> {
+            PreparedWorld::Kube { options: options.clone(), commands: commands.clone() }
+                .run(request, tell)
         }
     }
     #[deprecated]
@@ -104,7 +122,7 @@ pub mod root {
     pub mod planted {
         pub use chaos::mutants::{
             BugMechanism as How, ExtraAction as Slip, ObservedObjects as Seen,
-            PLANTED_BUGS as PLANTS, PlantedBug as Plant, PlantedBugInterceptor as Planted, table,
+            PLANTED_BUGS as PLANTS, PlantedBug as Plant, PlantedBugInterceptor as Planted,
         };
         pub mod card {
             pub use chaos::mutants::card::{
@@ -117,7 +135,11 @@ pub mod root {
                 extra_action::run_extra_actions as live,
             };
         }
+        pub mod table {
+            pub use chaos::mutants::PLANTED_BUGS as PLANTS;
+        }
     }
+    #[cfg(target_os = "linux")]
     #[deprecated]
     pub mod process {
         pub use crate::worlds::process::{
@@ -191,6 +213,13 @@ pub mod root {
         }
     }
     #[deprecated]
+    pub mod strikes {
+        pub use chaos::world::{
+            OperatorInterceptor as OperatorWire, STALE_READ_SITUATION as READ_THE_PAST,
+            kill_situation_name as died,
+        };
+    }
+    #[deprecated]
     pub mod text {
         pub use chaos::text::{
             ReadTextError as NotText, decode, is_blank, normalize_shell_line as line_for_shell,
@@ -213,6 +242,7 @@ pub mod root {
     }
     #[deprecated]
     pub mod world {
+        pub use crate::client::Leftovers;
         pub use chaos::world::{
             ActiveFault as Strike, CallCounts as Calls, ExternalOperator as Program,
             NetworkFault as Packets, OPERATOR_RESTART_DELAY as COMES_BACK,
@@ -272,6 +302,11 @@ pub mod fuzz {
     }
 }
 
+pub mod fuzz_generate {
+    #[deprecated]
+    pub use crate::fuzz::generator::{ScenarioGenerator as Story, UPGRADE_VERSIONS as UPGRADES};
+}
+
 pub mod fuzz_shrink {
     #[deprecated]
     pub use crate::fuzz::shrink::ShrinkResult as Shrunk;
@@ -308,9 +343,20 @@ pub mod report {
 
 pub mod runner {
     #[deprecated]
+    pub use crate::report::run::{Marker as Mark, MarkerKind as About};
+    #[deprecated]
     pub use crate::runner::{
         RunEvent as Event, RunOutcome as Outcome, run_request as run_as, run_with_soak as run_on,
     };
+    #[deprecated]
+    pub mod glance {
+        pub use crate::report::run::{ClusterSnapshot as Glance, PodRole as Role};
+    }
+}
+
+pub mod runner_soak {
+    #[deprecated]
+    pub use crate::report::run::{SoakConfig as Soak, SoakProgress as Sofar};
 }
 
 pub mod scenario {
@@ -450,12 +496,17 @@ pub mod stop_signal {
 pub mod worlds {
     #[deprecated]
     pub use crate::{
-        report::SimulationCost as Effort,
+        report::{
+            SimulationCost as Effort,
+            run::{EventSink as Tell, RunResult as Ran},
+        },
         worlds::{
             PrepareOutcome as Entered, PreparedWorld as Ground, RunRequest as Request,
             prepare_with_operator as enter_with, prepare_world as enter,
         },
     };
+    #[deprecated]
+    pub use chaos::world::WorldSetupError as CannotBegin;
 }
 
 impl AnyOperator {
@@ -606,6 +657,11 @@ impl Report {
 }
 
 impl RunLog {
+    #[deprecated = "renamed to `snapshots`"]
+    pub fn glances(&self) -> &[ClusterSnapshot] {
+        self.snapshots()
+    }
+
     #[deprecated = "renamed to `record_event`"]
     pub fn hear(&mut self, event: &RunEvent) {
         self.record_event(event)

@@ -63,10 +63,10 @@ impl Bucket {
     pub fn answer(
         &mut self,
         now: Timestamp,
-        value2: (&Method, &Uri, &HeaderMap),
+        head: (&Method, &Uri, &HeaderMap),
         body: Bytes,
     ) -> S3Response {
-        self.handle_request(now, value2, body)
+        self.handle_request(now, head, body)
     }
 
     #[deprecated = "renamed to `corrupt_object`"]

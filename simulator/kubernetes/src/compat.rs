@@ -266,10 +266,10 @@ impl EventRecorder {
         now: Timestamp,
         about: &Value,
         field: &str,
-        value5: (&str, &str),
+        kind_and_reason: (&str, &str),
         message: &str,
     ) {
-        self.record_for_field(api, now, about, field, value5, message)
+        self.record_for_field(api, now, about, field, kind_and_reason, message)
     }
 }
 
@@ -456,10 +456,10 @@ impl<'a> ControllerClient<'a> {
         &mut self,
         pod: &Value,
         container: &str,
-        value3: (&str, &str),
+        kind_and_reason: (&str, &str),
         message: &str,
     ) {
-        self.record_container_event(pod, container, value3, message)
+        self.record_container_event(pod, container, kind_and_reason, message)
     }
 
     #[deprecated = "renamed to `record_event`"]
