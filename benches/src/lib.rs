@@ -2,6 +2,7 @@
 //! the results.
 
 pub mod api;
+pub mod by_hand;
 mod compat;
 pub mod cost;
 pub mod fleet;

@@ -5,6 +5,7 @@
 use std::{path::PathBuf, process::ExitCode};
 
 use benches::{
+    by_hand::{self, ByHand},
     growth::{self, ScalingCurve},
     idle::{self, Idle},
     served::{self, Programs},
@@ -44,6 +45,8 @@ enum Command {
     },
     /// Measure idle clusters in the simulated world (one point of `growth`). Prints JSON.
     Idle(Idle),
+    /// Compare the operator with a script that scales by hand, on the cluster of the kubeconfig.
+    ByHand(ByHand),
     /// Measure an operator process with idle clusters, against `simulator serve` in real time. Prints JSON.
     Served {
         #[command(flatten)]
@@ -63,6 +66,7 @@ fn main() -> ExitCode {
         Command::Targets { json } => targets::report(json.as_deref()),
         Command::Growth { only, out } => growth::report(&only, &out),
         Command::Idle(idle) => print_json(&idle::run_idle_benchmark(idle)),
+        Command::ByHand(options) => by_hand::compare(&options),
         Command::Served { idle, programs } => {
             served::run_served_benchmark(&programs, idle).and_then(|took| print_json(&took))
         }
@@ -90,5 +94,19 @@ mod tests {
     #[test]
     fn cli_definition_is_valid() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn by_hand_accepts_every_flag() {
+        let line = "report by-hand --script scale --etcd-version 3.6.16 --rounds 2 \
+                    --kubeconfig config --context kind --namespace test --keep \
+                    --operator in-process --image etcd --commands commands.yaml --reach forward";
+        let cli = Cli::try_parse_from(line.split_whitespace()).unwrap();
+        assert!(matches!(cli.command, Command::ByHand(ByHand { rounds: 2, .. })));
+    }
+
+    #[test]
+    fn by_hand_rejects_an_unsupported_version() {
+        assert!(Cli::try_parse_from(["report", "by-hand", "--etcd-version", "2.0.0"]).is_err());
     }
 }

@@ -1,0 +1,142 @@
+//! Compares the operator with a script that scales a cluster with `kubectl` and `etcdctl`, on a real cluster.
+//!
+//! An operator step ends when the status and every member agree. A script step ends when `etcdctl` reports every member
+//! as healthy.
+
+use std::{
+    error::Error,
+    path::PathBuf,
+    process::{Command, Stdio},
+};
+
+use clap::Args;
+use scenarios::{
+    cli::WorldKind,
+    runner::RunEvent,
+    scenario::{EtcdVersion, Scenario, parse, parse_version},
+    worlds::{self, PrepareOutcome, PreparedWorld, RunRequest, kube::KubeOptions},
+};
+
+/// The cluster size after each step of `walk.scenario`.
+const SIZES: [u32; 5] = [1, 3, 5, 3, 1];
+
+/// The duration of each step, in seconds.
+type StepSeconds = [f64; SIZES.len()];
+
+/// Options of `report by-hand`.
+#[derive(Clone, Debug, Args)]
+pub struct ByHand {
+    /// The script that scales by hand. It uses the current context of the kubeconfig.
+    #[arg(long, default_value = "benches/by-hand/scale", value_name = "PATH")]
+    pub script: PathBuf,
+    /// The etcd version.
+    #[arg(long, default_value = "3.5.21", value_parser = parse_version)]
+    pub etcd_version: EtcdVersion,
+    /// How many times the operator and the script each run.
+    #[arg(long, default_value_t = 3)]
+    pub rounds: usize,
+    /// The Kubernetes cluster and the operator on it.
+    #[command(flatten)]
+    pub kube: KubeOptions,
+}
+
+/// Runs the scenario and the script in turns, and prints the median duration of each step.
+///
+/// # Errors
+///
+/// Fails if `rounds` is 0, the cluster is unreachable, or the scenario or the script does not finish.
+pub fn compare(options: &ByHand) -> Result<(), Box<dyn Error>> {
+    if options.rounds == 0 {
+        return Err("compare: --rounds must be at least 1".into());
+    }
+    let scenario = scaling_scenario(options.etcd_version)?;
+    let prepared = worlds::prepare_world(WorldKind::Kube, None, &options.kube)
+        .map_err(|error| format!("prepare the cluster: {}", error.0))?;
+    let PrepareOutcome::Here(world) = prepared else {
+        return Err("prepare the cluster in this process".into());
+    };
+    let (mut operator, mut script) = (Vec::new(), Vec::new());
+    for round in 1..=options.rounds {
+        operator.push(
+            time_operator(&world, &scenario)
+                .map_err(|error| format!("scale with the operator: {error}"))?,
+        );
+        script.push(
+            time_script(options)
+                .map_err(|error| format!("scale with {}: {error}", options.script.display()))?,
+        );
+        println!("round {round} of {} done", options.rounds);
+    }
+    println!("{:>8} {:>10} {:>10} {:>7}", "to", "operator", "by hand", "ratio");
+    let print_row = |label: &str, seconds: &dyn Fn(&StepSeconds) -> f64| {
+        let operator = median(operator.iter().map(seconds).collect());
+        let script = median(script.iter().map(seconds).collect());
+        println!("{label:>8} {operator:>8.1} s {script:>8.1} s {:>7.2}", operator / script);
+    };
+    for (step, size) in SIZES.iter().enumerate() {
+        print_row(&size.to_string(), &|steps: &StepSeconds| steps[step]);
+    }
+    print_row("all", &|steps: &StepSeconds| steps.iter().sum::<f64>());
+    Ok(())
+}
+
+fn scaling_scenario(version: EtcdVersion) -> Result<Scenario, String> {
+    let mut scenario = parse(include_str!("../by-hand/walk.scenario"))
+        .map_err(|errors| format!("parse walk.scenario: {errors:?}"))?;
+    scenario.cluster.version = version;
+    Ok(scenario)
+}
+
+fn time_operator(
+    world: &PreparedWorld,
+    scenario: &Scenario,
+) -> Result<StepSeconds, Box<dyn Error>> {
+    let mut seconds: Vec<f64> = Vec::new();
+    let result = world.run(&RunRequest::new(scenario.clone(), 1), &mut |event| {
+        if let RunEvent::Ended(step) = event {
+            seconds.push(step.took.as_secs_f64());
+        }
+    })?;
+    match result.outcome.reason {
+        Some(reason) => Err(reason.into()),
+        None => seconds.first_chunk().copied().ok_or_else(|| "the run ended early".into()),
+    }
+}
+
+fn time_script(options: &ByHand) -> Result<StepSeconds, Box<dyn Error>> {
+    let mut command = Command::new(&options.script);
+    command.args(SIZES.map(|size| size.to_string()));
+    command.env("VERSION", options.etcd_version.to_string());
+    if let Some(kubeconfig) = &options.kube.kubeconfig {
+        command.env("KUBECONFIG", kubeconfig);
+    }
+    if let Some(image) = &options.kube.image {
+        command.env("IMAGE", image);
+    }
+    let output = command.stderr(Stdio::inherit()).output()?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    // The script prints `SIZE SECONDS` after each step.
+    let seconds: Vec<f64> =
+        text.lines().filter_map(|line| line.split(' ').nth(1)?.parse().ok()).collect();
+    StepSeconds::try_from(seconds).map_err(|_| {
+        format!("expected {} timings, but it printed {text:?} ({})", SIZES.len(), output.status)
+            .into()
+    })
+}
+
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scenario_has_one_step_per_size_and_the_chosen_version() {
+        let version = parse_version("3.6.16").unwrap();
+        let scenario = scaling_scenario(version).unwrap();
+        assert_eq!((scenario.steps.len(), scenario.cluster.version), (SIZES.len(), version));
+    }
+}
