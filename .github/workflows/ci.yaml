@@ -80,6 +80,23 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: rustup toolchain install 1.90 --profile minimal && cargo +1.90 check --workspace
 
+  rust-api:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with: {fetch-depth: 0}
+      - uses: Swatinem/rust-cache@v2
+      - uses: taiki-e/install-action@v2
+        with: {tool: cargo-semver-checks}
+      # `--workspace` skips crates with `publish = false`. Without `--release-type`, version 0.2 could break anything.
+      - name: Compare the public API with the latest release
+        run: |
+          tag=$(git for-each-ref --count=1 --sort=-version:refname --format='%(refname:short)' 'refs/tags/v*')
+          cargo semver-checks --baseline-rev "${tag:-1faabf5}" --release-type minor \
+            -p benches -p chaos -p etcd-database -p kubectl-etcd -p model -p operator -p scenarios \
+            -p simulator -p simulator-etcd -p simulator-kubernetes -p simulator-net
+
   kind:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
