@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "27"
+    etcd.etcd.io/crd-revision: "28"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdbackups.etcd.etcd.io
@@ -60,7 +60,7 @@ spec:
                     nullable: true
                     properties:
                       account:
-                        description: Name of the storage account, beside a serviceAccountName. A string.
+                        description: Name of the storage account. Required with serviceAccountName. A string.
                         nullable: true
                         type: string
                       container:
@@ -68,8 +68,8 @@ spec:
                         type: string
                       credentialsSecretRef:
                         description: |-
-                          Secret with the keys AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY. The key ca.crt may name authorities
-                          of your own.
+                          Secret with the keys AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY. The optional key ca.crt holds custom CA
+                          certificates.
                         properties:
                           name:
                             description: Name of the Secret. A string.
@@ -78,7 +78,7 @@ spec:
                         - name
                         type: object
                       endpoint:
-                        description: URL of the account, where it is not that of Azure's public cloud. A string.
+                        description: URL of the storage account. Needed only outside Azure's public cloud. A string.
                         nullable: true
                         type: string
                       prefix:
@@ -87,8 +87,8 @@ spec:
                         type: string
                       serviceAccountName:
                         description: |-
-                          ServiceAccount in the namespace of the cluster that may use the container, by Microsoft Entra Workload ID. No
-                          key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
+                          ServiceAccount in the cluster's namespace that can access the container through Microsoft Entra Workload ID. An
+                          account key is then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret. A string.
                         nullable: true
                         type: string
                     required:
@@ -103,8 +103,8 @@ spec:
                         type: string
                       credentialsSecretRef:
                         description: |-
-                          Secret with the key service-account.json: the key file of a service account. The key ca.crt may name
-                          authorities of your own.
+                          Secret with the key service-account.json, which holds the key file of a Google service account. The optional key
+                          ca.crt holds custom CA certificates.
                         properties:
                           name:
                             description: Name of the Secret. A string.
@@ -118,13 +118,14 @@ spec:
                         type: string
                       serviceAccountName:
                         description: |-
-                          ServiceAccount in the namespace of the cluster that may use the bucket, by Workload Identity Federation. No
-                          key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
+                          ServiceAccount in the cluster's namespace that can access the bucket through Workload Identity Federation. A key
+                          file is then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret. A string.
                         nullable: true
                         type: string
                       workloadIdentityProvider:
                         description: |-
-                          How Google knows this Kubernetes cluster. On GKE projects/PROJECT/locations/LOCATION/clusters/CLUSTER, elsewhere
+                          Workload identity provider of this Kubernetes cluster. On GKE:
+                          projects/PROJECT/locations/LOCATION/clusters/CLUSTER. Elsewhere:
                           projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER. A string.
                         nullable: true
                         type: string
@@ -132,7 +133,7 @@ spec:
                     - bucket
                     type: object
                   s3:
-                    description: A bucket of Amazon S3, or of any store that speaks its protocol.
+                    description: An Amazon S3 or S3-compatible bucket.
                     nullable: true
                     properties:
                       bucket:
@@ -140,14 +141,14 @@ spec:
                         type: string
                       checksums:
                         description: |-
-                          Whether uploads carry a checksum (SHA-256), as buckets with Object Lock ask for. Defaults to true for
-                          Amazon's own endpoints; some other stores refuse it. true or false.
+                          Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
+                          Amazon's endpoints; some other stores reject it. true or false.
                         nullable: true
                         type: boolean
                       credentialsSecretRef:
                         description: |-
-                          Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_SESSION_TOKEN if there is
-                          one. The key ca.crt may name authorities of your own.
+                          Secret with the keys AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally, AWS_SESSION_TOKEN. The optional
+                          key ca.crt holds custom CA certificates.
                         properties:
                           name:
                             description: Name of the Secret. A string.
@@ -157,14 +158,14 @@ spec:
                         type: object
                       endpoint:
                         description: >-
-                          URL of the store, for example https://s3.example.org. Defaults to Amazon's. A
+                          URL of the store, for example https://s3.example.org. Defaults to Amazon S3. A
                           string.
                         nullable: true
                         type: string
                       forcePathStyle:
                         description: |-
-                          Whether the bucket is named in the path of a URL and not in its host. Defaults to true when an
-                          endpoint is set. Without one, it is always true for a bucket with a dot in its name. true or false.
+                          Whether to use path-style URLs, with the bucket in the path instead of the host name. Defaults to true if an
+                          endpoint is set. Without an endpoint, it is always true for a bucket with a dot in its name. true or false.
                         nullable: true
                         type: boolean
                       kmsKeyId:
@@ -177,12 +178,12 @@ spec:
                         type: string
                       region:
                         description: >-
-                          Region of the bucket. Defaults to us-east-1. Many other stores want theirs as
-                          well. A string.
+                          Region of the bucket. Defaults to us-east-1. Many S3-compatible stores also
+                          require it. A string.
                         nullable: true
                         type: string
                       serverSideEncryption:
-                        description: How Amazon S3 encrypts what it stores. One of AES256, aws:kms, aws:kms:dsse.
+                        description: Server-side encryption mode of Amazon S3. One of AES256, aws:kms, aws:kms:dsse.
                         enum:
                         - AES256
                         - aws:kms
@@ -191,8 +192,8 @@ spec:
                         type: string
                       serviceAccountName:
                         description: |-
-                          ServiceAccount in the namespace of the cluster that may use the bucket: with a role of IAM, or an
-                          association of EKS Pod Identity. No keys are needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
+                          ServiceAccount in the cluster's namespace that can access the bucket through an IAM role or an EKS Pod Identity
+                          association. Access keys are then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret. A string.
                         nullable: true
                         type: string
                     required:
@@ -226,9 +227,9 @@ spec:
                 minimum: 0.0
                 type: integer
               authentication:
-                description: >-
-                  Whether etcd's authentication was on. Clients of a cluster that begins with the
-                  backup then need certificates.
+                description: |-
+                  Whether etcd authentication was enabled. If so, clients of a cluster restored from this backup need
+                  certificates.
                 nullable: true
                 type: boolean
               cluster:
@@ -236,37 +237,37 @@ spec:
                 nullable: true
                 type: string
               clusterID:
-                description: >-
-                  ID of the etcd cluster that there was when the backup was asked for. No other
-                  one is backed up in its place.
+                description: |-
+                  ID of the etcd cluster at the time the backup was requested. A cluster with a different ID is never backed up
+                  instead.
                 nullable: true
                 type: string
               compactRevision:
-                description: Revision up to which the history had been compacted by then.
+                description: Revision up to which etcd's history was compacted when the backup was taken.
                 format: int64
                 nullable: true
                 type: integer
               completed:
-                description: When the backup was complete.
+                description: Time at which the backup completed.
                 format: date-time
                 nullable: true
                 type: string
               etcdVersion:
-                description: Version of etcd that the member ran.
+                description: etcd version of the member that was backed up.
                 nullable: true
                 type: string
               hash:
-                description: Hash of all keys at that revision, as `etcdctl endpoint hashkv` prints it.
+                description: Hash of all keys at `revision`, as `etcdctl endpoint hashkv` prints it.
                 format: int64
                 minimum: 0.0
                 nullable: true
                 type: integer
               location:
-                description: Where the snapshot is.
+                description: Location of the snapshot in the backup store.
                 nullable: true
                 type: string
               message:
-                description: What is waited for, or why the backup failed.
+                description: The reason why the backup is waiting or has failed.
                 nullable: true
                 type: string
               phase:
@@ -291,7 +292,7 @@ spec:
                 nullable: true
                 type: string
               revision:
-                description: "Revision of etcd: every write up to it is in the backup."
+                description: etcd revision of the backup. It contains every write up to this revision.
                 format: int64
                 nullable: true
                 type: integer
@@ -305,7 +306,7 @@ spec:
                 nullable: true
                 type: integer
               store:
-                description: The store that has it.
+                description: The store that holds the backup.
                 nullable: true
                 properties:
                   azure:
@@ -313,7 +314,7 @@ spec:
                     nullable: true
                     properties:
                       account:
-                        description: Name of the storage account, beside a serviceAccountName.
+                        description: Name of the storage account. Required with serviceAccountName.
                         nullable: true
                         type: string
                       container:
@@ -321,8 +322,8 @@ spec:
                         type: string
                       credentialsSecretRef:
                         description: |-
-                          Secret with the keys AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY. The key ca.crt may name authorities
-                          of your own.
+                          Secret with the keys AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY. The optional key ca.crt holds custom CA
+                          certificates.
                         properties:
                           name:
                             description: Name of the Secret.
@@ -331,7 +332,7 @@ spec:
                         - name
                         type: object
                       endpoint:
-                        description: URL of the account, where it is not that of Azure's public cloud.
+                        description: URL of the storage account. Needed only outside Azure's public cloud.
                         nullable: true
                         type: string
                       prefix:
@@ -340,8 +341,8 @@ spec:
                         type: string
                       serviceAccountName:
                         description: |-
-                          ServiceAccount in the namespace of the cluster that may use the container, by Microsoft Entra Workload ID. No
-                          key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+                          ServiceAccount in the cluster's namespace that can access the container through Microsoft Entra Workload ID. An
+                          account key is then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret.
                         nullable: true
                         type: string
                     required:
@@ -356,8 +357,8 @@ spec:
                         type: string
                       credentialsSecretRef:
                         description: |-
-                          Secret with the key service-account.json: the key file of a service account. The key ca.crt may name
-                          authorities of your own.
+                          Secret with the key service-account.json, which holds the key file of a Google service account. The optional key
+                          ca.crt holds custom CA certificates.
                         properties:
                           name:
                             description: Name of the Secret.
@@ -371,13 +372,14 @@ spec:
                         type: string
                       serviceAccountName:
                         description: |-
-                          ServiceAccount in the namespace of the cluster that may use the bucket, by Workload Identity Federation. No
-                          key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+                          ServiceAccount in the cluster's namespace that can access the bucket through Workload Identity Federation. A key
+                          file is then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret.
                         nullable: true
                         type: string
                       workloadIdentityProvider:
                         description: |-
-                          How Google knows this Kubernetes cluster. On GKE projects/PROJECT/locations/LOCATION/clusters/CLUSTER, elsewhere
+                          Workload identity provider of this Kubernetes cluster. On GKE:
+                          projects/PROJECT/locations/LOCATION/clusters/CLUSTER. Elsewhere:
                           projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER.
                         nullable: true
                         type: string
@@ -385,7 +387,7 @@ spec:
                     - bucket
                     type: object
                   s3:
-                    description: A bucket of Amazon S3, or of any store that speaks its protocol.
+                    description: An Amazon S3 or S3-compatible bucket.
                     nullable: true
                     properties:
                       bucket:
@@ -393,14 +395,14 @@ spec:
                         type: string
                       checksums:
                         description: |-
-                          Whether uploads carry a checksum (SHA-256), as buckets with Object Lock ask for. Defaults to true for
-                          Amazon's own endpoints; some other stores refuse it.
+                          Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
+                          Amazon's endpoints; some other stores reject it.
                         nullable: true
                         type: boolean
                       credentialsSecretRef:
                         description: |-
-                          Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_SESSION_TOKEN if there is
-                          one. The key ca.crt may name authorities of your own.
+                          Secret with the keys AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally, AWS_SESSION_TOKEN. The optional
+                          key ca.crt holds custom CA certificates.
                         properties:
                           name:
                             description: Name of the Secret.
@@ -409,13 +411,13 @@ spec:
                         - name
                         type: object
                       endpoint:
-                        description: URL of the store, for example https://s3.example.org. Defaults to Amazon's.
+                        description: URL of the store, for example https://s3.example.org. Defaults to Amazon S3.
                         nullable: true
                         type: string
                       forcePathStyle:
                         description: |-
-                          Whether the bucket is named in the path of a URL and not in its host. Defaults to true when an
-                          endpoint is set. Without one, it is always true for a bucket with a dot in its name.
+                          Whether to use path-style URLs, with the bucket in the path instead of the host name. Defaults to true if an
+                          endpoint is set. Without an endpoint, it is always true for a bucket with a dot in its name.
                         nullable: true
                         type: boolean
                       kmsKeyId:
@@ -428,12 +430,12 @@ spec:
                         type: string
                       region:
                         description: >-
-                          Region of the bucket. Defaults to us-east-1. Many other stores want theirs as
-                          well.
+                          Region of the bucket. Defaults to us-east-1. Many S3-compatible stores also
+                          require it.
                         nullable: true
                         type: string
                       serverSideEncryption:
-                        description: How Amazon S3 encrypts what it stores.
+                        description: Server-side encryption mode of Amazon S3.
                         enum:
                         - AES256
                         - aws:kms
@@ -442,8 +444,8 @@ spec:
                         type: string
                       serviceAccountName:
                         description: |-
-                          ServiceAccount in the namespace of the cluster that may use the bucket: with a role of IAM, or an
-                          association of EKS Pod Identity. No keys are needed then; of the Secret only ca.crt and HTTPS_PROXY are read.
+                          ServiceAccount in the cluster's namespace that can access the bucket through an IAM role or an EKS Pod Identity
+                          association. Access keys are then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret.
                         nullable: true
                         type: string
                     required:

@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "27"
+    etcd.etcd.io/crd-revision: "28"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -50,43 +50,49 @@ spec:
             description: Desired state of the etcd cluster.
             properties:
               backup:
-                description: Backups of the cluster.
+                description: Backup configuration of the cluster.
                 nullable: true
                 properties:
                   compression:
-                    description: How full backups are compressed. Left out, they are not. One of Zstd, Disabled.
+                    description: >-
+                      Compression of full backups. If unset, they are not compressed. One of Zstd,
+                      Disabled.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   continuous:
                     description: |-
-                      Store every write within seconds, and be able to go back to any moment. `{}` is enough. Left out, what is written
-                      after the latest backup is in none.
+                      Continuous backup: stores every write within seconds and enables point-in-time recovery. `{}` enables it with
+                      defaults. If unset, writes after the latest full backup are not backed up.
                     nullable: true
                     properties:
                       interval:
-                        description: Time until a write is stored, from `1s` to `5m`. A string.
+                        description: >-
+                          Interval at which new writes are uploaded to the store, from `1s` to `5m`. A
+                          string.
                         x-kubernetes-preserve-unknown-fields: true
                       keep:
-                        description: For how long every moment can be gone back to, as in `36h` or `7d`. A string.
+                        description: >-
+                          Length of the point-in-time recovery window, for example `36h` or `7d`. A
+                          string.
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   drill:
                     description: |-
-                      When the latest backup is proven, in UTC and written as the schedule is: it is restored into a cluster of
-                      one member of its own, compared with what was backed up, and that cluster is deleted. Left out, never. A string.
+                      Cron schedule for restore tests (drills), in UTC. A drill restores the latest backup into a temporary one-member
+                      cluster, compares it with the backed-up data, and deletes that cluster. If unset, no drills run. A string.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   encryption:
                     description: |-
-                      Encrypt all backups of the cluster and its log for keys of your own, whichever store they go to. Left out, whoever
-                      reads the store reads the data.
+                      Encrypts all full backups and the change log with your own keys, in any store. If unset, anyone who can read the
+                      store can read the data.
                     nullable: true
                     properties:
                       recipients:
-                        description: >-
-                          Public keys as `age-keygen` prints them (`age1…`), at most 16. The secret half
-                          of any one of them reads what is stored. A list.
+                        description: |-
+                          Public keys as `age-keygen` prints them (`age1…`), at most 16. The secret key of any one of them decrypts the
+                          backups. A list.
                         items:
                           x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-preserve-unknown-fields: true
@@ -94,8 +100,8 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   identitySecretRef:
                     description: >-
-                      A Secret with files of `age-keygen`, for drills and restores of what is
-                      encrypted. Backups are made without it.
+                      Secret with `age-keygen` key files, used to decrypt backups for drills and
+                      restores. Not needed to take backups.
                     nullable: true
                     properties:
                       name:
@@ -104,41 +110,41 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   keep:
                     description: >-
-                      Which scheduled backups are kept. Backups made by hand are kept until they are
-                      deleted in the store.
+                      Retention policy for scheduled backups. Manual backups are kept until you
+                      delete them from the store.
                     properties:
                       daily:
-                        description: Number of days of which the last backup is kept. A number.
+                        description: Number of days for which to keep the last backup of the day. A number.
                         x-kubernetes-preserve-unknown-fields: true
                       last:
-                        description: Number of latest backups. A number.
+                        description: Number of most recent backups to keep. A number.
                         x-kubernetes-preserve-unknown-fields: true
                       weekly:
-                        description: Number of weeks of which the last backup is kept. A number.
+                        description: Number of weeks for which to keep the last backup of the week. A number.
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   maxAge:
                     description: |-
-                      Age of the latest backup at which the condition BackedUp becomes False, as in `13h` or `90m`. By
-                      default that is an hour after the second scheduled backup in a row that is missing. A string.
+                      Age of the latest backup at which the BackedUp condition becomes False, for example `13h` or `90m`. Defaults to
+                      one hour after the second consecutive missed scheduled backup. A string.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   schedule:
                     description: |-
-                      When backups are made, in UTC: minute, hour, day of the month, month and day of the week, as in
-                      `0 */6 * * *`. Left out, only EtcdBackup objects make backups. A string.
+                      Cron schedule for backups, in UTC: minute, hour, day of month, month and day of week, for example `0 */6 * * *`.
+                      If unset, backups are taken only for EtcdBackup objects. A string.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   store:
-                    description: Where backups are stored.
+                    description: The bucket or volume in which backups are stored.
                     properties:
                       azure:
                         description: A container of Azure Blob Storage.
                         nullable: true
                         properties:
                           account:
-                            description: Name of the storage account, beside a serviceAccountName. A string.
+                            description: Name of the storage account. Required with serviceAccountName. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           container:
@@ -146,15 +152,15 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                           credentialsSecretRef:
                             description: |-
-                              Secret with the keys AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY. The key ca.crt may name authorities
-                              of your own.
+                              Secret with the keys AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY. The optional key ca.crt holds custom CA
+                              certificates.
                             properties:
                               name:
                                 description: Name of the Secret. A string.
                                 x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
                           endpoint:
-                            description: URL of the account, where it is not that of Azure's public cloud. A string.
+                            description: URL of the storage account. Needed only outside Azure's public cloud. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           prefix:
@@ -163,8 +169,8 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                           serviceAccountName:
                             description: |-
-                              ServiceAccount in the namespace of the cluster that may use the container, by Microsoft Entra Workload ID. No
-                              key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
+                              ServiceAccount in the cluster's namespace that can access the container through Microsoft Entra Workload ID. An
+                              account key is then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -178,8 +184,8 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                           credentialsSecretRef:
                             description: |-
-                              Secret with the key service-account.json: the key file of a service account. The key ca.crt may name
-                              authorities of your own.
+                              Secret with the key service-account.json, which holds the key file of a Google service account. The optional key
+                              ca.crt holds custom CA certificates.
                             properties:
                               name:
                                 description: Name of the Secret. A string.
@@ -191,20 +197,21 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                           serviceAccountName:
                             description: |-
-                              ServiceAccount in the namespace of the cluster that may use the bucket, by Workload Identity Federation. No
-                              key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
+                              ServiceAccount in the cluster's namespace that can access the bucket through Workload Identity Federation. A key
+                              file is then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           workloadIdentityProvider:
                             description: |-
-                              How Google knows this Kubernetes cluster. On GKE projects/PROJECT/locations/LOCATION/clusters/CLUSTER, elsewhere
+                              Workload identity provider of this Kubernetes cluster. On GKE:
+                              projects/PROJECT/locations/LOCATION/clusters/CLUSTER. Elsewhere:
                               projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       s3:
-                        description: A bucket of Amazon S3, or of any store that speaks its protocol.
+                        description: An Amazon S3 or S3-compatible bucket.
                         nullable: true
                         properties:
                           bucket:
@@ -212,14 +219,14 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                           checksums:
                             description: |-
-                              Whether uploads carry a checksum (SHA-256), as buckets with Object Lock ask for. Defaults to true for
-                              Amazon's own endpoints; some other stores refuse it. true or false.
+                              Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
+                              Amazon's endpoints; some other stores reject it. true or false.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           credentialsSecretRef:
                             description: |-
-                              Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_SESSION_TOKEN if there is
-                              one. The key ca.crt may name authorities of your own.
+                              Secret with the keys AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally, AWS_SESSION_TOKEN. The optional
+                              key ca.crt holds custom CA certificates.
                             properties:
                               name:
                                 description: Name of the Secret. A string.
@@ -227,14 +234,14 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                           endpoint:
                             description: >-
-                              URL of the store, for example https://s3.example.org. Defaults to Amazon's. A
+                              URL of the store, for example https://s3.example.org. Defaults to Amazon S3. A
                               string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           forcePathStyle:
                             description: |-
-                              Whether the bucket is named in the path of a URL and not in its host. Defaults to true when an
-                              endpoint is set. Without one, it is always true for a bucket with a dot in its name. true or false.
+                              Whether to use path-style URLs, with the bucket in the path instead of the host name. Defaults to true if an
+                              endpoint is set. Without an endpoint, it is always true for a bucket with a dot in its name. true or false.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           kmsKeyId:
@@ -247,18 +254,18 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                           region:
                             description: >-
-                              Region of the bucket. Defaults to us-east-1. Many other stores want theirs as
-                              well. A string.
+                              Region of the bucket. Defaults to us-east-1. Many S3-compatible stores also
+                              require it. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           serverSideEncryption:
-                            description: How Amazon S3 encrypts what it stores. One of AES256, aws:kms, aws:kms:dsse.
+                            description: Server-side encryption mode of Amazon S3. One of AES256, aws:kms, aws:kms:dsse.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           serviceAccountName:
                             description: |-
-                              ServiceAccount in the namespace of the cluster that may use the bucket: with a role of IAM, or an
-                              association of EKS Pod Identity. No keys are needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
+                              ServiceAccount in the cluster's namespace that can access the bucket through an IAM role or an EKS Pod Identity
+                              association. Access keys are then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                         type: object
@@ -280,24 +287,26 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-preserve-unknown-fields: true
               bootstrap:
-                description: With what the cluster begins. Left out, it begins empty.
+                description: Source of the cluster's initial data. If unset, the cluster starts empty.
                 nullable: true
                 properties:
                   join:
                     description: |-
-                      An etcd cluster that runs, whoever runs it: the members of this one join it, and it goes on without the others once
-                      the user has them removed. It counts only before the cluster has begun.
+                      A running etcd cluster to migrate from, however it is managed. This cluster's members join it, and take over
+                      once you approve the removal of the external members. Ignored once the cluster has been bootstrapped.
                     nullable: true
                     properties:
                       endpoints:
-                        description: "URLs at which it serves clients, for example http://etcd.shop.svc:2379. One is enough: its members tell the rest. A list."
+                        description: |-
+                          Client URLs of the running cluster, for example http://etcd.shop.svc:2379. One is enough: the other members are
+                          discovered from it. A list.
                         items:
                           x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   restore:
-                    description: The backup to begin with. It counts only before the cluster has begun.
+                    description: The backup to restore. Ignored once the cluster has been bootstrapped.
                     properties:
                       backupRef:
                         description: An EtcdBackup in the same namespace.
@@ -309,20 +318,20 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       cluster:
                         description: >-
-                          The cluster whose backup is taken, as NAMESPACE/NAME. It need not exist any
-                          more. A string.
+                          The cluster whose backup to restore, as NAMESPACE/NAME. It does not have to
+                          exist any more. A string.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       dataDir:
                         description: |-
-                          The data dir of a member that does not run, on a volume: the folder that has `member` in it, below the subPath. What is
-                          only in the member's log comes back too. Kubernetes has to be 1.29 or later for it. A string.
+                          Data directory of a stopped member on a volume: the directory that contains `member`, relative to the subPath.
+                          Writes that are only in the member's WAL are restored too. Requires Kubernetes 1.29 or later. A string.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       file:
                         description: |-
-                          A snapshot that `etcdctl snapshot save` has made, or the file `db` of a member: its path in the store, below the
-                          prefix or subPath. A string.
+                          Path of an `etcdctl snapshot save` snapshot or of a member's `db` file, relative to the store's prefix or
+                          subPath. A string.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       from:
@@ -330,7 +339,7 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       identitySecretRef:
                         description: >-
-                          A Secret with files of `age-keygen`, where the backup is encrypted. Defaults to
+                          Secret with the `age-keygen` key files that decrypt the backup. Defaults to
                           `spec.backup.identitySecretRef`.
                         nullable: true
                         properties:
@@ -339,7 +348,7 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-preserve-unknown-fields: true
                       store:
-                        description: The store that has the backup.
+                        description: The store that holds the backup.
                         nullable: true
                         properties:
                           azure:
@@ -347,7 +356,7 @@ spec:
                             nullable: true
                             properties:
                               account:
-                                description: Name of the storage account, beside a serviceAccountName. A string.
+                                description: Name of the storage account. Required with serviceAccountName. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               container:
@@ -355,15 +364,15 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               credentialsSecretRef:
                                 description: |-
-                                  Secret with the keys AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY. The key ca.crt may name authorities
-                                  of your own.
+                                  Secret with the keys AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY. The optional key ca.crt holds custom CA
+                                  certificates.
                                 properties:
                                   name:
                                     description: Name of the Secret. A string.
                                     x-kubernetes-preserve-unknown-fields: true
                                 x-kubernetes-preserve-unknown-fields: true
                               endpoint:
-                                description: URL of the account, where it is not that of Azure's public cloud. A string.
+                                description: URL of the storage account. Needed only outside Azure's public cloud. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               prefix:
@@ -372,8 +381,8 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               serviceAccountName:
                                 description: |-
-                                  ServiceAccount in the namespace of the cluster that may use the container, by Microsoft Entra Workload ID. No
-                                  key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
+                                  ServiceAccount in the cluster's namespace that can access the container through Microsoft Entra Workload ID. An
+                                  account key is then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -387,8 +396,8 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               credentialsSecretRef:
                                 description: |-
-                                  Secret with the key service-account.json: the key file of a service account. The key ca.crt may name
-                                  authorities of your own.
+                                  Secret with the key service-account.json, which holds the key file of a Google service account. The optional key
+                                  ca.crt holds custom CA certificates.
                                 properties:
                                   name:
                                     description: Name of the Secret. A string.
@@ -400,20 +409,21 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               serviceAccountName:
                                 description: |-
-                                  ServiceAccount in the namespace of the cluster that may use the bucket, by Workload Identity Federation. No
-                                  key is needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
+                                  ServiceAccount in the cluster's namespace that can access the bucket through Workload Identity Federation. A key
+                                  file is then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               workloadIdentityProvider:
                                 description: |-
-                                  How Google knows this Kubernetes cluster. On GKE projects/PROJECT/locations/LOCATION/clusters/CLUSTER, elsewhere
+                                  Workload identity provider of this Kubernetes cluster. On GKE:
+                                  projects/PROJECT/locations/LOCATION/clusters/CLUSTER. Elsewhere:
                                   projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           s3:
-                            description: A bucket of Amazon S3, or of any store that speaks its protocol.
+                            description: An Amazon S3 or S3-compatible bucket.
                             nullable: true
                             properties:
                               bucket:
@@ -421,14 +431,14 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               checksums:
                                 description: |-
-                                  Whether uploads carry a checksum (SHA-256), as buckets with Object Lock ask for. Defaults to true for
-                                  Amazon's own endpoints; some other stores refuse it. true or false.
+                                  Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
+                                  Amazon's endpoints; some other stores reject it. true or false.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               credentialsSecretRef:
                                 description: |-
-                                  Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_SESSION_TOKEN if there is
-                                  one. The key ca.crt may name authorities of your own.
+                                  Secret with the keys AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally, AWS_SESSION_TOKEN. The optional
+                                  key ca.crt holds custom CA certificates.
                                 properties:
                                   name:
                                     description: Name of the Secret. A string.
@@ -436,14 +446,14 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               endpoint:
                                 description: >-
-                                  URL of the store, for example https://s3.example.org. Defaults to Amazon's. A
+                                  URL of the store, for example https://s3.example.org. Defaults to Amazon S3. A
                                   string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               forcePathStyle:
                                 description: |-
-                                  Whether the bucket is named in the path of a URL and not in its host. Defaults to true when an
-                                  endpoint is set. Without one, it is always true for a bucket with a dot in its name. true or false.
+                                  Whether to use path-style URLs, with the bucket in the path instead of the host name. Defaults to true if an
+                                  endpoint is set. Without an endpoint, it is always true for a bucket with a dot in its name. true or false.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               kmsKeyId:
@@ -456,18 +466,18 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               region:
                                 description: >-
-                                  Region of the bucket. Defaults to us-east-1. Many other stores want theirs as
-                                  well. A string.
+                                  Region of the bucket. Defaults to us-east-1. Many S3-compatible stores also
+                                  require it. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               serverSideEncryption:
-                                description: How Amazon S3 encrypts what it stores. One of AES256, aws:kms, aws:kms:dsse.
+                                description: Server-side encryption mode of Amazon S3. One of AES256, aws:kms, aws:kms:dsse.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               serviceAccountName:
                                 description: |-
-                                  ServiceAccount in the namespace of the cluster that may use the bucket: with a role of IAM, or an
-                                  association of EKS Pod Identity. No keys are needed then; of the Secret only ca.crt and HTTPS_PROXY are read. A string.
+                                  ServiceAccount in the cluster's namespace that can access the bucket through an IAM role or an EKS Pod Identity
+                                  association. Access keys are then not needed, and only ca.crt and HTTPS_PROXY are read from the Secret. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
@@ -489,8 +499,8 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       to:
                         description: |-
-                          Moment to go back to: a revision of etcd, or a time such as 2026-12-20T10:03:00Z where every write was stored. Left
-                          out, everything that is in the backup comes back; with `latest`, also what was written since, as far as it was stored. A string or a number.
+                          Restore target: an etcd revision or, with continuous backup, a time such as 2026-12-20T10:03:00Z. If unset, the
+                          whole backup is restored; with `latest`, so are all later writes that continuous backup has stored. A string or a number.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -502,22 +512,24 @@ spec:
                 nullable: true
                 properties:
                   metadata:
-                    description: Labels and annotations to add to it.
+                    description: Labels and annotations to add to the Service.
                     properties:
                       annotations:
                         additionalProperties:
                           x-kubernetes-preserve-unknown-fields: true
-                        description: Annotations.
+                        description: Annotations to add.
                         type: object
                       labels:
                         additionalProperties:
                           x-kubernetes-preserve-unknown-fields: true
-                        description: Labels.
+                        description: Labels to add.
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   spec:
-                    description: "Fields of its spec, as in `type: LoadBalancer`. Its selector and ports are the operator's."
+                    description: |-
+                      Fields to set in the Service's spec, for example `type: LoadBalancer`. The operator manages the selector and
+                      ports.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
@@ -533,22 +545,24 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               maintenance:
                 description: |-
-                  When healthy members may be restarted or defragmented. By default, at any time. What is broken is repaired, and
-                  members are added and removed, whatever this says.
+                  Limits when healthy members may be restarted or defragmented. By default, at any time. Repairs and scaling are
+                  not restricted.
                 nullable: true
                 properties:
                   windows:
-                    description: >-
-                      Windows in which it may begin. By default there is none, and each time is
-                      approved by an annotation. A list.
+                    description: |-
+                      Windows in which maintenance may start. By default there are none, and each operation needs an approval
+                      annotation. A list.
                     items:
-                      description: A time that comes again.
+                      description: A recurring maintenance window.
                       properties:
                         duration:
-                          description: For how long it is open, as in `4h` or `90m`. A string.
+                          description: Length of the window, for example `4h` or `90m`. A string.
                           x-kubernetes-preserve-unknown-fields: true
                         schedule:
-                          description: "When it opens: minute, hour, day of the month, month and day of the week, as in `0 2 * * 6`. A string."
+                          description: |-
+                            Cron schedule on which the window opens (minute, hour, day of month, month, day of week), for example `0 2 * *
+                            6`. A string.
                           x-kubernetes-preserve-unknown-fields: true
                         timeZone:
                           description: Time zone of the schedule, as in `Europe/Berlin`. Defaults to UTC. A string.
@@ -560,14 +574,14 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               networkPolicy:
                 description: |-
-                  A NetworkPolicy by which only members reach the port on which members talk to each other, and only those who
-                  are named here the others. Left out, there is none.
+                  Creates a NetworkPolicy that allows only members to reach the peer port, and only the listed sources to reach
+                  the other ports. If unset, none is created.
                 nullable: true
                 properties:
                   clientsFrom:
-                    description: >-
-                      Who may connect as a client besides the operator, as in `ingress.from` of a
-                      NetworkPolicy. Left out, everybody. A list.
+                    description: |-
+                      Sources that may connect to the client port in addition to the operator, as in `ingress.from` of a
+                      NetworkPolicy. Defaults to all sources. A list.
                     items:
                       properties:
                         ipBlock:
@@ -628,7 +642,9 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   metricsFrom:
-                    description: Who may read metrics besides the operator. Left out, everybody. A list.
+                    description: >-
+                      Sources that may scrape metrics in addition to the operator. Defaults to all
+                      sources. A list.
                     items:
                       properties:
                         ipBlock:
@@ -698,15 +714,14 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   autoCompactionRetention:
                     description: |-
-                      History that automatic compaction keeps: a duration such as 30m or 12h (a bare number means
-                      hours), or a number of revisions. 0 keeps all of it. Left out, an hour is kept, or 10000
-                      revisions. A string.
+                      Amount of history that automatic compaction keeps: a duration such as 30m or 12h (a bare number means hours), or
+                      a number of revisions. 0 keeps all history. Defaults to one hour, or to 10000 revisions. A string.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   compactHashCheck:
                     description: |-
-                      Whether members compare their data after each compaction. One that differs from a majority is replaced.
-                      Left out, they do. true or false.
+                      Whether members compare hashes of their data after each compaction. The operator replaces a member that differs
+                      from the majority. Defaults to true. true or false.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   electionTimeoutMs:
@@ -719,8 +734,8 @@ spec:
                     additionalProperties:
                       x-kubernetes-preserve-unknown-fields: true
                     description: |-
-                      Further flags of etcd by their names, as in `warning-apply-duration: 200ms`. The name is the same for every release, with or
-                      without `experimental-`. What the operator sets itself is refused.
+                      Additional etcd flags by name, for example `warning-apply-duration: 200ms`. The same name works for every etcd
+                      release, with or without the `experimental-` prefix. Flags that the operator manages are rejected.
                     type: object
                   heartbeatIntervalMs:
                     description: >-
@@ -742,15 +757,15 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   quotaBackendBytes:
                     description: |-
-                      Space quota of the database in bytes. A database that exceeds it takes no writes until there is room
-                      again. Left out, it follows the volumes, which need room for the log and for a second copy: 256 MiB
-                      for volumes of 1 GiB, and half of what exceeds 512 MiB for larger ones. More than 8 GiB is not recommended. A number.
+                      Space quota of the database in bytes. etcd rejects writes while the database exceeds it. The default depends on
+                      the volume size, leaving room for the WAL and a second copy of the database: 256 MiB for a 1 GiB volume, and
+                      (size - 512 MiB) / 2 for larger ones. More than 8 GiB is not recommended. A number.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   snapshotCount:
                     description: >-
-                      Number of committed transactions between two snapshots of a member. Left out,
-                      it is 10000. A number.
+                      Number of committed transactions between Raft snapshots. Defaults to 10000. A
+                      number.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
@@ -1137,12 +1152,12 @@ spec:
                       annotations:
                         additionalProperties:
                           x-kubernetes-preserve-unknown-fields: true
-                        description: Annotations.
+                        description: Annotations to add.
                         type: object
                       labels:
                         additionalProperties:
                           x-kubernetes-preserve-unknown-fields: true
-                        description: Labels.
+                        description: Labels to add.
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -1157,8 +1172,8 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   securityContext:
                     description: |-
-                      Security context of the member pods. By default, etcd runs as user and group 65532. What is given here
-                      takes the place of these IDs, so `{}` leaves them to the platform, as OpenShift asks for.
+                      Security context of the member pods. By default, etcd runs as user and group 65532. A value here replaces those
+                      IDs, so `{}` lets the platform assign them, as OpenShift requires.
                     properties:
                       appArmorProfile:
                         properties:
@@ -1231,9 +1246,9 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   spec:
                     description: |-
-                      Any other field of a pod's spec, as in a Pod: containers beside etcd's, volumes, serviceAccountName. A container
-                      named `etcd` adds env, envFrom, lifecycle and volumeMounts to the one of the member. Containers mount the data
-                      volume as `data`. etcd ignores ETCD_* variables, also from envFrom: use spec.options.
+                      Any other PodSpec field, such as sidecar containers, volumes or serviceAccountName. A container named `etcd`
+                      adds env, envFrom, lifecycle and volumeMounts to the etcd container. Containers can mount the data volume under
+                      the name `data`. etcd ignores ETCD_* variables, including those from envFrom: use spec.options.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   tolerations:
@@ -1335,30 +1350,30 @@ spec:
                 properties:
                   metadata:
                     description: >-
-                      Labels and annotations to add to the PersistentVolumeClaims, as tools for
-                      backups and costs go by them.
+                      Labels and annotations to add to the PersistentVolumeClaims, for example for
+                      backup or cost tools.
                     properties:
                       annotations:
                         additionalProperties:
                           x-kubernetes-preserve-unknown-fields: true
-                        description: Annotations.
+                        description: Annotations to add.
                         type: object
                       labels:
                         additionalProperties:
                           x-kubernetes-preserve-unknown-fields: true
-                        description: Labels.
+                        description: Labels to add.
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   retentionPolicy:
                     description: >-
-                      What happens to the volumes when the EtcdCluster is deleted. One of Retain,
-                      Delete.
+                      Whether the volumes are kept or deleted when the EtcdCluster is deleted. One of
+                      Retain, Delete.
                     x-kubernetes-preserve-unknown-fields: true
                   size:
                     description: |-
-                      Size of each volume. It may be raised where the StorageClass allows volume expansion. Members are then
-                      restarted one at a time for a larger quota, unless spec.options.quotaBackendBytes sets one. A string.
+                      Size of each volume. It can be increased if the StorageClass allows volume expansion. Members then restart one
+                      at a time to raise the quota, unless spec.options.quotaBackendBytes is set. A string.
                     x-kubernetes-preserve-unknown-fields: true
                   storageClassName:
                     description: >-
@@ -1369,34 +1384,36 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               tls:
                 description: |-
-                  TLS between clients and members, and among members. Left out, everybody connects without it, and whoever
-                  reaches the ports can read and write everything.
+                  TLS for client and peer connections. If unset, connections are unencrypted, and anyone who can reach the ports
+                  can read and write all data.
                 nullable: true
                 properties:
                   clientCertificates:
                     description: >-
-                      Whether clients have to show a certificate. The Secret
-                      `status.tls.clientSecretName` has one for them. true or false.
+                      Whether clients must present a certificate. The Secret named in
+                      `status.tls.clientSecretName` contains one. true or false.
                     x-kubernetes-preserve-unknown-fields: true
                   dnsNames:
-                    description: |-
-                      More DNS names and IP addresses under which clients reach the cluster, for example those of a load
-                      balancer. A list.
+                    description: >-
+                      Additional DNS names and IP addresses at which clients reach the cluster, for
+                      example those of a load balancer. A list.
                     items:
                       x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   issuerRef:
-                    description: Issuer of cert-manager to have the server certificate signed by.
+                    description: cert-manager issuer that signs the server certificate.
                     nullable: true
                     properties:
                       group:
-                        description: Its API group; that of an external issuer is another one. A string.
+                        description: >-
+                          API group of the issuer. Defaults to `cert-manager.io`; set it for an external
+                          issuer. A string.
                         x-kubernetes-preserve-unknown-fields: true
                       kind:
                         description: "`Issuer`, in the namespace of the cluster, `ClusterIssuer`, or the kind of an external issuer. A string."
                         x-kubernetes-preserve-unknown-fields: true
                       name:
-                        description: Its name. A string.
+                        description: Name of the issuer. A string.
                         x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   mode:
@@ -1406,9 +1423,8 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   secretRef:
                     description: |-
-                      Secret with a server certificate to use: `tls.crt`, `tls.key` and, unless clients trust its authority
-                      anyway, `ca.crt`, as cert-manager writes them. By default, the operator has an authority of its own for
-                      each cluster.
+                      Secret with the server certificate, in cert-manager's layout: `tls.crt`, `tls.key` and, unless clients already
+                      trust the CA, `ca.crt`. By default, the operator creates a CA for each cluster.
                     nullable: true
                     properties:
                       name:
@@ -1417,9 +1433,9 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   trustIssuerForClients:
                     description: |-
-                      Whether clients may show certificates that the same issuer has signed, or the authority of `secretRef`. Whoever
-                      gets one of those may then do everything, or what the user of its common name may. By default they may not, but
-                      in clusters that have let them in already. true or false.
+                      Whether to accept client certificates signed by the issuer, or by the CA of `secretRef`. Any holder of such a
+                      certificate then has full access, or the permissions of the user named in its common name. Defaults to false,
+                      except in clusters that already accept them. true or false.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-preserve-unknown-fields: true
@@ -1440,16 +1456,16 @@ spec:
                 nullable: true
                 properties:
                   continuous:
-                    description: Whether every write is stored, where that is wanted.
+                    description: Status of continuous backup, if it is enabled.
                     nullable: true
                     properties:
                       following:
-                        description: Whether all writes but those of the last seconds are in the store.
+                        description: "Whether continuous backup is up to date: the store has all writes except those of the last few seconds."
                         type: boolean
                       since:
                         description: >-
-                          From when on every moment can be gone back to, unless `keep` has ended that
-                          since.
+                          Earliest time available for point-in-time recovery, unless it has since left
+                          the `keep` window.
                         format: date-time
                         nullable: true
                         type: string
@@ -1457,7 +1473,7 @@ spec:
                     - following
                     type: object
                   drill:
-                    description: The last drill.
+                    description: Status of the last restore test (drill).
                     nullable: true
                     properties:
                       backup:
@@ -1465,12 +1481,12 @@ spec:
                         nullable: true
                         type: string
                       ended:
-                        description: When it came to its end.
+                        description: Time at which the drill finished.
                         format: date-time
                         nullable: true
                         type: string
                       message:
-                        description: Why it had not, or why that could not be found out.
+                        description: The reason why the drill failed or was inconclusive.
                         nullable: true
                         type: string
                       passed:
@@ -1478,7 +1494,7 @@ spec:
                         nullable: true
                         type: boolean
                       scheduled:
-                        description: The last time of its schedule for which a drill was begun.
+                        description: Most recent scheduled time for which a drill was started.
                         format: date-time
                         nullable: true
                         type: string
@@ -1488,22 +1504,22 @@ spec:
                     nullable: true
                     type: string
                   next:
-                    description: When the next one is due.
+                    description: Time at which the next scheduled backup is due.
                     format: date-time
                     nullable: true
                     type: string
                   revision:
-                    description: Revision up to which it has every write.
+                    description: Revision up to which the latest backup contains every write.
                     format: int64
                     nullable: true
                     type: integer
                   scheduled:
-                    description: The last time of the schedule for which a backup was begun.
+                    description: Most recent scheduled time for which a backup was started.
                     format: date-time
                     nullable: true
                     type: string
                   time:
-                    description: Time as of which it has the data.
+                    description: Time as of which the latest backup has the cluster's data.
                     format: date-time
                     nullable: true
                     type: string
@@ -1514,8 +1530,8 @@ spec:
                 type: string
               conditions:
                 description: |-
-                  Conditions of the cluster: Available, Progressing, Degraded, Ready, BackedUp where backups are
-                  scheduled, and CertificatesValid where TLS is used.
+                  Conditions of the cluster: Available, Progressing, Degraded and Ready; also BackedUp if backups are scheduled,
+                  and CertificatesValid if TLS is used.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1572,13 +1588,13 @@ spec:
                 type: array
               guest:
                 description: |-
-                  Whether the members here are guests: others have the data as well, and can go on without them until the user has those
-                  removed.
+                  Whether the members have joined an external etcd cluster. Its external members also hold the data and can
+                  continue on their own, until the user approves their removal.
                 type: boolean
               keptVolumes:
                 description: |-
-                  PersistentVolumes that recoveries have set aside, since they may hold writes that the survivor
-                  lacked. Delete them when nobody needs them.
+                  PersistentVolumes retained by quorum recoveries, because they may hold writes that the surviving member lacked.
+                  Delete them when they are no longer needed.
                 items:
                   type: string
                 type: array
@@ -1593,8 +1609,8 @@ spec:
                 type: integer
               lostAtIndex:
                 description: |-
-                  While quorum is lost: the highest committed index that a member knows of. It tells one outage from
-                  the next.
+                  While quorum is lost: the highest committed Raft index known to any member. It distinguishes one outage from the
+                  next.
                 format: int64
                 minimum: 0.0
                 nullable: true
@@ -1606,17 +1622,17 @@ spec:
                   properties:
                     beganAgain:
                       description: |-
-                        Set only by earlier releases, for a member that lost its data and bootstrapped an empty cluster. The operator ignores
-                        the member's answers until it is replaced.
+                        Set only by earlier releases, for a member that lost its data and bootstrapped an empty cluster. The operator
+                        ignores the member's responses until it is replaced.
                       type: boolean
                     dbSize:
-                      description: Size of the member's database in bytes, accurate to a tenth.
+                      description: Size of the member's database in bytes, accurate to within 10%.
                       format: int64
                       nullable: true
                       type: integer
                     endpoints:
                       description: >-
-                        URLs at which the member serves clients. Only of members that this operator
+                        Client URLs of the member. Set only for external members, which this operator
                         does not run.
                       items:
                         type: string
@@ -1628,9 +1644,9 @@ spec:
                       description: etcd's member ID in hexadecimal.
                       type: string
                     lastSeen:
-                      description: |-
-                        When the member stopped answering. Absent while it answers, and before it has answered for the
-                        first time.
+                      description: >-
+                        Time at which the member stopped responding. Absent while it responds, and
+                        before its first response.
                       format: date-time
                       nullable: true
                       type: string
@@ -1646,7 +1662,7 @@ spec:
                       nullable: true
                       type: string
                     message:
-                      description: Why the member is not healthy.
+                      description: Reason why the member is unhealthy.
                       nullable: true
                       type: string
                     name:
@@ -1692,7 +1708,7 @@ spec:
                       description: Reason of the condition that explains the step.
                       type: string
                     value:
-                      description: Its value. Absent where the value is the current time.
+                      description: Value to give the annotation. Absent if the value must be the current time.
                       nullable: true
                       type: string
                   required:
@@ -1715,15 +1731,15 @@ spec:
               readyReplicas:
                 default: 0
                 description: >-
-                  Voting members that were healthy when last checked. Never more than the pods
-                  that run.
+                  Number of voting members that were healthy when last checked. Never exceeds the
+                  number of running pods.
                 format: int64
                 minimum: 0.0
                 type: integer
               recoveredAt:
                 description: >-
-                  When the last quorum recovery took place. Older backups may have writes that
-                  the cluster no longer has.
+                  Time of the last quorum recovery. Older backups may contain writes that the
+                  cluster no longer has.
                 format: date-time
                 nullable: true
                 type: string
@@ -1734,7 +1750,7 @@ spec:
                 type: integer
               replicas:
                 default: 0
-                description: Members of the etcd cluster, learners included, as etcd itself reports them.
+                description: Number of members, including learners, as reported by etcd.
                 format: int64
                 minimum: 0.0
                 type: integer
@@ -1744,20 +1760,20 @@ spec:
                 properties:
                   blockedSince:
                     description: >-
-                      Since when a problem that the user has to fix has kept the restore from
-                      starting.
+                      Time since which the restore has been blocked by a problem that the user must
+                      fix.
                     format: date-time
                     nullable: true
                     type: string
                   message:
-                    description: >-
-                      Why the request is blocked or rejected, or why the last attempt failed. After a
-                      restore, which backups were skipped.
+                    description: |-
+                      Reason why the request is blocked or rejected, or why the last attempt failed. After a restore, lists the
+                      backups that were skipped.
                     nullable: true
                     type: string
                   phase:
                     default: Pending
-                    description: How far the restore is. Completed and Rejected are final.
+                    description: Phase of the restore. Completed and Rejected are final.
                     enum:
                     - Pending
                     - Restoring
@@ -1767,8 +1783,8 @@ spec:
                     type: string
                   request:
                     description: >-
-                      Value of the annotation `etcd.etcd.io/restore` that requested it. Absent for
-                      `spec.bootstrap.restore`.
+                      Value of the `etcd.etcd.io/restore` annotation that requested the restore.
+                      Absent for `spec.bootstrap.restore`.
                     nullable: true
                     type: string
                   requestedAt:
@@ -1791,8 +1807,8 @@ spec:
                 type: object
               retentionPolicy:
                 description: |-
-                  What happens to volumes when their cluster is deleted. The volume of a member that was removed is always
-                  deleted: the others have all committed data. Volumes that a quorum recovery went on without are kept.
+                  Whether volumes are kept or deleted when their cluster is deleted. The volume of a removed member is always deleted,
+                  because the remaining members have all committed data. Volumes left out of a quorum recovery are kept.
                 enum:
                 - Retain
                 - Delete
@@ -1804,29 +1820,31 @@ spec:
                 type: string
               settledRecoveries:
                 description: >-
-                  The last recovery for which the volumes of the other members have been set
-                  aside.
+                  Number of the last quorum recovery for which the operator has retained the old
+                  volumes of the other members.
                 format: int64
                 minimum: 0.0
                 type: integer
               tls:
-                description: TLS, where members have certificates.
+                description: State of TLS. Present only if the members have certificates.
                 nullable: true
                 properties:
                   clientSecretName:
-                    description: "Secret with which clients connect: `ca.crt`, `tls.crt` and `tls.key`."
+                    description: >-
+                      Name of the Secret that clients connect with. It contains `ca.crt`, `tls.crt`
+                      and `tls.key`.
                     nullable: true
                     type: string
                   notAfter:
                     description: |-
-                      When the server certificate expires, or a client or peer certificate whose renewal is overdue. The operator renews its
-                      own certificates four months before they expire.
+                      Expiry time of the server certificate, or of a client or peer certificate whose renewal is overdue. The operator
+                      renews its own certificates four months before they expire.
                     format: date-time
                     nullable: true
                     type: string
                   peers:
                     default: Plain
-                    description: How members reach each other.
+                    description: Whether peer connections between members use TLS.
                     enum:
                     - Plain
                     - Mixed
@@ -1835,13 +1853,13 @@ spec:
                 type: object
               unusedApprovals:
                 description: >-
-                  Number of approvals of a recovery that came after the outage had ended. Such an
-                  approval is void.
+                  Number of recovery approvals that were ignored because the outage had already
+                  ended.
                 format: int64
                 minimum: 0.0
                 type: integer
               version:
-                description: Latest version of etcd that a member runs, or ran when it last answered.
+                description: Highest etcd version that any member runs, or ran when it last responded.
                 nullable: true
                 type: string
               volumeSize:

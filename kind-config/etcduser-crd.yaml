@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "27"
+    etcd.etcd.io/crd-revision: "28"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdusers.etcd.etcd.io
@@ -37,7 +37,7 @@ spec:
             description: Desired state of the user.
             properties:
               clusterRef:
-                description: The EtcdCluster, in the same namespace. Its clients have to show certificates.
+                description: The EtcdCluster, in the same namespace. It must require client certificates.
                 properties:
                   name:
                     description: Name of the EtcdCluster. A string.
@@ -46,21 +46,21 @@ spec:
                 - name
                 type: object
               permissions:
-                description: What the user may do. Left out, nothing. A list.
+                description: Keys that the user can access. Defaults to none. A list.
                 items:
-                  description: Access to one key, or to all that begin alike.
+                  description: Access to a single key, or to all keys with a prefix.
                   properties:
                     access:
                       default: ReadWrite
-                      description: What the user may do with them. One of Read, Write, ReadWrite.
+                      description: Operations that the user may perform on the keys. One of Read, Write, ReadWrite.
                       type: string
                     key:
-                      description: The key. A string.
+                      description: A single key. Mutually exclusive with `prefix`. A string.
                       nullable: true
                       type: string
                     prefix:
                       description: >-
-                        Begin of the keys, for example `/billing/`. An empty one stands for all keys. A
+                        A key prefix, for example `/billing/`. An empty prefix matches all keys. A
                         string.
                       nullable: true
                       type: string
@@ -74,7 +74,7 @@ spec:
             nullable: true
             properties:
               cluster:
-                description: Name of the EtcdCluster that knows the user.
+                description: Name of the EtcdCluster in which the user exists.
                 nullable: true
                 type: string
               conditions:
@@ -134,7 +134,9 @@ spec:
                 nullable: true
                 type: integer
               secretName:
-                description: "Secret with which the user connects: `ca.crt`, `tls.crt` and `tls.key`."
+                description: >-
+                  Name of the Secret that the user connects with. It contains `ca.crt`, `tls.crt`
+                  and `tls.key`.
                 nullable: true
                 type: string
             type: object
@@ -146,8 +148,8 @@ spec:
         - message: "metadata.name must have 63 characters or fewer: it is the common name of a certificate"
           rule: size(self.metadata.name) <= 63
         - message: >-
-            metadata.name must not be root, which is the operator, or client, which is the
-            certificate that all applications of the cluster share
+            metadata.name must not be root (reserved for the operator) or client (reserved
+            for the cluster's shared client certificate)
           rule: "!(self.metadata.name in ['root', 'client'])"
     served: true
     storage: true

@@ -72,7 +72,10 @@ fn assert_layering(package: &str) {
         }
         let own = row(module)
             .unwrap_or_else(|| panic!("{module} is missing from the diagram in ARCHITECTURE.md"));
-        for used in imported_modules(file).iter().filter(|used| ![module, "compat"].contains(&used.as_str())) {
+        for used in imported_modules(file)
+            .iter()
+            .filter(|used| ![module, "compat"].contains(&used.as_str()))
+        {
             let below = row(used).is_some_and(|used| used > own);
             assert!(below, "{path} uses {used}, which is not below {module}");
             uses += 1;

@@ -58,6 +58,7 @@ use crate::{
 };
 use leader_election::{LeaderElectionConfig, LeaderElector};
 
+pub use crate::compat::controller::*;
 pub(crate) use certificates::read_current_certificates;
 pub(crate) use desired_state::load_desired_state;
 pub(crate) use member_setup::detect_setup_change;

@@ -19,6 +19,7 @@ use super::{
     generator::ScenarioGenerator, side_activity, side_activity::SideActivity,
     swarm::FaultGenerator, theme::Theme,
 };
+pub use crate::compat::fuzz_generate::*;
 use crate::scenario::{
     Cluster, EtcdVersion, Expectation, KubernetesSetup, Scenario, ScenarioOptions, Step, Traffic,
     VolumeRetention,

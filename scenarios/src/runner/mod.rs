@@ -8,7 +8,7 @@ mod expect;
 mod faults;
 mod histories;
 mod schedule;
-mod soak;
+pub mod soak;
 mod split_brain;
 mod status_summary;
 mod timeline;

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use super::{RunFailure, ScenarioRun};
+pub use crate::compat::runner_soak::*;
 use crate::{
     report::{
         Verdict,

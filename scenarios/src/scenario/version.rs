@@ -2,7 +2,7 @@
 
 use operator::api::version::{EtcdVersion as Supported, SUPPORTED_VERSIONS};
 
-use super::EtcdVersion;
+pub use super::EtcdVersion;
 pub use crate::compat::scenario_version::*;
 
 /// Parses an etcd version that the operator supports.
