@@ -1,10 +1,10 @@
-//! Chaos testing primitives: fault targeting, client traffic, history checkers and cluster invariants.
+//! Fault injection, planted bugs, client traffic, history checkers and cluster invariants.
 //!
-//! Checks use recorded facts only, and never guess an unknown outcome. This crate is independent of worlds, scenarios
-//! and the operator's planner.
+//! Checks use recorded facts only, and never guess an unknown outcome. This crate is independent of the scenario
+//! language and of the operator's planner.
 //!
-//! Reading order: [`fault`] (targets and triggers), [`history`] and [`traffic`] (clients), [`observation`],
-//! [`destructive_call`], [`invariants`] and [`rest`] (the cluster), [`violation`] (the result of a failed check).
+//! Reading order: [`world`] (what a fault can act on), [`faults`] and [`targeting`], [`traffic`] and [`history`]
+//! (clients), [`observation`], [`recorder`] and [`invariants`] (the cluster), [`violation`], and [`mutants`].
 
 pub mod adapter;
 mod compat;

@@ -1,4 +1,4 @@
-# The operator's ServiceAccount, RBAC roles, Deployment, PodDisruptionBudget and metrics Service.
+# The operator's ServiceAccount, RBAC roles, Deployment, PDB and metrics Service.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -108,7 +108,7 @@ fn every_reason_is_listed() {
     let files = [
         "plan/waiting.rs",
         "plan/action.rs",
-        "version.rs",
+        "api/version.rs",
         "report/conditions.rs",
         "execute/outcome.rs",
     ];
@@ -136,7 +136,7 @@ fn interface_exists(line: &str) -> bool {
     let code = || {
         let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src");
         let files = [
-            "identity.rs",
+            "cluster/identity.rs",
             "resources/pod.rs",
             "api/conditions.rs",
             "metrics/mod.rs",

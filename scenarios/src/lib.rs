@@ -2,9 +2,8 @@
 //!
 //! Invariant: every run ends with a verdict and a command that reproduces it.
 //!
-//! Reading order: [`scenario`] (the file format), [`world`] (the interface to an environment), [`runner`], [`user`]
-//! (user actions and observations), [`faults`] (fault injection), [`witness`] (records the operator's calls),
-//! [`worlds`], [`report`], [`show`], [`fuzz`] (scenario generation), [`commands`].
+//! Reading order: [`scenario`] (the language), [`runner`], [`client`] (the user's actions), [`worlds`], [`report`],
+//! [`fuzz`] (generated scenarios) and [`cli`]. Faults and checks are in the `chaos` crate.
 
 pub mod cli;
 pub mod client;

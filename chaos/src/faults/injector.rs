@@ -48,7 +48,7 @@ impl FaultInjector {
     /// Injects `fault` for `cluster`. `victim` is the targeted member, if the fault has one.
     ///
     /// # Errors
-    /// [`WorldFailed::CannotDo`] if this world does not support the fault.
+    /// [`WorldOperationError::CannotDo`] if this world does not support the fault.
     pub async fn start_fault(
         self: &Arc<Self>,
         cluster: &str,

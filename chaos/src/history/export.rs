@@ -1,6 +1,6 @@
 //! Histories as JSON lines, for an independent checker.
 //!
-//! A file holds any number of histories. Each starts with a [`Header`] line, followed by one line
+//! A file holds any number of histories. Each starts with a [`HistoryHeader`] line, followed by one line
 //! per [`Operation`] in the order of their calls. `chaos/porcupine/README.md` specifies the format.
 
 use std::io::{self, BufRead, Write};

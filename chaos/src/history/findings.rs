@@ -4,7 +4,7 @@ use std::{fmt, time::Duration};
 
 use crate::Violation;
 
-/// The rule under which [`Findings::into_violations`] reports an undecided check.
+/// The rule under which [`CheckResults::into_violations`] reports an undecided check.
 const UNDECIDED_RULE_NAME: &str = "every check reaches a decision";
 
 /// A check that could neither confirm nor refute its rule. It is not a pass.

@@ -1,7 +1,7 @@
 //! The custom resource types (`EtcdCluster`, `EtcdBackup` and `EtcdUser`) and the CRDs generated from them.
 //!
 //! Invariants: the operator validates input against these types. The API server gets a permissive schema that rejects
-//! almost nothing (see [`open`]).
+//! almost nothing (see `permissive_crd`).
 
 mod backup;
 mod backup_options;

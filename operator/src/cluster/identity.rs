@@ -121,7 +121,7 @@ impl ClusterIdentity {
         format!("{}.recovery-{recovery}", self.member(ordinal))
     }
 
-    /// Parses the recovery number from a name built by [`ClusterIdentity::recovery_member_name`].
+    /// Parses the recovery number from a name built by [`ClusterIdentity::recovering_member`].
     #[must_use]
     pub fn parse_recovery_number(&self, name: &str) -> Option<u32> {
         let (member, recovery) = name.split_once(".recovery-")?;

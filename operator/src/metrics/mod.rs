@@ -34,7 +34,7 @@ pub use crate::compat::metrics::*;
 use clusters::ClusterCollector;
 pub use requests::CountRequestsLayer;
 
-/// Content type of the output of [`Metrics::encode_text`].
+/// Content type of the output of [`Metrics::text`].
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// The operator's overall state, as reported by `/readyz`.

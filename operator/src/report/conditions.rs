@@ -337,11 +337,11 @@ fn degraded_condition(
     if is_first_start(observed, plan) && !observed.membership.is_quorum_confirmed() {
         return first_start_condition(observed, plan, now);
     }
-    let sick = gate.unhealthy_voters().count();
+    let unhealthy = gate.unhealthy_voters().count();
     let fault = plan.waiting.as_ref().filter(|waiting| waiting.is_fault());
-    let only_sick = fault.is_none_or(Waiting::awaits_pod);
-    if sick > 0 && only_sick && are_initial_pods_new(observed, now) {
-        let message = format!("{sick} of {} initial members are starting", gate.voter_count());
+    let only_unhealthy = fault.is_none_or(Waiting::awaits_pod);
+    if unhealthy > 0 && only_unhealthy && are_initial_pods_new(observed, now) {
+        let message = format!("{unhealthy} of {} initial members are starting", gate.voter_count());
         return new_condition(DEGRADED, false, "Starting", message);
     }
     if let Some(waiting) = fault {
@@ -350,8 +350,8 @@ fn degraded_condition(
     if let Some(waiting) = plan::deleted_claim_waiting(desired, observed) {
         return condition_from_waiting(DEGRADED, true, &waiting);
     }
-    if sick > 0 {
-        let message = format!("{sick} of {} voters are unhealthy", gate.voter_count());
+    if unhealthy > 0 {
+        let message = format!("{unhealthy} of {} voters are unhealthy", gate.voter_count());
         return new_condition(DEGRADED, true, "MemberUnhealthy", message);
     }
     if let Some(message) = no_space_message(desired, observed) {

@@ -30,7 +30,7 @@ use crate::{
 
 /// The pod annotation with the member's client TLS mode.
 pub(crate) const TLS_MODE_ANNOTATION: &str = "etcd.etcd.io/tls";
-/// The pod annotation with the member's peer [`Listeners`].
+/// The pod annotation with the member's peer [`PeerListeners`].
 pub(crate) const PEER_LISTENERS_ANNOTATION: &str = "etcd.etcd.io/peers";
 /// The pod annotation with the name of the CA bundle ConfigMap that the member started with.
 pub(crate) const CA_BUNDLE_ANNOTATION: &str = "etcd.etcd.io/accepted-authorities";

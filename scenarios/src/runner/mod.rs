@@ -407,7 +407,7 @@ impl ScenarioRun<'_> {
             self.log_timeline_at(look.at, format!("VIOLATION {violation}"));
         }
         self.noted.ready.judge(&look);
-        let ready = look.resource.as_ref().map(|it| it.ready);
+        let ready = look.resource.as_ref().map(|it| it.ready).filter(|it| *it > 0);
         self.has_converged =
             self.has_converged || ready.is_some_and(|it| look.check_converged(it).is_ok());
         self.last = Some(look);

@@ -57,16 +57,16 @@ impl TargetValidator {
             }
         }
         let pods = self.pods.filter(|_| *trigger == FaultTrigger::Now);
-        fault.target().into_iter().chain(fault.peer()).try_for_each(|whom| match (whom, pods) {
+        fault.target().into_iter().chain(fault.peer()).try_for_each(|target| match (target, pods) {
             (FaultTarget::Zone, _) if !self.has_zones => {
                 Err("there are no zones: add `volumes in zones` before the first step".to_owned())
             }
             (FaultTarget::Ordinal(ordinal), Some(pods)) if ordinal >= pods => Err(format!(
-                "there is no {whom} in a cluster of {pods}: members are numbered from 0"
+                "there is no {target} in a cluster of {pods}: members are numbered from 0"
             )),
-            (FaultTarget::Followers(count), Some(pods)) if count >= pods => {
-                Err(format!("there are no {whom} in a cluster of {pods}: one member is the leader"))
-            }
+            (FaultTarget::Followers(count), Some(pods)) if count >= pods => Err(format!(
+                "there are no {target} in a cluster of {pods}: one member is the leader"
+            )),
             _ => Ok(()),
         })
     }

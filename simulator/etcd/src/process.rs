@@ -25,7 +25,7 @@ use crate::status_snapshot::StatusSnapshot;
 
 /// Maximum number of log lines retained.
 const MAX_LOG_LINES: usize = 200;
-/// Maximum number of trailing log lines included in a [`ProcessExit`].
+/// Maximum number of trailing log lines included in a [`Exit`].
 const MAX_EXIT_LOG_LINES: usize = 40;
 
 /// The exit code and final log output of an etcd process.
@@ -135,7 +135,7 @@ impl Running {
     }
 }
 
-/// State shared between a process and its [`ProcessHandle`].
+/// State shared between a process and its [`Running`].
 struct SharedProcessState {
     terminate: Notify,
     lines: Mutex<VecDeque<String>>,
@@ -243,7 +243,7 @@ impl Process {
         *calls.entry(method).or_default() += 1;
     }
 
-    /// Makes the server accessible through the [`ProcessHandle`].
+    /// Makes the server accessible through the [`Running`].
     pub(super) fn register_server(&self, server: &Arc<Server>) {
         // A process starts one server.
         let _ = self.console.server.set(Arc::downgrade(server));

@@ -146,10 +146,10 @@ pub trait ContainerRuntime: Send {
         files: &BTreeMap<String, Vec<u8>>,
     );
 
-    /// Sends a signal to a container. The exit is reported later as a [`RuntimeEvent`].
+    /// Sends a signal to a container. The exit is reported later as a [`Observation`].
     fn signal(&mut self, container: ContainerId, signal: Signal);
 
-    /// Starts a probe attempt. The result is reported as a [`RuntimeEvent`] with the same token.
+    /// Starts a probe attempt. The result is reported as a [`Observation`] with the same token.
     fn probe(&mut self, container: ContainerId, probe: &HttpProbe, token: u64);
 
     /// Returns the events since the last call, in order.

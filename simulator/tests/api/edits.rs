@@ -69,7 +69,7 @@ fn an_older_manifest_is_taken_and_refused_by_the_operator() {
     let mut api = having_run("3.7.4", "2Gi");
     for (version, size, why) in [
         ("3.7.5", "2Gi", None),
-        ("3.5.30", "1Gi", Some("goes back one minor at a time")),
+        ("3.5.30", "1Gi", Some("downgraded one minor version at a time")),
         ("3.6.12", "1Gi", None),
     ] {
         assert_eq!(set(&mut api, &["version"], &json!(version)), Ok(()));

@@ -29,7 +29,7 @@ impl ActiveCertificates {
     /// Issues the initial certificates of a new cluster.
     ///
     /// # Errors
-    /// See [`TlsFailed`].
+    /// See [`TlsError`].
     pub fn initial(wanted: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
         Self::initial_with_policy(wanted, ExternalCaPolicy::Accepted)
     }
@@ -37,7 +37,7 @@ impl ActiveCertificates {
     /// Like [`Self::initial`], with a choice of whether members accept client certificates from an external CA.
     ///
     /// # Errors
-    /// See [`TlsFailed`].
+    /// See [`TlsError`].
     pub fn initial_with_policy(
         wanted: &DesiredCertificates<'_>,
         others: ExternalCaPolicy,
@@ -60,7 +60,7 @@ impl ActiveCertificates {
     /// Returns the certificates after the next rotation step, or an unchanged copy if they are up to date.
     ///
     /// # Errors
-    /// See [`TlsFailed`].
+    /// See [`TlsError`].
     pub fn next_step(&self, wanted: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
         self.next_step_with_policy(wanted, ExternalCaPolicy::Accepted)
     }
@@ -68,7 +68,7 @@ impl ActiveCertificates {
     /// Like [`Self::next_step`], with a choice of whether members accept client certificates from an external CA.
     ///
     /// # Errors
-    /// See [`TlsFailed`].
+    /// See [`TlsError`].
     pub fn next_step_with_policy(
         &self,
         wanted: &DesiredCertificates<'_>,

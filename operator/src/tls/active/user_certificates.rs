@@ -14,7 +14,7 @@ impl ActiveCertificates {
     /// any. Members accept both CAs until then.
     ///
     /// # Errors
-    /// See [`TlsFailed`].
+    /// See [`TlsError`].
     pub fn user_certificate(
         &self,
         name: &str,
@@ -28,7 +28,7 @@ impl ActiveCertificates {
     /// Like [`Self::user_certificate`], but without a common name, for clients that log in with a password.
     ///
     /// # Errors
-    /// See [`TlsFailed`].
+    /// See [`TlsError`].
     pub fn anonymous_certificate(
         &self,
         has: Option<CertKeyPair>,

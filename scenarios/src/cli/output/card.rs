@@ -35,8 +35,8 @@ pub fn render_text(cards: &[ScoreCard], setting: &str) -> String {
             text.extend(findings(run).into_iter().map(|(heading, what)| line(heading, what)));
             text += &line("reproduce:", &run.reproduce);
         }
-        for (story, sentence) in &card.not_offered {
-            text += &format!("{}, {story}: not offered: {sentence}\n", card.operator);
+        for (scenario, sentence) in &card.not_offered {
+            text += &format!("{}, {scenario}: not offered: {sentence}\n", card.operator);
         }
     }
     for card in cards {

@@ -1,5 +1,5 @@
 //! Polls the EtcdCluster and its pods five times a second in a background task, and checks each sample against
-//! [`ReadyIsTrue`].
+//! [`ReadyCountIsAccurate`].
 //!
 //! Invariant: time in which the status could not be read does not count as time in which it was wrong.
 

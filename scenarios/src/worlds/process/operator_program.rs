@@ -119,7 +119,7 @@ impl OperatorSupervisor {
         let mut stays_away = self.stays_away.subscribe();
         while stays_away.wait_for(|it| !it).await.is_ok() {
             let end = match self.spawn_process() {
-                Ok(exit) => format!("the operator ended with code {}", exit.await.unwrap_or(-1)),
+                Ok(exit) => format!("the operator exited with code {}", exit.await.unwrap_or(-1)),
                 Err(error) => format!("failed to start the operator: {error}"),
             };
             self.record_exit(end);

@@ -1,7 +1,7 @@
 //! Sets up the inside of a run's private namespaces: a tmpfs, the pod network, DNS and resolver settings.
 //!
 //! Invariants: the holder of a [`NamespaceSandbox`] can mount, create interfaces and start pods without affecting the
-//! host. All files under [`NamespaceSandbox::tmpfs_dir`] disappear when the run ends.
+//! host. All files under [`NamespaceSandbox::disk`] disappear when the run ends.
 
 use std::{
     env, fs, io,

@@ -133,7 +133,7 @@ impl Member {
         self.beats.rests && all_there()
     }
 
-    /// Returns the latest time at which the driver must call [`Self::run_due_ticks`].
+    /// Returns the latest time at which the driver must call [`Self::pass_time`].
     pub(crate) fn next_wake(&mut self) -> Duration {
         let ticks = self.ticks_until_next_event();
         self.beats.planned = ticks;

@@ -1,6 +1,6 @@
 //! Transfers a large database snapshot to a lagging peer, taking size / bandwidth of simulated time.
 //!
-//! Most of a large database is synthetic ([`grow_database`](crate::ProcessHandle::grow_database)), so its bytes are not
+//! Most of a large database is synthetic ([`grow_database`](crate::Running::grow_database)), so its bytes are not
 //! sent: each chunk is an empty frame, delayed as if it carried the data.
 //!
 //! Invariants: as in etcd, a transfer has its own connection and does not delay other messages; it needs connectivity

@@ -38,10 +38,10 @@ pub(crate) fn apply_limit_defaults(api: &ApiServer, pod: &mut Value) {
         return;
     }
     let mut said = Vec::new();
-    for (list, whom) in [("containers", "container"), ("initContainers", "init container")] {
+    for (list, subject) in [("containers", "container"), ("initContainers", "init container")] {
         let containers = pod["spec"].get_mut(list).and_then(Value::as_array_mut);
         for container in containers.into_iter().flatten() {
-            let whom = format!("{whom} {}", container["name"].as_str().unwrap_or_default());
+            let subject = format!("{subject} {}", container["name"].as_str().unwrap_or_default());
             for (part, what, defaults) in
                 [("requests", "request", &requests), ("limits", "limit", &limits)]
             {
@@ -50,7 +50,7 @@ pub(crate) fn apply_limit_defaults(api: &ApiServer, pod: &mut Value) {
                 }
                 let set = add_missing_defaults(&mut container["resources"][part], defaults);
                 if !set.is_empty() {
-                    said.push(format!("{} {what} for {whom}", set.join(", ")));
+                    said.push(format!("{} {what} for {subject}", set.join(", ")));
                 }
             }
         }
