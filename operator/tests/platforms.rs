@@ -70,7 +70,7 @@ fn operator_namespace_is_not_pruned_and_its_pdb_allows_drains() {
     }
     for file in ["operator/operator.yaml", "chart/templates/operator.yaml"] {
         let text = read(file);
-        let budget = text.split("\n---\n").find(|it| it.contains("PodDisruptionBudget"));
+        let budget = text.split("\n---\n").find(|it| it.contains("kind: PodDisruptionBudget"));
         let budget = budget.expect("a budget");
         assert!(budget.contains("unhealthyPodEvictionPolicy: AlwaysAllow"), "{file}");
     }
