@@ -90,11 +90,12 @@ jobs:
       - uses: taiki-e/install-action@v2
         with: {tool: cargo-semver-checks}
       # `--workspace` skips crates with `publish = false`. Without `--release-type`, version 0.2 could break anything.
+      # `scenarios` re-exports items that moved to `chaos` after 1faabf5, and the tool reports those as missing.
       - name: Compare the public API with the latest release
         run: |
           tag=$(git for-each-ref --count=1 --sort=-version:refname --format='%(refname:short)' 'refs/tags/v*')
           cargo semver-checks --baseline-rev "${tag:-1faabf5}" --release-type minor \
-            -p benches -p chaos -p etcd-database -p kubectl-etcd -p model -p operator -p scenarios \
+            -p benches -p chaos -p etcd-database -p kubectl-etcd -p model -p operator ${tag:+-p scenarios} \
             -p simulator -p simulator-etcd -p simulator-kubernetes -p simulator-net
 
   kind:

@@ -264,8 +264,8 @@ impl CertificateReconciler<'_> {
             && self.publish_certificates(before, &signers).await?.is_news
         {
             // The operator crashed before it updated the client Secrets, so the wait for clients starts now.
-            next =
-                ActiveCertificates { changed: wanted.now, gateway: next.gateway, ..before.clone() };
+            let gateway = next.gateway;
+            next = ActiveCertificates { changed: wanted.now, gateway, ..before.clone() };
         }
         let settled = before.as_ref() == Some(&next) && wanted.members_know && trouble.is_none();
         let settled = settled && !is_awaited;
@@ -279,9 +279,8 @@ impl CertificateReconciler<'_> {
             state.note = self.advisory_note(tls, own.as_ref(), others, &signers);
         }
         if before.as_ref() != Some(&next) {
-            let name = certificates.client.as_ref().map(TlsClient::server_name);
-            let wanted =
-                render::active_certificates_secret(self.desired, &next, name.unwrap_or_default());
+            let name = certificates.client.as_ref().map(TlsClient::server_name).unwrap_or_default();
+            let wanted = render::active_certificates_secret(self.desired, &next, name);
             self.create_or_update(kept.as_ref(), wanted).await?;
             let (cluster, namespace) = (&identity.name, &identity.namespace);
             info!(namespace, cluster, "certificates changed");

@@ -234,13 +234,8 @@ pub fn restore_pod(
     );
     spec["initContainers"] = match from.is_data_dir {
         true => {
-            let of_agent =
-                template::agent_resources(&with_snapshot_storage(&desired.resources, from.size));
-            json!([
-                copy_container(image, from, of_agent),
-                copy_reader_container(desired, from.size),
-                fetch
-            ])
+            let copy = copy_container(image, from, template::agent_resources(&resources));
+            json!([copy, copy_reader_container(desired, from.size), fetch])
         }
         false => json!([fetch]),
     };

@@ -50,12 +50,9 @@ pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandError> {
         );
         return Err(CommandError::BadInput(text));
     }
-    let share: Vec<ScheduledFault> = strikes
-        .into_iter()
-        .enumerate()
-        .filter(|(index, _)| *index as u64 % options.shard.of == options.shard.index)
-        .map(|(_, strike)| strike)
-        .collect();
+    let is_in_shard = |index: u64| index % options.shard.of == options.shard.index;
+    let share = strikes.into_iter().zip(0..).filter(|(_, index)| is_in_shard(*index));
+    let share: Vec<ScheduledFault> = share.map(|(fault, _)| fault).collect();
     println!("{} runs of {}, seed {}", share.len(), entry.name, options.seed);
     let mut worst = Verdict::Pass;
     let mut failed = 0;
