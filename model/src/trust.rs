@@ -82,7 +82,7 @@ struct RotationInput {
     is_heard: bool,
 }
 
-/// Decides the next certificates to use: [`InUse::next`], or a variant with a planted bug.
+/// Decides the next certificates to use: the operator's next rotation step, or a variant with a planted bug.
 pub type RotationRule<'a> =
     &'a dyn Fn(&ActiveCertificates, &DesiredCertificates<'_>) -> ActiveCertificates;
 

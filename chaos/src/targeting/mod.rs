@@ -2,7 +2,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | [`target`] | the members that a fault hits |
+//! | [`victim`] | the members that a fault hits |
 //! | [`trigger`] | the time at which it fires |
 //! | [`call`] | the operator call at which it fires |
 //! | [`circumstance`] | the cluster's state when it fired |

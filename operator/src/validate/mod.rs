@@ -328,7 +328,7 @@ pub(crate) fn version_from_image(image: &str) -> Option<EtcdVersion> {
     tag.split('-').next()?.parse().ok()
 }
 
-/// Builds the cluster's [`Identity`] from its metadata. The caller sets `secure_peers` and `volumes` later.
+/// Builds the cluster's [`ClusterIdentity`] from its metadata. The caller sets `secure_peers` and `volumes` later.
 pub(crate) fn cluster_identity(
     cluster: &EtcdCluster,
     domain: &str,

@@ -1,7 +1,7 @@
 //! External etcd members that the user runs in a StatefulSet, without an operator: bootstrapping them, adding them to a
 //! cluster, and removing them.
 //!
-//! Clients use their address in addition to the EtcdCluster's. [`ScenarioState`](crate::scenario::state::Story) checks
+//! Clients use their address in addition to the EtcdCluster's. [`ScenarioState`](crate::scenario::state::ScenarioState) checks
 //! when these actions are valid.
 
 use std::time::Duration;

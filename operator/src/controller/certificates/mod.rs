@@ -1,4 +1,4 @@
-//! Reconciles the Secrets and ConfigMaps that hold a cluster's certificates. [`InUse`] decides the order of rotation
+//! Reconciles the Secrets and ConfigMaps that hold a cluster's certificates. [`ActiveCertificates`] decides the order of rotation
 //! steps.
 //!
 //! Invariants: a user-provided certificate is validated before any member sees it, and the current one stays in use

@@ -53,7 +53,7 @@ impl FaultGenerator {
     /// The next fault for an unscripted scenario; `None` when there are no kinds to draw from.
     ///
     /// It draws from all kinds that were passed to [`FaultGenerator::new`], including those that are not
-    /// [`is_drawn`](chaos::faults::Row::is_drawn). Its targets fit any cluster size, and it lasts
+    /// [`is_drawn`](chaos::faults::FaultDefinition::is_drawn). Its targets fit any cluster size, and it lasts
     /// up to 15 minutes.
     pub(crate) fn draw_unscripted_fault(&mut self) -> Option<Fault> {
         self.unscripted.draw()

@@ -15,7 +15,7 @@ thread_local! {
 /// The maximum number of buffered plans. It bounds the memory of a thread that never calls [`take_plans`].
 const MAX_PENDING: usize = 4096;
 
-/// The Kubernetes and etcd calls that each planner action makes, named as in [`Calls`](chaos::world::Calls).
+/// The Kubernetes and etcd calls that each planner action makes, named as in [`Calls`](chaos::world::CallCounts).
 const CALLS_BY_ACTION: [(&str, &[&str]); 18] = [
     ("AddLearner", &["MemberAdd"]),
     ("Promote", &["MemberPromote"]),

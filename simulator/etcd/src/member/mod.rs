@@ -95,7 +95,7 @@ pub(super) struct Effects {
     pub(super) leader_changed: bool,
     /// Whether the store has a new revision.
     pub(super) revised: bool,
-    /// The duration of a sync that has started. The driver calls [`Member::finish_sync`] after it.
+    /// The duration of a sync that has started. The driver calls `Member::finish_sync` after it.
     pub(super) sync: Option<Duration>,
     /// Whether a write exceeded this member's quota while no NOSPACE alarm is active.
     pub(super) full: bool,
