@@ -137,17 +137,9 @@ impl DeployedOperator {
         for deployment in found.items {
             let name = deployment.metadata.name.unwrap_or_default();
             let namespace = deployment.metadata.namespace.unwrap_or_default();
-            let wanted = deployment.spec.and_then(|spec| spec.replicas).unwrap_or(1);
+            let current = deployment.spec.and_then(|spec| spec.replicas).unwrap_or(1);
             let key = format!("{namespace}/{name}");
-            let replicas = {
-                let mut scaled = self.scaled.lock();
-                if up {
-                    scaled.remove(&key).unwrap_or(wanted)
-                } else {
-                    scaled.insert(key, wanted);
-                    0
-                }
-            };
+            let replicas = target_replicas(&mut self.scaled.lock(), key, current, up);
             let api: Api<Deployment> = Api::namespaced(self.kube.clone(), &namespace);
             let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
             let patched = api.patch(&name, &PatchParams::default(), &patch).await;
@@ -173,6 +165,21 @@ impl DeployedOperator {
             })
         })
     }
+}
+
+/// Returns the replica count to set on the Deployment `key`, and updates the `original` counts.
+fn target_replicas(
+    original: &mut BTreeMap<String, i32>,
+    key: String,
+    current: i32,
+    up: bool,
+) -> i32 {
+    if up {
+        return original.remove(&key).unwrap_or(current);
+    }
+    // If faults overlap, the Deployment is already at 0, which is not the count to restore.
+    original.entry(key).or_insert(current);
+    0
 }
 
 fn namespaced_name(pod: &Pod) -> String {
@@ -204,6 +211,15 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn scaling_down_twice_keeps_the_count_to_restore() {
+        let mut original = BTreeMap::new();
+        let mut scale =
+            |current, up| target_replicas(&mut original, "sys/op".to_owned(), current, up);
+        assert_eq!([scale(2, false), scale(0, false)], [0, 0]);
+        assert_eq!([scale(0, true), scale(2, true)], [2, 2]);
+    }
 
     #[test]
     fn a_restart_is_counted_with_its_reason() {
