@@ -15,6 +15,7 @@ use std::{
 };
 
 use nix::{
+    errno::Errno,
     sched::{CloneFlags, setns, unshare},
     sys::{
         signal::{Signal, kill, killpg},
@@ -208,10 +209,28 @@ impl Process {
 
     /// Waits for the process and returns its exit code. Clears the PID before the kernel can reuse it.
     fn reap(&self, mut child: Child, pid: Pid) -> i32 {
-        while waitid(Id::Pid(pid), WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT).is_err() {}
+        // Other errors are permanent. For example, nix returns `EINVAL` if a real-time signal killed the process.
+        let exited = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
+        while waitid(Id::Pid(pid), exited) == Err(Errno::EINTR) {}
         self.0.lock().pid = None;
         let status = child.wait().ok();
         let of_signal = |status: std::process::ExitStatus| status.signal().map(|it| 128 + it);
         status.and_then(|status| status.code().or_else(|| of_signal(status))).unwrap_or(255)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{sync::mpsc, time::Duration};
+
+    use super::*;
+
+    #[test]
+    fn a_process_killed_by_a_real_time_signal_is_reaped() {
+        let (sender, exit) = mpsc::channel();
+        let spawn = |_: [Stdio; 3]| Command::new("sh").args(["-c", "kill -40 $$"]).spawn();
+        let process = Process::start(spawn, |_| (), move |code| _ = sender.send(code)).unwrap();
+        assert_eq!(exit.recv_timeout(Duration::from_secs(30)), Ok(128 + 40));
+        assert!(!process.is_running());
     }
 }
