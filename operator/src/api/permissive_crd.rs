@@ -51,13 +51,13 @@ fn retained_keywords(kind: &str) -> &'static [&'static str] {
 }
 
 pub(super) fn relax_crd(definition: CustomResourceDefinition) -> CustomResourceDefinition {
-    let mut open = json!(definition);
-    let stays = retained_keywords(&definition.spec.names.kind);
-    for version in open["spec"]["versions"].as_array_mut().into_iter().flatten() {
+    let mut relaxed = json!(definition);
+    let retained = retained_keywords(&definition.spec.names.kind);
+    for version in relaxed["spec"]["versions"].as_array_mut().into_iter().flatten() {
         let scales = version["subresources"]["scale"].is_object();
         let schema = &mut version["schema"]["openAPIV3Schema"];
         normalize_formats(schema);
-        if !stays.contains(&"required")
+        if !retained.contains(&"required")
             && let Some(fields) = schema.as_object_mut()
         {
             fields.remove("required");
@@ -67,9 +67,9 @@ pub(super) fn relax_crd(definition: CustomResourceDefinition) -> CustomResourceD
         // A rejected status is never written, so clients that wait for it would get no feedback.
         strip_validation_rules(&mut schema["properties"]["status"]);
         let spec = &mut schema["properties"]["spec"];
-        relax_schema(spec, stays);
+        relax_schema(spec, retained);
         enforce_type(spec, "object");
-        if !stays.contains(&"type") {
+        if !retained.contains(&"type") {
             spec[PRESERVE_UNKNOWN_FIELDS] = json!(true);
             let fields = spec["properties"].as_object_mut().into_iter().flatten();
             let fields = fields.filter(|(name, _)| !DEFAULTED_FIELDS.contains(&name.as_str()));
@@ -79,7 +79,7 @@ pub(super) fn relax_crd(definition: CustomResourceDefinition) -> CustomResourceD
             enforce_type(&mut spec["properties"]["size"], "integer");
         }
     }
-    serde_json::from_value(open).unwrap_or(definition)
+    serde_json::from_value(relaxed).unwrap_or(definition)
 }
 
 fn strip_validation_rules(schema: &mut Value) {
@@ -105,33 +105,34 @@ fn enforce_type(schema: &mut Value, kind: &str) {
     }
 }
 
-fn relax_schema(schema: &mut Value, stays: &[&str]) {
+fn relax_schema(schema: &mut Value, retained: &[&str]) {
     let Some(schema) = schema.as_object_mut() else {
         return;
     };
-    append_type_hint(schema);
-    let goes = VALIDATION_KEYWORDS.iter().filter(|word| !stays.contains(word));
-    goes.for_each(|word| drop(schema.remove(*word)));
     let has = |name: &&str| schema.get("properties").is_some_and(|it| it.get(*name).is_some());
     let is_group = schema.get("type") == Some(&json!("object"));
-    if !stays.contains(&"type") && (!is_group || SHORTHAND_FIELDS.iter().any(has)) {
+    let loses_type = !retained.contains(&"type") && (!is_group || SHORTHAND_FIELDS.iter().any(has));
+    append_type_hint(schema, loses_type);
+    let dropped = VALIDATION_KEYWORDS.iter().filter(|keyword| !retained.contains(keyword));
+    dropped.for_each(|keyword| drop(schema.remove(*keyword)));
+    if loses_type {
         schema.remove("type");
         schema.remove("x-kubernetes-int-or-string");
     }
     // `kubectl apply --force` also deletes an object that is rejected for an unknown field.
-    if !stays.contains(&"type") && schema.get("additionalProperties").is_none() {
+    if !retained.contains(&"type") && schema.get("additionalProperties").is_none() {
         schema.insert(PRESERVE_UNKNOWN_FIELDS.to_owned(), json!(true));
     }
     let fields = schema.get_mut("properties").and_then(Value::as_object_mut);
     for field in fields.into_iter().flat_map(Map::values_mut) {
-        relax_schema(field, stays);
+        relax_schema(field, retained);
         if field.get(PRESERVE_UNKNOWN_FIELDS).is_some() && field.get("properties").is_some() {
             strip_defaults(field);
         }
     }
     for below in ["items", "additionalProperties"] {
         let below = schema.get_mut(below).into_iter();
-        below.for_each(|below| relax_schema(below, stays));
+        below.for_each(|below| relax_schema(below, retained));
     }
 }
 
@@ -146,15 +147,17 @@ fn strip_defaults(schema: &mut Value) {
     fields.into_iter().flat_map(Map::values_mut).for_each(strip_defaults);
 }
 
-/// Appends a field's type to its description, because `kubectl explain` shows no type for a relaxed field.
-fn append_type_hint(schema: &mut Map<String, Value>) {
+/// Appends a field's type to its description, because `kubectl explain` shows `<Object>` for a relaxed field.
+/// A field without a description, as in embedded Kubernetes types, gets one if it `loses_type`.
+fn append_type_hint(schema: &mut Map<String, Value>, loses_type: bool) {
     let kind = schema.get("type").and_then(Value::as_str);
-    let words = schema.get("enum").and_then(Value::as_array);
-    let words = words.map(|all| all.iter().filter_map(Value::as_str).collect::<Vec<_>>());
-    let meant = match (words, kind) {
-        (Some(words), _) => format!("One of {}.", words.join(", ")),
+    let values = schema.get("enum").and_then(Value::as_array);
+    let values = values.map(|all| all.iter().filter_map(Value::as_str).collect::<Vec<_>>());
+    let hint = match (values, kind) {
+        (Some(values), _) => format!("One of {}.", values.join(", ")),
         (None, Some("boolean")) => "true or false.".to_owned(),
-        (None, Some("integer")) => "A number.".to_owned(),
+        (None, Some("object")) if loses_type => "An object.".to_owned(),
+        (None, Some("integer" | "number")) => "A number.".to_owned(),
         (None, Some("string")) => "A string.".to_owned(),
         (None, Some("array")) => "A list.".to_owned(),
         _ if schema.contains_key("x-kubernetes-int-or-string") => {
@@ -162,9 +165,11 @@ fn append_type_hint(schema: &mut Map<String, Value>) {
         }
         _ => return,
     };
-    if let Some(Value::String(prose)) = schema.get_mut("description") {
-        prose.push(' ');
-        prose.push_str(&meant);
+    if let Some(Value::String(description)) = schema.get_mut("description") {
+        description.push(' ');
+        description.push_str(&hint);
+    } else if loses_type {
+        schema.insert("description".to_owned(), json!(hint));
     }
 }
 
@@ -196,9 +201,34 @@ mod tests {
             ("/properties/version", "A string."),
             ("/properties/backup/properties/schedule", "A string."),
             ("/properties/tls/properties/dnsNames", "A list."),
+            ("/properties/tls", "An object."),
+            (
+                "/properties/podTemplate/properties/securityContext/properties/runAsUser",
+                "A number.",
+            ),
         ] {
             let description = spec.pointer(field).and_then(|it| it["description"].as_str());
             assert!(description.is_some_and(|it| it.ends_with(ending)), "{field}: {description:?}");
+        }
+    }
+
+    #[test]
+    fn every_field_without_a_schema_type_has_a_type_hint() {
+        fn check(schema: &Value, path: &str) {
+            let description = schema["description"].as_str().unwrap_or_default();
+            let endings = ["A string.", "A list.", "An object.", " number.", "true or false."];
+            let has_hint = description.contains("One of ")
+                || endings.iter().any(|it| description.ends_with(it));
+            assert!(schema["type"].is_string() || has_hint, "{path}: {description:?}");
+            for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+                check(field, &format!("{path}.{name}"));
+            }
+        }
+        for crd in crate::api::crds().map(|crd| json!(crd)) {
+            check(
+                &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"],
+                "spec",
+            );
         }
     }
 }
