@@ -251,10 +251,21 @@ async fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
     }
 }
 
+/// The file in which Kubernetes tells a pod its namespace.
+const NAMESPACE_FILE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";
+
 /// Returns the image of the operator's own pod, or `None` when not running in a pod.
 async fn image_of_this_pod(kube: &kube::Client) -> Option<String> {
-    let (name, namespace) = (std::env::var("POD_NAME"), std::env::var("LEASE_NAMESPACE"));
-    own_image(kube, &namespace.ok()?, &name.ok()?).await
+    let name = std::env::var("POD_NAME").ok()?;
+    let mounted = std::fs::read_to_string(NAMESPACE_FILE).unwrap_or_default();
+    let namespace = pod_namespace(&mounted, std::env::var("LEASE_NAMESPACE").ok())?;
+    own_image(kube, &namespace, &name).await
+}
+
+/// Returns the namespace of the operator's pod, given the content of [`NAMESPACE_FILE`]. The Lease may be elsewhere, so
+/// its namespace is only a fallback for a pod that mounts no ServiceAccount.
+fn pod_namespace(mounted: &str, lease_namespace: Option<String>) -> Option<String> {
+    Some(mounted.trim().to_owned()).filter(|it| !it.is_empty()).or(lease_namespace)
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -346,4 +357,18 @@ async fn shutdown_signal() {
         () = terminate => {}
     }
     info!("stopping");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::pod_namespace;
+
+    #[test]
+    fn own_pod_is_not_looked_up_in_the_namespace_of_the_lease() {
+        let lease = || Some("leases".to_owned());
+        assert_eq!(pod_namespace("operators\n", lease()).as_deref(), Some("operators"));
+        assert_eq!(pod_namespace("operators", None).as_deref(), Some("operators"));
+        assert_eq!(pod_namespace("", lease()), lease());
+        assert_eq!(pod_namespace("", None), None);
+    }
 }
