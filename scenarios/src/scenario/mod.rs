@@ -163,10 +163,10 @@ pub enum Expectation {
     SameData,
     /// The objects that the user created are unmodified.
     OwnUntouched,
-    /// One of the checks that end an unscripted scenario.
-    Oracle { oracle: Oracle, within: Span },
     /// No invariant was violated at any time so far.
     NoViolation,
+    /// One of the checks that end an unscripted scenario.
+    Oracle { oracle: Oracle, within: Span },
 }
 
 impl Expectation {
