@@ -19,6 +19,13 @@ pub struct Shard {
     pub of: u64,
 }
 
+impl Shard {
+    /// Returns the items that belong to this shard. Items are assigned to the shards in turn.
+    pub(crate) fn select<T>(self, items: impl IntoIterator<Item = T>) -> Vec<T> {
+        items.into_iter().skip(self.index as usize).step_by(self.of as usize).collect()
+    }
+}
+
 impl FromStr for Shard {
     type Err = String;
 

@@ -92,14 +92,11 @@ fn card_command_line(options: &Planted) -> String {
 }
 
 fn selected_bugs(options: &Planted) -> Result<Vec<&'static PlantedBug>, CommandError> {
-    let all = PLANTED_BUGS.iter().enumerate();
-    let share = all.filter(|(index, _)| *index as u64 % options.shard.of == options.shard.index);
     if options.names.is_empty() {
-        return Ok(share.map(|(_, plant)| plant).collect());
+        return Ok(options.shard.select(PLANTED_BUGS.iter()));
     }
-    let named = options.names.iter().map(|name| PlantedBug::parse(name));
-    let named: Result<_, String> = named.collect();
-    named.map_err(|text| CommandError::BadInput(format!("error: {text}")))
+    let named: Result<Vec<_>, _> = options.names.iter().map(|it| PlantedBug::parse(it)).collect();
+    Ok(options.shard.select(named.map_err(|why| CommandError::BadInput(format!("error: {why}")))?))
 }
 
 /// Searches for scenarios that fail with a planted bug and pass with the unmodified operator.
@@ -208,4 +205,18 @@ fn print_summary(options: &Planted, scores: &[BugScore]) {
     }
     let median = median.map_or(String::new(), |median| format!(", median {median} seeds"));
     println!("\n{found} of {} found{median}", scores.len());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn named_bugs_are_split_between_shards() {
+        let names: Vec<_> = PLANTED_BUGS.iter().take(3).map(|bug| bug.name.to_owned()).collect();
+        let shard = "2/2".parse().expect("a shard");
+        let options = Planted { names, run: false, seeds: None, shard, card: None, json: false };
+        let selected = selected_bugs(&options).expect("known bugs");
+        assert_eq!(Vec::from_iter(selected.iter().map(|bug| bug.name)), [PLANTED_BUGS[1].name]);
+    }
 }
