@@ -15,7 +15,7 @@ use super::{
     status_patch::fit_to_installed_crd,
 };
 use crate::{
-    execute::{Executor, Outcome, WriteFailed},
+    execute::{Executor, Outcome, TaskResult, WriteFailed, state_after_tasks},
     observe::{ClusterObjects, Observed},
     plan::{Action, Plan, Waiting, audit::audit, plan, restore_precondition},
     report,
@@ -32,11 +32,12 @@ impl ReconcileRound<'_> {
         objects: ClusterObjects,
     ) -> Result<NextRound, ReconcileFailed> {
         let (context, desired) = (self.context, self.desired);
-        let mut observation = match self.observe_cluster(objects).await? {
+        let observation = match self.observe_cluster(objects).await? {
             ControlFlow::Continue(observation) => observation,
             ControlFlow::Break(next) => return Ok(next),
         };
-        let mut plan = plan(desired, &observation.observed, context.backend.clock.now());
+        let observed = &observation.observed;
+        let mut plan = plan(desired, observed, context.backend.clock.now());
         debug!(
             cluster = desired.identity.name,
             rule = plan.rule,
@@ -45,7 +46,10 @@ impl ReconcileRound<'_> {
             ?plan,
             "planned"
         );
-        let may_act = self.audit_and_run_tasks(&plan, &mut observation.observed).await;
+        let (results, may_act) = match self.audit_and_run_tasks(&plan, observed).await {
+            Ok(results) => (results, self.reconcile_users(observed).await),
+            Err(failed) => (Vec::new(), Err(failed)),
+        };
         let done = match may_act {
             Ok(true) => self.execute_plan(&plan, &observation).await,
             _ => Ok(Outcome::Nothing),
@@ -56,8 +60,9 @@ impl ReconcileRound<'_> {
             plan.waiting = Some(refusal);
         }
         let outcome = done.as_ref().unwrap_or(&Outcome::Nothing);
-        let electing = self.may_be_electing(&observation.observed, observation.began);
-        let is_reported = self.report_status(&plan, &observation, outcome, electing).await?;
+        let electing = self.may_be_electing(observed, observation.began);
+        let state = state_after_tasks(observed, results);
+        let is_reported = self.report_status(&plan, &state, outcome, electing).await?;
         let (may_act, done) = (may_act?, done?);
         if !is_reported {
             return Ok(NextRound::Now);
@@ -65,26 +70,21 @@ impl ReconcileRound<'_> {
         if !may_act {
             return Ok(NextRound::In(AUTH_RETRY_DELAY));
         }
-        Ok(self.schedule_next_round(&plan, done, &observation.observed, electing))
+        Ok(self.schedule_next_round(&plan, done, observed, electing))
     }
 
-    /// Audits the plan, then reconciles backups, drills and users. Returns `false` if members must not change until
-    /// etcd's auth settings are updated. The audit shares no code with the planner, and a plan that fails it is unsafe.
+    /// Audits the plan, then runs its tasks. The audit shares no code with the planner, so a plan that fails it is unsafe.
     async fn audit_and_run_tasks(
         &self,
         plan: &Plan,
-        observed: &mut Observed,
-    ) -> Result<bool, ReconcileFailed> {
+        observed: &Observed,
+    ) -> Result<Vec<TaskResult>, ReconcileFailed> {
         if let Some(finding) = audit(self.desired, observed, plan).into_iter().next() {
             let cluster = &self.desired.identity.name;
             error!(cluster, %finding, ?plan, "planner bug: the safety audit rejected the plan");
             return Err(ReconcileFailed::Unsound(finding));
         }
-        self.executor().run_tasks(&plan.tasks, observed).await?;
-        if self.desired.paused {
-            return self.report_pause_to_users().await.map(|()| true);
-        }
-        self.reconcile_users(observed).await
+        Ok(self.executor().execute_tasks(&plan.tasks, observed).await?)
     }
 
     /// Writes the status if it has changed. Returns `false` if this round started from a stale status and must be
@@ -92,11 +92,11 @@ impl ReconcileRound<'_> {
     async fn report_status(
         &mut self,
         plan: &Plan,
-        observation: &Observation,
+        observed: &Observed,
         outcome: &Outcome,
         electing: bool,
     ) -> Result<bool, ReconcileFailed> {
-        let (context, desired, observed) = (self.context, self.desired, &observation.observed);
+        let (context, desired) = (self.context, self.desired);
         if let Some(status) = context.memory.take_concurrent_status(self.cluster) {
             self.progress.written = status;
             return Ok(false);

@@ -27,6 +27,7 @@ use std::collections::BTreeMap;
 use kube::{Api, Resource};
 use tokio::{sync::OnceCell, time::Instant};
 
+pub(crate) use backup::tasks::{TaskResult, state_after_tasks};
 pub(crate) use create::{create_agent_pod, create_from_json, create_if_missing};
 pub use outcome::{DeferReason, Outcome, WriteFailed};
 use write::ObservedVersion;

@@ -56,6 +56,9 @@ impl ReconcileRound<'_> {
         observed: &Observed,
     ) -> Result<bool, ReconcileFailed> {
         let desired = self.desired;
+        if desired.paused {
+            return self.report_pause_to_users().await.map(|()| true);
+        }
         let serves_tls = observed.pods.values().any(|pod| pod.tls.is_some());
         let users = self.context.stores.etcd_users(&desired.identity);
         let Some(users) = users.filter(|users| !users.is_empty() || serves_tls) else {
@@ -64,10 +67,8 @@ impl ReconcileRound<'_> {
         if desired.deleting {
             return Ok(true);
         }
-        let (asks, all_ask) = (
-            desired.requires_client_certificates(),
-            all_require_client_certificates(desired, observed),
-        );
+        let asks = desired.requires_client_certificates();
+        let all_ask = all_require_client_certificates(desired, observed);
         let mut picture = DefaultHasher::new();
         let versions = users.iter().map(|it| (it.uid(), it.metadata.generation));
         versions.collect::<Vec<_>>().hash(&mut picture);
@@ -107,7 +108,7 @@ impl ReconcileRound<'_> {
     }
 
     /// Reports `ClusterPaused` on each EtcdUser that was created or changed during the pause.
-    pub(super) async fn report_pause_to_users(&self) -> Result<(), ReconcileFailed> {
+    async fn report_pause_to_users(&self) -> Result<(), ReconcileFailed> {
         let users = self.context.stores.etcd_users(&self.desired.identity).unwrap_or_default();
         let is_news = |user: &&Arc<EtcdUser>| {
             let known = user.status.as_ref().and_then(|it| it.observed_generation);

@@ -3,5 +3,5 @@
 mod archiver;
 mod drills;
 mod restore;
-mod tasks;
+pub(super) mod tasks;
 mod verify_drill;

@@ -3,6 +3,9 @@
 //! Invariants: no task runs if the EtcdCluster has changed since it was observed. A failed task blocks nothing else;
 //! failures to create a backup or the log archiver are reported in the status.
 
+use std::borrow::Cow;
+
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ObjectMeta, Patch, PatchParams};
 use tracing::warn;
@@ -21,6 +24,47 @@ use crate::{
     },
 };
 
+/// A result of a task that the status reports.
+pub(crate) enum TaskResult {
+    /// The backup that was scheduled for this time has been created.
+    Scheduled(Timestamp),
+    /// The new value of `status.backup.drill`.
+    Drill(DrillStatus),
+    /// This drill cluster was compared with its backup.
+    Compared(Option<DrillStatus>),
+    /// The time and message of a failure to create a backup or the log archiver.
+    Failed(Timestamp, String),
+    /// The request and the API server's message. Separate from `Failed`: not every cluster has a backup condition.
+    Rejected(String, String),
+}
+
+impl TaskResult {
+    fn record_in(self, observed: &mut Observed) {
+        match (self, &mut observed.backups) {
+            (Self::Scheduled(time), Some(backups)) => backups.scheduled = Some(time),
+            (Self::Drill(status), Some(backups)) => backups.drill = status,
+            (Self::Failed(time, why), Some(backups)) => {
+                backups.latest.get_or_insert_default().failing = Some((time, why));
+            }
+            (Self::Scheduled(_) | Self::Drill(_) | Self::Failed(..), None) => {}
+            (Self::Compared(status), _) => observed.compared = status,
+            (Self::Rejected(what, why), _) => observed.refused_write = Some((what, why)),
+        }
+    }
+}
+
+/// Returns the state that the status is written from: the observation plus the results of the tasks.
+pub(crate) fn state_after_tasks(
+    observed: &Observed,
+    results: Vec<TaskResult>,
+) -> Cow<'_, Observed> {
+    let mut state = Cow::Borrowed(observed);
+    for result in results {
+        result.record_in(state.to_mut());
+    }
+    state
+}
+
 impl Executor<'_> {
     /// Runs the tasks in order and records their results in `observed` for the status update.
     ///
@@ -31,45 +75,49 @@ impl Executor<'_> {
         tasks: &[Task],
         observed: &mut Observed,
     ) -> Result<(), WriteFailed> {
-        if tasks.is_empty() || !self.is_spec_current().await? {
-            return Ok(());
-        }
-        for task in tasks {
-            if let Err(error) = self.run_task(task, observed).await {
-                let (cluster, why) = (&self.desired.identity.name, error_chain(&error));
-                warn!(cluster, %task, why, "task failed and will be retried");
-                match task {
-                    Task::BackUp { .. } => {
-                        self.record_task_failure("create an EtcdBackup", &error, observed)
-                    }
-                    Task::Follow { pod } => {
-                        self.record_task_failure(&format!("create pod {pod}"), &error, observed);
-                    }
-                    _ => {}
-                }
-            }
+        for result in self.execute_tasks(tasks, observed).await? {
+            result.record_in(observed);
         }
         Ok(())
     }
 
-    /// Records a failed task for the status. A rejection is also recorded separately, because not every cluster has a
-    /// backup condition.
-    fn record_task_failure(&self, what: &str, error: &kube::Error, observed: &mut Observed) {
-        if let Some(backups) = &mut observed.backups {
-            let failing = (self.backend.clock.now(), error_chain(error));
-            backups.latest.get_or_insert_default().failing = Some(failing);
+    /// Runs the tasks in order and returns their results.
+    pub(crate) async fn execute_tasks(
+        &self,
+        tasks: &[Task],
+        observed: &Observed,
+    ) -> Result<Vec<TaskResult>, WriteFailed> {
+        let mut results = Vec::new();
+        if tasks.is_empty() || !self.is_spec_current().await? {
+            return Ok(results);
         }
-        if let Some(answer) = permanent_rejection(error) {
-            observed.refused_write = Some((what.to_owned(), answer.message.clone()));
+        for task in tasks {
+            match self.run_task(task, observed).await {
+                Ok(result) => results.extend(result),
+                Err(error) => {
+                    let (cluster, why) = (&self.desired.identity.name, error_chain(&error));
+                    warn!(cluster, %task, why, "task failed and will be retried");
+                    let what = match task {
+                        Task::BackUp { .. } => "create an EtcdBackup".to_owned(),
+                        Task::Follow { pod } => format!("create pod {pod}"),
+                        _ => continue,
+                    };
+                    results.push(TaskResult::Failed(self.backend.clock.now(), why));
+                    if let Some(answer) = permanent_rejection(&error) {
+                        results.push(TaskResult::Rejected(what, answer.message.clone()));
+                    }
+                }
+            }
         }
+        Ok(results)
     }
 
-    async fn run_task(&self, task: &Task, observed: &mut Observed) -> kube::Result<()> {
+    async fn run_task(&self, task: &Task, observed: &Observed) -> kube::Result<Option<TaskResult>> {
         match task {
             Task::BackUp { name, why } => {
                 self.create_backup(name, why).await?;
-                if let (BackupReason::Schedule(time), Some(it)) = (why, &mut observed.backups) {
-                    it.scheduled = Some(*time);
+                if let BackupReason::Schedule(time) = why {
+                    return Ok(Some(TaskResult::Scheduled(*time)));
                 }
             }
             Task::Follow { .. } => self.create_archiver_pod(observed).await?,
@@ -84,19 +132,19 @@ impl Executor<'_> {
             }
             Task::BeginDrill { backup, status, .. } => {
                 let status = self.start_drill(backup, status, observed).await?;
-                record_drill(observed, status);
+                return Ok(Some(TaskResult::Drill(status)));
             }
-            Task::RecordDrill(status) => record_drill(observed, status.clone()),
+            Task::RecordDrill(status) => return Ok(Some(TaskResult::Drill(status.clone()))),
             Task::EndDrill { cluster, uid } => {
-                delete_by_uid::<EtcdCluster>(&self.namespaced_api(), cluster, Some(uid.clone()))
-                    .await?;
+                let clusters = self.namespaced_api::<EtcdCluster>();
+                delete_by_uid(&clusters, cluster, Some(uid.clone())).await?;
             }
             Task::RefreshConfig { pod, uid } => self.refresh_config(pod, uid).await?,
             Task::CompareWithBackup(backup) => {
-                observed.compared = self.compare_drill(observed, backup).await;
+                return Ok(Some(TaskResult::Compared(self.compare_drill(observed, backup).await)));
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Annotates a pod so that the kubelet refreshes its configuration. Rate-limited, because the cache may lag or a
@@ -140,12 +188,6 @@ impl Executor<'_> {
             ..backup.metadata
         };
         create_if_missing(&self.namespaced_api(), &backup).await.map(drop)
-    }
-}
-
-fn record_drill(observed: &mut Observed, status: DrillStatus) {
-    if let Some(backups) = &mut observed.backups {
-        backups.drill = status;
     }
 }
 
