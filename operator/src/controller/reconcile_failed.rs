@@ -62,7 +62,19 @@ impl ReconcileFailed {
         match self {
             Self::NotLeading(_) => "NotLeading".to_owned(),
             Self::Unsound(_) => "Unsound".to_owned(),
+            Self::ChangedMeanwhile(_) => "Conflict".to_owned(),
             _ => "Stopping".to_owned(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_concurrent_change_is_not_counted_as_a_shutdown() {
+        assert_eq!(ReconcileFailed::ChangedMeanwhile(String::new()).metric_label(), "Conflict");
+        assert_eq!(ReconcileFailed::Caches(CachesClosed).metric_label(), "Stopping");
     }
 }
