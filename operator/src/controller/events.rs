@@ -114,7 +114,7 @@ fn removed_field_message(field: &str) -> String {
     let place = if POD_TEMPLATE_FIELDS.contains(&top) {
         format!("set it in spec.podTemplate.{top} of the EtcdCluster")
     } else {
-        "spec.podTemplate of the EtcdCluster has no such top-level field".to_owned()
+        "set it in spec.podTemplate.spec of the EtcdCluster, if it is allowed there".to_owned()
     };
     format!(
         "removed {field} from the StatefulSet's pod template, which the operator generates from \
@@ -182,12 +182,10 @@ mod tests {
 
     #[test]
     fn removed_field_message_names_the_spec_field() {
-        let words = removed_field_message("nodeSelector.disk");
-        assert!(words.contains("set it in spec.podTemplate.nodeSelector"));
-        let words = removed_field_message("hostAliases");
-        assert!(
-            words.contains("removed hostAliases") && words.contains("has no such top-level field")
-        );
+        let note = removed_field_message("nodeSelector.disk");
+        assert!(note.contains("set it in spec.podTemplate.nodeSelector"));
+        let note = removed_field_message("hostAliases");
+        assert!(note.contains("removed hostAliases") && note.contains("in spec.podTemplate.spec "));
     }
 
     #[test]
