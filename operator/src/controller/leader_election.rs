@@ -277,14 +277,18 @@ impl LeaderElector {
                     return Ok(());
                 }
                 Err(failed) if failed.is_conflict() => {
-                    self.refresh_after_conflict(held, left).await?
+                    self.refresh_after_conflict(held, left).await?;
+                    // Without a newer version, an immediate retry would only conflict again.
+                    if held.object.resource_version() != object.resource_version() {
+                        continue;
+                    }
                 }
                 Err(failed) => {
                     why = crate::error::error_chain(&failed);
                     debug!(lease = self.wanted.name, error = why, "failed to renew the lease");
-                    sleep(POLL_INTERVAL.min(until.saturating_duration_since(Instant::now()))).await;
                 }
             }
+            sleep(POLL_INTERVAL.min(until.saturating_duration_since(Instant::now()))).await;
         }
         Err(LeadershipLost::NotRenewed { within, why })
     }
@@ -384,4 +388,35 @@ fn ignore_conflict(
 fn capped_lease_duration(seconds: Option<i32>) -> Duration {
     let written = seconds.and_then(|seconds| u64::try_from(seconds).ok());
     written.map_or(LEASE_DURATION, Duration::from_secs).min(MAX_LEASE_DURATION)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{convert::Infallible, sync::atomic::AtomicUsize};
+
+    use http::{Request, Response};
+    use kube::{Client, client::Body};
+
+    use super::*;
+    use crate::backend::{SystemClock, TcpDial};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_conflict_is_retried_with_a_delay_if_the_lease_cannot_be_reread() {
+        static REQUESTS: AtomicUsize = AtomicUsize::new(0);
+        let server = tower::service_fn(|_: Request<Body>| async {
+            REQUESTS.fetch_add(1, Ordering::Relaxed);
+            sleep(Duration::from_millis(10)).await;
+            let body = Body::from(br#"{"status": "Failure", "code": 409}"#.to_vec());
+            Ok::<_, Infallible>(Response::builder().status(409).body(body).expect("a response"))
+        });
+        let kube = Client::new(server, "n");
+        let backend = Backend { kube, etcd: Arc::new(TcpDial), clock: Arc::new(SystemClock) };
+        let [namespace, name, identity] = ["n", "lease", "a"].map(str::to_owned);
+        let config = LeaderElectionConfig { namespace, name, identity };
+        let elector = LeaderElector::new(&backend, config, Metrics::default());
+        let (until, _) = watch::channel(Instant::now() + RENEW_TIMEOUT);
+        let mut held = HeldLease { object: Object::default(), pace: FAST_TIMINGS, until };
+        assert!(matches!(elector.renew(&mut held).await, Err(LeadershipLost::NotRenewed { .. })));
+        assert!((2..=20).contains(&REQUESTS.load(Ordering::Relaxed)), "{REQUESTS:?}");
+    }
 }
