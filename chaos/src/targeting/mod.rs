@@ -1,4 +1,4 @@
-//! Selects the target and the timing of a fault. The faults themselves are defined in `scenarios/src/faults`.
+//! Selects the target and the timing of a fault. The faults themselves are defined in [`crate::faults`].
 //!
 //! | module | purpose |
 //! |---|---|
@@ -10,7 +10,6 @@
 pub mod call;
 pub mod circumstance;
 mod damage;
-mod fallback;
 pub mod trigger;
 pub mod victim;
 
@@ -18,10 +17,9 @@ pub use self::{
     call::{CallTiming, Occurrence, OperatorCall},
     circumstance::FaultCircumstance,
     damage::DamageKind,
-    fallback::TargetRole,
     trigger::{FaultTrigger, TriggerSituation},
+    victim::{FaultTarget, FaultVictim, TargetRole},
 };
-pub use victim::{FaultTarget, FaultVictim};
 
 /// Looks up the text for a value in a table of `(text, value)` pairs.
 fn lookup_text<T: PartialEq>(all: &[(&'static str, T)], wanted: &T) -> &'static str {

@@ -4,7 +4,6 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use super::TargetRole;
 use crate::{Observation, observation::ObservedPod};
 
 /// The member or members that a fault hits, selected by role or pod ordinal.
@@ -32,6 +31,32 @@ pub enum FaultTarget {
     OrAny(TargetRole),
 }
 
+/// The role that a [`FaultTarget::OrAny`] prefers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TargetRole {
+    Leader,
+    /// A voter that is not the leader.
+    Follower,
+    Learner,
+    /// The leader and just enough followers to form a majority.
+    Majority,
+}
+
+impl TargetRole {
+    pub const ALL: [Self; 4] = [Self::Leader, Self::Follower, Self::Learner, Self::Majority];
+
+    /// Returns the target that selects this role, without a fallback.
+    #[must_use]
+    pub fn exact_target(self) -> FaultTarget {
+        match self {
+            Self::Leader => FaultTarget::Leader,
+            Self::Follower => FaultTarget::Follower,
+            Self::Learner => FaultTarget::Learner,
+            Self::Majority => FaultTarget::Majority,
+        }
+    }
+}
+
 /// The pod that a fault hits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FaultVictim {
@@ -50,6 +75,32 @@ impl FaultTarget {
     pub fn is_group(self) -> bool {
         matches!(self, Self::Followers(_) | Self::Majority | Self::Zone | Self::All)
             || self == Self::OrAny(TargetRole::Majority)
+    }
+
+    /// Whether the target falls back to any member when no preferred one exists.
+    #[must_use]
+    pub fn accepts_any(self) -> bool {
+        matches!(self, Self::Any | Self::OrAny(_))
+    }
+
+    /// Returns the members that this target can select, best first. For targets that [accept any
+    /// member](Self::accepts_any), `choice` rotates the equally good ones.
+    #[must_use]
+    pub fn ranked_victims(self, look: &Observation, choice: u64) -> Vec<FaultVictim> {
+        let rotated = |mut victims: Vec<FaultVictim>| {
+            let first = choice.checked_rem(victims.len() as u64).unwrap_or(0);
+            victims.rotate_left(first as usize);
+            victims
+        };
+        let mut ranked = match self {
+            Self::Any => Vec::new(),
+            Self::OrAny(role) => rotated(role.exact_target().candidates(look).collect()),
+            exact => return exact.candidates(look).collect(),
+        };
+        let others =
+            look.pods.iter().map(victim_from_pod).filter(|it| !ranked.contains(it)).collect();
+        ranked.extend(rotated(others));
+        ranked
     }
 
     /// Returns the first pod that the target selects in this observation, if any.
@@ -107,7 +158,7 @@ impl FaultTarget {
         })
     }
 
-    pub(super) fn candidates(self, look: &Observation) -> impl Iterator<Item = FaultVictim> {
+    fn candidates(self, look: &Observation) -> impl Iterator<Item = FaultVictim> {
         let leader = leader_id(look);
         let found = look.pods.iter().filter(move |pod| match (self, &pod.member) {
             (Self::All | Self::Any | Self::OrAny(_), _) => true,
@@ -128,7 +179,7 @@ impl FaultTarget {
     }
 }
 
-pub(super) fn victim_from_pod(pod: &ObservedPod) -> FaultVictim {
+fn victim_from_pod(pod: &ObservedPod) -> FaultVictim {
     FaultVictim { pod: pod.name.clone(), uid: pod.uid.clone(), node: pod.node.clone(), peer: None }
 }
 
@@ -224,6 +275,19 @@ mod tests {
         assert_eq!(names(FaultTarget::All).len(), 5);
         assert!(names(FaultTarget::Followers(5)).is_empty());
         assert!(FaultTarget::Zone.find_all_victims(&look, &BTreeMap::new()).is_empty());
+    }
+
+    #[test]
+    fn every_member_can_be_chosen_and_a_missing_role_falls_back() {
+        let look = observation_at(1, 10, &[1, 2, 3].map(voter), &[1, 2, 3]);
+        let first = |target: FaultTarget| {
+            [0, 1, 2].map(|choice| target.ranked_victims(&look, choice).remove(0).pod)
+        };
+        assert_eq!(first(FaultTarget::Any), ["demo-0", "demo-1", "demo-2"]);
+        assert_eq!(first(FaultTarget::OrAny(TargetRole::Learner)), first(FaultTarget::Any));
+        assert_eq!(first(FaultTarget::OrAny(TargetRole::Leader)), ["demo-0"; 3]);
+        assert_eq!(first(FaultTarget::OrAny(TargetRole::Follower)), ["demo-1", "demo-2", "demo-1"]);
+        assert_eq!(first(FaultTarget::Follower), ["demo-1"; 3]);
     }
 
     #[test]
