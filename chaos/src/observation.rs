@@ -229,6 +229,14 @@ impl ObservedPod {
     }
 }
 
+impl MemberStatus {
+    /// Whether the member considers itself the leader. In a split brain, several members do.
+    #[must_use]
+    pub fn is_leader(&self) -> bool {
+        self.leader == self.id
+    }
+}
+
 impl MemberList {
     /// IDs of the voters.
     #[must_use]

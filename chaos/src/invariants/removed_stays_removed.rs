@@ -59,8 +59,7 @@ impl RemovedStaysRemoved {
         let is_back = |pod: &&ObservedPod| {
             pod.member.as_ref().is_some_and(|member| {
                 let known = self.clusters.get(&member.cluster);
-                member.leader == member.id
-                    && known.is_some_and(|it| it.removed.contains(&member.id))
+                member.is_leader() && known.is_some_and(|it| it.removed.contains(&member.id))
             })
         };
         let mut serving = look.pods.iter().filter(|pod| pod.ready && !pod.deleting);

@@ -35,7 +35,7 @@ impl SplitBrainDetector {
             if list.members.len() > 1 {
                 self.among_others.insert(pod.uid.clone(), member.applied);
                 self.found.remove(&member.id);
-            } else if member.leader == member.id {
+            } else if member.is_leader() {
                 let before = self.among_others.remove(&pod.uid);
                 if before > Some(member.applied) && self.found.insert(member.id) {
                     told.push(format!(

@@ -77,7 +77,7 @@ impl ClusterSnapshot {
 
 fn pod_roles(look: &Observation) -> BTreeMap<String, PodRole> {
     let role = |pod: &chaos::observation::ObservedPod| match &pod.member {
-        Some(member) if member.leader == member.id => PodRole::Leader,
+        Some(member) if member.is_leader() => PodRole::Leader,
         Some(member) if member.learner => PodRole::Learner,
         Some(member) if member.leader == 0 => PodRole::Leaderless,
         Some(_) => PodRole::Voter,
