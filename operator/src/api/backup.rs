@@ -10,7 +10,7 @@ use k8s_openapi::{
     apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
     apimachinery::pkg::apis::meta::v1::Time,
 };
-use kube::{CustomResource, CustomResourceExt, KubeSchema};
+use kube::{CustomResource, CustomResourceExt, KubeSchema, ResourceExt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -59,18 +59,15 @@ pub struct EtcdBackupSpec {
 
 impl<'de> Deserialize<'de> for EtcdBackupSpec {
     /// Records invalid fields in `refused` instead of failing; see [`super::input`].
-    fn deserialize<D: Deserializer<'de>>(written: D) -> Result<Self, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         static SCHEMA: LazyLock<Value> = LazyLock::new(|| spec_schema(&EtcdBackup::crd()));
-        let mut input = ParsedSpec::parse(Value::deserialize(written)?, &SCHEMA);
+        let mut input = ParsedSpec::parse(Value::deserialize(deserializer)?, &SCHEMA);
         let mut spec = Self {
             cluster_ref: input.take_field("clusterRef").unwrap_or_default(),
             store: input.take_field("store"),
             refused: Vec::new(),
         };
-        spec.refused = input.into_errors();
-        if spec.refused.is_empty() {
-            spec.refused = spec.validation_errors();
-        }
+        spec.refused = input.errors_or(|| spec.validation_errors());
         Ok(spec)
     }
 }
@@ -180,9 +177,8 @@ pub(crate) const ASKED_AT_ANNOTATION: &str = "etcd.etcd.io/asked-at";
 impl EtcdBackup {
     /// Returns the time at which the backup was requested: the `asked-at` annotation, or else the creation timestamp.
     pub(crate) fn requested_at(&self) -> Option<Timestamp> {
-        let noted = self.metadata.annotations.as_ref().and_then(|it| it.get(ASKED_AT_ANNOTATION));
-        let noted = noted.and_then(|it| it.parse().ok());
-        noted.or_else(|| self.metadata.creation_timestamp.as_ref().map(|it| it.0))
+        let annotated = self.annotations().get(ASKED_AT_ANNOTATION).and_then(|it| it.parse().ok());
+        annotated.or_else(|| self.metadata.creation_timestamp.as_ref().map(|it| it.0))
     }
 
     /// Whether this object is a copy of another EtcdBackup, that is, its request time precedes its creation.

@@ -100,12 +100,10 @@ impl Restore {
     /// # Errors
     /// Returns a user-facing message if `to` is neither a revision nor a time.
     pub fn restore_target(&self) -> Result<Option<RestoreTarget>, String> {
-        let Some(to) = &self.to else {
-            return Ok(None);
-        };
+        let Some(to) = &self.to else { return Ok(None) };
         let text = to.as_str().map_or_else(|| to.to_string(), str::to_owned);
-        let moment = text.parse::<RestoreTarget>().map(Some);
-        moment.map_err(|why| format!("spec.bootstrap.restore.to: {why}"))
+        let target = text.parse::<RestoreTarget>().map(Some);
+        target.map_err(|why| format!("spec.bootstrap.restore.to: {why}"))
     }
 }
 
@@ -143,9 +141,9 @@ mod tests {
         assert!(matches!(time, Some(RestoreTarget::Time(_))));
         assert_eq!(to(json!(null)), Ok(None));
         for wrong in [json!(0), json!(-5), json!("yesterday"), json!("2026-12-20T10:03:00")] {
-            let told = to(wrong.clone()).expect_err("an invalid target");
+            let error = to(wrong.clone()).expect_err("an invalid target");
             let written = wrong.as_str().map_or_else(|| wrong.to_string(), str::to_owned);
-            assert!(told.contains(&written), "{told}");
+            assert!(error.contains(&written), "{error}");
         }
     }
 }

@@ -38,17 +38,17 @@ impl ClientService {
 
     /// Returns a message for each invalid setting in `spec.clientService`.
     pub(super) fn validation_errors(&self) -> Vec<String> {
-        let place = "spec.clientService";
-        let mut broken = Vec::new();
+        let path = "spec.clientService";
+        let mut errors = Vec::new();
         if let Some(key) = self.metadata.first_reserved_key() {
-            broken
-                .push(format!("{place}.metadata has {key}, which is reserved: choose another key"));
+            errors
+                .push(format!("{path}.metadata has {key}, which is reserved: choose another key"));
         }
         if let Some(field) =
             OPERATOR_MANAGED_FIELDS.into_iter().find(|it| self.spec.contains_key(*it))
         {
-            broken.push(format!(
-                "{place}.spec.{field} is set by the operator: remove it, or create a separate \
+            errors.push(format!(
+                "{path}.spec.{field} is set by the operator: remove it, or create a separate \
                  Service"
             ));
         }
@@ -56,15 +56,15 @@ impl ClientService {
             self.spec.get("type").and_then(Value::as_str).unwrap_or(ALLOWED_SERVICE_TYPES[0]);
         let has_address = self.spec.get("clusterIP").is_none_or(|it| it != "None");
         if !ALLOWED_SERVICE_TYPES.contains(&kind) || !has_address {
-            broken.push(format!(
-                "{place}.spec must have a cluster IP: do not set clusterIP to None, and use one \
+            errors.push(format!(
+                "{path}.spec must have a cluster IP: do not set clusterIP to None, and use one \
                  of the types {}",
                 ALLOWED_SERVICE_TYPES.join(", ")
             ));
         }
         if let Some(why) = strict_decode_error::<ServiceSpec>(&json!(self.spec)) {
-            broken.push(format!("{place}.spec: {why}"));
+            errors.push(format!("{path}.spec: {why}"));
         }
-        broken
+        errors
     }
 }

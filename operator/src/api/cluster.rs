@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use k8s_openapi::{
     api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity,
 };
-use kube::{CustomResource, CustomResourceExt, KubeSchema};
+use kube::{CustomResource, CustomResourceExt, KubeSchema, ResourceExt};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
@@ -181,10 +181,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
             refused: Vec::new(),
             encryption_unclear: false,
         };
-        spec.refused = input.into_errors();
-        if spec.refused.is_empty() {
-            spec.refused = spec.validation_errors();
-        }
+        spec.refused = input.errors_or(|| spec.validation_errors());
         if spec.refused.is_empty() {
             // Members, backup pods and drills must all read the same scheduling fields.
             spec.pod_template = spec.pod_template.normalized();
@@ -197,27 +194,22 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
 impl EtcdCluster {
     /// Whether the status has recorded a cluster ID.
     pub(crate) fn is_bootstrapped(&self) -> bool {
-        let status = self.status.as_ref();
-        status.is_some_and(|status| status.cluster_id.is_some())
+        self.status.as_ref().is_some_and(|status| status.cluster_id.is_some())
     }
 
     /// Whether the `paused` annotation is set to anything other than `false`, `no`, `off` or `0`.
     #[must_use]
     pub fn is_paused(&self) -> bool {
-        let word =
-            self.metadata.annotations.iter().flatten().find(|(key, _)| *key == PAUSED_ANNOTATION);
-        let is_no = |word: &str| ["false", "no", "off", "0"].contains(&word);
-        word.is_some_and(|(_, word)| !is_no(word.trim().to_lowercase().as_str()))
+        let is_off = |value: &str| ["false", "no", "off", "0"].contains(&value);
+        let value = self.annotations().get(PAUSED_ANNOTATION);
+        value.is_some_and(|it| !is_off(&it.trim().to_lowercase()))
     }
-}
 
-impl EtcdCluster {
     /// Returns the member names in the `fenced` annotation, as the user wrote them.
     #[must_use]
     pub fn fenced_member_names(&self) -> Vec<String> {
-        let written =
-            self.metadata.annotations.iter().flatten().find(|(key, _)| *key == FENCED_ANNOTATION);
-        let names = written.into_iter().flat_map(|(_, names)| names.split([',', ' ']));
+        let list = self.annotations().get(FENCED_ANNOTATION);
+        let names = list.into_iter().flat_map(|names| names.split([',', ' ']));
         names.map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
     }
 }
@@ -226,9 +218,7 @@ impl EtcdCluster {
 /// or recreated.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SpecVersion {
-    /// UID of the cluster.
     pub uid: Option<String>,
-    /// The cluster's `metadata.generation`.
     pub generation: Option<i64>,
     /// Whether the cluster has a deletion timestamp.
     pub deleting: bool,
@@ -237,7 +227,6 @@ pub struct SpecVersion {
 }
 
 impl SpecVersion {
-    /// Returns the current spec version of `cluster`.
     #[must_use]
     pub fn from_cluster(cluster: &EtcdCluster) -> Self {
         let metadata = &cluster.metadata;
@@ -265,10 +254,6 @@ fn default_image() -> String {
 /// Returns resource requests for a small member, which idles at 35 MiB and 50 millicores.
 fn default_resources() -> ResourceRequirements {
     let requests = [("cpu", "100m"), ("memory", "128Mi")];
-    ResourceRequirements {
-        requests: Some(
-            requests.map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned()))).into(),
-        ),
-        ..ResourceRequirements::default()
-    }
+    let requests = requests.map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned())));
+    ResourceRequirements { requests: Some(requests.into()), ..ResourceRequirements::default() }
 }

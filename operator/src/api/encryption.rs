@@ -57,12 +57,12 @@ pub(crate) fn parse_recipients(written: &[String]) -> Result<Vec<Recipient>, Inv
     if !(1..=MAX_RECIPIENTS).contains(&written.len()) {
         return Err(InvalidRecipients::Count(written.len()));
     }
-    let (mut usual, mut post_quantum): (Vec<Recipient>, Vec<Recipient>) = Default::default();
+    let (mut x25519, mut post_quantum): (Vec<Recipient>, Vec<Recipient>) = Default::default();
     for (at, text) in written.iter().map(|it| it.trim()).enumerate() {
         #[expect(deprecated, reason = "X25519 is the default key type of `age-keygen`")]
         let parsed = text.parse::<age::x25519::Recipient>();
         if let Ok(key) = parsed {
-            usual.push(Box::new(key));
+            x25519.push(Box::new(key));
         } else if let Ok(key) = text.parse::<age::pq::Recipient>() {
             post_quantum.push(Box::new(key));
         } else if has_secret_key(text) {
@@ -71,9 +71,9 @@ pub(crate) fn parse_recipients(written: &[String]) -> Result<Vec<Recipient>, Inv
             return Err(InvalidRecipients::Unknown(at));
         }
     }
-    match (usual.is_empty(), post_quantum.is_empty()) {
+    match (x25519.is_empty(), post_quantum.is_empty()) {
         (true, _) => Ok(post_quantum),
-        (_, true) => Ok(usual),
+        (_, true) => Ok(x25519),
         _ => Err(InvalidRecipients::Mixed),
     }
 }
@@ -82,7 +82,7 @@ pub(crate) fn parse_recipients(written: &[String]) -> Result<Vec<Recipient>, Inv
 /// match.
 pub(crate) fn has_secret_key(text: &str) -> bool {
     let upper = text.to_ascii_uppercase();
-    let is_key = |rest: &str| rest.split('-').any(|word| word.len() > 40);
+    let is_key = |rest: &str| rest.split('-').any(|part| part.len() > 40);
     text.contains(SECRET_KEY_PREFIX)
         || upper.split_once(SECRET_KEY_PREFIX).is_some_and(|(_, rest)| is_key(rest))
 }
@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn encryption_intent_is_detected_in_invalid_specs() {
         let other_kind = age::pq::Identity::generate().to_public().to_string();
-        for (written, told) in [
+        for (written, expected) in [
             (
                 json!({"encryption": {"recipients": [PUBLIC_KEY, &PUBLIC_KEY[..61]]}}),
                 "recipients[1] is not an age public key",
@@ -161,7 +161,7 @@ mod tests {
             (json!({"age": PUBLIC_KEY}), "is not a valid field"),
         ] {
             let spec = spec_with_backup(written.clone());
-            assert!(spec.refused.concat().contains(told), "{written}: {:?}", spec.refused);
+            assert!(spec.refused.concat().contains(expected), "{written}: {:?}", spec.refused);
             assert!(spec.encryption_unclear, "{written}");
         }
         let right = spec_with_backup(

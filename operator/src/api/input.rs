@@ -31,7 +31,7 @@ pub(super) const RESTORE_TARGET_FORMAT: &str = "restore-target";
 /// The normalized fields of a spec, and the errors found while parsing it.
 pub(super) struct ParsedSpec {
     fields: Map<String, Value>,
-    refused: Vec<SpecError>,
+    errors: Vec<SpecError>,
 }
 
 /// Returns the schema of `spec` in a CRD, without descriptions.
@@ -58,13 +58,13 @@ fn strip_descriptions(schema: &mut Value) {
 
 impl ParsedSpec {
     pub(super) fn parse(written: Value, schema: &Value) -> Self {
-        let mut refused = Vec::new();
-        let read = SpecParser(&mut refused).parse_value(written, schema, "spec");
+        let mut errors = Vec::new();
+        let read = SpecParser(&mut errors).parse_value(written, schema, "spec");
         let fields = match read {
             Some(Value::Object(fields)) => fields,
             _ => Map::new(),
         };
-        Self { fields, refused }
+        Self { fields, errors }
     }
 
     /// Removes and deserializes a field. Returns `None` if it is absent or invalid.
@@ -73,16 +73,16 @@ impl ParsedSpec {
             Ok(value) => Some(value),
             Err(error) => {
                 let path = format!("spec.{field}");
-                self.refused
+                self.errors
                     .push(SpecError { message: format!("{path} is invalid: {error}"), path });
                 None
             }
         }
     }
 
-    /// Returns the errors found so far, each with its field path.
-    pub(super) fn into_errors(self) -> Vec<SpecError> {
-        self.refused
+    /// Returns the parse errors or, if there are none, those that `validate` finds in the parsed spec.
+    pub(super) fn errors_or(self, validate: impl FnOnce() -> Vec<SpecError>) -> Vec<SpecError> {
+        if self.errors.is_empty() { validate() } else { self.errors }
     }
 }
 
@@ -129,27 +129,21 @@ impl SpecParser<'_> {
             }
             Value::Bool(false) => return None,
             Value::Bool(true) => Map::new(),
-            bare => match SHORTHAND_FIELDS
-                .into_iter()
-                .find(|name| has(name) && can_be_shorthand(&bare, path))
-            {
-                Some(name) => Map::from_iter([(name.to_owned(), bare)]),
-                None => {
+            bare => {
+                let shorthand = SHORTHAND_FIELDS.into_iter().find(|name| has(name));
+                let Some(name) = shorthand.filter(|_| can_be_shorthand(&bare, path)) else {
                     let names: Vec<_> = known.into_iter().flat_map(Map::keys).cloned().collect();
                     let names = names.join(", ");
-                    return self.reject(
-                        path,
-                        format!("{path} is {bare}: expected an object (fields: {names})"),
-                    );
-                }
-            },
+                    let message = format!("{path} is {bare}: expected an object (fields: {names})");
+                    return self.reject(path, message);
+                };
+                Map::from_iter([(name.to_owned(), bare)])
+            }
         };
         let before = self.0.len();
         let mut read = Map::new();
         for (name, value) in without_shadowing_defaults(written, schema) {
-            let Some((name, schema)) = self.resolve_field(name, schema, path) else {
-                continue;
-            };
+            let Some((name, schema)) = self.resolve_field(name, schema, path) else { continue };
             let path = format!("{path}.{name}");
             // String values in maps, such as labels and annotations, are kept verbatim.
             let value = match (has(&name), value) {
@@ -182,23 +176,17 @@ impl SpecParser<'_> {
         if let Some(schema) = known.get(&name) {
             return Some((name, schema));
         }
-        let mut names = known.keys();
-        let Some(meant) = names.find(|known| is_similar_name(&name, known)) else {
-            let names: Vec<_> = known.keys().cloned().collect();
-            let names = names.join(", ");
-            self.reject(
-                &format!("{path}.{name}"),
-                format!("{path}.{name} is not a valid field: expected one of {names}"),
-            );
+        let Some((meant, schema)) = known.iter().find(|(it, _)| is_similar_name(&name, it)) else {
+            let names = known.keys().cloned().collect::<Vec<_>>().join(", ");
+            let message = format!("{path}.{name} is not a valid field: expected one of {names}");
+            self.reject(&format!("{path}.{name}"), message);
             return None;
         };
         if meant.eq_ignore_ascii_case(&name) {
-            return known.get_key_value(meant).map(|(name, it)| (name.clone(), it));
+            return Some((meant.clone(), schema));
         }
-        self.reject(
-            &format!("{path}.{meant}"),
-            format!("{path}.{name} is not a valid field: did you mean {meant}?"),
-        );
+        let message = format!("{path}.{name} is not a valid field: did you mean {meant}?");
+        self.reject(&format!("{path}.{meant}"), message);
         None
     }
 
@@ -207,10 +195,10 @@ impl SpecParser<'_> {
             Value::Array(items) => items,
             one => vec![one],
         };
-        if schema["maxItems"].as_u64().is_some_and(|most| items.len() as u64 > most) {
-            let most = &schema["maxItems"];
+        if schema["maxItems"].as_u64().is_some_and(|max| items.len() as u64 > max) {
+            let max = &schema["maxItems"];
             return self
-                .reject(path, format!("{path} has {} items: the maximum is {most}", items.len()));
+                .reject(path, format!("{path} has {} items: the maximum is {max}", items.len()));
         }
         let items = items.into_iter().enumerate();
         let items = items.filter_map(|(at, item)| {
@@ -221,21 +209,19 @@ impl SpecParser<'_> {
 
     fn parse_integer(&mut self, value: &Value, schema: &Value, path: &str) -> Option<Value> {
         let bounds = [&schema["minimum"], &schema["maximum"]].map(as_integer);
-        let [least, most] = bounds;
-        let wanted = match bounds {
-            [Some(least), Some(most)] => format!("a number from {least} to {most}"),
+        let [min, max] = bounds;
+        let expected = match bounds {
+            [Some(min), Some(max)] => format!("a number from {min} to {max}"),
             _ => "a whole number".to_owned(),
         };
         let number = match value {
             Value::String(text) => parse_number_with_unit(text.trim(), path),
             other => as_integer(other),
         };
-        let fits = |it: &i64| {
-            least.is_none_or(|least| *it >= least) && most.is_none_or(|most| *it <= most)
-        };
+        let fits = |it: &i64| min.is_none_or(|min| *it >= min) && max.is_none_or(|max| *it <= max);
         match number.filter(fits) {
             Some(number) => Some(json!(number)),
-            None => self.reject(path, format!("{path} is {value}: write {wanted}")),
+            None => self.reject(path, format!("{path} is {value}: write {expected}")),
         }
     }
 
@@ -258,35 +244,32 @@ impl SpecParser<'_> {
     }
 
     fn parse_string(&mut self, value: Value, schema: &Value, path: &str) -> Option<Value> {
-        let words = schema["enum"].as_array();
+        let choices = schema["enum"].as_array();
+        let is_verbatim = VERBATIM_FIELDS.iter().any(|it| path.ends_with(&format!(".{it}")));
         let text = match value {
             // YAML parses `off` and `no` as `false`.
-            Value::Bool(false) if words.is_some() => "Disabled".to_owned(),
-            Value::String(text)
-                if VERBATIM_FIELDS.iter().any(|it| path.ends_with(&format!(".{it}"))) =>
-            {
-                text
-            }
+            Value::Bool(false) if choices.is_some() => "Disabled".to_owned(),
+            Value::String(text) if is_verbatim => text,
             Value::String(text) => text.trim().to_owned(),
             Value::Bool(_) | Value::Number(_) => value.to_string(),
             other => return self.reject(path, format!("{path} is {other}: expected a string")),
         };
-        if let Some(words) = words {
-            let mut known = words.iter().filter_map(Value::as_str);
-            if let Some(word) = known.clone().find(|word| word.eq_ignore_ascii_case(&text)) {
-                return Some(json!(word));
+        if let Some(choices) = choices {
+            let mut known = choices.iter().filter_map(Value::as_str);
+            if let Some(choice) = known.clone().find(|choice| choice.eq_ignore_ascii_case(&text)) {
+                return Some(json!(choice));
             }
             let last = known.next_back().unwrap_or_default();
-            let others = known.collect::<Vec<_>>().join(", ");
-            return self.reject(path, format!("{path} is {text:?}: write {others} or {last}"));
+            let rest = known.collect::<Vec<_>>().join(", ");
+            return self.reject(path, format!("{path} is {text:?}: write {rest} or {last}"));
         }
         let length = text.chars().count() as u64;
-        if schema["minLength"].as_u64().is_some_and(|least| length < least) {
+        if schema["minLength"].as_u64().is_some_and(|min| length < min) {
             return self.reject(path, format!("{path} is empty"));
         }
-        match schema["maxLength"].as_u64().filter(|most| length > *most) {
-            Some(most) => {
-                self.reject(path, format!("{path} has {length} characters: the maximum is {most}"))
+        match schema["maxLength"].as_u64().filter(|max| length > *max) {
+            Some(max) => {
+                self.reject(path, format!("{path} has {length} characters: the maximum is {max}"))
             }
             None => Some(Value::String(text)),
         }
@@ -299,17 +282,12 @@ fn without_shadowing_defaults(
     mut written: Map<String, Value>,
     schema: &Value,
 ) -> Map<String, Value> {
-    let Some(known) = schema["properties"].as_object() else {
-        return written;
+    let Some(known) = schema["properties"].as_object() else { return written };
+    let is_shadowing = |name: &&String| {
+        written.get(*name) == known[*name].get("default")
+            && written.keys().any(|it| it != *name && it.eq_ignore_ascii_case(name))
     };
-    let is_typed_twice = |name: &&String| {
-        let mut typed = written.keys();
-        typed.any(|it| it != *name && it.eq_ignore_ascii_case(name))
-    };
-    let filled = known
-        .keys()
-        .filter(|name| written.get(*name) == known[*name].get("default") && is_typed_twice(name));
-    let filled: Vec<&String> = filled.collect();
+    let filled: Vec<&String> = known.keys().filter(is_shadowing).collect();
     for name in filled {
         written.remove(name);
     }
@@ -353,8 +331,8 @@ pub(super) fn is_similar_name(written: &str, known: &str) -> bool {
             row[to + 1] = changed.min(diagonal + 1).min(row[to] + 1);
         }
     }
-    let wrong = row.last().copied().unwrap_or_default();
-    wrong <= 2 && wrong * 2 < known.len()
+    let distance = row.last().copied().unwrap_or_default();
+    distance <= 2 && distance * 2 < known.len()
 }
 
 #[cfg(test)]
@@ -446,7 +424,7 @@ mod tests {
 
     #[test]
     fn invalid_values_are_reported_with_path_and_fix() {
-        for (written, told) in [
+        for (written, expected) in [
             (json!({"size": 11}), "spec.size is 11: write a number from 0 to 9"),
             (json!({"size": -1}), "spec.size"),
             (json!({"size": "many"}), "spec.size"),
@@ -489,8 +467,8 @@ mod tests {
             ),
             (json!("demo"), "spec is"),
         ] {
-            let refused = parse_cluster_spec(written.clone()).refused.join("; ");
-            assert!(refused.contains(told), "{written}: {refused}");
+            let errors = parse_cluster_spec(written.clone()).refused.join("; ");
+            assert!(errors.contains(expected), "{written}: {errors}");
         }
     }
 
@@ -519,8 +497,8 @@ mod tests {
             let restore = json!({"cluster": "shop/demo", "store": store, "to": to});
             let spec = parse_cluster_spec(json!({"bootstrap": {"restore": restore}}));
             assert!(spec.refused.is_empty(), "{to}: {:?}", spec.refused);
-            let moment = spec.bootstrap.expect("a bootstrap").restore.restore_target();
-            moment.map(|it| it.expect("a target").to_string())
+            let target = spec.bootstrap.expect("a bootstrap").restore.restore_target();
+            target.map(|it| it.expect("a target").to_string())
         };
         for time in
             ["2026-12-20T10:03:00Z", " 2026-12-20T11:03:00+01:00", "2026-12-20 10:03:00 UTC"]

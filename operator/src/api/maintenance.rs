@@ -41,7 +41,6 @@ pub struct MaintenanceWindow {
 /// An invalid field of a maintenance window.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidWindow {
-    /// `schedule` is not a cron expression.
     #[error("schedule is {0:?}: use a five-field cron expression, such as 0 2 * * 6")]
     Schedule(String),
     /// `duration` is not a positive duration.
@@ -59,7 +58,6 @@ const SECOND: SignedDuration = SignedDuration::from_secs(1);
 /// now.
 const MAX_CRON_OCCURRENCES: usize = 300;
 
-/// Whether a maintenance window is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WindowState {
     Open,
@@ -71,7 +69,6 @@ impl MaintenanceWindow {
     /// Returns the state of the window at `now`.
     ///
     /// # Errors
-    ///
     /// Fails if the schedule, duration or time zone is invalid.
     pub(crate) fn state_at(&self, now: Timestamp) -> Result<WindowState, InvalidWindow> {
         let (schedule, length, zone) = self.parse_fields()?;
@@ -143,13 +140,13 @@ impl Maintenance {
 mod tests {
     use super::*;
 
+    fn window(schedule: &str, duration: &str, zone: Option<&str>) -> MaintenanceWindow {
+        let (schedule, duration) = (schedule.to_owned(), duration.to_owned());
+        MaintenanceWindow { schedule, duration, time_zone: zone.map(str::to_owned) }
+    }
+
     fn state(schedule: &str, duration: &str, zone: Option<&str>, now: &str) -> WindowState {
-        let window = MaintenanceWindow {
-            schedule: schedule.to_owned(),
-            duration: duration.to_owned(),
-            time_zone: zone.map(str::to_owned),
-        };
-        window.state_at(now.parse().expect("a time")).expect("a window")
+        window(schedule, duration, zone).state_at(now.parse().expect("a time")).expect("a window")
     }
 
     fn closed(until: &str) -> WindowState {
@@ -185,17 +182,13 @@ mod tests {
 
     #[test]
     fn an_invalid_window_names_its_field() {
-        let refused = |schedule: &str, duration: &str, zone: &str| {
-            let window = MaintenanceWindow {
-                schedule: schedule.to_owned(),
-                duration: duration.to_owned(),
-                time_zone: Some(zone.to_owned()),
-            };
+        let error = |schedule: &str, duration: &str, zone: &str| {
+            let window = window(schedule, duration, Some(zone));
             let now = "2026-12-24T00:00:00Z".parse().expect("a time");
             window.state_at(now).expect_err("refused").to_string()
         };
-        assert!(refused("Sat 02:00", "4h", "UTC").starts_with("schedule is"));
-        assert!(refused("0 2 * * 6", "4", "UTC").starts_with("duration is"));
-        assert!(refused("0 2 * * 6", "4h", "Berlin").starts_with("timeZone is"));
+        assert!(error("Sat 02:00", "4h", "UTC").starts_with("schedule is"));
+        assert!(error("0 2 * * 6", "4", "UTC").starts_with("duration is"));
+        assert!(error("0 2 * * 6", "4h", "Berlin").starts_with("timeZone is"));
     }
 }

@@ -64,7 +64,7 @@ pub(crate) use encryption::{
     ENCRYPTED_SUFFIX, Recipient, SECRET_KEY_PREFIX, has_secret_key, parse_recipients,
 };
 pub use encryption::{Encryption, InvalidRecipients};
-pub(crate) use flags::{extra_wal_bytes, render_flags as flag_lines};
+pub(crate) use flags::{extra_wal_bytes, render_flags};
 pub(crate) use maintenance::WindowState;
 pub use maintenance::{InvalidWindow, Maintenance, MaintenanceWindow};
 pub use network_policy::NetworkPolicyOptions;
@@ -131,6 +131,6 @@ fn is_zero(count: &u32) -> bool {
     *count == 0
 }
 
-fn is_false(holds: &bool) -> bool {
-    !holds
+fn is_false(value: &bool) -> bool {
+    !value
 }

@@ -106,9 +106,7 @@ fn enforce_type(schema: &mut Value, kind: &str) {
 }
 
 fn relax_schema(schema: &mut Value, retained: &[&str]) {
-    let Some(schema) = schema.as_object_mut() else {
-        return;
-    };
+    let Some(schema) = schema.as_object_mut() else { return };
     let has = |name: &&str| schema.get("properties").is_some_and(|it| it.get(*name).is_some());
     let is_group = schema.get("type") == Some(&json!("object"));
     let loses_type = !retained.contains(&"type") && (!is_group || SHORTHAND_FIELDS.iter().any(has));
@@ -139,9 +137,7 @@ fn relax_schema(schema: &mut Value, retained: &[&str]) {
 /// Removes `default` recursively, so that the API server does not add `size: 1Gi` next to a user's `Size: 100Gi`. The
 /// operator applies the same defaults when it parses the spec.
 fn strip_defaults(schema: &mut Value) {
-    let Some(schema) = schema.as_object_mut() else {
-        return;
-    };
+    let Some(schema) = schema.as_object_mut() else { return };
     schema.remove("default");
     let fields = schema.get_mut("properties").and_then(Value::as_object_mut);
     fields.into_iter().flat_map(Map::values_mut).for_each(strip_defaults);

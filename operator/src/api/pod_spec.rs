@@ -13,7 +13,6 @@ use super::{
     strict_decode::strict_decode_error,
 };
 
-/// Name of the etcd container in a member pod.
 const ETCD_CONTAINER: &str = "etcd";
 /// Names of the volumes that the operator adds to a member pod.
 const RESERVED_VOLUMES: [&str; 3] = ["config", "tls", "authorities"];
@@ -68,38 +67,37 @@ impl PodTemplate {
 
     /// Returns the validation errors of `spec.podTemplate.spec`, each naming its field.
     pub(super) fn validation_errors(&self) -> Vec<String> {
-        let place = "spec.podTemplate.spec";
-        let mut broken = Vec::new();
+        let prefix = "spec.podTemplate.spec";
+        let mut errors = Vec::new();
         if let Some(field) = RESERVED_POD_FIELDS.into_iter().find(|it| self.spec.contains_key(*it))
         {
-            broken.push(format!("{place}.{field} cannot be set: it is managed by the operator"));
+            errors.push(format!("{prefix}.{field} cannot be set: it is managed by the operator"));
         }
-        for container in
-            array_items(&self.spec, "containers").filter(|it| it["name"] == ETCD_CONTAINER)
-        {
+        let containers = array_items(&self.spec, "containers");
+        for container in containers.filter(|it| it["name"] == ETCD_CONTAINER) {
             let mut fields = container.as_object().into_iter().flat_map(Map::keys);
             let other =
                 fields.find(|it| *it != "name" && !ALLOWED_CONTAINER_FIELDS.contains(&it.as_str()));
-            broken.extend(other.map(|field| {
+            errors.extend(other.map(|field| {
                 format!(
-                    "{place}.containers: {field} cannot be set on the {ETCD_CONTAINER} container \
+                    "{prefix}.containers: {field} cannot be set on the {ETCD_CONTAINER} container \
                      (allowed: {}); use spec.image, spec.resources or spec.options",
                     ALLOWED_CONTAINER_FIELDS.join(", ")
                 )
             }));
             let mut variables = container["env"].as_array().into_iter().flatten();
             if variables.any(|it| it["name"].as_str().is_some_and(|it| it.starts_with("ETCD_"))) {
-                broken.push(format!(
-                    "{place}.containers: etcd ignores ETCD_* variables because it uses a \
+                errors.push(format!(
+                    "{prefix}.containers: etcd ignores ETCD_* variables because it uses a \
                      configuration file: use spec.options"
                 ));
             }
             let mounts = container["volumeMounts"].as_array().into_iter().flatten();
             let mut paths = mounts.filter_map(|it| it["mountPath"].as_str());
             let taken = paths.find(|path| is_in_operator_mount(path));
-            broken.extend(taken.map(|path| {
+            errors.extend(taken.map(|path| {
                 format!(
-                    "{place}.containers: {path} overlaps a volume that the operator mounts: \
+                    "{prefix}.containers: {path} overlaps a volume that the operator mounts: \
                      choose another path"
                 )
             }));
@@ -108,13 +106,13 @@ impl PodTemplate {
         if let Some(name) =
             volumes.find(|name| RESERVED_VOLUMES.contains(name) || name.starts_with("data-"))
         {
-            broken.push(format!(
-                "{place}.volumes: the name of volume {name} is reserved by the operator: choose \
+            errors.push(format!(
+                "{prefix}.volumes: the name of volume {name} is reserved by the operator: choose \
                  another name"
             ));
         }
-        broken.extend(self.pod_spec_error().map(|why| format!("{place}: {why}")));
-        broken
+        errors.extend(self.pod_spec_error().map(|why| format!("{prefix}: {why}")));
+        errors
     }
 
     fn pod_spec_error(&self) -> Option<String> {
@@ -122,20 +120,22 @@ impl PodTemplate {
         if spec["containers"].is_null() {
             spec["containers"] = json!([]);
         }
-        let mut others =
-            array_items(&self.spec, "containers").filter(|it| it["name"] != ETCD_CONTAINER);
-        let lacks_image = others.any(|it| it["image"].is_null() || it["name"].is_null());
-        let why =
-            lacks_image.then(|| "every container but etcd's needs a name and an image".to_owned());
-        why.or_else(|| strict_decode_error::<PodSpec>(&spec))
+        if self.sidecars().any(|it| it["image"].is_null() || it["name"].is_null()) {
+            return Some("every container but etcd's needs a name and an image".to_owned());
+        }
+        strict_decode_error::<PodSpec>(&spec)
     }
 
-    /// Whether pod readiness also depends on sidecars or readiness gates, and not only on etcd.
+    fn sidecars(&self) -> impl Iterator<Item = &Value> {
+        array_items(&self.spec, "containers").filter(|it| it["name"] != ETCD_CONTAINER)
+    }
+
+    /// Whether pod readiness also depends on sidecars, native ones included, or readiness gates, and not only on etcd.
     pub(crate) fn has_extra_readiness_checks(&self) -> bool {
-        let others = array_items(&self.spec, "containers").any(|it| it["name"] != ETCD_CONTAINER);
         let mut init_containers = array_items(&self.spec, "initContainers");
-        let has_native_sidecar = init_containers.any(|it| it["restartPolicy"] == "Always");
-        others || has_native_sidecar || array_items(&self.spec, "readinessGates").next().is_some()
+        self.sidecars().next().is_some()
+            || init_containers.any(|it| it["restartPolicy"] == "Always")
+            || array_items(&self.spec, "readinessGates").next().is_some()
     }
 
     /// Merges the user's pod spec into `pod`, the pod spec that the operator generated.
@@ -215,10 +215,7 @@ fn strip_zero_values(value: &mut Value) {
     }
 }
 
-fn array_items<'a>(
-    spec: &'a Map<String, Value>,
-    field: &str,
-) -> impl Iterator<Item = &'a Value> + Clone {
+fn array_items<'a>(spec: &'a Map<String, Value>, field: &str) -> impl Iterator<Item = &'a Value> {
     spec.get(field).and_then(Value::as_array).into_iter().flatten()
 }
 
@@ -297,12 +294,8 @@ mod tests {
     fn operator_managed_fields_are_rejected() {
         let why = |spec: Value| template(spec).validation_errors().join("; ");
         assert!(why(json!({"restartPolicy": "Never"})).contains("restartPolicy"));
-        let etcd = |more: Value| {
-            let mut container = json!({"name": "etcd"});
-            container
-                .as_object_mut()
-                .expect("an object")
-                .extend(more.as_object().expect("an object").clone());
+        let etcd = |mut container: Value| {
+            container["name"] = json!("etcd");
             why(json!({"containers": [container]}))
         };
         assert!(etcd(json!({"image": "x"})).contains("spec.image"));
@@ -317,10 +310,10 @@ mod tests {
     fn top_level_fields_are_also_accepted_under_spec() {
         let template =
             template(json!({"priorityClassName": "high", "nodeSelector": {"disk": "ssd"}}));
-        let unfolded = template.normalized();
-        assert_eq!(unfolded.priority_class_name.as_deref(), Some("high"));
-        assert_eq!(unfolded.node_selector["disk"], "ssd");
-        assert!(unfolded.spec.is_empty());
+        let normalized = template.normalized();
+        assert_eq!(normalized.priority_class_name.as_deref(), Some("high"));
+        assert_eq!(normalized.node_selector["disk"], "ssd");
+        assert!(normalized.spec.is_empty());
     }
 
     #[test]

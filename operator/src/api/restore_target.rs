@@ -39,14 +39,14 @@ impl FromStr for RestoreTarget {
 
 /// Rewrites the zone as `date`, Go and PostgreSQL print it (`UTC`, `-0500`, `+0100 CET`) into an RFC 3339 offset.
 fn normalize_time_zone(text: &str) -> String {
-    let is_offset = |word: &str| word.starts_with(['+', '-']);
-    let is_utc = |word: &str| ["UTC", "GMT", "Z"].iter().any(|it| it.eq_ignore_ascii_case(word));
+    let is_offset = |part: &str| part.starts_with(['+', '-']);
+    let is_utc = |part: &str| ["UTC", "GMT", "Z"].iter().any(|it| it.eq_ignore_ascii_case(part));
     match text.split_whitespace().collect::<Vec<_>>().as_slice() {
         [time @ .., offset] | [time @ .., offset, _] if is_offset(offset) => {
             format!("{}{offset}", time.join("T"))
         }
         [time @ .., zone] if is_utc(zone) => format!("{}Z", time.join("T")),
-        words => words.join("T"),
+        parts => parts.join("T"),
     }
 }
 

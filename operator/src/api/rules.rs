@@ -25,67 +25,53 @@ impl EtcdClusterSpec {
         let reserved = self.storage.metadata.first_reserved_key().or(pruned).map(|key| {
             format!("spec.storage.metadata has {key}, which is reserved: choose another key")
         });
-        let sections: [(&str, ValidationErrors); 8] = [
-            ("spec.options", self.options.validation_errors()),
-            ("spec.tls", self.tls.iter().filter_map(TlsOptions::validation_error).collect()),
-            (
-                "spec.maintenance",
-                self.maintenance.iter().flat_map(Maintenance::validation_errors).collect(),
-            ),
-            ("spec.podTemplate", self.pod_template.validation_errors()),
-            (
-                "spec.clientService",
-                self.client_service.iter().flat_map(ClientService::validation_errors).collect(),
-            ),
-            ("spec.storage", reserved.into_iter().collect()),
-            (
-                "spec.backup",
-                self.backup.iter().flat_map(BackupOptions::validation_errors).collect(),
-            ),
-            (
-                "spec.bootstrap",
-                self.bootstrap.iter().flat_map(Bootstrap::validation_errors).collect(),
-            ),
-        ];
-        sections
-            .into_iter()
-            .flat_map(|(path, messages)| SpecError::from_messages(path, messages))
-            .collect()
+        let tls = self.tls.iter().filter_map(TlsOptions::validation_error);
+        let maintenance = self.maintenance.iter().flat_map(Maintenance::validation_errors);
+        let service = self.client_service.iter().flat_map(ClientService::validation_errors);
+        let backup = self.backup.iter().flat_map(BackupOptions::validation_errors);
+        let bootstrap = self.bootstrap.iter().flat_map(Bootstrap::validation_errors);
+        [
+            SpecError::from_messages("spec.options", self.options.validation_errors()),
+            SpecError::from_messages("spec.tls", tls),
+            SpecError::from_messages("spec.maintenance", maintenance),
+            SpecError::from_messages("spec.podTemplate", self.pod_template.validation_errors()),
+            SpecError::from_messages("spec.clientService", service),
+            SpecError::from_messages("spec.storage", reserved),
+            SpecError::from_messages("spec.backup", backup),
+            SpecError::from_messages("spec.bootstrap", bootstrap),
+        ]
+        .concat()
     }
 }
 
 impl EtcdBackupSpec {
     pub(super) fn validation_errors(&self) -> Vec<SpecError> {
-        SpecError::from_messages(
-            "spec.store",
-            self.store.iter().flat_map(|it| it.validation_errors("spec.store")),
-        )
+        let messages = self.store.iter().flat_map(|it| it.validation_errors("spec.store"));
+        SpecError::from_messages("spec.store", messages)
     }
 }
 
 impl EtcdUserSpec {
     pub(super) fn validation_errors(&self) -> Vec<SpecError> {
         let all = self.permissions.iter().enumerate();
-        let unclear = all.filter(|(_, it)| it.key.is_some() == it.prefix.is_some());
-        let messages =
-            unclear.map(|(at, _)| format!("spec.permissions[{at}] must have either key or prefix"));
+        let ambiguous = all.filter(|(_, it)| it.key.is_some() == it.prefix.is_some());
+        let messages = ambiguous
+            .map(|(at, _)| format!("spec.permissions[{at}] must have either key or prefix"));
         SpecError::from_messages("spec.permissions", messages)
     }
 }
 
 impl EtcdOptions {
     fn validation_errors(&self) -> ValidationErrors {
-        let refused = self.flags.iter();
-        let refused = refused.filter_map(|(name, value)| Some((name, flag_error(name, value)?)));
-        let refused = refused.map(|(name, why)| format!("spec.options.flags.{name} {why}"));
-        let discord = flag_conflict(&self.flags).map(|why| format!("spec.options.flags: {why}"));
-        refused.chain(discord).chain(self.retention_errors()).collect()
+        let flags = self.flags.iter();
+        let invalid = flags.filter_map(|(name, value)| Some((name, flag_error(name, value)?)));
+        let invalid = invalid.map(|(name, why)| format!("spec.options.flags.{name} {why}"));
+        let conflict = flag_conflict(&self.flags).map(|why| format!("spec.options.flags: {why}"));
+        invalid.chain(conflict).chain(self.retention_error()).collect()
     }
 
-    fn retention_errors(&self) -> ValidationErrors {
-        let Some(retention) = &self.auto_compaction_retention else {
-            return ValidationErrors::new();
-        };
+    fn retention_error(&self) -> Option<String> {
+        let retention = self.auto_compaction_retention.as_ref()?;
         let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
         let number = retention.strip_suffix(['s', 'm', 'h']).unwrap_or(retention);
         let by_revision = self.auto_compaction_mode == Some(AutoCompactionMode::Revision);
@@ -94,9 +80,9 @@ impl EtcdOptions {
         } else if !is_number(number) {
             "a duration such as 30m or 12h, or 0"
         } else {
-            return ValidationErrors::new();
+            return None;
         };
-        vec![format!("spec.options.autoCompactionRetention is {retention:?}: it must be {why}")]
+        Some(format!("spec.options.autoCompactionRetention is {retention:?}: it must be {why}"))
     }
 }
 
@@ -112,52 +98,51 @@ impl TlsOptions {
 impl Maintenance {
     fn validation_errors(&self) -> ValidationErrors {
         let windows = self.windows.iter().enumerate();
-        let refused =
+        let invalid =
             windows.filter_map(|(at, it)| Some((at, it.state_at(Timestamp::UNIX_EPOCH).err()?)));
-        refused.map(|(at, why)| format!("spec.maintenance.windows[{at}].{why}")).collect()
+        invalid.map(|(at, why)| format!("spec.maintenance.windows[{at}].{why}")).collect()
     }
 }
 
 impl BackupOptions {
     fn validation_errors(&self) -> ValidationErrors {
-        let mut broken = self.store.validation_errors("spec.backup.store");
+        let mut errors = self.store.validation_errors("spec.backup.store");
         let keys = self.encryption.as_ref().and_then(|it| parse_recipients(&it.recipients).err());
-        broken.extend(keys.map(|why| format!("spec.backup.encryption.{why}")));
-        broken.extend(inline_key_error(self.identity_secret_ref.as_ref(), "spec.backup"));
+        errors.extend(keys.map(|why| format!("spec.backup.encryption.{why}")));
+        errors.extend(inline_key_error(self.identity_secret_ref.as_ref(), "spec.backup"));
         let age = self.max_age.as_ref();
         let is_age = |text: &String| text.parse::<Span>().is_ok_and(|it| it.is_positive());
         if let Some(age) = age.filter(|it| !is_age(it)) {
-            broken.push(format!(
+            errors.push(format!(
                 "spec.backup.maxAge is {age:?}: write a duration such as 13h or 90m"
             ));
         }
         if let Some(continuous) = &self.continuous {
-            let (place, Continuous { interval, keep }) = ("spec.backup.continuous", continuous);
+            let (path, Continuous { interval, keep }) = ("spec.backup.continuous", continuous);
             if self.schedule.is_none() {
-                broken.push(format!(
-                    "{place} needs spec.backup.schedule: archived writes are replayed on top of \
+                errors.push(format!(
+                    "{path} needs spec.backup.schedule: archived writes are replayed on top of \
                      full backups, and are pruned with them"
                 ));
             }
             if continuous.interval_seconds().is_none() {
-                broken.push(format!(
-                    "{place}.interval is {interval:?}: write a duration from 1s to 5m"
+                errors.push(format!(
+                    "{path}.interval is {interval:?}: write a duration from 1s to 5m"
                 ));
             }
             if continuous.retention_hours().is_none() {
-                broken
-                    .push(format!("{place}.keep is {keep:?}: write a duration such as 36h or 7d"));
+                errors.push(format!("{path}.keep is {keep:?}: write a duration such as 36h or 7d"));
             }
         }
-        broken
+        errors
     }
 }
 
 /// Returns an error message if `identitySecretRef` contains a private key instead of the name of a Secret.
-fn inline_key_error(secret: Option<&SecretReference>, place: &str) -> Option<String> {
+fn inline_key_error(secret: Option<&SecretReference>, path: &str) -> Option<String> {
     secret.filter(|it| has_secret_key(&it.name)).map(|_| {
         format!(
-            "{place}.identitySecretRef contains a secret key, which may have been exposed: store \
+            "{path}.identitySecretRef contains a secret key, which may have been exposed: store \
          the key in a Secret, and give the name of that Secret here"
         )
     })
@@ -179,9 +164,8 @@ impl Bootstrap {
 
 impl Restore {
     fn validation_errors(&self) -> ValidationErrors {
-        let place = "spec.bootstrap.restore";
-        let mut broken = ValidationErrors::new();
-        broken.extend(inline_key_error(self.identity_secret_ref.as_ref(), place));
+        let path = "spec.bootstrap.restore";
+        let mut errors = Vec::from_iter(inline_key_error(self.identity_secret_ref.as_ref(), path));
         let fields = [
             self.backup_ref.is_some(),
             self.cluster.is_some(),
@@ -190,38 +174,36 @@ impl Restore {
         ];
         let is_one = fields.into_iter().filter(|it| *it).count() == 1;
         if !is_one || self.backup_ref.is_some() == self.store.is_some() {
-            broken.push(format!(
-                "{place} must have either backupRef, or store and cluster, or store and file, or store and dataDir"
+            errors.push(format!(
+                "{path} must have either backupRef, or store and cluster, or store and file, or store and dataDir"
             ));
         }
         let is_on_a_volume = self.store.as_ref().is_none_or(|it| it.volume.is_some());
         if self.data_dir.is_some() && !is_on_a_volume {
-            broken.push(format!(
-                "{place}.dataDir needs a store.volume: for a data directory in a bucket, set \
-                 {place}.file to its `member/snap/db` file"
+            errors.push(format!(
+                "{path}.dataDir needs a store.volume: for a data directory in a bucket, set \
+                 {path}.file to its `member/snap/db` file"
             ));
         }
         if self.file.as_ref().is_some_and(|it| it.trim().is_empty()) {
-            broken.push(format!(
-                "{place}.file is empty: write the path of the snapshot in the store"
-            ));
+            errors
+                .push(format!("{path}.file is empty: write the path of the snapshot in the store"));
         }
         let store = self.store.iter();
-        broken.extend(store.flat_map(|it| it.validation_errors(&format!("{place}.store"))));
+        errors.extend(store.flat_map(|it| it.validation_errors(&format!("{path}.store"))));
         let is_name = |part: &str| {
-            let mut letters = part.bytes();
             !part.is_empty()
-                && letters.all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == b'-')
+                && part.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'))
         };
         let is_cluster = |text: &String| {
             (2..=3).contains(&text.split('/').count()) && text.split('/').all(is_name)
         };
         if let Some(cluster) = self.cluster.as_ref().filter(|it| !is_cluster(it)) {
-            broken.push(format!(
-                "{place}.cluster is {cluster:?}: write NAMESPACE/NAME of the cluster that was backed up"
+            errors.push(format!(
+                "{path}.cluster is {cluster:?}: write NAMESPACE/NAME of the cluster that was backed up"
             ));
         }
-        broken
+        errors
     }
 }
 
@@ -253,10 +235,10 @@ impl Store {
         }
     }
 
-    fn validation_errors(&self, place: &str) -> ValidationErrors {
+    fn validation_errors(&self, path: &str) -> ValidationErrors {
         let kinds =
             [self.s3.is_some(), self.gcs.is_some(), self.azure.is_some(), self.volume.is_some()];
-        let mut broken = ValidationErrors::new();
+        let mut errors = ValidationErrors::new();
         if kinds.into_iter().filter(|it| *it).count() != 1 {
             let named = ["s3", "gcs", "azure", "volume"].into_iter().zip(kinds);
             let named: Vec<&str> = named.filter(|(_, is)| *is).map(|(name, _)| name).collect();
@@ -264,17 +246,17 @@ impl Store {
                 [] => String::new(),
                 _ => format!(", but has {}: set the unwanted ones to null", named.join(" and ")),
             };
-            broken
-                .push(format!("{place} must have exactly one of s3, gcs, azure and volume{named}"));
+            errors
+                .push(format!("{path} must have exactly one of s3, gcs, azure and volume{named}"));
         }
-        broken.extend(self.credentials_error().map(|what| format!("{place} {what}")));
+        errors.extend(self.credentials_error().map(|what| format!("{path} {what}")));
         let s3 = self.s3.as_ref().and_then(|it| it.endpoint.as_ref());
         let azure = self.azure.as_ref().and_then(|it| it.endpoint.as_ref());
         let is_url = |text: &str| text.starts_with("http://") || text.starts_with("https://");
         let other = s3.or(azure).filter(|it| !is_url(it));
-        broken.extend(other.map(|url| {
-            format!("the endpoint of {place} is {url:?}: write its URL, for example https://{url}")
+        errors.extend(other.map(|url| {
+            format!("the endpoint of {path} is {url:?}: write its URL, for example https://{url}")
         }));
-        broken
+        errors
     }
 }

@@ -146,6 +146,7 @@ impl EtcdClusterStatus {
     /// Returns a copy with only the fields that the CRD of the first release has.
     #[must_use]
     pub fn with_first_release_fields(self) -> Self {
+        let members = self.members.into_iter().map(MemberStatus::with_first_release_fields);
         Self {
             settled_recoveries: 0,
             unused_approvals: 0,
@@ -155,11 +156,7 @@ impl EtcdClusterStatus {
             backup: None,
             tls: None,
             guest: false,
-            members: self
-                .members
-                .into_iter()
-                .map(MemberStatus::with_first_release_fields)
-                .collect(),
+            members: members.collect(),
             ..self
         }
         .without_restore_fields()

@@ -184,7 +184,6 @@ pub struct SecretReference {
 }
 
 impl SecretReference {
-    /// Whether no Secret is named.
     #[must_use]
     pub fn is_none(&self) -> bool {
         self.name.is_empty()
@@ -211,11 +210,7 @@ impl Store {
         let gcs = self.gcs.as_ref().map(|it| (&it.credentials_secret_ref, GCS_CREDENTIALS));
         let azure = self.azure.as_ref().map(|it| (&it.credentials_secret_ref, AZURE_CREDENTIALS));
         let (secret, keys) = s3.or(gcs).or(azure).filter(|(secret, _)| !secret.is_none())?;
-        let keys = if self.service_account_name().is_some() {
-            WORKLOAD_IDENTITY_CREDENTIALS
-        } else {
-            keys
-        };
+        let keys = self.service_account_name().map_or(keys, |_| WORKLOAD_IDENTITY_CREDENTIALS);
         Some((secret.name.as_str(), keys))
     }
 
@@ -231,38 +226,38 @@ impl Store {
     /// Whether both stores refer to the same location, ignoring credentials.
     #[must_use]
     pub fn is_same_location(&self, other: &Self) -> bool {
-        let place = |store: &Self| {
-            let mut place = store.clone();
-            if let Some(s3) = &mut place.s3 {
+        let location = |store: &Self| {
+            let mut location = store.clone();
+            if let Some(s3) = &mut location.s3 {
                 (s3.credentials_secret_ref, s3.service_account_name) = Default::default();
             }
-            if let Some(gcs) = &mut place.gcs {
+            if let Some(gcs) = &mut location.gcs {
                 (gcs.credentials_secret_ref, gcs.service_account_name) = Default::default();
                 gcs.workload_identity_provider = None;
             }
-            if let Some(azure) = &mut place.azure {
+            if let Some(azure) = &mut location.azure {
                 (azure.credentials_secret_ref, azure.service_account_name) = Default::default();
                 azure.account = None;
             }
-            place
+            location
         };
         let account = |store: &Self| store.azure.as_ref().and_then(|it| it.account.clone());
         // With key authentication, the account name is in the Secret and cannot be compared.
         let may_be_one = account(self).zip(account(other)).is_none_or(|(one, other)| one == other);
-        may_be_one && place(self) == place(other)
+        may_be_one && location(self) == location(other)
     }
 
     /// Returns the display URL of an object in the store, such as `s3://BUCKET/PATH`.
     #[must_use]
     pub fn url(&self, path: &str) -> String {
-        let place = match self {
+        let location = match self {
             Self { s3: Some(it), .. } => format!("s3://{}", it.bucket),
             Self { gcs: Some(it), .. } => format!("gs://{}", it.bucket),
             Self { azure: Some(it), .. } => format!("azure://{}", it.container),
             Self { volume: Some(it), .. } => format!("pvc://{}", it.claim_name),
             _ => "nowhere:/".to_owned(),
         };
-        format!("{place}/{path}")
+        format!("{location}/{path}")
     }
 }
 
@@ -280,7 +275,6 @@ pub const STORE_TOKEN_FILE: &str = "STORE_TOKEN_FILE";
 /// Maps a key of a store's Secret to an environment variable of the agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Credential {
-    /// The key in the Secret.
     pub key: &'static str,
     /// The agent environment variable that receives the value.
     pub variable: &'static str,

@@ -17,7 +17,7 @@ pub(super) fn strict_decode_error<T: Serialize + DeserializeOwned>(
 }
 
 /// Returns the path of the first non-empty field of `written` that is missing from `read`.
-fn find_dropped_field(written: &Value, read: &Value, place: &str) -> Option<String> {
+fn find_dropped_field(written: &Value, read: &Value, path: &str) -> Option<String> {
     let is_empty = |value: &Value| match value {
         Value::Null => true,
         Value::Object(fields) => fields.is_empty(),
@@ -28,17 +28,17 @@ fn find_dropped_field(written: &Value, read: &Value, place: &str) -> Option<Stri
         (Value::Object(written), read) => {
             let mut fields = written.iter().filter(|(_, value)| !is_empty(value));
             fields.find_map(|(name, value)| {
-                let place = format!("{place}.{name}").trim_start_matches('.').to_owned();
+                let path = format!("{path}.{name}").trim_start_matches('.').to_owned();
                 match read.get(name) {
-                    Some(read) => find_dropped_field(value, read, &place),
-                    None => Some(place),
+                    Some(read) => find_dropped_field(value, read, &path),
+                    None => Some(path),
                 }
             })
         }
         (Value::Array(written), Value::Array(read)) => {
             let mut pairs = written.iter().zip(read).enumerate();
             pairs.find_map(|(at, (written, read))| {
-                find_dropped_field(written, read, &format!("{place}[{at}]"))
+                find_dropped_field(written, read, &format!("{path}[{at}]"))
             })
         }
         _ => None,

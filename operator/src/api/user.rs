@@ -63,18 +63,15 @@ pub struct EtcdUserSpec {
 
 impl<'de> Deserialize<'de> for EtcdUserSpec {
     /// Never fails because of a field's value; see [`super::input`].
-    fn deserialize<D: Deserializer<'de>>(written: D) -> Result<Self, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         static SCHEMA: LazyLock<Value> = LazyLock::new(|| spec_schema(&EtcdUser::crd()));
-        let mut input = ParsedSpec::parse(Value::deserialize(written)?, &SCHEMA);
+        let mut input = ParsedSpec::parse(Value::deserialize(deserializer)?, &SCHEMA);
         let mut spec = Self {
             cluster_ref: input.take_field("clusterRef").unwrap_or_default(),
             permissions: input.take_field("permissions").unwrap_or_default(),
             refused: Vec::new(),
         };
-        spec.refused = input.into_errors();
-        if spec.refused.is_empty() {
-            spec.refused = spec.validation_errors();
-        }
+        spec.refused = input.errors_or(|| spec.validation_errors());
         Ok(spec)
     }
 }

@@ -21,9 +21,9 @@ struct MinorRelease {
     /// The known bug in patches older than `least`.
     fault: &'static str,
     /// Oldest patch of the previous minor release that can run alongside this one during an upgrade or downgrade.
-    follows: u16,
+    min_previous_patch: u16,
     /// First patch that fixes GHSA-xg4h-6gfc-h4m8, which lets a user who can read one key watch all later keys.
-    keeps_apart: u16,
+    watch_leak_fix: u16,
 }
 
 /// First and last release with increased watch memory use (etcd issue 21355, reverted in 3.6.9).
@@ -38,17 +38,17 @@ static MINOR_RELEASES: [MinorRelease; 3] = [
         minor: 5,
         least: 6,
         fault: "a member that is killed may lose acknowledged writes",
-        follows: 0,
-        keeps_apart: 33,
+        min_previous_patch: 0,
+        watch_leak_fix: 33,
     },
     MinorRelease {
         minor: 6,
         least: 5,
         fault: "a member may fail to restart after another member was removed",
-        follows: 26,
-        keeps_apart: 14,
+        min_previous_patch: 26,
+        watch_leak_fix: 14,
     },
-    MinorRelease { minor: 7, least: 0, fault: "", follows: 11, keeps_apart: 1 },
+    MinorRelease { minor: 7, least: 0, fault: "", min_previous_patch: 11, watch_leak_fix: 1 },
 ];
 
 /// The supported minor releases, formatted for messages.
@@ -65,32 +65,20 @@ pub enum VersionChangeError {
         "etcd is downgraded one minor version at a time, and the cluster runs {from} but the \
          spec requests {to}; set spec.version to a release of {}.{} first", from.major, from.minor - 1
     )]
-    Downgrade {
-        /// The running version.
-        from: EtcdVersion,
-        /// The requested version.
-        to: EtcdVersion,
-    },
+    Downgrade { from: EtcdVersion, to: EtcdVersion },
     /// The upgrade would skip a minor release.
     #[error(
         "etcd is upgraded one minor version at a time, and the cluster runs {from} but the spec \
          requests {to}; set spec.version to a release of {}.{} first", from.major, from.minor + 1
     )]
-    Skips {
-        /// The running version.
-        from: EtcdVersion,
-        /// The requested version.
-        to: EtcdVersion,
-    },
+    Skips { from: EtcdVersion, to: EtcdVersion },
     /// The running patch is too old for an upgrade to the next minor release.
     #[error(
         "upgrading to etcd {to} requires {least} or later, but a member runs {from}: set \
          spec.version to the latest {}.{} first", least.major, least.minor
     )]
     TooEarly {
-        /// The running version.
         from: EtcdVersion,
-        /// The requested version.
         to: EtcdVersion,
         /// Oldest version from which `to` can be reached.
         least: EtcdVersion,
@@ -101,9 +89,7 @@ pub enum VersionChangeError {
          alongside it: set spec.version to {least} or later", least.major, least.minor
     )]
     TooLateBack {
-        /// The running version.
         from: EtcdVersion,
-        /// The requested version.
         to: EtcdVersion,
         /// Oldest version that can run alongside `from`.
         least: EtcdVersion,
@@ -123,7 +109,6 @@ pub struct KnownBugError {
 }
 
 impl VersionChangeError {
-    /// Returns the condition reason for this error.
     #[must_use]
     pub fn reason(self) -> &'static str {
         match self {
@@ -136,7 +121,6 @@ impl VersionChangeError {
 /// The newest and oldest etcd versions that a cluster's members last reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RunningVersions {
-    /// The newest member version.
     pub latest: EtcdVersion,
     /// The oldest member version. etcd's cluster version stays at this minor release.
     pub earliest: EtcdVersion,
@@ -151,9 +135,6 @@ impl RunningVersions {
 
     /// Checks that the cluster can move to version `to`. etcd upgrades and downgrades one minor release at a time (see
     /// "Upgrading etcd clusters" and "Downgrading etcd clusters" in its documentation).
-    ///
-    /// # Errors
-    /// The error says why the change is not allowed and which version to use instead.
     pub fn check_change_to(self, to: EtcdVersion) -> Result<(), VersionChangeError> {
         let Self { latest, earliest } = self;
         if [latest, earliest].contains(&to) {
@@ -163,10 +144,9 @@ impl RunningVersions {
             return Err(VersionChangeError::Downgrade { from: latest, to });
         }
         to.check_known_bugs()?;
-        let beside =
-            EtcdVersion { patch: latest.minor_release().map_or(0, |line| line.follows), ..to };
-        if latest.is_later_minor_than(to) && to < beside {
-            return Err(VersionChangeError::TooLateBack { from: latest, to, least: beside });
+        let least = EtcdVersion { patch: latest.min_previous_patch(), ..to };
+        if latest.is_later_minor_than(to) && to < least {
+            return Err(VersionChangeError::TooLateBack { from: latest, to, least });
         }
         if self.is_minor_downgrade(to) {
             return Ok(());
@@ -174,11 +154,9 @@ impl RunningVersions {
         if to.major > earliest.major || to.minor > earliest.minor + 1 {
             return Err(VersionChangeError::Skips { from: earliest, to });
         }
-        let least =
-            EtcdVersion { patch: to.minor_release().map_or(0, |line| line.follows), ..earliest };
+        let least = EtcdVersion { patch: to.min_previous_patch(), ..earliest };
         if to.is_later_minor_than(latest) && earliest < least {
-            let from = earliest;
-            return Err(VersionChangeError::TooEarly { from, to, least });
+            return Err(VersionChangeError::TooEarly { from: earliest, to, least });
         }
         Ok(())
     }
@@ -224,18 +202,18 @@ impl EtcdVersion {
         if (self.major, self.minor) >= (3, 6) { MAX_LEARNERS } else { 1 }
     }
 
-    /// Checks that a cluster whose members all run this version can move to `wanted`. `_recovered` is ignored. For
+    /// Checks that a cluster whose members all run this version can move to `to`. `_recovered` is ignored. For
     /// mixed versions, see [`RunningVersions`].
-    ///
-    /// # Errors
-    /// The error says why the change is not allowed and which version to use instead.
-    pub fn check_change_to(self, wanted: Self, _recovered: bool) -> Result<(), VersionChangeError> {
-        let (latest, earliest) = (self, self);
-        RunningVersions { latest, earliest }.check_change_to(wanted)
+    pub fn check_change_to(self, to: Self, _recovered: bool) -> Result<(), VersionChangeError> {
+        RunningVersions { latest: self, earliest: self }.check_change_to(to)
     }
 
     fn minor_release(self) -> Option<&'static MinorRelease> {
-        MINOR_RELEASES.iter().find(|line| (self.major, self.minor) == (3, line.minor))
+        MINOR_RELEASES.iter().find(|release| (self.major, self.minor) == (3, release.minor))
+    }
+
+    fn min_previous_patch(self) -> u16 {
+        self.minor_release().map_or(0, |release| release.min_previous_patch)
     }
 
     /// Whether the operator supports this minor release.
@@ -245,15 +223,12 @@ impl EtcdVersion {
     }
 
     /// Checks that this version has no known bug that can lose members or data.
-    ///
-    /// # Errors
-    /// The error names the bug and the first fixed version.
     pub fn check_known_bugs(self) -> Result<(), KnownBugError> {
         match self.minor_release() {
-            Some(line) if self.patch < line.least => Err(KnownBugError {
+            Some(release) if self.patch < release.least => Err(KnownBugError {
                 version: self,
-                fault: line.fault,
-                least: Self { patch: line.least, ..self },
+                fault: release.fault,
+                least: Self { patch: release.least, ..self },
             }),
             _ => Ok(()),
         }
@@ -263,7 +238,7 @@ impl EtcdVersion {
     /// fix.
     #[must_use]
     pub fn watch_leak_fixed_in(self) -> Option<Self> {
-        let patch = self.minor_release()?.keeps_apart;
+        let patch = self.minor_release()?.watch_leak_fix;
         (self.patch < patch).then_some(Self { patch, ..self })
     }
 
@@ -393,11 +368,7 @@ mod tests {
         assert_eq!(check_path("3.7.4", "3.7.4", "3.6.11"), Ok(()));
         assert_eq!(check_path("3.6.17", "3.6.17", "3.5.25"), Err("DowngradeRefused"));
         assert_eq!(check_path("3.5.26", "3.6.17", "3.5.25"), Err("DowngradeRefused"));
-        assert_eq!(
-            check_path("3.5.21", "3.6.17", "3.5.21"),
-            Ok(()),
-            "rolling back an unfinished upgrade"
-        );
+        assert_eq!(check_path("3.5.21", "3.6.17", "3.5.21"), Ok(()), "an unfinished upgrade");
     }
 
     #[test]
@@ -418,20 +389,20 @@ mod tests {
     fn versions_with_known_bugs_are_rejected() {
         assert_eq!(check_path("3.5.30", "3.5.30", "3.6.4"), Err("UpgradePathRefused"));
         assert_eq!(check_path("3.5.21", "3.5.21", "3.5.5"), Err("UpgradePathRefused"));
-        let told = parse_version("3.6.2").check_known_bugs().expect_err("a fault").to_string();
-        assert!(told.ends_with("set spec.version to 3.6.5 or later"), "{told}");
+        let error = parse_version("3.6.2").check_known_bugs().expect_err("a fault").to_string();
+        assert!(error.ends_with("set spec.version to 3.6.5 or later"), "{error}");
         assert_eq!(parse_version(DEFAULT_VERSION).check_known_bugs(), Ok(()));
     }
 
     #[test]
     fn watch_leak_fix_is_known_for_each_minor_release() {
-        let better =
+        let fixed_in =
             |text: &str| parse_version(text).watch_leak_fixed_in().map(|it| it.to_string());
-        assert_eq!(better("3.5.32").as_deref(), Some("3.5.33"));
-        assert_eq!(better("3.6.10").as_deref(), Some("3.6.14"));
-        assert_eq!(better("3.7.0").as_deref(), Some("3.7.1"));
+        assert_eq!(fixed_in("3.5.32").as_deref(), Some("3.5.33"));
+        assert_eq!(fixed_in("3.6.10").as_deref(), Some("3.6.14"));
+        assert_eq!(fixed_in("3.7.0").as_deref(), Some("3.7.1"));
         for fine in ["3.5.33", DEFAULT_VERSION, "3.7.4"] {
-            assert_eq!(better(fine), None, "{fine}");
+            assert_eq!(fixed_in(fine), None, "{fine}");
         }
     }
 

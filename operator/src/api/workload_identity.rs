@@ -57,9 +57,7 @@ mod tests {
         let link =
             "https://container.googleapis.com/v1/projects/shop/zones/europe-west1-b/clusters/prod";
         let name = "projects/shop/locations/europe-west1-b/clusters/prod";
-        assert_eq!(
-            google_audiences(link).expect("a cluster"),
-            google_audiences(name).expect("a cluster")
-        );
+        let audiences = |provider| google_audiences(provider).expect("a cluster");
+        assert_eq!(audiences(link), audiences(name));
     }
 }

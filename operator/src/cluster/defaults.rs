@@ -48,9 +48,9 @@ impl Defaults {
 
     /// Parses a recorded name. An unknown name comes from a later release, and maps to the newest defaults.
     #[must_use]
-    pub fn from_recorded_name(word: &str) -> Self {
+    pub fn from_recorded_name(name: &str) -> Self {
         let known = [Self::Lasting, Self::Joined];
-        known.into_iter().find(|it| it.recorded_name() == Some(word)).unwrap_or(Self::Bounded)
+        known.into_iter().find(|it| it.recorded_name() == Some(name)).unwrap_or(Self::Bounded)
     }
 
     /// Returns the maximum number of concurrent learners. Older etcd releases have their own limit.
@@ -89,8 +89,7 @@ impl Defaults {
             Some(AutoCompactionMode::Revision) => DEFAULT_REVISION_RETENTION,
             _ => DEFAULT_PERIODIC_RETENTION,
         };
-        let retention = &mut options.auto_compaction_retention;
-        retention.get_or_insert_with(|| history.to_owned());
+        options.auto_compaction_retention.get_or_insert_with(|| history.to_owned());
         options
     }
 }
@@ -127,22 +126,20 @@ mod tests {
 
     #[test]
     fn explicit_options_override_defaults() {
-        let said = EtcdOptions {
+        let explicit = EtcdOptions {
             quota_backend_bytes: Some(1 << 30),
             auto_compaction_retention: Some("0".to_owned()),
             snapshot_count: Some(500),
             compact_hash_check: Some(false),
             ..EtcdOptions::default()
         };
-        assert_eq!(Defaults::Lasting.apply_to(&said, 1 << 30), said);
+        assert_eq!(Defaults::Lasting.apply_to(&explicit, 1 << 30), explicit);
         let by_revision = EtcdOptions {
             auto_compaction_mode: Some(AutoCompactionMode::Revision),
             ..EtcdOptions::default()
         };
-        let history = |defaults: Defaults| {
-            let completed = defaults.apply_to(&by_revision, 1 << 30);
-            completed.auto_compaction_retention
-        };
+        let history =
+            |defaults: Defaults| defaults.apply_to(&by_revision, 1 << 30).auto_compaction_retention;
         assert_eq!(history(Defaults::Lasting), None, "`Lasting` keeps all revisions");
         assert_eq!(history(Defaults::Bounded).as_deref(), Some("10000"));
         let nothing = EtcdOptions::default();

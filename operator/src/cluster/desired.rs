@@ -38,11 +38,9 @@ pub struct Desired {
     pub retention: RetentionPolicy,
     /// Compute resources of each member.
     pub resources: ResourceRequirements,
-    /// The etcd configuration options.
     pub options: EtcdOptions,
     /// The defaults for etcd options that the spec omits.
     pub defaults: Defaults,
-    /// Whether members are defragmented.
     pub defragmentation: Defragmentation,
     /// Maintenance windows that restrict when healthy members may be disrupted, or `None` for no restriction.
     pub maintenance: Option<Maintenance>,
@@ -62,7 +60,6 @@ pub struct Desired {
     pub has_others: bool,
     /// NetworkPolicy settings, or `None` if connections to members are unrestricted.
     pub network_policy: Option<NetworkPolicyOptions>,
-    /// Settings of the client Service.
     pub client_service: ClientService,
     /// Labels and annotations of the PVCs.
     pub claims: PodMetadata,
@@ -74,9 +71,7 @@ pub struct Desired {
     pub recovery_token: Option<String>,
     /// The serialized last valid spec, recorded as a fallback in case a later spec is invalid.
     pub followed: Option<String>,
-    /// Generation of the spec.
     pub generation: Option<i64>,
-    /// Whether the cluster is being deleted.
     pub deleting: bool,
 }
 
@@ -84,8 +79,7 @@ impl Desired {
     /// Whether clients may connect without TLS.
     #[must_use]
     pub fn allows_plaintext(&self) -> bool {
-        let tls = self.tls.as_ref();
-        tls.is_none_or(|tls| tls.mode != TlsMode::Required)
+        self.tls.as_ref().is_none_or(|tls| tls.mode != TlsMode::Required)
     }
 
     /// Whether every client must present a certificate, which identifies it to etcd.
@@ -99,16 +93,13 @@ impl Desired {
 /// The target of a downgrade to an earlier minor release.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Downgrade {
-    /// The etcd version to downgrade to.
     pub to: EtcdVersion,
-    /// The etcd image of that version.
     pub image: String,
 }
 
 /// Identifies the backup to restore, and how to restore it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RestoreSource {
-    /// The store that holds the backup.
     pub store: Store,
     /// The backed-up cluster as `NAMESPACE/NAME`, optionally followed by its UID.
     pub cluster: String,
@@ -149,7 +140,6 @@ pub struct RestoreSource {
 pub struct DesiredTls {
     /// Whether TLS is required or preferred. Never [`TlsMode::Disabled`].
     pub mode: TlsMode,
-    /// Whether clients must present a certificate.
     pub client_certificates: bool,
     /// Names that clients connect to, in addition to the Kubernetes DNS names.
     pub dns_names: Vec<String>,

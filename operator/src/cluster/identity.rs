@@ -13,7 +13,6 @@ use sha1::{Digest, Sha1};
 use crate::api::EtcdCluster;
 pub use crate::api::mounts::{CA_BUNDLE_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
 
-/// Port for client traffic.
 pub const CLIENT_PORT: u16 = 2379;
 /// Port for peer traffic without TLS.
 pub const PEER_PORT: u16 = 2380;
@@ -57,7 +56,6 @@ pub const DRILL_ANNOTATION: &str = "etcd.etcd.io/drill";
 /// Label with the UID of the cluster that an object belongs to.
 pub const CLUSTER_UID_LABEL: &str = "etcd.etcd.io/cluster-uid";
 
-/// Maximum length of an EtcdCluster's name.
 const MAX_NAME_LENGTH: usize = 45;
 
 /// The values from which a cluster's object names, URLs and etcd IDs are derived.
@@ -90,7 +88,6 @@ impl ClusterIdentity {
         [&self.name, "-", &ordinal.to_string()].concat()
     }
 
-    /// The first part of the EtcdCluster's UID.
     #[must_use]
     pub fn short_uid(&self) -> &str {
         self.uid.split('-').next().unwrap_or_default()
@@ -144,7 +141,6 @@ impl ClusterIdentity {
         .collect()
     }
 
-    /// Returns the label selector for listing the cluster's objects.
     #[must_use]
     pub fn selector(&self) -> String {
         format!("{CLUSTER_UID_LABEL}={}", self.uid)
@@ -156,7 +152,6 @@ impl ClusterIdentity {
         self.name.clone()
     }
 
-    /// Name of the Service that clients use.
     #[must_use]
     pub fn client_service_name(&self) -> String {
         format!("{}-client", self.name)
@@ -217,7 +212,6 @@ impl ClusterIdentity {
         ]
     }
 
-    /// Name of the ConfigMap with the members' configuration.
     #[must_use]
     pub fn config_map_name(&self) -> String {
         format!("{}-config", self.name)
@@ -235,7 +229,7 @@ impl ClusterIdentity {
     /// that volumes kept from an earlier cluster of the same name are neither adopted nor deleted.
     #[must_use]
     pub fn volume_name(&self) -> String {
-        let own = || format!("data-{}", self.uid.split('-').next().unwrap_or_default());
+        let own = || format!("data-{}", self.short_uid());
         self.volumes.clone().unwrap_or_else(own)
     }
 
@@ -275,12 +269,8 @@ impl ClusterIdentity {
     /// The URL of the client Service, which is stable across membership changes.
     #[must_use]
     pub fn client_endpoint(&self) -> String {
-        format!(
-            "http://{}.{}.svc.{}:{CLIENT_PORT}",
-            self.client_service_name(),
-            self.namespace,
-            self.domain
-        )
+        let [host, ..] = self.client_dns_names();
+        format!("http://{host}:{CLIENT_PORT}")
     }
 
     /// Parses the ordinal from a peer URL. `None` if the URL does not belong to this cluster.
@@ -306,8 +296,8 @@ impl ClusterIdentity {
     ) -> Option<&'a str> {
         peer_urls.into_iter().find_map(|url| {
             let domain = domain_from_url(url)?;
-            let there = Self { domain: domain.to_owned(), ..self.clone() };
-            there.ordinal_of_url(url).map(|_| domain)
+            let candidate = Self { domain: domain.to_owned(), ..self.clone() };
+            candidate.ordinal_of_url(url).map(|_| domain)
         })
     }
 
@@ -424,12 +414,9 @@ mod tests {
 
     fn demo_identity() -> ClusterIdentity {
         ClusterIdentity {
-            name: "demo".into(),
             namespace: "default".into(),
             uid: "t1".into(),
-            domain: "cluster.local".into(),
-            secure_peers: false,
-            volumes: None,
+            ..ClusterIdentity::example()
         }
     }
 
@@ -458,11 +445,11 @@ mod tests {
 
     #[test]
     fn domain_is_parsed_from_peer_urls() {
-        let there = ClusterIdentity { domain: "k8s.example".into(), ..demo_identity() };
-        let urls = ["http://10.0.0.1:2380".to_owned(), there.peer_url(2)];
+        let candidate = ClusterIdentity { domain: "k8s.example".into(), ..demo_identity() };
+        let urls = ["http://10.0.0.1:2380".to_owned(), candidate.peer_url(2)];
         assert_eq!(demo_identity().domain_from_peer_urls(&urls), Some("k8s.example"));
-        let strangers = ["http://other-0.other.default.svc.k8s.example:2380".to_owned()];
-        assert_eq!(demo_identity().domain_from_peer_urls(&strangers), None);
+        let foreign = ["http://other-0.other.default.svc.k8s.example:2380".to_owned()];
+        assert_eq!(demo_identity().domain_from_peer_urls(&foreign), None);
     }
 
     #[test]

@@ -7,49 +7,49 @@ use serde_json::{Map, Value};
 pub use crate::compat::resources_drift::*;
 use crate::k8s::quantity;
 
-/// Whether `live` has every field of `wanted`. NetworkPolicy ingress rules are compared in both directions, because an
+/// Whether `live` has every field of `desired`. NetworkPolicy ingress rules are compared in both directions, because an
 /// omitted field changes their meaning.
 #[must_use]
-pub fn is_in_sync(live: &Value, wanted: &Value) -> bool {
-    contains_fields(live, wanted)
-        && contains_fields(&wanted["spec"]["ingress"], &live["spec"]["ingress"])
+pub fn is_in_sync(live: &Value, desired: &Value) -> bool {
+    contains_fields(live, desired)
+        && contains_fields(&desired["spec"]["ingress"], &live["spec"]["ingress"])
 }
 
-/// Whether `live` has every field of `wanted` with the same value. Maps may have extra keys. Lists must have the same
+/// Whether `live` has every field of `desired` with the same value. Maps may have extra keys. Lists must have the same
 /// length, because an extra container or port is drift.
 #[must_use]
-pub fn contains_fields(live: &Value, wanted: &Value) -> bool {
-    match (live, wanted) {
-        (Value::Object(live), Value::Object(wanted)) => wanted.iter().all(|(key, wanted)| {
+pub fn contains_fields(live: &Value, desired: &Value) -> bool {
+    match (live, desired) {
+        (Value::Object(live), Value::Object(desired)) => desired.iter().all(|(key, desired)| {
             let live = live.get(key).unwrap_or(&Value::Null);
-            match (key.as_str(), live, wanted) {
+            match (key.as_str(), live, desired) {
                 // Servers that do not know the field drop it, and keep every volume.
                 ("persistentVolumeClaimRetentionPolicy", Value::Null, _) => true,
                 // Each extra key narrows a selector.
                 (
                     "selector" | "matchLabels" | "nodeSelector",
                     Value::Object(live),
-                    Value::Object(wanted),
-                ) if live.len() != wanted.len() => false,
+                    Value::Object(desired),
+                ) if live.len() != desired.len() => false,
                 // An empty selector matches everything, so it differs from a missing one.
-                ("namespaceSelector" | "podSelector", Value::Null, wanted) => wanted.is_null(),
+                ("namespaceSelector" | "podSelector", Value::Null, desired) => desired.is_null(),
                 (
                     "limits" | "requests" | "overhead",
                     Value::Object(live),
-                    Value::Object(wanted),
-                ) => are_quantities_equal(live, wanted),
-                ("sizeLimit" | "divisor", live, wanted) => is_quantity_equal(live, wanted),
-                _ => contains_fields(live, wanted),
+                    Value::Object(desired),
+                ) => are_quantities_equal(live, desired),
+                ("sizeLimit" | "divisor", live, desired) => is_quantity_equal(live, desired),
+                _ => contains_fields(live, desired),
             }
         }),
-        (Value::Array(live), Value::Array(wanted)) => {
-            live.len() == wanted.len()
-                && live.iter().zip(wanted).all(|(live, wanted)| contains_fields(live, wanted))
+        (Value::Array(live), Value::Array(desired)) => {
+            live.len() == desired.len()
+                && live.iter().zip(desired).all(|(live, desired)| contains_fields(live, desired))
         }
         // The API server leaves empty maps and lists out.
-        (Value::Null, Value::Object(wanted)) => wanted.is_empty(),
-        (Value::Null, Value::Array(wanted)) => wanted.is_empty(),
-        (live, wanted) => live == wanted,
+        (Value::Null, Value::Object(desired)) => desired.is_empty(),
+        (Value::Null, Value::Array(desired)) => desired.is_empty(),
+        (live, desired) => live == desired,
     }
 }
 
@@ -69,34 +69,33 @@ const LIST_MERGE_KEYS: [(&str, &[&str]); 11] = [
     ("volumes", &["name"]),
 ];
 
-/// Pairs each of `items` with the entry of `others` that has the same merge keys. Returns `None` if `list` has no merge
-/// keys.
+/// Pairs each of `items` with the entry of `candidates` with the same merge keys. `None` if `list` has none.
 pub(crate) fn pair_by_merge_key<'a>(
     list: &str,
     items: &'a Value,
-    others: &'a Value,
+    candidates: &'a Value,
 ) -> Option<Vec<(&'a Value, &'a Value)>> {
     let (_, keys) = LIST_MERGE_KEYS.iter().find(|(name, _)| *name == list)?;
-    let (items, others) = (items.as_array()?, others.as_array()?);
+    let (items, candidates) = (items.as_array()?, candidates.as_array()?);
     let is_same = |one: &Value, other: &Value| keys.iter().all(|key| one[key] == other[key]);
-    let pair = |item: &'a Value| Some((item, others.iter().find(|other| is_same(item, other))?));
+    let pair =
+        |item: &'a Value| Some((item, candidates.iter().find(|other| is_same(item, other))?));
     Some(items.iter().filter_map(pair).collect())
 }
 
 /// Returns `live` without the items that other field managers added to keyed lists. The remaining items are in the
-/// order of `wanted`.
+/// order of `desired`.
 #[must_use]
-pub fn without_added_items(live: &Value, wanted: &Value) -> Value {
-    let (Value::Object(fields), Value::Object(_)) = (live, wanted) else {
+pub fn without_added_items(live: &Value, desired: &Value) -> Value {
+    let (Value::Object(fields), Value::Object(_)) = (live, desired) else {
         return live.clone();
     };
     let fields = fields.iter().map(|(key, live)| {
-        let wanted = &wanted[key];
-        let kept = match pair_by_merge_key(key, wanted, live) {
-            Some(pairs) => {
-                pairs.into_iter().map(|(wanted, live)| without_added_items(live, wanted)).collect()
-            }
-            None => without_added_items(live, wanted),
+        let desired = &desired[key];
+        let strip = |(desired, live): (&Value, &Value)| without_added_items(live, desired);
+        let kept = match pair_by_merge_key(key, desired, live) {
+            Some(pairs) => pairs.into_iter().map(strip).collect(),
+            None => without_added_items(live, desired),
         };
         (key.clone(), kept)
     });
@@ -104,18 +103,18 @@ pub fn without_added_items(live: &Value, wanted: &Value) -> Value {
 }
 
 /// Compares maps of quantities by value, because the API server normalizes them: `1024Mi` is read back as `1Gi`.
-fn are_quantities_equal(live: &Map<String, Value>, wanted: &Map<String, Value>) -> bool {
-    wanted
+fn are_quantities_equal(live: &Map<String, Value>, desired: &Map<String, Value>) -> bool {
+    desired
         .iter()
-        .all(|(key, wanted)| is_quantity_equal(live.get(key).unwrap_or(&Value::Null), wanted))
+        .all(|(key, desired)| is_quantity_equal(live.get(key).unwrap_or(&Value::Null), desired))
 }
 
-fn is_quantity_equal(live: &Value, wanted: &Value) -> bool {
+fn is_quantity_equal(live: &Value, desired: &Value) -> bool {
     let amount = |value: &Value| {
         let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         quantity::to_thousandths(&Quantity(text))
     };
-    live == wanted || (amount(live).is_some() && amount(live) == amount(wanted))
+    live == desired || (amount(live).is_some() && amount(live) == amount(desired))
 }
 
 /// Pod and Service fields in which the API server treats 0 or `false` as unset, because their Go types are not
@@ -181,24 +180,24 @@ mod tests {
         let etcd = json!({"name": "etcd", "args": ["a"], "env": [{"name": "A", "value": "1"}]});
         let mut more = etcd.clone();
         more["env"] = json!([{"name": "B"}, {"name": "A", "value": "1"}]);
-        let (wanted, live) = (pod(json!([etcd])), pod(json!([{"name": "proxy"}, more])));
-        assert!(!contains_fields(&live, &wanted));
-        assert!(contains_fields(&without_added_items(&live, &wanted), &wanted));
+        let (desired, live) = (pod(json!([etcd])), pod(json!([{"name": "proxy"}, more])));
+        assert!(!contains_fields(&live, &desired));
+        assert!(contains_fields(&without_added_items(&live, &desired), &desired));
         for (field, value) in [("args", json!(["a", "b"])), ("env", json!([{"name": "A"}]))] {
             let mut other = etcd.clone();
             other[field] = value;
             let live = pod(json!([other]));
-            assert!(!contains_fields(&without_added_items(&live, &wanted), &wanted));
+            assert!(!contains_fields(&without_added_items(&live, &desired), &desired));
         }
     }
 
     #[test]
     fn equivalent_quantity_is_not_drift() {
         let live = json!({"resources": {"limits": {"memory": "1Gi", "cpu": "500m"}}});
-        let wanted =
+        let desired =
             |memory: &str| json!({"resources": {"limits": {"memory": memory, "cpu": "0.5"}}});
-        assert!(contains_fields(&live, &wanted("1024Mi")));
-        assert!(!contains_fields(&live, &wanted("1G")));
+        assert!(contains_fields(&live, &desired("1024Mi")));
+        assert!(!contains_fields(&live, &desired("1G")));
     }
 
     #[test]
@@ -219,8 +218,8 @@ mod tests {
         let anywhere =
             json!({"namespaceSelector": {}, "podSelector": {"matchLabels": {"app": "shop"}}});
         let (here, anywhere) = (policy(app), policy(anywhere));
-        let everybody = json!({"spec": {"ingress": [{}]}});
-        for (one, other) in [(&here, &anywhere), (&here, &everybody), (&anywhere, &everybody)] {
+        let all_sources = json!({"spec": {"ingress": [{}]}});
+        for (one, other) in [(&here, &anywhere), (&here, &all_sources), (&anywhere, &all_sources)] {
             assert!(is_in_sync(one, one) && is_in_sync(other, other));
             assert!(!is_in_sync(one, other), "{one} is not {other}");
             assert!(!is_in_sync(other, one), "{other} is not {one}");
@@ -236,9 +235,9 @@ mod tests {
     #[test]
     fn every_quantity_is_compared_by_value() {
         let live = json!({"limits": {"cpu": "2"}, "overhead": {"cpu": "1"}, "divisor": "1Mi"});
-        let wanted =
+        let desired =
             json!({"limits": {"cpu": 2}, "overhead": {"cpu": "1000m"}, "divisor": "1024Ki"});
-        assert!(contains_fields(&live, &wanted));
+        assert!(contains_fields(&live, &desired));
         assert!(!contains_fields(&live, &json!({"divisor": "1M"})));
         assert!(!contains_fields(&live, &json!({"sizeLimit": "1Gi"})));
     }

@@ -3,7 +3,6 @@
 
 use std::{fmt, str::FromStr};
 
-/// The PVC annotation that records which member's data the volume holds.
 pub(crate) const MEMBER_ANNOTATION: &str = "etcd.etcd.io/member";
 
 /// The suffix of the annotation value if the cluster uses peer TLS.
@@ -32,7 +31,6 @@ impl fmt::Display for MemberAnnotation {
     }
 }
 
-/// The error for a malformed member annotation on a PVC.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a valid member annotation")]
 pub struct InvalidMemberAnnotation(String);

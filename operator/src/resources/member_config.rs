@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::tls;
 pub use crate::compat::resources_member_config::*;
 use crate::{
-    api::flag_lines,
+    api::render_flags,
     cluster::{
         desired::Desired,
         identity::{ClusterIdentity, DATA_MOUNT, METRICS_PORT, data_dir},
@@ -58,9 +58,9 @@ pub fn files_with_external_members(
     desired: &Desired,
     members: &BTreeMap<u32, u64>,
     started: &BTreeSet<u32>,
-    others: &[&Member],
+    external: &[&Member],
 ) -> BTreeMap<String, String> {
-    render_files(STATE_EXISTING_LINE, desired, members, started, others)
+    render_files(STATE_EXISTING_LINE, desired, members, started, external)
 }
 
 fn render_files(
@@ -68,19 +68,19 @@ fn render_files(
     desired: &Desired,
     members: &BTreeMap<u32, u64>,
     started: &BTreeSet<u32>,
-    others: &[&Member],
+    external: &[&Member],
 ) -> BTreeMap<String, String> {
     let (identity, files) = (&desired.identity, ConfigRenderer::new(desired));
-    let urls = others.iter().flat_map(|it| it.peer_urls.iter().map(|url| (it.id, url)));
-    let others = urls.map(|(id, url)| format!("{id:x}={url}"));
+    let urls = external.iter().flat_map(|it| it.peer_urls.iter().map(|url| (it.id, url)));
+    let external = urls.map(|(id, url)| format!("{id:x}={url}"));
     let ours = Some(initial_cluster(identity, members.keys().copied())).filter(|it| !it.is_empty());
-    let everybody = ours.into_iter().chain(others).collect::<Vec<_>>().join(",");
+    let all_peers = ours.into_iter().chain(external).collect::<Vec<_>>().join(",");
     let file = |(ordinal, id): (&u32, &u64)| {
         let file = if started.contains(ordinal) {
             files.render_started(*ordinal, *id)
         } else {
             let name = identity.member(*ordinal);
-            files.render(*ordinal, *id, &name, &everybody, state)
+            files.render(*ordinal, *id, &name, &all_peers, state)
         };
         (file_name(identity, *ordinal), file)
     };
@@ -106,10 +106,8 @@ pub fn force_new_cluster_file(
     let name = identity.recovering_member(ordinal, recovery);
     let itself = format!("{name}={}", identity.peer_url(ordinal));
     let file =
-        ConfigRenderer::new(desired).render(ordinal, id, &name, &itself, STATE_EXISTING_LINE)
-            + FORCE_NEW_CLUSTER_LINE
-            + "\n";
-    [(file_name(identity, ordinal), file)].into()
+        ConfigRenderer::new(desired).render(ordinal, id, &name, &itself, STATE_EXISTING_LINE);
+    [(file_name(identity, ordinal), format!("{file}{FORCE_NEW_CLUSTER_LINE}\n"))].into()
 }
 
 /// Appends a comment with the previous pod's UID to each file, because a member that serves nothing cannot be asked
@@ -187,34 +185,34 @@ pub fn with_live_settings(
     files: BTreeMap<String, String>,
     live: &BTreeMap<String, String>,
 ) -> BTreeMap<String, String> {
-    let as_before = |(name, wanted): (String, String)| {
-        let model = live.get_key_value(&name).or_else(|| live.first_key_value());
-        let text = match model {
-            Some((model, text)) => merge_live_settings(&wanted, &name, text, model),
-            None => wanted,
+    let as_before = |(name, desired_file): (String, String)| {
+        let source = live.get_key_value(&name).or_else(|| live.first_key_value());
+        let text = match source {
+            Some((source, text)) => merge_live_settings(&desired_file, &name, text, source),
+            None => desired_file,
         };
         (name, text)
     };
     files.into_iter().map(as_before).collect()
 }
 
-fn merge_live_settings(wanted: &str, name: &str, live: &str, model: &str) -> String {
+fn merge_live_settings(desired_file: &str, name: &str, live: &str, source: &str) -> String {
     let host = |file: &str| format!("//{}.", file.trim_end_matches(".yaml"));
-    let is_for_one = |line: &str| {
+    let is_member_specific = |line: &str| {
         [FORCE_NEW_CLUSTER_LINE, FENCE_LINE].contains(&line)
             || line.starts_with(PREVIOUS_POD_COMMENT)
     };
-    let lines = live.lines().filter(|line| !is_for_one(line));
+    let lines = live.lines().filter(|line| !is_member_specific(line));
     let lines = lines.map(|line| {
         let key = line.split_once(": ").map(|(key, _)| key);
         let own = key.filter(|key| MEMBER_IDENTITY_KEYS.contains(key));
-        match own.and_then(|key| Some((key, setting_value(wanted, key)?))) {
+        match own.and_then(|key| Some((key, setting_value(desired_file, key)?))) {
             Some((key, value)) => format!("{key}: {value}\n"),
-            None => format!("{}\n", line.replace(&host(model), &host(name))),
+            None => format!("{}\n", line.replace(&host(source), &host(name))),
         }
     });
-    let own = wanted.lines().filter(|line| is_for_one(line)).map(|line| format!("{line}\n"));
-    lines.chain(own).collect()
+    let own = desired_file.lines().filter(|line| is_member_specific(line));
+    lines.chain(own.map(|line| format!("{line}\n"))).collect()
 }
 
 /// Name of a member's file in the ConfigMap.
@@ -235,7 +233,6 @@ pub fn joins_existing(file: &str) -> bool {
     file.lines().any(|line| line == STATE_EXISTING_LINE)
 }
 
-/// Whether a file has `force-new-cluster: true`.
 #[must_use]
 pub fn forces_new_cluster(file: &str) -> bool {
     file.lines().any(|line| line == FORCE_NEW_CLUSTER_LINE)
@@ -249,13 +246,11 @@ pub fn member_id(file: &str) -> Option<u64> {
     u64::from_str_radix(id, 16).ok()
 }
 
-/// Returns the advertised peer URL in a file.
 #[must_use]
 pub fn peer_url(file: &str) -> Option<&str> {
     setting_value(file, "initial-advertise-peer-urls")
 }
 
-/// Returns the member name in a file.
 #[must_use]
 pub fn member_name(file: &str) -> Option<&str> {
     setting_value(file, "name")
@@ -281,17 +276,12 @@ pub(super) fn initial_cluster(
 /// (`ValidateConfigurationChange` in etcd's `membership/cluster.go`).
 pub(super) fn shared_settings(desired: &Desired) -> String {
     let learners = ("max-learners", desired.defaults.max_learners().to_string());
-    let flags = flag_lines(&desired.options.flags, desired.version.has_feature_gates());
-    desired
-        .options
-        .config_entries()
-        .into_iter()
-        .chain([learners])
-        .chain(merge_feature_gates(compact_hash_check(desired), flags.gates))
-        .chain(flags.lines)
-        .map(|(name, value)| format!("{name}: {value}\n"))
-        .chain([tls::tls_settings(desired)])
-        .collect()
+    let flags = render_flags(&desired.options.flags, desired.version.has_feature_gates());
+    let gates = merge_feature_gates(compact_hash_check(desired), flags.gates);
+    let entries = desired.options.config_entries().into_iter().chain([learners]).chain(gates);
+    let entries = entries.map(|(name, value)| (name.to_owned(), value)).chain(flags.lines);
+    let lines: String = entries.map(|(name, value)| format!("{name}: {value}\n")).collect();
+    lines + &tls::tls_settings(desired)
 }
 
 /// Returns the setting for etcd's compact hash check: a flag before 3.6, and a feature gate from 3.6 on, which rejects
@@ -339,14 +329,7 @@ impl<'a> ConfigRenderer<'a> {
         self.render(ordinal, id, &name, &itself, STATE_EXISTING_LINE)
     }
 
-    fn render(
-        &self,
-        ordinal: u32,
-        id: u64,
-        name: &str,
-        initial_cluster: &str,
-        state: &str,
-    ) -> String {
+    fn render(&self, ordinal: u32, id: u64, name: &str, peers: &str, state: &str) -> String {
         let Self { desired, settings } = self;
         let identity = &desired.identity;
         format!(
@@ -357,7 +340,7 @@ impl<'a> ConfigRenderer<'a> {
              listen-metrics-urls: http://0.0.0.0:{METRICS_PORT}\n\
              advertise-client-urls: {client_url}\n\
              initial-advertise-peer-urls: {peer_url}\n\
-             initial-cluster: {initial_cluster}\n\
+             initial-cluster: {peers}\n\
              {state}\n\
              initial-cluster-token: {token}\n\
              {settings}",

@@ -60,19 +60,15 @@ pub(crate) const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec"
 pub(crate) fn member_object_metadata(desired: &Desired, name: &str) -> Value {
     let mut metadata = owned_metadata(desired, name);
     metadata["labels"][VELERO_EXCLUDE_LABEL] = json!("true");
-    if let Some(word) = desired.defaults.recorded_name() {
-        metadata["annotations"] = json!({DEFAULTS_ANNOTATION: word});
+    if let Some(defaults) = desired.defaults.recorded_name() {
+        metadata["annotations"] = json!({DEFAULTS_ANNOTATION: defaults});
     }
     metadata
 }
 
 /// Returns a patch that changes only annotations, with the observed UID and `resourceVersion` as preconditions.
-pub(crate) fn annotation_patch(
-    uid: impl Serialize,
-    revision: impl Serialize,
-    with: Value,
-) -> Value {
-    json!({"metadata": {"uid": uid, "resourceVersion": revision, "annotations": with}})
+pub(crate) fn annotation_patch(uid: impl Serialize, version: impl Serialize, with: Value) -> Value {
+    json!({"metadata": {"uid": uid, "resourceVersion": version, "annotations": with}})
 }
 
 /// Returns the owner reference through which Kubernetes deletes an object with its EtcdCluster.

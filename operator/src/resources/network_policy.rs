@@ -25,8 +25,8 @@ pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Valu
     let port = |port: u16| json!({"port": port, "protocol": "TCP"});
     let range = |first: u16, last: u16| json!({"port": first, "endPort": last, "protocol": "TCP"});
     let members = json!({"podSelector": {"matchLabels": identity.labels()}});
-    let to = |number: u16, others: Option<&Vec<NetworkPolicyPeer>>| match others {
-        Some(others) => json!({"from": with_operator_peers(others), "ports": [port(number)]}),
+    let to = |number: u16, sources: Option<&Vec<NetworkPolicyPeer>>| match sources {
+        Some(sources) => json!({"from": with_operator_peers(sources), "ports": [port(number)]}),
         None => json!({"ports": [port(number)]}),
     };
     let peers = [port(PEER_PORT), port(SECURE_PEER_PORT)];
@@ -53,7 +53,7 @@ pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Valu
 }
 
 /// Returns the given peers plus the operator, in any namespace, and its agent pods.
-fn with_operator_peers(others: &[NetworkPolicyPeer]) -> Vec<Value> {
+fn with_operator_peers(sources: &[NetworkPolicyPeer]) -> Vec<Value> {
     let mut all = vec![
         json!({
             "namespaceSelector": {},
@@ -64,6 +64,6 @@ fn with_operator_peers(others: &[NetworkPolicyPeer]) -> Vec<Value> {
         json!({"podSelector": {"matchExpressions": [{"key": BACKUP_LABEL, "operator": "Exists"}]}}),
         json!({"podSelector": {"matchExpressions": [{"key": CLUSTER_LABEL, "operator": "Exists"}]}}),
     ];
-    all.extend(others.iter().map(|it| json!(it)));
+    all.extend(sources.iter().map(|it| json!(it)));
     all
 }

@@ -27,7 +27,6 @@ use crate::{
     tls::hex,
 };
 
-/// The name of the etcd container in a member's pod.
 pub const ETCD_CONTAINER: &str = "etcd";
 
 /// The pod annotation with the hash of the template and settings that the pod was created from.
@@ -37,8 +36,8 @@ pub const TEMPLATE_HASH_ANNOTATION: &str = "etcd.etcd.io/template-hash";
 pub(crate) const RESYNC_ANNOTATION: &str = "etcd.etcd.io/volume-bound";
 
 /// Returns the patch that sets [`RESYNC_ANNOTATION`], if the pod is unchanged since it was observed.
-pub(crate) fn resync_patch(uid: &str, revision: &str) -> Value {
-    annotation_patch(uid, revision, json!({RESYNC_ANNOTATION: "true"}))
+pub(crate) fn resync_patch(uid: &str, resource_version: &str) -> Value {
+    annotation_patch(uid, resource_version, json!({RESYNC_ANNOTATION: "true"}))
 }
 
 /// The annotation that makes the kubelet refresh the first member's configuration file.
@@ -50,9 +49,9 @@ pub(crate) fn refresh_config_patch(uid: &str) -> Value {
 }
 
 /// Returns the patch that changes the etcd container's image, if the pod is unchanged since it was observed.
-pub(crate) fn image_patch(uid: &str, revision: &str, image: &str) -> Value {
+pub(crate) fn image_patch(uid: &str, resource_version: &str, image: &str) -> Value {
     json!({
-        "metadata": {"uid": uid, "resourceVersion": revision},
+        "metadata": {"uid": uid, "resourceVersion": resource_version},
         "spec": {"containers": [{"name": ETCD_CONTAINER, "image": image}]},
     })
 }
@@ -161,13 +160,11 @@ fn pod_spec(desired: &Desired) -> Value {
 
 /// Returns the scheduling and image pull fields of the user's pod template.
 pub(super) fn scheduling_fields(pod: &PodTemplate) -> [(&'static str, Option<Value>); 4] {
+    let (selector, secrets) = (&pod.node_selector, &pod.image_pull_secrets);
     [
-        ("nodeSelector", json_unless_empty(&pod.node_selector, pod.node_selector.is_empty())),
-        ("tolerations", json_unless_empty(&pod.tolerations, pod.tolerations.is_empty())),
-        (
-            "imagePullSecrets",
-            json_unless_empty(&pod.image_pull_secrets, pod.image_pull_secrets.is_empty()),
-        ),
+        ("nodeSelector", (!selector.is_empty()).then(|| json!(selector))),
+        ("tolerations", (!pod.tolerations.is_empty()).then(|| json!(pod.tolerations))),
+        ("imagePullSecrets", (!secrets.is_empty()).then(|| json!(secrets))),
         ("priorityClassName", pod.priority_class_name.as_ref().map(|name| json!(name))),
     ]
 }
@@ -188,10 +185,6 @@ pub(super) fn security_context(pod: &PodTemplate) -> Value {
         context.extend(given);
     }
     context
-}
-
-fn json_unless_empty(value: &impl serde::Serialize, empty: bool) -> Option<Value> {
-    (!empty).then(|| json!(value))
 }
 
 pub(super) fn insert_optional_fields<const N: usize>(
@@ -281,10 +274,8 @@ fn etcd_env_vars(desired: &Desired) -> Value {
     let set = |name: &str, value: Option<i128>| {
         value.map(|value| json!({"name": name, "value": value.to_string()}))
     };
-    [Some(name), set("GOMEMLIMIT", memory), set("GOMAXPROCS", cores)]
-        .into_iter()
-        .flatten()
-        .collect()
+    let variables = [Some(name), set("GOMEMLIMIT", memory), set("GOMAXPROCS", cores)];
+    variables.into_iter().flatten().collect()
 }
 
 /// Returns `GOMEMLIMIT` in bytes: 90 % of the memory limit. The rest is for memory that Go does not count (C stacks,
@@ -328,7 +319,6 @@ fn liveness_probe(desired: &Desired) -> Value {
     })
 }
 
-/// The interval between liveness probes.
 const LIVENESS_PERIOD_SECONDS: i64 = 10;
 /// The assumed defragmentation throughput of a slow disk.
 const DEFRAG_BYTES_PER_SECOND: i64 = 50 << 20;
@@ -358,8 +348,8 @@ pub(crate) fn max_defragmentable_bytes(desired: &Desired) -> i64 {
 /// `NOSPACE` is ignored, because a full database still serves reads and deletes. With the compact hash check on,
 /// `CORRUPT` is ignored too, because one member's alarm would fail every member's probe.
 fn readiness_probe(desired: &Desired) -> Value {
-    let looks_for_corruption = desired.options.compact_hash_check == Some(true);
-    let path = match (desired.version.has_livez(), looks_for_corruption) {
+    let checks_hashes = desired.options.compact_hash_check == Some(true);
+    let path = match (desired.version.has_livez(), checks_hashes) {
         (true, true) => "/readyz?exclude=data_corruption",
         (true, false) => "/readyz",
         (false, true) => "/health?exclude=NOSPACE&exclude=CORRUPT",

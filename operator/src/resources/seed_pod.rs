@@ -3,7 +3,7 @@
 //! It runs etcd once with `initial-cluster-state: new`, unreachable for clients and peers. Members then only ever start with
 //! `existing`. So a process that can create a data directory never serves, and a process that serves cannot bootstrap.
 //!
-//! The pod is rendered from the members' template. It binds the PVC, so the scheduler has to place it would place the member.
+//! The pod is rendered from the members' template. It binds the PVC, so the scheduler has to place it like the member.
 //! It runs etcd rather than `etcdutl`, because some etcd images lack that program, and because it has to keep running: the
 //! scheduler ignores finished pods when it applies anti-affinity.
 
@@ -53,12 +53,9 @@ pub(crate) fn first_seed_value(desired: &Desired) -> String {
 }
 
 /// Returns the patch that sets [`SEED_LIMIT_ANNOTATION`], if the PVC is unchanged since it was observed.
-pub(crate) fn limit_patch(desired: &Desired, uid: &str, revision: &str, members: u32) -> Value {
-    annotation_patch(
-        uid,
-        revision,
-        json!({SEED_LIMIT_ANNOTATION: format!("{members}/{}", first_seed_value(desired))}),
-    )
+pub(crate) fn limit_patch(desired: &Desired, uid: &str, version: &str, members: u32) -> Value {
+    let limit = format!("{members}/{}", first_seed_value(desired));
+    annotation_patch(uid, version, json!({SEED_LIMIT_ANNOTATION: limit}))
 }
 
 /// The initial membership of a new cluster, shared by all seed pods of one bootstrap attempt.
@@ -144,9 +141,8 @@ pub(crate) fn seed_pod(
 /// Adds the PVC, as the StatefulSet controller would. The members' ConfigMap does not exist yet.
 fn add_volumes(spec: &mut Value, identity: &ClusterIdentity, ordinal: u32) {
     let Some(volumes) = spec["volumes"].as_array_mut() else { return };
-    for volume in
-        volumes.iter_mut().filter(|it| it["configMap"]["name"] == identity.config_map_name())
-    {
+    let config_map = identity.config_map_name();
+    for volume in volumes.iter_mut().filter(|it| it["configMap"]["name"] == config_map) {
         volume["configMap"]["optional"] = json!(true);
     }
     let claim = json!({"claimName": identity.pvc_name(ordinal)});

@@ -63,28 +63,28 @@ pub(crate) const RESTORING_ANNOTATION: &str = "etcd.etcd.io/restoring";
 
 /// Returns the patch that marks a PVC as being restored. It fails if the PVC has changed since it was observed, for
 /// example through a completed restore.
-pub(crate) fn restore_started_patch(uid: &str, revision: &str, backup: &str) -> Value {
-    annotation_patch(uid, revision, json!({RESTORING_ANNOTATION: backup}))
+pub(crate) fn restore_started_patch(uid: &str, version: &str, backup: &str) -> Value {
+    annotation_patch(uid, version, json!({RESTORING_ANNOTATION: backup}))
 }
 
 /// Returns the patch that marks a restore as complete, if the PVC is unchanged since it was observed.
 pub(crate) fn restore_completed_patch(
     uid: &str,
-    revision: &str,
+    version: &str,
     backup: &str,
     replaces: Option<&String>,
     backed_up: Option<String>,
 ) -> Value {
     let annotations = json!({RESTORED_ANNOTATION: backup, REPLACES_CLUSTER_ANNOTATION: replaces, BACKED_UP_DATA_ANNOTATION: backed_up, RESTORING_ANNOTATION: null});
-    annotation_patch(uid, revision, annotations)
+    annotation_patch(uid, version, annotations)
 }
 
 /// The value of [`RESTORED_ANNOTATION`] that matches no restore target.
 pub(crate) const DISCARDED_RESTORE_MARKER: &str = "@withdrawn";
 
 /// Returns the patch that makes the restored data on a PVC match no restore target.
-pub(crate) fn discard_restore_patch(uid: &str, revision: &str) -> Value {
-    annotation_patch(uid, revision, json!({RESTORED_ANNOTATION: DISCARDED_RESTORE_MARKER}))
+pub(crate) fn discard_restore_patch(uid: &str, version: &str) -> Value {
+    annotation_patch(uid, version, json!({RESTORED_ANNOTATION: DISCARDED_RESTORE_MARKER}))
 }
 
 /// The PVC annotation with the time at which a new cluster adopted the PVC.
@@ -92,10 +92,10 @@ pub(crate) const ADOPTED_AT_ANNOTATION: &str = "etcd.etcd.io/taken-over";
 
 /// Returns the patch that assigns a PVC to the cluster with the UID `by`, if the PVC is unchanged since it was
 /// observed.
-pub(crate) fn adopt_claim_patch(uid: &str, revision: &str, by: &str, now: Timestamp) -> Value {
+pub(crate) fn adopt_claim_patch(uid: &str, version: &str, by: &str, now: Timestamp) -> Value {
     json!({"metadata": {
         "uid": uid,
-        "resourceVersion": revision,
+        "resourceVersion": version,
         "labels": {CLUSTER_UID_LABEL: by},
         "annotations": {ADOPTED_AT_ANNOTATION: now.to_string()},
     }})
@@ -105,14 +105,13 @@ pub(crate) fn adopt_claim_patch(uid: &str, revision: &str, by: &str, now: Timest
 /// from a PVC that an autoresizer or a user has enlarged.
 pub(crate) const LARGEST_SPEC_SIZE_ANNOTATION: &str = "etcd.etcd.io/largest-spec-size";
 
-/// Returns the patch that sets a PersistentVolume's reclaim policy to `Retain`.
 pub(crate) fn retain_volume_patch() -> Value {
     json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
 }
 
 /// Returns the patch that sets [`KEPT_ANNOTATION`], if the PVC is unchanged since it was observed.
-pub(crate) fn keep_claim_patch(uid: &str, revision: &str, how: &str) -> Value {
-    annotation_patch(uid, revision, json!({KEPT_ANNOTATION: how}))
+pub(crate) fn keep_claim_patch(uid: &str, version: &str, how: &str) -> Value {
+    annotation_patch(uid, version, json!({KEPT_ANNOTATION: how}))
 }
 
 /// Renders the StatefulSet. `volumeClaimTemplates` is immutable, so for an existing StatefulSet the caller must keep
@@ -159,11 +158,11 @@ pub(crate) const ARGOCD_NO_PRUNE_ANNOTATION: (&str, &str) =
     ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false");
 
 /// Whether a PVC has the Argo CD annotation and all of the user's labels and annotations.
-pub(crate) fn has_desired_metadata(claim: &PersistentVolumeClaim, wanted: &PodMetadata) -> bool {
+pub(crate) fn has_desired_metadata(claim: &PersistentVolumeClaim, desired: &PodMetadata) -> bool {
     let (labels, annotations) = (claim.labels(), claim.annotations());
     annotations.contains_key(ARGOCD_NO_PRUNE_ANNOTATION.0)
-        && wanted.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
-        && wanted.annotations.iter().all(|(key, value)| annotations.get(key) == Some(value))
+        && desired.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
+        && desired.annotations.iter().all(|(key, value)| annotations.get(key) == Some(value))
 }
 
 /// Renders a PVC of the given size, as used in the StatefulSet's `volumeClaimTemplates`.
@@ -172,9 +171,8 @@ pub fn claim_template(desired: &Desired, name: String, size: &Quantity) -> Persi
     let mut labels = desired.claims.labels.clone();
     labels.extend(desired.identity.labels());
     let mut annotations = desired.claims.annotations.clone();
-    annotations.extend(
-        [ARGOCD_NO_PRUNE_ANNOTATION].map(|(key, value)| (key.to_owned(), value.to_owned())),
-    );
+    let (key, value) = ARGOCD_NO_PRUNE_ANNOTATION;
+    annotations.insert(key.to_owned(), value.to_owned());
     PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some(name),
@@ -222,9 +220,9 @@ fn claim_owner_references(desired: &Desired) -> Value {
 
 /// Returns the patch that resizes a PVC, if it is unchanged since it was observed.
 #[must_use]
-pub fn resize_claim_patch(uid: &str, revision: &str, size: &Quantity) -> Value {
+pub fn resize_claim_patch(uid: &str, version: &str, size: &Quantity) -> Value {
     json!({
-        "metadata": {"uid": uid, "resourceVersion": revision},
+        "metadata": {"uid": uid, "resourceVersion": version},
         "spec": {"resources": {"requests": {"storage": size}}},
     })
 }

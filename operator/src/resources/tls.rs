@@ -70,7 +70,6 @@ pub(super) fn client_urls(desired: &Desired, host: &str) -> String {
     urls.collect::<Vec<_>>().join(",")
 }
 
-/// Returns the value of etcd's `listen-peer-urls`.
 pub(super) fn listen_peer_urls(desired: &Desired) -> String {
     let plain = format!("http://0.0.0.0:{PEER_PORT}");
     let secure = format!("https://0.0.0.0:{SECURE_PEER_PORT}");
@@ -109,7 +108,6 @@ pub(super) fn tls_settings(desired: &Desired) -> String {
     lines
 }
 
-/// Whether members need certificates at all.
 fn needs_certificates(desired: &Desired) -> bool {
     desired.tls.is_some() || desired.peers != PeerListeners::Plain
 }
@@ -125,8 +123,7 @@ pub(super) fn pod_annotations(desired: &Desired) -> BTreeMap<String, String> {
         (PEER_LISTENERS_ANNOTATION, Some(peers)),
         (CA_BUNDLE_ANNOTATION, desired.accepted.clone()),
     ];
-    let all = all.into_iter();
-    all.filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
+    all.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
 }
 
 /// The base names of the certificates that are mounted into member pods.
@@ -161,26 +158,26 @@ pub(super) fn volume_mounts(desired: &Desired) -> Vec<Value> {
 /// Renders the Secret with all active certificates. Members mount only their own.
 pub(crate) fn active_certificates_secret(
     desired: &Desired,
-    in_use: &ActiveCertificates,
+    active: &ActiveCertificates,
     server_name: String,
 ) -> Value {
     let pairs = [
-        ("tls", &in_use.server),
-        ("operator", &in_use.operator),
-        ("client", &in_use.user),
-        ("peer", &in_use.peer),
-        ("peer-client", &in_use.peer_client),
+        ("tls", &active.server),
+        ("operator", &active.operator),
+        ("client", &active.user),
+        ("peer", &active.peer),
+        ("peer-client", &active.peer_client),
     ];
-    let gateway = in_use.gateway.iter().map(|pair| ("gateway", pair));
+    let gateway = active.gateway.iter().map(|pair| ("gateway", pair));
     let pairs: Vec<_> = pairs.into_iter().chain(gateway).collect();
     let more = [
-        (CA_KEY, in_use.authorities.concat()),
-        (CLIENT_CA_KEY, in_use.accepted.concat()),
-        (PEER_CA_KEY, in_use.peers_accepted.concat()),
+        (CA_KEY, active.authorities.concat()),
+        (CLIENT_CA_KEY, active.accepted.concat()),
+        (PEER_CA_KEY, active.peers_accepted.concat()),
         (SERVER_NAME_KEY, server_name),
     ];
     let mut secret = render_secret(desired, &desired.identity.tls_secret_name(), &pairs, more);
-    secret["metadata"]["annotations"] = json!({CHANGED_AT_ANNOTATION: in_use.changed.to_string()});
+    secret["metadata"]["annotations"] = json!({CHANGED_AT_ANNOTATION: active.changed.to_string()});
     secret
 }
 
@@ -207,7 +204,7 @@ const CHANGED_AT_ANNOTATION: &str = "etcd.etcd.io/changed";
 /// Reads the active certificates from their Secret. Returns `None` if it is incomplete or damaged.
 pub(crate) fn read_active_certificates(secret: &Secret) -> Option<ActiveCertificates> {
     let changed = secret.metadata.annotations.as_ref()?.get(CHANGED_AT_ANNOTATION)?;
-    let in_use = ActiveCertificates {
+    let active = ActiveCertificates {
         server: read_key_pair(secret, "tls")?,
         authorities: split_pem_bundle(&secret_text(secret, CA_KEY)?),
         changed: changed.parse().ok()?,
@@ -219,15 +216,15 @@ pub(crate) fn read_active_certificates(secret: &Secret) -> Option<ActiveCertific
         peer_client: read_key_pair(secret, "peer-client")?,
         peers_accepted: split_pem_bundle(&secret_text(secret, PEER_CA_KEY)?),
     };
-    in_use.is_well_formed().then_some(in_use)
+    active.is_well_formed().then_some(active)
 }
 
 /// Builds the operator's TLS client from the Secret with the active certificates, and returns those too.
 pub(crate) fn client_from_secret(secret: &Secret) -> Option<(TlsClient, ActiveCertificates)> {
-    let in_use = read_active_certificates(secret)?;
+    let active = read_active_certificates(secret)?;
     let name = secret_text(secret, SERVER_NAME_KEY)?;
-    let client = TlsClient::new(&in_use.authorities, Some(&in_use.operator), &name);
-    Some((client.ok()?, in_use))
+    let client = TlsClient::new(&active.authorities, Some(&active.operator), &name);
+    Some((client.ok()?, active))
 }
 
 /// The base name of the client certificate without a common name. It is for clients that log in with a password, as
@@ -237,13 +234,13 @@ const ANONYMOUS_CERTIFICATE_NAME: &str = "json";
 /// Renders the Secret that applications use to connect to the cluster.
 pub(crate) fn client_secret(
     desired: &Desired,
-    in_use: &ActiveCertificates,
-    nameless: Option<&CertKeyPair>,
+    active: &ActiveCertificates,
+    anonymous: Option<&CertKeyPair>,
 ) -> Value {
     let name = desired.identity.client_tls_secret_name();
-    let nameless = nameless.map(|pair| (ANONYMOUS_CERTIFICATE_NAME, pair));
-    let pairs: Vec<_> = [("tls", &in_use.user)].into_iter().chain(nameless).collect();
-    let more = [(CA_KEY, in_use.authorities.concat())];
+    let anonymous = anonymous.map(|pair| (ANONYMOUS_CERTIFICATE_NAME, pair));
+    let pairs: Vec<_> = [("tls", &active.user)].into_iter().chain(anonymous).collect();
+    let more = [(CA_KEY, active.authorities.concat())];
     render_secret(desired, &name, &pairs, more)
 }
 
@@ -257,34 +254,29 @@ pub(crate) fn etcd_user_secret(
     desired: &Desired,
     user: &EtcdUser,
     pair: &CertKeyPair,
-    in_use: &ActiveCertificates,
+    active: &ActiveCertificates,
 ) -> Value {
     let name = user_secret_name(user);
-    let more = [(CA_KEY, in_use.authorities.concat())];
+    let more = [(CA_KEY, active.authorities.concat())];
     let mut secret = render_secret(desired, &name, &[("tls", pair)], more);
-    secret["metadata"]["ownerReferences"] = json!([user.controller_owner_ref(&()).map(|owner| {
-        OwnerReference {
-            // Setting this field requires an extra permission on the owner.
-            block_owner_deletion: None,
-            ..owner
-        }
-    })]);
+    // Setting `blockOwnerDeletion` requires an extra permission on the owner.
+    let owner = user.controller_owner_ref(&());
+    let owner = owner.map(|owner| OwnerReference { block_owner_deletion: None, ..owner });
+    secret["metadata"]["ownerReferences"] = json!([owner]);
     secret
 }
 
-/// Returns the name of an EtcdUser's certificate Secret.
 pub(crate) fn user_secret_name(user: &EtcdUser) -> String {
     user.name_any() + "-etcd"
 }
 
-/// Reads the certificate and key from an EtcdUser's Secret.
 pub(crate) fn read_user_certificate(secret: &Secret) -> Option<CertKeyPair> {
     read_key_pair(secret, "tls")
 }
 
 /// Renders the Secret with the cluster's CA certificates and their private keys.
-pub(crate) fn ca_secret(desired: &Desired, signers: &ClusterCas) -> Value {
-    let ClusterCas { clients, peers } = signers;
+pub(crate) fn ca_secret(desired: &Desired, cas: &ClusterCas) -> Value {
+    let ClusterCas { clients, peers } = cas;
     let pairs = [
         ("tls", &clients.current),
         ("next", &clients.next),
@@ -296,17 +288,14 @@ pub(crate) fn ca_secret(desired: &Desired, signers: &ClusterCas) -> Value {
 
 /// Reads the cluster's CAs from their Secret. Returns `None` if it is incomplete or damaged.
 pub(crate) fn read_cluster_cas(secret: &Secret) -> Option<ClusterCas> {
-    let signers = ClusterCas {
-        clients: RotatingCa {
-            current: read_key_pair(secret, "tls")?,
-            next: read_key_pair(secret, "next")?,
-        },
-        peers: RotatingCa {
-            current: read_key_pair(secret, "peer")?,
-            next: read_key_pair(secret, "next-peer")?,
-        },
+    let read = |current: &str, next: &str| {
+        Some(RotatingCa {
+            current: read_key_pair(secret, current)?,
+            next: read_key_pair(secret, next)?,
+        })
     };
-    signers.is_well_formed().then_some(signers)
+    let cas = ClusterCas { clients: read("tls", "next")?, peers: read("peer", "next-peer")? };
+    cas.is_well_formed().then_some(cas)
 }
 
 /// Reads a user-provided server certificate and its CA bundle from a Secret.
@@ -349,24 +338,24 @@ pub(crate) fn cert_manager_certificate(
 }
 
 /// Renders the ConfigMap with the CAs that members trust. It is immutable, so no kubelet can have a stale version.
-pub(crate) fn ca_bundle_config_map(desired: &Desired, in_use: &ActiveCertificates) -> Value {
-    let name = desired.identity.ca_bundle_name(&in_use.ca_bundle_hash());
+pub(crate) fn ca_bundle_config_map(desired: &Desired, active: &ActiveCertificates) -> Value {
+    let name = desired.identity.ca_bundle_name(&active.ca_bundle_hash());
     json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": member_object_metadata(desired, &name),
         "immutable": true,
-        "data": {CA_KEY: in_use.accepted.concat(), PEER_CA_KEY: in_use.peers_accepted.concat()},
+        "data": {CA_KEY: active.accepted.concat(), PEER_CA_KEY: active.peers_accepted.concat()},
     })
 }
 
 /// Whether a CA bundle ConfigMap contains at least one of the active client CAs and one of the active peer CAs.
-pub(crate) fn contains_active_cas(list: &ConfigMap, in_use: &ActiveCertificates) -> bool {
-    let has = |key: &str, signers: &[String]| {
+pub(crate) fn contains_active_cas(list: &ConfigMap, active: &ActiveCertificates) -> bool {
+    let has = |key: &str, cas: &[String]| {
         let text = list.data.as_ref().and_then(|data| data.get(key));
-        text.is_some_and(|text| signers.iter().any(|signer| text.contains(signer)))
+        text.is_some_and(|text| cas.iter().any(|signer| text.contains(signer)))
     };
-    has(CA_KEY, &in_use.accepted) && has(PEER_CA_KEY, &in_use.peers_accepted)
+    has(CA_KEY, &active.accepted) && has(PEER_CA_KEY, &active.peers_accepted)
 }
 
 fn render_secret<const N: usize>(
@@ -437,11 +426,7 @@ mod tests {
         }
         let windows = pem.replace('\n', "\r\n");
         let authorities = read_from_files(windows.as_bytes(), pem.as_bytes(), &key).authorities;
-        assert_eq!(
-            authorities,
-            split_pem_bundle(&windows),
-            "other bytes would restart the members"
-        );
+        assert_eq!(authorities, split_pem_bundle(&windows), "a change would restart the members");
     }
 
     #[test]
@@ -449,12 +434,9 @@ mod tests {
         let CertifiedKey { cert, signing_key } =
             generate_simple_self_signed(Vec::new()).expect("a certificate");
         let (pem, key) = (cert.pem(), signing_key.serialize_pem());
-        let error =
-            check_certificate(&read_from_files(pem.as_bytes(), pem.as_bytes(), key.as_bytes()))
-                .unwrap_err();
-        assert!(
-            error.contains("subject alternative names") && error.ends_with(SERVER_DNS_NAME),
-            "{error}"
-        );
+        let certificate = read_from_files(pem.as_bytes(), pem.as_bytes(), key.as_bytes());
+        let error = check_certificate(&certificate).unwrap_err();
+        assert!(error.contains("subject alternative names"), "{error}");
+        assert!(error.ends_with(SERVER_DNS_NAME), "{error}");
     }
 }

@@ -16,34 +16,28 @@ use crate::{
 };
 
 /// Overrides the spec to keep requiring client certificates while any EtcdUser depends on them.
-pub(super) fn keep_requiring_certificates(desired: &mut Desired, facts: &DesiredStateInputs<'_>) {
+pub(super) fn keep_requiring_certificates(desired: &mut Desired, inputs: &DesiredStateInputs<'_>) {
     if desired.deleting || desired.requires_client_certificates() {
         return;
     }
-    if !facts.pods.values().any(|pod| pod.tls == Some(TlsMode::Required)) {
+    if !inputs.pods.values().any(|pod| pod.tls == Some(TlsMode::Required)) {
         return;
     }
-    let why = match facts.users {
+    let set = inputs.live.stateful_set.as_ref();
+    let why = match inputs.users {
         // The operator that started this rollout had read the EtcdUsers. Reverting it would start members with a
         // configuration that does not match their pods.
-        None if facts
-            .live
-            .stateful_set
-            .as_ref()
-            .is_some_and(|set| !template_requires_certificates(set)) =>
-        {
-            return;
-        }
+        None if set.is_some_and(|set| !template_requires_certificates(set)) => return,
         None => "the operator has not read the EtcdUsers yet, and the change could lock them out; \
              if this persists, install the CRDs and the ClusterRole of this release"
             .to_owned(),
         Some(users) => {
             let name = desired.identity.name.as_str();
-            let knows = |user: &&Arc<EtcdUser>| {
-                let status = user.status.as_ref();
-                status.is_some_and(|it| it.cluster.as_deref() == Some(name))
+            let is_synced = |user: &&Arc<EtcdUser>| {
+                user.status.as_ref().is_some_and(|it| it.cluster.as_deref() == Some(name))
             };
-            let names: Vec<String> = users.iter().filter(knows).map(|it| it.name_any()).collect();
+            let names: Vec<String> =
+                users.iter().filter(is_synced).map(|it| it.name_any()).collect();
             if names.is_empty() {
                 return;
             }
@@ -99,25 +93,23 @@ mod tests {
             stateful_set: Some(serde_json::from_value(set).expect("a StatefulSet")),
             ..LiveObjects::default()
         };
-        let facts = DesiredStateInputs {
+        let inputs = DesiredStateInputs {
             setup: &MemberSetup::from_status(&cluster, "cluster.local"),
             live: &live,
             pods: &[(0, PodView { tls: Some(TlsMode::Required), ..PodView::default() })].into(),
             users: None,
             certificates: None,
         };
-        let followed = resolve_valid_spec(&cluster, None).expect("a valid one");
-        let tls = desired_state(&followed, &facts).expect("a valid one").tls;
+        let valid = resolve_valid_spec(&cluster, None).expect("a valid one");
+        let tls = desired_state(&valid, &inputs).expect("a valid one").tls;
         assert!(tls.as_ref().is_none_or(|it| it.kept.is_some()));
         tls.is_some()
     }
 
     #[test]
     fn rollout_is_not_reverted_before_users_are_read() {
-        assert!(
-            still_requires_certificates(&json!({tls::TLS_MODE_ANNOTATION: "Required"})),
-            "the rollout has not started"
-        );
+        let required = json!({tls::TLS_MODE_ANNOTATION: "Required"});
+        assert!(still_requires_certificates(&required), "the rollout has not started");
         assert!(
             !still_requires_certificates(&json!({})),
             "an operator that had read the users started the rollout"

@@ -30,8 +30,8 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
         desired.options =
             desired.defaults.apply_to(&desired.options, guaranteed_volume_bytes(desired, live));
     }
-    let word = desired.defaults.recorded_name().unwrap_or(ETCD_DEFAULTS);
-    desired.claims.annotations.insert(DEFAULTS_ANNOTATION.to_owned(), word.to_owned());
+    let name = desired.defaults.recorded_name().unwrap_or(ETCD_DEFAULTS);
+    desired.claims.annotations.insert(DEFAULTS_ANNOTATION.to_owned(), name.to_owned());
     let size = largest_spec_size(desired, live);
     desired.claims.annotations.insert(LARGEST_SPEC_SIZE_ANNOTATION.to_owned(), size.0);
 }
@@ -53,17 +53,18 @@ fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
 /// version, because the registry may use its own tag format.
 fn image_in_use(cluster: &EtcdCluster, desired: &Desired, live: &LiveObjects) -> Option<String> {
     let spec = &cluster.spec;
-    let is_another =
+    let has_other_version =
         version_from_image(&spec.image).is_some_and(|it| it.to_string() != spec.version);
-    if desired.version_refused.is_none() && !is_another {
+    if desired.version_refused.is_none() && !has_other_version {
         return None;
     }
     let set = live.stateful_set.as_ref()?.spec.as_ref()?;
     let containers = &set.template.spec.as_ref()?.containers;
     let etcd = containers.iter().find(|it| it.name == ETCD_CONTAINER)?;
     let image = etcd.image.clone()?;
-    let is_it = version_from_image(&image).is_none_or(|release| release == desired.version);
-    is_it.then_some(image)
+    let is_same_version =
+        version_from_image(&image).is_none_or(|release| release == desired.version);
+    is_same_version.then_some(image)
 }
 
 /// Reads the cluster's defaults from its StatefulSet, ConfigMap or PVCs. The PVCs remain if the other two are deleted.
@@ -71,13 +72,13 @@ fn recorded_defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> De
     let set = live.stateful_set.as_ref().filter(|it| is_owned_by(*it, uid));
     let config = live.config_map.as_ref().filter(|it| is_owned_by(*it, uid));
     let is_new = set.is_none() && config.is_none() && !cluster.is_bootstrapped();
-    let word = set.and_then(|it| it.annotations().get(DEFAULTS_ANNOTATION).cloned());
-    let word = word.or_else(|| config?.annotations().get(DEFAULTS_ANNOTATION).cloned());
+    let name = set.and_then(|it| it.annotations().get(DEFAULTS_ANNOTATION).cloned());
+    let name = name.or_else(|| config?.annotations().get(DEFAULTS_ANNOTATION).cloned());
     let mut claims = live.claims.values().chain(live.left.values());
     let on_claims = claims.find_map(|it| it.annotations().get(DEFAULTS_ANNOTATION).cloned());
-    match word.or(on_claims) {
-        Some(word) if word == ETCD_DEFAULTS => Defaults::Etcd,
-        Some(word) => Defaults::from_recorded_name(&word),
+    match name.or(on_claims) {
+        Some(name) if name == ETCD_DEFAULTS => Defaults::Etcd,
+        Some(name) => Defaults::from_recorded_name(&name),
         None if is_joining(cluster) => Defaults::Joined,
         None if is_new => Defaults::Bounded,
         None => Defaults::Etcd,
@@ -86,21 +87,21 @@ fn recorded_defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> De
 
 /// Whether the cluster is about to join an existing etcd cluster, or is joining one.
 fn is_joining(cluster: &EtcdCluster) -> bool {
-    let is_told = cluster.spec.bootstrap.as_ref().is_some_and(|it| it.join.is_some());
+    let wants_join = cluster.spec.bootstrap.as_ref().is_some_and(|it| it.join.is_some());
     let status = cluster.status.as_ref();
-    is_told && (!cluster.is_bootstrapped() || status.is_some_and(|it| it.guest))
+    wants_join && (!cluster.is_bootstrapped() || status.is_some_and(|it| it.guest))
 }
 
 /// Returns the volume size in bytes that the quota can rely on. A new size counts once a volume has reached it. An
 /// earlier, larger size keeps counting, because volumes do not shrink.
 fn guaranteed_volume_bytes(desired: &Desired, live: &LiveObjects) -> i128 {
-    let wanted = quantity::to_units(&desired.storage_size).unwrap_or_default();
+    let requested = quantity::to_units(&desired.storage_size).unwrap_or_default();
     let sizes = live.claims.values().filter_map(|claim| {
         let before = minimum_size(claim).and_then(quantity::to_units);
         let has = capacity(claim).and_then(quantity::to_units)?;
-        Some(has.min(wanted.max(before.unwrap_or_default())))
+        Some(has.min(requested.max(before.unwrap_or_default())))
     });
-    sizes.max().unwrap_or(wanted)
+    sizes.max().unwrap_or(requested)
 }
 
 #[cfg(test)]
@@ -159,16 +160,16 @@ mod tests {
 
     #[test]
     fn cluster_keeps_its_initial_defaults() {
-        let (new, begun) = (cluster(json!({})), cluster(json!({"clusterID": "c"})));
+        let (new, bootstrapped) = (cluster(json!({})), cluster(json!({"clusterID": "c"})));
         let nothing = LiveObjects::default();
         assert_eq!(quota_mib(&new, &nothing), Some(256));
-        assert_eq!(quota_mib(&begun, &nothing), None, "the defaults are no longer recorded");
-        let early = live_objects(&begun, Defaults::Etcd);
-        assert_eq!((quota_mib(&new, &early), quota_mib(&begun, &early)), (None, None));
-        let mut later = live_objects(&begun, Defaults::Lasting);
-        assert_eq!(quota_mib(&begun, &later), Some(256));
+        assert_eq!(quota_mib(&bootstrapped, &nothing), None, "the defaults are no longer recorded");
+        let early = live_objects(&bootstrapped, Defaults::Etcd);
+        assert_eq!((quota_mib(&new, &early), quota_mib(&bootstrapped, &early)), (None, None));
+        let mut later = live_objects(&bootstrapped, Defaults::Lasting);
+        assert_eq!(quota_mib(&bootstrapped, &later), Some(256));
         later.config_map = None;
-        assert_eq!(quota_mib(&begun, &later), Some(256), "deleted by hand");
+        assert_eq!(quota_mib(&bootstrapped, &later), Some(256), "deleted by hand");
     }
 
     #[test]

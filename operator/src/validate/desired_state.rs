@@ -25,18 +25,18 @@ use crate::{
 /// # Errors
 /// Fails if the spec is invalid, or if the cluster needs certificates that are unavailable.
 pub(crate) fn desired_state(
-    followed: &LastValidSpec<'_>,
-    facts: &DesiredStateInputs<'_>,
+    valid: &LastValidSpec<'_>,
+    inputs: &DesiredStateInputs<'_>,
 ) -> Result<Desired, InvalidSpec> {
-    let (cluster, setup) = (&*followed.cluster, facts.setup);
-    let mut desired = followed.annotate_desired(validate_without_hash(cluster, &setup.domain)?);
-    desired.identity.volumes.clone_from(&facts.live.volumes);
-    apply_defaults(&mut desired, cluster, facts.live);
+    let (cluster, setup) = (&*valid.cluster, inputs.setup);
+    let mut desired = valid.annotate_desired(validate_without_hash(cluster, &setup.domain)?);
+    desired.identity.volumes.clone_from(&inputs.live.volumes);
+    apply_defaults(&mut desired, cluster, inputs.live);
     if let Some(EtcdRelease { version, image }) = setup.held.clone() {
         (desired.version, desired.image) = (version, image);
     }
-    keep_requiring_certificates(&mut desired, facts);
-    if let Some(certificates) = facts.certificates {
+    keep_requiring_certificates(&mut desired, inputs);
+    if let Some(certificates) = inputs.certificates {
         if desired.tls.is_some() && certificates.client.is_none() {
             check_can_run_without_tls(cluster, certificates)?;
             desired.tls = None;
@@ -49,9 +49,9 @@ pub(crate) fn desired_state(
     let joins = cluster.spec.bootstrap.as_ref().is_some_and(|it| it.join.is_some());
     desired.has_others =
         joins && !cluster.is_bootstrapped() || has_external_members(cluster, &desired);
-    let wanted = if over_tls && !joins { PeerConnections::Secure } else { PeerConnections::Plain };
-    let had = adopted_peer_mode(facts.live).filter(|_| over_tls);
-    let peers = setup.peers.or(had).unwrap_or(wanted);
+    let initial = if over_tls && !joins { PeerConnections::Secure } else { PeerConnections::Plain };
+    let adopted = adopted_peer_mode(inputs.live).filter(|_| over_tls);
+    let peers = setup.peers.or(adopted).unwrap_or(initial);
     desired.peers = PeerListeners::for_transition(peers, over_tls);
     desired.identity.secure_peers = peers == PeerConnections::Secure;
     desired.template_hash = template_hash(&desired);
@@ -59,8 +59,8 @@ pub(crate) fn desired_state(
 }
 
 fn has_external_members(cluster: &EtcdCluster, desired: &Desired) -> bool {
-    let members = cluster.status.iter().flat_map(|status| &status.members);
-    members.into_iter().any(|it| desired.identity.ordinal_of_name(&it.name).is_none())
+    let mut members = cluster.status.iter().flat_map(|status| &status.members);
+    members.any(|it| desired.identity.ordinal_of_name(&it.name).is_none())
 }
 
 /// Allows a cluster that already runs without TLS to continue without certificates. Any other cluster must wait for

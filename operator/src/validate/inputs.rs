@@ -22,7 +22,6 @@ pub(crate) struct MemberSetup {
     pub(crate) held: Option<EtcdRelease>,
 }
 
-/// An etcd version and its image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct EtcdRelease {
     pub(crate) version: EtcdVersion,
@@ -33,11 +32,10 @@ impl MemberSetup {
     /// Reads the setup from the cluster's status. `domain` applies only to a new cluster.
     pub(crate) fn from_status(cluster: &EtcdCluster, domain: &str) -> Self {
         let status = cluster.status.as_ref();
-        let told = status.and_then(|it| it.tls.as_ref()).map(|tls| tls.peers);
-        let has_begun = status.is_some_and(|it| it.cluster_id.is_some());
+        let recorded = status.and_then(|it| it.tls.as_ref()).map(|tls| tls.peers);
         Self {
             domain: domain_from_status(cluster).unwrap_or(domain).to_owned(),
-            peers: told.or(has_begun.then_some(PeerConnections::Plain)),
+            peers: recorded.or(cluster.is_bootstrapped().then_some(PeerConnections::Plain)),
             may_go_back: false,
             held: None,
         }
@@ -47,7 +45,6 @@ impl MemberSetup {
 /// The inputs other than the spec that determine [`Desired`](super::Desired).
 pub(crate) struct DesiredStateInputs<'a> {
     pub(crate) setup: &'a MemberSetup,
-    /// The cluster's Kubernetes objects.
     pub(crate) live: &'a LiveObjects,
     pub(crate) pods: &'a BTreeMap<u32, PodView>,
     /// The cluster's EtcdUsers, or `None` if the operator has not read them yet.

@@ -134,12 +134,12 @@ fn with_current_recipients(
 fn suspend_unencrypted_backups(written: &EtcdClusterSpec, earlier: &mut EtcdClusterSpec) -> bool {
     let encrypts =
         |spec: &EtcdClusterSpec| spec.backup.as_ref().is_some_and(|it| it.encryption.is_some());
-    let withholds = (written.encryption_unclear || encrypts(written)) && !encrypts(earlier);
-    earlier.encryption_unclear = withholds;
-    if let Some(options) = earlier.backup.as_mut().filter(|_| withholds) {
+    let suspends = (written.encryption_unclear || encrypts(written)) && !encrypts(earlier);
+    earlier.encryption_unclear = suspends;
+    if let Some(options) = earlier.backup.as_mut().filter(|_| suspends) {
         options.continuous = None;
     }
-    withholds
+    suspends
 }
 
 /// An EtcdCluster with the spec that applies to its backups.
@@ -154,8 +154,7 @@ pub(crate) fn spec_for_backups<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
 ) -> SpecForBackups<'a> {
-    let mut refused = cluster.spec.refused.iter();
-    let is_clear = !refused.any(SpecError::affects_backups);
+    let is_clear = !cluster.spec.refused.iter().any(SpecError::affects_backups);
     match resolve_valid_spec(cluster, set) {
         Ok(followed) => SpecForBackups { cluster: followed.cluster, may_prune: is_clear },
         Err(_) => SpecForBackups { cluster: Cow::Borrowed(cluster), may_prune: false },
@@ -164,7 +163,7 @@ pub(crate) fn spec_for_backups<'a>(
 
 fn restore_pruned_fields(cluster: &EtcdCluster, last: Option<RecordedSpec>) -> LastValidSpec<'_> {
     let Value::Object(mut spec) = json!(cluster.spec) else {
-        return with_current_spec(cluster);
+        return LastValidSpec { cluster: Cow::Borrowed(cluster), why: None, note: None };
     };
     let mut lost = Vec::new();
     if let Some(mut last) = last {
@@ -213,10 +212,6 @@ fn pruned_fields_message(lost: &[String]) -> String {
          them to the spec again{off}",
         fields.join(" and ")
     )
-}
-
-fn with_current_spec(cluster: &EtcdCluster) -> LastValidSpec<'_> {
-    LastValidSpec { cluster: Cow::Borrowed(cluster), why: None, note: None }
 }
 
 fn with_spec(cluster: &EtcdCluster, spec: Map<String, Value>) -> Option<EtcdCluster> {
@@ -271,20 +266,20 @@ mod tests {
     fn retain_policy_applies_even_if_the_spec_is_invalid() {
         let policy = |policy: &str| json!({"size": 3, "storage": {"retentionPolicy": policy}});
         let before = annotated_stateful_set(&cluster(1, policy("Delete")), None);
-        let goes_by = |spec: Value| {
+        let effective = |spec: Value| {
             let cluster = cluster(2, spec);
             let followed =
                 resolve_valid_spec(&cluster, Some(&before)).expect("the last valid spec");
             followed.cluster.spec.storage.retention_policy
         };
-        for word in ["Retain", "retain", "Keep"] {
-            let mut wrong = policy(word);
+        for name in ["Retain", "retain", "Keep"] {
+            let mut wrong = policy(name);
             wrong["size"] = json!(11);
-            assert_eq!(goes_by(wrong), RetentionPolicy::Retain, "{word}");
+            assert_eq!(effective(wrong), RetentionPolicy::Retain, "{name}");
         }
         let mut wrong = policy("Delete");
         wrong["size"] = json!(11);
-        assert_eq!(goes_by(wrong), RetentionPolicy::Delete, "as before");
+        assert_eq!(effective(wrong), RetentionPolicy::Delete, "as before");
     }
 
     #[test]
@@ -296,13 +291,13 @@ mod tests {
         };
         let before = annotated_stateful_set(&cluster(1, backup("b", 30)), None);
         let right = cluster(2, backup("b", 60));
-        let goes_by = spec_for_backups(&right, Some(&before));
-        assert!(goes_by.may_prune);
+        let effective = spec_for_backups(&right, Some(&before));
+        assert!(effective.may_prune);
         let wrong = cluster(2, backup("elsewhere", 3650));
-        let goes_by = spec_for_backups(&wrong, Some(&before));
-        let options = goes_by.cluster.spec.backup.as_ref().expect("backups");
+        let effective = spec_for_backups(&wrong, Some(&before));
+        let options = effective.cluster.spec.backup.as_ref().expect("backups");
         assert_eq!(json!(options.store), json!({"volume": {"claimName": "b"}}));
-        assert_eq!((options.keep.daily, goes_by.may_prune), (30, false));
+        assert_eq!((options.keep.daily, effective.may_prune), (30, false));
         assert!(!spec_for_backups(&wrong, None).may_prune);
 
         let mut elsewhere = backup("b", 60);
@@ -330,8 +325,7 @@ mod tests {
         let mut edited = cluster(7, json!({"size": 5}));
         edited.status.as_mut().expect("a status").retention_policy = None;
         assert!(has_tls(&edited, &before), "edited under the old CRD");
-        let off = json!({"size": 3, "tls": {"mode": "Disabled"}});
-        let off = cluster(3, off);
+        let off = cluster(3, json!({"size": 3, "tls": {"mode": "Disabled"}}));
         let off = resolve_valid_spec(&off, Some(&since)).expect("a spec").cluster;
         let tls = off.spec.tls.as_ref().map(|tls| tls.mode);
         assert_eq!(tls, Some(crate::api::TlsMode::Disabled));

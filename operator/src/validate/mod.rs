@@ -50,10 +50,7 @@ pub enum InvalidSpec {
     Fields(String),
     /// `spec.size` exceeds the maximum.
     #[error("spec.size is {size}: set it to a number from 0 to {MAX_CLUSTER_SIZE}")]
-    Size {
-        /// The value of `spec.size`.
-        size: u32,
-    },
+    Size { size: u32 },
     /// `spec.version` cannot be parsed.
     #[error("spec.version: {0}")]
     Version(#[from] ParseVersionError),
@@ -62,27 +59,16 @@ pub enum InvalidSpec {
         "spec.image has the tag {tag:?} and spec.version is {version}: leave the tag out, or \
          make them the same"
     )]
-    ImageTag {
-        /// The tag of `spec.image`.
-        tag: String,
-        /// The value of `spec.version`.
-        version: EtcdVersion,
-    },
+    ImageTag { tag: String, version: EtcdVersion },
     /// The operator does not support this etcd version.
     #[error("spec.version {version} is not supported: use a release of {SUPPORTED_VERSIONS}")]
-    Unsupported {
-        /// The value of `spec.version`.
-        version: EtcdVersion,
-    },
+    Unsupported { version: EtcdVersion },
     /// A new cluster requests an etcd version with a known serious bug.
     #[error(transparent)]
     Faulty(#[from] KnownBugError),
     /// `spec.storage.size` is not a positive byte quantity.
     #[error("spec.storage.size {size:?} is not an amount of bytes: write it like 8Gi")]
-    StorageSize {
-        /// The value of `spec.storage.size`.
-        size: String,
-    },
+    StorageSize { size: String },
     /// The election timeout is less than five heartbeat intervals.
     #[error(
         "spec.options.electionTimeoutMs is {election}, heartbeatIntervalMs {heartbeat}: set the \
@@ -96,16 +82,10 @@ pub enum InvalidSpec {
     },
     /// The pod template sets a reserved label or annotation.
     #[error("spec.podTemplate.metadata has {key}, which is reserved: choose another key")]
-    ReservedKey {
-        /// The reserved key.
-        key: String,
-    },
+    ReservedKey { key: String },
     /// An entry of `spec.tls.dnsNames` is neither a DNS name nor an IP address.
     #[error("spec.tls.dnsNames has {name:?}, which is neither a DNS name nor an IP address")]
-    DnsName {
-        /// The invalid entry.
-        name: String,
-    },
+    DnsName { name: String },
     /// The cluster cannot bootstrap because its certificates are unusable.
     #[error("spec.tls: {0}")]
     Certificates(String),
@@ -119,10 +99,7 @@ pub enum InvalidSpec {
     PausedWithoutCertificates(String),
     /// A metadata field that the API server always sets is missing, so the object was never stored.
     #[error("metadata.{field} is missing: the object does not come from an API server")]
-    Metadata {
-        /// The name of the missing field.
-        field: &'static str,
-    },
+    Metadata { field: &'static str },
 }
 
 /// Validates an EtcdCluster without looking at its live objects. See `validate/desired_state.rs` for those.
@@ -143,9 +120,9 @@ fn validate_fields(spec: &EtcdClusterSpec) -> Result<EtcdVersion, InvalidSpec> {
     if spec.size > MAX_CLUSTER_SIZE {
         return Err(InvalidSpec::Size { size: spec.size });
     }
-    let wanted: EtcdVersion = spec.version.parse()?;
-    if !wanted.is_supported() {
-        return Err(InvalidSpec::Unsupported { version: wanted });
+    let target: EtcdVersion = spec.version.parse()?;
+    if !target.is_supported() {
+        return Err(InvalidSpec::Unsupported { version: target });
     }
     if quantity::to_units(&spec.storage.size).is_none_or(|bytes| bytes < 1) {
         let size = spec.storage.size.0.clone();
@@ -159,15 +136,15 @@ fn validate_fields(spec: &EtcdClusterSpec) -> Result<EtcdVersion, InvalidSpec> {
     if let Some(key) = spec.pod_template.metadata.first_reserved_key() {
         return Err(InvalidSpec::ReservedKey { key: key.to_owned() });
     }
-    Ok(wanted)
+    Ok(target)
 }
 
 /// Like [`validate`], but leaves out the template hash, which must be computed last.
 fn validate_without_hash(cluster: &EtcdCluster, domain: &str) -> Result<Desired, InvalidSpec> {
     let spec = &cluster.spec;
-    let wanted = validate_fields(spec)?;
+    let target = validate_fields(spec)?;
     let VersionChoice { version, version_refused, mut refused, downgrade, image } =
-        choose_version(spec, running_versions(cluster.status.as_ref()), wanted)?;
+        choose_version(spec, running_versions(cluster.status.as_ref()), target)?;
     let tls = match spec.tls.as_ref().map(tls_settings) {
         None => None,
         Some((tls, None)) => tls,
@@ -225,42 +202,36 @@ struct VersionChoice {
 fn choose_version(
     spec: &EtcdClusterSpec,
     running: Option<RunningVersions>,
-    wanted: EtcdVersion,
+    target: EtcdVersion,
 ) -> Result<VersionChoice, InvalidSpec> {
-    let asked = image_for_version(&spec.image, wanted, wanted);
+    let target_image = image_for_version(&spec.image, target, target);
     let Some(running) = running else {
-        let image = asked?;
-        wanted.check_known_bugs()?;
+        let image = target_image?;
+        target.check_known_bugs()?;
         return Ok(VersionChoice {
-            version: wanted,
+            version: target,
             version_refused: None,
             refused: None,
             downgrade: None,
             image,
         });
     };
-    let path = running.check_change_to(wanted);
-    let (version, downgrade) = match (&asked, path) {
-        (Ok(image), Ok(())) if running.is_minor_downgrade(wanted) => {
-            let (to, image) = (wanted, image.clone());
-            (running.latest, Some(Downgrade { to, image }))
+    let path = running.check_change_to(target);
+    let (version, downgrade) = match (&target_image, path) {
+        (Ok(image), Ok(())) if running.is_minor_downgrade(target) => {
+            (running.latest, Some(Downgrade { to: target, image: image.clone() }))
         }
-        (Ok(_), Ok(())) => (wanted, None),
+        (Ok(_), Ok(())) => (target, None),
         _ => (running.latest, None),
     };
-    let image = match &asked {
-        Ok(_) => image_for_version(&spec.image, wanted, version)?,
+    let image = match &target_image {
+        Ok(_) => image_for_version(&spec.image, target, version)?,
         Err(_) => format!("{}:v{version}", image_repository(&spec.image)),
     };
-    Ok(VersionChoice {
-        version,
-        version_refused: path.err().filter(|_| asked.is_ok()),
-        refused: asked
-            .err()
-            .map(|invalid| format!("{invalid}; members keep running etcd {version}")),
-        downgrade,
-        image,
-    })
+    let version_refused = path.err().filter(|_| target_image.is_ok());
+    let refused =
+        target_image.err().map(|why| format!("{why}; members keep running etcd {version}"));
+    Ok(VersionChoice { version, version_refused, refused, downgrade, image })
 }
 
 /// Returns the TLS settings with only the valid DNS names, and an error for the first invalid name.
@@ -269,9 +240,8 @@ fn tls_settings(options: &TlsOptions) -> (Option<DesiredTls>, Option<InvalidSpec
         let name = name.strip_prefix("*.").unwrap_or(name);
         ServerName::try_from(name).is_ok()
     };
-    let (names, others): (Vec<&String>, _) = options.dns_names.iter().partition(is_name);
-    let others: Vec<&String> = others;
-    let invalid = others.first().map(|name| InvalidSpec::DnsName { name: (*name).clone() });
+    let (names, invalid): (Vec<&String>, Vec<_>) = options.dns_names.iter().partition(is_name);
+    let invalid = invalid.first().map(|name| InvalidSpec::DnsName { name: (*name).clone() });
     let tls = (options.mode != TlsMode::Disabled).then(|| DesiredTls {
         mode: options.mode,
         client_certificates: options.client_certificates,
@@ -304,18 +274,18 @@ pub(crate) fn image_repository(image: &str) -> &str {
 /// differently, but only if `runs` is the requested version, because the tag determines what runs.
 fn image_for_version(
     image: &str,
-    wanted: EtcdVersion,
+    target: EtcdVersion,
     runs: EtcdVersion,
 ) -> Result<String, InvalidSpec> {
     let repository = image_repository(image);
     let tag = &image[repository.len()..];
-    if tag.is_empty() || wanted != runs {
+    if tag.is_empty() || target != runs {
         return Ok(format!("{repository}:v{runs}"));
     }
     match version_from_image(image) {
-        Some(version) if version != wanted => {
+        Some(version) if version != target => {
             let tag = tag.trim_start_matches(':').split('@').next();
-            Err(InvalidSpec::ImageTag { tag: tag.unwrap_or_default().to_owned(), version: wanted })
+            Err(InvalidSpec::ImageTag { tag: tag.unwrap_or_default().to_owned(), version: target })
         }
         _ => Ok(image.to_owned()),
     }

@@ -51,10 +51,8 @@ pub(super) fn find_unknown_suite(list: &str) -> Option<&str> {
 }
 
 fn has_any_suite(flags: &BTreeMap<String, String>, suites: &[&str]) -> Option<bool> {
-    Some(
-        comma_separated_items(flag_value(flags, "cipher-suites")?)
-            .any(|name| suites.contains(&name)),
-    )
+    let list = flag_value(flags, "cipher-suites")?;
+    Some(comma_separated_items(list).any(|name| suites.contains(&name)))
 }
 
 impl EtcdClusterSpec {

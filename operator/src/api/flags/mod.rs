@@ -30,14 +30,14 @@ enum FlagType {
     /// A positive integer, for retention limits where 0 would mean unlimited.
     NumberAbove0,
     Switch,
-    Length,
-    LengthAbove0,
+    Duration,
+    DurationAbove0,
     /// A boolean flag that is the named feature gate from etcd 3.6 on.
     Gate(&'static str),
 }
 use FlagType::{
-    CipherSuites, Gate, Length, LengthAbove0, Number, NumberAbove0, NumberUpTo, Origins, Switch,
-    Text, Tls, TokenProvider,
+    CipherSuites, Duration, DurationAbove0, Gate, Number, NumberAbove0, NumberUpTo, Origins,
+    Switch, Text, Tls, TokenProvider,
 };
 
 /// Go's `int` and `uint32`.
@@ -50,79 +50,58 @@ const MAX_SAMPLING_RATE: u64 = 1_000_000;
 /// Why the corruption check that kubeadm enables is rejected, as a flag and as a feature gate.
 const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because the check at start-up also keeps a healthy member from starting next to a corrupt one: remove it; spec.options.compactHashCheck detects corruption by majority";
 
-/// A flag's name in etcd 3.5, if it differs.
-type LegacyFlagName = Option<&'static str>;
+/// A flag's name in etcd 3.5.
+#[derive(Clone, Copy)]
+enum LegacyName {
+    Same,
+    /// The current name with the prefix `experimental-`.
+    Experimental,
+    Renamed(&'static str),
+}
+use LegacyName::{Experimental, Renamed, Same};
 
-const SUPPORTED_FLAGS: [(&str, FlagType, LegacyFlagName); 41] = [
-    ("auth-token", TokenProvider, None),
-    ("auth-token-ttl", Number, None),
-    ("backend-batch-interval", Length, None),
-    ("backend-batch-limit", INT, None),
-    ("backend-bbolt-freelist-type", Text, None),
-    ("bcrypt-cost", Number, None),
-    (
-        "bootstrap-defrag-threshold-megabytes",
-        Number,
-        Some("experimental-bootstrap-defrag-threshold-megabytes"),
-    ),
-    ("cipher-suites", CipherSuites, None),
-    ("compact-hash-check-time", LengthAbove0, Some("experimental-compact-hash-check-time")),
-    ("compaction-batch-limit", INT, Some("experimental-compaction-batch-limit")),
-    ("compaction-sleep-interval", Length, Some("experimental-compaction-sleep-interval")),
-    ("corrupt-check-time", Length, Some("experimental-corrupt-check-time")),
-    ("cors", Origins, None),
-    ("distributed-tracing-address", Text, Some("experimental-distributed-tracing-address")),
-    ("distributed-tracing-instance-id", Text, Some("experimental-distributed-tracing-instance-id")),
-    (
-        "distributed-tracing-sampling-rate",
-        INT,
-        Some("experimental-distributed-tracing-sampling-rate"),
-    ),
-    (
-        "distributed-tracing-service-name",
-        Text,
-        Some("experimental-distributed-tracing-service-name"),
-    ),
-    ("downgrade-check-time", Length, Some("experimental-downgrade-check-time")),
-    ("enable-distributed-tracing", Switch, Some("experimental-enable-distributed-tracing")),
-    ("enable-grpc-gateway", Switch, None),
-    (
-        "enable-lease-checkpoint",
-        Gate("LeaseCheckpoint"),
-        Some("experimental-enable-lease-checkpoint"),
-    ),
-    (
-        "enable-lease-checkpoint-persist",
-        Gate("LeaseCheckpointPersist"),
-        Some("experimental-enable-lease-checkpoint-persist"),
-    ),
-    ("enable-pprof", Switch, None),
-    ("grpc-keepalive-interval", Length, None),
-    ("grpc-keepalive-min-time", Length, None),
-    ("grpc-keepalive-timeout", Length, None),
-    ("host-whitelist", Text, None),
-    ("initial-election-tick-advance", Switch, None),
-    ("max-concurrent-streams", UINT32, None),
-    ("max-snapshots", NumberAbove0, None),
-    ("max-wals", NumberAbove0, None),
-    ("metrics", Text, None),
-    ("pre-vote", Switch, None),
-    ("snapshot-catchup-entries", Number, Some("experimental-snapshot-catch-up-entries")),
-    (
-        "stop-grpc-service-on-defrag",
-        Gate("StopGRPCServiceOnDefrag"),
-        Some("experimental-stop-grpc-service-on-defrag"),
-    ),
-    ("tls-max-version", Tls, None),
-    ("tls-min-version", Tls, None),
-    (
-        "txn-mode-write-with-shared-buffer",
-        Gate("TxnModeWriteWithSharedBuffer"),
-        Some("experimental-txn-mode-write-with-shared-buffer"),
-    ),
-    ("warning-apply-duration", Length, Some("experimental-warning-apply-duration")),
-    ("warning-unary-request-duration", Length, Some("experimental-warning-unary-request-duration")),
-    ("watch-progress-notify-interval", Length, Some("experimental-watch-progress-notify-interval")),
+const SUPPORTED_FLAGS: [(&str, FlagType, LegacyName); 41] = [
+    ("auth-token", TokenProvider, Same),
+    ("auth-token-ttl", Number, Same),
+    ("backend-batch-interval", Duration, Same),
+    ("backend-batch-limit", INT, Same),
+    ("backend-bbolt-freelist-type", Text, Same),
+    ("bcrypt-cost", Number, Same),
+    ("bootstrap-defrag-threshold-megabytes", Number, Experimental),
+    ("cipher-suites", CipherSuites, Same),
+    ("compact-hash-check-time", DurationAbove0, Experimental),
+    ("compaction-batch-limit", INT, Experimental),
+    ("compaction-sleep-interval", Duration, Experimental),
+    ("corrupt-check-time", Duration, Experimental),
+    ("cors", Origins, Same),
+    ("distributed-tracing-address", Text, Experimental),
+    ("distributed-tracing-instance-id", Text, Experimental),
+    ("distributed-tracing-sampling-rate", INT, Experimental),
+    ("distributed-tracing-service-name", Text, Experimental),
+    ("downgrade-check-time", Duration, Experimental),
+    ("enable-distributed-tracing", Switch, Experimental),
+    ("enable-grpc-gateway", Switch, Same),
+    ("enable-lease-checkpoint", Gate("LeaseCheckpoint"), Experimental),
+    ("enable-lease-checkpoint-persist", Gate("LeaseCheckpointPersist"), Experimental),
+    ("enable-pprof", Switch, Same),
+    ("grpc-keepalive-interval", Duration, Same),
+    ("grpc-keepalive-min-time", Duration, Same),
+    ("grpc-keepalive-timeout", Duration, Same),
+    ("host-whitelist", Text, Same),
+    ("initial-election-tick-advance", Switch, Same),
+    ("max-concurrent-streams", UINT32, Same),
+    ("max-snapshots", NumberAbove0, Same),
+    ("max-wals", NumberAbove0, Same),
+    ("metrics", Text, Same),
+    ("pre-vote", Switch, Same),
+    ("snapshot-catchup-entries", Number, Renamed("experimental-snapshot-catch-up-entries")),
+    ("stop-grpc-service-on-defrag", Gate("StopGRPCServiceOnDefrag"), Experimental),
+    ("tls-max-version", Tls, Same),
+    ("tls-min-version", Tls, Same),
+    ("txn-mode-write-with-shared-buffer", Gate("TxnModeWriteWithSharedBuffer"), Experimental),
+    ("warning-apply-duration", Duration, Experimental),
+    ("warning-unary-request-duration", Duration, Experimental),
+    ("watch-progress-notify-interval", Duration, Experimental),
 ];
 
 /// The flags that have a dedicated field in `spec.options`, with that field's name.
@@ -142,7 +121,7 @@ const FLAGS_WITH_SPEC_FIELDS: [(&str, &str); 10] = [
 /// The extra flags, rendered for etcd's configuration file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RenderedFlags {
-    pub(crate) lines: Vec<(&'static str, String)>,
+    pub(crate) lines: Vec<(String, String)>,
     /// The feature gates as `Name=value`, for etcd 3.6 and later.
     pub(crate) gates: Vec<String>,
 }
@@ -152,26 +131,25 @@ fn normalize_flag_name(name: &str) -> &str {
     name.strip_prefix("experimental-").unwrap_or(name)
 }
 
-fn find_flag(name: &str) -> Option<&'static (&'static str, FlagType, LegacyFlagName)> {
-    let meant = normalize_flag_name(name);
-    let is_early =
-        |early: LegacyFlagName| early.is_some_and(|it| self::normalize_flag_name(it) == meant);
-    SUPPORTED_FLAGS.iter().find(|(known, _, early)| *known == meant || is_early(*early))
+fn find_flag(name: &str) -> Option<&'static (&'static str, FlagType, LegacyName)> {
+    let name = normalize_flag_name(name);
+    SUPPORTED_FLAGS.iter().find(|(known, _, legacy)| {
+        *known == name || matches!(legacy, Renamed(old) if normalize_flag_name(old) == name)
+    })
 }
 
 /// Returns an error message if the flag is unsupported or its value is invalid.
 pub(super) fn flag_error(name: &str, value: &str) -> Option<String> {
     if let Some((_, form, _)) = find_flag(name) {
+        let expected = expected_format(*form);
         if let (CipherSuites, Some(suite)) = (form, cipher_suites::find_unknown_suite(value)) {
-            return Some(format!(
-                "has the unknown suite {suite:?}: expected {}",
-                expected_format(*form)
-            ));
+            return Some(format!("has the unknown suite {suite:?}: expected {expected}"));
         }
-        let is_refused = parse_flag_value(*form, value).is_none();
-        return is_refused.then(|| format!("is {value:?}: expected {}", expected_format(*form)));
+        let is_invalid = parse_flag_value(*form, value).is_none();
+        return is_invalid.then(|| format!("is {value:?}: expected {expected}"));
     }
-    match normalize_flag_name(name) {
+    let name = normalize_flag_name(name);
+    match name {
         "initial-corrupt-check" => return Some(INITIAL_CORRUPT_CHECK_MESSAGE.to_owned()),
         "feature-gates" => {
             let advice = comma_separated_items(value).map(feature_gate_advice);
@@ -180,9 +158,7 @@ pub(super) fn flag_error(name: &str, value: &str) -> Option<String> {
         }
         _ => {}
     }
-    if let Some((_, field)) =
-        FLAGS_WITH_SPEC_FIELDS.iter().find(|(flag, _)| *flag == normalize_flag_name(name))
-    {
+    if let Some((_, field)) = FLAGS_WITH_SPEC_FIELDS.iter().find(|(flag, _)| *flag == name) {
         return Some(format!("has a dedicated field: use spec.options.{field}"));
     }
     let names: Vec<&str> = SUPPORTED_FLAGS.iter().map(|(name, ..)| *name).collect();
@@ -204,15 +180,13 @@ fn feature_gate_advice(item: &str) -> String {
     }
 }
 
-/// The items of a comma-separated list.
 fn comma_separated_items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|it| !it.is_empty())
 }
 
 /// Returns the value of the flag `name`, under whichever of its aliases the user set it.
 fn flag_value<'a>(flags: &'a BTreeMap<String, String>, name: &str) -> Option<&'a str> {
-    let mut all = flags.iter();
-    let (_, value) = all.find(|(it, _)| find_flag(it).is_some_and(|it| it.0 == name))?;
+    let (_, value) = flags.iter().find(|(it, _)| find_flag(it).is_some_and(|it| it.0 == name))?;
     Some(value.trim())
 }
 
@@ -234,13 +208,11 @@ pub(super) fn flag_conflict(flags: &BTreeMap<String, String>) -> Option<String> 
     }
     let suites = value("cipher-suites")?;
     if value("tls-min-version") == Some("TLS1.3") {
-        return Some(
-            "cipher-suites cannot be set when tls-min-version is TLS1.3: remove one of them"
-                .to_owned(),
-        );
+        let why = "cipher-suites cannot be set when tls-min-version is TLS1.3: remove one of them";
+        return Some(why.to_owned());
     }
-    let is_usual = suites.contains("AES_128_GCM_SHA256");
-    (!is_usual).then(|| {
+    let has_http2_suite = suites.contains("AES_128_GCM_SHA256");
+    (!has_http2_suite).then(|| {
         let suite = cipher_suites::HTTP2_ECDSA_SUITE;
         format!("cipher-suites lacks the suite that HTTP/2 requires: add {suite}")
     })
@@ -269,7 +241,7 @@ fn expected_format(form: FlagType) -> String {
         Number => "a whole number",
         NumberAbove0 => "a whole number above 0",
         Switch | Gate(_) => "true or false",
-        Length | LengthAbove0 => "a duration such as 100ms or 5m",
+        Duration | DurationAbove0 => "a duration such as 100ms or 5m",
     };
     text.to_owned()
 }
@@ -291,8 +263,8 @@ fn parse_flag_value(form: FlagType, value: &str) -> Option<Value> {
         Number => value.parse::<u64>().ok().map(|it| json!(it)),
         NumberAbove0 => value.parse::<u64>().ok().filter(|it| *it > 0).map(|it| json!(it)),
         Switch | Gate(_) => value.to_lowercase().parse::<bool>().ok().map(|it| json!(it)),
-        Length => length().map(|it| json!(it)),
-        LengthAbove0 => length().filter(|it| *it > 0).map(|it| json!(it)),
+        Duration => length().map(|it| json!(it)),
+        DurationAbove0 => length().filter(|it| *it > 0).map(|it| json!(it)),
     }
 }
 
@@ -300,12 +272,16 @@ fn parse_flag_value(form: FlagType, value: &str) -> Option<Value> {
 pub(crate) fn render_flags(flags: &BTreeMap<String, String>, has_gates: bool) -> RenderedFlags {
     let mut all = RenderedFlags::default();
     for (name, value) in flags {
-        let Some((name, form, early)) = find_flag(name) else { continue };
+        let Some((name, form, legacy)) = find_flag(name) else { continue };
         let Some(value) = parse_flag_value(*form, value) else { continue };
-        match (form, has_gates) {
-            (Gate(gate), true) => all.gates.push(format!("{gate}={value}")),
-            (_, true) => all.lines.push((name, value.to_string())),
-            (_, false) => all.lines.push((early.unwrap_or(name), value.to_string())),
+        let name = match legacy {
+            Experimental if !has_gates => format!("experimental-{name}"),
+            Renamed(old) if !has_gates => (*old).to_owned(),
+            _ => (*name).to_owned(),
+        };
+        match form {
+            Gate(gate) if has_gates => all.gates.push(format!("{gate}={value}")),
+            _ => all.lines.push((name, value.to_string())),
         }
     }
     all
@@ -315,20 +291,24 @@ pub(crate) fn render_flags(flags: &BTreeMap<String, String>, has_gates: bool) ->
 mod tests {
     use super::*;
 
+    fn why(name: &str, value: &str) -> String {
+        flag_error(name, value).unwrap_or_default()
+    }
+
     fn flag_map(all: &[(&str, &str)]) -> BTreeMap<String, String> {
         all.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
 
     #[test]
     fn flags_are_rendered_with_each_releases_names() {
-        let wanted = flag_map(&[
+        let flags = flag_map(&[
             ("--experimental-compaction-batch-limit", "500"),
             ("max-wals", "10"),
             ("enable-lease-checkpoint", "True"),
             ("watch-progress-notify-interval", "5s"),
             ("cors", "https://a.example:443"),
         ]);
-        let old = render_flags(&wanted, false);
+        let old = render_flags(&flags, false);
         assert_eq!(old.gates, Vec::<String>::new());
         let text = |lines: RenderedFlags| {
             let mut lines: Vec<_> =
@@ -340,7 +320,7 @@ mod tests {
             text(old),
             "cors: \"https://a.example:443\"\nexperimental-compaction-batch-limit: 500\nexperimental-enable-lease-checkpoint: true\nexperimental-watch-progress-notify-interval: 5000000000\nmax-wals: 10"
         );
-        let new = render_flags(&wanted, true);
+        let new = render_flags(&flags, true);
         assert_eq!(new.gates, ["LeaseCheckpoint=true"]);
         assert_eq!(
             text(new),
@@ -350,7 +330,6 @@ mod tests {
 
     #[test]
     fn invalid_flags_are_rejected_with_a_remedy() {
-        let why = |name, value| flag_error(name, value).unwrap_or_default();
         assert_eq!(why("max-wals", "10"), "");
         assert!(why("bcrypt-cost", "ten").ends_with("a whole number"));
         assert!(why("warning-apply-duration", "100").contains("such as 100ms"));
@@ -423,15 +402,9 @@ mod tests {
 
     #[test]
     fn kubeadms_flags_are_rejected_with_the_real_reason() {
-        let why = |name, value| flag_error(name, value).unwrap_or_default();
-        assert_eq!(
-            why("--experimental-initial-corrupt-check", "true"),
-            INITIAL_CORRUPT_CHECK_MESSAGE
-        );
-        assert!(
-            why("--feature-gates", "InitialCorruptCheck=true")
-                .ends_with(INITIAL_CORRUPT_CHECK_MESSAGE)
-        );
+        let message = INITIAL_CORRUPT_CHECK_MESSAGE;
+        assert_eq!(why("--experimental-initial-corrupt-check", "true"), message);
+        assert!(why("--feature-gates", "InitialCorruptCheck=true").ends_with(message));
         assert_eq!(
             why("feature-gates", "LeaseCheckpoint=true, CompactHashCheck=false,Other=true"),
             "cannot be set directly; for LeaseCheckpoint, set the flag enable-lease-checkpoint; \

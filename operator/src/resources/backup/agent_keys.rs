@@ -25,8 +25,8 @@ pub(crate) fn mount_decryption_keys(pod: &mut Value, secret: Option<&SecretRefer
     // and may not need a key.
     let secret = json!({"secretName": secret.name, "optional": true});
     push_to_array(&mut pod["spec"]["volumes"], json!({"name": "keys", "secret": secret}));
-    for place in ["initContainers", "containers"] {
-        let containers = pod["spec"].get_mut(place).and_then(Value::as_array_mut);
+    for field in ["initContainers", "containers"] {
+        let containers = pod["spec"].get_mut(field).and_then(Value::as_array_mut);
         for agent in containers.into_iter().flatten().filter(|it| it["name"] == AGENT_CONTAINER) {
             let mount = json!({"name": "keys", "mountPath": KEYS_MOUNT, "readOnly": true});
             push_to_array(&mut agent["volumeMounts"], mount);

@@ -68,23 +68,19 @@ const FAILED_NODE_TAINTS: [&str; 2] =
     ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
 const FAILED_NODE_TOLERATION_SECONDS: i64 = 30;
 
-/// The mount path of the backup store's CA bundle.
 const STORE_CA_MOUNT: &str = "/store";
 
 pub use super::agent_template::{AGENT_CONTAINER, with_snapshot_storage};
 pub(crate) use super::agent_template::{is_mesh_label, without_default_requests};
 
-/// The inputs for rendering a backup pod.
 pub struct BackupPodInputs<'a> {
     /// The operator's image, which contains the backup agent.
     pub image: &'a str,
     /// Environment variables besides the credentials.
     pub variables: &'a BTreeMap<String, String>,
-    /// The cluster to back up.
     pub cluster: &'a ClusterIdentity,
     /// The ordinal of the member to take the snapshot from.
     pub member: u32,
-    /// The store that the backup is written to.
     pub store: &'a Store,
     /// The cluster's `spec.podTemplate`.
     pub template: &'a PodTemplate,
@@ -132,8 +128,7 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupPodInputs<'_>)
     arguments.extend(from.more.iter().cloned());
     let resources = template::agent_resources(from.resources);
     let mut container = agent_container(from.image, &arguments, from.store, resources);
-    let tls = from.tls.as_deref().map(tls::agent_env_vars);
-    let tls = tls.into_iter().flatten();
+    let tls = from.tls.as_deref().map(tls::agent_env_vars).into_iter().flatten();
     for variable in tls.chain(literal_env_vars(from.variables)) {
         push_to_array(&mut container["env"], variable);
     }
@@ -170,7 +165,6 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupPodInputs<'_>)
     with_workload_identity(pod, from.store)
 }
 
-/// Name of the pod that restores a cluster.
 #[must_use]
 pub fn restore_pod_name(identity: &ClusterIdentity) -> String {
     format!("{}-restore", identity.name)
@@ -219,19 +213,13 @@ pub fn restore_pod(
     metadata["annotations"]["kubectl.kubernetes.io/default-container"] = json!(AGENT_CONTAINER);
     let mut spec = base_pod_spec(user, &from.store);
     let affinity = template::restore_pod_affinity(user, &labels, &identity.labels());
-    let spread = user.topology_spread_constraints.as_ref();
-    insert_optional_fields(
-        &mut spec,
-        [
-            ("affinity", affinity.map(|it| json!(it))),
-            ("topologySpreadConstraints", spread.map(|it| json!(it))),
-        ],
-    );
+    let affinity = affinity.map(|it| json!(it));
+    let spread = user.topology_spread_constraints.as_ref().map(|it| json!(it));
+    let placement = [("affinity", affinity), ("topologySpreadConstraints", spread)];
+    insert_optional_fields(&mut spec, placement);
     metadata["labels"] = json!(labels);
-    push_to_array(
-        &mut spec["volumes"],
-        json!({"name": "data", "persistentVolumeClaim": {"claimName": identity.pvc_name(0)}}),
-    );
+    let claim = json!({"claimName": identity.pvc_name(0)});
+    push_to_array(&mut spec["volumes"], json!({"name": "data", "persistentVolumeClaim": claim}));
     spec["initContainers"] = match from.is_data_dir {
         true => {
             let copy = copy_container(image, from, template::agent_resources(&resources));
@@ -302,8 +290,8 @@ fn copy_reader_container(desired: &Desired, size: Option<i64>) -> Value {
 #[must_use]
 pub fn with_pull_policy(mut pod: Value, policy: Option<&str>) -> Value {
     let Some(policy) = policy else { return pod };
-    for place in ["initContainers", "containers"] {
-        let containers = pod["spec"][place].as_array_mut().into_iter().flatten();
+    for field in ["initContainers", "containers"] {
+        let containers = pod["spec"][field].as_array_mut().into_iter().flatten();
         for container in
             containers.filter(|it| it["name"] == AGENT_CONTAINER || it["name"] == COPY_CONTAINER)
         {
@@ -334,30 +322,19 @@ fn fetch_arguments(
     ]);
     arguments.extend(if from.is_data_dir {
         to_strings(["--file", &from.backup, "--served-at", &COPY_READER_PORT.to_string()])
-            .into_iter()
     } else if from.is_file {
-        to_strings(["--file", &from.backup]).into_iter()
-    } else {
+        to_strings(["--file", &from.backup])
+    } else if from.backup.starts_with(TARGET_PREFIX) {
         // A point-in-time target is not a backup name in the store, but it identifies the restored data on the volume.
-        match from.backup.starts_with(TARGET_PREFIX) {
-            true => to_strings([
-                "--cluster",
-                &from.cluster,
-                "--from",
-                LATEST_BACKUP,
-                "--named",
-                &from.backup,
-            ])
-            .into_iter(),
-            false => to_strings(["--cluster", &from.cluster, "--from", &from.backup]).into_iter(),
-        }
+        to_strings(["--cluster", &from.cluster, "--from", LATEST_BACKUP, "--named", &from.backup])
+    } else {
+        to_strings(["--cluster", &from.cluster, "--from", &from.backup])
     });
     let backed_up = from.backed_up.iter();
     arguments.extend(backed_up.flat_map(|dir| ["--backed-up".to_owned(), dir.clone()]));
-    let certificates = desired.requires_client_certificates();
     let flags = [
         ("--by-name", from.by_name),
-        ("--certificates", certificates),
+        ("--certificates", desired.requires_client_certificates()),
         ("--through-log", from.through_log),
     ];
     let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
@@ -403,11 +380,11 @@ fn restore_arguments(
     ])
 }
 
-pub(in crate::resources) fn to_strings<const N: usize>(words: [&str; N]) -> Vec<String> {
-    words.map(str::to_owned).into()
+pub(super) fn to_strings<const N: usize>(arguments: [&str; N]) -> Vec<String> {
+    arguments.map(str::to_owned).into()
 }
 
-pub(in crate::resources) fn agent_labels<const N: usize>(
+pub(super) fn agent_labels<const N: usize>(
     what: &str,
     cluster: &str,
     more: [(&str, &str); N],
@@ -423,7 +400,7 @@ pub(in crate::resources) fn agent_labels<const N: usize>(
     all.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-pub(in crate::resources) fn base_pod_spec(members: &PodTemplate, store: &Store) -> Value {
+pub(super) fn base_pod_spec(members: &PodTemplate, store: &Store) -> Value {
     let mut spec = json!({
         "restartPolicy": "Never",
         "activeDeadlineSeconds": ACTIVE_DEADLINE_SECONDS,
@@ -435,10 +412,8 @@ pub(in crate::resources) fn base_pod_spec(members: &PodTemplate, store: &Store) 
     });
     if let Some(volume) = &store.volume {
         let claim = json!({"claimName": volume.claim_name});
-        push_to_array(
-            &mut spec["volumes"],
-            json!({"name": "backups", "persistentVolumeClaim": claim}),
-        );
+        let volume = json!({"name": "backups", "persistentVolumeClaim": claim});
+        push_to_array(&mut spec["volumes"], volume);
     }
     if let Some((secret, _)) = store.credentials() {
         let file = json!([{"key": STORE_CA_KEY, "path": STORE_CA_KEY}]);
@@ -459,7 +434,7 @@ pub(in crate::resources) fn base_pod_spec(members: &PodTemplate, store: &Store) 
     spec
 }
 
-pub(in crate::resources) fn agent_container(
+pub(super) fn agent_container(
     image: &str,
     arguments: &[String],
     store: &Store,
@@ -491,7 +466,7 @@ fn escape_dollars(text: &str) -> String {
     text.replace('$', "$$")
 }
 
-pub(in crate::resources) fn literal_env_vars(
+pub(super) fn literal_env_vars(
     variables: &BTreeMap<String, String>,
 ) -> impl Iterator<Item = Value> {
     let variable =
@@ -505,10 +480,10 @@ fn credential_env_vars(store: &Store) -> Vec<Value> {
         let source = json!({"name": secret, "key": it.key, "optional": it.optional});
         json!({"name": it.variable, "valueFrom": {"secretKeyRef": source}})
     };
-    let authorities = format!("{STORE_CA_MOUNT}/{STORE_CA_KEY}");
-    let authorities = json!({"name": STORE_CA_FILE, "value": authorities});
-    let authorities = (!keys.is_empty()).then_some(authorities);
-    keys.iter().map(variable).chain(authorities).collect()
+    let ca_file = format!("{STORE_CA_MOUNT}/{STORE_CA_KEY}");
+    let ca_file = json!({"name": STORE_CA_FILE, "value": ca_file});
+    let ca_file = (!keys.is_empty()).then_some(ca_file);
+    keys.iter().map(variable).chain(ca_file).collect()
 }
 
 #[cfg(test)]
@@ -523,33 +498,22 @@ mod tests {
         .expect("a backup");
         let store = json!({"s3": {"bucket": "b", "credentialsSecretRef": {"name": "keys"}}});
         let proxy = "http://proxy/$(HOME)".to_owned();
-        let pod = backup_pod(
-            &backup,
-            1,
-            &BackupPodInputs {
-                image: "operator",
-                variables: &BTreeMap::from([("HTTPS_PROXY".to_owned(), proxy)]),
-                cluster: &ClusterIdentity {
-                    name: "demo".to_owned(),
-                    namespace: "shop".to_owned(),
-                    uid: "u".to_owned(),
-                    domain: "cluster.local".to_owned(),
-                    secure_peers: false,
-                    volumes: None,
-                },
-                member: 0,
-                store: &serde_json::from_value(store).expect("a store"),
-                template: &PodTemplate::default(),
-                resources: &ResourceRequirements::default(),
-                tls: None,
-                more: Vec::new(),
-            },
-        );
-        let variables = pod["spec"]["containers"][0]["env"].as_array().cloned();
-        let variables = variables.unwrap_or_default();
+        let inputs = BackupPodInputs {
+            image: "operator",
+            variables: &BTreeMap::from([("HTTPS_PROXY".to_owned(), proxy)]),
+            cluster: &ClusterIdentity::example(),
+            member: 0,
+            store: &serde_json::from_value(store).expect("a store"),
+            template: &PodTemplate::default(),
+            resources: &ResourceRequirements::default(),
+            tls: None,
+            more: Vec::new(),
+        };
+        let pod = backup_pod(&backup, 1, &inputs);
+        let variables = pod["spec"]["containers"][0]["env"].as_array().expect("variables");
         let value = |name: &str| variables.iter().find(|it| it["name"] == name).cloned();
-        let as_it_is = json!({"name": "HTTPS_PROXY", "value": "http://proxy/$$(HOME)"});
-        assert_eq!(value("HTTPS_PROXY"), Some(as_it_is));
+        let escaped = json!({"name": "HTTPS_PROXY", "value": "http://proxy/$$(HOME)"});
+        assert_eq!(value("HTTPS_PROXY"), Some(escaped));
         let own = json!({"name": "keys", "key": "HTTPS_PROXY", "optional": true});
         let own = json!({"name": "STORE_PROXY", "valueFrom": {"secretKeyRef": own}});
         assert_eq!(value("STORE_PROXY"), Some(own));

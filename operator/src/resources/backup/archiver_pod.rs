@@ -32,7 +32,6 @@ pub(crate) const ARCHIVER_HTTP_PORT: u16 = 8080;
 /// The log archiver's resource requests. Its limits are those of a member.
 const ARCHIVER_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
-/// The inputs for rendering the log archiver pod.
 pub struct ArchiverPodInputs<'a> {
     /// The operator's image, which contains the log archiver.
     pub image: &'a str,
@@ -46,7 +45,6 @@ pub struct ArchiverPodInputs<'a> {
     pub recoveries: u32,
 }
 
-/// Returns the name of the cluster's log archiver pod.
 #[must_use]
 pub fn archiver_pod_name(identity: &ClusterIdentity) -> String {
     format!("{}-follow", identity.name)
@@ -143,7 +141,6 @@ fn remove_staging_entry(named: &mut Value) {
     }
 }
 
-/// Returns the hash annotation of a rendered log archiver pod.
 pub(crate) fn pod_hash(pod: &Value) -> Option<String> {
     pod["metadata"]["annotations"][POD_HASH_ANNOTATION].as_str().map(str::to_owned)
 }
@@ -153,8 +150,7 @@ fn archiver_arguments(
     from: &ArchiverPodInputs<'_>,
     how: &Continuous,
 ) -> Vec<String> {
-    let service = identity.client_service_name();
-    let host = format!("{service}.{}.svc.{}", identity.namespace, identity.domain);
+    let [host, ..] = identity.client_dns_names();
     let mut arguments = to_strings([
         "agent",
         "follow",
@@ -208,11 +204,15 @@ mod tests {
         (validate(&cluster, "cluster.local").expect("a valid one"), options)
     }
 
+    fn inputs(options: &BackupOptions) -> ArchiverPodInputs<'_> {
+        static NO_VARIABLES: BTreeMap<String, String> = BTreeMap::new();
+        let (image, variables) = ("operator", &NO_VARIABLES);
+        ArchiverPodInputs { image, variables, options, over_tls: false, recoveries: 0 }
+    }
+
     fn render_archiver_pod(continuous: Value, recoveries: u32) -> Option<Value> {
         let (desired, options) = cluster_with_continuous_backup(continuous);
-        let (image, variables) = ("operator", &BTreeMap::new());
-        let options = &options;
-        let source = ArchiverPodInputs { image, variables, options, over_tls: true, recoveries };
+        let source = ArchiverPodInputs { over_tls: true, recoveries, ..inputs(&options) };
         archiver_pod(&desired, &source)
     }
 
@@ -220,9 +220,9 @@ mod tests {
         let spec = pod.spec.as_ref().expect("a spec");
         let inits = spec.init_containers.iter().flatten();
         let mut containers = inits.filter(|_| initial).chain(&spec.containers);
-        let words = containers.next().and_then(|it| it.args.clone()).expect("arguments");
+        let arguments = containers.next().and_then(|it| it.args.clone()).expect("arguments");
         // The first argument, `agent`, takes the place of the program name.
-        CommandLine::try_parse_from(words).expect("a command line").agent
+        CommandLine::try_parse_from(arguments).expect("a command line").agent
     }
 
     #[test]
@@ -276,9 +276,7 @@ mod tests {
     #[test]
     fn archiver_is_ready_only_without_member_labels() {
         let (mut desired, options) = cluster_with_continuous_backup(json!({}));
-        let (image, variables, options) = ("operator", &BTreeMap::new(), &options);
-        let source =
-            ArchiverPodInputs { image, variables, options, over_tls: false, recoveries: 0 };
+        let source = inputs(&options);
         let plain = archiver_pod(&desired, &source).expect("a pod");
         let fallback = with_user_labels(&plain, &desired).expect("it lacks the instance label");
         assert_eq!(fallback["metadata"]["labels"]["app.kubernetes.io/instance"], "demo");
@@ -303,15 +301,13 @@ mod tests {
     #[test]
     fn archiver_keeps_label_required_by_anti_affinity() {
         let (mut desired, options) = cluster_with_continuous_backup(json!({}));
-        let others =
+        let not_members =
             json!({"key": "app.kubernetes.io/instance", "operator": "NotIn", "values": ["demo"]});
-        let term = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchExpressions": [others]}});
+        let term = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchExpressions": [not_members]}});
         let affinity =
             json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
         desired.pod_template.affinity = serde_json::from_value(affinity).expect("an affinity");
-        let (image, variables, options) = ("operator", &BTreeMap::new(), &options);
-        let source =
-            ArchiverPodInputs { image, variables, options, over_tls: false, recoveries: 0 };
+        let source = inputs(&options);
         let pod = archiver_pod(&desired, &source).expect("a pod");
         assert_eq!(pod["metadata"]["labels"]["app.kubernetes.io/instance"], "demo");
         assert!(pod["spec"]["readinessGates"][0].is_object());

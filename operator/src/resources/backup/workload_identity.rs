@@ -21,7 +21,7 @@ const AZURE_WORKLOAD_IDENTITY_LABEL: &str = "azure.workload.identity/use";
 
 /// Runs the pod under the store's ServiceAccount. The AWS and Azure webhooks inject their own variables and token; for
 /// Google Cloud, this function adds them.
-pub(in crate::resources) fn with_workload_identity(mut pod: Value, store: &Store) -> Value {
+pub(super) fn with_workload_identity(mut pod: Value, store: &Store) -> Value {
     let Some(name) = store.service_account_name() else { return pod };
     pod["spec"]["serviceAccountName"] = json!(name.trim());
     if store.azure.is_some() {
@@ -31,15 +31,13 @@ pub(in crate::resources) fn with_workload_identity(mut pod: Value, store: &Store
     if let Some(audiences) = provider.and_then(google_audiences) {
         let token = json!({"audience": audiences.of_token, "expirationSeconds": 3600, "path": TOKEN_FILE_NAME});
         let sources = json!([{"serviceAccountToken": token}]);
-        push_to_array(
-            &mut pod["spec"]["volumes"],
-            json!({"name": "identity", "projected": {"sources": sources}}),
-        );
+        let volume = json!({"name": "identity", "projected": {"sources": sources}});
+        push_to_array(&mut pod["spec"]["volumes"], volume);
         let path = format!("{TOKEN_MOUNT}/{TOKEN_FILE_NAME}");
         let variable = json!({"name": STORE_TOKEN_FILE, "value": path});
         let mount = json!({"name": "identity", "mountPath": TOKEN_MOUNT, "readOnly": true});
-        for place in ["initContainers", "containers"] {
-            let containers = pod["spec"][place].as_array_mut().into_iter().flatten();
+        for field in ["initContainers", "containers"] {
+            let containers = pod["spec"][field].as_array_mut().into_iter().flatten();
             for container in containers.filter(|it| it["name"] == AGENT_CONTAINER) {
                 push_to_array(&mut container["volumeMounts"], mount.clone());
                 push_to_array(&mut container["env"], variable.clone());
@@ -77,7 +75,7 @@ mod tests {
         let token = &google["spec"]["volumes"][0]["projected"]["sources"][0]["serviceAccountToken"];
         assert_eq!(token["audience"], "shop.svc.id.goog");
         let mounts =
-            |place: &str| google["spec"][place][0]["volumeMounts"].as_array().map(Vec::len);
+            |field: &str| google["spec"][field][0]["volumeMounts"].as_array().map(Vec::len);
         assert_eq!((mounts("initContainers"), mounts("containers")), (Some(1), Some(0)));
         let keys =
             pod_for_store(json!({"s3": {"bucket": "b", "credentialsSecretRef": {"name": "keys"}}}));

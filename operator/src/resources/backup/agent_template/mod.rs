@@ -34,7 +34,7 @@ pub(in crate::resources) fn never_ready_gates() -> Value {
 }
 
 /// Returns all of the user's pod labels, overridden by `own`.
-pub(in crate::resources) fn merged_labels(template: &PodTemplate, own: Labels) -> Labels {
+pub(super) fn merged_labels(template: &PodTemplate, own: Labels) -> Labels {
     let mut labels = template.metadata.labels.clone();
     labels.extend(own);
     labels
@@ -46,7 +46,7 @@ pub(in crate::resources) fn merged_labels(template: &PodTemplate, own: Labels) -
 /// PodDisruptionBudget would count the pod as an unready member and block drains. Labels that the members'
 /// anti-affinity selects are dropped too, even the operator's own, or the pod and the members would keep each other off
 /// their nodes.
-pub(in crate::resources) fn labels_alongside_members(
+pub(super) fn labels_alongside_members(
     template: &PodTemplate,
     own: Labels,
     member: &Labels,
@@ -83,7 +83,7 @@ fn selector_match_counter(
 
 /// Returns the labels for a pod that may become ready, without any that a user's Service could select members by.
 /// Returns `None` if the members' anti-affinity would then keep the pod off their nodes.
-pub(in crate::resources) fn labels_for_ready_pod(
+pub(super) fn labels_for_ready_pod(
     template: &PodTemplate,
     own: Labels,
     member: &Labels,
@@ -120,8 +120,8 @@ fn collect_selectors(part: &Value, member: &Labels, found: &mut Vec<Selector>) {
         };
         let same = own("matchLabelKeys").into_iter();
         selector.extend(same.map(|(key, value)| Expression::Equal(key, value)));
-        let others = own("mismatchLabelKeys").into_iter();
-        selector.extend(others.map(|(key, value)| Expression::NotEqual(key, value)));
+        let different = own("mismatchLabelKeys").into_iter();
+        selector.extend(different.map(|(key, value)| Expression::NotEqual(key, value)));
         found.push(selector);
     }
     match part {
@@ -137,7 +137,7 @@ fn collect_selectors(part: &Value, member: &Labels, found: &mut Vec<Selector>) {
 const MEMBER_ONLY_DOMAINS: [&str; 3] = ["prometheus.io", "velero.io", "k8up.io"];
 
 /// Returns the user's pod annotations, except those about a member's container, ports or data.
-pub(in crate::resources) fn inherited_annotations(
+pub(super) fn inherited_annotations(
     template: &PodTemplate,
 ) -> impl Iterator<Item = (&String, &String)> {
     let of_members = |key: &str| {
@@ -155,7 +155,7 @@ pub(in crate::resources) fn inherited_annotations(
 
 /// Returns the affinity of the restore pod. It keeps the member's constraints, because the volume is provisioned where
 /// the pod runs. Required affinity to other members is dropped, because none exists yet.
-pub(in crate::resources) fn restore_pod_affinity(
+pub(super) fn restore_pod_affinity(
     template: &PodTemplate,
     own: &Labels,
     member: &Labels,
@@ -177,7 +177,7 @@ pub(in crate::resources) fn restore_pod_affinity(
 
 /// Turns the members' required node affinity into a preference. It cannot be required, because the backup volume may be
 /// on another node.
-pub(in crate::resources) fn preferred_node_affinity(template: &PodTemplate) -> Option<Value> {
+pub(super) fn preferred_node_affinity(template: &PodTemplate) -> Option<Value> {
     let nodes = template.affinity.as_ref()?.node_affinity.as_ref()?;
     let required = nodes.required_during_scheduling_ignored_during_execution.as_ref()?;
     let preferred = required.node_selector_terms.iter();
@@ -188,18 +188,16 @@ pub(in crate::resources) fn preferred_node_affinity(template: &PodTemplate) -> O
 
 /// Returns the resources of an agent container: the same as a member's, so that a LimitRange that admits members admits
 /// it too. As in Kubernetes, a missing request defaults to the limit.
-pub(in crate::resources) fn agent_resources(members: &ResourceRequirements) -> Value {
+pub(super) fn agent_resources(members: &ResourceRequirements) -> Value {
     let limits = members.limits.clone().unwrap_or_default();
     let requests = members.requests.clone().unwrap_or_default();
     let of_members = |name: &str| requests.get(name).or_else(|| limits.get(name)).cloned();
-    let usual = [("cpu", "100m"), ("memory", "128Mi")];
-    let wanted = usual.map(|(name, usual)| {
-        let usual = || Quantity(usual.to_owned());
-        (name, of_members(name).unwrap_or_else(usual))
-    });
+    let defaults = [("cpu", "100m"), ("memory", "128Mi")];
+    let requested = defaults
+        .map(|(name, default)| (name, of_members(name).unwrap_or(Quantity(default.to_owned()))));
     let disk = requests.get(EPHEMERAL_STORAGE).map(|it| (EPHEMERAL_STORAGE, it.clone()));
-    let wanted = wanted.into_iter().chain(disk);
-    json!({"requests": wanted.collect::<BTreeMap<_, _>>(), "limits": limits})
+    let requested = requested.into_iter().chain(disk);
+    json!({"requests": requested.collect::<BTreeMap<_, _>>(), "limits": limits})
 }
 
 /// Returns the pod without the default CPU and memory requests that members do not have, so that the namespace's own
@@ -210,16 +208,16 @@ pub(crate) fn without_default_requests(
 ) -> Option<Value> {
     let own = [&members.requests, &members.limits].map(|it| it.iter().flatten());
     let own: Vec<_> = own.into_iter().flatten().map(|(name, _)| name).collect();
-    let usual = ["cpu", "memory"].into_iter();
-    let usual: Vec<_> = usual.filter(|name| !own.iter().any(|it| it == name)).collect();
+    let defaults = ["cpu", "memory"].into_iter();
+    let defaults: Vec<_> = defaults.filter(|name| !own.iter().any(|it| it == name)).collect();
     let mut pod = pod.clone();
-    for place in ["initContainers", "containers"] {
-        let containers = pod["spec"][place].as_array_mut().into_iter().flatten();
+    for field in ["initContainers", "containers"] {
+        let containers = pod["spec"][field].as_array_mut().into_iter().flatten();
         for requests in containers.filter_map(|it| it["resources"]["requests"].as_object_mut()) {
-            requests.retain(|name, _| !usual.contains(&name.as_str()));
+            requests.retain(|name, _| !defaults.contains(&name.as_str()));
         }
     }
-    (!usual.is_empty()).then_some(pod)
+    (!defaults.is_empty()).then_some(pod)
 }
 
 /// Returns the members' resources, with enough ephemeral storage for a snapshot of the given size. The members' own
@@ -241,12 +239,12 @@ pub fn with_snapshot_storage(
         return resources;
     };
     let amount = |bytes: i64| Quantity(bytes.to_string());
-    let least = amount(snapshot + snapshot / 10);
-    let request = request.map_or(least.clone(), |it| larger(&it, &least).clone());
+    let min_bytes = amount(snapshot + snapshot / 10);
+    let request = request.map_or(min_bytes.clone(), |it| larger(&it, &min_bytes).clone());
     // The database may grow in the meantime.
-    let most = amount(snapshot * 3 + (64 << 20));
-    let most = limit.map_or(most.clone(), |it| larger(&it, &most).clone());
-    limits.insert(EPHEMERAL_STORAGE.to_owned(), larger(&most, &request).clone());
+    let max_bytes = amount(snapshot * 3 + (64 << 20));
+    let max_bytes = limit.map_or(max_bytes.clone(), |it| larger(&it, &max_bytes).clone());
+    limits.insert(EPHEMERAL_STORAGE.to_owned(), larger(&max_bytes, &request).clone());
     requests.insert(EPHEMERAL_STORAGE.to_owned(), request);
     resources
 }

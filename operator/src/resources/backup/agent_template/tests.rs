@@ -167,10 +167,7 @@ fn member_anti_affinity_does_not_select_backup_pod() {
     }
     let earlier = json!({"metadata": {"labels": {instance: "demo"}}});
     let earlier: Pod = serde_json::from_value(earlier).expect("a pod");
-    assert!(
-        cluster_of_backup(&earlier).is_some(),
-        "a pod of an earlier release must be recognized"
-    );
+    assert!(cluster_of_backup(&earlier).is_some(), "a pod of an earlier release");
 }
 
 /// A LimitRange checks requests and limits against its minimums, and against each other.
@@ -222,10 +219,8 @@ fn requests_stay_within_limits_and_fit_snapshot() {
     assert_eq!(free["requests"], json!({"cpu": "100m", "memory": "128Mi"}));
     assert_eq!(free["limits"], json!({}));
     let requests = json!({"requests": {"ephemeral-storage": "1Gi"}});
-    let asking = resources(&render_backup_pod(
-        &desired_from_spec(json!({"resources": requests})),
-        gibibytes(4),
-    ));
+    let desired = desired_from_spec(json!({"resources": requests}));
+    let asking = resources(&render_backup_pod(&desired, gibibytes(4)));
     assert!(limit(&asking) > gibibytes(4), "a request must come with a limit");
 }
 
