@@ -18,52 +18,41 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum response size. etcd's metrics are about 60 KiB.
 const MAX_BODY_BYTES: usize = 4 << 20;
 
-/// The error of an HTTP GET request.
 #[derive(Debug, thiserror::Error)]
 pub enum HttpGetError {
     /// The connection broke, or the peer does not speak HTTP.
     #[error("failed to GET {path}")]
-    Http {
-        /// The requested path.
-        path: String,
-        source: hyper::Error,
-    },
+    Http { path: String, source: hyper::Error },
     /// The response body was truncated, too large, or not UTF-8.
     #[error("failed to read {0}")]
     Body(String),
-    /// The request timed out.
     #[error("no answer within {REQUEST_TIMEOUT:?}")]
     Silent,
-    /// The connection could not be opened.
     #[error("failed to connect")]
     Connect(#[source] std::io::Error),
 }
 
 /// Sends a GET request for `path`, returns the response body and closes the connection.
-///
-/// # Errors
-///
-/// See [`HttpGetError`].
 pub async fn http_get<C>(connection: C, host: &str, path: &str) -> Result<String, HttpGetError>
 where
     C: Read + Write + Unpin + Send + 'static,
 {
     let failed = |source| HttpGetError::Http { path: path.to_owned(), source };
     let unreadable = |_| HttpGetError::Body(path.to_owned());
-    let asked = async {
+    let exchange = async {
         let (mut sender, connection) = http1::handshake(connection).await.map_err(failed)?;
         let request = Request::get(path).header(HOST, host).body(Empty::<Bytes>::new());
         let request = request.map_err(|_| HttpGetError::Body(path.to_owned()))?;
-        let answer = async move {
-            let answer = sender.send_request(request).await.map_err(failed)?;
-            let body = Limited::new(answer.into_body(), MAX_BODY_BYTES).collect().await;
+        let response = async move {
+            let response = sender.send_request(request).await.map_err(failed)?;
+            let body = Limited::new(response.into_body(), MAX_BODY_BYTES).collect().await;
             let body = body.map_err(unreadable)?.to_bytes();
             String::from_utf8(body.into()).map_err(|_| HttpGetError::Body(path.to_owned()))
         };
-        let (_, answer) = futures::join!(connection, answer);
-        answer
+        let (_, response) = futures::join!(connection, response);
+        response
     };
-    timeout(REQUEST_TIMEOUT, asked).await.unwrap_or(Err(HttpGetError::Silent))
+    timeout(REQUEST_TIMEOUT, exchange).await.unwrap_or(Err(HttpGetError::Silent))
 }
 
 /// Parses the integer value of a metric without labels (Prometheus documentation, "Exposition formats").

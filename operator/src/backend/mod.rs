@@ -53,18 +53,14 @@ pub trait Dial: Send + Sync {
 
 /// Source of wall-clock time, for human-readable timestamps.
 pub trait Clock: Send + Sync {
-    /// Returns the current time.
     fn now(&self) -> Timestamp;
 }
 
 /// The operator's handles to Kubernetes, etcd and the wall clock.
 #[derive(Clone)]
 pub struct Backend {
-    /// Client for the Kubernetes API server.
     pub kube: kube::Client,
-    /// Opens connections to etcd members.
     pub etcd: Arc<dyn Dial>,
-    /// Source of wall-clock time.
     pub clock: Arc<dyn Clock>,
 }
 
@@ -74,14 +70,12 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The HTTP/2 keep-alive interval, also used as the keep-alive timeout.
 pub const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Dials members over TCP.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TcpDial;
 
 /// Returns the gRPC endpoint of a member, with keep-alive configured.
 ///
 /// # Errors
-///
 /// Fails if `host` is not valid in a URL.
 pub fn member_endpoint(host: &str, port: u16, over_tls: bool) -> Result<Endpoint, Error> {
     let bracketed = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
@@ -140,7 +134,6 @@ impl Dial for TcpDial {
     }
 }
 
-/// A [`Clock`] that reads the system time.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SystemClock;
 

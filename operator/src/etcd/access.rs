@@ -9,7 +9,7 @@ use std::{
 
 use etcd_client::{PermissionType, RoleRevokePermissionOptions, UserAddOptions};
 
-use super::{CallFailed, MemberClient, QUORUM_CALL_TIMEOUT, call_with_timeout};
+use super::{CallFailed, MemberClient, quorum_call};
 use crate::api::Access;
 
 /// An etcd key range `[first, end)`. An empty `end` means the single key `first`; a zero byte means all keys from
@@ -23,7 +23,6 @@ pub struct KeyRange {
 }
 
 impl KeyRange {
-    /// Returns the range that contains only `key`.
     #[must_use]
     pub fn single_key(key: &str) -> Self {
         Self { first: key.into(), end: Vec::new() }
@@ -113,35 +112,23 @@ fn infer_auth_enabled(failed: CallFailed) -> Result<bool, CallFailed> {
 impl MemberClient {
     /// Whether etcd authentication is enabled. `etcd-client` has no `AuthStatus` call, so this attempts a login and
     /// inspects the error.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn is_auth_enabled(&self) -> Result<bool, CallFailed> {
         let mut client = self.client.auth_client();
         let login = client.authenticate(PROBE_USER_NAME.to_owned(), PROBE_USER_NAME.to_owned());
-        match call_with_timeout(QUORUM_CALL_TIMEOUT, login).await {
+        match quorum_call(login).await {
             Ok(_) => Ok(true),
             Err(failed) => infer_auth_enabled(failed),
         }
     }
 
-    /// Names of all roles.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn roles(&self) -> Result<Vec<String>, CallFailed> {
         let mut client = self.client.auth_client();
-        let listed = call_with_timeout(QUORUM_CALL_TIMEOUT, client.role_list()).await?;
-        Ok(listed.roles().to_vec())
+        Ok(quorum_call(client.role_list()).await?.roles().to_vec())
     }
 
-    /// Returns the permissions of a role.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn permissions(&self, role: &str) -> Result<Permissions, CallFailed> {
         let mut client = self.client.auth_client();
-        let found = call_with_timeout(QUORUM_CALL_TIMEOUT, client.role_get(role)).await?;
+        let found = quorum_call(client.role_get(role)).await?;
         let found = found.permissions().into_iter().map(|permission| {
             let keys =
                 KeyRange { first: permission.key().to_vec(), end: permission.range_end().to_vec() };
@@ -155,41 +142,24 @@ impl MemberClient {
         Ok(found.collect())
     }
 
-    /// Names of all users.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn users(&self) -> Result<Vec<String>, CallFailed> {
         let mut client = self.client.auth_client();
-        let listed = call_with_timeout(QUORUM_CALL_TIMEOUT, client.user_list()).await?;
-        Ok(listed.users().to_vec())
+        Ok(quorum_call(client.user_list()).await?.users().to_vec())
     }
 
-    /// The roles of a user.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn user_roles(&self, user: &str) -> Result<BTreeSet<String>, CallFailed> {
         let mut client = self.client.auth_client();
-        let found = call_with_timeout(QUORUM_CALL_TIMEOUT, client.user_get(user)).await?;
+        let found = quorum_call(client.user_get(user)).await?;
         Ok(found.roles().iter().cloned().collect())
     }
 
     /// Applies a change to users, roles or authentication. Any change can fail other clients' in-flight writes
     /// ("revision of auth store is old"), so callers must skip changes that are not needed.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn change_access(&self, change: &AccessChange) -> Result<(), CallFailed> {
         let mut client = self.client.auth_client();
-        let deadline = QUORUM_CALL_TIMEOUT;
         match change {
-            AccessChange::AddRole(role) => {
-                call_with_timeout(deadline, client.role_add(role)).await.map(drop)
-            }
-            AccessChange::DeleteRole(role) => {
-                call_with_timeout(deadline, client.role_delete(role)).await.map(drop)
-            }
+            AccessChange::AddRole(role) => quorum_call(client.role_add(role)).await.map(drop),
+            AccessChange::DeleteRole(role) => quorum_call(client.role_delete(role)).await.map(drop),
             AccessChange::Grant(role, keys, access) => {
                 let kind = match access {
                     Access::Read => PermissionType::Read,
@@ -198,32 +168,23 @@ impl MemberClient {
                 };
                 let permission = etcd_client::Permission::new(kind, keys.first.clone())
                     .with_range_end(keys.end.clone());
-                let granted = client.role_grant_permission(role, permission);
-                call_with_timeout(deadline, granted).await.map(drop)
+                quorum_call(client.role_grant_permission(role, permission)).await.map(drop)
             }
             AccessChange::Revoke(role, keys) => {
                 let end = RoleRevokePermissionOptions::new().with_range_end(keys.end.clone());
-                let revoked = client.role_revoke_permission(role, keys.first.clone(), Some(end));
-                call_with_timeout(deadline, revoked).await.map(drop)
+                let revoke = client.role_revoke_permission(role, keys.first.clone(), Some(end));
+                quorum_call(revoke).await.map(drop)
             }
             AccessChange::AddUser(user) => {
                 let options = UserAddOptions::new().with_no_pwd();
-                let added = client.user_add(user, "", Some(options));
-                call_with_timeout(deadline, added).await.map(drop)
+                quorum_call(client.user_add(user, "", Some(options))).await.map(drop)
             }
-            AccessChange::DeleteUser(user) => {
-                call_with_timeout(deadline, client.user_delete(user)).await.map(drop)
-            }
+            AccessChange::DeleteUser(user) => quorum_call(client.user_delete(user)).await.map(drop),
             AccessChange::GiveRole { user, role } => {
-                let given = client.user_grant_role(user, role);
-                call_with_timeout(deadline, given).await.map(drop)
+                quorum_call(client.user_grant_role(user, role)).await.map(drop)
             }
-            AccessChange::Enable => {
-                call_with_timeout(deadline, client.auth_enable()).await.map(drop)
-            }
-            AccessChange::Disable => {
-                call_with_timeout(deadline, client.auth_disable()).await.map(drop)
-            }
+            AccessChange::Enable => quorum_call(client.auth_enable()).await.map(drop),
+            AccessChange::Disable => quorum_call(client.auth_disable()).await.map(drop),
         }
     }
 }
@@ -236,16 +197,16 @@ mod tests {
 
     #[test]
     fn only_a_rejected_login_means_auth_is_enabled() {
-        let told = |code, message: &str| {
+        let infer = |code, message: &str| {
             let message = message.to_owned();
             infer_auth_enabled(CallFailed::Refused { code, message }).ok()
         };
         let refused = "etcdserver: authentication failed, invalid user ID or password";
-        assert_eq!(told(Code::InvalidArgument, refused), Some(true));
+        assert_eq!(infer(Code::InvalidArgument, refused), Some(true));
         let off = "etcdserver: authentication is not enabled";
-        assert_eq!(told(Code::FailedPrecondition, off), Some(false));
+        assert_eq!(infer(Code::FailedPrecondition, off), Some(false));
         for other in ["etcdserver: leader changed", "etcdserver: too many requests"] {
-            assert_eq!(told(Code::Unavailable, other), None, "{other}");
+            assert_eq!(infer(Code::Unavailable, other), None, "{other}");
         }
     }
 

@@ -28,7 +28,7 @@ pub enum ExitCause {
     /// The member's configuration file was missing.
     NoConfiguration,
     /// The member is fenced: its configuration file deliberately prevents it from starting. See
-    /// `member_config::stopped`.
+    /// `member_config::with_fence`.
     Fenced,
     /// The member's volume is full.
     DiskFull,
@@ -65,10 +65,7 @@ impl ExitCause {
     /// Classifies a termination message by the first known fragment that it contains.
     #[must_use]
     pub fn of(message: &str) -> Option<Self> {
-        EXIT_PATTERNS
-            .into_iter()
-            .find(|(words, _)| message.contains(words))
-            .map(|(_, meaning)| meaning)
+        EXIT_PATTERNS.into_iter().find(|(text, _)| message.contains(text)).map(|(_, cause)| cause)
     }
 
     /// Whether the member's data is lost, as opposed to temporarily inaccessible.

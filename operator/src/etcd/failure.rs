@@ -17,7 +17,6 @@ pub enum CallFailed {
     /// A voter is down or has been connected for less than five seconds.
     #[error("etcd rejected the change for now: a voter is down or started less than 5 s ago")]
     UnhealthyCluster,
-    /// The cluster already has the maximum number of learners.
     #[error("etcd rejected the change: the cluster already has the maximum number of learners")]
     TooManyLearners,
     /// The membership includes a voter that has never started.
@@ -26,10 +25,8 @@ pub enum CallFailed {
     /// The learner has not caught up with the leader.
     #[error("etcd rejected the promotion for now: the learner is not in sync with the leader")]
     LearnerNotReady,
-    /// The member to promote is already a voter.
     #[error("the member is already a voter")]
     NotALearner,
-    /// A member with this peer URL already exists.
     #[error("a member with this peer URL already exists")]
     PeerUrlExists,
     /// The member to remove or promote does not exist.
@@ -39,7 +36,6 @@ pub enum CallFailed {
     /// succeeded.
     #[error("the member that received the request is shutting down")]
     Stopped,
-    /// The requested revision has been compacted.
     #[error("the revision has been compacted")]
     Compacted,
     /// Authentication is enabled and the call was denied. A denied read still proves quorum: etcd checks permissions
@@ -49,17 +45,11 @@ pub enum CallFailed {
     /// The call timed out, there is no leader, or the leader changed. The request may or may not have been applied.
     #[error("timed out after {0:?}, outcome unknown")]
     Undecided(Duration),
-    /// Could not reach the member.
     #[error("member cannot be reached")]
     Unreachable(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// Any other error that etcd returned.
     #[error("etcd answered {code:?}: {message}")]
-    Refused {
-        /// gRPC code.
-        code: Code,
-        /// etcd's error message.
-        message: String,
-    },
+    Refused { code: Code, message: String },
 }
 
 impl CallFailed {
@@ -85,37 +75,32 @@ impl CallFailed {
 
     fn from_status(status: &tonic::Status, deadline: Duration) -> Self {
         let message = status.message();
-        let says = |text: &str| message.contains(text);
-        if says("unhealthy cluster") {
-            Self::UnhealthyCluster
-        } else if says("too many learner members") {
-            Self::TooManyLearners
-        } else if says("not enough started members") {
-            Self::NotEnoughStarted
-        } else if says("in sync with leader") {
-            Self::LearnerNotReady
-        } else if says("can only promote a learner") {
-            Self::NotALearner
-        } else if says("Peer URLs already exists") {
-            Self::PeerUrlExists
-        } else if says("member not found") {
-            Self::MemberNotFound
-        } else if says("server stopped") {
-            Self::Stopped
-        } else if says("required revision has been compacted") {
-            Self::Compacted
-        } else if says("user name is empty")
-            || says("etcdserver: permission denied")
+        let has = |text: &str| message.contains(text);
+        let rejections = [
+            ("unhealthy cluster", Self::UnhealthyCluster),
+            ("too many learner members", Self::TooManyLearners),
+            ("not enough started members", Self::NotEnoughStarted),
+            ("in sync with leader", Self::LearnerNotReady),
+            ("can only promote a learner", Self::NotALearner),
+            ("Peer URLs already exists", Self::PeerUrlExists),
+            ("member not found", Self::MemberNotFound),
+            ("server stopped", Self::Stopped),
+            ("required revision has been compacted", Self::Compacted),
+        ];
+        if let Some((_, rejection)) = rejections.into_iter().find(|(text, _)| has(text)) {
+            rejection
+        } else if has("user name is empty")
+            || has("etcdserver: permission denied")
             || status.code() == Code::Unauthenticated
         {
             Self::WantsLogin
-        } else if says("request timed out")
-            || says("no leader")
-            || says("leader changed")
+        } else if has("request timed out")
+            || has("no leader")
+            || has("leader changed")
             || status.code() == Code::DeadlineExceeded
         {
             Self::Undecided(deadline)
-        } else if status.code() == Code::Unavailable && !says("etcdserver") {
+        } else if status.code() == Code::Unavailable && !has("etcdserver") {
             Self::Unreachable(status.clone().into())
         } else {
             Self::Refused { code: status.code(), message: message.to_owned() }
@@ -143,44 +128,35 @@ mod tests {
     #[test]
     fn etcd_errors_are_classified() {
         for (code, message, expected) in [
-            (Code::Unavailable, "etcdserver: unhealthy cluster", "UnhealthyCluster"),
+            (Code::Unavailable, "unhealthy cluster", "UnhealthyCluster"),
+            (Code::FailedPrecondition, "too many learner members in cluster", "TooManyLearners"),
             (
                 Code::FailedPrecondition,
-                "etcdserver: too many learner members in cluster",
-                "TooManyLearners",
-            ),
-            (
-                Code::FailedPrecondition,
-                "etcdserver: can only promote a learner member which is in sync with leader",
+                "can only promote a learner member which is in sync with leader",
                 "LearnerNotReady",
             ),
-            (
-                Code::FailedPrecondition,
-                "etcdserver: can only promote a learner member",
-                "NotALearner",
-            ),
+            (Code::FailedPrecondition, "can only promote a learner member", "NotALearner"),
             (
                 Code::Unknown,
-                "etcdserver: re-configuration failed due to not enough started members",
+                "re-configuration failed due to not enough started members",
                 "NotEnoughStarted",
             ),
-            (Code::Unavailable, "etcdserver: server stopped", "MemberStopped"),
-            (
-                Code::OutOfRange,
-                "etcdserver: mvcc: required revision has been compacted",
-                "Compacted",
-            ),
-            (Code::InvalidArgument, "etcdserver: user name is empty", "LoginRequired"),
-            (Code::PermissionDenied, "etcdserver: permission denied", "LoginRequired"),
-            (Code::Unavailable, "etcdserver: request timed out", "OutcomeUnknown"),
-            (Code::Unavailable, "etcdserver: no leader", "OutcomeUnknown"),
-            (Code::Unavailable, "etcdserver: leader changed", "OutcomeUnknown"),
-            (Code::DeadlineExceeded, "context deadline exceeded", "OutcomeUnknown"),
-            (Code::Unavailable, "tcp connect error", "Unreachable"),
-            (Code::NotFound, "etcdserver: member not found", "MemberNotFound"),
-            (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded", "Refused"),
+            (Code::Unavailable, "server stopped", "MemberStopped"),
+            (Code::OutOfRange, "mvcc: required revision has been compacted", "Compacted"),
+            (Code::InvalidArgument, "user name is empty", "LoginRequired"),
+            (Code::PermissionDenied, "permission denied", "LoginRequired"),
+            (Code::Unavailable, "request timed out", "OutcomeUnknown"),
+            (Code::Unavailable, "no leader", "OutcomeUnknown"),
+            (Code::Unavailable, "leader changed", "OutcomeUnknown"),
+            (Code::NotFound, "member not found", "MemberNotFound"),
+            (Code::ResourceExhausted, "mvcc: database space exceeded", "Refused"),
         ] {
-            assert_eq!(error_label(code, message), expected, "{message}");
+            assert_eq!(error_label(code, &format!("etcdserver: {message}")), expected, "{message}");
         }
+        assert_eq!(
+            error_label(Code::DeadlineExceeded, "context deadline exceeded"),
+            "OutcomeUnknown"
+        );
+        assert_eq!(error_label(Code::Unavailable, "tcp connect error"), "Unreachable");
     }
 }

@@ -10,8 +10,8 @@ mod failure;
 use std::{future::Future, time::Duration};
 
 use etcd_client::{
-    AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions, DowngradeOptions, GetOptions,
-    MemberAddOptions,
+    AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions, DowngradeOptions, Error,
+    GetOptions, MemberAddOptions, ResponseHeader,
 };
 
 pub use access::{AccessChange, KeyRange, Permissions};
@@ -35,7 +35,6 @@ pub const DEFRAGMENT_TIMEOUT: Duration = Duration::from_secs(300);
 /// only if the compact revisions are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KvHash {
-    /// The revision at which the keys were hashed.
     pub revision: i64,
     /// The revision up to which history is compacted, or -1 if it was never compacted.
     pub compact_revision: i64,
@@ -57,7 +56,6 @@ pub struct MemberReport {
     /// Last Raft index that the member applied.
     pub applied_index: u64,
     pub learner: bool,
-    /// The etcd version that the member runs.
     pub version: String,
     /// Database size in bytes.
     pub db_size: i64,
@@ -102,8 +100,8 @@ impl MemberReport {
     /// Returns the IDs of the members with this alarm. Every member reports all alarms as `memberID:<decimal>
     /// alarm:<KIND>`, with whitespace that varies by release. etcd omits an ID of 0, which means no member.
     fn members_with_alarm(&self, alarm: &'static str) -> impl Iterator<Item = u64> + '_ {
-        self.normalized_alarms().filter_map(move |told| {
-            let member = told.strip_suffix(alarm)?;
+        self.normalized_alarms().filter_map(move |text| {
+            let member = text.strip_suffix(alarm)?;
             match member.strip_prefix("memberID:") {
                 Some(id) => id.parse().ok(),
                 None => Some(0),
@@ -118,15 +116,13 @@ impl MemberReport {
         self.members_with_space_alarm().next().is_some()
     }
 
-    /// Returns the IDs of the members with a NOSPACE alarm.
     pub fn members_with_space_alarm(&self) -> impl Iterator<Item = u64> + '_ {
         self.members_with_alarm("alarm:NOSPACE")
     }
 
     /// Returns the reported alarms and errors with whitespace removed.
     fn normalized_alarms(&self) -> impl Iterator<Item = String> + '_ {
-        let errors = self.errors.iter();
-        errors.map(|error| error.split_whitespace().collect())
+        self.errors.iter().map(|error| error.split_whitespace().collect())
     }
 }
 
@@ -174,31 +170,24 @@ pub struct MemberClient {
 }
 
 impl MemberClient {
-    /// Wraps an established connection.
     #[must_use]
     pub fn new(client: Client) -> Self {
         Self { client }
     }
 
     /// Returns the member's status. Does not need quorum.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn member_report(&self) -> Result<MemberReport, CallFailed> {
         self.status().await.map(|(report, _)| report)
     }
 
     /// Returns the member's status and its database details. Does not need quorum.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn status(&self) -> Result<(MemberReport, DatabaseStatus), CallFailed> {
         let mut client = self.client.clone();
         let mut status = call_with_timeout(LOCAL_CALL_TIMEOUT, client.status()).await?;
         let header = status.take_header();
         let report = MemberReport {
-            member_id: header.as_ref().map_or(0, etcd_client::ResponseHeader::member_id),
-            cluster_id: header.as_ref().map_or(0, etcd_client::ResponseHeader::cluster_id),
+            member_id: header.as_ref().map_or(0, ResponseHeader::member_id),
+            cluster_id: header.as_ref().map_or(0, ResponseHeader::cluster_id),
             leader: Some(status.leader()).filter(|leader| *leader != 0),
             term: status.raft_term(),
             raft_index: status.raft_index(),
@@ -214,7 +203,7 @@ impl MemberClient {
             format: status.storage_version().parse().ok(),
             back_to: downgrade.and_then(|it| it.target_version().parse().ok()),
             quota: status.db_size_quota(),
-            revision: header.as_ref().map_or(0, etcd_client::ResponseHeader::revision),
+            revision: header.as_ref().map_or(0, ResponseHeader::revision),
         };
         Ok((report, database))
     }
@@ -237,23 +226,17 @@ impl MemberClient {
     pub(crate) async fn local_member_list(&self) -> Result<Vec<Member>, CallFailed> {
         let mut client = self.client.clone();
         let list = call_with_timeout(LOCAL_CALL_TIMEOUT, client.member_list()).await?;
-        Ok(list
-            .members()
-            .iter()
-            .map(|member| Member {
-                id: member.id(),
-                name: member.name().to_owned(),
-                peer_urls: member.peer_urls().to_vec(),
-                client_urls: member.client_urls().to_vec(),
-                learner: member.is_learner(),
-            })
-            .collect())
+        let members = list.members().iter().map(|member| Member {
+            id: member.id(),
+            name: member.name().to_owned(),
+            peer_urls: member.peer_urls().to_vec(),
+            client_urls: member.client_urls().to_vec(),
+            learner: member.is_learner(),
+        });
+        Ok(members.collect())
     }
 
     /// Performs a linearizable read to confirm that the member is in contact with a quorum.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn confirm_quorum(&self) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
         let read = GetOptions::new().with_count_only();
@@ -264,14 +247,11 @@ impl MemberClient {
     }
 
     /// Returns a revision that includes every write acknowledged before the call.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn revision(&self) -> Result<i64, CallFailed> {
         let mut client = self.client.clone();
         let read = GetOptions::new().with_count_only();
-        let read = call_with_timeout(QUORUM_CALL_TIMEOUT, client.get("\0", Some(read))).await?;
-        Ok(read.header().map_or(0, etcd_client::ResponseHeader::revision))
+        let read = quorum_call(client.get("\0", Some(read))).await?;
+        Ok(read.header().map_or(0, ResponseHeader::revision))
     }
 
     /// Hashes all keys at `revision`.
@@ -286,9 +266,6 @@ impl MemberClient {
 
     /// Compacts history up to `revision` and waits for the physical compaction. Does nothing if it is already
     /// compacted.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn compact(&self, revision: i64) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
         let options = CompactionOptions::new().with_physical();
@@ -299,15 +276,10 @@ impl MemberClient {
     }
 
     /// Whether history has been compacted beyond `compact_revision`.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn has_compacted_since(&self, compact_revision: i64) -> Result<bool, CallFailed> {
         let mut client = self.client.clone();
-        let read = GetOptions::new()
-            .with_count_only()
-            .with_serializable()
-            .with_revision(compact_revision.max(1));
+        let revision = compact_revision.max(1);
+        let read = GetOptions::new().with_count_only().with_serializable().with_revision(revision);
         match call_with_timeout(LOCAL_CALL_TIMEOUT, client.get("\0", Some(read))).await {
             Ok(_) => Ok(false),
             Err(CallFailed::Compacted) => Ok(true),
@@ -316,14 +288,10 @@ impl MemberClient {
     }
 
     /// Returns the granted TTL of a lease in seconds, or `None` if the lease no longer exists.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn granted_lease_ttl(&self, lease: i64) -> Result<Option<i64>, CallFailed> {
         let mut client = self.client.clone();
-        let told =
-            call_with_timeout(QUORUM_CALL_TIMEOUT, client.lease_time_to_live(lease, None)).await?;
-        Ok(Some(told.granted_ttl()).filter(|it| *it > 0))
+        let response = quorum_call(client.lease_time_to_live(lease, None)).await?;
+        Ok(Some(response.granted_ttl()).filter(|it| *it > 0))
     }
 
     /// Adds a learner and returns its ID.
@@ -333,53 +301,30 @@ impl MemberClient {
     pub async fn add_learner(&self, peer_url: &str) -> Result<u64, CallFailed> {
         let mut client = self.client.clone();
         let options = MemberAddOptions::new().with_is_learner();
-        let added =
-            call_with_timeout(QUORUM_CALL_TIMEOUT, client.member_add([peer_url], Some(options)))
-                .await?;
+        let added = quorum_call(client.member_add([peer_url], Some(options))).await?;
         Ok(added.member().map_or(0, etcd_client::Member::id))
     }
 
     /// Promotes a learner to a voter.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn promote(&self, id: u64) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
-        call_with_timeout(QUORUM_CALL_TIMEOUT, client.member_promote(id)).await.map(drop)
+        quorum_call(client.member_promote(id)).await.map(drop)
     }
 
-    /// Sets a member's peer URL.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn update_peer_url(&self, id: u64, url: &str) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
-        call_with_timeout(QUORUM_CALL_TIMEOUT, client.member_update(id, [url.to_owned()]))
-            .await
-            .map(drop)
+        quorum_call(client.member_update(id, [url.to_owned()])).await.map(drop)
     }
 
-    /// Removes a member.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn remove(&self, id: u64) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
-        call_with_timeout(QUORUM_CALL_TIMEOUT, client.member_remove(id)).await.map(drop)
+        quorum_call(client.member_remove(id)).await.map(drop)
     }
 
-    /// Disarms a member's CORRUPT alarm.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn disarm_corrupt_alarm(&self, id: u64) -> Result<(), CallFailed> {
         self.disarm(AlarmType::Corrupt, id).await
     }
 
-    /// Disarms a member's NOSPACE alarm.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn disarm_space_alarm(&self, id: u64) -> Result<(), CallFailed> {
         self.disarm(AlarmType::Nospace, id).await
     }
@@ -389,44 +334,31 @@ impl MemberClient {
         let mut options = AlarmOptions::new();
         options.with_member(id);
         let call = client.alarm(AlarmAction::Deactivate, alarm, Some(options));
-        call_with_timeout(QUORUM_CALL_TIMEOUT, call).await.map(drop)
+        quorum_call(call).await.map(drop)
     }
 
     /// Defragments the member's database. The member serves no reads or writes until it finishes.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn defragment(&self) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
         call_with_timeout(DEFRAGMENT_TIMEOUT, client.defragment()).await.map(drop)
     }
 
     /// Enables a downgrade: every member migrates its database to the storage format of the previous minor release.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn enable_downgrade(&self, to: EtcdVersion) -> Result<(), CallFailed> {
         let to = format!("{}.{}", to.major, to.minor);
         self.downgrade(DowngradeOptions::Enable(to)).await
     }
 
-    /// Cancels an enabled downgrade.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn cancel_downgrade(&self) -> Result<(), CallFailed> {
         self.downgrade(DowngradeOptions::Cancel).await
     }
 
     async fn downgrade(&self, options: DowngradeOptions) -> Result<(), CallFailed> {
         let mut client = self.client.maintenance_client();
-        call_with_timeout(QUORUM_CALL_TIMEOUT, client.downgrade(options)).await.map(drop)
+        quorum_call(client.downgrade(options)).await.map(drop)
     }
 
     /// Transfers leadership to another member. Must be called on the leader.
-    ///
-    /// # Errors
-    /// See [`CallFailed`].
     pub async fn move_leader(&self, to: u64) -> Result<(), CallFailed> {
         let mut client = self.client.clone();
         // Raft aborts a leadership transfer after one election timeout, 1 s (Raft thesis, 3.10). etcd would keep
@@ -435,9 +367,13 @@ impl MemberClient {
     }
 }
 
+async fn quorum_call<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, CallFailed> {
+    call_with_timeout(QUORUM_CALL_TIMEOUT, call).await
+}
+
 async fn call_with_timeout<T>(
     deadline: Duration,
-    call: impl Future<Output = Result<T, etcd_client::Error>>,
+    call: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, CallFailed> {
     match tokio::time::timeout(deadline, call).await {
         Ok(Ok(answer)) => Ok(answer),
@@ -452,7 +388,7 @@ mod tests {
 
     #[test]
     fn corrupt_alarm_may_have_no_member_id() {
-        let told_by = |version: &str, errors: &[&str]| MemberReport {
+        let report_from = |version: &str, errors: &[&str]| MemberReport {
             member_id: 7,
             cluster_id: 1,
             leader: None,
@@ -464,17 +400,17 @@ mod tests {
             db_size: 0,
             errors: errors.iter().map(|it| (*it).to_owned()).collect(),
         };
-        let report = |errors: &[&str]| told_by("3.6.16", errors);
-        let nobody = report(&["alarm:CORRUPT "]);
-        assert!(nobody.has_unattributed_corrupt_alarm() && !nobody.has_corrupt_alarm());
-        assert_eq!(nobody.corrupt_members().count(), 0);
+        let report = |errors: &[&str]| report_from("3.6.16", errors);
+        let unattributed = report(&["alarm:CORRUPT "]);
+        assert!(unattributed.has_unattributed_corrupt_alarm() && !unattributed.has_corrupt_alarm());
+        assert_eq!(unattributed.corrupt_members().count(), 0);
         let named = report(&["memberID:9 alarm:NOSPACE ", "memberID:7 alarm:CORRUPT "]);
         assert!(named.has_corrupt_alarm() && !named.has_unattributed_corrupt_alarm());
         assert!(named.has_any_corrupt_alarm());
-        let unbelieved = told_by("3.5.6", &["memberID:7 alarm:CORRUPT "]);
-        assert!(unbelieved.has_any_corrupt_alarm() && !unbelieved.has_corrupt_alarm());
+        let old_release = report_from("3.5.6", &["memberID:7 alarm:CORRUPT "]);
+        assert!(old_release.has_any_corrupt_alarm() && !old_release.has_corrupt_alarm());
         // Recorded from etcd 3.7.4.
-        let other_blanks = report(&["memberID:7  alarm:CORRUPT"]);
-        assert!(other_blanks.has_corrupt_alarm() && !other_blanks.has_space_alarm());
+        let other_spacing = report(&["memberID:7  alarm:CORRUPT"]);
+        assert!(other_spacing.has_corrupt_alarm() && !other_spacing.has_space_alarm());
     }
 }

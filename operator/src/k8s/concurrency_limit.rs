@@ -32,14 +32,14 @@ impl Default for ConcurrencyLimitLayer {
 #[derive(Clone, Debug)]
 pub struct ConcurrencyLimit<S> {
     service: S,
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl<S> Layer<S> for ConcurrencyLimitLayer {
     type Service = ConcurrencyLimit<S>;
 
     fn layer(&self, service: S) -> ConcurrencyLimit<S> {
-        ConcurrencyLimit { service, turns: Arc::clone(&self.0) }
+        ConcurrencyLimit { service, permits: Arc::clone(&self.0) }
     }
 }
 
@@ -59,17 +59,17 @@ where
 
     fn call(&mut self, request: Request<A>) -> Self::Future {
         let waits = !is_watch(request.uri()) && !is_lease_request(request.uri());
-        let turns = waits.then(|| Arc::clone(&self.turns));
+        let permits = waits.then(|| Arc::clone(&self.permits));
         // The request is not sent until its future is polled.
-        let answer = self.service.call(request);
-        let in_turn = async move {
-            let _turn = match &turns {
-                Some(turns) => Some(turns.acquire().await?),
+        let response = self.service.call(request);
+        let limited = async move {
+            let _permit = match &permits {
+                Some(permits) => Some(permits.acquire().await?),
                 None => None,
             };
-            answer.await.map_err(Into::into)
+            response.await.map_err(Into::into)
         };
-        in_turn.boxed()
+        limited.boxed()
     }
 }
 
@@ -98,8 +98,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn requests_are_limited_except_for_leases() {
-        let (under_way, most) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        let counters: &'static _ = Box::leak(Box::new((under_way, most)));
+        let (in_flight, peak) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let counters: &'static _ = Box::leak(Box::new((in_flight, peak)));
         let server = service_fn(move |_: Request<()>| async move {
             let now = counters.0.fetch_add(1, SeqCst) + 1;
             counters.1.fetch_max(now, SeqCst);
@@ -108,22 +108,22 @@ mod tests {
             Ok::<_, Infallible>(())
         });
         let service = ConcurrencyLimitLayer::default().layer(server);
-        let ask = |uri: &'static str| {
+        let send = |uri: &'static str| {
             let request = Request::get(uri).body(()).expect("a request");
             service.clone().oneshot(request)
         };
         let all = tokio::spawn(join_all(
-            (0..3 * MAX_CONCURRENT_REQUESTS).map(|_| ask("/api/v1/pods/demo-0")),
+            (0..3 * MAX_CONCURRENT_REQUESTS).map(|_| send("/api/v1/pods/demo-0")),
         ));
         tokio::task::yield_now().await;
-        let lease = ask("/apis/coordination.k8s.io/v1/namespaces/default/leases/etcd-operator");
+        let lease = send("/apis/coordination.k8s.io/v1/namespaces/default/leases/etcd-operator");
         let renewed = timeout(Duration::from_millis(1500), lease).await;
-        assert!(renewed.is_ok_and(|answer| answer.is_ok()), "the Lease request was queued");
+        assert!(renewed.is_ok_and(|response| response.is_ok()), "the Lease request was queued");
         assert!(all.await.expect("answers").iter().all(Result::is_ok));
         assert_eq!(
             counters.1.load(SeqCst),
             MAX_CONCURRENT_REQUESTS + 1,
-            "the limit plus the Lease request"
+            "the limit plus the Lease"
         );
     }
 }

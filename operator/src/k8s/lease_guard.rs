@@ -26,10 +26,7 @@ impl LeaseGuard {
         Self(Some(end))
     }
 
-    /// Checks that the Lease is still held.
-    ///
-    /// # Errors
-    /// [`NotLeading`] if it has expired.
+    /// Fails if the Lease has expired.
     pub(crate) fn check(&self) -> Result<(), NotLeading> {
         let holds = self.0.as_ref().is_none_or(|until| Instant::now() < *until.borrow());
         holds.then_some(()).ok_or(NotLeading)
@@ -41,7 +38,7 @@ impl LeaseGuard {
             return client.clone();
         }
         let (guard, inner) = (self.clone(), client.clone());
-        let ask_first = move |request: Request<Body>| {
+        let guarded = move |request: Request<Body>| {
             let (guard, inner) = (guard.clone(), inner.clone());
             async move {
                 if request.method() != Method::GET {
@@ -50,7 +47,7 @@ impl LeaseGuard {
                 inner.send(request).await
             }
         };
-        Client::new(tower::service_fn(ask_first), client.default_namespace())
+        Client::new(tower::service_fn(guarded), client.default_namespace())
     }
 }
 

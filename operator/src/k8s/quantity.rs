@@ -96,19 +96,14 @@ pub fn to_units(quantity: &Quantity) -> Option<i128> {
 /// Whether `one` is less than `other`. Returns `false` if either is invalid.
 #[must_use]
 pub fn is_less(one: &Quantity, other: &Quantity) -> bool {
-    match (to_thousandths(one), to_thousandths(other)) {
-        (Some(one), Some(other)) => one < other,
-        _ => false,
-    }
+    to_thousandths(one).zip(to_thousandths(other)).is_some_and(|(one, other)| one < other)
 }
 
-/// Returns the smaller of two quantities.
 #[must_use]
 pub fn smaller<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
     if is_less(one, other) { one } else { other }
 }
 
-/// Returns the larger of two quantities.
 #[must_use]
 pub fn larger<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
     if is_less(one, other) { other } else { one }

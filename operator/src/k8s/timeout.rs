@@ -68,11 +68,11 @@ where
 
     fn call(&mut self, request: Request<A>) -> Self::Future {
         let is_admitted = is_subject_to_admission(request.method(), request.uri());
-        let answer = self.0.call(request);
+        let response = self.0.call(request);
         let bounded = async move {
             let time = if is_admitted { ADMISSION_TIMEOUT } else { REQUEST_TIMEOUT };
-            match timeout(time, answer).await {
-                Ok(answer) => answer.map_err(Into::into),
+            match timeout(time, response).await {
+                Ok(response) => response.map_err(Into::into),
                 Err(_) if is_admitted => Err(WriteTimedOut.into()),
                 Err(_) => Err(RequestTimedOut.into()),
             }
@@ -83,8 +83,9 @@ where
 
 /// Whether admission webhooks may delay the request. Reads, status writes and events are assumed not to be intercepted.
 fn is_subject_to_admission(method: &Method, uri: &Uri) -> bool {
-    let tells = uri.path().ends_with("/status") || uri.path().starts_with("/apis/events.k8s.io/");
-    *method != Method::GET && !tells
+    let is_report =
+        uri.path().ends_with("/status") || uri.path().starts_with("/apis/events.k8s.io/");
+    *method != Method::GET && !is_report
 }
 
 #[cfg(test)]
@@ -115,8 +116,8 @@ mod tests {
         let silent = service_fn(|_: Request<()>| pending::<Result<Response<()>, Infallible>>());
         let request = Request::builder().method(method).uri(uri);
         let (request, sent) = (request.body(()).expect("a request"), Instant::now());
-        let answer = RequestTimeoutLayer.layer(silent).oneshot(request).await;
-        (answer.expect_err("the request times out"), sent.elapsed())
+        let response = RequestTimeoutLayer.layer(silent).oneshot(request).await;
+        (response.expect_err("the request times out"), sent.elapsed())
     }
 
     #[tokio::test(start_paused = true)]
@@ -134,30 +135,27 @@ mod tests {
             send_unanswered_request(Method::POST, "/api/v1/namespaces/n/pods").await;
         assert!(failed.is::<WriteTimedOut>(), "{failed}");
         assert_eq!(after, ADMISSION_TIMEOUT);
-        for told in [
+        for uri in [
             "/apis/etcd.etcd.io/v1alpha1/namespaces/n/etcdclusters/demo/status",
             "/apis/events.k8s.io/v1/namespaces/n/events",
         ] {
-            assert_eq!(
-                send_unanswered_request(Method::PATCH, told).await.1,
-                REQUEST_TIMEOUT,
-                "{told}"
-            );
+            let (_, after) = send_unanswered_request(Method::PATCH, uri).await;
+            assert_eq!(after, REQUEST_TIMEOUT, "{uri}");
         }
     }
 
     /// Answers every request with 429, as for an exhausted PodDisruptionBudget.
-    async fn serve_too_many_requests(listener: TcpListener, asked: Arc<AtomicUsize>) {
+    async fn serve_too_many_requests(listener: TcpListener, requests: Arc<AtomicUsize>) {
         let body = r#"{"kind":"Status","apiVersion":"v1","status":"Failure","message":"no","reason":"TooManyRequests","code":429}"#;
-        let answer = format!(
+        let response = format!(
             "HTTP/1.1 429 Too Many Requests\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
             body.len()
         );
         while let Ok((mut stream, _)) = listener.accept().await {
             let mut request = [0; 4096];
             while stream.read(&mut request).await.is_ok_and(|read| read > 0) {
-                asked.fetch_add(1, SeqCst);
-                if stream.write_all(answer.as_bytes()).await.is_err() {
+                requests.fetch_add(1, SeqCst);
+                if stream.write_all(response.as_bytes()).await.is_err() {
                     break;
                 }
             }
@@ -168,13 +166,13 @@ mod tests {
     async fn a_429_is_returned_without_retries() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
-        let asked = Arc::<AtomicUsize>::default();
-        tokio::spawn(serve_too_many_requests(listener, Arc::clone(&asked)));
+        let requests = Arc::<AtomicUsize>::default();
+        tokio::spawn(serve_too_many_requests(listener, Arc::clone(&requests)));
         let server = format!("http://{address}").parse().expect("a URL");
         let config = disable_retries(kube::Config::new(server));
         let pods: Api<Pod> = Api::namespaced(Client::try_from(config).expect("a client"), "n");
         let refused = pods.get("demo-0").await.expect_err("it is refused");
-        assert!(matches!(&refused, kube::Error::Api(answer) if answer.code == 429), "{refused}");
-        assert_eq!(asked.load(SeqCst), 1);
+        assert!(matches!(&refused, kube::Error::Api(status) if status.code == 429), "{refused}");
+        assert_eq!(requests.load(SeqCst), 1);
     }
 }

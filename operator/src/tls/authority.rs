@@ -62,25 +62,16 @@ pub struct ClusterCas {
 }
 
 impl ClusterCas {
-    /// Generates new client and peer CAs.
-    ///
-    /// # Errors
-    ///
-    /// See [`TlsError`].
     pub fn new(cluster: &str, now: Timestamp) -> Result<Self, TlsError> {
         Ok(Self { clients: RotatingCa::new(cluster, now)?, peers: RotatingCa::new(cluster, now)? })
     }
 
     /// Returns the rotated CAs if the client or peer CAs are due for rotation.
-    ///
-    /// # Errors
-    ///
-    /// See [`TlsError`].
     pub fn rotate_if_due(&self, cluster: &str, now: Timestamp) -> Result<Option<Self>, TlsError> {
         let clients = self.clients.rotate_if_due(cluster, now)?;
         let peers = self.peers.rotate_if_due(cluster, now)?;
-        let is_news = clients.is_some() || peers.is_some();
-        Ok(is_news.then(|| Self {
+        let is_rotated = clients.is_some() || peers.is_some();
+        Ok(is_rotated.then(|| Self {
             clients: clients.unwrap_or_else(|| self.clients.clone()),
             peers: peers.unwrap_or_else(|| self.peers.clone()),
         }))
@@ -114,11 +105,6 @@ pub struct RotatingCa {
 }
 
 impl RotatingCa {
-    /// Generates a current CA and its successor.
-    ///
-    /// # Errors
-    ///
-    /// See [`TlsError`].
     pub fn new(cluster: &str, now: Timestamp) -> Result<Self, TlsError> {
         Ok(Self {
             current: generate_ca(cluster, now, INITIAL_CA_LIFETIME)?,
@@ -127,10 +113,6 @@ impl RotatingCa {
     }
 
     /// Returns the rotated CAs if the current one expires soon, or if a legacy Ed25519 CA can be replaced.
-    ///
-    /// # Errors
-    ///
-    /// See [`TlsError`].
     pub fn rotate_if_due(&self, cluster: &str, now: Timestamp) -> Result<Option<Self>, TlsError> {
         let lasts = |pair: &CertKeyPair| {
             let left = expiry_time(&pair.certificate)?.duration_since(now);
@@ -138,8 +120,7 @@ impl RotatingCa {
         };
         let after = |current: &CertKeyPair| {
             let next = generate_ca(cluster, now, NEXT_CA_LIFETIME)?;
-            let current = current.clone();
-            Ok::<_, TlsError>(Some(Self { current, next }))
+            Ok::<_, TlsError>(Some(Self { current: current.clone(), next }))
         };
         if !lasts(&self.current)? || self.can_rotate_early(now)? {
             if lasts(&self.next)? {
@@ -164,8 +145,8 @@ impl RotatingCa {
     #[must_use]
     pub fn legacy_ca_rotation_time(&self) -> Option<Timestamp> {
         let next = valid_from(&self.next.certificate).ok()?;
-        let is_earlier = self.current.is_legacy_ed25519_ca();
-        is_earlier.then(|| next + TRUST_PROPAGATION_PERIOD)
+        let is_legacy = self.current.is_legacy_ed25519_ca();
+        is_legacy.then(|| next + TRUST_PROPAGATION_PERIOD)
     }
 
     fn is_next_ca_trusted(&self, now: Timestamp) -> Result<bool, TlsError> {
@@ -183,16 +164,15 @@ impl RotatingCa {
     /// Whether both CA certificates parse and match their keys.
     #[must_use]
     pub fn is_well_formed(&self) -> bool {
-        let mut pairs = [&self.current, &self.next].into_iter();
-        pairs.all(CertKeyPair::is_well_formed)
+        self.current.is_well_formed() && self.next.is_well_formed()
     }
 
     pub(super) fn issue(
         &self,
-        holder: &CertificateSubject<'_>,
+        subject: &CertificateSubject<'_>,
         now: Timestamp,
     ) -> Result<CertKeyPair, TlsError> {
-        self.current.issue(holder, now)
+        self.current.issue(subject, now)
     }
 
     /// Whether `authority` is one of these CAs, or an earlier CA that the operator generated for the same cluster.
@@ -233,10 +213,6 @@ impl CertKeyPair {
     }
 
     /// Issues a server certificate for `names`, using this pair as the CA.
-    ///
-    /// # Errors
-    ///
-    /// See [`TlsError`].
     pub fn issue_server_certificate(
         &self,
         names: &[String],
@@ -245,53 +221,43 @@ impl CertKeyPair {
         self.issue(&CertificateSubject::Server(names), now)
     }
 
-    /// Issues a certificate with a new key for `holder`, using this pair as the CA.
+    /// Issues a certificate with a new key for `subject`, using this pair as the CA.
     pub(super) fn issue(
         &self,
-        holder: &CertificateSubject<'_>,
+        subject: &CertificateSubject<'_>,
         now: Timestamp,
     ) -> Result<Self, TlsError> {
-        self.issue_with_key(&generate_key()?, holder, now)
+        self.issue_with_key(&generate_key()?, subject, now)
     }
 
     pub(super) fn issue_with_key(
         &self,
         key: &KeyPair,
-        holder: &CertificateSubject<'_>,
+        subject: &CertificateSubject<'_>,
         now: Timestamp,
     ) -> Result<Self, TlsError> {
         let signer = KeyPair::from_pem(&self.key)?;
         let issuer = Issuer::from_ca_cert_pem(&self.certificate, signer)?;
-        let mut wanted = match holder {
+        let mut params = CertificateParams::default();
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        match subject {
             CertificateSubject::Server(names) => {
-                let mut wanted = CertificateParams::new(names.to_vec())?;
-                wanted.distinguished_name = common_name("etcd");
+                params.subject_alt_names =
+                    CertificateParams::new(names.to_vec())?.subject_alt_names;
+                params.distinguished_name = common_name("etcd");
                 // In configurations of earlier releases, etcd's gRPC gateway also uses it as a client certificate.
-                wanted.extended_key_usages =
-                    vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-                wanted
+                params.extended_key_usages.insert(0, ExtendedKeyUsagePurpose::ServerAuth);
             }
-            CertificateSubject::Client(name) => {
-                let mut wanted = CertificateParams::default();
-                wanted.distinguished_name = common_name(name);
-                wanted.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-                wanted
-            }
+            CertificateSubject::Client(name) => params.distinguished_name = common_name(name),
             CertificateSubject::Nameless => {
-                let mut wanted = CertificateParams::default();
-                wanted.distinguished_name = DistinguishedName::new();
-                wanted.distinguished_name.push(DnType::OrganizationName, "etcd");
-                wanted.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-                wanted
+                params.distinguished_name = DistinguishedName::new();
+                params.distinguished_name.push(DnType::OrganizationName, "etcd");
             }
-        };
-        wanted.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        wanted.use_authority_key_identifier_extension = true;
-        set_validity(&mut wanted, now, LEAF_LIFETIME);
-        Ok(CertKeyPair {
-            certificate: wanted.signed_by(key, &issuer)?.pem(),
-            key: key.serialize_pem(),
-        })
+        }
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.use_authority_key_identifier_extension = true;
+        set_validity(&mut params, now, LEAF_LIFETIME);
+        Ok(Self { certificate: params.signed_by(key, &issuer)?.pem(), key: key.serialize_pem() })
     }
 }
 
@@ -309,13 +275,13 @@ pub(super) fn generate_ca_with_key(
     now: Timestamp,
     time: SignedDuration,
 ) -> Result<CertKeyPair, TlsError> {
-    let mut wanted = CertificateParams::default();
-    wanted.distinguished_name =
+    let mut params = CertificateParams::default();
+    params.distinguished_name =
         common_name(&(cluster.to_owned() + &ca_name_suffix(key.der_bytes())));
-    wanted.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    wanted.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    set_validity(&mut wanted, now, time);
-    Ok(CertKeyPair { certificate: wanted.self_signed(key)?.pem(), key: key.serialize_pem() })
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    set_validity(&mut params, now, time);
+    Ok(CertKeyPair { certificate: params.self_signed(key)?.pem(), key: key.serialize_pem() })
 }
 
 /// Generates an ECDSA P-256 key. Randomness comes from libc, so a simulation can seed it, and it is the only thing that
@@ -331,11 +297,11 @@ fn common_name(name: &str) -> DistinguishedName {
     names
 }
 
-fn set_validity(wanted: &mut CertificateParams, now: Timestamp, time: SignedDuration) {
+fn set_validity(params: &mut CertificateParams, now: Timestamp, time: SignedDuration) {
     let at = |time: Timestamp| {
         let since_1970 = u64::try_from(time.as_second()).unwrap_or_default();
         date_time_ymd(1970, 1, 1) + Duration::from_secs(since_1970)
     };
-    wanted.not_before = at(now - BACKDATE_PERIOD);
-    wanted.not_after = at(now + time);
+    params.not_before = at(now - BACKDATE_PERIOD);
+    params.not_after = at(now + time);
 }

@@ -13,7 +13,6 @@ const DER_PREFIX: &[u8] = &[0x30, 0x82];
 #[error("the file is not a certificate bundle")]
 pub(crate) struct InvalidBundle;
 
-/// One certificate of a bundle.
 pub(crate) struct BundleEntry {
     pub(crate) der: CertificateDer<'static>,
     /// The certificate as PEM. A valid block keeps its original bytes, because the pod template hash depends on them.
@@ -42,9 +41,8 @@ fn read_block(rest: &str) -> Option<BundleEntry> {
         return Some(BundleEntry { der, pem: original });
     }
     let content: String = content.split_whitespace().collect();
-    let der =
-        CertificateDer::from_pem_slice(format!("{PEM_BEGIN}\n{content}\n{PEM_END}\n").as_bytes())
-            .ok()?;
+    let repaired = format!("{PEM_BEGIN}\n{content}\n{PEM_END}\n");
+    let der = CertificateDer::from_pem_slice(repaired.as_bytes()).ok()?;
     Some(BundleEntry { pem: encode_pem(&der), der })
 }
 

@@ -23,7 +23,6 @@ use super::{CertKeyPair, TlsError, hex};
 /// A server certificate for the members that the user or cert-manager provides.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExternalCertificate {
-    /// The certificate and its key.
     pub server: CertKeyPair,
     /// The PEM certificates of its CAs. Empty if a public CA signed it.
     pub authorities: Vec<String>,
@@ -34,7 +33,6 @@ pub struct ExternalCertificate {
 pub struct PresentedCertificate {
     /// The issuer's distinguished name, such as `CN=demo-ca-1`.
     pub signer: String,
-    /// The time at which the certificate expires.
     pub not_after: Timestamp,
 }
 
@@ -57,10 +55,6 @@ impl ExternalCertificate {
     }
 
     /// Checks that the certificate matches its key, chains to a trusted CA, and is valid at `now` for one of `names`.
-    ///
-    /// # Errors
-    ///
-    /// Returns a [`TlsError`] that describes the problem.
     pub fn check(&self, names: &[String], now: Timestamp) -> Result<(), TlsError> {
         let provider = Arc::new(ring::default_provider());
         let chain = parse_chain(&self.server.certificate)?;
@@ -72,21 +66,21 @@ impl ExternalCertificate {
             }
             TlsError::NotAKey("tls.key")
         })?;
-        let unsound = |error: rustls::Error| {
+        let invalid = |error: rustls::Error| {
             TlsError::Unsound(describe_verification_error(&self.server, &error, now))
         };
-        CertifiedKey::from_der(chain.clone(), key, &provider).map_err(unsound)?;
+        CertifiedKey::from_der(chain.clone(), key, &provider).map_err(invalid)?;
         let roots = Arc::new(build_root_store(&self.authorities)?);
         let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider).build();
         let verifier = verifier.map_err(|error| TlsError::Unsound(error.to_string()))?;
-        let Some((leaf, between)) = chain.split_first() else {
+        let Some((leaf, intermediates)) = chain.split_first() else {
             return Err(TlsError::NotACertificate("tls.crt"));
         };
         let name = first_matching_name(&self.server.certificate, names)?;
         let now = Duration::from_secs(u64::try_from(now.as_second()).unwrap_or_default());
         let now = UnixTime::since_unix_epoch(now);
-        let verified = verifier.verify_server_cert(leaf, between, &name, &[], now);
-        verified.map(drop).map_err(unsound)
+        let verified = verifier.verify_server_cert(leaf, intermediates, &name, &[], now);
+        verified.map(drop).map_err(invalid)
     }
 }
 
@@ -121,9 +115,8 @@ fn describe_verification_error(
             "keys of this kind are not supported: use ECDSA with P-256 or P-384, Ed25519, or RSA with 2048 bits or more",
         ),
     ];
-    let told = error.to_string();
-    let told_of = |what: &str| told.contains(what);
-    if told_of("certificate expired") || told_of("certificate not valid yet") {
+    let message = error.to_string();
+    if message.contains("certificate expired") || message.contains("certificate not valid yet") {
         let wrong = inspect_leaf(&server.certificate, |it| {
             let (begin, end) = (it.validity().not_before, it.validity().not_after);
             if end.timestamp() < now.as_second() {
@@ -134,13 +127,14 @@ fn describe_verification_error(
                 "an intermediate certificate in tls.crt has expired, or is not valid yet".to_owned()
             }
         });
-        return wrong.unwrap_or(told);
+        return wrong.unwrap_or(message);
     }
-    if let Some((_, why)) = ADVICE_BY_ERROR.iter().find(|(word, _)| told.contains(word)) {
+    if let Some((_, why)) = ADVICE_BY_ERROR.iter().find(|(fragment, _)| message.contains(fragment))
+    {
         return (*why).to_owned();
     }
-    let plain = told.strip_prefix("invalid peer certificate: ");
-    plain.unwrap_or(&told).to_owned()
+    let plain = message.strip_prefix("invalid peer certificate: ");
+    plain.unwrap_or(&message).to_owned()
 }
 
 /// Returns the first of `names` that the certificate's SANs cover.
@@ -155,14 +149,14 @@ pub(super) fn first_matching_name(
     };
     let Some(name) = names.iter().find(is_for) else {
         let has: Vec<String> = has.into_iter().collect();
-        let wanted = names.first().cloned().unwrap_or_default();
+        let expected = names.first().cloned().unwrap_or_default();
         if has.is_empty() {
             return Err(TlsError::Unsound(format!(
-                "it has no DNS names or IP addresses as subject alternative names (SANs), and clients ignore the common name: issue it with the SAN {wanted}"
+                "it has no DNS names or IP addresses as subject alternative names (SANs), and clients ignore the common name: issue it with the SAN {expected}"
             )));
         }
         return Err(TlsError::Unsound(format!(
-            "it is valid for {}, but clients connect to {wanted}",
+            "it is valid for {}, but clients connect to {expected}",
             has.join(", ")
         )));
     };
@@ -170,10 +164,6 @@ pub(super) fn first_matching_name(
 }
 
 /// Returns the time at which a PEM certificate expires.
-///
-/// # Errors
-///
-/// [`TlsError::NotACertificate`].
 pub fn expiry_time(certificate: &str) -> Result<Timestamp, TlsError> {
     let end = inspect_leaf(certificate, |it| it.validity().not_after.timestamp())?;
     Timestamp::from_second(end).map_err(|_| TlsError::NotACertificate("tls.crt"))
@@ -216,9 +206,7 @@ pub(super) fn subject_alt_names(certificate: &str) -> Result<BTreeSet<String>, T
 pub(super) fn is_chain_signed_by(certificate: &str, authority: &str) -> bool {
     let authority = parse_chain(authority).unwrap_or_default();
     let authority = authority.first().map(|it| parse_x509_certificate(it));
-    let Some(Ok((_, authority))) = authority else {
-        return false;
-    };
+    let Some(Ok((_, authority))) = authority else { return false };
     let signed = |link: &CertificateDer<'_>| {
         let link = parse_x509_certificate(link);
         link.is_ok_and(|(_, link)| link.verify_signature(Some(authority.public_key())).is_ok())
@@ -239,8 +227,7 @@ pub(super) fn build_root_store(authorities: &[String]) -> Result<RootCertStore, 
     let mut roots = RootCertStore::empty();
     for authority in authorities {
         for certificate in parse_chain(authority)? {
-            let added = roots.add(certificate);
-            added.map_err(|_| TlsError::NotACertificate("ca.crt"))?;
+            roots.add(certificate).map_err(|_| TlsError::NotACertificate("ca.crt"))?;
         }
     }
     if roots.is_empty() {
@@ -258,13 +245,13 @@ pub(super) fn parse_chain(certificates: &str) -> Result<Vec<CertificateDer<'stat
 
 fn inspect_leaf<T>(
     certificate: &str,
-    look: impl FnOnce(&X509Certificate<'_>) -> T,
+    inspect: impl FnOnce(&X509Certificate<'_>) -> T,
 ) -> Result<T, TlsError> {
     let chain = parse_chain(certificate)?;
     let none = || TlsError::NotACertificate("tls.crt");
     let first = chain.first().ok_or_else(none)?;
     let (_, parsed) = parse_x509_certificate(first).map_err(|_| none())?;
-    Ok(look(&parsed))
+    Ok(inspect(&parsed))
 }
 
 fn collect_alt_names(certificate: &X509Certificate<'_>) -> BTreeSet<String> {

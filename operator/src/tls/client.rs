@@ -33,7 +33,7 @@ use super::{
 pub struct TlsClient {
     config: Arc<ClientConfig>,
     name: ServerName<'static>,
-    shown: Arc<OnceLock<PresentedCertificate>>,
+    presented: Arc<OnceLock<PresentedCertificate>>,
 }
 
 impl fmt::Debug for TlsClient {
@@ -45,10 +45,6 @@ impl fmt::Debug for TlsClient {
 impl TlsClient {
     /// Creates a client that trusts `authorities`, expects the server name `name`, and presents `own`, if given, as its
     /// client certificate. All members share one server certificate.
-    ///
-    /// # Errors
-    ///
-    /// See [`TlsError`].
     pub fn new(
         authorities: &[String],
         own: Option<&CertKeyPair>,
@@ -60,10 +56,6 @@ impl TlsClient {
     }
 
     /// Creates a client that expects the first of `names` that the certificate `server` is valid for.
-    ///
-    /// # Errors
-    ///
-    /// See [`TlsError`].
     pub fn from_server_certificate(
         authorities: &[String],
         own: Option<&CertKeyPair>,
@@ -78,38 +70,37 @@ impl TlsClient {
         own: Option<&CertKeyPair>,
         name: ServerName<'static>,
     ) -> Result<Self, TlsError> {
-        let unsound = |error: rustls::Error| TlsError::Unsound(error.to_string());
+        let invalid = |error: rustls::Error| TlsError::Unsound(error.to_string());
         let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_protocol_versions(&[&TLS13])
-            .map_err(unsound)?
+            .map_err(invalid)?
             .with_root_certificates(build_root_store(authorities)?);
         let mut config = match own {
             None => config.with_no_client_auth(),
             Some(own) => {
                 let key = PrivateKeyDer::from_pem_slice(own.key.as_bytes());
                 let key = key.map_err(|_| TlsError::NotAKey("tls.key"))?;
-                let shown = config.with_client_auth_cert(parse_chain(&own.certificate)?, key);
-                shown.map_err(unsound)?
+                let presented = config.with_client_auth_cert(parse_chain(&own.certificate)?, key);
+                presented.map_err(invalid)?
             }
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
         config.resumption = Resumption::disabled();
-        Ok(Self { config: Arc::new(config), name, shown: Arc::default() })
+        Ok(Self { config: Arc::new(config), name, presented: Arc::default() })
     }
 
     /// Returns a copy that has not recorded a server certificate yet, for use with a single server.
     #[must_use]
     pub fn clone_for_new_server(&self) -> Self {
-        Self { shown: Arc::default(), ..self.clone() }
+        Self { presented: Arc::default(), ..self.clone() }
     }
 
     /// Returns the server certificate from the first successful handshake.
     #[must_use]
     pub fn presented_certificate(&self) -> Option<&PresentedCertificate> {
-        self.shown.get()
+        self.presented.get()
     }
 
-    /// Returns the server name that the client verifies.
     #[must_use]
     pub fn server_name(&self) -> String {
         self.name.to_str().into_owned()
@@ -141,7 +132,6 @@ impl TlsClient {
     /// Performs the TLS handshake on `stream` and records the server's certificate.
     ///
     /// # Errors
-    ///
     /// Fails if either side rejects the other's certificate, or the connection breaks.
     pub async fn handshake<S>(&self, stream: S) -> io::Result<TlsStream<S>>
     where
@@ -150,12 +140,12 @@ impl TlsClient {
         let connector = TlsConnector::from(Arc::clone(&self.config));
         let stream = connector.connect(self.name.clone(), stream).await?;
         let certificates = stream.get_ref().1.peer_certificates();
-        if self.shown.get().is_none()
-            && let Some(shown) =
+        if self.presented.get().is_none()
+            && let Some(presented) =
                 certificates.and_then(|it| PresentedCertificate::from_der(it.first()?))
         {
             // Another connection to the same server may have set it first.
-            let _ = self.shown.set(shown);
+            let _ = self.presented.set(presented);
         }
         Ok(stream)
     }

@@ -19,27 +19,26 @@ const MEMBERS: usize = 3;
 
 #[derive(Clone, Debug)]
 enum Event {
-    /// The operator reconciles the certificates.
-    Look,
+    Reconcile,
     /// The clock advances by this many seconds.
     Seconds(i64),
     /// A member restarts and loads the current CA bundles.
     Restart(usize),
     /// The kubelet refreshes the Secret files of this member, or of the client if the index is `MEMBERS`.
-    Arrive(usize),
+    RefreshFiles(usize),
     /// The user deletes the CA Secret.
-    AnotherAuthority,
+    ReplaceCa,
     /// Pending rotations finish, then this many days pass.
     Days(i64),
 }
 
 fn events() -> impl Strategy<Value = Vec<Event>> {
     let event = prop_oneof![
-        6 => Just(Event::Look),
+        6 => Just(Event::Reconcile),
         4 => (1..400_i64).prop_map(Event::Seconds),
         6 => (0..MEMBERS).prop_map(Event::Restart),
-        3 => (0..=MEMBERS).prop_map(Event::Arrive),
-        1 => Just(Event::AnotherAuthority),
+        3 => (0..=MEMBERS).prop_map(Event::RefreshFiles),
+        1 => Just(Event::ReplaceCa),
         1 => (1..100_i64).prop_map(Event::Days),
     ];
     vec(event, 1..60)
@@ -117,22 +116,22 @@ impl RotationModel {
 
     fn apply_event(&mut self, event: &Event) {
         match event {
-            Event::Look => self.reconcile(),
+            Event::Reconcile => self.reconcile(),
             Event::Seconds(seconds) => self.advance_time(SignedDuration::from_secs(*seconds)),
             Event::Restart(member) => self.lists[*member] = self.latest_generation(),
-            Event::Arrive(who) => self.files[*who] = self.latest_generation(),
-            Event::AnotherAuthority => {
+            Event::RefreshFiles(who) => self.files[*who] = self.latest_generation(),
+            Event::ReplaceCa => {
                 self.signers = ClusterCas::new("demo", self.now).expect("authorities");
             }
             Event::Days(days) => self.settle_and_wait_days(*days),
         }
     }
 
-    fn accepts(&mut self, list: &[String], shown: &CertKeyPair) -> bool {
+    fn accepts(&mut self, list: &[String], presented: &CertKeyPair) -> bool {
         list.iter().any(|authority| {
-            let key = (authority.clone(), shown.certificate.clone());
+            let key = (authority.clone(), presented.certificate.clone());
             let signed = self.signed.entry(key);
-            *signed.or_insert_with_key(|(authority, shown)| is_chain_signed_by(shown, authority))
+            *signed.or_insert_with_key(|(ca, leaf)| is_chain_signed_by(leaf, ca))
         })
     }
 
@@ -151,8 +150,8 @@ impl RotationModel {
             }
             // Includes the member itself, because any peer may be at the same generation.
             for other in members {
-                for shown in [&other.peer, &other.peer_client] {
-                    let accepted = self.accepts(&start.peers_accepted, shown);
+                for presented in [&other.peer, &other.peer_client] {
+                    let accepted = self.accepts(&start.peers_accepted, presented);
                     assert!(accepted, "a member refuses another one");
                 }
             }

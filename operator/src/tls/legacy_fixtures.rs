@@ -15,8 +15,8 @@ fn ed25519_key() -> KeyPair {
 
 fn legacy_cas(now: Timestamp) -> RotatingCa {
     let made = |years: i64| {
-        let lives = SignedDuration::from_hours(24 * 365 * years);
-        generate_ca_with_key(&ed25519_key(), "demo", now, lives).expect("a CA")
+        let lifetime = SignedDuration::from_hours(24 * 365 * years);
+        generate_ca_with_key(&ed25519_key(), "demo", now, lifetime).expect("a CA")
     };
     RotatingCa { current: made(10), next: made(20) }
 }
@@ -36,8 +36,8 @@ pub(super) fn legacy_certificates(
         members_show: true,
         now,
     });
-    let made = |signer: &RotatingCa, holder| {
-        let made = signer.current.issue_with_key(&ed25519_key(), &holder, now);
+    let made = |signer: &RotatingCa, subject| {
+        let made = signer.current.issue_with_key(&ed25519_key(), &subject, now);
         made.expect("a certificate")
     };
     let (clients, peers) = (&signers.clients, &signers.peers);
@@ -56,12 +56,12 @@ pub(super) fn legacy_certificates(
 /// Generates a CA that the operator does not recognize as its own.
 pub(super) fn external_ca(now: Timestamp) -> CertKeyPair {
     let key = ed25519_key();
-    let mut wanted = CertificateParams::default();
-    wanted.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let later = now + SignedDuration::from_hours(24 * 3650);
     let year = |at: Timestamp| i32::from(at.to_zoned(jiff::tz::TimeZone::UTC).year());
-    wanted.not_before = rcgen::date_time_ymd(year(now) - 1, 1, 1);
-    wanted.not_after = rcgen::date_time_ymd(year(later), 1, 1);
-    let certificate = wanted.self_signed(&key).expect("a CA");
+    params.not_before = rcgen::date_time_ymd(year(now) - 1, 1, 1);
+    params.not_after = rcgen::date_time_ymd(year(later), 1, 1);
+    let certificate = params.self_signed(&key).expect("a CA");
     CertKeyPair { certificate: certificate.pem(), key: key.serialize_pem() }
 }

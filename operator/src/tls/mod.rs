@@ -34,7 +34,6 @@ pub type Own = ExternalCertificate;
 pub struct CertKeyPair {
     /// The PEM certificate, followed by any intermediate certificates.
     pub certificate: String,
-    /// The PEM private key.
     pub key: String,
 }
 
@@ -62,7 +61,6 @@ pub enum TlsError {
     /// The certificate does not match its key, or fails verification.
     #[error("the certificate cannot be used: {0}")]
     Unsound(String),
-    /// The server name is not a valid DNS name.
     #[error("{0} is not a DNS name")]
     Name(String),
 }

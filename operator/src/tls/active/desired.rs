@@ -23,7 +23,6 @@ pub struct DesiredCertificates<'a> {
     pub members_know: bool,
     /// Whether every member serves the current certificate. Mounted Secret files can be stale.
     pub members_show: bool,
-    /// The current time.
     pub now: Timestamp,
 }
 
@@ -45,16 +44,14 @@ pub(super) fn ca_certificates(signers: &RotatingCa) -> Vec<String> {
 
 impl DesiredCertificates<'_> {
     pub(super) fn server_certificate(&self) -> Result<CertKeyPair, TlsError> {
-        let signers = &self.signers.clients;
         match self.own {
             Some(own) => Ok(own.server.clone()),
-            None => signers.issue(&CertificateSubject::Server(self.names), self.now),
+            None => self.signers.clients.issue(&CertificateSubject::Server(self.names), self.now),
         }
     }
 
     pub(super) fn issue_client_certificate(&self, name: &str) -> Result<CertKeyPair, TlsError> {
-        let signers = &self.signers.clients;
-        signers.issue(&CertificateSubject::Client(name), self.now)
+        self.signers.clients.issue(&CertificateSubject::Client(name), self.now)
     }
 
     pub(super) fn issue_anonymous_certificate(&self) -> Result<CertKeyPair, TlsError> {
@@ -63,9 +60,9 @@ impl DesiredCertificates<'_> {
 
     pub(super) fn issue_peer_certificate(
         &self,
-        holder: &CertificateSubject<'_>,
+        subject: &CertificateSubject<'_>,
     ) -> Result<CertKeyPair, TlsError> {
-        self.signers.peers.issue(holder, self.now)
+        self.signers.peers.issue(subject, self.now)
     }
 
     /// Returns the CAs that clients must trust to verify the server certificate.
@@ -77,8 +74,8 @@ impl DesiredCertificates<'_> {
     }
 
     /// Returns the CAs that members must trust to verify client certificates.
-    pub(super) fn client_cas(&self, others: ExternalCaPolicy) -> Vec<String> {
-        let own = self.own.iter().filter(|_| others == ExternalCaPolicy::Accepted);
+    pub(super) fn client_cas(&self, policy: ExternalCaPolicy) -> Vec<String> {
+        let own = self.own.iter().filter(|_| policy == ExternalCaPolicy::Accepted);
         let own = own.flat_map(|own| own.authorities.clone());
         let mut all = ca_certificates(&self.signers.clients);
         all.extend(own);

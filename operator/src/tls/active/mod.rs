@@ -20,7 +20,6 @@ pub struct ActiveCertificates {
     pub authorities: Vec<String>,
     /// The time of the last change to any certificate or trust bundle.
     pub changed: Timestamp,
-    /// The operator's client certificate.
     pub operator: CertKeyPair,
     /// The client certificate for applications.
     pub user: CertKeyPair,
@@ -69,8 +68,7 @@ impl ActiveCertificates {
     /// Returns whether members accept client certificates from external CAs.
     #[must_use]
     pub fn external_ca_policy(&self, signers: &ClusterCas) -> ExternalCaPolicy {
-        let mut accepted = self.accepted.iter();
-        if accepted.all(|it| signers.clients.is_own_ca(it)) {
+        if self.accepted.iter().all(|it| signers.clients.is_own_ca(it)) {
             ExternalCaPolicy::Refused
         } else {
             ExternalCaPolicy::Accepted

@@ -36,6 +36,23 @@ fn desired_certificates<'a>(
     }
 }
 
+fn step(
+    from: &ActiveCertificates,
+    cas: &ClusterCas,
+    members_know: bool,
+    now: Timestamp,
+) -> ActiveCertificates {
+    from.next_step(&desired_certificates(cas, &server_names(), members_know, now)).expect("a step")
+}
+
+fn trusts(list: &[String], pair: &CertKeyPair) -> bool {
+    list.iter().any(|it| is_chain_signed_by(&pair.certificate, it))
+}
+
+fn expiry(pair: &CertKeyPair) -> Timestamp {
+    expiry_time(&pair.certificate).expect("a date")
+}
+
 /// Runs rotation steps until nothing changes, with members that apply each step immediately.
 fn rotate_until_stable(
     mut now: Timestamp,
@@ -46,8 +63,8 @@ fn rotate_until_stable(
     let (mut before, names) = (from.clone(), server_names());
     let mut members_know = true;
     for _ in 0..20 {
-        let wanted = desired_certificates(signers, &names, members_know, now);
-        let after = before.next_step(&DesiredCertificates { own, ..wanted }).expect("a step");
+        let desired = desired_certificates(signers, &names, members_know, now);
+        let after = before.next_step(&DesiredCertificates { own, ..desired }).expect("a step");
         assert_all_trust_each_other(&before, &after);
         // Members restart after the step.
         members_know = after.accepted == before.accepted;
@@ -62,15 +79,12 @@ fn rotate_until_stable(
 
 /// Asserts that members and clients accept each other with any mix of the old and new certificates and CA bundles.
 fn assert_all_trust_each_other(before: &ActiveCertificates, after: &ActiveCertificates) {
-    let trusts = |list: &[String], pair: &CertKeyPair| {
-        list.iter().any(|it| is_chain_signed_by(&pair.certificate, it))
-    };
     for (one, other) in [(before, after), (after, before), (after, after)] {
         assert!(trusts(&one.authorities, &other.server), "a client refuses a member");
         assert!(trusts(&one.accepted, &other.operator), "a member refuses the operator");
         assert!(trusts(&one.accepted, &other.user), "a member refuses a user");
-        for shown in [&other.peer, &other.peer_client] {
-            assert!(trusts(&one.peers_accepted, shown), "a member refuses another one");
+        for presented in [&other.peer, &other.peer_client] {
+            assert!(trusts(&one.peers_accepted, presented), "a member refuses another one");
         }
     }
 }
@@ -86,17 +100,12 @@ fn new_cluster_certificates() -> (ClusterCas, ActiveCertificates) {
 #[test]
 fn client_and_peer_certificates_are_renewed_while_a_restart_for_new_trust_waits() {
     let (signers, first) = new_cluster_certificates();
-    let next = first
-        .next_step(&desired_certificates(&signers, &server_names(), false, day(250)))
-        .expect("a step");
+    let next = step(&first, &signers, false, day(250));
     let pairs = |it: &ActiveCertificates| {
         [&it.operator, &it.user, &it.peer, &it.peer_client].map(CertKeyPair::clone)
     };
     for (old, new) in pairs(&first).iter().zip(pairs(&next)) {
-        assert!(
-            expiry_time(&new.certificate).expect("a date")
-                > expiry_time(&old.certificate).expect("a date")
-        );
+        assert!(expiry(&new) > expiry(old));
     }
     assert_all_trust_each_other(&first, &next);
 }
@@ -114,9 +123,10 @@ fn certificates_are_renewed_in_time_and_nothing_else_changes() {
 #[test]
 fn new_ca_is_trusted_before_it_signs_and_old_ca_is_dropped() {
     let (_, first) = new_cluster_certificates();
-    let others = ClusterCas::new("demo", day(1)).expect("authorities");
-    let last = rotate_until_stable(day(1), &first, &others, None);
-    let signers = [&others.clients.current, &others.clients.next].map(|it| it.certificate.clone());
+    let new_cas = ClusterCas::new("demo", day(1)).expect("authorities");
+    let last = rotate_until_stable(day(1), &first, &new_cas, None);
+    let signers =
+        [&new_cas.clients.current, &new_cas.clients.next].map(|it| it.certificate.clone());
     assert_eq!((&last.authorities[..], &last.accepted[..]), (&signers[..], &signers[..]));
     assert!(is_chain_signed_by(&last.server.certificate, &signers[0]));
 }
@@ -146,40 +156,31 @@ fn external_certificate_is_validated_and_used_after_its_ca_is_trusted() {
     let last = rotate_until_stable(day(1), &first, &signers, Some(&own));
     assert_eq!((&last.server, &last.authorities), (&own.server, &own.authorities));
     assert!(last.accepted.contains(&own.authorities[0]));
-    assert_eq!(
-        (first.external_certificate(&signers), last.external_certificate(&signers)),
-        (None, Some(own.clone()))
-    );
+    assert_eq!(first.external_certificate(&signers), None);
+    assert_eq!(last.external_certificate(&signers), Some(own.clone()));
     assert_eq!(first.external_ca_policy(&signers), ExternalCaPolicy::Refused);
     assert_eq!(last.external_ca_policy(&signers), ExternalCaPolicy::Accepted);
     let asked_for = server_names();
-    let wanted = DesiredCertificates {
+    let desired = DesiredCertificates {
         own: Some(&own),
         ..desired_certificates(&signers, &asked_for, true, day(1))
     };
     let for_servers =
-        first.next_step_with_policy(&wanted, ExternalCaPolicy::Refused).expect("a step");
-    assert_eq!(
-        for_servers.accepted, first.accepted,
-        "the external CA issues certificates to any requester"
-    );
+        first.next_step_with_policy(&desired, ExternalCaPolicy::Refused).expect("a step");
+    assert_eq!(for_servers.accepted, first.accepted, "the external CA signs for any requester");
     let refused = |own: &ExternalCertificate, now| {
         own.check(&server_names(), now).expect_err("unsound").to_string()
     };
     let other = made(&["etcd.example.org".to_owned()], day(0));
-    assert!(
-        refused(&other, day(1))
-            .contains("it is valid for etcd.example.org, but clients connect to demo-client")
-    );
+    let expected = "it is valid for etcd.example.org, but clients connect to demo-client";
+    assert!(refused(&other, day(1)).contains(expected));
     assert!(refused(&own, day(400)).contains("expired"));
     let mut mixed = own.clone();
     mixed.server.key = other.server.key.clone();
     assert!(refused(&mixed, day(1)).contains("key"), "{}", refused(&mixed, day(1)));
-    let stranger = ExternalCertificate {
-        authorities: vec![signers.clients.current.certificate.clone()],
-        ..own
-    };
-    assert!(refused(&stranger, day(1)).contains("no certificate in ca.crt has signed it"));
+    let authorities = vec![signers.clients.current.certificate.clone()];
+    let untrusted = ExternalCertificate { authorities, ..own };
+    assert!(refused(&untrusted, day(1)).contains("no certificate in ca.crt has signed it"));
 }
 
 #[test]
@@ -193,14 +194,13 @@ fn a_user_gets_another_certificate_when_all_clients_do() {
     let has = has.expect("a certificate").expect("a signing CA");
     assert_eq!(of_user(&first, &has, &signers, day(200)), has);
     assert_ne!(of_user(&first, &has, &signers, day(250)), has, "in time");
-    let others = ClusterCas::new("demo", day(1)).expect("authorities");
-    assert_eq!(of_user(&first, &has, &others, day(1)), has, "not yet");
-    let none = first.user_certificate("new", None, &others, day(1)).expect("none");
+    let new_cas = ClusterCas::new("demo", day(1)).expect("authorities");
+    assert_eq!(of_user(&first, &has, &new_cas, day(1)), has, "not yet");
+    let none = first.user_certificate("new", None, &new_cas, day(1)).expect("none");
     assert_eq!(none, None, "members do not know the next signer yet");
-    let last = rotate_until_stable(day(1), &first, &others, None);
-    let next = of_user(&last, &has, &others, day(2));
-    let accepted = |it: &String| is_chain_signed_by(&next.certificate, it);
-    assert!(last.accepted.iter().any(accepted));
+    let last = rotate_until_stable(day(1), &first, &new_cas, None);
+    let next = of_user(&last, &has, &new_cas, day(2));
+    assert!(trusts(&last.accepted, &next));
 }
 
 #[test]
@@ -222,27 +222,21 @@ fn legacy_ed25519_keys_are_replaced_without_a_new_ca() {
 fn client_that_reloads_yearly_survives_legacy_ca_rotation() {
     let (mut signers, mut in_use) = legacy_fixtures::legacy_certificates(&server_names(), day(0));
     let mut clients = vec![in_use.clone()];
-    let trusts = |list: &[String], pair: &CertKeyPair| {
-        let mut list = list.iter();
-        list.any(|it| is_chain_signed_by(&pair.certificate, it))
-    };
     for month in 0..30 {
-        for look in 0..8 {
-            let now = day(30 * month) + PROPAGATION_DELAY * look;
+        for round in 0..8 {
+            let now = day(30 * month) + PROPAGATION_DELAY * round;
             let after = signers.rotate_if_due("demo", now).expect("authorities");
             signers = after.unwrap_or(signers);
-            let next =
-                in_use.next_step(&desired_certificates(&signers, &server_names(), true, now));
-            let next = next.expect("a step");
+            let next = step(&in_use, &signers, true, now);
             if next == in_use {
                 continue;
             }
             in_use = next;
-            clients.retain(|it| expiry_time(&it.user.certificate).expect("a time") > now);
+            clients.retain(|it| expiry(&it.user) > now);
             for client in &clients {
                 let is_served = trusts(&client.authorities, &in_use.server)
                     && trusts(&in_use.accepted, &client.user);
-                assert!(is_served, "month {month}, reconcile {look}");
+                assert!(is_served, "month {month}, reconcile {round}");
             }
         }
         clients.push(in_use.clone());
@@ -281,20 +275,15 @@ fn certificate_for_password_clients_has_no_common_name() {
 #[test]
 fn expired_certificates_are_replaced_immediately() {
     let (signers, first) = new_cluster_certificates();
-    let next = first
-        .next_step(&desired_certificates(&signers, &server_names(), false, day(500)))
-        .expect("a step");
+    let next = step(&first, &signers, false, day(500));
     assert!(next.server != first.server && next.operator != first.operator);
 }
 
 #[test]
 fn the_first_expiry_counts_a_client_certificate_that_was_not_renewed() {
     let (signers, first) = new_cluster_certificates();
-    let renewed = first
-        .next_step(&desired_certificates(&signers, &server_names(), true, day(250)))
-        .expect("a step");
-    let end = |pair: &CertKeyPair| expiry_time(&pair.certificate).expect("a date");
-    assert_eq!(renewed.first_expiry(day(250)).expect("a date"), end(&renewed.server));
+    let renewed = step(&first, &signers, true, day(250));
+    assert_eq!(renewed.first_expiry(day(250)).expect("a date"), expiry(&renewed.server));
     let overdue = ActiveCertificates { user: first.user.clone(), ..renewed };
-    assert_eq!(overdue.first_expiry(day(250)).expect("a date"), end(&first.user));
+    assert_eq!(overdue.first_expiry(day(250)).expect("a date"), expiry(&first.user));
 }
