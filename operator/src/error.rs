@@ -24,12 +24,9 @@ pub fn error_chain(error: &(dyn Error + 'static)) -> String {
 }
 
 fn unwrap_client_error<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
-    let boxed = || {
-        let boxed = error.downcast_ref::<Box<etcd_client::Error>>();
-        boxed.map(AsRef::as_ref)
-    };
-    if let Some(kube::Error::Api(answer)) = error.downcast_ref() {
-        return &**answer;
+    let boxed = || error.downcast_ref::<Box<etcd_client::Error>>().map(AsRef::as_ref);
+    if let Some(kube::Error::Api(status)) = error.downcast_ref() {
+        return &**status;
     }
     match error.downcast_ref().or_else(boxed) {
         Some(etcd_client::Error::TransportError(inside)) => inside,
@@ -40,7 +37,7 @@ fn unwrap_client_error<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error +
 /// Returns the API server's response if retrying cannot help: the request is invalid, over quota or forbidden.
 pub(crate) fn permanent_rejection(error: &kube::Error) -> Option<&Status> {
     match error {
-        kube::Error::Api(answer) if [400, 403, 422].contains(&answer.code) => Some(answer),
+        kube::Error::Api(status) if [400, 403, 422].contains(&status.code) => Some(status),
         _ => None,
     }
 }
@@ -64,8 +61,8 @@ mod tests {
 
     #[test]
     fn api_errors_show_their_message() {
-        let answer = kube::core::Status::failure("the server is busy", "ServiceUnavailable");
-        let error = kube::Error::Api(Box::new(answer));
+        let status = kube::core::Status::failure("the server is busy", "ServiceUnavailable");
+        let error = kube::Error::Api(Box::new(status));
         assert_eq!(error_chain(&error), "the server is busy: ServiceUnavailable");
     }
 }

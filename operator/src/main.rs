@@ -18,6 +18,7 @@ use operator::{
     },
     backend::{SystemClock, TcpDial},
     cluster::{identity, identity::DEFAULT_DOMAIN},
+    error::error_chain,
     k8s::timeout::RequestTimeoutLayer,
     manager::{client, crds::CrdMonitor, heap, own_pod::own_image, server_clock::ServerClock},
     resources::FIELD_MANAGER,
@@ -123,7 +124,7 @@ fn main() -> ExitCode {
             match run(flags) {
                 Ok(()) => ExitCode::SUCCESS,
                 Err(failure) => {
-                    error!("{}", operator::error::error_chain(failure.as_ref()));
+                    error!("{}", error_chain(failure.as_ref()));
                     ExitCode::FAILURE
                 }
             }
@@ -131,7 +132,7 @@ fn main() -> ExitCode {
         Command::Explain(flags) => match explain(flags) {
             Ok(()) => ExitCode::SUCCESS,
             Err(failure) => {
-                eprintln!("{}", operator::error::error_chain(failure.as_ref()));
+                eprintln!("{}", error_chain(failure.as_ref()));
                 ExitCode::FAILURE
             }
         },
@@ -163,11 +164,9 @@ async fn run_agent(agent: &Agent) -> ExitCode {
     let variables = std::env::vars().collect();
     let http = match production_http_client(&variables) {
         Ok(http) => http,
-        Err(failure) => {
-            return finish_agent(1, &operator::error::error_chain(&failure));
-        }
+        Err(failure) => return finish_agent(1, &error_chain(&failure)),
     };
-    let outside = AgentContext {
+    let context = AgentContext {
         etcd: Arc::new(TcpDial),
         http,
         folder: Arc::new(open_directory),
@@ -183,17 +182,17 @@ async fn run_agent(agent: &Agent) -> ExitCode {
     if let Agent::Backup(job) = agent {
         job.clean_store_volume();
     }
-    let (code, words) = agent.run_to_exit_status(&outside).await;
-    finish_agent(code, &words)
+    let (code, message) = agent.run_to_exit_status(&context).await;
+    finish_agent(code, &message)
 }
 
-fn finish_agent(code: u8, words: &str) -> ExitCode {
+fn finish_agent(code: u8, message: &str) -> ExitCode {
     if std::path::Path::new(TERMINATION_LOG).exists()
-        && let Err(failure) = std::fs::write(TERMINATION_LOG, words)
+        && let Err(failure) = std::fs::write(TERMINATION_LOG, message)
     {
         warn!(%failure, "failed to write the termination message");
     }
-    println!("{words}");
+    println!("{message}");
     ExitCode::from(code)
 }
 
@@ -224,12 +223,12 @@ async fn run(flags: RunFlags) -> Result<(), Box<dyn std::error::Error>> {
     let install_crd = flags.install_crd;
     let mut options = options_from_flags(flags, metrics, &config.default_namespace);
     let clock = ServerClock::default();
-    let reaches = ClientBuilder::try_from(client::disable_retries(config))?;
-    let kube = client::build_client(reaches, &options.metrics, &clock);
+    let builder = ClientBuilder::try_from(client::disable_retries(config))?;
+    let kube = client::build_client(builder, &options.metrics, &clock);
     let stop = shutdown_signal().shared();
-    let mut definitions = CrdMonitor::new(install_crd);
-    definitions.check_crds(&kube, &options.metrics).await;
-    tokio::spawn(definitions.run(kube.clone(), options.metrics.clone()));
+    let mut crd_monitor = CrdMonitor::new(install_crd);
+    crd_monitor.check_crds(&kube, &options.metrics).await;
+    tokio::spawn(crd_monitor.run(kube.clone(), options.metrics.clone()));
     if options.agent_image.is_none() {
         tokio::select! {
             image = image_of_this_pod(&kube) => options.agent_image = image,
@@ -304,13 +303,8 @@ fn real_backend(kube: kube::Client, clock: ServerClock) -> Backend {
 }
 
 fn options_from_flags(flags: RunFlags, metrics: Metrics, own_namespace: &str) -> Options {
-    let lease_namespace = flags
-        .lease_namespace
-        .or_else(|| {
-            let watched = flags.namespace.clone();
-            watched.filter(|names| !names.is_empty() && !names.contains(','))
-        })
-        .unwrap_or_else(|| own_namespace.to_owned());
+    let watched = flags.namespace.clone().filter(|names| !names.is_empty() && !names.contains(','));
+    let lease_namespace = flags.lease_namespace.or(watched).unwrap_or(own_namespace.to_owned());
     let identity = flags.identity.unwrap_or_else(|| {
         let host = hostname::get().unwrap_or_default();
         format!("{}-{}", host.display(), std::process::id())

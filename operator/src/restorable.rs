@@ -93,35 +93,21 @@ mod tests {
 
     use super::*;
 
-    fn restorable_from_store(
-        snapshots: &[i64],
-        missing: &[i64],
-        log: &[(i64, i64)],
-    ) -> RestorableRevisions {
+    fn from_store(snapshots: &[i64], missing: &[i64], log: &[(i64, i64)]) -> RestorableRevisions {
         let (snapshots, missing_snapshots, log) = (snapshots.into(), missing.into(), log.into());
-        RestorableRevisions::from_copies(DataCopies {
-            snapshots,
-            missing_snapshots,
-            log,
-            volumes: Vec::new(),
-        })
+        let copies = DataCopies { snapshots, missing_snapshots, log, volumes: Vec::new() };
+        RestorableRevisions::from_copies(copies)
     }
 
     #[test]
     fn a_missing_object_is_a_gap_only_if_nothing_else_has_its_revisions() {
         let gap = |restorable, known| Some(RevisionGap { restorable, known });
-        assert_eq!(
-            restorable_from_store(&[1], &[], &[(2, 5), (9, 12)]).final_gap(),
-            gap(Some(5), 12)
-        );
-        assert_eq!(
-            restorable_from_store(&[1], &[], &[(2, 5), (9, 8)]).final_gap(),
-            gap(Some(5), 8)
-        );
-        assert_eq!(restorable_from_store(&[1], &[7], &[(2, 5)]).final_gap(), gap(Some(5), 7));
-        assert_eq!(restorable_from_store(&[], &[7], &[(8, 9)]).final_gap(), gap(None, 9));
-        assert_eq!(restorable_from_store(&[1, 8], &[], &[(2, 5), (9, 12)]).final_gap(), None);
-        assert_eq!(restorable_from_store(&[1], &[7], &[(2, 12)]).final_gap(), None);
+        assert_eq!(from_store(&[1], &[], &[(2, 5), (9, 12)]).final_gap(), gap(Some(5), 12));
+        assert_eq!(from_store(&[1], &[], &[(2, 5), (9, 8)]).final_gap(), gap(Some(5), 8));
+        assert_eq!(from_store(&[1], &[7], &[(2, 5)]).final_gap(), gap(Some(5), 7));
+        assert_eq!(from_store(&[], &[7], &[(8, 9)]).final_gap(), gap(None, 9));
+        assert_eq!(from_store(&[1, 8], &[], &[(2, 5), (9, 12)]).final_gap(), None);
+        assert_eq!(from_store(&[1], &[7], &[(2, 12)]).final_gap(), None);
     }
 
     #[test]
@@ -138,10 +124,7 @@ mod tests {
         assert_eq!(highest(&[]), Some((7, RecoverySource::Store)));
         assert_eq!(highest(&[2, 6]), Some((7, RecoverySource::Store)));
         assert_eq!(highest(&[2, 7]), Some((7, RecoverySource::Volume)));
-        assert_eq!(
-            RestorableRevisions::from_copies(DataCopies::default()).highest_revision(),
-            None
-        );
+        assert_eq!(from_store(&[], &[], &[]).highest_revision(), None);
     }
 
     proptest! {
@@ -151,7 +134,7 @@ mod tests {
             files in vec((1..40_i64, 0..8_i64), 0..8),
         ) {
             let log: Vec<_> = files.iter().map(|(first, count)| (*first, first + count - 1)).collect();
-            let ranges = restorable_from_store(&snapshots, &[], &log).ranges;
+            let ranges = from_store(&snapshots, &[], &log).ranges;
             let is_logged = |revision| log.iter().any(|(first, last)| (*first..=*last).contains(&revision));
             for revision in 0..50 {
                 let expected = snapshots.iter().any(|it| *it <= revision && (it + 1..=revision).all(is_logged));

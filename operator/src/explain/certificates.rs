@@ -47,7 +47,7 @@ pub(super) async fn add_server_certificates(
 ) {
     let pods = observed.pods.iter();
     let serving = pods.filter(|(_, pod)| pod.tls.is_some() && pod.ip.is_some());
-    let shown = join_all(serving.map(async |(ordinal, pod)| {
+    let presented = join_all(serving.map(async |(ordinal, pod)| {
         let client = client.clone_for_new_server();
         let address = pod.ip.as_deref().unwrap_or_default();
         let dialled = backend.etcd.dial_tls(address, CLIENT_PORT, &client);
@@ -55,11 +55,12 @@ pub(super) async fn add_server_certificates(
         let _ = timeout(CONNECT_TIMEOUT, dialled).await;
         (desired.identity.member(*ordinal), client.presented_certificate().cloned())
     }));
-    let shown: BTreeMap<String, Option<PresentedCertificate>> = shown.await.into_iter().collect();
+    let presented: BTreeMap<String, Option<PresentedCertificate>> =
+        presented.await.into_iter().collect();
     for member in &mut explanation.members {
-        if let (Some(tls), Some(Some(shown))) = (&mut member.tls, shown.get(&member.name)) {
-            tls.signer = Some(shown.signer.clone());
-            tls.not_after = Some(shown.not_after);
+        if let (Some(tls), Some(Some(presented))) = (&mut member.tls, presented.get(&member.name)) {
+            tls.signer = Some(presented.signer.clone());
+            tls.not_after = Some(presented.not_after);
         }
     }
 }

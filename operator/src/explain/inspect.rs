@@ -14,7 +14,7 @@ use kube::{
     },
 };
 
-use super::{ExplainFailed, Explanation, certificates};
+use super::{ExplainFailed, Explanation, certificates::add_server_certificates};
 use crate::{
     api::{EtcdBackup, EtcdCluster, EtcdUser},
     backend::Backend,
@@ -34,9 +34,6 @@ use crate::{
 };
 
 /// Observes one cluster and returns what the controller would do now.
-///
-/// # Errors
-/// See [`ExplainFailed`].
 pub async fn explain(
     backend: &Backend,
     domain: &str,
@@ -55,36 +52,24 @@ pub async fn explain(
     if let Some(other) = detect_other_operator(&cluster, set.as_deref(), &stores.claims) {
         return Err(ExplainFailed::OtherOperator(other.describe(namespace, name)));
     }
-    let followed = resolve_valid_spec(&cluster, set.as_deref())?;
-    let identity = cluster_identity(&followed.cluster, domain)?;
+    let valid = resolve_valid_spec(&cluster, set.as_deref())?;
+    let identity = cluster_identity(&valid.cluster, domain)?;
     let certificates = read_current_certificates(&backend.kube, &identity).await;
     let certificates =
         certificates.map_err(failed_to_read("the cluster's certificates".to_owned()))?;
     let drill = clusters.get_opt(&identity.drill_cluster_name()).await;
     let drill = drill.map_err(failed_to_read("the drill's EtcdCluster".to_owned()))?;
-    let look = ClusterObserver {
-        backend,
-        stores,
-        clusters: store_from_objects(drill),
-        followed,
-        certificates,
-    };
-    let setup = MemberSetup::from_status(&look.followed.cluster, domain);
-    let (mut desired, mut observed) = look.observe_with_setup(&setup).await?;
+    let clusters = store_from_objects(drill);
+    let observer = ClusterObserver { backend, stores, clusters, valid, certificates };
+    let setup = MemberSetup::from_status(&observer.valid.cluster, domain);
+    let (mut desired, mut observed) = observer.observe_with_setup(&setup).await?;
     if let Some(setup) = detect_setup_change(&setup, &desired, &observed, backend.clock.now()) {
-        (desired, observed) = look.observe_with_setup(&setup).await?;
+        (desired, observed) = observer.observe_with_setup(&setup).await?;
     }
     let plan = plan(&desired, &observed, backend.clock.now());
     let mut explanation = Explanation::of(&desired, &observed, &plan);
-    if let Some(client) = look.certificates.as_ref().and_then(|it| it.client.as_ref()) {
-        certificates::add_server_certificates(
-            &mut explanation,
-            backend,
-            client,
-            &desired,
-            &observed,
-        )
-        .await;
+    if let Some(client) = observer.certificates.as_ref().and_then(|it| it.client.as_ref()) {
+        add_server_certificates(&mut explanation, backend, client, &desired, &observed).await;
     }
     Ok(explanation)
 }
@@ -93,7 +78,7 @@ struct ClusterObserver<'a> {
     backend: &'a Backend,
     stores: Stores,
     clusters: Store<EtcdCluster>,
-    followed: LastValidSpec<'a>,
+    valid: LastValidSpec<'a>,
     /// `None` if the cluster has no certificates yet.
     certificates: Option<Certificates>,
 }
@@ -105,14 +90,14 @@ impl ClusterObserver<'_> {
         setup: &MemberSetup,
     ) -> Result<(Desired, Observed), ExplainFailed> {
         let (backend, certificates) = (self.backend, self.certificates.as_ref());
-        let wanted =
-            load_desired_state(&backend.kube, &self.stores, &self.followed, setup, certificates);
-        let (desired, mut objects) = wanted.await?;
-        let surroundings = KubernetesObserver {
+        let loading =
+            load_desired_state(&backend.kube, &self.stores, &self.valid, setup, certificates);
+        let (desired, mut objects) = loading.await?;
+        let kubernetes = KubernetesObserver {
             backend,
             stores: &self.stores,
             clusters: &self.clusters,
-            cluster: &self.followed.cluster,
+            cluster: &self.valid.cluster,
             desired: &desired,
             // Assumed, because only the running operator knows its image.
             has_image: true,
@@ -120,8 +105,8 @@ impl ClusterObserver<'_> {
             is_ours: &|_| false,
         };
         if !desired.deleting {
-            let looked = surroundings.observe_uncached(&mut objects).await;
-            looked.map_err(failed_to_read("the objects of the cluster".to_owned()))?;
+            let result = kubernetes.observe_uncached(&mut objects).await;
+            result.map_err(failed_to_read("the objects of the cluster".to_owned()))?;
         }
         // Skip the corruption check, which would make every member hash all its keys on each `explain`.
         objects.observed.corruption = CorruptionVerdict::Unclear;

@@ -25,10 +25,8 @@ pub use crate::compat::explain::*;
 pub use certificates::TlsSummary;
 pub use inspect::explain;
 
-/// Error returned by [`explain`].
 #[derive(Debug, thiserror::Error)]
 pub enum ExplainFailed {
-    /// The EtcdCluster does not exist.
     #[error(
         "there is no EtcdCluster {name} in namespace {namespace}; use -n to select another \
          namespace"
@@ -36,11 +34,7 @@ pub enum ExplainFailed {
     NoSuchCluster { namespace: String, name: String },
     /// A Kubernetes API request failed.
     #[error("failed to read {what}")]
-    Kubernetes {
-        /// Description of the object that could not be read.
-        what: String,
-        source: kube::Error,
-    },
+    Kubernetes { what: String, source: kube::Error },
     /// The spec is invalid, so the operator does not plan for this cluster.
     #[error("the operator does not reconcile this cluster: {0}")]
     Invalid(#[from] InvalidSpec),
@@ -58,9 +52,7 @@ pub enum ExplainFailed {
 pub struct Explanation {
     /// The cluster's `namespace/name`.
     pub cluster: String,
-    /// The desired number of members.
     pub size: u32,
-    /// The desired etcd version.
     pub version: String,
     /// The cluster's `status.phase`.
     pub phase: String,
@@ -98,9 +90,7 @@ pub struct MemberSummary {
     pub says: String,
     /// Whether the member counts as healthy. `None` for non-voters.
     pub healthy: Option<bool>,
-    /// Description of the state of the member's pod.
     pub pod: String,
-    /// Description of the state of the member's PVC.
     pub volume: String,
     /// The member's server certificate and trusted CAs. `None` without TLS.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -111,11 +101,8 @@ pub struct MemberSummary {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct QuorumSummary {
-    /// Number of voting members.
     pub voters: usize,
-    /// Number of healthy voters.
     pub healthy: usize,
-    /// Number of voters needed for quorum.
     pub quorum: usize,
 }
 
@@ -125,22 +112,17 @@ pub struct QuorumSummary {
 pub struct WaitReason {
     /// A stable, machine-readable reason.
     pub reason: &'static str,
-    /// A human-readable explanation.
     pub message: String,
 }
 
 impl Explanation {
-    /// Builds the explanation from the desired state, the observed state and the plan.
     #[must_use]
     pub fn of(desired: &Desired, observed: &Observed, plan: &Plan) -> Self {
         let identity = &desired.identity;
         let gate = observed.membership.members().map(|members| {
             let gate = Gate::new(observed, members);
-            QuorumSummary {
-                voters: gate.voter_count(),
-                healthy: gate.healthy_count(),
-                quorum: quorum(gate.voter_count()),
-            }
+            let voters = gate.voter_count();
+            QuorumSummary { voters, healthy: gate.healthy_count(), quorum: quorum(voters) }
         });
         Self {
             cluster: format!("{}/{}", identity.namespace, identity.name),
@@ -185,8 +167,9 @@ fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummar
     ordinals.sort_unstable();
     ordinals.dedup();
     let gate = Gate::new(observed, list);
-    let others = list.iter().filter(|it| identity.ordinal_of_member(&it.peer_urls).is_none());
-    let others = others.map(|member| summarize_external_member(desired, observed, &gate, member));
+    let external = list.iter().filter(|it| identity.ordinal_of_member(&it.peer_urls).is_none());
+    let external =
+        external.map(|member| summarize_external_member(desired, observed, &gate, member));
     ordinals
         .into_iter()
         .map(|ordinal| {
@@ -207,7 +190,7 @@ fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummar
                 tls: certificates::member_tls_summary(observed, ordinal),
             }
         })
-        .chain(others)
+        .chain(external)
         .collect()
 }
 
@@ -303,8 +286,7 @@ fn next_steps(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String
 
 fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
     let mut notes = Vec::new();
-    let asked = !observed.reports.is_empty();
-    if asked && observed.reports.values().all(Result::is_err) {
+    if !observed.reports.is_empty() && observed.reports.values().all(Result::is_err) {
         notes.push(format!(
             "no member could be reached from here. Pod IPs are usually unreachable from outside \
              Kubernetes, so the members may still be healthy. Run this in the operator's pod \
@@ -323,13 +305,13 @@ fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Str
              members{next}"
         ));
     }
-    let questions = plan.action.iter().flat_map(|action| action.preconditions(observed));
-    let asked: Vec<String> = questions.map(|it| it.to_string()).collect();
-    if !asked.is_empty() {
+    let preconditions = plan.action.iter().flat_map(|action| action.preconditions(observed));
+    let checks: Vec<String> = preconditions.map(|it| it.to_string()).collect();
+    if !checks.is_empty() {
         notes.push(format!(
             "immediately before this step, the operator checks these preconditions (not checked \
              here): {}",
-            asked.join(", ")
+            checks.join(", ")
         ));
     }
     notes
@@ -340,8 +322,7 @@ fn skipped_check_notes(
     desired: &Desired,
     observed: &Observed,
 ) -> impl Iterator<Item = &'static str> {
-    let mut pods = observed.pods.values();
-    let is_outdated = pods.any(|pod| pod.rendering < RENDERING_VERSION);
+    let is_outdated = observed.pods.values().any(|pod| pod.rendering < RENDERING_VERSION);
     let lacks_certificates = desired.tls.is_some() && desired.accepted.is_none();
     let is_one_corrupt = observed.all_reports().any(MemberReport::has_any_corrupt_alarm);
     let notes = [
@@ -361,21 +342,20 @@ fn skipped_check_notes(
              them to be signed",
         ),
     ];
-    notes.into_iter().filter_map(|(holds, note)| holds.then_some(note))
+    notes.into_iter().filter_map(|(applies, note)| applies.then_some(note))
 }
 
 /// Formats the status that the operator last wrote, for use when no member is reachable.
 fn last_status_notes(status: &EtcdClusterStatus) -> Vec<String> {
-    let mut told = vec![format!(
+    let mut notes = vec![format!(
         "last status written by the operator: {:?}, {} healthy voters of {} members",
         status.phase, status.ready_replicas, status.replicas
     )];
-    let conditions = status.conditions.iter();
-    told.extend(conditions.map(|it| {
+    notes.extend(status.conditions.iter().map(|it| {
         format!(
             "{}={} since {}, {}: {}",
             it.type_, it.status, it.last_transition_time.0, it.reason, it.message
         )
     }));
-    told
+    notes
 }

@@ -25,7 +25,7 @@ pub fn disable_retries(mut config: Config) -> Config {
 
 /// Builds the Kubernetes client with the metrics, server clock, concurrency limit and timeout layers.
 pub fn build_client<S, B>(
-    reaches: ClientBuilder<S>,
+    builder: ClientBuilder<S>,
     metrics: &Metrics,
     clock: &ServerClock,
 ) -> Client
@@ -36,7 +36,7 @@ where
     B: hyper::body::Body<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<BoxError>,
 {
-    reaches
+    builder
         .with_layer(&metrics.request_counter_layer())
         .with_layer(&server_clock_layer(clock))
         .with_layer(&ConcurrencyLimitLayer::default())
@@ -49,5 +49,5 @@ pub fn server_clock_layer<B>(
     clock: &ServerClock,
 ) -> MapResponseLayer<impl Fn(Response<B>) -> Response<B> + Clone + use<B>> {
     let clock = clock.clone();
-    MapResponseLayer::new(move |answer| clock.sync_from_response(answer))
+    MapResponseLayer::new(move |response| clock.sync_from_response(response))
 }

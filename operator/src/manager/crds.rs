@@ -24,7 +24,6 @@ use crate::{
 /// Interval between CRD checks. An outdated CRD prunes fields from every object that is written in the meantime.
 const CRD_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The result of installing CRDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InstallOutcome {
     /// The CRD was missing or outdated, and has been installed.
@@ -48,12 +47,11 @@ enum CrdState {
 /// Installs every CRD that is missing or outdated.
 ///
 /// # Errors
-///
 /// Fails if an API request fails for a reason other than missing permissions.
 pub async fn install_crds(kube: &Client) -> Result<InstallOutcome, kube::Error> {
     let mut all = InstallOutcome::Already;
-    for wanted in api::crds() {
-        match install_crd(kube, wanted).await? {
+    for desired in api::crds() {
+        match install_crd(kube, desired).await? {
             InstallOutcome::Already => {}
             other => all = other,
         }
@@ -66,16 +64,17 @@ pub struct CrdMonitor {
     names: [String; 3],
     may_install: bool,
     /// Whether the CRDs have been checked at least once.
-    known: bool,
+    has_checked: bool,
     /// The last warning that was logged, to avoid repeating it.
-    told: Option<String>,
+    last_warning: Option<String>,
 }
 
 impl CrdMonitor {
     /// Creates a monitor. With `may_install`, it also installs the CRDs, if RBAC allows that.
     #[must_use]
     pub fn new(may_install: bool) -> Self {
-        Self { names: api::crds().map(|crd| crd.name_any()), may_install, known: false, told: None }
+        let names = api::crds().map(|crd| crd.name_any());
+        Self { names, may_install, has_checked: false, last_warning: None }
     }
 
     /// Checks the CRDs for as long as the operator runs, because they can be deleted or downgraded at any time.
@@ -89,39 +88,38 @@ impl CrdMonitor {
     /// Checks that the CRDs exist and are up to date. Problems that it cannot fix are reported in the log, the
     /// readiness probe and a metric.
     pub async fn check_crds(&mut self, kube: &Client, metrics: &Metrics) {
-        let (mut lacking, mut unknown) = (None, None);
+        let (mut first_problem, mut unknown) = (None, None);
         for name in &self.names {
             let found = match read_crd_state(kube, name).await {
                 Ok(found) => found,
                 Err(error) => {
-                    let error = error_chain(&error);
-                    unknown = Some(format!(
-                        "failed to read the CustomResourceDefinition {name}: {error}"
-                    ));
+                    let why = error_chain(&error);
+                    unknown =
+                        Some(format!("failed to read the CustomResourceDefinition {name}: {why}"));
                     continue;
                 }
             };
-            let left = match found {
+            let remaining = match found {
                 CrdState::Unknown => continue,
                 CrdState::Current => None,
                 CrdState::Missing | CrdState::Older => self.repair_crd(kube, name, found).await,
             };
-            metrics.set_crd_up_to_date(name, left.is_none());
-            lacking = lacking.or(left);
+            metrics.set_crd_up_to_date(name, remaining.is_none());
+            first_problem = first_problem.or(remaining);
         }
-        let why = lacking.as_ref().map(|it: &CrdProblem| it.why.clone()).or(unknown);
-        if let Some(why) = why.as_ref().filter(|why| self.told.as_ref() != Some(*why)) {
+        let why = first_problem.as_ref().map(|it: &CrdProblem| it.why.clone()).or(unknown);
+        if let Some(why) = why.as_ref().filter(|why| self.last_warning.as_ref() != Some(*why)) {
             warn!("{why}");
         }
-        self.told = why;
-        self.known = true;
-        metrics.set_crd_problem(lacking);
+        self.last_warning = why;
+        self.has_checked = true;
+        metrics.set_crd_problem(first_problem);
     }
 
     /// Tries to install a missing or outdated CRD. Returns the problem if it remains.
     async fn repair_crd(&self, kube: &Client, name: &str, found: CrdState) -> Option<CrdProblem> {
-        let trouble = match found {
-            CrdState::Missing if self.known => format!(
+        let problem = match found {
+            CrdState::Missing if self.has_checked => format!(
                 "the CustomResourceDefinition {name} was deleted, so Kubernetes deletes all \
                  resources of that kind; volumes with the retentionPolicy Retain are kept"
             ),
@@ -130,30 +128,29 @@ impl CrdMonitor {
                 "the CustomResourceDefinition {name} is older than this operator, and drops fields that it does not know from every object that is written"
             ),
         };
-        let wanted = api::crds().into_iter().find(|crd| crd.name_any() == name);
-        let done = match wanted.filter(|_| self.may_install) {
-            Some(wanted) => install_crd(kube, wanted).await,
+        let desired = api::crds().into_iter().find(|crd| crd.name_any() == name);
+        let done = match desired.filter(|_| self.may_install) {
+            Some(desired) => install_crd(kube, desired).await,
             None => Ok(InstallOutcome::NotAllowed),
         };
         let why = match done {
             Ok(InstallOutcome::Already) => return None,
             Ok(InstallOutcome::Now) => {
-                info!("{trouble}; installed this release's CRD");
+                info!("{problem}; installed this release's CRD");
                 return None;
             }
             Ok(InstallOutcome::NotAllowed) => format!(
-                "{trouble}; an administrator has to install it: `operator crd | kubectl apply --server-side --force-conflicts -f -`"
+                "{problem}; an administrator has to install it: `operator crd | kubectl apply --server-side --force-conflicts -f -`"
             ),
-            Err(error) => format!("{trouble}; failed to install it: {}", error_chain(&error)),
+            Err(error) => format!("{problem}; failed to install it: {}", error_chain(&error)),
         };
-        let is_missing = found == CrdState::Missing;
-        Some(CrdProblem { why, is_missing })
+        Some(CrdProblem { why, is_missing: found == CrdState::Missing })
     }
 }
 
 async fn read_crd_state(kube: &Client, name: &str) -> Result<CrdState, kube::Error> {
-    let definitions: Api<CustomResourceDefinition> = Api::all(kube.clone());
-    match definitions.get_metadata_opt(name).await {
+    let crds: Api<CustomResourceDefinition> = Api::all(kube.clone());
+    match crds.get_metadata_opt(name).await {
         Ok(None) => Ok(CrdState::Missing),
         Ok(Some(live)) if crd_revision(&live) < api::CRD_REVISION => Ok(CrdState::Older),
         Ok(Some(_)) => Ok(CrdState::Current),
@@ -177,19 +174,19 @@ async fn discover_crd(kube: &Client, name: &str) -> Result<CrdState, kube::Error
 
 async fn install_crd(
     kube: &Client,
-    wanted: CustomResourceDefinition,
+    desired: CustomResourceDefinition,
 ) -> Result<InstallOutcome, kube::Error> {
-    let name = wanted.name_any();
-    let definitions: Api<CustomResourceDefinition> = Api::all(kube.clone());
-    let live = match definitions.get_opt(&name).await {
+    let name = desired.name_any();
+    let crds: Api<CustomResourceDefinition> = Api::all(kube.clone());
+    let live = match crds.get_opt(&name).await {
         Ok(live) => live,
         Err(error) => return forbidden_as_outcome(error),
     };
-    if live.is_some_and(|live| crd_revision(&live) >= crd_revision(&wanted)) {
+    if live.is_some_and(|live| crd_revision(&live) >= crd_revision(&desired)) {
         return Ok(InstallOutcome::Already);
     }
     let params = PatchParams::apply(FIELD_MANAGER).force();
-    match definitions.patch(&name, &params, &Patch::Apply(&wanted)).await {
+    match crds.patch(&name, &params, &Patch::Apply(&desired)).await {
         Ok(_) => Ok(InstallOutcome::Now),
         Err(error) => forbidden_as_outcome(error),
     }
@@ -203,8 +200,8 @@ fn forbidden_as_outcome(error: kube::Error) -> Result<InstallOutcome, kube::Erro
 }
 
 /// Returns the revision in a CRD's annotation. Defaults to 1, because the first release did not set it.
-fn crd_revision(definition: &impl ResourceExt) -> u32 {
-    let written = definition.annotations().get(api::CRD_REVISION_ANNOTATION);
+fn crd_revision(crd: &impl ResourceExt) -> u32 {
+    let written = crd.annotations().get(api::CRD_REVISION_ANNOTATION);
     written.and_then(|it| it.parse().ok()).unwrap_or(1)
 }
 
@@ -256,7 +253,7 @@ mod tests {
     #[tokio::test]
     async fn a_deleted_or_downgraded_crd_is_repaired_or_reported() {
         let live = Arc::new(Mutex::new(Some(api::CRD_REVISION)));
-        let (metrics, mut watched) = (Metrics::default(), CrdMonitor::new(true));
+        let (metrics, mut monitor) = (Metrics::default(), CrdMonitor::new(true));
         let kube = mock_api_server(Arc::clone(&live), false);
         for (revision, missing, metric) in [
             (Some(api::CRD_REVISION), None, 1),
@@ -265,9 +262,8 @@ mod tests {
             (Some(api::CRD_REVISION + 1), None, 1),
         ] {
             *live.lock().expect("the lock is not poisoned") = revision;
-            watched.check_crds(&kube, &metrics).await;
-            let lacking = metrics.crd_problem();
-            assert_eq!(lacking.map(|it| it.is_missing), missing, "{revision:?}");
+            monitor.check_crds(&kube, &metrics).await;
+            assert_eq!(metrics.crd_problem().map(|it| it.is_missing), missing, "{revision:?}");
             let series = metrics.text().expect("text");
             let line =
                 format!("etcd_operator_crd_up_to_date{{crd=\"etcdusers.etcd.etcd.io\"}} {metric}");
@@ -275,7 +271,7 @@ mod tests {
         }
         *live.lock().expect("the lock is not poisoned") = None;
         let kube = mock_api_server(Arc::clone(&live), true);
-        watched.check_crds(&kube, &metrics).await;
+        monitor.check_crds(&kube, &metrics).await;
         assert_eq!(metrics.crd_problem(), None);
         assert_eq!(*live.lock().expect("the lock is not poisoned"), Some(api::CRD_REVISION));
     }

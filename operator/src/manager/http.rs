@@ -24,17 +24,15 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves metrics and health probes until the future is dropped.
 pub async fn serve(listener: TcpListener, metrics: Metrics) {
-    let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
-        let Ok(place) = Arc::clone(&places).acquire_owned().await else {
-            return;
-        };
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         match listener.accept().await {
             Ok((stream, _)) => {
                 let connection = serve_connection(stream, metrics.clone());
                 tokio::spawn(async move {
                     connection.await;
-                    drop(place);
+                    drop(permit);
                 });
             }
             Err(error) => {
@@ -81,16 +79,15 @@ fn handle_get(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, Strin
     match path {
         "/healthz" => (StatusCode::OK, TEXT_CONTENT_TYPE, "ok\n".to_owned()),
         "/readyz" => {
-            let (standing, lacking) = (metrics.standing(), metrics.crd_problem());
-            let is_able = lacking.as_ref().is_none_or(|it| !it.is_missing);
-            let code = if standing.is_ready() && is_able {
+            let (state, problem) = (metrics.standing(), metrics.crd_problem());
+            let has_crds = problem.as_ref().is_none_or(|it| !it.is_missing);
+            let code = if state.is_ready() && has_crds {
                 StatusCode::OK
             } else {
                 StatusCode::SERVICE_UNAVAILABLE
             };
-            let lacking = lacking.map(|it| format!("{}\n", it.why));
-            let lacking = lacking.unwrap_or_default();
-            (code, TEXT_CONTENT_TYPE, format!("{}\n{lacking}", readiness_message(&standing)))
+            let problem = problem.map(|it| format!("{}\n", it.why)).unwrap_or_default();
+            (code, TEXT_CONTENT_TYPE, format!("{}\n{problem}", readiness_message(&state)))
         }
         "/metrics" => match metrics.text() {
             Ok(text) => (StatusCode::OK, CONTENT_TYPE, text),
@@ -108,8 +105,8 @@ fn handle_get(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, Strin
     }
 }
 
-fn readiness_message(standing: &OperatorState) -> String {
-    match standing {
+fn readiness_message(state: &OperatorState) -> String {
+    match state {
         OperatorState::Starting => "starting".to_owned(),
         OperatorState::StandingBy => "ok: standing by, another operator is the leader".to_owned(),
         OperatorState::Leading => "ok: leading".to_owned(),

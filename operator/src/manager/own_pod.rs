@@ -12,32 +12,32 @@ use crate::error::error_chain;
 /// Name of the operator's container in all manifests. Injected sidecars may come before it.
 const OPERATOR_CONTAINER: &str = "operator";
 
-/// Delay between attempts to read the pod.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Returns the image of the operator's container, retrying on transient errors. `None` if the pod does not exist or
 /// access is forbidden.
 pub async fn own_image(kube: &Client, namespace: &str, pod: &str) -> Option<String> {
     let pods: Api<Pod> = Api::namespaced(kube.clone(), namespace);
-    let mut told = false;
+    let mut has_warned = false;
     loop {
         let failure = match pods.get(pod).await {
             Ok(pod) => return operator_image(pod),
             Err(failure) => failure,
         };
-        let is_answer = matches!(&failure, kube::Error::Api(it) if [403, 404].contains(&it.code));
+        let is_permanent =
+            matches!(&failure, kube::Error::Api(it) if [403, 404].contains(&it.code));
         let why = error_chain(&failure);
-        if is_answer {
+        if is_permanent {
             warn!(
                 why,
                 "failed to determine the operator's own image: set --agent-image to enable backups"
             );
             return None;
         }
-        if !told {
+        if !has_warned {
             warn!(why, "failed to determine the operator's own image, retrying");
         }
-        told = true;
+        has_warned = true;
         sleep(RETRY_DELAY).await;
     }
 }

@@ -26,18 +26,16 @@ pub struct ServerClock {
 impl ServerClock {
     /// Updates the clock offset from the `Date` header of an API server response, and returns the response.
     #[must_use]
-    pub fn sync_from_response<Body>(&self, answer: Response<Body>) -> Response<Body> {
-        let date = answer.headers().get(DATE).and_then(|it| it.to_str().ok());
+    pub fn sync_from_response<Body>(&self, response: Response<Body>) -> Response<Body> {
+        let date = response.headers().get(DATE).and_then(|it| it.to_str().ok());
         if let Some(date) = date {
             self.update_offset(date, SystemClock.now());
         }
-        answer
+        response
     }
 
     fn update_offset(&self, date: &str, now: Timestamp) {
-        let Ok(server) = DateTimeParser::new().parse_timestamp(date) else {
-            return;
-        };
+        let Ok(server) = DateTimeParser::new().parse_timestamp(date) else { return };
         let ahead = server.as_second() - now.as_second();
         let ahead = if ahead.abs() < MIN_SKEW_SECONDS { 0 } else { ahead };
         self.ahead.store(ahead, Ordering::Relaxed);

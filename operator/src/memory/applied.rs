@@ -24,14 +24,14 @@ const RECENT_WRITE_TTL: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(super) struct RecentWrites {
     /// Recently applied objects, keyed by `KIND NAME`.
-    lately: BTreeMap<String, AppliedObject>,
+    objects: BTreeMap<String, AppliedObject>,
     /// The recently superseded `resourceVersion` of each object, keyed by `KIND NAME`.
-    past: BTreeMap<String, (String, Instant)>,
+    superseded: BTreeMap<String, (String, Instant)>,
     /// Fingerprint of the inputs at the last check that found no drift. Rendering and comparing objects is most of the
     /// cost of an idle reconcile.
     unchanged: Option<u64>,
     /// Hashes of object parts to which an admission webhook adds fields on every write, keyed by `KIND NAME`.
-    by_rule: BTreeMap<String, u64>,
+    webhook_additions: BTreeMap<String, u64>,
 }
 
 struct AppliedObject {
@@ -43,11 +43,11 @@ struct AppliedObject {
 
 impl RecentWrites {
     pub(super) fn prune_expired(&mut self) {
-        self.lately.retain(|_, it| it.at.elapsed() < RECENT_WRITE_TTL);
+        self.objects.retain(|_, it| it.at.elapsed() < RECENT_WRITE_TTL);
         // These expire too, because the API server can report a spurious conflict.
-        self.past.retain(|_, (_, at)| at.elapsed() < RECENT_WRITE_TTL);
-        free_if_empty(&mut self.lately);
-        free_if_empty(&mut self.past);
+        self.superseded.retain(|_, (_, at)| at.elapsed() < RECENT_WRITE_TTL);
+        free_if_empty(&mut self.objects);
+        free_if_empty(&mut self.superseded);
     }
 }
 
@@ -64,76 +64,75 @@ impl ReconcileMemory {
     /// NAME`.
     #[must_use]
     pub fn is_added_by_webhook(&self, cluster: &EtcdCluster, object: &str, part: &Value) -> bool {
-        self.with_cluster(cluster, |notes| {
-            notes.applied.by_rule.get(object) == Some(&content_hash(part))
+        self.with_cluster(cluster, |state| {
+            state.applied.webhook_additions.get(object) == Some(&content_hash(part))
         })
     }
 
     /// Records that a webhook added the extra fields in `part` back after their removal.
     pub fn record_webhook_additions(&self, cluster: &EtcdCluster, object: String, part: &Value) {
-        self.with_cluster(cluster, |notes| {
-            notes.applied.by_rule.insert(object, content_hash(part))
+        self.with_cluster(cluster, |state| {
+            state.applied.webhook_additions.insert(object, content_hash(part))
         });
     }
 
-    /// Whether `wanted` was recently applied to `object` and the cache still shows the same `resourceVersion`, `seen`.
+    /// Whether `desired` was recently applied to `object` and the cache still shows the same `resourceVersion`, `seen`.
     #[must_use]
     pub fn is_already_applied(
         &self,
         cluster: &EtcdCluster,
         object: &str,
-        wanted: &Value,
+        desired: &Value,
         seen: Option<&str>,
     ) -> bool {
-        self.with_cluster(cluster, |notes| {
-            let applied = notes.applied.lately.get(object);
+        self.with_cluster(cluster, |state| {
+            let applied = state.applied.objects.get(object);
             applied
-                .is_some_and(|it| it.seen.as_deref() == seen && it.content == content_hash(wanted))
+                .is_some_and(|it| it.seen.as_deref() == seen && it.content == content_hash(desired))
         })
     }
 
     /// Whether `object` (`KIND NAME`) was recently applied, with any content.
     #[must_use]
     pub fn was_recently_applied(&self, cluster: &EtcdCluster, object: &str) -> bool {
-        self.with_cluster(cluster, |notes| notes.applied.lately.contains_key(object))
+        self.with_cluster(cluster, |state| state.applied.objects.contains_key(object))
     }
 
-    /// Records that `wanted` was applied to `object` while the cache showed the `resourceVersion` `seen`.
+    /// Records that `desired` was applied to `object` while the cache showed the `resourceVersion` `seen`.
     pub fn record_applied(
         &self,
         cluster: &EtcdCluster,
         object: String,
-        wanted: &Value,
+        desired: &Value,
         seen: Option<String>,
     ) {
-        let applied = AppliedObject { content: content_hash(wanted), seen, at: Instant::now() };
-        self.with_cluster(cluster, |notes| notes.applied.lately.insert(object, applied));
+        let applied = AppliedObject { content: content_hash(desired), seen, at: Instant::now() };
+        self.with_cluster(cluster, |state| state.applied.objects.insert(object, applied));
     }
 
     /// Whether this `resourceVersion` of `object` (`KIND NAME`) is known to be superseded.
     #[must_use]
-    pub fn is_superseded(&self, cluster: &EtcdCluster, object: &str, revision: &str) -> bool {
-        self.with_cluster(cluster, |notes| {
-            let past = notes.applied.past.get(object);
-            past.is_some_and(|(past, _)| past == revision)
+    pub fn is_superseded(&self, cluster: &EtcdCluster, object: &str, version: &str) -> bool {
+        self.with_cluster(cluster, |state| {
+            state.applied.superseded.get(object).is_some_and(|(old, _)| old == version)
         })
     }
 
     /// Records that this `resourceVersion` of `object` has been superseded.
-    pub fn record_superseded(&self, cluster: &EtcdCluster, object: String, revision: &str) {
-        let past = (revision.to_owned(), Instant::now());
-        self.with_cluster(cluster, |notes| notes.applied.past.insert(object, past));
+    pub fn record_superseded(&self, cluster: &EtcdCluster, object: String, version: &str) {
+        let superseded = (version.to_owned(), Instant::now());
+        self.with_cluster(cluster, |state| state.applied.superseded.insert(object, superseded));
     }
 
     /// Whether the last check that found no drift had this input fingerprint.
     #[must_use]
-    pub fn is_known_in_sync(&self, cluster: &EtcdCluster, picture: u64) -> bool {
-        self.with_cluster(cluster, |notes| notes.applied.unchanged == Some(picture))
+    pub fn is_known_in_sync(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
+        self.with_cluster(cluster, |state| state.applied.unchanged == Some(fingerprint))
     }
 
     /// Records that no object had drifted for this input fingerprint.
-    pub fn record_in_sync(&self, cluster: &EtcdCluster, picture: u64) {
-        self.with_cluster(cluster, |notes| notes.applied.unchanged = Some(picture));
+    pub fn record_in_sync(&self, cluster: &EtcdCluster, fingerprint: u64) {
+        self.with_cluster(cluster, |state| state.applied.unchanged = Some(fingerprint));
     }
 }
 
@@ -145,31 +144,29 @@ fn content_hash(content: &Value) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use kube::runtime::{reflector, watcher::Event};
     use serde_json::json;
 
     use super::*;
-    use crate::memory::tests::test_cluster;
+    use crate::memory::tests::demo_memory;
 
     #[tokio::test(start_paused = true)]
     async fn only_identical_recent_writes_are_suppressed() {
-        let (store, mut writer) = reflector::store();
-        let demo = test_cluster("demo", "1");
-        writer.apply_watcher_event(&Event::Apply(demo.clone()));
-        let (memory, one, other) = (ReconcileMemory::new(store), json!({"a": 1}), json!({"a": 2}));
+        let (memory, demo) = demo_memory();
+        let (one, other) = (json!({"a": 1}), json!({"a": 2}));
         memory.record_applied(&demo, "Service demo".to_owned(), &one, Some("7".to_owned()));
-        let holds = |content, seen| memory.is_already_applied(&demo, "Service demo", content, seen);
-        assert!(holds(&one, Some("7")));
-        assert!(!holds(&other, Some("7")));
-        assert!(!holds(&one, Some("8")), "the object was changed externally");
-        assert!(!holds(&one, None), "the object was deleted externally");
+        let is_applied =
+            |content, seen| memory.is_already_applied(&demo, "Service demo", content, seen);
+        assert!(is_applied(&one, Some("7")));
+        assert!(!is_applied(&other, Some("7")));
+        assert!(!is_applied(&one, Some("8")), "the object was changed externally");
+        assert!(!is_applied(&one, None), "the object was deleted externally");
         assert!(!memory.is_already_applied(&demo, "Service else", &one, Some("7")));
         assert!(memory.was_recently_applied(&demo, "Service demo"));
         memory.record_superseded(&demo, "Pod demo-0".to_owned(), "7");
         assert!(memory.is_superseded(&demo, "Pod demo-0", "7"));
         assert!(!memory.is_superseded(&demo, "Pod demo-0", "8"));
         tokio::time::advance(RECENT_WRITE_TTL).await;
-        assert!(!holds(&one, Some("7")));
+        assert!(!is_applied(&one, Some("7")));
         assert!(!memory.was_recently_applied(&demo, "Service demo"));
         assert!(!memory.is_superseded(&demo, "Pod demo-0", "7"));
     }

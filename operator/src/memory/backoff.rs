@@ -11,7 +11,6 @@ use tokio::time::Instant;
 use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
-/// The initial requeue delay.
 const MIN_DELAY: Duration = Duration::from_millis(100);
 /// Each delay is the total wait so far divided by this, so delays grow by 5 % and the end of a wait is noticed at most
 /// 5 % late.
@@ -33,9 +32,9 @@ impl ReconcileMemory {
     ) -> Duration {
         let what = format!("{what} {}", cluster.metadata.generation.unwrap_or_default());
         let now = Instant::now();
-        let waited = self.with_cluster(cluster, |notes| {
-            let known = notes.wait.take().filter(|wait| wait.what == what);
-            let wait = notes.wait.insert(known.unwrap_or(CurrentWait { what, since: now }));
+        let waited = self.with_cluster(cluster, |state| {
+            let known = state.wait.take().filter(|wait| wait.what == what);
+            let wait = state.wait.insert(known.unwrap_or(CurrentWait { what, since: now }));
             now.duration_since(wait.since)
         });
         let pause = (waited / BACKOFF_DIVISOR).max(MIN_DELAY);
@@ -45,40 +44,35 @@ impl ReconcileMemory {
 
     /// Resets the cluster's backoff when it is no longer waiting.
     pub fn reset_backoff(&self, cluster: &EtcdCluster) {
-        self.with_cluster(cluster, |notes| notes.wait = None);
+        self.with_cluster(cluster, |state| state.wait = None);
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use kube::runtime::{reflector, watcher::Event};
-
     use super::*;
-    use crate::memory::tests::test_cluster;
+    use crate::memory::tests::demo_memory;
 
     const MAX_DELAY: Duration = Duration::from_secs(8);
 
     #[tokio::test(start_paused = true)]
     async fn delay_grows_to_the_limit_and_resets_for_a_new_reason() {
-        let (store, mut writer) = reflector::store();
-        let demo = test_cluster("demo", "1");
-        writer.apply_watcher_event(&Event::Apply(demo.clone()));
-        let memory = ReconcileMemory::new(store);
-        let mut looks = 0;
-        let began = Instant::now();
+        let (memory, demo) = demo_memory();
+        let mut reconciles = 0;
+        let start = Instant::now();
         let mut pause = Duration::ZERO;
-        while began.elapsed() < Duration::from_secs(3600) {
+        while start.elapsed() < Duration::from_secs(3600) {
             pause = memory.next_backoff_delay(&demo, "etcd".to_owned(), MAX_DELAY);
             tokio::time::sleep(pause).await;
-            looks += 1;
+            reconciles += 1;
         }
         assert!(pause > Duration::from_secs(7) && pause <= MAX_DELAY, "{pause:?}");
-        assert!((400..700).contains(&looks), "{looks} reconciles in an hour");
-        let anew = memory.next_backoff_delay(&demo, "a learner".to_owned(), MAX_DELAY);
-        assert!(anew < MIN_DELAY * 2, "{anew:?}");
+        assert!((400..700).contains(&reconciles), "{reconciles} reconciles in an hour");
+        let delay = memory.next_backoff_delay(&demo, "a learner".to_owned(), MAX_DELAY);
+        assert!(delay < MIN_DELAY * 2, "{delay:?}");
         tokio::time::sleep(Duration::from_secs(60)).await;
         memory.reset_backoff(&demo);
-        let anew = memory.next_backoff_delay(&demo, "a learner".to_owned(), MAX_DELAY);
-        assert!(anew < MIN_DELAY * 2, "{anew:?}");
+        let delay = memory.next_backoff_delay(&demo, "a learner".to_owned(), MAX_DELAY);
+        assert!(delay < MIN_DELAY * 2, "{delay:?}");
     }
 }

@@ -22,7 +22,7 @@ const SIGNING_POLL_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Clone)]
 pub(super) struct CachedCertificates {
     /// Fingerprint of all inputs of the cached result.
-    picture: u64,
+    fingerprint: u64,
     until: Instant,
     /// When the Secrets were last checked for existence.
     seen: Instant,
@@ -30,51 +30,55 @@ pub(super) struct CachedCertificates {
 }
 
 impl ReconcileMemory {
-    /// Returns the cached certificates if they match the input fingerprint `picture` and the entry has not expired.
+    /// Returns the cached certificates if their inputs had this `fingerprint` and the entry has not expired.
     #[must_use]
-    pub fn cached_certificates(&self, cluster: &EtcdCluster, picture: u64) -> Option<Certificates> {
-        self.with_cluster(cluster, |notes| {
-            let known = notes.certificates.as_ref()?;
-            let is_good = known.picture == picture && Instant::now() < known.until;
-            is_good.then(|| known.certificates.clone())
+    pub fn cached_certificates(
+        &self,
+        cluster: &EtcdCluster,
+        fingerprint: u64,
+    ) -> Option<Certificates> {
+        self.with_cluster(cluster, |state| {
+            let cached = state.certificates.as_ref()?;
+            let is_good = cached.fingerprint == fingerprint && Instant::now() < cached.until;
+            is_good.then(|| cached.certificates.clone())
         })
     }
 
     /// Whether it is time to check for deleted Secrets. Returning `true` restarts the interval.
     #[must_use]
     pub fn is_secret_check_due(&self, cluster: &EtcdCluster) -> bool {
-        self.with_cluster(cluster, |notes| {
+        self.with_cluster(cluster, |state| {
             let now = Instant::now();
-            let known = notes.certificates.as_mut();
-            let known = known.filter(|it| now.duration_since(it.seen) >= SECRET_CHECK_INTERVAL);
-            known.map(|it| it.seen = now).is_some()
+            let cached = state.certificates.as_mut();
+            let cached = cached.filter(|it| now.duration_since(it.seen) >= SECRET_CHECK_INTERVAL);
+            cached.map(|it| it.seen = now).is_some()
         })
     }
 
-    /// Caches a result. `settled` means that no work remains, and `lasts` is the remaining validity of the members'
+    /// Caches a result. `settled` means that no work remains, and `validity` is the remaining lifetime of the members'
     /// certificates. Once they expire, rechecks are frequent because all clients depend on a replacement.
     pub fn cache_certificates(
         &self,
         cluster: &EtcdCluster,
-        picture: u64,
+        fingerprint: u64,
         settled: bool,
-        lasts: Duration,
+        validity: Duration,
         certificates: &Certificates,
     ) {
-        let settled = settled && !lasts.is_zero();
+        let settled = settled && !validity.is_zero();
         let time = match (settled, certificates.is_awaited) {
             (true, _) => SETTLED_RECHECK_INTERVAL,
             (false, false) => UNSETTLED_RECHECK_INTERVAL,
             (false, true) => SIGNING_POLL_INTERVAL,
         };
-        let time = if settled { time.min(lasts) } else { time };
+        let time = if settled { time.min(validity) } else { time };
         let now = Instant::now();
-        let known = CachedCertificates {
-            picture,
+        let cached = CachedCertificates {
+            fingerprint,
             until: now + time,
             seen: now,
             certificates: certificates.clone(),
         };
-        self.with_cluster(cluster, |notes| notes.certificates = Some(known));
+        self.with_cluster(cluster, |state| state.certificates = Some(cached));
     }
 }

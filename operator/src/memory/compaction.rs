@@ -19,7 +19,7 @@ pub(super) struct CompactionTracker {
     /// Bytes in use, by ordinal.
     in_use: BTreeMap<u32, i64>,
     /// When a database last shrank, or when tracking began.
-    steady: Option<Instant>,
+    stable_since: Option<Instant>,
 }
 
 impl ReconcileMemory {
@@ -30,35 +30,30 @@ impl ReconcileMemory {
         cluster: &EtcdCluster,
         databases: &BTreeMap<u32, DatabaseStatus>,
     ) -> bool {
-        self.with_cluster(cluster, |notes| {
-            let notes = &mut notes.compaction;
-            let is_less = |(ordinal, database): (&u32, &DatabaseStatus)| {
-                let before = notes.in_use.insert(*ordinal, database.in_use);
+        self.with_cluster(cluster, |state| {
+            let state = &mut state.compaction;
+            let shrank = |(ordinal, database): (&u32, &DatabaseStatus)| {
+                let before = state.in_use.insert(*ordinal, database.in_use);
                 before.is_some_and(|before| database.in_use < before)
             };
             // Uses `fold` instead of `any`, so that every size is recorded.
-            let emptier = databases.iter().map(is_less).fold(false, |any, it| any | it);
+            let has_shrunk = databases.iter().map(shrank).fold(false, |any, it| any | it);
             let now = Instant::now();
-            let steady = notes.steady.filter(|_| !emptier).unwrap_or(now);
-            notes.steady = Some(steady);
-            now.duration_since(steady) < STABLE_PERIOD
+            let stable_since = state.stable_since.filter(|_| !has_shrunk).unwrap_or(now);
+            state.stable_since = Some(stable_since);
+            now.duration_since(stable_since) < STABLE_PERIOD
         })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use kube::runtime::{reflector, watcher::Event};
-
     use super::*;
-    use crate::memory::tests::test_cluster;
+    use crate::memory::tests::demo_memory;
 
     #[tokio::test(start_paused = true)]
     async fn compaction_ends_once_no_database_shrinks() {
-        let (store, mut writer) = reflector::store();
-        let demo = test_cluster("demo", "1");
-        writer.apply_watcher_event(&Event::Apply(demo.clone()));
-        let memory = ReconcileMemory::new(store);
+        let (memory, demo) = demo_memory();
         let is_compacting = |sizes: [i64; 2]| {
             let database = |in_use| DatabaseStatus { in_use, ..DatabaseStatus::default() };
             memory.is_compacting(&demo, &(0..).zip(sizes.map(database)).collect())

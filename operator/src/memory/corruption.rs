@@ -43,21 +43,21 @@ impl ReconcileMemory {
     /// Returns the cached comparison result, or `NotAsked` if there is none or it has expired.
     #[must_use]
     pub fn cached_corruption_verdict(&self, cluster: &EtcdCluster) -> CorruptionVerdict {
-        self.with_cluster(cluster, |notes| {
-            let known = notes.corruption.as_ref();
-            let known = known.filter(|it| it.since.elapsed() < VERDICT_TTL);
-            known.map_or(CorruptionVerdict::NotAsked, |it| it.corruption.clone())
+        self.with_cluster(cluster, |state| {
+            let cached = state.corruption.as_ref();
+            let cached = cached.filter(|it| it.since.elapsed() < VERDICT_TTL);
+            cached.map_or(CorruptionVerdict::NotAsked, |it| it.corruption.clone())
         })
     }
 
     /// Caches a comparison result. A result without corrupt members is not cached, because the next alarm may be real.
     pub fn cache_corruption_verdict(&self, cluster: &EtcdCluster, corruption: &CorruptionVerdict) {
-        self.with_cluster(cluster, |notes| match corruption {
-            CorruptionVerdict::NotAsked | CorruptionVerdict::Nobody => notes.corruption = None,
+        self.with_cluster(cluster, |state| match corruption {
+            CorruptionVerdict::NotAsked | CorruptionVerdict::Nobody => state.corruption = None,
             _ => {
-                let known = notes.corruption.take();
-                let known = known.filter(|it| it.corruption == *corruption);
-                notes.corruption = known.or_else(|| {
+                let cached = state.corruption.take();
+                let cached = cached.filter(|it| it.corruption == *corruption);
+                state.corruption = cached.or_else(|| {
                     let (corruption, since) = (corruption.clone(), Instant::now());
                     Some(Box::new(CachedVerdict { corruption, since }))
                 });

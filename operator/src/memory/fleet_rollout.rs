@@ -35,33 +35,33 @@ impl ReconcileMemory {
     ) -> Option<String> {
         let mut clusters = self.lock();
         let own = clusters.entry(cluster_key(cluster)).or_default();
-        if let Some(turn) = &mut own.turn {
-            turn.edited |= edited;
-            if turn.outdated != outdated {
-                (turn.outdated, turn.since) = (outdated, Instant::now());
+        if let Some(slot) = &mut own.slot {
+            slot.edited |= edited;
+            if slot.outdated != outdated {
+                (slot.outdated, slot.since) = (outdated, Instant::now());
             }
             return None;
         }
         self.prune_deleted_clusters(&mut clusters);
-        let turns = clusters.iter().filter_map(|(key, notes)| Some((key, notes.turn.as_ref()?)));
-        let turns: Vec<_> = turns.filter(|(_, turn)| !turn.edited).collect();
+        let slots = clusters.iter().filter_map(|(key, state)| Some((key, state.slot.as_ref()?)));
+        let slots: Vec<_> = slots.filter(|(_, slot)| !slot.edited).collect();
         let name = |(namespace, name): &ClusterKey| format!("{namespace}/{name}");
-        let stuck = turns.iter().find(|(_, turn)| turn.since.elapsed() >= STUCK_TIMEOUT);
+        let stuck = slots.iter().find(|(_, slot)| slot.since.elapsed() >= STUCK_TIMEOUT);
         if let Some((key, _)) = stuck.filter(|_| !edited) {
             return Some(format!("cluster {} has not recovered from the same update", name(key)));
         }
-        if turns.len() >= MAX_CONCURRENT_ROLLOUTS && !edited {
-            let names: Vec<String> = turns.iter().map(|(key, _)| name(key)).collect();
+        if slots.len() >= MAX_CONCURRENT_ROLLOUTS && !edited {
+            let names: Vec<String> = slots.iter().map(|(key, _)| name(key)).collect();
             return Some(format!("clusters {} are being updated first", names.join(", ")));
         }
-        let turn = RolloutSlot { edited, outdated, since: Instant::now() };
-        clusters.entry(cluster_key(cluster)).or_default().turn = Some(turn);
+        let slot = RolloutSlot { edited, outdated, since: Instant::now() };
+        clusters.entry(cluster_key(cluster)).or_default().slot = Some(slot);
         None
     }
 
     /// Releases the cluster's rollout slot once none of its members is outdated.
     pub fn release_rollout_slot(&self, cluster: &EtcdCluster) {
-        self.with_cluster(cluster, |notes| notes.turn = None);
+        self.with_cluster(cluster, |state| state.slot = None);
     }
 }
 
@@ -82,25 +82,25 @@ mod tests {
             writer.apply_watcher_event(&Event::Apply(named_cluster(name)));
         }
         let memory = ReconcileMemory::new(store);
-        let ahead = |name: &str, outdated| {
+        let request = |name: &str, outdated| {
             memory.request_rollout_slot(&named_cluster(name), outdated, false)
         };
         for name in ["a", "b", "c", "d"] {
-            assert_eq!(ahead(name, 3), None);
+            assert_eq!(request(name, 3), None);
         }
         let first = "clusters n/a, n/b, n/c, n/d are being updated first";
-        assert_eq!(ahead("e", 3).as_deref(), Some(first));
+        assert_eq!(request("e", 3).as_deref(), Some(first));
         let edited = memory.request_rollout_slot(&named_cluster("f"), 3, true);
         assert_eq!(edited, None, "a user's edit does not wait");
         memory.release_rollout_slot(&named_cluster("a"));
         writer.apply_watcher_event(&Event::Delete(named_cluster("b")));
-        assert_eq!(ahead("e", 3), None);
+        assert_eq!(request("e", 3), None);
         tokio::time::advance(STUCK_TIMEOUT / 2).await;
-        assert_eq!((ahead("c", 2), ahead("d", 2)), (None, None));
+        assert_eq!((request("c", 2), request("d", 2)), (None, None));
         tokio::time::advance(STUCK_TIMEOUT / 2).await;
         let stuck = "cluster n/e has not recovered from the same update";
-        assert_eq!(ahead("a", 3).as_deref(), Some(stuck));
+        assert_eq!(request("a", 3).as_deref(), Some(stuck));
         memory.release_rollout_slot(&named_cluster("e"));
-        assert_eq!(ahead("a", 3), None);
+        assert_eq!(request("a", 3), None);
     }
 }

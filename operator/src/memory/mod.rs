@@ -54,12 +54,12 @@ struct ClusterMemory {
     status: status::StatusMemory,
     applied: applied::RecentWrites,
     wait: Option<backoff::CurrentWait>,
-    turn: Option<fleet_rollout::RolloutSlot>,
+    slot: Option<fleet_rollout::RolloutSlot>,
     certificates: Option<certificates::CachedCertificates>,
     users: Option<users::LastUsersCheck>,
     compaction: compaction::CompactionTracker,
     corruption: Option<Box<corruption::CachedVerdict>>,
-    refused: Option<Box<rejected_write::RejectedWrite>>,
+    rejected: Option<Box<rejected_write::RejectedWrite>>,
 }
 
 impl ReconcileMemory {
@@ -84,16 +84,12 @@ impl ReconcileMemory {
         });
     }
 
-    fn with_cluster<T>(
-        &self,
-        cluster: &EtcdCluster,
-        look: impl FnOnce(&mut ClusterMemory) -> T,
-    ) -> T {
+    fn with_cluster<T>(&self, cluster: &EtcdCluster, f: impl FnOnce(&mut ClusterMemory) -> T) -> T {
         let mut clusters = self.lock();
-        let notes = clusters.entry(cluster_key(cluster)).or_default();
-        notes.status.prune_expired();
-        notes.applied.prune_expired();
-        look(notes)
+        let state = clusters.entry(cluster_key(cluster)).or_default();
+        state.status.prune_expired();
+        state.applied.prune_expired();
+        f(state)
     }
 }
 
@@ -120,11 +116,17 @@ mod tests {
         serde_json::from_value(cluster).expect("a cluster")
     }
 
+    /// Returns an empty memory and the only cluster in its cache.
+    pub(super) fn demo_memory() -> (ReconcileMemory, EtcdCluster) {
+        let (store, mut writer) = reflector::store();
+        let demo = test_cluster("demo", "1");
+        writer.apply_watcher_event(&Event::Apply(demo.clone()));
+        (ReconcileMemory::new(store), demo)
+    }
+
     #[tokio::test(start_paused = true)]
     async fn state_of_deleted_clusters_is_pruned() {
-        let (store, mut writer) = reflector::store();
-        writer.apply_watcher_event(&Event::Apply(test_cluster("demo", "1")));
-        let memory = ReconcileMemory::new(store);
+        let (memory, _) = demo_memory();
         for name in ["demo", "gone", "gone-too"] {
             let longest = Duration::from_secs(8);
             let _ = memory.next_backoff_delay(&test_cluster(name, "1"), "etcd".to_owned(), longest);

@@ -21,8 +21,8 @@ impl ReconcileMemory {
     /// Returns the operation and message of a write that was recently rejected for this version of the spec.
     #[must_use]
     pub fn recent_rejection(&self, cluster: &EtcdCluster) -> Option<(String, String)> {
-        self.with_cluster(cluster, |notes| {
-            let known = notes.refused.as_ref()?;
+        self.with_cluster(cluster, |state| {
+            let known = state.rejected.as_ref()?;
             let counts = known.spec == SpecVersion::from_cluster(cluster)
                 && known.at.elapsed() < RETRY_DELAY;
             counts.then(|| known.write.clone())
@@ -31,26 +31,21 @@ impl ReconcileMemory {
 
     /// Records a rejected write as its operation and the API server's message.
     pub fn record_rejection(&self, cluster: &EtcdCluster, write: (String, String)) {
-        let refused =
+        let rejected =
             RejectedWrite { spec: SpecVersion::from_cluster(cluster), write, at: Instant::now() };
-        self.with_cluster(cluster, |notes| notes.refused = Some(Box::new(refused)));
+        self.with_cluster(cluster, |state| state.rejected = Some(Box::new(rejected)));
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use kube::runtime::{reflector, watcher::Event};
-
     use super::*;
-    use crate::memory::tests::test_cluster;
+    use crate::memory::tests::demo_memory;
 
     #[tokio::test(start_paused = true)]
     async fn rejected_write_is_retried_after_a_delay_or_spec_change() {
-        let (store, mut writer) = reflector::store();
-        let demo = test_cluster("demo", "1");
-        writer.apply_watcher_event(&Event::Apply(demo.clone()));
-        let (memory, write) =
-            (ReconcileMemory::new(store), ("patch c".to_owned(), "small".to_owned()));
+        let (memory, demo) = demo_memory();
+        let write = ("patch c".to_owned(), "small".to_owned());
         assert_eq!(memory.recent_rejection(&demo), None);
         memory.record_rejection(&demo, write.clone());
         assert_eq!(memory.recent_rejection(&demo), Some(write));

@@ -18,8 +18,8 @@ pub(super) struct StatusMemory {
     written: Option<WrittenStatus>,
     written_at: Option<Instant>,
     /// Whether `written` came from outside the running reconcile.
-    is_told: bool,
-    heard: Option<RecentResponse>,
+    is_concurrent: bool,
+    response: Option<RecentResponse>,
 }
 
 struct WrittenStatus {
@@ -38,7 +38,7 @@ struct RecentResponse {
 
 impl StatusMemory {
     pub(super) fn prune_expired(&mut self) {
-        self.heard.take_if(|heard| heard.at.elapsed() >= RESPONSE_TTL);
+        self.response.take_if(|response| response.at.elapsed() >= RESPONSE_TTL);
     }
 }
 
@@ -47,9 +47,9 @@ impl ReconcileMemory {
     /// cached one.
     #[must_use]
     pub fn starting_status(&self, cluster: &EtcdCluster) -> EtcdClusterStatus {
-        self.with_cluster(cluster, |notes| {
-            notes.status.is_told = false;
-            let written = &mut notes.status.written;
+        self.with_cluster(cluster, |state| {
+            state.status.is_concurrent = false;
+            let written = &mut state.status.written;
             written.take_if(|it| it.seen != cluster.resource_version());
             let status = written.as_ref().map(|it| &it.status);
             status.or(cluster.status.as_ref()).cloned().unwrap_or_default()
@@ -59,24 +59,24 @@ impl ReconcileMemory {
     /// Records the status that was written over this version of the cluster.
     pub fn record_status_write(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
         let seen = cluster.resource_version();
-        self.with_cluster(cluster, |notes| {
-            notes.status.written = Some(WrittenStatus { seen, status });
-            notes.status.written_at = Some(Instant::now());
+        self.with_cluster(cluster, |state| {
+            state.status.written = Some(WrittenStatus { seen, status });
+            state.status.written_at = Some(Instant::now());
         });
     }
 
     /// Records a status that was written outside the reconcile loop, possibly while a reconcile is running.
     pub fn record_concurrent_status(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
         self.record_status_write(cluster, status);
-        self.with_cluster(cluster, |notes| notes.status.is_told = true);
+        self.with_cluster(cluster, |state| state.status.is_concurrent = true);
     }
 
     /// Returns the status written concurrently with this reconcile, if any, and clears the flag.
     #[must_use]
     pub fn take_concurrent_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
-        self.with_cluster(cluster, |notes| {
-            let is_told = std::mem::take(&mut notes.status.is_told);
-            let written = notes.status.written.as_ref().filter(|_| is_told);
+        self.with_cluster(cluster, |state| {
+            let is_concurrent = std::mem::take(&mut state.status.is_concurrent);
+            let written = state.status.written.as_ref().filter(|_| is_concurrent);
             written.map(|it| it.status.clone())
         })
     }
@@ -84,61 +84,59 @@ impl ReconcileMemory {
     /// Returns the time since the last status write, if there was one.
     #[must_use]
     pub fn time_since_status_write(&self, cluster: &EtcdCluster) -> Option<Duration> {
-        self.with_cluster(cluster, |notes| Some(notes.status.written_at?.elapsed()))
+        self.with_cluster(cluster, |state| Some(state.status.written_at?.elapsed()))
     }
 
     /// Records an EtcdCluster that the API server just returned.
     pub fn record_live_cluster(&self, cluster: &EtcdCluster) {
-        let heard = RecentResponse {
+        let response = RecentResponse {
             spec: SpecVersion::from_cluster(cluster),
             version: cluster.resource_version(),
             status: cluster.status.clone().unwrap_or_default(),
             at: Instant::now(),
         };
-        self.with_cluster(cluster, |notes| notes.status.heard = Some(heard));
+        self.with_cluster(cluster, |state| state.status.response = Some(response));
     }
 
     /// Returns the status from a recent API server response, or `None` if there is no such response.
     #[must_use]
     pub fn recent_live_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
-        self.with_recent_response(cluster, |heard| heard.status.clone())
+        self.with_recent_response(cluster, |response| response.status.clone())
     }
 
     /// Returns the `resourceVersion` from a recent API server response, or `None` if there is no such response.
     #[must_use]
     pub fn recent_resource_version(&self, cluster: &EtcdCluster) -> Option<String> {
-        self.with_recent_response(cluster, |heard| heard.version.clone())?
+        self.with_recent_response(cluster, |response| response.version.clone())?
     }
 
     /// Whether a recent API server response had the same spec version as `cluster`.
     #[must_use]
     pub fn is_spec_confirmed(&self, cluster: &EtcdCluster) -> bool {
-        self.with_recent_response(cluster, |heard| heard.spec == SpecVersion::from_cluster(cluster))
+        self.with_recent_response(cluster, |it| it.spec == SpecVersion::from_cluster(cluster))
             == Some(true)
     }
 
     fn with_recent_response<T>(
         &self,
         cluster: &EtcdCluster,
-        tell: impl FnOnce(&RecentResponse) -> T,
+        read: impl FnOnce(&RecentResponse) -> T,
     ) -> Option<T> {
-        self.with_cluster(cluster, |notes| {
-            let heard = notes.status.heard.as_ref()?;
-            (heard.spec.uid == cluster.metadata.uid).then(|| tell(heard))
+        self.with_cluster(cluster, |state| {
+            let response = state.status.response.as_ref()?;
+            (response.spec.uid == cluster.metadata.uid).then(|| read(response))
         })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use kube::runtime::{reflector, watcher::Event};
-
     use super::*;
-    use crate::memory::tests::test_cluster;
+    use crate::memory::tests::{demo_memory, test_cluster};
 
     #[test]
     fn written_status_is_used_until_the_cache_catches_up() {
-        let memory = ReconcileMemory::new(store_with_demo_cluster());
+        let (memory, _) = demo_memory();
         let status = EtcdClusterStatus { ready_replicas: 3, ..EtcdClusterStatus::default() };
         let nothing = EtcdClusterStatus::default();
         memory.record_status_write(&test_cluster("demo", "7"), status.clone());
@@ -147,16 +145,9 @@ mod tests {
         assert_eq!(memory.starting_status(&test_cluster("demo", "7")), nothing);
     }
 
-    fn store_with_demo_cluster() -> reflector::Store<EtcdCluster> {
-        let (store, mut writer) = reflector::store();
-        writer.apply_watcher_event(&Event::Apply(test_cluster("demo", "7")));
-        store
-    }
-
     #[tokio::test(start_paused = true)]
     async fn live_response_expires_and_is_tied_to_the_uid() {
-        let memory = ReconcileMemory::new(store_with_demo_cluster());
-        let demo = test_cluster("demo", "7");
+        let (memory, demo) = demo_memory();
         memory.record_live_cluster(&demo);
         assert!(memory.is_spec_confirmed(&demo));
         let mut another = demo.clone();

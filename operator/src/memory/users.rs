@@ -18,7 +18,7 @@ const UNSETTLED_RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct LastUsersCheck {
     /// Fingerprint of all inputs of the last check.
-    picture: u64,
+    fingerprint: u64,
     until: Instant,
 }
 
@@ -34,23 +34,30 @@ pub enum UserSyncOutcome {
 }
 
 impl ReconcileMemory {
-    /// Whether the last check of the users had the input fingerprint `picture` and has not expired.
+    /// Whether the last check of the users had the inputs with this `fingerprint` and has not expired.
     #[must_use]
-    pub fn is_user_sync_current(&self, cluster: &EtcdCluster, picture: u64) -> bool {
-        self.with_cluster(cluster, |notes| {
-            let known = notes.users.as_ref().filter(|it| it.picture == picture);
+    pub fn is_user_sync_current(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
+        self.with_cluster(cluster, |state| {
+            let known = state.users.as_ref().filter(|it| it.fingerprint == fingerprint);
             known.is_some_and(|it| Instant::now() < it.until)
         })
     }
 
     /// Records the result of a check of the users, which determines when the next one is due.
-    pub fn record_user_sync(&self, cluster: &EtcdCluster, picture: u64, look: UserSyncOutcome) {
-        let time = match look {
+    pub fn record_user_sync(
+        &self,
+        cluster: &EtcdCluster,
+        fingerprint: u64,
+        outcome: UserSyncOutcome,
+    ) {
+        let time = match outcome {
             UserSyncOutcome::Nobody => NO_USERS_RECHECK_INTERVAL,
             UserSyncOutcome::Settled => SETTLED_RECHECK_INTERVAL,
             UserSyncOutcome::Unsettled => UNSETTLED_RECHECK_INTERVAL,
         };
         let until = Instant::now() + time;
-        self.with_cluster(cluster, |notes| notes.users = Some(LastUsersCheck { picture, until }));
+        self.with_cluster(cluster, |state| {
+            state.users = Some(LastUsersCheck { fingerprint, until })
+        });
     }
 }

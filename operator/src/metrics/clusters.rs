@@ -44,11 +44,11 @@ struct ClusterSeries {
     success: Instant,
     /// Error class of the last reconcile, if it failed.
     failure: Option<String>,
-    look: Option<ClusterGauges>,
+    gauges: Option<ClusterGauges>,
 }
 
 struct ClusterGauges {
-    wanted: u32,
+    desired_size: u32,
     phase: String,
     waiting: Option<&'static str>,
     /// Healthy voters minus the quorum size. `None` before bootstrap and while stopped.
@@ -68,7 +68,7 @@ struct ClusterGauges {
     /// Whether members present the desired certificate. `None` without TLS.
     certificates_valid: Option<bool>,
     /// Unix time at which the first certificate expires.
-    certificate_ends: Option<i64>,
+    certificate_expiry: Option<i64>,
 }
 
 impl fmt::Debug for ClusterCollector {
@@ -99,20 +99,20 @@ impl ClusterCollector {
     ) {
         let identity = &desired.identity;
         let key = (identity.namespace.clone(), identity.name.clone());
-        self.lock().series_entry(key).look =
+        self.lock().series_entry(key).gauges =
             Some(ClusterGauges::from_observation(desired, observed, plan, status));
     }
 
     pub(super) fn record_success(&self, cluster: &EtcdCluster) {
-        let mut known = self.lock();
-        let series = known.series_entry(cluster_key(cluster));
+        let mut state = self.lock();
+        let series = state.series_entry(cluster_key(cluster));
         series.success = Instant::now();
         series.failure = None;
     }
 
     pub(super) fn record_failure(&self, cluster: &EtcdCluster, class: &str) -> bool {
-        let mut known = self.lock();
-        let before = known.series_entry(cluster_key(cluster)).failure.replace(class.to_owned());
+        let mut state = self.lock();
+        let before = state.series_entry(cluster_key(cluster)).failure.replace(class.to_owned());
         before.as_deref() != Some(class)
     }
 
@@ -126,7 +126,7 @@ impl CollectorState {
         self.clusters.entry(key).or_insert_with(|| ClusterSeries {
             success: Instant::now(),
             failure: None,
-            look: None,
+            gauges: None,
         })
     }
 
@@ -154,8 +154,9 @@ impl ClusterGauges {
             let role = format!("{:?}", member.role).to_lowercase();
             *members.entry((role, member.healthy)).or_default() += 1;
         }
+        let (backup, tls) = (status.backup.as_ref(), status.tls.as_ref());
         Self {
-            wanted: desired.size,
+            desired_size: desired.size,
             phase: format!("{:?}", status.phase),
             waiting: match desired.paused {
                 true => Some("Paused"),
@@ -166,19 +167,10 @@ impl ClusterGauges {
             learner_lag: learner_lag(desired, observed),
             quota_used: quota_used_ratio(desired, observed),
             backed_up: is_condition_true(status, BACKED_UP),
-            writes_stored: status
-                .backup
-                .as_ref()
-                .and_then(|it| Some(it.continuous.as_ref()?.following)),
+            writes_stored: backup.and_then(|it| Some(it.continuous.as_ref()?.following)),
             certificates_valid: is_condition_true(status, CERTIFICATES_VALID),
-            certificate_ends: status
-                .tls
-                .as_ref()
-                .and_then(|it| Some(it.not_after.as_ref()?.0.as_second())),
-            last_backup: status
-                .backup
-                .as_ref()
-                .and_then(|it| Some(it.time.as_ref()?.0.as_second())),
+            certificate_expiry: tls.and_then(|it| Some(it.not_after.as_ref()?.0.as_second())),
+            last_backup: backup.and_then(|it| Some(it.time.as_ref()?.0.as_second())),
         }
     }
 }
@@ -191,9 +183,7 @@ fn quota_used_ratio(desired: &Desired, observed: &Observed) -> Option<f64> {
 
 /// Whether the condition of this type is `True`. `None` if it is absent.
 fn is_condition_true(status: &EtcdClusterStatus, kind: &str) -> Option<bool> {
-    let mut conditions = status.conditions.iter();
-    let condition = conditions.find(|it| it.type_ == kind)?;
-    Some(condition.status == "True")
+    status.conditions.iter().find(|it| it.type_ == kind).map(|it| it.status == "True")
 }
 
 /// Returns how many more voters can fail before quorum is lost. Negative if it is already lost.
@@ -246,35 +236,35 @@ type GaugeDefinition = (&'static str, &'static str, fn(&ClusterGauges) -> Option
 
 /// The per-cluster gauges for backups and certificates.
 const BACKUP_AND_TLS_GAUGES: [GaugeDefinition; 5] = [
-    ("cluster_backed_up", "1 if the latest backup is recent enough, otherwise 0", |look| {
-        look.backed_up.map(i64::from)
+    ("cluster_backed_up", "1 if the latest backup is recent enough, otherwise 0", |it| {
+        it.backed_up.map(i64::from)
     }),
     (
         "cluster_writes_stored",
         "1 if continuous backup is storing every write within seconds, otherwise 0",
-        |look| look.writes_stored.map(i64::from),
+        |it| it.writes_stored.map(i64::from),
     ),
-    ("cluster_last_backup_timestamp_seconds", "Unix time of the latest backup", |look| {
-        look.last_backup
+    ("cluster_last_backup_timestamp_seconds", "Unix time of the latest backup", |it| {
+        it.last_backup
     }),
     (
         "cluster_certificates_valid",
         "1 if members present the desired certificate, 0 if it cannot be used",
-        |look| look.certificates_valid.map(i64::from),
+        |it| it.certificates_valid.map(i64::from),
     ),
     (
         "cluster_certificate_expiry_timestamp_seconds",
         "Unix time of status.tls.notAfter, when the first certificate expires",
-        |look| look.certificate_ends,
+        |it| it.certificate_expiry,
     ),
 ];
 
 impl Collector for ClusterCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut known = self.lock();
-        known.prune_deleted_clusters();
+        let mut state = self.lock();
+        state.prune_deleted_clusters();
         let mut family = |name: &str, help: &str, values: &dyn Fn(&ClusterSeries) -> Samples| {
-            encode_family(&mut encoder, name, help, &known.clusters, values)
+            encode_family(&mut encoder, name, help, &state.clusters, values)
         };
         family(
             "cluster_seconds_since_successful_pass",
@@ -285,12 +275,12 @@ impl Collector for ClusterCollector {
             "cluster_quorum_margin",
             "Number of healthy voters that can fail without losing quorum; negative if quorum \
              is lost",
-            &with_gauges(|look| optional_sample(look.quorum_margin)),
+            &with_gauges(|gauges| optional_sample(gauges.quorum_margin)),
         )?;
         family(
             "cluster_members_wanted",
             "Requested number of members",
-            &with_gauges(|look| single_sample(f64::from(look.wanted))),
+            &with_gauges(|gauges| single_sample(f64::from(gauges.desired_size))),
         )?;
         family("cluster_members", "Members by role and health", &with_gauges(member_samples))?;
         family(
@@ -301,21 +291,21 @@ impl Collector for ClusterCollector {
         family(
             "cluster_quota_used_ratio",
             "Size of the largest database divided by its quota; at 1 etcd rejects writes",
-            &with_gauges(|look| look.quota_used.map_or_else(Vec::new, single_sample)),
+            &with_gauges(|gauges| gauges.quota_used.map_or_else(Vec::new, single_sample)),
         )?;
         for (name, help, value) in BACKUP_AND_TLS_GAUGES {
-            family(name, help, &with_gauges(|look| optional_sample(value(look))))?;
+            family(name, help, &with_gauges(|gauges| optional_sample(value(gauges))))?;
         }
         family(
             "cluster_phase",
             "1 for the current phase of the cluster",
-            &with_gauges(|look| vec![(vec![("phase", look.phase.clone())], 1.0)]),
+            &with_gauges(|gauges| vec![(vec![("phase", gauges.phase.clone())], 1.0)]),
         )?;
         family(
             "cluster_waiting",
             "1 for the reason why the operator is waiting",
-            &with_gauges(|look| {
-                let waiting = look.waiting.iter();
+            &with_gauges(|gauges| {
+                let waiting = gauges.waiting.iter();
                 waiting.map(|it| (vec![("reason", (*it).to_owned())], 1.0)).collect()
             }),
         )
@@ -334,21 +324,18 @@ fn optional_sample(value: Option<i64>) -> Samples {
 }
 
 fn with_gauges(values: impl Fn(&ClusterGauges) -> Samples) -> impl Fn(&ClusterSeries) -> Samples {
-    move |series| series.look.as_ref().map(&values).unwrap_or_default()
+    move |series| series.gauges.as_ref().map(&values).unwrap_or_default()
 }
 
-fn member_samples(look: &ClusterGauges) -> Samples {
-    let members = look.members.iter();
-    members
-        .map(|((role, healthy), count)| {
-            let labels = vec![("role", role.clone()), ("healthy", healthy.to_string())];
-            (labels, *count as f64)
-        })
-        .collect()
+fn member_samples(gauges: &ClusterGauges) -> Samples {
+    let samples = gauges.members.iter().map(|((role, healthy), count)| {
+        (vec![("role", role.clone()), ("healthy", healthy.to_string())], *count as f64)
+    });
+    samples.collect()
 }
 
-fn learner_lag_samples(look: &ClusterGauges) -> Samples {
-    let lags = look.learner_lag.iter();
+fn learner_lag_samples(gauges: &ClusterGauges) -> Samples {
+    let lags = gauges.learner_lag.iter();
     lags.map(|(member, lag)| (vec![("member", member.clone())], *lag as f64)).collect()
 }
 

@@ -52,7 +52,6 @@ pub enum OperatorState {
 }
 
 impl OperatorState {
-    /// Whether the operator is leading or standing by.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         matches!(self, Self::StandingBy | Self::Leading)
@@ -101,9 +100,9 @@ struct MetricsInner {
     errors: Family<ErrorLabels, Counter>,
     requests: Family<RequestLabels, Counter>,
     leading: Gauge,
-    definitions: Family<CrdLabels, Gauge>,
-    lacking: Mutex<Option<CrdProblem>>,
-    standing: Mutex<OperatorState>,
+    crds: Family<CrdLabels, Gauge>,
+    crd_problem: Mutex<Option<CrdProblem>>,
+    state: Mutex<OperatorState>,
     registry: Registry,
 }
 
@@ -134,11 +133,11 @@ impl Default for Metrics {
             requests.clone(),
         );
         registry.register("leading", "1 while this operator is the leader", leading.clone());
-        let definitions = Family::default();
+        let crds = Family::default();
         registry.register(
             "crd_up_to_date",
             "1 if the CustomResourceDefinition is installed and up to date, otherwise 0",
-            definitions.clone(),
+            crds.clone(),
         );
         Self(Arc::new(MetricsInner {
             clusters,
@@ -147,9 +146,9 @@ impl Default for Metrics {
             errors,
             requests,
             leading,
-            definitions,
-            lacking: Mutex::default(),
-            standing: Mutex::default(),
+            crds,
+            crd_problem: Mutex::default(),
+            state: Mutex::default(),
             registry,
         }))
     }
@@ -157,47 +156,37 @@ impl Default for Metrics {
 
 impl Metrics {
     /// Encodes all series in the Prometheus text format.
-    ///
-    /// # Errors
-    /// If a value cannot be formatted.
     pub fn text(&self) -> Result<String, std::fmt::Error> {
         let mut text = String::new();
         prometheus_text::encode(&mut text, &self.0.registry)?;
         Ok(text)
     }
 
-    /// Returns the operator's overall state.
     #[must_use]
     pub fn standing(&self) -> OperatorState {
         self.lock_state().clone()
     }
 
-    /// Returns the current problem with the CRDs, if any.
     #[must_use]
     pub fn crd_problem(&self) -> Option<CrdProblem> {
-        let lacking = self.0.lacking.lock();
-        lacking.unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.crd_problem.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub(crate) fn set_crd_problem(&self, what: Option<CrdProblem>) {
-        let lacking = self.0.lacking.lock();
-        *lacking.unwrap_or_else(PoisonError::into_inner) = what;
+    pub(crate) fn set_crd_problem(&self, problem: Option<CrdProblem>) {
+        *self.0.crd_problem.lock().unwrap_or_else(PoisonError::into_inner) = problem;
     }
 
-    /// Records whether a CRD is installed and up to date.
     pub(crate) fn set_crd_up_to_date(&self, crd: &str, is_current: bool) {
-        let crd = crd.to_owned();
-        let gauge = self.0.definitions.get_or_create(&CrdLabels { crd });
-        gauge.set(i64::from(is_current));
+        self.0.crds.get_or_create(&CrdLabels { crd: crd.to_owned() }).set(i64::from(is_current));
     }
 
-    pub(crate) fn set_operator_state(&self, standing: OperatorState) {
-        let leading = standing == OperatorState::Leading;
+    pub(crate) fn set_operator_state(&self, state: OperatorState) {
+        let leading = state == OperatorState::Leading;
         self.0.leading.set(i64::from(leading));
         if !leading {
             self.0.clusters.clear();
         }
-        *self.lock_state() = standing;
+        *self.lock_state() = state;
     }
 
     /// Restricts per-cluster series to the clusters in these caches.
@@ -205,7 +194,6 @@ impl Metrics {
         self.0.clusters.set_stores(clusters);
     }
 
-    /// Records that a reconcile of the cluster has started.
     pub(crate) fn record_reconcile_start(&self, cluster: &EtcdCluster) {
         self.0.clusters.register_cluster(cluster);
     }
@@ -234,17 +222,14 @@ impl Metrics {
     }
 
     pub(crate) fn count_error(&self, class: &str) {
-        let class = class.to_owned();
-        self.0.errors.get_or_create(&ErrorLabels { class }).inc();
+        self.0.errors.get_or_create(&ErrorLabels { class: class.to_owned() }).inc();
     }
 
     pub(crate) fn record_action(&self, action: &'static str, took: Duration) {
-        let labels = ActionLabels { action };
-        let histogram = self.0.actions.get_or_create(&labels);
-        histogram.observe(took.as_secs_f64());
+        self.0.actions.get_or_create(&ActionLabels { action }).observe(took.as_secs_f64());
     }
 
     fn lock_state(&self) -> MutexGuard<'_, OperatorState> {
-        self.0.standing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

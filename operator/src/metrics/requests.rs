@@ -13,7 +13,6 @@ use super::{Metrics, RequestLabels};
 #[derive(Clone, Debug)]
 pub struct CountRequestsLayer(Metrics);
 
-/// The service produced by [`CountRequestsLayer`].
 #[derive(Clone, Debug)]
 pub struct CountRequestsService<S> {
     inner: S,
@@ -51,15 +50,14 @@ where
 
     fn call(&mut self, request: Request<A>) -> Self::Future {
         let (metrics, method) = (self.metrics.clone(), request.method().to_string());
-        let answer = self.inner.call(request);
-        let count = move |answer: &Result<Response<B>, S::Error>| {
-            let code = match answer {
-                Ok(answer) => answer.status().as_str().to_owned(),
+        let response = self.inner.call(request);
+        let count = move |response: &Result<Response<B>, S::Error>| {
+            let code = match response {
+                Ok(response) => response.status().as_str().to_owned(),
                 Err(_) => "none".to_owned(),
             };
-            let labels = RequestLabels { method, code };
-            metrics.0.requests.get_or_create(&labels).inc();
+            metrics.0.requests.get_or_create(&RequestLabels { method, code }).inc();
         };
-        answer.inspect(count).boxed()
+        response.inspect(count).boxed()
     }
 }
