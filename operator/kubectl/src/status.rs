@@ -190,21 +190,31 @@ fn involved_object_name(event: &Event) -> &str {
 
 /// Whether `object` is the name of the cluster, one of its pods or one of its PVCs.
 pub(crate) fn belongs_to_cluster(object: &str, cluster: &str) -> bool {
-    let is_member = |rest: &str| {
-        let ordinal = rest.rsplit('-').next().unwrap_or_default();
-        rest.starts_with('-')
-            && !ordinal.is_empty()
-            && ordinal.bytes().all(|it| it.is_ascii_digit())
+    let is_member = |name: &str| {
+        let ordinal = name.strip_prefix(cluster).and_then(|it| it.strip_prefix('-'));
+        ordinal.is_some_and(|it| !it.is_empty() && it.bytes().all(|it| it.is_ascii_digit()))
     };
     // PVCs are named `data-UID-CLUSTER-ORDINAL`.
-    object == cluster
-        || object.strip_prefix(cluster).is_some_and(is_member)
-        || object.strip_prefix("data-").is_some_and(|it| {
-            it.split_once('-').and_then(|(_, it)| it.strip_prefix(cluster)).is_some_and(is_member)
-        })
+    let pvc = object.strip_prefix("data-").and_then(|it| it.split_once('-'));
+    object == cluster || is_member(object) || pvc.is_some_and(|(_, member)| is_member(member))
 }
 
 fn event_timestamp(event: &Event) -> Option<Timestamp> {
     let repeated = event.last_timestamp.as_ref().map(|it| it.0);
     repeated.or_else(|| event.event_time.as_ref().map(|it| it.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::belongs_to_cluster;
+
+    #[test]
+    fn objects_of_a_cluster_with_a_longer_name_are_excluded() {
+        for own in ["demo", "demo-0", "demo-12", "data-5f1c-demo-0"] {
+            assert!(belongs_to_cluster(own, "demo"), "{own}");
+        }
+        for other in ["demo-other", "demo-other-0", "demo-2-0", "data-5f1c-demo-other-0"] {
+            assert!(!belongs_to_cluster(other, "demo"), "{other}");
+        }
+    }
 }
