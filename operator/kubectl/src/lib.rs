@@ -177,6 +177,24 @@ impl Session {
     }
 }
 
+/// Sets or removes an annotation, unless the cluster has changed since `seen` was read. Returns whether it was written.
+pub(crate) async fn annotate_if_unchanged(
+    api: &Api<EtcdCluster>,
+    seen: &EtcdCluster,
+    annotation: &str,
+    value: Option<&str>,
+) -> kube::Result<bool> {
+    let patch = json!({"metadata": {
+        "resourceVersion": seen.resource_version(),
+        "annotations": {annotation: value},
+    }});
+    match api.patch(&seen.name_any(), &plugin_patch_params(), &Patch::Merge(patch)).await {
+        Ok(_) => Ok(true),
+        Err(kube::Error::Api(status)) if status.code == 409 => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
 /// Returns patch parameters with the plugin's field manager. Its name must not start with `kubectl`, because Flux
 /// removes such managers' fields.
 pub(crate) fn plugin_patch_params() -> PatchParams {

@@ -9,7 +9,10 @@ use operator::{
 };
 use serde_json::json;
 
-use crate::{PluginError, Session, kube_error, plugin_patch_params};
+use crate::{PluginError, Session, annotate_if_unchanged, kube_error, plugin_patch_params};
+
+/// How often `fence` reads and writes its annotation before it gives up. Every status update is a conflict too.
+const MAX_FENCE_ATTEMPTS: usize = 10;
 
 /// Pauses the cluster, so that the operator makes no changes to it.
 ///
@@ -44,9 +47,35 @@ pub async fn fence(
     member: &str,
     stop: bool,
 ) -> Result<String, PluginError> {
-    let cluster = session.get_cluster(name).await?;
-    let known = cluster.status.iter().flat_map(|status| &status.members);
-    let known: Vec<_> = known.collect();
+    for _ in 0..MAX_FENCE_ATTEMPTS {
+        let cluster = session.get_cluster(name).await?;
+        let (member, fenced) = edit_fenced_members(&cluster, member, stop)?;
+        let (api, value) = (session.api(), Some(fenced.as_str()).filter(|it| !it.is_empty()));
+        let written = annotate_if_unchanged(&api, &cluster, FENCED_ANNOTATION, value).await;
+        if !written.map_err(kube_error(format!("annotate EtcdCluster {name}")))? {
+            continue;
+        }
+        let later = paused_suffix(&cluster);
+        let unfence = session.format_command("unfence", &format!("{name} {member}"));
+        return Ok(match stop {
+            true => format!(
+                "{member} will stop as soon as the cluster can tolerate it{later}; its pod and \
+                 volume are kept. To start it again, run {unfence}\n"
+            ),
+            false => format!("{member} will start again{later}\n"),
+        });
+    }
+    Err(PluginError::Refused(format!("{name} keeps changing, so nothing was written; try again")))
+}
+
+/// Returns the member's name, and the value of the fencing annotation with that member added or removed.
+fn edit_fenced_members(
+    cluster: &EtcdCluster,
+    member: &str,
+    stop: bool,
+) -> Result<(String, String), PluginError> {
+    let name = &cluster.name_any();
+    let known: Vec<_> = cluster.status.iter().flat_map(|status| &status.members).collect();
     let names: Vec<&str> = known.iter().map(|it| it.name.as_str()).collect();
     // A former member can still be removed from the annotation.
     let member = match find_member(name, member, &names) {
@@ -63,19 +92,7 @@ pub async fn fence(
     // Include the member ID, so that a replacement with the same name is not fenced.
     let id = known.iter().find(|it| it.name == member).map(|it| &it.id).filter(|_| stop);
     fenced.extend(id.map(|id| format!("{member}/{id}")));
-    let fenced = fenced.join(",");
-    session
-        .annotate(name, FENCED_ANNOTATION, Some(fenced.as_str()).filter(|it| !it.is_empty()))
-        .await?;
-    let unfence = session.format_command("unfence", &format!("{name} {member}"));
-    Ok(match stop {
-        true => format!(
-            "{member} will stop as soon as the cluster can tolerate it{}; its pod and volume \
-             are kept. To start it again, run {unfence}\n",
-            paused_suffix(&cluster)
-        ),
-        false => format!("{member} will start again{}\n", paused_suffix(&cluster)),
-    })
+    Ok((member, fenced.join(",")))
 }
 
 /// Returns a message suffix saying that the action is deferred, if the cluster is paused.
@@ -126,4 +143,61 @@ pub async fn restart(
         [one] => format!("{one} will restart as soon as the cluster can tolerate it{later}\n"),
         all => format!("{} will restart one at a time{later}\n", all.join(", ")),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        convert::Infallible,
+        sync::{Arc, Mutex},
+    };
+
+    use http::{Method, Request, Response};
+    use kube::{Client, client::Body};
+    use operator::{
+        Backend,
+        backend::{SystemClock, TcpDial},
+    };
+    use serde_json::Value;
+
+    use super::*;
+
+    /// A fake API server on which another client fences `demo-0` right after the first read.
+    async fn respond(
+        stored: Arc<Mutex<Value>>,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, Infallible> {
+        let is_read = request.method() == Method::GET;
+        let body = request.into_body().collect_bytes().await.unwrap();
+        let patch: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let mut stored = stored.lock().unwrap();
+        let (mut code, mut reply) = (200_u16, stored.clone());
+        if is_read {
+            stored["metadata"]["resourceVersion"] = json!("2");
+            stored["metadata"]["annotations"] = json!({FENCED_ANNOTATION: "demo-0/a"});
+        } else if patch["metadata"]["resourceVersion"] == "1" {
+            (code, reply) = (409, json!({"status": "Failure", "message": "conflict", "code": 409}));
+        } else {
+            stored["metadata"]["annotations"] = patch["metadata"]["annotations"].clone();
+        }
+        Ok(Response::builder().status(code).body(reply.to_string().into_bytes().into()).unwrap())
+    }
+
+    #[tokio::test]
+    async fn a_concurrent_fence_is_kept() {
+        let stored = Arc::new(Mutex::new(json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {},
+            "metadata": {"name": "demo", "resourceVersion": "1"},
+            "status": {"members": [{"name": "demo-1", "id": "b", "role": "Follower", "healthy": true}]},
+        })));
+        let shared = Arc::clone(&stored);
+        let server = tower::service_fn(move |request| respond(Arc::clone(&shared), request));
+        let kube = Client::new(server, "shop");
+        let backend = Backend { kube, etcd: Arc::new(TcpDial), clock: Arc::new(SystemClock) };
+        let session =
+            Session { backend, domain: String::new(), namespace: "shop".into(), context: None };
+        fence(&session, "demo", "1", true).await.unwrap();
+        let annotations = stored.lock().unwrap()["metadata"]["annotations"].clone();
+        assert_eq!(annotations[FENCED_ANNOTATION], "demo-0/a,demo-1/b");
+    }
 }

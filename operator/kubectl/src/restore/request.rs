@@ -9,18 +9,16 @@ use std::time::Duration;
 use futures::{StreamExt, stream::BoxStream};
 use kube::{
     Api, ResourceExt,
-    api::Patch,
     runtime::{
         WatchStreamExt,
         watcher::{self, watch_object},
     },
 };
 use operator::{EtcdCluster, cluster::identity::RESTORE_ANNOTATION, error::error_chain};
-use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
 use super::verdict::{Verdict, is_restoring, restore_verdict};
-use crate::{PluginError, Session, backup::is_permanent_error, plugin_patch_params};
+use crate::{PluginError, Session, annotate_if_unchanged, backup::is_permanent_error};
 
 /// Why a request was not accepted, and what state it is left in.
 #[derive(Debug, thiserror::Error)]
@@ -191,15 +189,8 @@ impl RestoreRequest<'_> {
         seen: &EtcdCluster,
         value: Option<&str>,
     ) -> Result<bool, WaitError> {
-        let patch = json!({"metadata": {
-            "resourceVersion": seen.resource_version(),
-            "annotations": {RESTORE_ANNOTATION: value},
-        }});
-        match self.api.patch(&seen.name_any(), &plugin_patch_params(), &Patch::Merge(patch)).await {
-            Ok(_) => Ok(true),
-            Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(false),
-            Err(error) => Err(WaitError::Annotate(error.into())),
-        }
+        let written = annotate_if_unchanged(&self.api, seen, RESTORE_ANNOTATION, value).await;
+        written.map_err(|error| WaitError::Annotate(error.into()))
     }
 
     /// Only a 4xx response proves that the API server did not store the request.
