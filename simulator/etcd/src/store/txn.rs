@@ -2,7 +2,7 @@
 //!
 //! Invariants: a rejected transaction changes nothing.
 
-use std::cmp::Ordering;
+use std::{cmp::Ordering, collections::VecDeque};
 
 use etcd_client::proto::{
     PbCompare, PbCompareTarget, PbKeyValue, PbPutRequest, PbResponseHeader, PbResponseOp,
@@ -12,49 +12,77 @@ use etcd_client::proto::{
 
 use super::{Failure, Span, Store, WriteTxn, range};
 
-/// Validates a transaction as etcd does before reading any data. Nested transactions share the limit of `most`
-/// operations with their parent (`checkTxnRequest` in etcd's `key.go`).
-pub(crate) fn check_txn(request: &PbTxnRequest, most: usize) -> Result<(), Failure> {
+/// Validates a transaction as etcd does before reading any data.
+pub(crate) fn check_txn(request: &PbTxnRequest, max_ops: usize) -> Result<(), Failure> {
+    check_operations(request, max_ops)?;
+    check_overlaps(&request.success)?;
+    check_overlaps(&request.failure).map(drop)
+}
+
+/// Validates each operation. Nested transactions share the limit of `max_ops` with their parent (`checkTxnRequest` in
+/// etcd's `key.go`).
+fn check_operations(request: &PbTxnRequest, max_ops: usize) -> Result<(), Failure> {
     let longest = request.success.len().max(request.failure.len()).max(request.compare.len());
-    let Some(left) = most.checked_sub(longest) else {
-        return Err(Failure::TooManyOps);
-    };
+    let left = max_ops.checked_sub(longest).ok_or(Failure::TooManyOps)?;
     if request.compare.iter().any(|compare| compare.key.is_empty()) {
         return Err(Failure::EmptyKey);
     }
-    for branch in [&request.success, &request.failure] {
-        check_branch(branch, left)?;
+    for op in request.success.iter().chain(&request.failure) {
+        match &op.request {
+            Some(Op::RequestRange(range)) => range::check_range(range)?,
+            Some(Op::RequestPut(put)) => check_put(put)?,
+            Some(Op::RequestDeleteRange(delete)) if delete.key.is_empty() => {
+                return Err(Failure::EmptyKey);
+            }
+            Some(Op::RequestDeleteRange(_)) => {}
+            Some(Op::RequestTxn(txn)) => check_operations(txn, left)?,
+            None => return Err(Failure::KeyNotFound),
+        }
     }
     Ok(())
 }
 
-fn check_branch(branch: &[PbTxnRequestOp], most: usize) -> Result<(), Failure> {
-    let mut puts: Vec<&[u8]> = Vec::new();
-    let mut deletes: Vec<Span> = Vec::new();
+/// The keys that a branch, with its nested transactions, may put or delete.
+#[derive(Default)]
+struct BranchWrites {
+    puts: Vec<Vec<u8>>,
+    deletes: Vec<Span>,
+}
+
+impl BranchWrites {
+    /// Adds puts, which may overlap each other but not the writes added earlier.
+    fn add_puts(&mut self, keys: Vec<Vec<u8>>) -> Result<(), Failure> {
+        let is_deleted = |key: &[u8]| self.deletes.iter().any(|span| span.contains(key));
+        if keys.iter().any(|key| self.puts.contains(key) || is_deleted(key)) {
+            return Err(Failure::DuplicateKey);
+        }
+        self.puts.extend(keys);
+        Ok(())
+    }
+}
+
+/// Rejects a put to a key that the branch also puts or deletes, in the order of `checkIntervals` in etcd's `key.go`.
+fn check_overlaps(branch: &[PbTxnRequestOp]) -> Result<BranchWrites, Failure> {
+    let mut writes = BranchWrites::default();
     for op in branch {
-        match &op.request {
-            Some(Op::RequestRange(range)) => range::check_range(range)?,
-            Some(Op::RequestPut(put)) => {
-                check_put(put)?;
-                if puts.contains(&put.key.as_slice()) {
-                    return Err(Failure::DuplicateKey);
-                }
-                puts.push(&put.key);
-            }
-            Some(Op::RequestDeleteRange(delete)) if delete.key.is_empty() => {
-                return Err(Failure::EmptyKey);
-            }
-            Some(Op::RequestDeleteRange(delete)) => {
-                deletes.push(Span::new(&delete.key, &delete.range_end));
-            }
-            Some(Op::RequestTxn(txn)) => check_txn(txn, most)?,
-            None => return Err(Failure::KeyNotFound),
+        if let Some(Op::RequestDeleteRange(delete)) = &op.request {
+            writes.deletes.push(Span::new(&delete.key, &delete.range_end));
         }
     }
-    if puts.iter().any(|key| deletes.iter().any(|span| span.contains(key))) {
-        return Err(Failure::DuplicateKey);
+    for op in branch {
+        if let Some(Op::RequestTxn(txn)) = &op.request {
+            // Only one of the two branches runs, so they may overlap each other.
+            let (success, failure) = (check_overlaps(&txn.success)?, check_overlaps(&txn.failure)?);
+            writes.add_puts([success.puts, failure.puts].concat())?;
+            writes.deletes.extend(success.deletes.into_iter().chain(failure.deletes));
+        }
     }
-    Ok(())
+    for op in branch {
+        if let Some(Op::RequestPut(put)) = &op.request {
+            writes.add_puts(vec![put.key.clone()])?;
+        }
+    }
+    Ok(writes)
 }
 
 /// Validates a put request as etcd does before reading any data.
@@ -108,33 +136,56 @@ impl Store {
     }
 }
 
+/// Whether the comparisons succeeded, for a transaction and each nested one that runs, in execution order.
+type TxnPath = VecDeque<bool>;
+
 impl WriteTxn<'_> {
     pub(crate) fn txn(&mut self, request: &PbTxnRequest) -> Result<PbTxnResponse, Failure> {
-        let succeeded = request.compare.iter().all(|compare| self.evaluate_compare(compare));
-        let branch = if succeeded { &request.success } else { &request.failure };
-        // Check everything that can fail first, so that the transaction is atomic.
-        self.check_reads(branch)?;
-        let responses =
-            branch.iter().map(|op| self.execute_op(op)).collect::<Result<Vec<_>, _>>()?;
-        Ok(PbTxnResponse { header: None, succeeded, responses })
+        let mut path = TxnPath::new();
+        self.plan(request, &mut path)?;
+        self.execute(request, &mut path)
     }
 
-    fn check_reads(&self, branch: &[PbTxnRequestOp]) -> Result<(), Failure> {
+    /// Evaluates all comparisons and checks everything that can fail, including in nested transactions, before the
+    /// first write (`compareToPath` and `checkTxn` in etcd's `txn.go`).
+    fn plan(&self, request: &PbTxnRequest, path: &mut TxnPath) -> Result<(), Failure> {
+        let succeeded = request.compare.iter().all(|compare| self.evaluate_compare(compare));
+        path.push_back(succeeded);
+        let branch = if succeeded { &request.success } else { &request.failure };
         for op in branch {
             match &op.request {
                 Some(Op::RequestRange(range)) => drop(self.range(range)?),
                 Some(Op::RequestPut(put)) if put.ignore_value || put.ignore_lease => {
-                    self.store
-                        .get_at_revision(&put.key, self.now.revision)
-                        .ok_or(Failure::KeyNotFound)?;
+                    let current = self.store.get_at_revision(&put.key, self.now.revision);
+                    current.ok_or(Failure::KeyNotFound)?;
                 }
+                Some(Op::RequestTxn(txn)) => self.plan(txn, path)?,
                 _ => {}
             }
         }
         Ok(())
     }
 
-    fn execute_op(&mut self, op: &PbTxnRequestOp) -> Result<PbResponseOp, Failure> {
+    fn execute(
+        &mut self,
+        request: &PbTxnRequest,
+        path: &mut TxnPath,
+    ) -> Result<PbTxnResponse, Failure> {
+        let succeeded = path.pop_front().expect("`plan` visited every transaction that runs");
+        let branch = if succeeded { &request.success } else { &request.failure };
+        let responses = branch.iter().map(|op| self.execute_op(op, path));
+        Ok(PbTxnResponse {
+            header: None,
+            succeeded,
+            responses: responses.collect::<Result<_, _>>()?,
+        })
+    }
+
+    fn execute_op(
+        &mut self,
+        op: &PbTxnRequestOp,
+        path: &mut TxnPath,
+    ) -> Result<PbResponseOp, Failure> {
         let response = match &op.request {
             Some(Op::RequestRange(range)) => {
                 let mut response = self.range(range)?;
@@ -152,7 +203,7 @@ impl WriteTxn<'_> {
                 PbTxnOpResponse::ResponseDeleteRange(response)
             }
             Some(Op::RequestTxn(txn)) => {
-                let mut response = self.txn(txn)?;
+                let mut response = self.execute(txn, path)?;
                 response.header = self.header();
                 PbTxnOpResponse::ResponseTxn(response)
             }
@@ -199,5 +250,57 @@ fn matches_compare(compare: &PbCompare, kv: &PbKeyValue) -> bool {
         1 => ordering == Ordering::Greater,
         2 => ordering == Ordering::Less,
         _ => ordering != Ordering::Equal,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_client::proto::{PbDeleteRequest, PbRangeRequest};
+
+    use super::*;
+
+    fn put(key: &str, ignore_value: bool) -> Op {
+        Op::RequestPut(PbPutRequest { key: key.into(), ignore_value, ..PbPutRequest::default() })
+    }
+
+    fn txn(ops: Vec<Op>) -> PbTxnRequest {
+        let success = ops.into_iter().map(|op| PbTxnRequestOp { request: Some(op) }).collect();
+        PbTxnRequest { success, ..PbTxnRequest::default() }
+    }
+
+    #[test]
+    fn a_failure_in_a_nested_transaction_changes_nothing() {
+        let read = PbRangeRequest { key: "a".into(), revision: 9, ..PbRangeRequest::default() };
+        for (op, failure) in [
+            (Op::RequestRange(read), Failure::FutureRevision),
+            (put("missing", true), Failure::KeyNotFound),
+        ] {
+            let mut store = Store::default();
+            let request = txn(vec![put("a", false), Op::RequestTxn(txn(vec![op]))]);
+            assert_eq!(store.write().txn(&request), Err(failure));
+            assert_eq!(store, Store::default());
+        }
+    }
+
+    #[test]
+    fn a_nested_comparison_does_not_see_earlier_writes() {
+        let mut nested = txn(vec![put("b", false)]);
+        // The default comparison is "version = 0", which holds for a missing key.
+        nested.compare.push(PbCompare { key: "a".into(), ..PbCompare::default() });
+        let mut store = Store::default();
+        let request = txn(vec![put("a", false), Op::RequestTxn(nested)]);
+        store.write().txn(&request).expect("a valid transaction");
+        assert!(store.get_at_revision(b"b", 2).is_some());
+    }
+
+    #[test]
+    fn a_nested_put_must_not_overlap_the_writes_of_its_parent() {
+        let mut nested = txn(vec![put("a", true)]);
+        nested.failure = nested.success.clone();
+        let check = |op| check_txn(&txn(vec![op, Op::RequestTxn(nested.clone())]), 128);
+        let delete = PbDeleteRequest { key: "a".into(), ..PbDeleteRequest::default() };
+        assert_eq!(check(Op::RequestDeleteRange(delete)), Err(Failure::DuplicateKey));
+        assert_eq!(check(put("a", false)), Err(Failure::DuplicateKey));
+        assert_eq!(check(put("b", false)), Ok(()));
     }
 }
