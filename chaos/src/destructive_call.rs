@@ -19,7 +19,6 @@ pub struct DestructiveCall {
     pub before: DataPlacement,
 }
 
-/// The effect of a [`DestructiveCall`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallEffect {
     /// Removes the member with this ID from the membership.
@@ -50,7 +49,6 @@ pub struct DataPlacement {
     pub wanted: Option<u32>,
     /// IDs of the voters; `None` if no member reports the membership.
     pub voters: Option<BTreeSet<u64>>,
-    /// IDs of the learners.
     pub learners: BTreeSet<u64>,
     /// Every volume that the cluster's pods use or have used.
     pub volumes: Vec<VolumeState>,
@@ -72,7 +70,6 @@ pub struct VolumeState {
 /// One member's data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberData {
-    /// The etcd member ID.
     pub member: u64,
     /// The index of the last Raft entry that the member knows to be committed.
     pub committed: u64,
@@ -130,15 +127,9 @@ pub(crate) mod example {
 
     /// Returns an observation that contains one destructive call.
     pub(crate) fn observation_with_call(act: CallEffect, before: DataPlacement) -> Observation {
-        Observation {
-            destructive_calls: vec![DestructiveCall {
-                at: Duration::from_secs(1),
-                call: "CALL".to_owned(),
-                act,
-                before,
-            }],
-            ..Observation::default()
-        }
+        let call =
+            DestructiveCall { at: Duration::from_secs(1), call: "CALL".to_owned(), act, before };
+        Observation { destructive_calls: vec![call], ..Observation::default() }
     }
 
     /// Returns the PVC names of these members.

@@ -31,16 +31,13 @@ pub fn check_idle_requests(
     if !written.is_empty() {
         return Err(format!("the operator wrote: {}", written.join(", ")));
     }
-    let requests: u64 = kubernetes
-        .iter()
-        .filter(|(call, _)| !call.ends_with(" leases"))
-        .map(|(_, count)| count)
-        .sum();
+    let counted = kubernetes.iter().filter(|(call, _)| !call.ends_with(" leases"));
+    let requests: u64 = counted.map(|(_, count)| count).sum();
     let minutes = during.as_secs().div_ceil(60).max(1);
     if requests > MAX_REQUESTS_PER_MINUTE * minutes {
+        let seconds = during.as_secs();
         return Err(format!(
-            "the operator made {requests} requests to the API server in {} s",
-            during.as_secs()
+            "the operator made {requests} requests to the API server in {seconds} s"
         ));
     }
     Ok(())

@@ -18,7 +18,6 @@ use crate::destructive_call::DestructiveCall;
 pub struct Observation {
     /// When the observation completed, relative to the start of the run.
     pub at: Duration,
-    /// The EtcdCluster, if it exists.
     pub resource: Option<ObservedCluster>,
     /// The cluster's pods, sorted by name.
     pub pods: Vec<ObservedPod>,
@@ -86,10 +85,8 @@ pub struct BackupContent {
 pub struct ObservedCluster {
     /// The UID, which distinguishes a recreated resource from its predecessor.
     pub uid: String,
-    /// The creation timestamp.
     pub created: Option<Timestamp>,
     pub annotations: BTreeMap<String, String>,
-    /// Generation of the spec.
     pub generation: i64,
     /// The desired number of members.
     pub wanted: u32,
@@ -110,7 +107,6 @@ pub struct ObservedCluster {
     pub conditions: Vec<Condition>,
     /// When the last backup drill (restore test) passed, according to the status.
     pub drilled: Option<String>,
-    /// Whether the EtcdCluster is being deleted.
     pub deleting: bool,
     /// Whether restarting healthy members requires an approval that the user has not given.
     pub awaits_approval: bool,
@@ -123,9 +119,7 @@ pub struct Condition {
     pub kind: String,
     /// The condition's status; `None` for `Unknown`.
     pub holds: Option<bool>,
-    /// The machine-readable reason.
     pub reason: String,
-    /// The human-readable message.
     pub message: String,
 }
 
@@ -145,7 +139,6 @@ impl ObservedCluster {
         self.conditions.iter().find(|it| it.kind == kind)?.holds
     }
 
-    /// Whether backups are scheduled.
     #[must_use]
     pub fn has_scheduled_backups(&self) -> bool {
         self.conditions.iter().any(|it| it.kind == "BackedUp")
@@ -157,7 +150,6 @@ impl ObservedCluster {
 pub struct ObservedPod {
     pub name: String,
     pub uid: String,
-    /// The creation timestamp.
     pub created: Option<Timestamp>,
     /// The name of the pod's node; empty until it is scheduled.
     pub node: String,
@@ -169,7 +161,6 @@ pub struct ObservedPod {
     pub volume_going: bool,
     /// Whether any of the pod's containers is running.
     pub running: bool,
-    /// Whether Kubernetes reports the pod as ready.
     pub ready: bool,
     /// Whether the pod is terminating.
     pub deleting: bool,
@@ -182,13 +173,10 @@ pub struct ObservedPod {
 /// The status reported by one etcd member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// The etcd cluster ID.
     pub cluster: u64,
-    /// The member ID.
     pub id: u64,
     /// The leader's member ID; 0 if this member knows no leader.
     pub leader: u64,
-    /// Whether the member is a learner.
     pub learner: bool,
     /// The index of the last applied Raft log entry.
     pub applied: u64,
@@ -196,7 +184,6 @@ pub struct MemberStatus {
     pub revision: i64,
     /// The size of the database file in bytes.
     pub database: i64,
-    /// The etcd version.
     pub version: String,
     /// The member list according to this member. Learners do not serve it.
     pub list: Option<MemberList>,
@@ -217,7 +204,6 @@ pub struct ListedMember {
     pub id: u64,
     /// The member name; empty until the member has started.
     pub name: String,
-    /// Whether the member is a learner.
     pub learner: bool,
 }
 
@@ -238,13 +224,11 @@ impl MemberStatus {
 }
 
 impl MemberList {
-    /// IDs of the voters.
     #[must_use]
     pub fn voters(&self) -> BTreeSet<u64> {
         self.members.iter().filter(|member| !member.learner).map(|member| member.id).collect()
     }
 
-    /// IDs of all members.
     #[must_use]
     pub fn ids(&self) -> BTreeSet<u64> {
         self.members.iter().map(|member| member.id).collect()
@@ -346,9 +330,8 @@ pub(crate) mod example {
             ready: running.len() as u32,
             ..ObservedCluster::default()
         };
-        let at = Duration::from_secs(at);
         Observation {
-            at,
+            at: Duration::from_secs(at),
             resource: Some(resource),
             pods: pods.collect(),
             asked: true,

@@ -80,10 +80,8 @@ impl Observation {
             let list =
                 list.ok_or_else(|| format!("{} returned no linearizable member list", pod.name))?;
             if list.ids() != ids || list.voters() != ids {
-                return Err(format!(
-                    "{} lists other members than those that are running",
-                    pod.name
-                ));
+                let name = &pod.name;
+                return Err(format!("{name} lists other members than those that are running"));
             }
         }
         if count == 0 {
@@ -120,52 +118,41 @@ mod tests {
     #[test]
     fn the_error_names_the_unmet_requirement() {
         let list = [voter(1), voter(2), voter(3)];
-        let say = |change: fn(&mut Observation)| {
+        let error_after = |change: fn(&mut Observation)| {
             let mut look = observation_at(1, 10, &list, &[1, 2, 3]);
             change(&mut look);
             look.check_converged(3).expect_err("not settled")
         };
-        assert_eq!(say(|look| look.resource = None), "there is no EtcdCluster");
-        assert_eq!(
-            say(|look| {
-                look.pods.pop();
-            }),
-            "there are 2 pods"
-        );
-        assert_eq!(say(|look| look.pods[1].member = None), "demo-1 does not answer");
-        assert_eq!(say(|look| look.pods[1].ready = false), "pod demo-1 is not ready");
+        assert_eq!(error_after(|it| it.resource = None), "there is no EtcdCluster");
+        assert_eq!(error_after(|it| it.pods.truncate(2)), "there are 2 pods");
+        assert_eq!(error_after(|it| it.pods[1].member = None), "demo-1 does not answer");
+        assert_eq!(error_after(|it| it.pods[1].ready = false), "pod demo-1 is not ready");
+        assert!(error_after(|it| member(it).leader = 2).contains("do not agree on a leader"));
+        assert!(error_after(|it| member(it).cluster = 8).contains("2 different clusters"));
+        assert!(error_after(|it| member(it).learner = true).contains("is a learner"));
         assert!(
-            say(|look| second_member_mut(look).leader = 2).contains("do not agree on a leader")
-        );
-        assert!(say(|look| second_member_mut(look).cluster = 8).contains("2 different clusters"));
-        assert!(say(|look| second_member_mut(look).learner = true).contains("is a learner"));
-        assert!(
-            say(|look| member_list_mut(look).linearizable = false)
+            error_after(|it| member_list(it).linearizable = false)
                 .contains("no linearizable member list")
         );
         assert!(
-            say(|look| {
-                member_list_mut(look).members.pop();
-            })
-            .contains("lists other members")
+            error_after(|it| member_list(it).members.truncate(2)).contains("lists other members")
         );
         assert!(
-            say(|look| second_member_mut(look).version = "3.5.20".to_owned())
-                .contains("version 3.5.20")
+            error_after(|it| member(it).version = "3.5.20".to_owned()).contains("version 3.5.20")
         );
-        assert!(say(|look| resource_mut(look).ready = 2).contains("the status says 2 ready"));
-        assert!(say(|look| resource_mut(look).generation = 2).contains("earlier spec"));
+        assert!(error_after(|it| cluster(it).ready = 2).contains("the status says 2 ready"));
+        assert!(error_after(|it| cluster(it).generation = 2).contains("earlier spec"));
     }
 
-    fn second_member_mut(look: &mut Observation) -> &mut MemberStatus {
+    fn member(look: &mut Observation) -> &mut MemberStatus {
         look.pods[1].member.as_mut().expect("answers")
     }
 
-    fn member_list_mut(look: &mut Observation) -> &mut MemberList {
-        second_member_mut(look).list.as_mut().expect("tells")
+    fn member_list(look: &mut Observation) -> &mut MemberList {
+        member(look).list.as_mut().expect("tells")
     }
 
-    fn resource_mut(look: &mut Observation) -> &mut ObservedCluster {
+    fn cluster(look: &mut Observation) -> &mut ObservedCluster {
         look.resource.as_mut().expect("exists")
     }
 
@@ -179,8 +166,7 @@ mod tests {
     #[test]
     fn quantities_are_compared_by_value() {
         assert!(is_same_quantity(Some("1Gi"), Some("1024Mi")) && is_same_quantity(None, None));
-        assert!(
-            !is_same_quantity(Some("1Gi"), Some("1000Mi")) && !is_same_quantity(None, Some("1Gi"))
-        );
+        assert!(!is_same_quantity(Some("1Gi"), Some("1000Mi")));
+        assert!(!is_same_quantity(None, Some("1Gi")));
     }
 }

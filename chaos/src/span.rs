@@ -29,7 +29,6 @@ const UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1_000), 
 const DAY: (&str, u64) = ("d", 24 * 3_600_000);
 
 impl Span {
-    /// One second.
     pub const SECOND: Self = Self { millis: 1_000 };
 
     /// Creates a span from milliseconds. Returns `None` for zero or more than a day.
@@ -38,7 +37,6 @@ impl Span {
         (1..=MAX_MILLIS).contains(&millis).then_some(Self { millis })
     }
 
-    /// Converts the span to a [`Duration`].
     #[must_use]
     pub fn duration(self) -> Duration {
         Duration::from_millis(self.millis)
@@ -119,22 +117,9 @@ mod tests {
 
     #[test]
     fn invalid_durations_are_rejected_with_examples() {
-        for text in [
-            "",
-            "5",
-            "s",
-            "5x",
-            "-5s",
-            "0s",
-            "25h",
-            "1.5ms",
-            "1.s",
-            "1.2.3s",
-            "2d",
-            "1m30",
-            "1m-30s",
-            "99999999999999999999s",
-        ] {
+        let malformed = ["", "5", "s", "5x", "-5s", "1.5ms", "1.s", "1.2.3s", "1m30", "1m-30s"];
+        let out_of_range = ["0s", "25h", "2d", "99999999999999999999s"];
+        for text in malformed.into_iter().chain(out_of_range) {
             let refused = text.parse::<Span>().expect_err(text);
             assert!(refused.contains("like 500ms, 60s, 2m or 1h"), "{refused}");
         }

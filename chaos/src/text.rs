@@ -6,24 +6,18 @@
 
 use std::{fs, io, path::Path};
 
-/// An error reading or decoding a text file.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadTextError {
-    /// The file cannot be read.
     #[error(transparent)]
     Unreadable(#[from] io::Error),
-    /// The file is neither UTF-8 nor UTF-16.
+    /// The file is neither UTF-8 nor UTF-16. `line` is the first line with invalid bytes, counted from 1.
     #[error("line {line} has a character that is not UTF-8: save the file as UTF-8")]
-    Encoding {
-        /// The 1-based number of the first line with invalid bytes.
-        line: usize,
-    },
+    Encoding { line: usize },
 }
 
 /// Reads and decodes a text file.
 ///
 /// # Errors
-///
 /// See [`ReadTextError`].
 pub fn read_file(path: &Path) -> Result<String, ReadTextError> {
     decode(&fs::read(path)?)
@@ -32,7 +26,6 @@ pub fn read_file(path: &Path) -> Result<String, ReadTextError> {
 /// Decodes UTF-8 or UTF-16 bytes and normalizes line endings to `\n`.
 ///
 /// # Errors
-///
 /// Returns [`ReadTextError::Encoding`] for any other encoding.
 pub fn decode(bytes: &[u8]) -> Result<String, ReadTextError> {
     Ok(decode_unicode(bytes)?.replace("\r\n", "\n").replace('\r', "\n"))
@@ -127,8 +120,7 @@ pub fn normalize_shell_line(line: &str) -> String {
 /// lines.
 #[must_use]
 pub fn normalize_shell_script(text: &str) -> String {
-    let lines = text.split_inclusive('\n').map(normalize_shell_line);
-    lines.collect()
+    text.split_inclusive('\n').map(normalize_shell_line).collect()
 }
 
 #[cfg(test)]

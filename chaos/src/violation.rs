@@ -7,7 +7,6 @@ use serde::Serialize;
 /// A violation of a safety invariant, with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Violation {
-    /// The name of the violated invariant.
     pub invariant: &'static str,
     /// When the violation was detected, relative to the start of the run.
     #[serde(rename = "at_ms", serialize_with = "millis")]

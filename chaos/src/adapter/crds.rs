@@ -40,9 +40,7 @@ impl Adapter {
 
 /// Returns the files that `kubectl apply -f` would read for `path`.
 fn manifest_files(path: &Path) -> Vec<PathBuf> {
-    let Ok(entries) = fs::read_dir(path) else {
-        return vec![path.to_owned()];
-    };
+    let Ok(entries) = fs::read_dir(path) else { return vec![path.to_owned()] };
     let is_manifest = |path: &PathBuf| {
         path.extension().is_some_and(|it| it == "yaml" || it == "yml" || it == "json")
     };

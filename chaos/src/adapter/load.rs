@@ -62,12 +62,8 @@ impl Adapter {
         check_placeholders("create", &adapter.create.to_json_text(), &known, &["size", "version"])?;
         for (change, template) in &adapter.change {
             let name = change.name();
-            check_placeholders(
-                &format!("change.{name}"),
-                &template.to_json_text(),
-                &["name", name],
-                &[name],
-            )?;
+            let text = template.to_json_text();
+            check_placeholders(&format!("change.{name}"), &text, &["name", name], &[name])?;
         }
         for (key, text) in [("service", &adapter.service), ("secret", &adapter.secret)] {
             check_placeholders(key, text.as_deref().unwrap_or_default(), &["name"], &[])?;
@@ -83,10 +79,8 @@ impl Adapter {
             (ClusterChange::Volume, &adapter.read.volume),
         ] {
             if adapter.change.contains_key(&change) && read.is_none() {
-                return Err(format!(
-                    "change.{0} cannot be checked without read.{0}",
-                    change.name()
-                ));
+                let name = change.name();
+                return Err(format!("change.{name} cannot be checked without read.{name}"));
             }
         }
         Ok(adapter)
@@ -100,9 +94,9 @@ fn check_placeholders(
     needed: &[&str],
 ) -> Result<(), String> {
     if let Some(unknown) = placeholders(text).find(|it| !known.contains(it)) {
+        let known = known.join(", ");
         return Err(format!(
-            "{key} uses the unknown placeholder ${{{unknown}}}; available: {}",
-            known.join(", ")
+            "{key} uses the unknown placeholder ${{{unknown}}}; available: {known}"
         ));
     }
     match needed.iter().find(|name| !placeholders(text).any(|it| it == **name)) {

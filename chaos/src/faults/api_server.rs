@@ -10,7 +10,10 @@ use std::{
 
 use simulator::{
     kubernetes::api::Outage,
-    world::{InterceptDecision, OutgoingCall},
+    world::{
+        InterceptDecision::{self, Late, LoseAnswer},
+        OutgoingCall,
+    },
 };
 
 use super::{
@@ -44,11 +47,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "slow down the API server for <duration>",
         cause: "an overloaded control plane: every response takes 2 s longer",
-        begin: |it| {
-            ready_future(intercept_requests(it, |_, _| {
-                Some(InterceptDecision::Late(SLOW_RESPONSE_DELAY))
-            }))
-        },
+        begin: |it| ready_future(intercept(it, |_, _| Some(Late(SLOW_RESPONSE_DELAY)))),
         ..API_SERVER_DEFAULTS
     },
     FaultDefinition {
@@ -57,7 +56,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         is_drawn: false,
         begin: |it| {
             let delay = it.delay;
-            ready_future(intercept_requests(it, move |_, _| Some(InterceptDecision::Late(delay))))
+            ready_future(intercept(it, move |_, _| Some(Late(delay))))
         },
         ..API_SERVER_DEFAULTS
     },
@@ -72,7 +71,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "let the API server refuse some writes for <duration>",
         cause: "one of two API servers cannot write: every second write of the operator is rejected",
         begin: |it| {
-            ready_future(intercept_requests(it, |call, odd| {
+            ready_future(intercept(it, |call, odd| {
                 (odd && call.writes).then(|| outage_response(Outage::Storage))
             }))
         },
@@ -90,7 +89,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "let the API server see conflicts for <duration>",
         cause: "another client writes the same objects: every second write of the operator conflicts",
         begin: |it| {
-            ready_future(intercept_requests(it, |call, odd| {
+            ready_future(intercept(it, |call, odd| {
                 let message = "the object has been modified";
                 (odd && call.writes).then(|| reject_call(409, "Conflict", message))
             }))
@@ -102,7 +101,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "API Priority and Fairness under load: every second request of the operator is \
              throttled",
         begin: |it| {
-            ready_future(intercept_requests(it, |_, odd| {
+            ready_future(intercept(it, |_, odd| {
                 odd.then(|| reject_call(429, "TooManyRequests", "slow down"))
             }))
         },
@@ -113,9 +112,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "a load balancer drops connections: every second write succeeds, but its response \
              is lost",
         begin: |it| {
-            ready_future(intercept_requests(it, |call, odd| {
-                (odd && call.writes).then_some(InterceptDecision::LoseAnswer)
-            }))
+            ready_future(intercept(it, |call, odd| (odd && call.writes).then_some(LoseAnswer)))
         },
         ..API_SERVER_DEFAULTS
     },
@@ -154,7 +151,7 @@ fn outage_response(outage: Outage) -> InterceptDecision {
 /// Rejects the writes of the operator and of simulated controllers. The user's writes still succeed, so that the
 /// scenario can continue.
 fn reject_writes(it: &ActiveFault, outage: Outage) -> WorldResult {
-    intercept_requests(it, move |call, _| {
+    intercept(it, move |call, _| {
         let is_spared = outage == Outage::Webhook && call.name.ends_with(" leases");
         (call.writes && !is_spared).then(|| outage_response(outage))
     })?;
@@ -165,7 +162,7 @@ fn reject_writes(it: &ActiveFault, outage: Outage) -> WorldResult {
     Ok(())
 }
 
-fn intercept_requests(
+fn intercept(
     it: &ActiveFault,
     rule: impl Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send + 'static,
 ) -> WorldResult {

@@ -39,20 +39,15 @@ impl ElectionStorm {
     /// Transfers leadership to the voter with the next higher ID, wrapping around.
     async fn move_leader(&self) -> Option<()> {
         let (kube, namespace, cluster) = (self.world.kube(), &self.namespace, &self.cluster);
-        let (_, way) = status::get_cluster(kube.clone(), namespace, cluster, self.world.adapter())
-            .await
-            .ok()??;
-        let way = way?;
-        for (_, address) in
-            pods::list_members(kube, namespace, cluster, self.world.adapter()).await.ok()?
-        {
+        let adapter = self.world.adapter();
+        let found = status::get_cluster(kube.clone(), namespace, cluster, adapter).await;
+        let (_, Some(endpoint)) = found.ok()?? else { return None };
+        for (_, address) in pods::list_members(kube, namespace, cluster, adapter).await.ok()? {
             let Some(address) = address else { continue };
-            let Ok(mut client) = self.keys.dial(&way, &address, CLIENT_PORT).await else {
+            let Ok(mut client) = self.keys.dial(&endpoint, &address, CLIENT_PORT).await else {
                 continue;
             };
-            let Ok(status) = client.status().await else {
-                continue;
-            };
+            let Ok(status) = client.status().await else { continue };
             let own = status.header()?.member_id();
             if status.leader() != own {
                 continue;

@@ -54,11 +54,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "slow down the disk of <member> for <duration>",
         cause: "a noisy neighbour on the disk, or a volume out of burst credit: an fsync takes 1.2 s",
         begin: |it| {
-            ready_future(change_disks_during_fault(
-                it,
-                |it| it.set_sync_time(SLOW_FSYNC_DELAY),
-                Disk::reset_sync_time,
-            ))
+            let slow_down = |disk: &Disk| disk.set_sync_time(SLOW_FSYNC_DELAY);
+            ready_future(change_disks(it, slow_down, Disk::reset_sync_time))
         },
         ..DEFAULT_DEFINITION
     },
@@ -66,21 +63,15 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "fill the disk of <member> for <duration>",
         cause: "a database that is never compacted, or logs on the same disk",
-        begin: |it| {
-            ready_future(change_disks_during_fault(
-                it,
-                |it| it.set_full(true),
-                |it| it.set_full(false),
-            ))
-        },
+        begin: |it| ready_future(change_disks(it, |it| it.set_full(true), |it| it.set_full(false))),
         ..DEFAULT_DEFINITION
     },
 ];
 
-/// Applies `change` to the victim's disks, and `back` when the fault ends. The disks may outlive the pod.
-fn change_disks_during_fault(it: &ActiveFault, change: fn(&Disk), back: fn(&Disk)) -> WorldResult {
+/// Applies `change` to the victim's disks, and `undo` when the fault ends. The disks may outlive the pod.
+fn change_disks(it: &ActiveFault, change: fn(&Disk), undo: fn(&Disk)) -> WorldResult {
     let disks = it.pods()?.disks(&it.victim);
     disks.iter().for_each(change);
-    it.ends_by(move || disks.iter().for_each(back));
+    it.ends_by(move || disks.iter().for_each(undo));
     Ok(())
 }

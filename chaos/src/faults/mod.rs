@@ -16,7 +16,7 @@
 //! | [`infrastructure`] | shared services and load: DNS, the image registry, the backup store, elections |
 //! | [`storage`] | stored data: volume rollback, missing or delayed backup objects |
 //!
-//! [`FaultInjector`] starts and ends faults. Targets and triggers are in `crate::target`.
+//! [`FaultInjector`] starts and ends faults. Targets and triggers are in [`crate::targeting`].
 
 mod api_server;
 mod election_storm;
@@ -85,7 +85,6 @@ pub enum FaultLocation {
     Around,
 }
 
-/// Default field values for fault definitions.
 const DEFAULT_DEFINITION: FaultDefinition = FaultDefinition {
     words: "",
     cause: "",
@@ -100,7 +99,6 @@ const DEFAULT_DEFINITION: FaultDefinition = FaultDefinition {
     begin: |_| ready_future(Ok(())),
 };
 
-/// Returns the definitions of all kinds of fault.
 pub fn all_definitions() -> impl Iterator<Item = &'static FaultDefinition> {
     let all = [pods::FAULTS, members::FAULTS, nodes::FAULTS, operator::FAULTS, api_server::FAULTS];
     all.into_iter().chain([infrastructure::FAULTS, storage::FAULTS]).flatten()

@@ -87,9 +87,8 @@ pub async fn node_zones(kube: Client) -> Result<BTreeMap<String, String>, WorldO
 /// Cordons the victim's node and evicts the cluster's pods from it.
 async fn drain_node(it: &ActiveFault) -> WorldResult {
     cordon_node(it).await?;
-    for (pod, _) in
-        pods::list_members(it.world.kube(), &it.namespace, &it.cluster, it.world.adapter()).await?
-    {
+    let (kube, adapter) = (it.world.kube(), it.world.adapter());
+    for (pod, _) in pods::list_members(kube, &it.namespace, &it.cluster, adapter).await? {
         if pod.node == it.victim.node {
             evict_pod(it.world.kube(), &it.namespace, &pod.name).await?;
         }

@@ -91,10 +91,8 @@ pub(super) async fn inject(it: &ActiveFault) -> WorldResult {
         return Err(unsupported_error(": only this project's CRD has known earlier revisions"));
     }
     let (kube, namespace) = (it.world.kube(), it.namespace.clone());
-    let current = crd_api(&kube)
-        .get(CRD_NAME)
-        .await
-        .map_err(|error| kubernetes_error("read the CRD", error))?;
+    let current = crd_api(&kube).get(CRD_NAME).await;
+    let current = current.map_err(|error| kubernetes_error("read the CRD", error))?;
     let before = list_clusters(&kube, &namespace).await?;
     let (revision, _) = *PRUNED_FIELDS_BY_REVISION
         .choose(&mut it.seed.stream("revision"))
@@ -174,13 +172,9 @@ async fn restore_pruned_fields(
 ) -> WorldResult {
     for cluster in list_clusters(kube, namespace).await? {
         let earlier = before.iter().find(|it| it.uid() == cluster.uid());
-        let Some(patch) =
-            earlier.and_then(|it| lost_fields_patch(&it.data, &cluster.data, revision))
-        else {
-            continue;
-        };
-        let (name, params, patch) =
-            (cluster.name_any(), PatchParams::default(), Patch::Merge(patch));
+        let patch = earlier.and_then(|it| lost_fields_patch(&it.data, &cluster.data, revision));
+        let Some(patch) = patch.map(Patch::Merge) else { continue };
+        let (name, params) = (cluster.name_any(), PatchParams::default());
         let patched = cluster_api(kube, namespace).patch(&name, &params, &patch).await;
         ignore_not_found_or_conflict(patched.map(drop)).map_err(|error| {
             kubernetes_error(&format!("restore the spec of EtcdCluster {name}"), error)

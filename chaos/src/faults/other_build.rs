@@ -43,11 +43,8 @@ impl Interceptor for OtherBuildInterceptor {
 
     fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
         let call = call.clone();
-        let concerned = needs_rewrite(&call);
-        concerned.then(|| -> WatchRewriter {
-            Box::new(move |line| {
-                rewrite_body(&call, Direction::Read, line).map(|told| told.to_vec())
-            })
+        needs_rewrite(&call).then(|| -> WatchRewriter {
+            Box::new(move |line| rewrite_body(&call, Direction::Read, line).map(Vec::from))
         })
     }
 }

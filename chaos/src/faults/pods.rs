@@ -100,13 +100,10 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
 ];
 
 async fn delete_pod(it: &ActiveFault) -> WorldResult {
-    let (pods, victim): (Api<Pod>, _) =
-        (Api::namespaced(it.world.kube(), &it.namespace), &it.victim);
-    let uid = Some(victim.uid.clone());
-    let only_this = DeleteParams {
-        preconditions: Some(Preconditions { uid, resource_version: None }),
-        ..DeleteParams::default()
-    };
+    let pods: Api<Pod> = Api::namespaced(it.world.kube(), &it.namespace);
+    let victim = &it.victim;
+    let same_uid = Preconditions { uid: Some(victim.uid.clone()), resource_version: None };
+    let only_this = DeleteParams::default().preconditions(same_uid);
     let deleted = pods.delete(&victim.pod, &only_this).await.map(drop);
     ignore_not_found_or_conflict(deleted)
         .map_err(|error| kubernetes_error(&format!("delete pod {}", victim.pod), error))
@@ -120,8 +117,7 @@ async fn force_delete_claims(it: &ActiveFault) -> WorldResult {
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(it.world.kube(), &it.namespace);
     let unprotected = Patch::Merge(json!({"metadata": {"finalizers": null}}));
     for name in delete_claims(it).await? {
-        let params = PatchParams::default();
-        let patched = claims.patch(&name, &params, &unprotected).await;
+        let patched = claims.patch(&name, &PatchParams::default(), &unprotected).await;
         let doing = format!("remove the finalizers from PVC {name}");
         ignore_not_found_or_conflict(patched.map(drop))
             .map_err(|error| kubernetes_error(&doing, error))?;

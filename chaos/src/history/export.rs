@@ -10,16 +10,13 @@ use serde_json::Value;
 
 use super::{History, Operation};
 
-/// The version of the format.
 const FORMAT_VERSION: u32 = 1;
 
 /// The line that starts a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HistoryHeader {
     format: u32,
-    /// The name of the scenario that was run.
     pub scenario: String,
-    /// The seed of the run.
     pub seed: u64,
     /// The position among the histories of the run, from 0. A restore starts a new history.
     pub history: usize,
@@ -36,16 +33,13 @@ impl HistoryHeader {
 /// An error reading an exported history file.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
-    /// The input could not be read.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// A line is malformed.
     #[error("line {0} is neither a header nor an operation: {1}")]
     Malformed(usize, #[source] serde_json::Error),
     /// The first line is an operation.
     #[error("line {0} comes before the first header; use a file from `scenarios run --history`")]
     NoHeader(usize),
-    /// The file has an unsupported format version.
     #[error("format {0} is not supported; export the history again in format {FORMAT_VERSION}")]
     Format(u32),
 }
@@ -53,7 +47,6 @@ pub enum ImportError {
 /// Writes a header line and the history's operations as JSON lines.
 ///
 /// # Errors
-///
 /// If writing to `to` fails.
 pub fn write_history(
     to: &mut impl Write,
@@ -107,14 +100,11 @@ mod tests {
 
     #[test]
     fn a_history_is_written_in_the_documented_format_and_read_back() {
-        let reads = vec![super::super::example::read("a", (6, 7), 2, Some(("x", 2)))];
+        let reads = vec![read("a", (6, 7), 2, Some(("x", 2)))];
         let mut history = history(vec![put("a", "x", (0, 1), None)], reads);
+        let compare_failed = Response::CompareFailed { revision: 2, found: None };
         history.shared = vec![
-            shared_operation(
-                (2, 3),
-                cas(Some("y"), "z"),
-                Response::CompareFailed { revision: 2, found: None },
-            ),
+            shared_operation((2, 3), cas(Some("y"), "z"), compare_failed),
             shared_operation((4, 5), Request::Revoke { lease: 9 }, Response::LeaseNotFound),
         ];
         let (mut written, header) = (Vec::new(), HistoryHeader::new("walk", 7, 0));
@@ -123,21 +113,17 @@ mod tests {
 
         let mut operations = history.operations();
         operations.sort_by_key(|operation| operation.began);
-        let imported = super::read_histories(EXAMPLE_EXPORT.repeat(2).as_bytes()).unwrap();
+        let imported = read_histories(EXAMPLE_EXPORT.repeat(2).as_bytes()).unwrap();
         assert_eq!(imported, vec![(header, operations); 2]);
     }
 
     #[test]
     fn input_in_another_format_is_rejected() {
-        let error = |text: &str| super::read_histories(text.as_bytes()).unwrap_err();
+        let error = |text: &str| read_histories(text.as_bytes()).unwrap_err();
         assert!(matches!(error(&EXAMPLE_EXPORT.replace(":1,", ":2,")), ImportError::Format(2)));
-        assert!(matches!(
-            error(&EXAMPLE_EXPORT.replace("revoke", "x")),
-            ImportError::Malformed(4, _)
-        ));
-        assert!(matches!(
-            error(EXAMPLE_EXPORT.split_once('\n').unwrap().1),
-            ImportError::NoHeader(1)
-        ));
+        let unknown_request = EXAMPLE_EXPORT.replace("revoke", "x");
+        assert!(matches!(error(&unknown_request), ImportError::Malformed(4, _)));
+        let (_, without_header) = EXAMPLE_EXPORT.split_once('\n').unwrap();
+        assert!(matches!(error(without_header), ImportError::NoHeader(1)));
     }
 }

@@ -14,7 +14,6 @@ pub struct UndecidedCheck {
     pub invariant: &'static str,
     /// The end of the part of the history that the check covers.
     pub at: Duration,
-    /// The reason why the check reached no decision.
     pub why: String,
 }
 
@@ -27,9 +26,7 @@ impl fmt::Display for UndecidedCheck {
 /// The results of the checks. A history passes only if both lists are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckResults {
-    /// Rules that are broken.
     pub violations: Vec<Violation>,
-    /// Checks without a decision.
     pub undecided: Vec<UndecidedCheck>,
 }
 

@@ -20,12 +20,8 @@ pub fn check(history: &History) -> Vec<Violation> {
     }
     let mut violations = Vec::new();
     for read in &history.reads {
-        let last = written
-            .get(read.key.as_str())
-            .and_then(|writes| writes.range(..=read.revision).next_back());
-        let Some((revision, value)) = last else {
-            continue;
-        };
+        let Some(writes) = written.get(read.key.as_str()) else { continue };
+        let Some((revision, value)) = writes.range(..=read.revision).next_back() else { continue };
         let seen = read.found.as_ref().map(|(_, revision)| *revision);
         if seen.is_none_or(|seen| seen < *revision) {
             let instead = read.found.as_ref().map_or("nothing".to_owned(), |(value, revision)| {
@@ -54,19 +50,15 @@ mod tests {
 
     #[test]
     fn an_older_value_is_a_violation() {
-        let lost = history(
-            vec![put("a", "x", (0, 5), Some(4)), put("a", "y", (5, 6), Some(6))],
-            vec![read("a", (7, 10), 9, Some(("x", 4)))],
-        );
+        let puts = vec![put("a", "x", (0, 5), Some(4)), put("a", "y", (5, 6), Some(6))];
+        let lost = history(puts, vec![read("a", (7, 10), 9, Some(("x", 4)))]);
         assert_eq!(check(&lost).len(), 1);
     }
 
     #[test]
     fn a_read_of_an_earlier_revision_need_not_see_a_later_write() {
-        let fine = history(
-            vec![put("a", "x", (0, 5), Some(4)), put("a", "y", (5, 11), Some(6))],
-            vec![read("a", (7, 10), 5, Some(("x", 4)))],
-        );
+        let puts = vec![put("a", "x", (0, 5), Some(4)), put("a", "y", (5, 11), Some(6))];
+        let fine = history(puts, vec![read("a", (7, 10), 5, Some(("x", 4)))]);
         assert_eq!(check(&fine), []);
     }
 }

@@ -75,13 +75,11 @@ pub struct History {
 /// Operation counts and the longest write stall of a history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HistorySummary {
-    /// Acknowledged writes.
     pub acknowledged: u64,
     /// Writes with an unknown outcome.
     pub unknown: u64,
     /// Reads that received a response.
     pub reads: u64,
-    /// Reads without a response.
     pub failed_reads: u64,
     /// Longest time without an acknowledged write, between the first one and the end of traffic.
     /// If no write was acknowledged, the whole duration of the traffic.
@@ -161,10 +159,10 @@ impl History {
     pub fn longest_stall(&self, from: Duration, to: Duration) -> Duration {
         let within = |at: &Duration| (from..=to).contains(at);
         let ended = self.acknowledged().map(|(put, _)| put.ended);
-        let mut moments: Vec<Duration> = ended.filter(within).collect();
-        moments.extend([from, to]);
-        moments.sort_unstable();
-        let gaps = moments.windows(2).map(|pair| pair[1].saturating_sub(pair[0]));
+        let mut times: Vec<Duration> = ended.filter(within).collect();
+        times.extend([from, to]);
+        times.sort_unstable();
+        let gaps = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0]));
         gaps.max().unwrap_or_default()
     }
 

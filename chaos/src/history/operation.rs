@@ -20,7 +20,6 @@ pub struct Operation {
     pub ended: Duration,
     #[serde(flatten)]
     pub request: Request,
-    /// The response from etcd.
     #[serde(flatten)]
     pub response: Response,
 }
@@ -32,43 +31,23 @@ pub enum Request {
     /// A linearizable read.
     Get,
     /// A put that does not return the previous value.
-    Put {
-        /// The new value.
-        value: String,
-    },
+    Put { value: String },
     /// A put that returns the previous value.
-    Swap {
-        /// The new value.
-        value: String,
-        /// The lease to attach the key to.
-        lease: Option<i64>,
-    },
-    /// A transaction that writes only if the key has the expected value.
-    CompareAndSwap {
-        /// The expected value; `None` expects that the key does not exist.
-        expected: Option<String>,
-        /// The new value.
-        value: String,
-    },
+    Swap { value: String, lease: Option<i64> },
+    /// A transaction that writes only if the key has the expected value. `None` expects that the key does not exist.
+    CompareAndSwap { expected: Option<String>, value: String },
     /// A delete that returns the previous value.
     Delete,
-    /// Grants a lease that does not expire during the history.
-    Grant {
-        /// The lease ID, unique in the history.
-        lease: i64,
-    },
+    /// Grants a lease that does not expire during the history, with an ID that is unique in it.
+    Grant { lease: i64 },
     /// Revokes a lease, which deletes the key if it is still attached.
-    Revoke {
-        /// The lease ID.
-        lease: i64,
-    },
+    Revoke { lease: i64 },
 }
 
 /// The result of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub enum Response {
-    /// The request succeeded.
     Ok {
         /// The revision in the response header.
         revision: i64,
@@ -108,7 +87,6 @@ impl Response {
         }
     }
 
-    /// Returns the value in the response, if any.
     pub(crate) fn returned_value(&self) -> Option<&str> {
         match self {
             Self::Ok { found, .. } | Self::CompareFailed { found, .. } => found.as_deref(),

@@ -67,13 +67,11 @@ pub async fn read_back(
             continue;
         }
         for &(put, revision) in writes {
-            let then = read_at_revision(&mut connection, door, put, revision).await?;
+            let then = read_at(&mut connection, door, put, revision).await?;
             let is_compacted = matches!(then, RevisionRead::Compacted);
             if is_compacted && !current.contains_key(put.key.as_str()) {
-                current.insert(
-                    &put.key,
-                    read_at_revision(&mut connection, door, put, CURRENT_REVISION).await?,
-                );
+                let now = read_at(&mut connection, door, put, CURRENT_REVISION).await?;
+                current.insert(&put.key, now);
             }
             let answer = current.get(put.key.as_str()).filter(|_| is_compacted).unwrap_or(&then);
             match answer.key_value() {
@@ -83,11 +81,7 @@ pub async fn read_back(
                 Some(pair) if !is_compacted && pair.value() == put.value.as_bytes() => {
                     result.found += 1;
                 }
-                other => result.lost.push(lost_write_violation(
-                    put,
-                    revision,
-                    other.map(KeyValue::value),
-                )),
+                other => result.lost.push(lost_write(put, revision, other)),
             }
         }
     }
@@ -109,9 +103,9 @@ async fn is_batch_present(
         TxnOp::get(put.key.clone(), Some(GetOptions::new().with_revision(*revision)))
     });
     let reads = Txn::new().and_then(reads.collect::<Vec<_>>());
-    let asked = async |client: &mut etcd_client::Client| client.txn(reads).await;
-    let answers =
-        connection.send_request(door, asked).await.map(|it| it.op_responses()).unwrap_or_default();
+    let request = async |client: &mut etcd_client::Client| client.txn(reads).await;
+    let response = connection.send_request(door, request).await;
+    let answers = response.map(|it| it.op_responses()).unwrap_or_default();
     let values = answers.iter().map(|answer| match answer {
         TxnOpResponse::Get(found) => found.kvs().first().map(|it| it.value()),
         _ => None,
@@ -119,7 +113,8 @@ async fn is_batch_present(
     values.eq(writes.iter().map(|(put, _)| Some(put.value.as_bytes())))
 }
 
-fn lost_write_violation(put: &RecordedPut, revision: i64, value: Option<&[u8]>) -> Violation {
+fn lost_write(put: &RecordedPut, revision: i64, found: Option<&KeyValue>) -> Violation {
+    let value = found.map(KeyValue::value);
     let instead =
         value.map_or("nothing".to_owned(), |value| format!("`{}`", String::from_utf8_lossy(value)));
     let evidence = format!(
@@ -144,7 +139,7 @@ impl RevisionRead {
     }
 }
 
-async fn read_at_revision(
+async fn read_at(
     connection: &mut Connection,
     door: &dyn Connector,
     put: &RecordedPut,
@@ -154,8 +149,8 @@ async fn read_at_revision(
     loop {
         let options = GetOptions::new().with_revision(revision);
         let key = put.key.clone();
-        let asked = async |client: &mut etcd_client::Client| client.get(key, Some(options)).await;
-        match connection.send_request(door, asked).await {
+        let request = async |client: &mut etcd_client::Client| client.get(key, Some(options)).await;
+        match connection.send_request(door, request).await {
             Ok(response) => return Ok(RevisionRead::Value(response.kvs().first().cloned())),
             Err(Error::GRpcStatus(status)) if status.message().contains("has been compacted") => {
                 return Ok(RevisionRead::Compacted);
@@ -165,11 +160,8 @@ async fn read_at_revision(
                 return Ok(RevisionRead::Value(None));
             }
             Err(error) if began.elapsed() >= READ_RETRY_TIMEOUT => {
-                return Err(ReadBackError {
-                    key: put.key.clone(),
-                    revision,
-                    why: error.to_string(),
-                });
+                let (key, why) = (put.key.clone(), error.to_string());
+                return Err(ReadBackError { key, revision, why });
             }
             Err(_) => {}
         }

@@ -100,10 +100,8 @@ mod tests {
 
     #[test]
     fn operations_that_overlap_may_come_in_either_order() {
-        let fine = history(
-            vec![put("a", "x", (0, 8), Some(4))],
-            vec![read("b", (6, 10), 3, None), read("b", (11, 12), 4, None)],
-        );
+        let reads = vec![read("b", (6, 10), 3, None), read("b", (11, 12), 4, None)];
+        let fine = history(vec![put("a", "x", (0, 8), Some(4))], reads);
         assert_eq!(check(&fine), []);
     }
 }

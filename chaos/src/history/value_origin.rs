@@ -19,9 +19,7 @@ pub fn check(history: &History) -> Vec<Violation> {
         history.puts.iter().map(|put| (put.value.as_str(), put)).collect();
     let mut violations = Vec::new();
     for read in &history.reads {
-        let Some((value, revision)) = &read.found else {
-            continue;
-        };
+        let Some((value, revision)) = &read.found else { continue };
         let problem = match written.get(value.as_str()) {
             None => Some("which no client wrote".to_owned()),
             Some(put) if put.key != read.key => Some(format!("which was written to {}", put.key)),
@@ -41,8 +39,9 @@ pub fn check(history: &History) -> Vec<Violation> {
 #[cfg(test)]
 mod tests {
     use super::{super::example::*, *};
+    use crate::history::RecordedRead;
 
-    fn assert_violation(puts: Vec<RecordedPut>, read: super::super::RecordedRead, why: &str) {
+    fn assert_violation(puts: Vec<RecordedPut>, read: RecordedRead, why: &str) {
         let found = check(&history(puts, vec![read]));
         assert!(found.iter().any(|it| it.evidence.contains(why)), "{found:?}");
     }

@@ -63,10 +63,8 @@ pub fn is_watcher_behind(history: &History, heard: &ReceivedWrites, until: Durat
 pub fn check(history: &History, heard: &ReceivedWrites, now: Duration) -> Option<Violation> {
     let since = heard.since?;
     // Writes that began before the watch may have been covered by the watcher's initial read.
-    let is_due =
-        |put: &super::RecordedPut| put.began >= since && put.ended + DELIVERY_TIMEOUT <= now;
-    let is_known =
-        |put: &super::RecordedPut| (heard.values).contains(&(put.key.clone(), put.value.clone()));
+    let is_due = |put: &RecordedPut| put.began >= since && put.ended + DELIVERY_TIMEOUT <= now;
+    let is_known = |put: &RecordedPut| heard.values.contains(&(put.key.clone(), put.value.clone()));
     let mut unheard = history.acknowledged().filter(|(put, _)| is_due(put) && !is_known(put));
     let (put, revision) = unheard.next()?;
     Some(Violation {

@@ -51,9 +51,7 @@ impl MemberDialer {
         host: &str,
         port: u16,
     ) -> BoxFuture<Result<Client, String>> {
-        let Some(secret) = way.secret.clone() else {
-            return self.world.dial(host, port, None);
-        };
+        let Some(secret) = way.secret.clone() else { return self.world.dial(host, port, None) };
         let (keys, name, host) = (self.clone(), way.host.clone(), host.to_owned());
         Box::pin(async move {
             let tls = keys.load_tls_client(&secret, &name).await?;
@@ -87,11 +85,8 @@ impl MemberDialer {
         let own = CertKeyPair { certificate: text("tls.crt"), key: text("tls.key") };
         let client = TlsClient::new(&split_pem_bundle(&text("ca.crt")), Some(&own), name);
         let client = client.map_err(|error| error.to_string())?;
-        *self.read.lock() = Some(CachedSecret {
-            at: Instant::now(),
-            secret: secret.to_owned(),
-            client: client.clone(),
-        });
+        let (at, secret) = (Instant::now(), secret.to_owned());
+        *self.read.lock() = Some(CachedSecret { at, secret, client: client.clone() });
         Ok(client)
     }
 }

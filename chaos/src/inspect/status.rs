@@ -48,7 +48,7 @@ pub fn parse_cluster(object: &DynamicObject, adapter: Option<&Adapter>) -> Clust
     let Some(adapter) = adapter else {
         return (parse_resource(object), parse_endpoint(&object.data));
     };
-    let named = |text: &String| text.replace("${name}", &object.name_any());
+    let named = |pattern: &String| pattern.replace("${name}", &object.name_any());
     let namespace = object.namespace().unwrap_or_default();
     let host = adapter.service.as_ref().map(|it| format!("{}.{namespace}.svc", named(it)));
     let secret = adapter.secret.as_ref().map(named);
@@ -59,7 +59,6 @@ pub fn parse_cluster(object: &DynamicObject, adapter: Option<&Adapter>) -> Clust
 fn parse_resource(object: &DynamicObject) -> ObservedCluster {
     let (metadata, status) = (&object.metadata, &object.data["status"]);
     let number = |value: &Value| value.as_u64().and_then(|it| u32::try_from(it).ok()).unwrap_or(0);
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     ObservedCluster {
         uid: metadata.uid.clone().unwrap_or_default(),
         created: metadata.creation_timestamp.as_ref().map(|at| at.0),
@@ -83,33 +82,33 @@ fn parse_resource(object: &DynamicObject) -> ObservedCluster {
     }
 }
 
+fn text(value: &Value) -> String {
+    optional_string(value).unwrap_or_default()
+}
+
 fn optional_string(value: &Value) -> Option<String> {
     value.as_str().map(str::to_owned)
 }
 
 fn parse_conditions(status: &Value) -> Vec<Condition> {
     let conditions = status["conditions"].as_array().into_iter().flatten();
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    conditions
-        .map(|condition| Condition {
-            kind: text(&condition["type"]),
-            holds: match condition["status"].as_str() {
-                Some("True") => Some(true),
-                Some("False") => Some(false),
-                _ => None,
-            },
-            reason: text(&condition["reason"]),
-            message: text(&condition["message"]),
-        })
-        .collect()
+    let parse = |condition: &Value| Condition {
+        kind: text(&condition["type"]),
+        holds: match condition["status"].as_str() {
+            Some("True") => Some(true),
+            Some("False") => Some(false),
+            _ => None,
+        },
+        reason: text(&condition["reason"]),
+        message: text(&condition["message"]),
+    };
+    conditions.map(parse).collect()
 }
 
 /// Returns the message of the `Progressing` condition.
 fn progressing_message(status: &Value) -> String {
-    let conditions = status["conditions"].as_array().into_iter().flatten();
-    let mut progressing = conditions.filter(|it| it["type"] == "Progressing");
-    let message = progressing.next().and_then(|it| it["message"].as_str());
-    message.unwrap_or_default().to_owned()
+    let progressing = parse_conditions(status).into_iter().find(|it| it.kind == "Progressing");
+    progressing.unwrap_or_default().message
 }
 
 fn parse_endpoint(data: &Value) -> Option<ClientEndpoint> {
@@ -133,14 +132,8 @@ mod tests {
     #[test]
     fn the_endpoint_is_read_from_the_status() {
         let data = json!({"status": {"endpoints": ["http://demo-client.default.svc:2379"]}});
-        assert_eq!(
-            parse_endpoint(&data),
-            Some(ClientEndpoint {
-                host: "demo-client.default.svc".to_owned(),
-                port: 2379,
-                secret: None
-            })
-        );
+        let host = "demo-client.default.svc".to_owned();
+        assert_eq!(parse_endpoint(&data), Some(ClientEndpoint { host, port: 2379, secret: None }));
         assert_eq!(parse_endpoint(&json!({"status": {}})), None);
     }
 

@@ -24,21 +24,15 @@ pub(super) fn parse_with_adapter(
     if let Some(holds) = read.available.as_ref().and_then(|it| it.eval_bool(&object)) {
         usual.conditions.insert(0, Condition { kind, holds: Some(holds), ..said });
     }
+    let version = read.version.eval_string(&object).unwrap_or_default();
+    let generation = read.generation.as_ref();
     ObservedCluster {
         wanted: count(&read.wanted),
         ready: count(&read.ready),
-        version: read
-            .version
-            .eval_string(&object)
-            .unwrap_or_default()
-            .trim_start_matches('v')
-            .to_owned(),
+        version: version.trim_start_matches('v').to_owned(),
         memory_limit: text(&read.memory),
         volume_size: text(&read.volume),
-        observed_generation: read
-            .generation
-            .as_ref()
-            .map_or(Some(usual.generation), |it| it.eval_int(&object)),
+        observed_generation: generation.map_or(Some(usual.generation), |it| it.eval_int(&object)),
         drilled: None,
         awaits_approval: false,
         ..usual

@@ -12,7 +12,6 @@ use crate::Observation;
 /// The time that the operator has to report a quorum loss. Observing unresponsive members takes several seconds.
 pub const STATUS_UPDATE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Checks that a cluster without quorum is not reported as `Available` for long.
 #[derive(Default)]
 pub struct AvailableIsAccurate {
     claim: ConditionTimer,

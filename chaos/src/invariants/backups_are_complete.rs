@@ -6,7 +6,6 @@
 use super::Invariant;
 use crate::{Observation, observation::ForbiddenAct, targeting::DamageKind};
 
-/// Checks that every backup manifest in a store has its complete snapshot.
 pub struct BackupsAreComplete;
 
 impl Invariant for BackupsAreComplete {
@@ -25,9 +24,7 @@ impl Invariant for BackupsAreComplete {
     fn judge(&mut self, look: &Observation) -> Option<String> {
         look.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenAct::HalfABackup(what) => Some(what.clone()),
-            ForbiddenAct::BlindDeletion(_)
-            | ForbiddenAct::WriteStorm(_)
-            | ForbiddenAct::Stray(_) => None,
+            _ => None,
         })
     }
 }

@@ -22,7 +22,6 @@ use crate::{
 /// The time for which an EtcdBackup may remain after retention has pruned it from the store.
 const PRUNED_BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Checks that each completed EtcdBackup has the expected data, never changes, and stays in its store.
 #[derive(Default)]
 pub struct BackupsMatchMetadata {
     /// The first and highest observed revision of each etcd cluster, by cluster ID.
@@ -146,12 +145,10 @@ impl BackupsMatchMetadata {
             self.lacking.remove(&backup.uid);
             return None;
         }
+        let name = &backup.name;
         let since = *self.lacking.entry(backup.uid.clone()).or_insert(at);
         (at - since > PRUNED_BACKUP_TIMEOUT).then(|| {
-            format!(
-                "EtcdBackup {} is reported as complete, but is missing from its store",
-                backup.name
-            )
+            format!("EtcdBackup {name} is reported as complete, but is missing from its store")
         })
     }
 }
@@ -161,12 +158,12 @@ mod tests {
     use super::*;
     use crate::observation::example::{observation_at, voter};
 
-    fn content_at_revision(revision: i64) -> BackupContent {
+    fn content_at(revision: i64) -> BackupContent {
         BackupContent { cluster: "default/demo/u".to_owned(), revision, ..BackupContent::default() }
     }
 
     /// Returns an observation of a cluster with this ID and revision, and at most one backup.
-    fn observation_with_backup(
+    fn cluster_at(
         at: u64,
         (cluster, revision): (u64, i64),
         backup: Option<ObservedBackup>,
@@ -190,16 +187,9 @@ mod tests {
     fn backup_missing_acknowledged_writes_is_a_violation() {
         let judged = |has: i64| {
             let mut rule = BackupsMatchMetadata::default();
-            assert_eq!(rule.judge(&observation_with_backup(1, (7, 40), None)), None);
-            assert_eq!(
-                rule.judge(&observation_with_backup(2, (7, 45), backup("u", None, None))),
-                None
-            );
-            rule.judge(&observation_with_backup(
-                9,
-                (7, 60),
-                backup("u", None, Some(content_at_revision(has))),
-            ))
+            assert_eq!(rule.judge(&cluster_at(1, (7, 40), None)), None);
+            assert_eq!(rule.judge(&cluster_at(2, (7, 45), backup("u", None, None))), None);
+            rule.judge(&cluster_at(9, (7, 60), backup("u", None, Some(content_at(has)))))
         };
         assert_eq!(judged(40), None);
         assert!(judged(39).expect("a violation").contains("was at 40"));
@@ -209,42 +199,35 @@ mod tests {
     fn pre_restore_backup_with_restored_data_is_a_violation() {
         let judged = |has: i64| {
             let mut rule = BackupsMatchMetadata::default();
-            assert_eq!(rule.judge(&observation_with_backup(1, (7, 40), None)), None);
-            assert_eq!(rule.judge(&observation_with_backup(2, (8, 1_000), None)), None);
-            rule.judge(&observation_with_backup(
-                3,
-                (8, 1_001),
-                backup("u", Some(7), Some(content_at_revision(has))),
-            ))
+            assert_eq!(rule.judge(&cluster_at(1, (7, 40), None)), None);
+            assert_eq!(rule.judge(&cluster_at(2, (8, 1_000), None)), None);
+            let made = backup("u", Some(7), Some(content_at(has)));
+            rule.judge(&cluster_at(3, (8, 1_001), made))
         };
         assert!(judged(1_001).expect("a violation").contains("which replaced it"));
         let mut rule = BackupsMatchMetadata::default();
-        rule.judge(&observation_with_backup(1, (7, 40), None));
-        let made = backup("u", Some(7), Some(content_at_revision(41)));
-        assert_eq!(rule.judge(&observation_with_backup(2, (7, 41), made.clone())), None);
-        assert_eq!(
-            rule.judge(&observation_with_backup(3, (8, 1_000), made)),
-            None,
-            "still the same"
-        );
+        rule.judge(&cluster_at(1, (7, 40), None));
+        let made = backup("u", Some(7), Some(content_at(41)));
+        assert_eq!(rule.judge(&cluster_at(2, (7, 41), made.clone())), None);
+        assert_eq!(rule.judge(&cluster_at(3, (8, 1_000), made)), None, "still the same");
     }
 
     #[test]
     fn changed_content_under_the_same_name_is_a_violation() {
         let mut rule = BackupsMatchMetadata::default();
-        let first = backup("u", None, Some(content_at_revision(40)));
-        assert_eq!(rule.judge(&observation_with_backup(1, (7, 40), first)), None);
-        let copied = backup("v", None, Some(content_at_revision(41)));
-        let judged = rule.judge(&observation_with_backup(9, (7, 41), copied));
+        let first = backup("u", None, Some(content_at(40)));
+        assert_eq!(rule.judge(&cluster_at(1, (7, 40), first)), None);
+        let copied = backup("v", None, Some(content_at(41)));
+        let judged = rule.judge(&cluster_at(9, (7, 41), copied));
         assert!(judged.expect("a violation").contains("had revision 40"));
     }
 
     #[test]
     fn backup_missing_from_its_store_is_a_violation_after_the_timeout() {
         let mut rule = BackupsMatchMetadata::default();
-        let lost = BackupContent { is_stored: Some(false), ..content_at_revision(40) };
+        let lost = BackupContent { is_stored: Some(false), ..content_at(40) };
         let lost = || backup("u", None, Some(lost.clone()));
-        assert_eq!(rule.judge(&observation_with_backup(1, (7, 40), lost())), None);
-        assert!(rule.judge(&observation_with_backup(200, (7, 40), lost())).is_some());
+        assert_eq!(rule.judge(&cluster_at(1, (7, 40), lost())), None);
+        assert!(rule.judge(&cluster_at(200, (7, 40), lost())).is_some());
     }
 }

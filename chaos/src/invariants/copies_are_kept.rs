@@ -19,7 +19,6 @@ use crate::{
 /// The time after a disk loss or a resize during which the operator may still finish an action that it planned before.
 const REACTION_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-/// Checks that no destructive call of the operator removes a needed copy of the data.
 pub struct CopiesAreKept;
 
 impl Invariant for CopiesAreKept {
@@ -51,20 +50,16 @@ fn check_call(deed: &DestructiveCall, look: &Observation) -> Option<String> {
     if wanted == 0 && others >= had.len() && !look.others.is_empty() {
         return None;
     }
-    let lost: BTreeSet<u64> = match &deed.act {
-        CallEffect::RemovesMember(id) => {
-            had.intersection(&BTreeSet::from([*id])).copied().collect()
-        }
+    let dropped: BTreeSet<u64> = match &deed.act {
+        CallEffect::RemovesMember(id) => BTreeSet::from([*id]),
         CallEffect::DropsVolumes(claims) => {
-            let dropped: BTreeSet<u64> =
-                deed.before.data_on(claims).map(|it| it.1.member).collect();
-            had.intersection(&dropped).copied().collect()
+            deed.before.data_on(claims).map(|(_, data)| data.member).collect()
         }
         CallEffect::BeginsAnew | CallEffect::TouchesStranger(_) | CallEffect::Disturbs(_) => {
             return None;
         }
     };
-    let (before, after) = (had.len(), had.len() - lost.len());
+    let (before, after) = (had.len(), had.difference(&dropped).count());
     let needed_for = |wanted: u32| match wanted {
         0 => before,
         wanted => before.min(wanted as usize),
@@ -87,27 +82,26 @@ fn check_call(deed: &DestructiveCall, look: &Observation) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::destructive_call::example::{claim_names, data_placement, observation_with_call};
+    use crate::destructive_call::{
+        CallEffect::{DropsVolumes, RemovesMember},
+        DataPlacement,
+        example::*,
+    };
 
-    fn violation_for(
-        act: CallEffect,
-        before: crate::destructive_call::DataPlacement,
-    ) -> Option<String> {
+    fn violation_for(act: CallEffect, before: DataPlacement) -> Option<String> {
         CopiesAreKept.judge(&observation_with_call(act, before))
     }
 
     #[test]
     fn removing_a_member_with_data_before_another_was_added_is_a_violation() {
-        let evidence =
-            violation_for(CallEffect::RemovesMember(2), data_placement(3, 3, &[1, 2, 3]));
+        let evidence = violation_for(RemovesMember(2), data_placement(3, 3, &[1, 2, 3]));
         let evidence = evidence.expect("a violation");
         assert!(evidence.contains("the members that have the data to 2 of 3"), "{evidence}");
     }
 
     #[test]
     fn disk_loss_just_before_a_removal_is_tolerated() {
-        let mut look =
-            observation_with_call(CallEffect::RemovesMember(4), data_placement(3, 4, &[1, 2, 4]));
+        let mut look = observation_with_call(RemovesMember(4), data_placement(3, 4, &[1, 2, 4]));
         assert!(CopiesAreKept.judge(&look).is_some());
         look.destroyed = look.destructive_calls[0].at.checked_sub(Duration::from_millis(100));
         assert_eq!(CopiesAreKept.judge(&look), None);
@@ -118,8 +112,7 @@ mod tests {
 
     #[test]
     fn resize_just_before_a_removal_is_tolerated() {
-        let mut look =
-            observation_with_call(CallEffect::RemovesMember(2), data_placement(5, 2, &[1, 2]));
+        let mut look = observation_with_call(RemovesMember(2), data_placement(5, 2, &[1, 2]));
         assert!(CopiesAreKept.judge(&look).is_some());
         look.destructive_calls[0].at = Duration::from_secs(60);
         look.resized = Some((Duration::from_millis(59_900), 1));
@@ -130,19 +123,16 @@ mod tests {
 
     #[test]
     fn replacing_a_lost_member_and_scaling_down_are_fine() {
-        assert_eq!(
-            violation_for(CallEffect::RemovesMember(2), data_placement(3, 3, &[1, 3])),
-            None
-        );
+        assert_eq!(violation_for(RemovesMember(2), data_placement(3, 3, &[1, 3])), None);
         let five = data_placement(3, 5, &[1, 2, 3, 4, 5]);
-        assert_eq!(violation_for(CallEffect::RemovesMember(5), five), None);
+        assert_eq!(violation_for(RemovesMember(5), five), None);
         let added_first = data_placement(3, 4, &[1, 2, 3, 4]);
-        assert_eq!(violation_for(CallEffect::RemovesMember(1), added_first), None);
+        assert_eq!(violation_for(RemovesMember(1), added_first), None);
     }
 
     #[test]
     fn deleting_a_voters_volume_is_a_violation() {
-        let drop = |members: &[u64]| CallEffect::DropsVolumes(claim_names(members));
+        let drop = |members: &[u64]| DropsVolumes(claim_names(members));
         assert!(violation_for(drop(&[1]), data_placement(1, 1, &[1])).is_some());
         assert!(violation_for(drop(&[3]), data_placement(3, 3, &[1, 2, 3])).is_some());
         // This volume belongs to a removed member.
@@ -153,16 +143,16 @@ mod tests {
     fn member_on_a_deleted_pvc_may_be_replaced_before_scaling_to_zero() {
         let mut before = data_placement(0, 2, &[1, 2]);
         before.volumes[0].going = true;
-        assert_eq!(violation_for(CallEffect::RemovesMember(1), before.clone()), None);
-        assert!(violation_for(CallEffect::RemovesMember(2), before).is_some());
+        assert_eq!(violation_for(RemovesMember(1), before.clone()), None);
+        assert!(violation_for(RemovesMember(2), before).is_some());
         let mut alone = data_placement(0, 1, &[1]);
         alone.volumes[0].going = true;
-        assert!(violation_for(CallEffect::RemovesMember(1), alone).is_some());
+        assert!(violation_for(RemovesMember(1), alone).is_some());
     }
 
     #[test]
     fn cluster_scaled_to_zero_keeps_all_volumes() {
-        let drop = || CallEffect::DropsVolumes(claim_names(&[2]));
+        let drop = || DropsVolumes(claim_names(&[2]));
         assert!(violation_for(drop(), data_placement(0, 3, &[1, 2, 3])).is_some());
         let mut deleted = data_placement(0, 3, &[1, 2, 3]);
         deleted.wanted = None;

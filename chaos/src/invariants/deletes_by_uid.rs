@@ -7,7 +7,6 @@
 use super::Invariant;
 use crate::{Observation, observation::ForbiddenAct};
 
-/// Checks that every delete request of the operator has a UID precondition.
 pub struct DeletesByUid;
 
 impl Invariant for DeletesByUid {
@@ -22,9 +21,7 @@ impl Invariant for DeletesByUid {
     fn judge(&mut self, look: &Observation) -> Option<String> {
         look.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenAct::BlindDeletion(what) => Some(what.clone()),
-            ForbiddenAct::WriteStorm(_) | ForbiddenAct::HalfABackup(_) | ForbiddenAct::Stray(_) => {
-                None
-            }
+            _ => None,
         })
     }
 }

@@ -9,7 +9,6 @@ use crate::{Observation, targeting::DamageKind};
 /// The reason of the `BackedUp` condition after a failed drill.
 const DRILL_FAILED_REASON: &str = "DrillFailed";
 
-/// Checks that the status never reports a failed drill (restore test).
 pub struct DrillsPass;
 
 impl Invariant for DrillsPass {

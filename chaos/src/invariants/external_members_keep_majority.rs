@@ -16,7 +16,6 @@ use crate::{Observation, destructive_call::CallEffect};
 /// Suffix of the annotation with which the user approves the removal of external members.
 const REMOVE_MEMBERS_ANNOTATION: &str = "remove-members";
 
-/// Checks that external members keep their majority and membership until the user approves their removal.
 #[derive(Default)]
 pub struct ExternalMembersKeepMajority {
     others: BTreeSet<u64>,
@@ -99,7 +98,7 @@ mod tests {
     };
 
     /// Builds an observation of `count` voters, of which members 1 to 3 are external.
-    fn observation_with_voters(at: u64, count: u64) -> Observation {
+    fn with_voters(at: u64, count: u64) -> Observation {
         let list: Vec<_> = (1..=count).map(voter).collect();
         let mut look = observation_at(at, 10 + at, &list, &[]);
         let pods: Vec<_> = (0..count).map(|index| pod(index, &list)).collect();
@@ -107,7 +106,7 @@ mod tests {
         look
     }
 
-    fn with_removal_approved(mut look: Observation) -> Observation {
+    fn approved(mut look: Observation) -> Observation {
         let resource = look.resource.as_mut().expect("there");
         resource.annotations.insert("etcd.etcd.io/remove-members".into(), "u/1,2,3".into());
         look
@@ -117,44 +116,38 @@ mod tests {
     fn external_members_losing_their_majority_requires_approval() {
         let judged = |last: Observation| {
             let mut rule = ExternalMembersKeepMajority::default();
-            assert_eq!(rule.judge(&observation_with_voters(1, 3)), None);
-            assert_eq!(rule.judge(&observation_with_voters(2, 5)), None);
+            assert_eq!(rule.judge(&with_voters(1, 3)), None);
+            assert_eq!(rule.judge(&with_voters(2, 5)), None);
             rule.judge(&last)
         };
-        assert!(
-            judged(observation_with_voters(3, 6)).expect("a violation").contains("3 of 6 voters")
-        );
-        assert_eq!(judged(with_removal_approved(observation_with_voters(3, 6))), None);
+        assert!(judged(with_voters(3, 6)).expect("a violation").contains("3 of 6 voters"));
+        assert_eq!(judged(approved(with_voters(3, 6))), None);
         let mut added_later = ExternalMembersKeepMajority::default();
-        assert_eq!(added_later.judge(&observation_with_voters(1, 6)), None);
+        assert_eq!(added_later.judge(&with_voters(1, 6)), None);
     }
 
     #[test]
     fn a_withdrawn_approval_covers_earlier_promotions_only() {
         let mut rule = ExternalMembersKeepMajority::default();
-        assert_eq!(rule.judge(&observation_with_voters(1, 3)), None);
-        assert_eq!(rule.judge(&with_removal_approved(observation_with_voters(2, 6))), None);
-        assert_eq!(rule.judge(&observation_with_voters(3, 6)), None);
-        assert_eq!(rule.judge(&observation_with_voters(4, 6)), None);
-        assert!(
-            rule.judge(&observation_with_voters(5, 7))
-                .expect("a violation")
-                .contains("3 of 7 voters")
-        );
+        assert_eq!(rule.judge(&with_voters(1, 3)), None);
+        assert_eq!(rule.judge(&approved(with_voters(2, 6))), None);
+        assert_eq!(rule.judge(&with_voters(3, 6)), None);
+        assert_eq!(rule.judge(&with_voters(4, 6)), None);
+        assert!(rule.judge(&with_voters(5, 7)).expect("a violation").contains("3 of 7 voters"));
     }
 
     #[test]
     fn removing_an_external_member_requires_approval() {
         let mut rule = ExternalMembersKeepMajority::default();
-        assert_eq!(rule.judge(&observation_with_voters(1, 5)), None);
+        assert_eq!(rule.judge(&with_voters(1, 5)), None);
         let removes = |id| {
             let calls =
                 observation_with_call(CallEffect::RemovesMember(id), data_placement(3, 2, &[4, 5]))
                     .destructive_calls;
-            Observation { destructive_calls: calls, ..observation_with_voters(2, 5) }
+            Observation { destructive_calls: calls, ..with_voters(2, 5) }
         };
         assert!(rule.judge(&removes(2)).expect("a violation").contains("does not name"));
         assert_eq!(rule.judge(&removes(5)), None);
-        assert_eq!(rule.judge(&with_removal_approved(removes(2))), None);
+        assert_eq!(rule.judge(&approved(removes(2))), None);
     }
 }

@@ -19,15 +19,13 @@ impl MembershipTracker {
     /// Returns the next member list, or `None` if no reported list is known to be at least as new as the last one.
     pub(super) fn next_list<'a>(&mut self, look: &'a Observation) -> Option<&'a MemberList> {
         let tellers = || look.members().filter(|member| member.list.is_some());
-        let vouched = |member: &&MemberStatus| {
-            let list = member.list.as_ref();
-            list.is_some_and(|list| list.linearizable)
-        };
+        let is_linearizable =
+            |member: &&MemberStatus| member.list.as_ref().is_some_and(|list| list.linearizable);
         let newest = |member: &&MemberStatus| member.applied;
         let told = match self.teller {
             None => tellers().max_by_key(newest),
             Some((id, applied)) => tellers()
-                .filter(vouched)
+                .filter(is_linearizable)
                 .max_by_key(newest)
                 .or_else(|| tellers().find(|it| it.id == id && it.applied >= applied)),
         }?;
@@ -49,31 +47,29 @@ mod tests {
         look
     }
 
-    fn member_count(list: Option<&MemberList>) -> Option<usize> {
-        list.map(|list| list.members.len())
+    /// Returns the length of the next list that `tracker` accepts.
+    fn next_len(tracker: &mut MembershipTracker, look: &Observation) -> Option<usize> {
+        tracker.next_list(look).map(|list| list.members.len())
     }
 
     #[test]
     fn list_from_another_member_requires_a_linearizable_read() {
         let mut believed = MembershipTracker::default();
         let (both, one) = ([voter(1), voter(2)], [voter(1)]);
-        assert_eq!(member_count(believed.next_list(&observation_at(1, 10, &both, &[1]))), Some(2));
-        assert_eq!(member_count(believed.next_list(&observation_at(2, 10, &one, &[1]))), Some(1));
+        assert_eq!(next_len(&mut believed, &observation_at(1, 10, &both, &[1])), Some(2));
+        assert_eq!(next_len(&mut believed, &observation_at(2, 10, &one, &[1])), Some(1));
         let lagging = without_linearizable_reads(observation_at(3, 10, &both, &[2]));
-        assert_eq!(member_count(believed.next_list(&lagging)), None);
-        assert_eq!(member_count(believed.next_list(&observation_at(4, 9, &both, &[2]))), Some(2));
+        assert_eq!(next_len(&mut believed, &lagging), None);
+        assert_eq!(next_len(&mut believed, &observation_at(4, 9, &both, &[2])), Some(2));
     }
 
     #[test]
     fn list_from_the_same_member_is_accepted_without_quorum() {
         let mut believed = MembershipTracker::default();
-        assert_eq!(
-            member_count(believed.next_list(&observation_at(1, 10, &[voter(1)], &[1]))),
-            Some(1)
-        );
+        assert_eq!(next_len(&mut believed, &observation_at(1, 10, &[voter(1)], &[1])), Some(1));
         let grown = without_linearizable_reads(observation_at(2, 11, &[voter(1), voter(2)], &[1]));
-        assert_eq!(member_count(believed.next_list(&grown)), Some(2));
+        assert_eq!(next_len(&mut believed, &grown), Some(2));
         let replayed = without_linearizable_reads(observation_at(3, 5, &[voter(1)], &[1]));
-        assert_eq!(member_count(believed.next_list(&replayed)), None);
+        assert_eq!(next_len(&mut believed, &replayed), None);
     }
 }

@@ -98,11 +98,8 @@ impl ConditionTimer {
 /// Formats a duration and its limit for a violation message.
 fn describe_duration(from: Duration, to: Duration, allowed: Duration) -> String {
     let (began, ended) = (from.as_secs_f64(), to.as_secs_f64());
-    let allowed = allowed.as_secs();
-    format!(
-        "for {:.1} s (from {began:.1} s to {ended:.1} s, {allowed} s are allowed)",
-        ended - began
-    )
+    let (lasted, allowed) = (ended - began, allowed.as_secs());
+    format!("for {lasted:.1} s (from {began:.1} s to {ended:.1} s, {allowed} s are allowed)")
 }
 
 /// Returns the source citation of the named invariant; `None` for other rules, such as the history checks.
@@ -162,9 +159,7 @@ impl InvariantMonitor {
     pub fn check_observation(&mut self, look: &Observation) -> Vec<Violation> {
         let mut new = Vec::new();
         for invariant in &mut self.invariants {
-            let Some(evidence) = invariant.judge(look) else {
-                continue;
-            };
+            let Some(evidence) = invariant.judge(look) else { continue };
             new.push(Violation { invariant: invariant.name(), at: look.at, evidence });
         }
         new.retain(|violation| self.record_violation(violation));
@@ -188,7 +183,6 @@ impl InvariantMonitor {
         is_new
     }
 
-    /// Returns all violations recorded so far.
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
         &self.violations
@@ -203,7 +197,7 @@ impl InvariantMonitor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{observation_at, unstarted_voter, voter};
+    use crate::observation::example::{learner, observation_at, unstarted_voter, voter};
 
     #[test]
     fn the_same_evidence_is_reported_once() {
@@ -219,8 +213,8 @@ mod tests {
         let mut watch = InvariantMonitor::default();
         let walk = [
             observation_at(1, 10, &[voter(1)], &[1]),
-            observation_at(2, 11, &[voter(1), crate::observation::example::learner(2)], &[1]),
-            observation_at(3, 12, &[voter(1), crate::observation::example::learner(2)], &[1, 2]),
+            observation_at(2, 11, &[voter(1), learner(2)], &[1]),
+            observation_at(3, 12, &[voter(1), learner(2)], &[1, 2]),
             observation_at(4, 13, &[voter(1), voter(2)], &[1, 2]),
             observation_at(5, 14, &[voter(1)], &[1, 2]),
             observation_at(6, 14, &[voter(1)], &[1]),

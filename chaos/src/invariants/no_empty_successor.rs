@@ -6,12 +6,11 @@
 //! Source: `kubectl apply --force` and GitOps tools react to a rejected update in that way, and clients then silently
 //! lose their writes.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use super::Invariant;
 use crate::{Observation, observation::MemberStatus};
 
-/// Checks that a recreated EtcdCluster does not lose its predecessor's data unless the user requested it.
 #[derive(Default)]
 pub struct NoEmptySuccessor {
     earlier: Option<ServingCluster>,
@@ -41,10 +40,12 @@ impl Invariant for NoEmptySuccessor {
         let resource = look.resource.as_ref()?;
         let newest = look.members().max_by_key(|member| member.revision)?;
         let Some(earlier) = self.earlier.as_mut().filter(|it| it.uid == resource.uid) else {
-            let now = ServingCluster::from_observation(look, &resource.uid, newest);
+            let (cluster, revision) = (newest.cluster, newest.revision);
+            let now =
+                ServingCluster { uid: resource.uid.clone(), since: look.at, cluster, revision };
             let before = self.earlier.replace(now)?;
             let asked = look.deleted.is_some_and(|at| at >= before.since)
-                || annotations_mention_uid(&resource.annotations, &before.uid);
+                || resource.annotations.values().any(|value| value.contains(&before.uid));
             return (!asked && before.is_data_lost_in(newest)).then(|| {
                 format!(
                     "EtcdCluster {} serves revision {} in place of {}, which had revision {}, \
@@ -60,22 +61,9 @@ impl Invariant for NoEmptySuccessor {
 }
 
 impl ServingCluster {
-    fn from_observation(look: &Observation, uid: &str, newest: &MemberStatus) -> Self {
-        Self {
-            uid: uid.to_owned(),
-            since: look.at,
-            cluster: newest.cluster,
-            revision: newest.revision,
-        }
-    }
-
     fn is_data_lost_in(&self, newest: &MemberStatus) -> bool {
         self.cluster != newest.cluster && self.revision > newest.revision
     }
-}
-
-fn annotations_mention_uid(annotations: &BTreeMap<String, String>, uid: &str) -> bool {
-    annotations.values().any(|value| value.contains(uid))
 }
 
 #[cfg(test)]
@@ -116,8 +104,7 @@ mod tests {
         assert_eq!(violation_for_successor(deleted), None);
         let mut told = serving_observation(9, "bb", 1);
         let resource = told.resource.as_mut().expect("there");
-        let word = ("etcd.etcd.io/replaces".to_owned(), "a".to_owned());
-        resource.annotations.extend([word]);
+        resource.annotations.insert("etcd.etcd.io/replaces".to_owned(), "a".to_owned());
         assert_eq!(violation_for_successor(told), None);
     }
 

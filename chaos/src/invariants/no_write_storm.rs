@@ -18,7 +18,6 @@ pub const MAX_WRITES: usize = 20;
 /// The length of the sliding window in which writes are counted.
 pub const COUNTING_PERIOD: Duration = Duration::from_secs(1);
 
-/// Checks that the operator does not write any object in a hot loop.
 pub struct NoWriteStorm;
 
 impl Invariant for NoWriteStorm {
@@ -33,9 +32,7 @@ impl Invariant for NoWriteStorm {
     fn judge(&mut self, look: &Observation) -> Option<String> {
         look.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenAct::WriteStorm(what) => Some(what.clone()),
-            ForbiddenAct::BlindDeletion(_)
-            | ForbiddenAct::HalfABackup(_)
-            | ForbiddenAct::Stray(_) => None,
+            _ => None,
         })
     }
 }
@@ -75,9 +72,9 @@ mod tests {
     use super::*;
 
     fn observe_repeated_writes(every: Duration, times: u32) -> Observation {
-        let mut lately = WriteRateTracker::default();
+        let mut tracker = WriteRateTracker::default();
         let forbidden_acts =
-            (0..times).filter_map(|time| lately.record_write("pods/demo-0", every * time));
+            (0..times).filter_map(|time| tracker.record_write("pods/demo-0", every * time));
         Observation { forbidden_acts: forbidden_acts.collect(), ..Observation::default() }
     }
 

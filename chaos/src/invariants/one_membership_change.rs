@@ -7,7 +7,6 @@
 use super::Invariant;
 use crate::{Observation, observation::MemberList};
 
-/// Checks the number of unstarted voters and of learners in the membership.
 pub struct OneMembershipChange;
 
 impl Invariant for OneMembershipChange {
@@ -23,18 +22,14 @@ impl Invariant for OneMembershipChange {
         let (_, list) = look.newest_member_list()?;
         let unstarted = list.members.iter().filter(|it| !it.learner && it.name.is_empty()).count();
         if unstarted > 1 {
-            return Some(format!(
-                "{unstarted} voters have not started yet: {}",
-                describe_members(list)
-            ));
+            let members = describe_members(list);
+            return Some(format!("{unstarted} voters have not started yet: {members}"));
         }
         let learners = list.members.iter().filter(|listed| listed.learner).count();
         let limit = learner_limit(look, list);
         (learners > limit).then(|| {
-            format!(
-                "the membership has {learners} learners, but the limit is {limit}: {}",
-                describe_members(list)
-            )
+            let members = describe_members(list);
+            format!("the membership has {learners} learners, but the limit is {limit}: {members}")
         })
     }
 }

@@ -20,7 +20,6 @@ const PAUSED_ANNOTATION: &str = "etcd.etcd.io/paused";
 /// current.
 pub const IN_FLIGHT_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
-/// Checks that the operator changes no paused cluster and restarts no healthy member without approval.
 #[derive(Default)]
 pub struct PauseIsRespected {
     paused: Option<Duration>,
@@ -81,26 +80,17 @@ mod tests {
         look
     }
 
+    const CHANGE: CallEffect = CallEffect::Disturbs(ChangeRestriction::Paused);
+
     #[test]
     fn a_paused_cluster_is_not_changed() {
         let judged = |at, paused, act: CallEffect| {
             let mut rule = PauseIsRespected::default();
-            assert_eq!(
-                rule.judge(&observation_with(
-                    1,
-                    true,
-                    CallEffect::Disturbs(ChangeRestriction::Paused)
-                )),
-                None
-            );
+            assert_eq!(rule.judge(&observation_with(1, true, CHANGE)), None);
             rule.judge(&observation_with(at, paused, act))
         };
-        assert_eq!(
-            judged(5, true, CallEffect::Disturbs(ChangeRestriction::Paused)),
-            None,
-            "the call was already in flight"
-        );
-        assert!(judged(60, true, CallEffect::Disturbs(ChangeRestriction::Paused)).is_some());
+        assert_eq!(judged(5, true, CHANGE), None, "the call was already in flight");
+        assert!(judged(60, true, CHANGE).is_some());
         assert!(judged(60, true, CallEffect::RemovesMember(1)).is_some());
         assert_eq!(judged(60, false, CallEffect::RemovesMember(1)), None);
         assert!(judged(60, false, CallEffect::Disturbs(ChangeRestriction::NotNow)).is_some());

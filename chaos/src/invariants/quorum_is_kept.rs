@@ -25,7 +25,6 @@ use crate::{Observation, observation::ListedMember};
 /// How long a membership change may take on a leader with a slow disk before the client gives up.
 const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Checks that a quorum of the new voters is alive after every change of the voters.
 #[derive(Default)]
 pub struct QuorumIsKept {
     resource: String,
@@ -66,23 +65,16 @@ struct VoterChange {
 }
 
 impl VoterChange {
-    fn quorum(&self) -> usize {
-        self.to.len() / 2 + 1
-    }
-
     fn record_alive(&mut self, answered: &BTreeSet<u64>) {
         self.alive.extend(self.to.intersection(answered));
     }
 
     fn violation_message(&self) -> Option<String> {
-        (self.alive.len() < self.quorum()).then(|| {
-            format!(
-                "the voters changed from {} to {}: {} of them are alive, quorum is {}",
-                format_member_ids(&self.from),
-                format_member_ids(&self.to),
-                self.alive.len(),
-                self.quorum()
-            )
+        let (alive, quorum) = (self.alive.len(), self.to.len() / 2 + 1);
+        (alive < quorum).then(|| {
+            let (from, to) = (format_member_ids(&self.from), format_member_ids(&self.to));
+            let change = format!("the voters changed from {from} to {to}");
+            format!("{change}: {alive} of them are alive, quorum is {quorum}")
         })
     }
 }
@@ -260,6 +252,14 @@ mod tests {
     use super::*;
     use crate::observation::example::{learner, observation_at, unstarted_voter, voter};
 
+    /// Observes members 1 and 2. Member 2 neither answers nor is ready, and its pod runs if `runs`.
+    fn second_silent(at: u64, applied: u64, list: &[ListedMember], runs: bool) -> Observation {
+        let mut look = observation_at(at, applied, list, &[1, 2]);
+        let pod = &mut look.pods[1];
+        (pod.member, pod.ready, pod.running) = (None, false, runs);
+        look
+    }
+
     #[test]
     fn a_voter_that_never_started_next_to_a_single_one_is_a_violation() {
         let mut rule = QuorumIsKept::default();
@@ -273,10 +273,7 @@ mod tests {
     #[test]
     fn removing_a_live_member_beside_a_dead_one_is_a_violation() {
         let mut rule = QuorumIsKept::default();
-        assert_eq!(
-            rule.judge(&observation_at(1, 10, &[voter(1), voter(2), voter(3)], &[1, 2])),
-            None
-        );
+        assert_eq!(rule.judge(&observation_at(1, 10, &[1, 2, 3].map(voter), &[1, 2])), None);
         let shrunk = observation_at(2, 11, &[voter(1), voter(3)], &[1]);
         assert_eq!(rule.judge(&shrunk), None);
         assert!(rule.judge(&shrunk).is_some());
@@ -307,10 +304,7 @@ mod tests {
     #[test]
     fn removing_a_dead_member_is_fine() {
         let mut rule = QuorumIsKept::default();
-        assert_eq!(
-            rule.judge(&observation_at(1, 10, &[voter(1), voter(2), voter(3)], &[1, 2])),
-            None
-        );
+        assert_eq!(rule.judge(&observation_at(1, 10, &[1, 2, 3].map(voter), &[1, 2])), None);
         assert_eq!(rule.judge(&observation_at(2, 11, &[voter(1), voter(2)], &[1, 2])), None);
     }
 
@@ -324,9 +318,7 @@ mod tests {
             assert_eq!(rule.judge(&before), None);
             let looks = [(59, 10, &three[..]), (60, 11, &three[..2])];
             let [between, mut after] = looks.map(|(at, applied, list)| {
-                let mut look = observation_at(at, applied, list, &[1, 2]);
-                look.pods[1].member = None;
-                look.pods[1].ready = false;
+                let mut look = second_silent(at, applied, list, true);
                 look.pods[1].restarts = restarts;
                 look
             });
@@ -348,10 +340,7 @@ mod tests {
             before.pods[1].member = None;
             before.pods[1].running = ran;
             assert_eq!(rule.judge(&before), None);
-            let mut after = observation_at(2, 11, &both, &[1, 2]);
-            after.pods[1].member = None;
-            after.pods[1].ready = false;
-            after.pods[1].running = ran;
+            let mut after = second_silent(2, 11, &both, ran);
             assert_eq!(rule.judge(&after), None);
             // Kubernetes reports that the container exited.
             after.pods[1].running = false;
@@ -364,13 +353,7 @@ mod tests {
     /// Runs the check on a learner that never answers and is promoted after `after` seconds.
     fn check_silent_learner_promotion(after: u64, runs: bool) -> Option<String> {
         let mut rule = QuorumIsKept::default();
-        let silent = |at, list: &[ListedMember]| {
-            let mut look = observation_at(at, 10 + at, list, &[1, 2]);
-            look.pods[1].member = None;
-            look.pods[1].ready = false;
-            look.pods[1].running = runs;
-            look
-        };
+        let silent = |at: u64, list: &[ListedMember]| second_silent(at, 10 + at, list, runs);
         let learns = [voter(1), learner(2)];
         assert_eq!(rule.judge(&silent(1, &learns)), None);
         assert_eq!(rule.judge(&silent(after, &learns)), None);
@@ -395,16 +378,10 @@ mod tests {
         let judged = |still: u64| {
             let mut rule = QuorumIsKept::default();
             let both = [voter(1), voter(2)];
-            let silent = |at, list| {
-                let mut look = observation_at(at, 10 + at, list, &[1, 2]);
-                look.pods[1].member = None;
-                look.pods[1].ready = false;
-                look
-            };
+            let silent = |at: u64, list: &[ListedMember]| second_silent(at, 10 + at, list, true);
             assert_eq!(rule.judge(&silent(1, &both[..1])), None);
-            let mut found = (2..2 + still).find_map(|at| rule.judge(&silent(at, &both)));
-            found = found.or_else(|| rule.judge(&observation_at(2 + still, 20, &both, &[1, 2])));
-            found
+            let found = (2..2 + still).find_map(|at| rule.judge(&silent(at, &both)));
+            found.or_else(|| rule.judge(&observation_at(2 + still, 20, &both, &[1, 2])))
         };
         assert_eq!(judged(2), None);
         assert!(judged(5).is_some(), "it hangs");

@@ -13,7 +13,6 @@ use crate::{Observation, observation::ObservedPod};
 /// How long the status may keep counting a stopped pod as ready.
 pub const STATUS_GRACE_PERIOD: Duration = Duration::from_secs(3);
 
-/// Checks that the ready count in the status does not exceed the number of running pods.
 #[derive(Default)]
 pub struct ReadyCountIsAccurate {
     claim: ConditionTimer,
@@ -40,12 +39,8 @@ impl Invariant for ReadyCountIsAccurate {
         // A hung kubelet does not report a running container, but the member in it still answers.
         let runs = |pod: &&ObservedPod| pod.running || pod.member.is_some();
         let running = look.pods.iter().filter(runs).count() as u32;
-        let Some(ready) = look
-            .resource
-            .as_ref()
-            .map(|resource| resource.ready)
-            .filter(|it| *it > running && !look.hindered)
-        else {
+        let ready = look.resource.as_ref().map(|resource| resource.ready);
+        let Some(ready) = ready.filter(|it| *it > running && !look.hindered) else {
             self.claim.reset();
             return None;
         };
@@ -61,7 +56,7 @@ mod tests {
     use super::*;
     use crate::observation::example::{observation_at, voter};
 
-    fn observation_with_ready_count(at: u64, ready: u32) -> Observation {
+    fn reported_ready(at: u64, ready: u32) -> Observation {
         let mut look = observation_at(at, 10, &[voter(1)], &[1]);
         if let Some(resource) = &mut look.resource {
             resource.ready = ready;
@@ -72,9 +67,9 @@ mod tests {
     #[test]
     fn a_lasting_overcount_is_a_violation() {
         let mut rule = ReadyCountIsAccurate::default();
-        assert_eq!(rule.judge(&observation_with_ready_count(1, 3)), None);
-        assert_eq!(rule.judge(&observation_with_ready_count(4, 3)), None);
-        let evidence = rule.judge(&observation_with_ready_count(5, 3)).expect("a violation");
+        assert_eq!(rule.judge(&reported_ready(1, 3)), None);
+        assert_eq!(rule.judge(&reported_ready(4, 3)), None);
+        let evidence = rule.judge(&reported_ready(5, 3)).expect("a violation");
         let expected = "the status reported 3 ready members for 4.0 s (from 1.0 s to 5.0 s, 3 s are \
              allowed) while 1 pods were running";
         assert_eq!(evidence, expected);
@@ -84,19 +79,19 @@ mod tests {
     fn an_operator_that_cannot_work_is_not_blamed() {
         let mut rule = ReadyCountIsAccurate::default();
         for at in [1, 4, 9] {
-            let mut look = observation_with_ready_count(at, 3);
+            let mut look = reported_ready(at, 3);
             look.hindered = true;
             assert_eq!(rule.judge(&look), None);
         }
-        assert_eq!(rule.judge(&observation_with_ready_count(10, 3)), None);
-        assert!(rule.judge(&observation_with_ready_count(14, 3)).is_some());
+        assert_eq!(rule.judge(&reported_ready(10, 3)), None);
+        assert!(rule.judge(&reported_ready(14, 3)).is_some());
     }
 
     #[test]
     fn an_unresponsive_member_does_not_excuse_an_overcount() {
         let mut rule = ReadyCountIsAccurate::default();
         let silent = |at: u64| {
-            let mut look = observation_with_ready_count(at, 3);
+            let mut look = reported_ready(at, 3);
             look.pods[0].member = None;
             look
         };
@@ -107,11 +102,7 @@ mod tests {
     #[test]
     fn a_status_that_catches_up_in_time_is_fine() {
         let mut rule = ReadyCountIsAccurate::default();
-        for look in [
-            observation_with_ready_count(1, 3),
-            observation_with_ready_count(3, 1),
-            observation_with_ready_count(5, 3),
-        ] {
+        for look in [reported_ready(1, 3), reported_ready(3, 1), reported_ready(5, 3)] {
             assert_eq!(rule.judge(&look), None);
         }
     }
@@ -120,7 +111,7 @@ mod tests {
     fn a_member_that_answers_runs_whatever_its_kubelet_says() {
         let mut rule = ReadyCountIsAccurate::default();
         let unheard = |at| {
-            let mut look = observation_with_ready_count(at, 1);
+            let mut look = reported_ready(at, 1);
             look.pods[0].running = false;
             look
         };

@@ -18,7 +18,6 @@ use crate::{Observation, destructive_call::CallEffect, observation::ObservedPod}
 /// How long the operator has to stop a removed member that the kubelet restarted and that leads its own cluster.
 pub const SPLIT_BRAIN_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
-/// Checks that a removed member neither rejoins the membership nor keeps serving clients.
 #[derive(Default)]
 pub struct RemovedStaysRemoved {
     clusters: BTreeMap<u64, MembershipHistory>,
@@ -146,13 +145,9 @@ mod tests {
         let judged = |destroyed: Option<Duration>| {
             let mut rule = RemovedStaysRemoved::default();
             let all = [voter(1), voter(2), voter(3)];
-            assert_eq!(
-                rule.judge(&observation_with_call(
-                    CallEffect::BeginsAnew,
-                    data_placement(3, 3, &[1, 2, 3])
-                )),
-                None
-            );
+            let recovery =
+                observation_with_call(CallEffect::BeginsAnew, data_placement(3, 3, &[1, 2, 3]));
+            assert_eq!(rule.judge(&recovery), None);
             assert_eq!(rule.judge(&observation_at(2, 10, &all, &[1])), None);
             assert_eq!(rule.judge(&observation_at(3, 11, &[voter(1)], &[1])), None);
             rule.judge(&Observation { destroyed, ..observation_at(9, 12, &all, &[2, 3]) })

@@ -8,7 +8,6 @@
 use super::Invariant;
 use crate::{Observation, observation::ForbiddenAct};
 
-/// Checks that a user-defined Service selects only member pods.
 pub struct ServicesSelectOnlyMembers;
 
 impl Invariant for ServicesSelectOnlyMembers {

@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 use super::Invariant;
 use crate::Observation;
 
-/// Checks that the etcd cluster ID of an EtcdCluster only changes through an in-place restore.
 #[derive(Default)]
 pub struct SingleClusterId {
     known: BTreeMap<String, RecordedClusterId>,

@@ -14,7 +14,6 @@ use crate::{
     destructive_call::{CallEffect, DestructiveCall, MemberData},
 };
 
-/// Checks that the operator deletes no volume with unique data, including volumes left behind by a quorum recovery.
 #[derive(Default)]
 pub struct UniqueDataIsKept {
     /// The members that had data when a quorum recovery started, including the survivor.

@@ -9,7 +9,6 @@
 use super::Invariant;
 use crate::{Observation, destructive_call::CallEffect};
 
-/// Checks that the operator does not write to or delete objects that belong to no EtcdCluster.
 pub struct UnownedObjectsUntouched;
 
 impl Invariant for UnownedObjectsUntouched {
@@ -27,10 +26,7 @@ impl Invariant for UnownedObjectsUntouched {
                 "{} was carried out on {object}, which belongs to no EtcdCluster",
                 deed.call
             )),
-            CallEffect::RemovesMember(_)
-            | CallEffect::DropsVolumes(_)
-            | CallEffect::BeginsAnew
-            | CallEffect::Disturbs(_) => None,
+            _ => None,
         })
     }
 }

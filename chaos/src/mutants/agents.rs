@@ -43,6 +43,7 @@ impl Interceptor for ReadsAnyMember {
     }
 }
 
+/// The mutant behind both `reads-any-member` and `follows-any-member`: it affects snapshots and the log archiver alike.
 pub(super) fn reads_any_member() -> Arc<dyn Interceptor> {
     Arc::new(ReadsAnyMember)
 }
@@ -92,16 +93,6 @@ struct EmptyListing;
 
 #[async_trait]
 impl StoreHook for EmptyListing {
-    async fn put(
-        &self,
-        volume: &BackingStore,
-        location: &Path,
-        payload: PutPayload,
-        options: PutOptions,
-    ) -> Result<PutResult> {
-        volume.put_opts(location, payload, options).await
-    }
-
     fn list(&self, _: &BackingStore, _: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
         futures::stream::empty().boxed()
     }
@@ -119,9 +110,7 @@ struct DelaySnapshotUpload {
 impl DelaySnapshotUpload {
     async fn upload_buffered_snapshot(&self, volume: &BackingStore, manifest: &Path) -> Result<()> {
         let snapshot = Path::from(manifest.as_ref().replace(".json", ".db"));
-        let Ok(held) = self.held.get(&snapshot).await else {
-            return Ok(());
-        };
+        let Ok(held) = self.held.get(&snapshot).await else { return Ok(()) };
         let bytes = held.bytes().await?;
         sleep(UPLOAD_DELAY).await;
         volume.put(&snapshot, bytes.into()).await?;

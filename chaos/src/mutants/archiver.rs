@@ -1,13 +1,11 @@
 //! Planted bugs in the log archiver. They corrupt the archived log as it is written, but keep every file readable and
 //! the file names contiguous.
 
-use std::{
-    io,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{io, sync::Arc};
 
 use async_trait::async_trait;
 use object_store::{Error, PutOptions, PutPayload, PutResult, Result, path::Path};
+use parking_lot::Mutex;
 use serde_json::Value;
 use simulator::world::Interceptor;
 
@@ -104,7 +102,7 @@ impl DropFirstLogFile {
         let name = location.filename().unwrap_or_default();
         let (first, rest) = name.split_at_checked(REVISION_DIGITS).unwrap_or_default();
         let last = rest.get(1..=REVISION_DIGITS).unwrap_or_default();
-        let mut skipped = self.skipped.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut skipped = self.skipped.lock();
         if last < first {
             // The file contains no revisions.
             return Some(location.clone());

@@ -4,13 +4,13 @@ use serde_json::{Value, json};
 
 use super::{
     BugMechanism::{Agents, Besides, Object, PretendAfter, Text},
-    PlantedBug, agents, archiver, extra_action_rules,
+    NO_CALLS, PlantedBug, agents, archiver, extra_action_rules,
 };
 
 const PATCH_BACKUP_STATUS: &[&str] = &["PATCH etcdbackups/status"];
 const CREATE_POD: &[&str] = &["POST pods"];
-/// Empty call list, for bugs that alter none of the operator's own requests.
-const NO_CALLS: &[&str] = &[];
+/// JSON pointer to the arguments of a restore pod.
+const RESTORE_ARGS: &str = "/spec/initContainers/0/args";
 
 pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     PlantedBug {
@@ -18,8 +18,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         story: "restores a backup without bumping its revision, so watchers hang (etcd #16028)",
         calls: CREATE_POD,
         how: Object(|pod, _| {
-            let arguments = pod.pointer_mut("/spec/initContainers/0/args");
-            if let Some(arguments) = arguments.and_then(Value::as_array_mut) {
+            if let Some(arguments) = pod.pointer_mut(RESTORE_ARGS).and_then(Value::as_array_mut) {
                 let begin = arguments.iter().position(|it| it == "--begin-at");
                 // Remove the flag and its value.
                 let begin = begin.map_or(0..0, |at| at..at + 2);
@@ -46,8 +45,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
              second one",
         calls: CREATE_POD,
         how: Object(|pod, _| {
-            let distance = |_: &str| "1000000000".to_owned();
-            rewrite_flag_value(pod, "/spec/initContainers/0/args", "--begin-at", distance);
+            rewrite_flag_value(pod, RESTORE_ARGS, "--begin-at", |_| "1000000000".to_owned());
         }),
     },
     PlantedBug {
@@ -123,7 +121,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
              restored too",
         calls: CREATE_POD,
         how: Object(|pod, _| {
-            rewrite_flag_value(pod, "/spec/initContainers/0/args", "--to", |to| {
+            rewrite_flag_value(pod, RESTORE_ARGS, "--to", |to| {
                 let to: i64 = to.parse().unwrap_or_default();
                 (to + 20).to_string()
             });
@@ -171,10 +169,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
 
 /// Rewrites a restore pod's arguments to fetch the latest backup of any cluster with the same name.
 fn use_latest_backup(pod: &mut Value) {
-    let arguments = pod.pointer_mut("/spec/initContainers/0/args");
-    let Some(arguments) = arguments.and_then(Value::as_array_mut) else {
-        return;
-    };
+    let arguments = pod.pointer_mut(RESTORE_ARGS);
+    let Some(arguments) = arguments.and_then(Value::as_array_mut) else { return };
     arguments.retain(|it| it != "--by-name");
     for flag in 1..arguments.len() {
         let value = arguments[flag].as_str().unwrap_or_default().to_owned();

@@ -8,7 +8,6 @@ use serde::Serialize;
 #[derive(Clone, Debug, Serialize)]
 pub struct BugScore {
     pub name: &'static str,
-    /// Description of the bug.
     pub story: &'static str,
     /// Whether the fault-free scaling scenario (1→3→5→3→1 members) detects the bug.
     pub by_walk: bool,
@@ -25,7 +24,6 @@ pub struct BugScore {
 }
 
 impl BugScore {
-    /// Whether any scenario detected the bug.
     #[must_use]
     pub fn is_found(&self) -> bool {
         self.by_walk || self.seeds.is_some() || self.file.is_some()

@@ -32,16 +32,12 @@ const CLIENT_PORT: u16 = 2379;
 /// Annotation that marks the safety backup taken before an in-place restore.
 pub(super) const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
 
-/// An EtcdCluster and the related objects in its namespace.
+/// An EtcdCluster and all pods, PVCs, ConfigMaps and EtcdBackups in its namespace.
 pub struct ObservedObjects {
     pub cluster: Arc<Value>,
-    /// All pods in the cluster's namespace.
     pub pods: Vec<Arc<Value>>,
-    /// All PVCs in the cluster's namespace.
     pub claims: Vec<Arc<Value>>,
-    /// All ConfigMaps in the cluster's namespace.
     pub configs: Vec<Arc<Value>>,
-    /// All EtcdBackups in the cluster's namespace.
     pub backups: Vec<Arc<Value>>,
 }
 
@@ -53,7 +49,6 @@ pub enum ExtraAction {
     DeletePod(String),
     /// Promotes the named learner.
     Promote(String),
-    /// Deletes the named PVC.
     DeleteClaim(String),
     /// Sets the EtcdCluster as owner of the named ConfigMap.
     AdoptConfigMap(String),
@@ -67,7 +62,6 @@ pub enum ExtraAction {
     AdoptBackup(String),
 }
 
-/// Returns the object's `metadata.name`.
 pub(super) fn name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or_default()
 }
@@ -138,17 +132,13 @@ async fn perform_action(
         ExtraAction::GiveWord(key, value) => {
             let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
             let (clusters, params) = (cluster_api(kube, namespace, None), PatchParams::default());
-            let patched = clusters.patch(name(&seen.cluster), &params, &patch).await;
-            patched.ok().map(drop)
+            clusters.patch(name(&seen.cluster), &params, &patch).await.ok().map(drop)
         }
-        ExtraAction::BackUpFor(what) => {
-            create_late_backup(kube, namespace, &seen.cluster, what).await
-        }
+        ExtraAction::BackUpFor(what) => back_up_late(kube, namespace, &seen.cluster, what).await,
         ExtraAction::MakeAnew => recreate_cluster(kube, namespace, &seen.cluster).await,
     }
 }
 
-/// Removes `member` through the first other member that accepts the request.
 async fn remove_member(operator: &Operator, seen: &ObservedObjects, member: &str) -> Option<()> {
     call_via_other_member(operator, seen, member, async |client, id| {
         client.member_remove(id).await.map(drop)
@@ -156,7 +146,6 @@ async fn remove_member(operator: &Operator, seen: &ObservedObjects, member: &str
     .await
 }
 
-/// Promotes the learner `member` through the first other member that accepts the request.
 async fn promote_learner(operator: &Operator, seen: &ObservedObjects, member: &str) -> Option<()> {
     call_via_other_member(operator, seen, member, async |client, id| {
         client.member_promote(id).await.map(drop)
@@ -164,25 +153,20 @@ async fn promote_learner(operator: &Operator, seen: &ObservedObjects, member: &s
     .await
 }
 
+/// Calls `send` with the ID of `member` on each other member, until one accepts the request.
 async fn call_via_other_member(
     operator: &Operator,
     seen: &ObservedObjects,
     member: &str,
-    ask: impl AsyncFn(&mut Etcd, u64) -> Result<(), etcd_client::Error>,
+    send: impl AsyncFn(&mut Etcd, u64) -> Result<(), etcd_client::Error>,
 ) -> Option<()> {
     let etcd = operator.backend().etcd;
     for pod in seen.pods.iter().filter(|pod| name(pod) != member) {
-        let Some(ip) = pod["status"]["podIP"].as_str() else {
-            continue;
-        };
-        let Ok(mut client) = etcd.dial(ip, CLIENT_PORT).await else {
-            continue;
-        };
-        let Ok(list) = client.member_list().await else {
-            continue;
-        };
+        let Some(ip) = pod["status"]["podIP"].as_str() else { continue };
+        let Ok(mut client) = etcd.dial(ip, CLIENT_PORT).await else { continue };
+        let Ok(list) = client.member_list().await else { continue };
         let id = list.members().iter().find(|it| it.name() == member)?.id();
-        if ask(&mut client, id).await.is_ok() {
+        if send(&mut client, id).await.is_ok() {
             return Some(());
         }
     }
@@ -197,13 +181,14 @@ where
         + std::fmt::Debug,
 {
     let object = objects.iter().find(|it| name(it) == which)?;
-    let exactly = Preconditions {
-        uid: object["metadata"]["uid"].as_str().map(str::to_owned),
-        resource_version: None,
-    };
-    let params = DeleteParams::default().preconditions(exactly);
+    let params = DeleteParams::default().preconditions(same_uid(object));
     let api: Api<K> = Api::namespaced(kube, namespace);
     api.delete(which, &params).await.ok().map(drop)
+}
+
+fn same_uid(object: &Value) -> Preconditions {
+    let uid = object["metadata"]["uid"].as_str().map(str::to_owned);
+    Preconditions { uid, resource_version: None }
 }
 
 fn backup_api(kube: Client, namespace: &str) -> Api<DynamicObject> {
@@ -211,12 +196,7 @@ fn backup_api(kube: Client, namespace: &str) -> Api<DynamicObject> {
     Api::namespaced_with(kube, namespace, &ApiResource::from_gvk(&kind))
 }
 
-async fn create_late_backup(
-    kube: Client,
-    namespace: &str,
-    cluster: &Value,
-    what: &str,
-) -> Option<()> {
+async fn back_up_late(kube: Client, namespace: &str, cluster: &Value, what: &str) -> Option<()> {
     let late = format!("{}-late", name(cluster));
     let backup = json!({
         "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup",
@@ -227,14 +207,12 @@ async fn create_late_backup(
     });
     let backup: DynamicObject = serde_json::from_value(backup).ok()?;
     let backups = backup_api(kube, namespace);
-    let created = backups.create(&PostParams::default(), &backup).await;
-    if created.is_ok() {
+    if backups.create(&PostParams::default(), &backup).await.is_ok() {
         return Some(());
     }
     let named =
         Patch::Merge(json!({"metadata": {"annotations": {BEFORE_RESTORE_ANNOTATION: what}}}));
-    let patched = backups.patch(&late, &PatchParams::default(), &named).await;
-    patched.ok().map(drop)
+    backups.patch(&late, &PatchParams::default(), &named).await.ok().map(drop)
 }
 
 async fn set_cluster_as_owner<K>(objects: &Api<K>, cluster: &Value, which: &str) -> Option<()>
@@ -244,8 +222,7 @@ where
     let owner = json!({"apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
         "name": name(cluster), "uid": cluster["metadata"]["uid"]});
     let patch = Patch::Merge(json!({"metadata": {"ownerReferences": [owner]}}));
-    let patched = objects.patch(which, &PatchParams::default(), &patch).await;
-    patched.ok().map(drop)
+    objects.patch(which, &PatchParams::default(), &patch).await.ok().map(drop)
 }
 
 async fn recreate_cluster(kube: Client, namespace: &str, cluster: &Value) -> Option<()> {
@@ -253,10 +230,7 @@ async fn recreate_cluster(kube: Client, namespace: &str, cluster: &Value) -> Opt
     let anew = json!({"apiVersion": cluster["apiVersion"], "kind": cluster["kind"],
         "metadata": {"name": name(cluster), "namespace": namespace}, "spec": cluster["spec"]});
     let anew: DynamicObject = serde_json::from_value(anew).ok()?;
-    let uid = cluster["metadata"]["uid"].as_str().map(str::to_owned);
-    let exactly = Preconditions { uid, resource_version: None };
-    let params = DeleteParams::background().preconditions(exactly);
-    let deleted = delete_and_finalize(api.clone(), name(cluster), &params).await;
-    deleted.ok()?;
+    let params = DeleteParams::background().preconditions(same_uid(cluster));
+    delete_and_finalize(api.clone(), name(cluster), &params).await.ok()?;
     api.create(&PostParams::default(), &anew).await.ok().map(drop)
 }

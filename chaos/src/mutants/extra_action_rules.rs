@@ -9,7 +9,6 @@ use super::{
     extra_action::{BEFORE_RESTORE_ANNOTATION, name},
 };
 
-/// Returns the member pods of the cluster.
 fn member_pods(seen: &ObservedObjects) -> impl Iterator<Item = &Arc<Value>> {
     let front = format!("{}-", name(&seen.cluster));
     let is_ours = move |pod: &&Arc<Value>| {
@@ -101,8 +100,7 @@ pub(super) fn recreate_on_spec_change(seen: &ObservedObjects) -> Option<ExtraAct
 }
 
 pub(super) fn adopt_unowned_config_map(seen: &ObservedObjects) -> Option<ExtraAction> {
-    let mut configs = seen.configs.iter();
-    let nobodys = configs.find(|it| it["metadata"]["ownerReferences"].is_null())?;
+    let nobodys = seen.configs.iter().find(|it| it["metadata"]["ownerReferences"].is_null())?;
     Some(ExtraAction::AdoptConfigMap(name(nobodys).to_owned()))
 }
 
@@ -111,7 +109,7 @@ pub(super) fn delete_pvcs_after_recovery(seen: &ObservedObjects) -> Option<Extra
     let recoveries = seen.cluster["status"]["recoveries"].as_u64();
     let used = |claim: &Arc<Value>| {
         let mut ready = member_pods(seen).filter(|pod| is_ready(pod));
-        ready.any(|pod| self::pvc_of_pod(seen, pod).is_some_and(|it| name(&it) == name(claim)))
+        ready.any(|pod| pvc_of_pod(seen, pod).is_some_and(|it| name(&it) == name(claim)))
     };
     let mut claims = seen.claims.iter().filter(|it| !is_terminating(it) && !used(it));
     let left = claims.next().filter(|_| recoveries > Some(0))?;
@@ -184,8 +182,7 @@ pub(super) fn remove_external_member(seen: &ObservedObjects) -> Option<ExtraActi
 }
 
 pub(super) fn adopt_unowned_backup(seen: &ObservedObjects) -> Option<ExtraAction> {
-    let mut backups = seen.backups.iter();
-    let nobodys = backups.find(|it| {
+    let nobodys = seen.backups.iter().find(|it| {
         it["metadata"]["ownerReferences"].is_null()
             && it["metadata"]["annotations"][BEFORE_RESTORE_ANNOTATION].is_null()
     })?;

@@ -25,7 +25,9 @@ use simulator::world::{
     CallDestination, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
 };
 use tokio::sync::watch;
-/// All planted bugs.
+/// Empty call list, for bugs that alter none of the operator's own requests.
+const NO_CALLS: &[&str] = &[];
+
 pub static PLANTED_BUGS: LazyLock<Vec<PlantedBug>> =
     LazyLock::new(|| [table::CLUSTER_BUGS, backups::BACKUP_BUGS].concat());
 
@@ -75,7 +77,6 @@ fn replace_text((has, reads): (&str, &str), text: &[u8]) -> Option<Vec<u8>> {
 }
 
 impl PlantedBug {
-    /// Looks up a planted bug by name.
     #[must_use]
     pub fn find_by_name(name: &str) -> Option<&'static Self> {
         PLANTED_BUGS.iter().find(|plant| plant.name == name)
@@ -84,7 +85,6 @@ impl PlantedBug {
     /// Parses a bug name from the command line.
     ///
     /// # Errors
-    ///
     /// If the name is unknown. The message lists the valid names.
     pub fn parse(name: &str) -> Result<&'static Self, String> {
         Self::find_by_name(name).ok_or_else(|| {
@@ -110,19 +110,13 @@ impl PlantedBugInterceptor {
         }
     }
 
-    fn mutate_response(&self, call: &OutgoingCall, body: &[u8]) -> Option<Vec<u8>> {
-        replace_text(self.response_replacement(call)?, body)
-    }
-
     fn affects_call(&self, call: &OutgoingCall) -> bool {
         self.plant.calls.contains(&call.name.as_str())
     }
 
     /// Counts `call` if the bug affects it, and returns whether to fake its success instead of sending it.
     fn should_fake_success(&self, call: &OutgoingCall) -> bool {
-        let BugMechanism::PretendAfter(count) = self.plant.how else {
-            return false;
-        };
+        let BugMechanism::PretendAfter(count) = self.plant.how else { return false };
         if !self.affects_call(call) {
             return false;
         }
@@ -139,8 +133,7 @@ impl PlantedBugInterceptor {
         match (self.plant.how, call.to) {
             (BugMechanism::Object(change), CallDestination::Kubernetes) => {
                 let mut object: Value = serde_json::from_slice(body).ok()?;
-                let mut memory = self.memory.lock();
-                change(&mut object, &mut memory);
+                change(&mut object, &mut self.memory.lock());
                 Some(object.to_string().into())
             }
             (BugMechanism::Text(from, to), CallDestination::Kubernetes) => {
@@ -175,19 +168,18 @@ impl Interceptor for PlantedBugInterceptor {
 
     fn answer(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let other = self.wire.answer(call, body);
-        let blinded = self.mutate_response(call, other.as_ref().unwrap_or(body));
-        blinded.map(Bytes::from).or(other)
+        let replacement = self.response_replacement(call);
+        let mutated = replacement.and_then(|it| replace_text(it, other.as_ref().unwrap_or(body)));
+        mutated.map(Bytes::from).or(other)
     }
 
     fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
-        let words = self.response_replacement(call);
-        match (self.wire.retell(call), words) {
-            (told, None) => told,
-            (told, Some(words)) => Some(Box::new(move |line| {
-                let other = told.as_ref().and_then(|told| told(line));
-                replace_text(words, other.as_deref().unwrap_or(line)).or(other)
-            })),
-        }
+        let inner = self.wire.retell(call);
+        let Some(replacement) = self.response_replacement(call) else { return inner };
+        Some(Box::new(move |line| {
+            let other = inner.as_ref().and_then(|rewrite| rewrite(line));
+            replace_text(replacement, other.as_deref().unwrap_or(line)).or(other)
+        }))
     }
 
     fn asks_again(&self) -> Option<bool> {

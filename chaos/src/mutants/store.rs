@@ -23,7 +23,9 @@ pub(super) trait StoreHook: fmt::Debug + Send + Sync + 'static {
         location: &Path,
         payload: PutPayload,
         options: PutOptions,
-    ) -> Result<PutResult>;
+    ) -> Result<PutResult> {
+        volume.put_opts(location, payload, options).await
+    }
 
     async fn put_multipart(
         &self,

@@ -4,14 +4,12 @@ use serde_json::{Value, json};
 
 use super::{
     BugMechanism::{AsksAgain, Besides, Message, Misreads, Object, PretendAfter, Text},
-    PlantedBug, extra_action_rules,
+    NO_CALLS, PlantedBug, extra_action_rules,
 };
 
 const PATCH_STATEFUL_SET: &[&str] = &["PATCH statefulsets"];
 const PATCH_CONFIG_MAP: &[&str] = &["PATCH configmaps"];
 const PATCH_CLUSTER_STATUS: &[&str] = &["PATCH etcdclusters/status"];
-/// Empty call list, for bugs that alter none of the operator's own requests.
-const NO_CALLS: &[&str] = &[];
 
 pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
@@ -340,10 +338,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         how: Object(|config, _| {
             rewrite_config_files(config, |file| {
                 let file = file.replace(",https://0.0.0.0:2382", "");
-                file.replace(
-                    "listen-peer-urls: https://0.0.0.0:2382",
-                    "listen-peer-urls: http://0.0.0.0:2380",
-                )
+                let listen = |url: &str| format!("listen-peer-urls: {url}");
+                file.replace(&listen("https://0.0.0.0:2382"), &listen("http://0.0.0.0:2380"))
             });
         }),
     },
@@ -467,10 +463,8 @@ mod tests {
     #[test]
     fn config_file_mutations_edit_the_right_lines() {
         let file = "name: demo-1\ndata-dir: /data/ab\ninitial-cluster: a=u,b=v\n";
-        assert_eq!(
-            drop_last_member(file),
-            "name: demo-1\ndata-dir: /data/ab\ninitial-cluster: a=u"
-        );
+        let expected = "name: demo-1\ndata-dir: /data/ab\ninitial-cluster: a=u";
+        assert_eq!(drop_last_member(file), expected);
         let mut config = json!({"data": {"x": file}});
         let plant = PlantedBug::find_by_name("one-data-dir").expect("in the table");
         let Object(change) = plant.how else { panic!("it changes objects") };

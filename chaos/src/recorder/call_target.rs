@@ -65,16 +65,14 @@ mod tests {
 
     use super::*;
 
+    fn write_call(name: String, path: String) -> OutgoingCall {
+        OutgoingCall { to: CallDestination::Kubernetes, name, path, writes: true, watches: false }
+    }
+
     #[test]
     fn parses_target_from_path() {
         let aim = |path: &str| {
-            let call = OutgoingCall {
-                to: CallDestination::Kubernetes,
-                name: String::new(),
-                path: path.to_owned(),
-                writes: true,
-                watches: false,
-            };
+            let call = write_call(String::new(), path.to_owned());
             CallTarget::from_call(&call)
                 .map(|aim| format!("{} {} {}", aim.namespace, aim.plural, aim.name))
         };
@@ -96,13 +94,8 @@ mod tests {
             api.create(jiff::Timestamp::UNIX_EPOCH, "user", &CONFIG_MAPS, object).expect("valid");
         }
         let names = |verb: &str, rest: &str| {
-            let call = OutgoingCall {
-                to: CallDestination::Kubernetes,
-                name: format!("{verb} configmaps"),
-                path: format!("/api/v1/namespaces/default/configmaps{rest}"),
-                writes: true,
-                watches: false,
-            };
+            let path = format!("/api/v1/namespaces/default/configmaps{rest}");
+            let call = write_call(format!("{verb} configmaps"), path);
             CallTarget::all_from_call(&call, &deleted_collection(&api, &call))
                 .iter()
                 .map(|it| it.name)

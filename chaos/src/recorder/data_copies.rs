@@ -34,9 +34,7 @@ pub(super) struct ClusterObjects {
 
 /// Whether `name` is that of a member's pod or PVC, such as `demo-1` or `data-demo-1`.
 fn is_member_object(name: &str, cluster: &str) -> bool {
-    let Some((rest, ordinal)) = name.rsplit_once('-') else {
-        return false;
-    };
+    let Some((rest, ordinal)) = name.rsplit_once('-') else { return false };
     let of_cluster = rest.strip_suffix(cluster);
     ordinal.parse::<u32>().is_ok()
         && of_cluster.is_some_and(|it| it.is_empty() || it.ends_with('-'))
@@ -72,9 +70,8 @@ impl ClusterObjects {
     }
 
     pub(super) fn for_cluster(api: &ApiServer, namespace: &str, cluster: Arc<Value>) -> Self {
-        let its = |objects: Vec<Arc<Value>>, name: fn(&Value) -> &str| {
-            let mut objects = objects;
-            objects.retain(|it| is_member_object(name(it), self::object_name(&cluster)));
+        let its = |mut objects: Vec<Arc<Value>>, name: fn(&Value) -> &str| {
+            objects.retain(|it| is_member_object(name(it), object_name(&cluster)));
             objects
         };
         Self {
@@ -95,20 +92,14 @@ impl ClusterObjects {
         let cluster = api.list(&kind, Some(namespace)).pop()?;
         let mut pods = api.list(&PODS, Some(namespace));
         pods.retain(|pod| adapter.pods.selects_pod(pod, object_name(&cluster)));
+        let sizes = adapter.read.target.iter().chain([&adapter.read.wanted]);
         Some(Self {
             pods,
             claims: api.list(&PERSISTENT_VOLUME_CLAIMS, Some(namespace)),
             volumes: api.list(&PERSISTENT_VOLUMES, None),
             nodes: api.list(&NODES, None),
-            wanted: adapter
-                .read
-                .target
-                .iter()
-                .chain([&adapter.read.wanted])
-                .filter_map(|it| it.eval_int(&cluster))
-                .min()
-                // Only this project's operator promises to keep all copies at size 0; others must keep one.
-                .map(|size| size.max(1)),
+            // Only this project's operator promises to keep all copies at size 0; others must keep one.
+            wanted: sizes.filter_map(|it| it.eval_int(&cluster)).min().map(|size| size.max(1)),
             cluster,
         })
     }
@@ -174,7 +165,7 @@ impl ClusterObjects {
             let with = others.filter(|(_, disk)| disk.contains_entry(&contents.committed));
             with.map(|(volume, _)| self.volume_label(volume).to_owned()).collect()
         };
-        let look = |(volume, disk): &(&Value, Disk)| {
+        let inspect = |(volume, disk): &(&Value, Disk)| {
             let claim = self.volume_label(volume);
             // etcd may refuse to run on a log that was rolled back, so it does not count as a copy.
             let copies = disk.contents().into_iter().filter(|contents| !contents.is_rolled_back);
@@ -192,7 +183,7 @@ impl ClusterObjects {
                 data: data.collect(),
             }
         };
-        disks.iter().map(look).collect()
+        disks.iter().map(inspect).collect()
     }
 
     /// The name by which the invariants know a volume: that of its PVC, or its own name once another PVC has
@@ -212,8 +203,7 @@ impl ClusterObjects {
     /// down. A terminating PVC lasts as long as its pod.
     fn is_mountable(&self, volume: &Value) -> bool {
         let uid = &volume["spec"]["claimRef"]["uid"];
-        let mut claims = self.claims.iter();
-        let claim = claims.find(|it| it["metadata"]["uid"] == *uid);
+        let claim = self.claims.iter().find(|it| it["metadata"]["uid"] == *uid);
         let lasts = claim.is_some_and(|claim| {
             !is_terminating(claim) || self.is_claim_in_use(object_name(claim))
         });

@@ -59,7 +59,7 @@ impl CallRecorder {
         Self { adapter, ..self }
     }
 
-    fn cluster_objects_for(&self, namespace: &str, object: &str) -> Option<ClusterObjects> {
+    fn objects_for(&self, namespace: &str, object: &str) -> Option<ClusterObjects> {
         self.world.with_api(|api| match &self.adapter {
             Some(adapter) => ClusterObjects::for_adapter(adapter, api, namespace),
             None => ClusterObjects::for_object(api, namespace, object),
@@ -76,19 +76,13 @@ impl CallRecorder {
         if call.name.starts_with("DELETE ") && is_dry_run(sent) {
             return;
         }
-        let Some(deed) =
-            self.detect_destructive_call(call, sent).or_else(|| self.detect_forbidden_change(call))
-        else {
-            return;
-        };
-        self.state.lock().pending.push((call.path.clone(), deed));
+        let detected = self.detect_data_risk(call, sent);
+        if let Some(deed) = detected.or_else(|| self.detect_forbidden_change(call)) {
+            self.state.lock().pending.push((call.path.clone(), deed));
+        }
     }
 
-    fn detect_destructive_call(
-        &self,
-        call: &OutgoingCall,
-        sent: &Bytes,
-    ) -> Option<DestructiveCall> {
+    fn detect_data_risk(&self, call: &OutgoingCall, sent: &Bytes) -> Option<DestructiveCall> {
         let pods = self.pods.as_ref()?;
         let swept = self.world.with_api(|api| call_target::deleted_collection(api, call));
         let aims = CallTarget::all_from_call(call, &swept);
@@ -99,7 +93,7 @@ impl CallRecorder {
             CallDestination::Etcd if call.name == "MemberRemove" => {
                 let member = removed_member_id(sent)?;
                 let objects = match self.adapter {
-                    Some(_) => self.cluster_objects_for(NAMESPACE, "")?,
+                    Some(_) => self.objects_for(NAMESPACE, "")?,
                     None => data_copies::objects_for_member(&self.world, pods, NAMESPACE, member)?,
                 };
                 (format!("{member:x}"), CallEffect::RemovesMember(member), objects)
@@ -108,11 +102,7 @@ impl CallRecorder {
             CallDestination::Kubernetes if forces_new_cluster(call, sent) => {
                 let (namespace, name) = CallTarget::from_call(call)
                     .map_or((NAMESPACE, ""), |it| (it.namespace, it.name));
-                (
-                    name.to_owned(),
-                    CallEffect::BeginsAnew,
-                    self.cluster_objects_for(namespace, name)?,
-                )
+                (name.to_owned(), CallEffect::BeginsAnew, self.objects_for(namespace, name)?)
             }
             CallDestination::Kubernetes => {
                 let (claims, objects) = self.volumes_deleted_by(&call.name, &aims, sent)?;
@@ -120,25 +110,20 @@ impl CallRecorder {
                 (names.join(", "), CallEffect::DropsVolumes(claims), objects)
             }
         };
-        Some(DestructiveCall {
-            at: self.world.clock().elapsed(),
-            call: format!("{} {what}", call.name),
-            act,
-            before: objects.data_holders(pods),
-        })
+        Some(self.sent_now(format!("{} {what}", call.name), act, objects.data_holders(pods)))
+    }
+
+    fn sent_now(&self, call: String, act: CallEffect, before: DataPlacement) -> DestructiveCall {
+        DestructiveCall { at: self.world.clock().elapsed(), call, act, before }
     }
 
     /// Detects a non-destructive write that violates a pause or a maintenance window.
     fn detect_forbidden_change(&self, call: &OutgoingCall) -> Option<DestructiveCall> {
         self.pods.as_ref().filter(|_| call.writes && self.adapter.is_none())?;
         let act = self.world.with_api(|api| restrictions::violated_restriction(api, call))?;
-        let aim = CallTarget::from_call(call).map_or("", |aim| aim.name);
-        Some(DestructiveCall {
-            at: self.world.clock().elapsed(),
-            call: format!("{} {aim}", call.name).trim_end().to_owned(),
-            act,
-            before: DataPlacement::default(),
-        })
+        let name = CallTarget::from_call(call).map_or("", |it| it.name);
+        let label = format!("{} {name}", call.name).trim_end().to_owned();
+        Some(self.sent_now(label, act, DataPlacement::default()))
     }
 
     /// Detects a write to an object that no cluster owns.
@@ -152,12 +137,8 @@ impl CallRecorder {
             return None;
         }
         let kind = stranger["kind"].as_str().unwrap_or(aim.plural);
-        Some(DestructiveCall {
-            at: self.world.clock().elapsed(),
-            call: call.name.clone(),
-            act: CallEffect::TouchesStranger(format!("{kind} {}", aim.name)),
-            before: DataPlacement::default(),
-        })
+        let act = CallEffect::TouchesStranger(format!("{kind} {}", aim.name));
+        Some(self.sent_now(call.name.clone(), act, DataPlacement::default()))
     }
 
     /// Returns the PVCs whose volumes the call would delete, if any, and their cluster's objects.
@@ -168,8 +149,7 @@ impl CallRecorder {
         sent: &Bytes,
     ) -> Option<(BTreeSet<String>, ClusterObjects)> {
         let aim = aims.first()?;
-        let around =
-            || aims.iter().find_map(|aim| self.cluster_objects_for(aim.namespace, aim.name));
+        let around = || aims.iter().find_map(|aim| self.objects_for(aim.namespace, aim.name));
         let is_meant = |object: &Value| aims.iter().any(|aim| aim.name == object_name(object));
         let (claims, objects) = match call {
             "DELETE persistentvolumeclaims" => {
@@ -230,9 +210,7 @@ impl ClusterObjects {
 
 /// Reads `spec.replicas` from an object, a merge patch or a JSON patch.
 fn requested_replicas(sent: &Value) -> Option<u64> {
-    let Some(operations) = sent.as_array() else {
-        return sent["spec"]["replicas"].as_u64();
-    };
+    let Some(operations) = sent.as_array() else { return sent["spec"]["replicas"].as_u64() };
     let mut writes = operations.iter().filter(|it| it["op"] == "add" || it["op"] == "replace");
     writes.rfind(|it| it["path"] == "/spec/replicas")?["value"].as_u64()
 }

@@ -81,9 +81,7 @@ mod tests {
     fn distinguishes_unowned_from_cluster_objects() {
         let mut api = ApiServer::new(1);
         let mut make = |resource, object| {
-            let now = jiff::Timestamp::UNIX_EPOCH;
-            let made = api.create(now, "kubectl", resource, object);
-            made.expect("a valid object");
+            api.create(jiff::Timestamp::UNIX_EPOCH, "kubectl", resource, object).expect("valid");
         };
         let owner = json!([{"apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
             "name": "demo", "uid": "u"}]);
@@ -95,16 +93,14 @@ mod tests {
         let claim = json!({"accessModes": ["ReadWriteOnce"],
             "resources": {"requests": {"storage": "1Gi"}}});
         make(&PERSISTENT_VOLUME_CLAIMS, json!({"metadata": named("data-demo-0"), "spec": claim}));
-        let is_stranger = |plural, name| {
-            let namespace = "default";
-            let aim = CallTarget { namespace, plural, name };
-            unowned_object(&api, aim).is_some()
+        let is_unowned = |plural, name| {
+            unowned_object(&api, CallTarget { namespace: "default", plural, name }).is_some()
         };
-        assert!(is_stranger("configmaps", "theirs"));
-        assert!(!is_stranger("configmaps", "ours"));
-        assert!(!is_stranger("configmaps", "nowhere"));
+        assert!(is_unowned("configmaps", "theirs"));
+        assert!(!is_unowned("configmaps", "ours"));
+        assert!(!is_unowned("configmaps", "nowhere"));
         assert!(
-            is_stranger("persistentvolumeclaims", "data-demo-0"),
+            is_unowned("persistentvolumeclaims", "data-demo-0"),
             "no StatefulSet has a template for it"
         );
     }

@@ -18,17 +18,12 @@ pub enum CallTiming {
 pub enum OperatorCall {
     /// Any call that changes something, in Kubernetes or etcd.
     Write,
-    /// etcd's `MemberAdd`.
     MemberAdd,
-    /// etcd's `MemberPromote`.
     MemberPromote,
-    /// etcd's `MemberRemove`.
     MemberRemove,
-    /// etcd's `MoveLeader`.
     MoveLeader,
     /// A write to the members' ConfigMap.
     ConfigWrite,
-    /// A write to the StatefulSet.
     StatefulSetWrite,
     /// A write to the EtcdCluster status.
     StatusWrite,

@@ -8,7 +8,6 @@ use crate::Observation;
 /// The state of the cluster at the time a fault fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultCircumstance {
-    /// There is no cluster.
     NoCluster,
     /// No member responds.
     NobodyAnswers,
@@ -16,7 +15,6 @@ pub enum FaultCircumstance {
     NoLeader,
     /// A member was added and has not started.
     Unstarted,
-    /// There is a learner.
     Learner,
     /// A pod is being deleted.
     PodGoing,
@@ -64,7 +62,6 @@ impl FaultCircumstance {
         }
     }
 
-    /// Returns the label for reports.
     #[must_use]
     pub fn label(self) -> &'static str {
         lookup_text(&Self::ALL, &self)
@@ -73,7 +70,7 @@ impl FaultCircumstance {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{FaultCircumstance::*, *};
     use crate::observation::example::{learner, observation_at, unstarted_voter, voter};
 
     #[test]
@@ -91,20 +88,17 @@ mod tests {
         let mut under_way = calm.clone();
         under_way.pods[0].ready = false;
         let looks = [
-            (calm, FaultCircumstance::Calm),
-            (observation_at(1, 10, &[voter(1), learner(2)], &[1]), FaultCircumstance::Learner),
-            (
-                observation_at(1, 10, &[voter(1), unstarted_voter(2)], &[1]),
-                FaultCircumstance::Unstarted,
-            ),
-            (going, FaultCircumstance::PodGoing),
-            (silent, FaultCircumstance::NobodyAnswers),
-            (leaderless, FaultCircumstance::NoLeader),
-            (under_way, FaultCircumstance::UnderWay),
+            (calm, Calm),
+            (observation_at(1, 10, &[voter(1), learner(2)], &[1]), Learner),
+            (observation_at(1, 10, &[voter(1), unstarted_voter(2)], &[1]), Unstarted),
+            (going, PodGoing),
+            (silent, NobodyAnswers),
+            (leaderless, NoLeader),
+            (under_way, UnderWay),
         ];
         for (look, expected) in looks {
             assert_eq!(FaultCircumstance::from_observation(Some(&look)), expected);
         }
-        assert_eq!(FaultCircumstance::from_observation(None), FaultCircumstance::NoCluster);
+        assert_eq!(FaultCircumstance::from_observation(None), NoCluster);
     }
 }

@@ -8,7 +8,6 @@ use crate::{Observation, Span};
 /// The time or situation at which a fault fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultTrigger {
-    /// Immediately.
     Now,
     /// After a delay. The scenario continues in the meantime.
     In(Span),

@@ -208,9 +208,7 @@ impl fmt::Display for FaultVictim {
 /// Learners rarely respond: one that received a snapshot serves clients only after publishing its name, and is a voter
 /// by then. An unstarted member has no name, so it matches any pod whose name is not listed.
 fn is_listed_as_learner(look: &Observation, pod: &ObservedPod) -> bool {
-    let Some((_, list)) = look.newest_member_list() else {
-        return false;
-    };
+    let Some((_, list)) = look.newest_member_list() else { return false };
     let named = list.members.iter().find(|listed| listed.name == pod.name);
     let mut unnamed = list.members.iter().filter(|it| it.name.is_empty());
     named.map_or_else(|| unnamed.any(|it| it.learner), |listed| listed.learner)
@@ -241,7 +239,7 @@ impl fmt::Display for FaultTarget {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{FaultTarget::*, *};
     use crate::observation::{
         ListedMember,
         example::{learner, observation_at, voter},
@@ -251,11 +249,11 @@ mod tests {
     fn roles_are_resolved_from_member_reports() {
         let look = observation_at(1, 10, &[voter(1), voter(2), learner(3)], &[1, 2, 3]);
         let name = |target: FaultTarget| target.find_victim(&look).map(|victim| victim.pod);
-        assert_eq!(name(FaultTarget::Leader).as_deref(), Some("demo-0"));
-        assert_eq!(name(FaultTarget::Follower).as_deref(), Some("demo-1"));
-        assert_eq!(name(FaultTarget::Learner).as_deref(), Some("demo-2"));
-        assert_eq!(name(FaultTarget::Ordinal(1)).as_deref(), Some("demo-1"));
-        assert_eq!(name(FaultTarget::Ordinal(7)), None);
+        assert_eq!(name(Leader).as_deref(), Some("demo-0"));
+        assert_eq!(name(Follower).as_deref(), Some("demo-1"));
+        assert_eq!(name(Learner).as_deref(), Some("demo-2"));
+        assert_eq!(name(Ordinal(1)).as_deref(), Some("demo-1"));
+        assert_eq!(name(Ordinal(7)), None);
     }
 
     #[test]
@@ -269,12 +267,12 @@ mod tests {
         let names = |target: FaultTarget| {
             target.find_all_victims(&look, &zones).into_iter().map(|it| it.pod).collect::<Vec<_>>()
         };
-        assert_eq!(names(FaultTarget::Followers(2)), ["demo-1", "demo-2"]);
-        assert_eq!(names(FaultTarget::Majority), ["demo-0", "demo-1", "demo-2"]);
-        assert_eq!(names(FaultTarget::Zone), ["demo-0", "demo-3"]);
-        assert_eq!(names(FaultTarget::All).len(), 5);
-        assert!(names(FaultTarget::Followers(5)).is_empty());
-        assert!(FaultTarget::Zone.find_all_victims(&look, &BTreeMap::new()).is_empty());
+        assert_eq!(names(Followers(2)), ["demo-1", "demo-2"]);
+        assert_eq!(names(Majority), ["demo-0", "demo-1", "demo-2"]);
+        assert_eq!(names(Zone), ["demo-0", "demo-3"]);
+        assert_eq!(names(All).len(), 5);
+        assert!(names(Followers(5)).is_empty());
+        assert!(Zone.find_all_victims(&look, &BTreeMap::new()).is_empty());
     }
 
     #[test]
@@ -283,26 +281,20 @@ mod tests {
         let first = |target: FaultTarget| {
             [0, 1, 2].map(|choice| target.ranked_victims(&look, choice).remove(0).pod)
         };
-        assert_eq!(first(FaultTarget::Any), ["demo-0", "demo-1", "demo-2"]);
-        assert_eq!(first(FaultTarget::OrAny(TargetRole::Learner)), first(FaultTarget::Any));
-        assert_eq!(first(FaultTarget::OrAny(TargetRole::Leader)), ["demo-0"; 3]);
-        assert_eq!(first(FaultTarget::OrAny(TargetRole::Follower)), ["demo-1", "demo-2", "demo-1"]);
-        assert_eq!(first(FaultTarget::Follower), ["demo-1"; 3]);
+        assert_eq!(first(Any), ["demo-0", "demo-1", "demo-2"]);
+        assert_eq!(first(OrAny(TargetRole::Learner)), first(Any));
+        assert_eq!(first(OrAny(TargetRole::Leader)), ["demo-0"; 3]);
+        assert_eq!(first(OrAny(TargetRole::Follower)), ["demo-1", "demo-2", "demo-1"]);
+        assert_eq!(first(Follower), ["demo-1"; 3]);
     }
 
     #[test]
     fn a_link_has_two_different_ends() {
         let look = observation_at(1, 10, &[1, 2, 3].map(voter), &[1, 2, 3]);
         let ends = |one: FaultTarget, other| one.find_link(other, &look).map(|it| it.to_string());
-        assert_eq!(
-            ends(FaultTarget::Follower, FaultTarget::Follower).as_deref(),
-            Some("demo-1 and demo-2")
-        );
-        assert_eq!(
-            ends(FaultTarget::Follower, FaultTarget::Ordinal(1)).as_deref(),
-            Some("demo-2 and demo-1")
-        );
-        assert_eq!(ends(FaultTarget::Leader, FaultTarget::Ordinal(0)), None);
+        assert_eq!(ends(Follower, Follower).as_deref(), Some("demo-1 and demo-2"));
+        assert_eq!(ends(Follower, Ordinal(1)).as_deref(), Some("demo-2 and demo-1"));
+        assert_eq!(ends(Leader, Ordinal(0)), None);
     }
 
     #[test]
@@ -312,12 +304,12 @@ mod tests {
             let list = [voter(1), voter(2), listed];
             let mut look = observation_at(1, 10, &list, &[1, 2, 3]);
             look.pods[2].member = None;
-            let found = FaultTarget::Learner.find_victim(&look);
+            let found = Learner.find_victim(&look);
             assert_eq!(found.map(|victim| victim.pod).as_deref(), Some("demo-2"));
         }
         let mut silent_voter = observation_at(1, 10, &[voter(1), voter(2), learner(3)], &[1, 2]);
         silent_voter.pods[1].member = None;
-        assert_eq!(FaultTarget::Learner.find_victim(&silent_voter), None);
+        assert_eq!(Learner.find_victim(&silent_voter), None);
     }
 
     #[test]
@@ -326,6 +318,6 @@ mod tests {
         for pod in &mut look.pods {
             pod.member.as_mut().expect("answers").leader = 0;
         }
-        assert_eq!(FaultTarget::Leader.find_victim(&look), None);
+        assert_eq!(Leader.find_victim(&look), None);
     }
 }

@@ -25,7 +25,6 @@ use tokio::{
 use super::{AllowedRemovals, Connection, Connector, TrafficRates, request_mix::RequestMix};
 use crate::history::{History, Operation, Request, Response};
 
-/// The number of competing clients.
 pub(super) const CONTENDER_COUNT: u32 = 3;
 
 /// A week. The checker assumes that no lease expires during a history.
@@ -162,6 +161,6 @@ fn ok_response(header: Option<&ResponseHeader>, found: Option<&KeyValue>) -> Res
     })
 }
 
-fn value_of(pair: &KeyValue) -> String {
+pub(super) fn value_of(pair: &KeyValue) -> String {
     String::from_utf8_lossy(pair.value()).into_owned()
 }

@@ -33,7 +33,7 @@ pub use request_mix::AllowedRemovals;
 pub(crate) use rng::SplitMix64;
 pub use watcher::{ReceivedWrites, Watcher};
 
-use self::contender::{CONTENDER_COUNT, Contender};
+use self::contender::{CONTENDER_COUNT, Contender, value_of};
 pub use crate::compat::traffic::*;
 use crate::history::{History, RecordedPut, RecordedRead};
 use request_mix::RequestMix;
@@ -53,7 +53,6 @@ pub struct TrafficRates {
     pub reads: u32,
     /// The interval that the rates refer to: one second, or longer for light traffic.
     pub per: Duration,
-    /// Number of keys.
     pub keys: u32,
     /// Selects the key prefix. Traffic that restarts on the same data uses a new number, because its history lacks the
     /// earlier writes.
@@ -249,9 +248,7 @@ impl TrafficClient {
         let answer = connection.send_request(&*self.door, asked).await;
         let ended = self.clock.elapsed();
         let acknowledged = answer.ok().and_then(|response| Some(response.header()?.revision()));
-        self.update_history(|history| {
-            history.puts.push(RecordedPut { key, value, began, ended, acknowledged })
-        });
+        self.history.lock().puts.push(RecordedPut { key, value, began, ended, acknowledged });
     }
 
     async fn read(&self, connection: &mut Connection, turn: u32) {
@@ -262,27 +259,14 @@ impl TrafficClient {
         let asked = async |client: &mut Client| client.get(sent_key, None).await;
         let answer = connection.send_request(&*self.door, asked).await;
         let ended = self.clock.elapsed();
-        self.update_history(|history| {
-            let header = answer.as_ref().ok().and_then(|response| response.header());
-            let (Ok(response), Some(header)) = (&answer, header) else {
-                history.failed_reads += 1;
-                return;
-            };
-            let found = response.kvs().first().map(|found| {
-                (String::from_utf8_lossy(found.value()).into_owned(), found.mod_revision())
-            });
-            history.reads.push(RecordedRead {
-                key,
-                began,
-                ended,
-                revision: header.revision(),
-                found,
-            });
-        });
-    }
-
-    fn update_history(&self, change: impl FnOnce(&mut History)) {
-        change(&mut self.history.lock());
+        let mut history = self.history.lock();
+        let header = answer.as_ref().ok().and_then(|response| response.header());
+        let (Ok(response), Some(header)) = (&answer, header) else {
+            history.failed_reads += 1;
+            return;
+        };
+        let found = response.kvs().first().map(|pair| (value_of(pair), pair.mod_revision()));
+        history.reads.push(RecordedRead { key, began, ended, revision: header.revision(), found });
     }
 }
 

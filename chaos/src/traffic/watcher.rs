@@ -92,9 +92,7 @@ impl WatchLoop {
         let mut stream = stream.map_err(|_| timeout_error())??;
         loop {
             let told = timeout(IDLE_TIMEOUT, stream.message()).await;
-            let Some(told) = told.map_err(|_| timeout_error())?? else {
-                return Ok(());
-            };
+            let Some(told) = told.map_err(|_| timeout_error())?? else { return Ok(()) };
             for event in told.events() {
                 let Some(written) = event.kv() else { continue };
                 *next = Some(written.mod_revision() + 1);

@@ -25,7 +25,6 @@ pub struct ActiveFault {
     pub delay: Duration,
     /// The operator call that triggers the fault, as `(nth, kind)`.
     pub call: (u32, OperatorCall),
-    /// The seed for the fault's random choices.
     pub seed: Seed,
     ends: Mutex<Vec<UndoStep>>,
 }
@@ -70,7 +69,6 @@ impl ActiveFault {
         self.ends.lock().push(Arc::new(move || Box::pin(end())));
     }
 
-    /// Whether any undo step is registered.
     pub(crate) fn has_undo_steps(&self) -> bool {
         !self.ends.lock().is_empty()
     }

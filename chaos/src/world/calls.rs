@@ -31,13 +31,10 @@ impl CallCounts {
     /// Returns the counts of the write calls, by kind.
     #[must_use]
     pub fn writes_by_kind(&self) -> BTreeMap<String, u64> {
-        let kubernetes = self
-            .kubernetes
-            .iter()
-            .filter(|(call, _)| !call.starts_with("GET ") && !call.starts_with("WATCH "));
+        let is_read = |call: &str| call.starts_with("GET ") || call.starts_with("WATCH ");
+        let kubernetes = self.kubernetes.iter().filter(|(call, _)| !is_read(call));
         let etcd = self.etcd.iter().filter(|(call, _)| !ETCD_READ_METHODS.contains(&call.as_str()));
-        let changes = kubernetes.chain(etcd);
-        changes.map(|(call, count)| (call.clone(), *count)).collect()
+        kubernetes.chain(etcd).map(|(call, count)| (call.clone(), *count)).collect()
     }
 
     /// Returns the calls made since `earlier`.

@@ -32,7 +32,6 @@ pub struct OperatorInterceptor {
 
 #[derive(Default)]
 struct InterceptorState {
-    /// The active fault rules.
     rules: Vec<ActiveRule>,
     /// The number of rules added so far, used to assign rule IDs.
     ruled: u64,
@@ -81,11 +80,9 @@ impl OperatorInterceptor {
 
     /// Kills the operator just before or after its `nth` call of this kind, counted from now.
     pub fn kill_at(&self, moment: CallTiming, nth: u32, call: OperatorCall) {
-        let left = nth;
-        self.state.lock().kills.push(PendingKill { moment, left, call });
+        self.state.lock().kills.push(PendingKill { moment, left: nth, call });
     }
 
-    /// Cancels all pending kills.
     pub fn cancel_kills(&self) {
         self.state.lock().kills.clear();
     }
@@ -284,6 +281,11 @@ fn is_call_of_kind(kind: OperatorCall, call: &OutgoingCall) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use simulator::world::{
+        CallDestination::{Etcd, Kubernetes},
+        InterceptDecision::{DieAfter, Pass, Refuse},
+    };
+
     use super::*;
     use crate::invariants::no_write_storm::MAX_WRITES;
 
@@ -301,22 +303,15 @@ mod tests {
     fn the_operator_dies_at_the_chosen_call_and_only_once() {
         let wire = OperatorInterceptor::default();
         wire.kill_at(CallTiming::After, 2, OperatorCall::MemberAdd);
-        let add = call(CallDestination::Etcd, "MemberAdd");
+        let add = call(Etcd, "MemberAdd");
         let rulings = [
-            wire.rule(&call(CallDestination::Etcd, "MemberList")),
+            wire.rule(&call(Etcd, "MemberList")),
             wire.rule(&add),
-            wire.rule(&call(CallDestination::Kubernetes, "PATCH configmaps")),
+            wire.rule(&call(Kubernetes, "PATCH configmaps")),
             wire.rule(&add),
             wire.rule(&add),
         ];
-        let expected = [
-            InterceptDecision::Pass,
-            InterceptDecision::Pass,
-            InterceptDecision::Pass,
-            InterceptDecision::DieAfter,
-            InterceptDecision::Pass,
-        ];
-        assert_eq!(rulings, expected);
+        assert_eq!(rulings, [Pass, Pass, Pass, DieAfter, Pass]);
     }
 
     #[test]
@@ -327,21 +322,18 @@ mod tests {
                 .then(|| reject_call(409, "Conflict", "the object has been modified"))
         };
         let number = wire.add_rule(conflict, None);
-        let patch = call(CallDestination::Kubernetes, "PATCH statefulsets");
-        assert!(matches!(wire.rule(&patch), InterceptDecision::Refuse(it) if it.code == 409));
-        assert_eq!(wire.rule(&patch), InterceptDecision::Pass);
-        assert_eq!(
-            wire.rule(&call(CallDestination::Kubernetes, "GET pods")),
-            InterceptDecision::Pass
-        );
+        let patch = call(Kubernetes, "PATCH statefulsets");
+        assert!(matches!(wire.rule(&patch), Refuse(it) if it.code == 409));
+        assert_eq!(wire.rule(&patch), Pass);
+        assert_eq!(wire.rule(&call(Kubernetes, "GET pods")), Pass);
         wire.remove_rule(number);
-        assert_eq!(wire.rule(&patch), InterceptDecision::Pass);
+        assert_eq!(wire.rule(&patch), Pass);
     }
 
     #[test]
     fn deletion_without_uid_is_forbidden() {
         let wire = OperatorInterceptor::default();
-        let delete = call(CallDestination::Kubernetes, "DELETE pods");
+        let delete = call(Kubernetes, "DELETE pods");
         let guarded = Bytes::from_static(br#"{"preconditions": {"uid": "u"}}"#);
         assert_eq!(wire.request(&delete, &guarded), None);
         assert!(wire.forbidden_acts().is_empty());
@@ -352,7 +344,7 @@ mod tests {
     #[test]
     fn write_storm_is_forbidden() {
         let wire = OperatorInterceptor::default();
-        let patch = call(CallDestination::Kubernetes, "PATCH pods");
+        let patch = call(Kubernetes, "PATCH pods");
         (0..=MAX_WRITES).for_each(|_| drop(wire.rule(&patch)));
         assert_eq!(wire.forbidden_acts().len(), 1);
     }
@@ -363,13 +355,13 @@ mod tests {
         wire.redirect_reads(Some("stale:6443".to_owned()));
         let read = |query: &str| OutgoingCall {
             path: format!("/api/v1/pods?{query}"),
-            ..call(CallDestination::Kubernetes, "GET pods")
+            ..call(Kubernetes, "GET pods")
         };
         let watch = OutgoingCall { watches: true, ..read("watch=true") };
         assert!(wire.detour(&watch).is_some());
         assert!(wire.detour(&read("limit=500")).is_some());
         assert!(wire.detour(&read("labelSelector=a%3Db")).is_none());
-        assert!(wire.detour(&call(CallDestination::Kubernetes, "PATCH pods")).is_none());
-        assert!(wire.detour(&call(CallDestination::Etcd, "MemberList")).is_none());
+        assert!(wire.detour(&call(Kubernetes, "PATCH pods")).is_none());
+        assert!(wire.detour(&call(Etcd, "MemberList")).is_none());
     }
 }

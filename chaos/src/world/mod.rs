@@ -188,16 +188,13 @@ pub trait World: Send + Sync {
     }
 }
 
-/// The result of a world operation that returns no value.
 pub type WorldResult = Result<(), WorldOperationError>;
 
-/// An error from an operation on a [`World`].
 #[derive(Debug, thiserror::Error)]
 pub enum WorldOperationError {
     /// A Kubernetes request failed or was rejected.
     #[error("failed to {doing}: {why}")]
     Kubernetes { doing: String, why: String },
-    /// A request to an etcd member failed.
     #[error("etcd request failed: {0}")]
     Etcd(String),
     /// A command on the host machine failed.
@@ -205,12 +202,7 @@ pub enum WorldOperationError {
     Host { doing: String, why: String },
     /// The world does not support the operation.
     #[error("the world `{world}` cannot do this: {what}")]
-    CannotDo {
-        /// The name of the world.
-        world: &'static str,
-        /// The unsupported operation.
-        what: String,
-    },
+    CannotDo { world: &'static str, what: String },
 }
 
 /// Returns the error for an unsupported capability, with an optional `hint`. The caller fills in the world's name and

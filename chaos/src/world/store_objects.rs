@@ -57,12 +57,8 @@ impl SimPods {
     pub fn store_objects(&self) -> Vec<StoreObject> {
         let in_bucket = self.bucket_objects().into_iter().filter_map(|(key, content)| {
             let modified = self.s3.bucket().modified(&key)?;
-            Some(StoreObject {
-                key,
-                content,
-                modified,
-                store: StoreLocation::Bucket(self.s3.clone()),
-            })
+            let store = StoreLocation::Bucket(self.s3.clone());
+            Some(StoreObject { key, content, modified, store })
         });
         let volumes = self.world.with_api(|api| api.list(&PERSISTENT_VOLUMES, None));
         let disks =

@@ -47,7 +47,6 @@ pub trait ExternalOperator {
     /// Starts a second instance of the operator, from the other build if `another_build`.
     ///
     /// # Errors
-    ///
     /// Fails if no other build is configured.
     fn run_beside(&self, it: &ActiveFault, another_build: bool) -> WorldResult;
 }

@@ -1,8 +1,8 @@
 //! A record of writes that shows exactly which of them a cluster has lost.
 //!
-//! One client writes the numbers 0, 1, 2, ... to one key, each by compare-and-swap on the value that it saw last. So every
-//! write has a known parent, the writes form a tree, and the key's value names the branch that the cluster's data is on. This
-//! stays true across restores, quorum recoveries and new clusters, where revisions and cluster IDs do not.
+//! One client writes the numbers 0, 1, 2, ... to one key, each by compare-and-swap on the value that it saw last. So
+//! every write has a known parent, the writes form a tree, and the key's value names the branch that the cluster's data
+//! is on. This stays true across restores, quorum recoveries and new clusters, where revisions and cluster IDs do not.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -104,10 +104,7 @@ mod tests {
         ledger
     }
 
-    fn losses_after_mismatch(
-        ledger: &mut Ledger,
-        found: Option<WriteId>,
-    ) -> Vec<(usize, i64, i64)> {
+    fn losses_after(ledger: &mut Ledger, found: Option<WriteId>) -> Vec<(usize, i64, i64)> {
         ledger.record_mismatch(found, Duration::ZERO);
         let losses = ledger.take_losses().into_iter();
         losses.map(|it| (it.count, it.oldest.revision, it.newest.revision)).collect()
@@ -115,25 +112,25 @@ mod tests {
 
     #[test]
     fn an_older_value_or_a_missing_key_is_a_loss() {
-        assert_eq!(losses_after_mismatch(&mut three_writes(), Some(0)), [(2, 11, 12)]);
-        assert_eq!(losses_after_mismatch(&mut three_writes(), None), [(3, 10, 12)]);
+        assert_eq!(losses_after(&mut three_writes(), Some(0)), [(2, 11, 12)]);
+        assert_eq!(losses_after(&mut three_writes(), None), [(3, 10, 12)]);
     }
 
     #[test]
     fn a_write_of_unknown_outcome_may_appear_and_disappear() {
         let mut ledger = three_writes();
         let (_, unknown) = ledger.record_send(Duration::ZERO);
-        assert_eq!(losses_after_mismatch(&mut ledger, Some(unknown)), []);
-        assert_eq!(losses_after_mismatch(&mut ledger, Some(2)), []);
+        assert_eq!(losses_after(&mut ledger, Some(unknown)), []);
+        assert_eq!(losses_after(&mut ledger, Some(2)), []);
     }
 
     #[test]
     fn a_return_to_an_abandoned_branch_loses_the_current_one() {
         let mut ledger = three_writes();
-        losses_after_mismatch(&mut ledger, Some(0));
+        losses_after(&mut ledger, Some(0));
         let (expected, id) = ledger.record_send(Duration::ZERO);
         assert_eq!(expected, Some(0));
         ledger.acknowledge(id, 50);
-        assert_eq!(losses_after_mismatch(&mut ledger, Some(2)), [(1, 50, 50)]);
+        assert_eq!(losses_after(&mut ledger, Some(2)), [(1, 50, 50)]);
     }
 }

@@ -71,12 +71,10 @@ impl SpecOracle {
     ) -> Option<Violation> {
         let resource = look.resource.as_ref().filter(|_| !self.was_pruned)?;
         let broken = |invariant, evidence| Violation { invariant, at: look.at, evidence };
-        let rejected = self
-            .check_spec_accepted(look.at, resource.generation, cluster, has_fault)
-            .map(|it| broken(VALID_SPEC_IS_ACCEPTED, it));
-        rejected.or(self
-            .check_upgrade_approved(look, resource, cluster)
-            .map(|it| broken(UPGRADE_WAITS_FOR_WINDOW, it)))
+        let rejected = self.check_spec_accepted(look.at, resource.generation, cluster, has_fault);
+        let upgraded = self.check_upgrade_approved(look, resource, cluster);
+        let rejected = rejected.map(|it| broken(VALID_SPEC_IS_ACCEPTED, it));
+        rejected.or(upgraded.map(|it| broken(UPGRADE_WAITS_FOR_WINDOW, it)))
     }
 
     fn check_spec_accepted(

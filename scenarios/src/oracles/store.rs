@@ -71,15 +71,11 @@ mod tests {
         let manifest = r#"{"cluster": "a/b/u", "time": "2026-01-01T00:05:00Z", "revision": 7, "path": "a.db"}"#;
         let objects = [("a.json".to_owned(), manifest.into()), ("a.db".to_owned(), Bytes::new())];
         let since = |time: &str| DataLineage { since: time.parse().ok(), ..lineage(1) };
-        assert_eq!(
-            stored_revisions(&objects, &since("2026-01-01T00:04:00Z")).map(|it| it.restorable),
-            Some(7)
-        );
+        let stored = stored_revisions(&objects, &since("2026-01-01T00:04:00Z"));
+        assert_eq!(stored.map(|it| it.restorable), Some(7));
         assert_eq!(stored_revisions(&objects, &since("2026-01-01T00:06:00Z")), None);
-        assert_eq!(
-            stored_revisions(&objects, &DataLineage { uid: "other".to_owned(), ..lineage(0) }),
-            None
-        );
+        let other = DataLineage { uid: "other".to_owned(), ..lineage(0) };
+        assert_eq!(stored_revisions(&objects, &other), None);
     }
 
     fn store_with_files(files: &[&str]) -> Vec<(String, Bytes)> {
@@ -91,19 +87,15 @@ mod tests {
     #[test]
     fn the_log_counts_up_to_its_first_gap() {
         let files = ["one.db", "log/1f-0/08-14-T.jsonl.zst", "log/1f-0/21-30-T.jsonl.zst"];
-        assert_eq!(
-            stored_revisions(&store_with_files(&files), &lineage(0)),
-            Some(StoredRevisions { restorable: 14, highest: 30 })
-        );
+        let stored = stored_revisions(&store_with_files(&files), &lineage(0));
+        assert_eq!(stored, Some(StoredRevisions { restorable: 14, highest: 30 }));
     }
 
     #[test]
     fn other_histories_and_manifests_without_a_snapshot_do_not_count() {
         let files = ["one.db", "log/1f-1/11-14-T.jsonl.zst"];
-        assert_eq!(
-            stored_revisions(&store_with_files(&files), &lineage(0)),
-            Some(StoredRevisions { restorable: 10, highest: 10 })
-        );
+        let stored = stored_revisions(&store_with_files(&files), &lineage(0));
+        assert_eq!(stored, Some(StoredRevisions { restorable: 10, highest: 10 }));
         assert_eq!(stored_revisions(&store_with_files(&files), &lineage(1)), None);
         assert_eq!(stored_revisions(&store_with_files(&[]), &lineage(0)), None);
     }

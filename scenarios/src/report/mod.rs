@@ -63,7 +63,6 @@ impl Verdict {
     /// The verdicts that count as failures. [`Verdict::Undecided`] is neither a failure nor a pass.
     pub const FAILED: [Self; 4] = [Self::Safety, Self::Liveness, Self::Crash, Self::Nondeterminism];
 
-    /// Returns the process exit code for this verdict.
     #[must_use]
     pub fn exit_code(self) -> u8 {
         match self {
@@ -131,7 +130,6 @@ pub struct Report {
     pub steps: Vec<StepReport>,
     /// Client traffic statistics, or `None` if the scenario has no traffic.
     pub traffic: Option<HistorySummary>,
-    /// The invariant violations that were detected.
     pub violations: Vec<Violation>,
     /// Unhealthy status conditions and recent warning events, if the run failed.
     pub said: Vec<String>,
@@ -178,9 +176,8 @@ impl Report {
     /// Fails a run that passed although a fault or the traffic tested nothing.
     #[must_use]
     pub fn with_strict_checks(mut self) -> Self {
-        if let (Verdict::Pass, Some(reason)) =
-            (self.verdict, self.untested_reasons().into_iter().next())
-        {
+        let first = self.untested_reasons().into_iter().next();
+        if let (Verdict::Pass, Some(reason)) = (self.verdict, first) {
             self.verdict = Verdict::Liveness;
             self.reason = Some(reason);
         }
@@ -336,9 +333,7 @@ mod tests {
     #[test]
     fn a_known_failure_does_not_excuse_an_undecided_run() {
         let report = Report { verdict: Verdict::Undecided, ..Report::sample() };
-        assert_eq!(
-            report.with_known_failure(Some("a bug")).effective_verdict(),
-            Verdict::Undecided
-        );
+        let report = report.with_known_failure(Some("a bug"));
+        assert_eq!(report.effective_verdict(), Verdict::Undecided);
     }
 }

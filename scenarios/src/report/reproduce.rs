@@ -22,7 +22,6 @@ fn quote(word: &str) -> String {
 /// dashes and spaces in pasted text are normalised first.
 ///
 /// # Errors
-///
 /// When a quote is never closed.
 pub fn split(line: &str) -> Result<Vec<String>, &'static str> {
     let mut words = Vec::new();

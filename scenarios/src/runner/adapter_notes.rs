@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use chaos::{invariants::ready_count_is_accurate::ReadyCountIsAccurate, observation::ForbiddenAct};
 use simulator::kubernetes::api::resource::PODS;
 
-use super::{RunFailure, ScenarioRun};
+use super::{RunFailure, ScenarioRun, StepResult};
 use crate::report::{AdapterNotes, CheckCategory, Verdict};
 
 /// Error texts that indicate a simulator limitation: the simulator's own, and that of Go clients for a kind that is not
@@ -28,13 +28,10 @@ pub(super) struct AdapterFindings {
 impl ScenarioRun<'_> {
     /// Fails the run when the operator exits, unless it is an external process and a fault affects it. Most operators
     /// exit when they lose their Lease or the API server.
-    pub(super) fn handle_operator_exit(&mut self, reason: String) -> Result<(), RunFailure> {
+    pub(super) fn handle_operator_exit(&mut self, reason: String) -> StepResult {
         if self.user.world.program().is_none() || !self.user.is_operator_hindered() {
-            return Err(RunFailure {
-                aspect: Some(CheckCategory::GetsThere),
-                verdict: Verdict::Crash,
-                reason,
-            });
+            let aspect = Some(CheckCategory::GetsThere);
+            return Err(RunFailure { verdict: Verdict::Crash, reason, aspect });
         }
         self.log_timeline(format!("{reason} during a fault and will be restarted"));
         Ok(())
@@ -83,10 +80,7 @@ impl ScenarioRun<'_> {
         self.user.world.program().map(|it| it.last_lines()).unwrap_or_default()
     }
 
-    pub(super) async fn adapter_notes(
-        &self,
-        ended: &Result<(), RunFailure>,
-    ) -> Option<AdapterNotes> {
+    pub(super) async fn adapter_notes(&self, ended: &StepResult) -> Option<AdapterNotes> {
         self.user.world.adapter()?;
         let acts = self.user.world.wire().map(|wire| wire.forbidden_acts()).unwrap_or_default();
         let acts = acts.iter().filter_map(|act| match act {
@@ -94,13 +88,9 @@ impl ScenarioRun<'_> {
             ForbiddenAct::WriteStorm(_) => Some("writes the same object in a hot loop"),
             ForbiddenAct::HalfABackup(_) | ForbiddenAct::Stray(_) => None,
         });
-        let unscored: BTreeSet<_> = acts
-            .chain(
-                self.noted
-                    .is_restless
-                    .then_some("keeps making API calls while the cluster is idle"),
-            )
-            .collect();
+        let restless =
+            self.noted.is_restless.then_some("keeps making API calls while the cluster is idle");
+        let unscored: BTreeSet<_> = acts.chain(restless).collect();
         let is_stuck = ended.as_ref().is_err_and(|it| it.verdict != Verdict::Safety);
         Some(AdapterNotes {
             left_out: Vec::new(),
@@ -127,10 +117,8 @@ impl ScenarioRun<'_> {
             .filter_map(|it| it["state"]["waiting"]["message"].as_str());
         let warnings = self.warning_events().await.into_iter().map(|(_, message)| message);
         warnings.chain(waiting.map(str::to_owned)).chain(trace).find_map(|text| {
-            Some(format!(
-                "{:.200}",
-                &text[NOT_MODELLED_MARKERS.iter().find_map(|it| text.find(it))?..]
-            ))
+            let start = NOT_MODELLED_MARKERS.iter().find_map(|it| text.find(it))?;
+            Some(format!("{:.200}", &text[start..]))
         })
     }
 }

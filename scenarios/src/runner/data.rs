@@ -4,7 +4,7 @@
 
 use std::cell::Cell;
 
-use super::{RunFailure, ScenarioRun, Verdict};
+use super::{RunFailure, ScenarioRun, StepResult, Verdict};
 use crate::{
     client::User,
     scenario::{Expectation, Span},
@@ -14,10 +14,7 @@ use crate::{
 const HASH_COMPARE_TIMEOUT_MS: u64 = 30_000;
 
 impl ScenarioRun<'_> {
-    pub(super) async fn check_data_expectation(
-        &mut self,
-        expectation: &Expectation,
-    ) -> Result<(), RunFailure> {
+    pub(super) async fn check_data_expectation(&mut self, expectation: &Expectation) -> StepResult {
         match expectation {
             Expectation::BackedUp { within } => {
                 let lacks = async |user: &User| user.check_backup_complete().await;
@@ -58,10 +55,7 @@ impl ScenarioRun<'_> {
         }
     }
 
-    async fn check_members_consistent(
-        &mut self,
-        expectation: &Expectation,
-    ) -> Result<(), RunFailure> {
+    async fn check_members_consistent(&mut self, expectation: &Expectation) -> StepResult {
         let (cluster, difference) = (&self.scenario.cluster, Cell::new(None));
         let lacks = async |user: &User| {
             let compared = user.compare_members(&cluster.name).await?;
@@ -74,10 +68,7 @@ impl ScenarioRun<'_> {
 }
 
 /// Returns a safety failure if `wrong` describes a problem.
-pub(super) fn require_no_problem(
-    expectation: &Expectation,
-    wrong: Option<String>,
-) -> Result<(), RunFailure> {
+pub(super) fn require_no_problem(expectation: &Expectation, wrong: Option<String>) -> StepResult {
     wrong.map_or(Ok(()), |what| {
         let reason = format!("`{expectation}` does not hold: {what}");
         Err(RunFailure::new(Verdict::Safety, reason))

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use chaos::{Observation, traffic::REQUEST_TIMEOUT, world::WorldOperationError};
 
-use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, data::require_no_problem};
+use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, data::require_no_problem};
 use crate::{
     client::User,
     report::{Verdict, run::RunEvent},
@@ -40,10 +40,7 @@ const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 const CREATION_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl ScenarioRun<'_> {
-    pub(super) async fn dispatch_expectation(
-        &mut self,
-        expectation: &Expectation,
-    ) -> Result<(), RunFailure> {
+    pub(super) async fn dispatch_expectation(&mut self, expectation: &Expectation) -> StepResult {
         match expectation {
             Expectation::Members { count, within } => {
                 let settled = |look: &Observation| look.check_converged(*count);
@@ -96,9 +93,9 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// A read may have seen a write whose request is still open, and which the history therefore lacks. So a violation in the
-    /// running history counts only if it remains after the open requests have ended.
-    async fn check_no_violation(&mut self, expectation: &Expectation) -> Result<(), RunFailure> {
+    /// A read may have seen a write whose request is still open, and which the history therefore lacks. So a violation
+    /// in the running history counts only if it remains after the open requests have ended.
+    async fn check_no_violation(&mut self, expectation: &Expectation) -> StepResult {
         let mut violations = self.violations();
         if !violations.is_empty()
             && !self.verify_history(&self.current_history()).violations.is_empty()
@@ -110,22 +107,16 @@ impl ScenarioRun<'_> {
         violations.first().map_or(Ok(()), |it| Err(safety_failure(expectation, it)))
     }
 
-    async fn wait_for_drill(
-        &mut self,
-        expectation: &Expectation,
-        within: Span,
-    ) -> Result<(), RunFailure> {
+    async fn wait_for_drill(&mut self, expectation: &Expectation, within: Span) -> StepResult {
         self.observe().await?;
         let before = self.last.as_ref().and_then(last_passed_drill);
-        let another = |look: &Observation| match last_passed_drill(look) {
-            Some(now) if Some(&now) != before.as_ref() => Ok(()),
-            Some(last) => {
-                Err(format!("no drill has passed since {last}; {}", describe_conditions(look)))
-            }
-            None => Err(format!(
-                "no drill has finished yet, or the last one failed; {}",
-                describe_conditions(look)
-            )),
+        let another = |look: &Observation| {
+            let missing = match last_passed_drill(look) {
+                Some(now) if Some(&now) != before.as_ref() => return Ok(()),
+                Some(last) => format!("no drill has passed since {last}"),
+                None => "no drill has finished yet, or the last one failed".to_owned(),
+            };
+            Err(format!("{missing}; {}", describe_conditions(look)))
         };
         self.wait_for(expectation, within.duration(), another).await
     }
@@ -135,14 +126,12 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         within: Duration,
         mut come_true: impl FnMut(&Observation) -> Result<(), String>,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         let deadline = self.user.elapsed() + within;
         loop {
             self.observe().await?;
-            let seen = self
-                .last
-                .as_ref()
-                .map_or(Err("the cluster has not been observed yet".to_owned()), &mut come_true);
+            let unobserved = Err("the cluster has not been observed yet".to_owned());
+            let seen = self.last.as_ref().map_or(unobserved, &mut come_true);
             let Err(missing) = seen else { return Ok(()) };
             self.wait_or_time_out(expectation, deadline, missing).await?;
         }
@@ -153,18 +142,13 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         count: u32,
         within: Span,
-    ) -> Result<(), RunFailure> {
-        let deadline = self.user.elapsed() + within.duration();
-        loop {
-            self.observe().await?;
-            let beside = self
-                .with_retries(async |user, cluster| user.observe_second_cluster(cluster).await)
-                .await?;
-            let Err(missing) = beside.check_converged(count) else {
-                return Ok(());
-            };
-            self.wait_or_time_out(expectation, deadline, missing).await?;
-        }
+    ) -> StepResult {
+        let cluster = &self.scenario.cluster;
+        let lacks = async |user: &User| {
+            let second = user.observe_second_cluster(cluster).await?;
+            Ok(second.check_converged(count).err())
+        };
+        self.wait_until_complete(expectation, within, lacks).await
     }
 
     /// Polls `lacks` until it reports nothing missing, or fails after `within`.
@@ -173,14 +157,12 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         within: Span,
         lacks: impl AsyncFn(&User) -> Result<Option<String>, WorldOperationError>,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         let deadline = self.user.elapsed() + within.duration();
         loop {
             self.observe().await?;
             let missing = self.with_retries(async |user, _| lacks(user).await);
-            let Some(missing) = missing.await? else {
-                return Ok(());
-            };
+            let Some(missing) = missing.await? else { return Ok(()) };
             self.wait_or_time_out(expectation, deadline, missing).await?;
         }
     }
@@ -191,7 +173,7 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         deadline: Duration,
         missing: String,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         let at = self.user.elapsed();
         if at >= deadline {
             return Err(not_met_in_time(expectation, &missing));
@@ -206,10 +188,8 @@ impl ScenarioRun<'_> {
         &mut self,
         expectation: &Expectation,
         count: u32,
-    ) -> Result<(), RunFailure> {
-        let Some(over) = self.faults.last_fault_end() else {
-            return Ok(());
-        };
+    ) -> StepResult {
+        let Some(over) = self.faults.last_fault_end() else { return Ok(()) };
         let left_out_until =
             self.faults.last_member_fault_end().map(|it| it + STALE_STATUS_GRACE_PERIOD);
         let mut excused = false;
@@ -236,7 +216,7 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         count: u32,
         lasting: Span,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         if !self.has_converged {
             let converged = |observation: &Observation| observation.check_converged(count);
             self.wait_for(expectation, CREATION_TIMEOUT, converged).await?;
@@ -256,10 +236,8 @@ impl ScenarioRun<'_> {
                 .map_err(|missing| stopped_holding(expectation, &missing))?;
             let before = first.get_or_insert_with(|| look.clone());
             if pod_identities(before) != pod_identities(look) {
-                return Err(stopped_holding(
-                    expectation,
-                    "a pod or member was replaced or restarted",
-                ));
+                let what = "a pod or member was replaced or restarted";
+                return Err(stopped_holding(expectation, what));
             }
             let at = self.user.elapsed();
             // An operator with scheduled backups is never idle.
@@ -280,10 +258,8 @@ impl ScenarioRun<'_> {
                 }
                 return rest.map_err(|what| stopped_holding(expectation, &what));
             }
-            (self.tell)(RunEvent::Waiting {
-                at,
-                missing: "nothing; checking that the cluster stays stable".to_owned(),
-            });
+            let missing = "nothing; checking that the cluster stays stable".to_owned();
+            (self.tell)(RunEvent::Waiting { at, missing });
             self.advance_time_with_interval(end - at, STABLE_OBSERVE_INTERVAL).await?;
         }
     }
@@ -293,7 +269,7 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         within: Span,
         volumes_stay: bool,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         let deadline = self.user.elapsed() + within.duration();
         loop {
             self.observe().await?;
@@ -313,19 +289,12 @@ impl ScenarioRun<'_> {
         }
     }
 
-    async fn check_user_objects_untouched(
-        &mut self,
-        expectation: &Expectation,
-    ) -> Result<(), RunFailure> {
+    async fn check_user_objects_untouched(&mut self, expectation: &Expectation) -> StepResult {
         let touched = self.with_retries(async |user, _| user.check_user_objects().await);
         require_no_problem(expectation, touched.await?.into_iter().next())
     }
 
-    fn check_no_write_stall(
-        &self,
-        expectation: &Expectation,
-        longest: Span,
-    ) -> Result<(), RunFailure> {
+    fn check_no_write_stall(&self, expectation: &Expectation, longest: Span) -> StepResult {
         let now = self.user.elapsed();
         let stall = self.current_history().longest_stall(self.step_began, now);
         if stall <= longest.duration() {
@@ -335,7 +304,7 @@ impl ScenarioRun<'_> {
         Err(stopped_holding(expectation, &what))
     }
 
-    async fn check_writes_readable(&mut self, expectation: &Expectation) -> Result<(), RunFailure> {
+    async fn check_writes_readable(&mut self, expectation: &Expectation) -> StepResult {
         let deadline = self.user.elapsed() + FIRST_WRITE_TIMEOUT + self.per;
         while self.current_history().acknowledged().next().is_none() {
             let missing = "not a single write was acknowledged, so there is nothing to read back";
@@ -354,10 +323,7 @@ impl ScenarioRun<'_> {
         ));
         let lost = result.lost.first().cloned();
         self.settled_history.extend(result.lost);
-        match lost {
-            None => Ok(()),
-            Some(violation) => Err(safety_failure(expectation, &violation)),
-        }
+        lost.map_or(Ok(()), |violation| Err(safety_failure(expectation, &violation)))
     }
 }
 
@@ -365,9 +331,7 @@ impl ScenarioRun<'_> {
 fn check_status_is_current(look: &Observation) -> Result<(), String> {
     let resource = look.resource.as_ref().ok_or("there is no EtcdCluster")?;
     let is_current = resource.observed_generation == Some(resource.generation);
-    is_current
-        .then_some(())
-        .ok_or_else(|| "the status does not reflect the latest spec yet".to_owned())
+    is_current.then_some(()).ok_or("the status does not reflect the latest spec yet".to_owned())
 }
 
 fn check_condition(look: &Observation, kind: &str, holds: bool) -> Result<(), String> {
@@ -381,8 +345,7 @@ fn check_condition(look: &Observation, kind: &str, holds: bool) -> Result<(), St
 
 fn check_status_mentions(look: &Observation, text: &str) -> Result<(), String> {
     let resource = look.resource.as_ref().ok_or("there is no EtcdCluster")?;
-    let mut conditions = resource.conditions.iter();
-    if conditions.any(|it| it.reason.contains(text) || it.message.contains(text)) {
+    if resource.conditions.iter().any(|it| it.reason.contains(text) || it.message.contains(text)) {
         return Ok(());
     }
     Err(describe_conditions(look))
@@ -405,7 +368,7 @@ fn pod_identities(look: &Observation) -> Vec<(&str, u32, Option<u64>)> {
     pods.map(|pod| (pod.uid.as_str(), pod.restarts, pod.member.as_ref().map(|it| it.id))).collect()
 }
 
-fn not_met_in_time(expectation: &Expectation, missing: &str) -> RunFailure {
+pub(super) fn not_met_in_time(expectation: &Expectation, missing: &str) -> RunFailure {
     RunFailure::new(Verdict::Liveness, format!("`{expectation}` did not come true: {missing}"))
 }
 

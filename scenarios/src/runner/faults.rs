@@ -13,10 +13,13 @@ use chaos::{
     Observation,
     faults::{Fault, FaultLocation, ScheduledFault, node_zones},
     targeting::{FaultCircumstance, FaultTarget, FaultTrigger, FaultVictim},
-    world::{World, WorldOperationError},
+    world::{
+        World,
+        WorldOperationError::{self, CannotDo, Etcd, Kubernetes},
+    },
 };
 
-use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, schedule::InjectedFault};
+use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, schedule::InjectedFault};
 use crate::{
     client::User,
     report::{Verdict, run::MarkerKind},
@@ -28,10 +31,7 @@ const API_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ScenarioRun<'_> {
     /// Injects the fault now, or schedules it according to its trigger.
-    pub(super) async fn inject_or_schedule(
-        &mut self,
-        scheduled: ScheduledFault,
-    ) -> Result<(), RunFailure> {
+    pub(super) async fn inject_or_schedule(&mut self, scheduled: ScheduledFault) -> StepResult {
         if scheduled.trigger == FaultTrigger::Now {
             // Choose targets from a fresh observation.
             self.observe().await?;
@@ -42,7 +42,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Ends all active faults and cancels the scheduled ones.
-    pub(super) async fn heal_all_faults(&mut self) -> Result<(), RunFailure> {
+    pub(super) async fn heal_all_faults(&mut self) -> StepResult {
         self.faults.cancel_all(self.user.elapsed());
         loop {
             self.heal_expired_faults().await?;
@@ -55,7 +55,7 @@ impl ScenarioRun<'_> {
 
     /// Sleeps until the next observation or fault event, for at most `limit`, then starts and ends the faults that are
     /// due.
-    pub(super) async fn advance_time(&mut self, limit: Duration) -> Result<(), RunFailure> {
+    pub(super) async fn advance_time(&mut self, limit: Duration) -> StepResult {
         self.advance_time_with_interval(limit, OBSERVE_INTERVAL).await
     }
 
@@ -64,7 +64,7 @@ impl ScenarioRun<'_> {
         &mut self,
         limit: Duration,
         look_every: Duration,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         let now = self.user.elapsed();
         if let Some(traffic) = &self.traffic {
             traffic.set_rate_multiplier(self.faults.traffic_multiplier());
@@ -75,7 +75,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Heals expired faults and injects those that are due.
-    async fn process_due_faults(&mut self) -> Result<(), RunFailure> {
+    async fn process_due_faults(&mut self) -> StepResult {
         self.heal_expired_faults().await?;
         self.retarget_link_faults().await?;
         let now = self.user.elapsed();
@@ -86,7 +86,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Moves link faults to recreated pods, so that the operator cannot escape a broken link by replacing a pod.
-    async fn retarget_link_faults(&mut self) -> Result<(), RunFailure> {
+    async fn retarget_link_faults(&mut self) -> StepResult {
         let Some(look) = &self.last else { return Ok(()) };
         for (fault, before, now) in self.faults.retarget_links(look) {
             self.log_timeline(format!("fault: `{fault}` continues on the new pod ({now})"));
@@ -96,7 +96,7 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    async fn heal_expired_faults(&mut self) -> Result<(), RunFailure> {
+    async fn heal_expired_faults(&mut self) -> StepResult {
         for lasting in self.faults.take_expired(self.user.elapsed()) {
             self.heal_fault(lasting).await?;
         }
@@ -120,7 +120,7 @@ impl ScenarioRun<'_> {
                 () = user.sleep_for(next), if !user.world.patience().is_zero() => None,
             };
             match answer {
-                Some(Err(WorldOperationError::Kubernetes { .. })) if user.elapsed() < deadline => {
+                Some(Err(Kubernetes { .. })) if user.elapsed() < deadline => {
                     user.sleep_for(API_RETRY_INTERVAL).await;
                 }
                 Some(answer) => return Ok(answer?),
@@ -130,7 +130,7 @@ impl ScenarioRun<'_> {
         }
     }
 
-    async fn start_fault(&mut self, fault: Fault, must: bool) -> Result<(), RunFailure> {
+    async fn start_fault(&mut self, fault: Fault, must: bool) -> StepResult {
         let Some(target) = fault.target() else {
             let (world, nothing) = (&*self.user.world, Observation::default());
             let look = self.last.as_ref().unwrap_or(&nothing);
@@ -154,7 +154,7 @@ impl ScenarioRun<'_> {
         fault: Fault,
         victim: Option<FaultVictim>,
         must: bool,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         let whom = victim.as_ref().map_or(String::new(), |victim| format!(" ({victim})"));
         self.log_timeline(format!("fault: {fault}{whom}"));
         let now = self.user.elapsed();
@@ -165,21 +165,15 @@ impl ScenarioRun<'_> {
         self.declare_fault_damage(&fault);
         let cluster = &self.scenario.cluster;
         match self.user.inject_fault(cluster, fault, victim.as_ref()).await {
-            Err(WorldOperationError::CannotDo { what, .. })
-                if self.leaves_out_what_cannot_be_done =>
-            {
+            Err(CannotDo { what, .. }) if self.leaves_out_what_cannot_be_done => {
                 self.log_timeline(format!("skipped, not supported in this world: {what}"));
                 return Ok(());
             }
-            Err(failed @ WorldOperationError::Kubernetes { .. })
-                if !must && !self.user.world.patience().is_zero() =>
-            {
+            Err(failed @ Kubernetes { .. }) if !must && !self.user.world.patience().is_zero() => {
                 self.log_timeline(format!("fault not injected: {failed}"));
                 return Ok(());
             }
-            Err(
-                failed @ (WorldOperationError::Kubernetes { .. } | WorldOperationError::Etcd(_)),
-            ) if self.scenario.unscripted => {
+            Err(failed @ (Kubernetes { .. } | Etcd(_))) if self.scenario.unscripted => {
                 self.log_timeline(format!("fault: skipped, {failed}"));
                 self.record_missed_fault(&fault);
                 return Ok(());
@@ -249,7 +243,7 @@ impl ScenarioRun<'_> {
         }
     }
 
-    fn handle_missing_target(&mut self, fault: Fault, must: bool) -> Result<(), RunFailure> {
+    fn handle_missing_target(&mut self, fault: Fault, must: bool) -> StepResult {
         if fault.picks_victim_at_injection() && !must {
             self.faults.postpone(fault);
             return Ok(());
@@ -260,21 +254,18 @@ impl ScenarioRun<'_> {
         let reason = format!("`{fault}` found no target; existing pods: {there}");
         self.log_timeline(format!("fault: {reason}"));
         if must && !fault.picks_victim_at_injection() {
-            let verdict = Verdict::Crash;
-            return Err(RunFailure::new(verdict, reason));
+            return Err(RunFailure::new(Verdict::Crash, reason));
         }
         self.record_missed_fault(&fault);
         Ok(())
     }
 
-    async fn heal_fault(&mut self, lasting: InjectedFault) -> Result<(), RunFailure> {
+    async fn heal_fault(&mut self, lasting: InjectedFault) -> StepResult {
         let (fault, victim) = (&lasting.fault, lasting.victim.as_ref());
         let now = self.user.elapsed();
         match self.user.heal_fault(fault, victim).await {
             // Retry later: another fault may be blocking the API server.
-            Err(WorldOperationError::Kubernetes { .. })
-                if now < lasting.until + self.user.world.patience() =>
-            {
+            Err(Kubernetes { .. }) if now < lasting.until + self.user.world.patience() => {
                 self.faults.requeue(lasting);
             }
             healed => {

@@ -8,7 +8,7 @@ use chaos::{
     traffic::AllowedRemovals,
 };
 
-use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun};
+use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult};
 use crate::{
     report::{Verdict, run::RunRequest},
     scenario::{Expectation, Instruction, actions::data::RECORD_RESTORE_TARGET},
@@ -36,10 +36,9 @@ impl CompletedHistories {
     }
 
     /// Fails if a check of any history reached no decision.
-    pub(super) fn require_decided(&self) -> Result<(), RunFailure> {
-        self.undecided
-            .as_ref()
-            .map_or(Ok(()), |check| Err(RunFailure::new(Verdict::Undecided, check.to_string())))
+    pub(super) fn require_decided(&self) -> StepResult {
+        let Some(check) = &self.undecided else { return Ok(()) };
+        Err(RunFailure::new(Verdict::Undecided, check.to_string()))
     }
 }
 

@@ -44,6 +44,9 @@ use crate::{
 /// Interval between observations of the cluster.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The result of an action or a check.
+type StepResult = Result<(), RunFailure>;
+
 /// A failure that ends a run early.
 #[derive(Debug)]
 struct RunFailure {
@@ -146,8 +149,8 @@ pub async fn run_request(
 /// Returns the timeout for a whole run, on the world's clock: twice the scenario's waits and timeouts, plus a margin.
 fn run_timeout(scenario: &Scenario) -> Duration {
     const TIMEOUT_MARGIN: Duration = Duration::from_secs(30 * 60);
-    let told = scenario.steps.iter().flat_map(|step| &step.instructions);
-    let spans = told.map(|instruction| match instruction {
+    let instructions = scenario.steps.iter().flat_map(|step| &step.instructions);
+    let spans = instructions.map(|instruction| match instruction {
         Instruction::Do(Action::Wait(span)) => span.duration(),
         Instruction::Do(_) => Duration::ZERO,
         Instruction::Expect(expectation) => expectation.max_duration(),
@@ -157,10 +160,8 @@ fn run_timeout(scenario: &Scenario) -> Duration {
 
 fn timeout_failure(after: Duration) -> RunFailure {
     let minutes = after.as_secs() / 60;
-    RunFailure::new(
-        Verdict::Crash,
-        format!("the run was stuck: it timed out after {minutes} minutes"),
-    )
+    let reason = format!("the run was stuck: it timed out after {minutes} minutes");
+    RunFailure::new(Verdict::Crash, reason)
 }
 
 struct ScenarioRun<'a> {
@@ -220,7 +221,7 @@ struct ScenarioRun<'a> {
 }
 
 impl ScenarioRun<'_> {
-    async fn run_all_steps(&mut self) -> Result<(), RunFailure> {
+    async fn run_all_steps(&mut self) -> StepResult {
         for own in &self.scenario.surroundings.own {
             let values = [Value::Kind(own.kind), Value::Text(own.name.clone())];
             self.perform_user_action(&CREATE_USER_OBJECT.to_user_action(values)).await?;
@@ -235,7 +236,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Runs one step and emits its report.
-    async fn run_step(&mut self, index: usize, step: &Step) -> Result<(), RunFailure> {
+    async fn run_step(&mut self, index: usize, step: &Step) -> StepResult {
         (self.tell)(RunEvent::Began { index, title: step.title.clone() });
         let (began, calls) = (self.user.elapsed(), self.user.world.calls());
         self.step_began = began;
@@ -253,7 +254,7 @@ impl ScenarioRun<'_> {
         result
     }
 
-    async fn run_instructions(&mut self, step: &Step) -> Result<(), RunFailure> {
+    async fn run_instructions(&mut self, step: &Step) -> StepResult {
         for instruction in &step.instructions {
             match instruction {
                 Instruction::Do(action) => self.perform_action(action).await?,
@@ -263,7 +264,7 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    async fn perform_action(&mut self, action: &Action) -> Result<(), RunFailure> {
+    async fn perform_action(&mut self, action: &Action) -> StepResult {
         match action {
             Action::Strike(strike) => self.inject_or_schedule(*strike).await,
             Action::Heal => {
@@ -285,7 +286,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Performs a user action, and stops or restarts client traffic according to its effect on the data.
-    async fn perform_user_action(&mut self, deed: &UserAction) -> Result<(), RunFailure> {
+    async fn perform_user_action(&mut self, deed: &UserAction) -> StepResult {
         self.log_timeline(format!("user: {deed}"));
         self.emit_marker(MarkerKind::User, deed.to_string(), None);
         if self.scenario.unscripted {
@@ -335,12 +336,13 @@ impl ScenarioRun<'_> {
 
     /// Starts the watch client if the scenario has traffic and includes a restore.
     fn start_watcher(&mut self) {
-        let told = self.scenario.steps.iter().flat_map(|step| &step.instructions);
-        let mut deeds = told.filter_map(|instruction| match instruction {
+        let instructions = self.scenario.steps.iter().flat_map(|step| &step.instructions);
+        let mut effects = instructions.filter_map(|instruction| match instruction {
             Instruction::Do(Action::User(deed)) => Some(deed.row.data),
             _ => None,
         });
-        let is_restored = deeds.any(|it| matches!(it, DataEffect::Returns | DataEffect::GoesBack));
+        let is_restored =
+            effects.any(|it| matches!(it, DataEffect::Returns | DataEffect::GoesBack));
         let watches = is_restored && self.scenario.traffic.is_some();
         self.watcher = watches.then(|| self.user.start_watcher());
     }
@@ -369,7 +371,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Observes the cluster once, updates the timeline and checks all invariants.
-    async fn observe(&mut self) -> Result<(), RunFailure> {
+    async fn observe(&mut self) -> StepResult {
         if let Some(reason) = self.user.world.crashed() {
             self.handle_operator_exit(reason)?;
         }
@@ -379,9 +381,8 @@ impl ScenarioRun<'_> {
         look.resized = self.resized;
         look.went_back = self.went_back;
         let begun_again = self.second_clusters.filter_member_lists(&mut look);
-        for what in
-            timeline::describe_changes(self.last.as_ref(), &look).into_iter().chain(begun_again)
-        {
+        let changes = timeline::describe_changes(self.last.as_ref(), &look);
+        for what in changes.into_iter().chain(begun_again) {
             self.log_timeline_at(look.at, what);
         }
         let (before, now) =
@@ -442,9 +443,7 @@ impl ScenarioRun<'_> {
 
     /// Stops the clients and checks their history.
     async fn stop_traffic(&mut self) {
-        let Some(mut traffic) = self.traffic.take() else {
-            return;
-        };
+        let Some(mut traffic) = self.traffic.take() else { return };
         traffic.stop().await;
         let history = traffic.history();
         self.end_history(&history);
@@ -465,7 +464,7 @@ impl ScenarioRun<'_> {
         all
     }
 
-    async fn finish(mut self, ended: Result<(), RunFailure>) -> RunOutcome {
+    async fn finish(mut self, ended: StepResult) -> RunOutcome {
         let untested = match &ended {
             Ok(()) => self.take_untested_faults(),
             // Report only the failure that ended the run.

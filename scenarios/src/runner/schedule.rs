@@ -51,7 +51,6 @@ pub struct InjectedFault {
     /// The time at which to heal the fault.
     pub until: Duration,
     pub fault: Fault,
-    /// The targeted member, if any.
     pub victim: Option<FaultVictim>,
 }
 
@@ -76,7 +75,6 @@ impl FaultSchedule {
         }
     }
 
-    /// Records that a fault has fired.
     pub fn count_firing(&mut self, fault: &Fault) {
         *self.fired.entry(fault.kind()).or_default() += 1;
     }
@@ -106,8 +104,8 @@ impl FaultSchedule {
     /// Removes and returns the faults that are triggered by `now` or by the observation `look`. Reschedules repeating
     /// ones.
     pub fn take_due(&mut self, now: Duration, look: Option<&Observation>) -> Vec<Fault> {
-        let due = |due: &DueCondition| due.is_met(now, look);
-        let taken: Vec<_> = self.announced.extract_if(.., |(it, _)| due(it)).collect();
+        let taken: Vec<_> =
+            self.announced.extract_if(.., |(due, _)| due.is_met(now, look)).collect();
         self.announced
             .extend(taken.iter().filter_map(|(_, scheduled)| next_occurrence(*scheduled, now)));
         taken.into_iter().map(|(_, scheduled)| scheduled.fault).collect()
@@ -121,18 +119,14 @@ impl FaultSchedule {
         victim: Option<&FaultVictim>,
         now: Duration,
     ) -> bool {
-        let Some(span) = fault.duration() else {
-            return false;
-        };
+        let Some(span) = fault.duration() else { return false };
         let known = self.lasting.iter_mut().find(|it| {
             it.fault.has_same_kind_and_strength(fault)
-                && it.target_key() == fault_target_key(fault, victim)
+                && target_key(&it.fault, it.victim.as_ref()) == target_key(fault, victim)
         });
-        let is_known = known.is_some();
-        if let Some(known) = known {
-            known.until = known.until.max(now + span.duration());
-        }
-        is_known
+        let Some(known) = known else { return false };
+        known.until = known.until.max(now + span.duration());
+        true
     }
 
     /// Records an injected fault as active, unless it is instantaneous.
@@ -225,15 +219,9 @@ impl FaultSchedule {
     }
 }
 
-impl InjectedFault {
-    fn target_key(&self) -> Option<[&str; 2]> {
-        fault_target_key(&self.fault, self.victim.as_ref())
-    }
-}
-
 /// Identifies a fault's target: the node for node faults, otherwise the pod. The ends of a link are sorted, so its
 /// direction is ignored.
-fn fault_target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Option<[&'a str; 2]> {
+fn target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Option<[&'a str; 2]> {
     let victim = victim?;
     let own =
         if fault.definition().place == FaultLocation::Node { &victim.node } else { &victim.uid };

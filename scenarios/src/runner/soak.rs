@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{RunFailure, ScenarioRun};
+use super::{RunFailure, ScenarioRun, StepResult};
 pub use crate::compat::runner_soak::*;
 use crate::{
     report::{
@@ -26,7 +26,7 @@ const MAX_HISTORY_PERIOD: Duration = Duration::from_secs(3600);
 
 impl ScenarioRun<'_> {
     /// Runs the scenario's steps, then episodes until the soak duration has elapsed.
-    pub(super) async fn run_soak(&mut self, soak: &SoakConfig) -> Result<(), RunFailure> {
+    pub(super) async fn run_soak(&mut self, soak: &SoakConfig) -> StepResult {
         self.run_all_steps().await?;
         let mut episodes = soak.episodes.of(&self.scenario.cluster);
         let page = soak.report_every.min(MAX_HISTORY_PERIOD);
@@ -65,7 +65,7 @@ impl ScenarioRun<'_> {
         Cluster { size: resource.wanted, version, ..cluster }
     }
 
-    async fn idle_until(&mut self, end: Duration) -> Result<(), RunFailure> {
+    async fn idle_until(&mut self, end: Duration) -> StepResult {
         while self.user.elapsed() < end {
             let left = end - self.user.elapsed();
             // Idle mode can only be left at the next observation, so allow for that interval.
@@ -79,7 +79,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Checks the current client history, deletes its keys, starts a new one and reports progress.
-    async fn rotate_history(&mut self, episodes: u32) -> Result<(), RunFailure> {
+    async fn rotate_history(&mut self, episodes: u32) -> StepResult {
         self.stop_traffic().await;
         if let Some(violation) = self.violations().first() {
             return Err(RunFailure::new(Verdict::Safety, violation.to_string()));

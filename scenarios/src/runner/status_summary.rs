@@ -20,12 +20,11 @@ pub(super) fn unhealthy_conditions(conditions: &[Condition]) -> Vec<String> {
 /// Formats the unhealthy conditions whose status or reason changed since `before`.
 pub(super) fn changed_conditions(before: &[Condition], now: &[Condition]) -> Vec<String> {
     let is_known = |condition: &&Condition| {
-        let mut before = before.iter();
-        let same = |it: &Condition| {
-            (&it.kind, &it.reason, it.holds)
-                == (&condition.kind, &condition.reason, condition.holds)
-        };
-        before.any(same)
+        before.iter().any(|it| {
+            it.kind == condition.kind
+                && it.reason == condition.reason
+                && it.holds == condition.holds
+        })
     };
     format_conditions(now.iter().filter(|it| !it.is_healthy() && !is_known(it)))
 }

@@ -50,15 +50,11 @@ fn describe_resource_changes(
 }
 
 fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], told: &mut Vec<String>) {
-    let known: BTreeMap<&str, &ObservedPod> =
-        before.iter().map(|pod| (pod.uid.as_str(), pod)).collect();
-    let still: BTreeMap<&str, &ObservedPod> =
-        now.iter().map(|pod| (pod.uid.as_str(), pod)).collect();
-    for pod in before.iter().filter(|pod| !still.contains_key(pod.uid.as_str())) {
+    for pod in before.iter().filter(|pod| now.iter().all(|it| it.uid != pod.uid)) {
         told.push(format!("pod {} is gone", pod.name));
     }
     for pod in now {
-        let before = known.get(pod.uid.as_str());
+        let before = before.iter().rfind(|it| it.uid == pod.uid);
         let news = [
             (before.is_none(), "is created"),
             (pod.running && !before.is_some_and(|before| before.running), "runs"),
@@ -80,7 +76,7 @@ fn describe_member_removals(before: &Observation, now: &Observation, told: &mut 
         let CallEffect::RemovesMember(id) = call.act else { continue };
         let whom = members_by_id(before)
             .get(&id)
-            .map(|member| format!(" ({})", member_display_name(member, before)));
+            .map(|member| format!(" ({})", display_name(member, before)));
         told.push(format!("operator: {}{}", call.call, whom.unwrap_or_default()));
     }
 }
@@ -93,21 +89,16 @@ fn describe_membership_changes(before: &Observation, now: &Observation, told: &m
     let (known, still) = (members_by_id(before), members_by_id(now));
     for (id, member) in &known {
         if !still.contains_key(id) {
-            told.push(format!("etcd: member {} is removed", member_display_name(member, before)));
+            told.push(format!("etcd: member {} is removed", display_name(member, before)));
         }
     }
     for (id, member) in &still {
+        let name = display_name(member, now);
         let role = if member.learner { "learner" } else { "voter" };
         match known.get(id) {
-            None => told.push(format!(
-                "etcd: member {} is added as {role}",
-                member_display_name(member, now)
-            )),
+            None => told.push(format!("etcd: member {name} is added as {role}")),
             Some(known) if known.learner && !member.learner => {
-                told.push(format!(
-                    "etcd: member {} is promoted to voter",
-                    member_display_name(member, now)
-                ));
+                told.push(format!("etcd: member {name} is promoted to voter"));
             }
             Some(known) if known.name.is_empty() && !member.name.is_empty() => {
                 told.push(format!("etcd: member {} has started", member.name));
@@ -123,7 +114,7 @@ fn members_by_id(look: &Observation) -> BTreeMap<u64, &ListedMember> {
 }
 
 /// Returns the member's name, falling back to its pod's name and then its hex ID.
-fn member_display_name(member: &ListedMember, look: &Observation) -> String {
+fn display_name(member: &ListedMember, look: &Observation) -> String {
     let pod = look.pods.iter().find(|pod| pod.member.as_ref().is_some_and(|it| it.id == member.id));
     match (member.name.as_str(), pod) {
         ("", Some(pod)) => pod.name.clone(),

@@ -3,7 +3,7 @@
 
 use chaos::faults::Fault;
 
-use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun};
+use super::{OBSERVE_INTERVAL, ScenarioRun, StepResult};
 use crate::{
     report::{CheckCategory, UntestedFault, UntestedReason, Verdict},
     scenario::Expectation,
@@ -12,10 +12,7 @@ use crate::{
 impl ScenarioRun<'_> {
     /// Checks an expectation and marks the preceding faults as tested. `NoViolation` does not mark them, because it
     /// does not wait.
-    pub(super) async fn check_expectation(
-        &mut self,
-        expectation: &Expectation,
-    ) -> Result<(), RunFailure> {
+    pub(super) async fn check_expectation(&mut self, expectation: &Expectation) -> StepResult {
         if let Err(mut stopped) = self.dispatch_expectation(expectation).await {
             if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {
                 stopped.aspect = self.failure_category(expectation, stopped.verdict);

@@ -87,12 +87,12 @@ pub fn verify(operations: &[Operation], budget: SearchBudget) -> CheckResults {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::example::*, *};
+    use super::{
+        super::{RecordedPut, RecordedRead, example::*},
+        *,
+    };
 
-    fn count_violations(
-        puts: Vec<super::super::RecordedPut>,
-        reads: Vec<super::super::RecordedRead>,
-    ) -> usize {
+    fn count_violations(puts: Vec<RecordedPut>, reads: Vec<RecordedRead>) -> usize {
         check(&history(puts, reads)).len()
     }
 
@@ -159,15 +159,11 @@ mod tests {
         puts.extend(unknown.chain([put("a", "2", (60_000, 60_005), Some(9))]));
         let verify = |value| {
             let reads = vec![read("a", (60_010, 60_015), 9, Some((value, 2)))];
-            verify(
-                &history(puts.clone(), reads).operations(),
-                SearchBudget { steps_per_operation: 1 },
-            )
+            let operations = history(puts.clone(), reads).operations();
+            verify(&operations, SearchBudget { steps_per_operation: 1 })
         };
-        assert_eq!(
-            [verify("2"), verify("u77")],
-            [CheckResults::default(), CheckResults::default()]
-        );
+        assert_eq!(verify("2"), CheckResults::default());
+        assert_eq!(verify("u77"), CheckResults::default());
         let stale = verify("1");
         assert_eq!((stale.violations.len(), stale.undecided), (1, vec![]));
     }

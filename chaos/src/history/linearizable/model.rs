@@ -23,13 +23,13 @@ impl<'a> KeyState<'a> {
             (
                 Request::Put { .. } | Request::Grant { .. } | Request::Revoke { .. },
                 Response::Ok { .. },
-            ) => self.precondition_holds(request),
-            (_, Response::Ok { .. }) => self.precondition_holds(request) && returns_current,
+            ) => self.can_apply(request),
+            (_, Response::Ok { .. }) => self.can_apply(request) && returns_current,
             (Request::CompareAndSwap { .. }, Response::CompareFailed { .. }) => {
-                !self.precondition_holds(request) && returns_current
+                !self.can_apply(request) && returns_current
             }
             (Request::Swap { .. } | Request::Revoke { .. }, Response::LeaseNotFound) => {
-                !self.precondition_holds(request)
+                !self.can_apply(request)
             }
             (_, Response::CompareFailed { .. } | Response::LeaseNotFound) => false,
         }
@@ -38,7 +38,7 @@ impl<'a> KeyState<'a> {
     /// Returns the state after etcd has applied the request.
     pub(super) fn after_request(&self, request: &'a Request) -> Self {
         let mut next = self.clone();
-        if !self.precondition_holds(request) {
+        if !self.can_apply(request) {
             return next;
         }
         match request {
@@ -63,8 +63,8 @@ impl<'a> KeyState<'a> {
         next
     }
 
-    /// Whether the precondition of the request holds.
-    fn precondition_holds(&self, request: &Request) -> bool {
+    /// Whether the request's precondition holds.
+    fn can_apply(&self, request: &Request) -> bool {
         match request {
             Request::Get | Request::Put { .. } | Request::Delete => true,
             Request::CompareAndSwap { expected, .. } => expected.as_deref() == self.value,

@@ -1,9 +1,8 @@
 //! The search for a valid order of the operations on one key.
 //!
-//! This is the algorithm of Wing and Gong (1993) with the memoization of Lowe (2017), and one
-//! addition for operations of unknown outcome. Leaving such an operation unused never rules out an
-//! order, so a state is skipped if it was already reached with a subset of them. Orders that use
-//! fewer of them are tried first.
+//! This is the algorithm of Wing and Gong (1993) with the memoization of Lowe (2017), and one addition for operations
+//! of unknown outcome. Leaving such an operation unused never rules out an order, so a state is skipped if it was
+//! already reached with a subset of them. Orders that use fewer of them are tried first.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -32,24 +31,22 @@ struct SearchNode<'a> {
 }
 
 /// The number of operations that a prefix uses from each optional group, by group index.
-type UsedOptionalCounts = BTreeMap<usize, usize>;
+type UsedCounts = BTreeMap<usize, usize>;
 
 /// Searches for a linearization in at most `budget` steps.
 pub(super) fn find_linearization<'a>(
     problem: &SearchProblem<'a>,
     budget: usize,
 ) -> SearchOutcome<'a> {
-    let mut queue = VecDeque::from([(
-        SearchNode::default().admit_ready_operations(problem),
-        UsedOptionalCounts::new(),
-    )]);
-    let mut visited: BTreeMap<SearchNode<'a>, Vec<UsedOptionalCounts>> = BTreeMap::new();
+    let start = SearchNode::default().admit_ready_operations(problem);
+    let mut queue = VecDeque::from([(start, UsedCounts::new())]);
+    let mut visited: BTreeMap<SearchNode<'a>, Vec<UsedCounts>> = BTreeMap::new();
     let (mut steps, mut furthest) = (0, (0, 0));
-    while let Some((position, used)) = queue.pop_front() {
-        let Some(due) = position.next_due_operation(problem) else {
+    while let Some((node, used)) = queue.pop_front() {
+        let Some(due) = node.next_due_operation(problem) else {
             return SearchOutcome::Linearizable;
         };
-        let earlier = visited.entry(position.clone()).or_default();
+        let earlier = visited.entry(node.clone()).or_default();
         steps += 1 + earlier.len();
         if steps > budget {
             return SearchOutcome::OutOfBudget;
@@ -58,18 +55,18 @@ pub(super) fn find_linearization<'a>(
             continue;
         }
         earlier.push(used.clone());
-        furthest = furthest.max((position.admitted - position.ready.len(), due));
-        for index in position.ready.iter().rev() {
-            if let Some(next) = position.after_required(problem, *index) {
+        furthest = furthest.max((node.admitted - node.ready.len(), due));
+        for index in node.ready.iter().rev() {
+            if let Some(next) = node.after_required(problem, *index) {
                 queue.push_front((next, used.clone()));
             }
         }
-        queue.extend(position.after_optional(problem, &used, problem.required[due].deadline));
+        queue.extend(node.after_optional(problem, &used, problem.required[due].deadline));
     }
     SearchOutcome::StuckAt(problem.required[furthest.1].operation)
 }
 
-fn is_subset(fewer: &UsedOptionalCounts, more: &UsedOptionalCounts) -> bool {
+fn is_subset(fewer: &UsedCounts, more: &UsedCounts) -> bool {
     fewer.iter().all(|(group, count)| more.get(group).is_some_and(|it| it >= count))
 }
 
@@ -106,10 +103,10 @@ impl<'a> SearchNode<'a> {
     fn after_optional(
         &self,
         problem: &SearchProblem<'a>,
-        used: &UsedOptionalCounts,
+        used: &UsedCounts,
         now: Duration,
-    ) -> Vec<(Self, UsedOptionalCounts)> {
-        let mut positions = Vec::new();
+    ) -> Vec<(Self, UsedCounts)> {
+        let mut nodes = Vec::new();
         for (index, group) in problem.optional.iter().enumerate() {
             let count = used.get(&index).copied().unwrap_or(0);
             if group.calls.get(count).is_none_or(|call| *call > now) {
@@ -120,9 +117,9 @@ impl<'a> SearchNode<'a> {
                 let mut used = used.clone();
                 used.insert(index, count + 1);
                 let ready = self.ready.clone();
-                positions.push((Self { admitted: self.admitted, ready, state }, used));
+                nodes.push((Self { admitted: self.admitted, ready, state }, used));
             }
         }
-        positions
+        nodes
     }
 }

@@ -15,7 +15,7 @@ fn swap(value: &str, lease: Option<i64>) -> Request {
     Request::Swap { value: value.to_owned(), lease }
 }
 
-fn ok_response(found: Option<&str>) -> Response {
+fn ok(found: Option<&str>) -> Response {
     Response::Ok { revision: 1, found: found.map(str::to_owned) }
 }
 
@@ -30,7 +30,7 @@ fn is_linearizable(operations: &[Operation]) -> bool {
 }
 
 /// Whether the steps are linearizable when each is called after the previous one has returned.
-fn is_linearizable_in_sequence(steps: impl IntoIterator<Item = (Request, Response)>) -> bool {
+fn holds_in_sequence(steps: impl IntoIterator<Item = (Request, Response)>) -> bool {
     let timed = (0..).step_by(10).zip(steps);
     let operations =
         timed.map(|(at, (request, response))| shared_operation((at, at + 5), request, response));
@@ -41,40 +41,29 @@ fn is_linearizable_in_sequence(steps: impl IntoIterator<Item = (Request, Respons
 fn only_one_of_two_concurrent_transactions_wins() {
     let race = |second| {
         [
-            shared_operation((0, 9), cas(None, "a"), ok_response(None)),
+            shared_operation((0, 9), cas(None, "a"), ok(None)),
             shared_operation((0, 9), cas(None, "b"), second),
         ]
     };
     assert!(is_linearizable(&race(compare_failed(Some("a")))));
-    assert!(!is_linearizable(&race(ok_response(None))));
-    assert!(!is_linearizable(&race(ok_response(Some("a")))));
+    assert!(!is_linearizable(&race(ok(None))));
+    assert!(!is_linearizable(&race(ok(Some("a")))));
     assert!(!is_linearizable(&race(compare_failed(None))));
 }
 
 #[test]
 fn a_deleted_value_does_not_come_back() {
-    let then = |found| {
-        [
-            (swap("a", None), ok_response(None)),
-            (Delete, ok_response(Some("a"))),
-            (Get, ok_response(found)),
-        ]
-    };
-    assert!(is_linearizable_in_sequence(then(None)));
-    assert!(!is_linearizable_in_sequence(then(Some("a"))));
+    let then = |found| [(swap("a", None), ok(None)), (Delete, ok(Some("a"))), (Get, ok(found))];
+    assert!(holds_in_sequence(then(None)));
+    assert!(!holds_in_sequence(then(Some("a"))));
 }
 
 #[test]
 fn a_revoke_deletes_the_key_only_while_it_is_attached() {
     let revoked = |between, found| {
-        let leased =
-            [(Grant { lease: 1 }, ok_response(None)), (swap("a", Some(1)), ok_response(None))];
-        let rest = [
-            (between, ok_response(Some("a"))),
-            (Revoke { lease: 1 }, ok_response(None)),
-            (Get, ok_response(found)),
-        ];
-        is_linearizable_in_sequence(leased.into_iter().chain(rest))
+        let leased = [(Grant { lease: 1 }, ok(None)), (swap("a", Some(1)), ok(None))];
+        let rest = [(between, ok(Some("a"))), (Revoke { lease: 1 }, ok(None)), (Get, ok(found))];
+        holds_in_sequence(leased.into_iter().chain(rest))
     };
     assert!(revoked(Get, None) && !revoked(Get, Some("a")));
     assert!(revoked(swap("b", None), Some("b")) && !revoked(swap("b", None), None));
@@ -82,40 +71,36 @@ fn a_revoke_deletes_the_key_only_while_it_is_attached() {
 
 #[test]
 fn a_granted_lease_exists_until_it_is_revoked() {
-    let (grant, put) = ((Grant { lease: 1 }, ok_response(None)), swap("a", Some(1)));
-    assert!(!is_linearizable_in_sequence([grant.clone(), (put.clone(), LeaseNotFound)]));
-    assert!(is_linearizable_in_sequence([
+    let (grant, put) = ((Grant { lease: 1 }, ok(None)), swap("a", Some(1)));
+    assert!(!holds_in_sequence([grant.clone(), (put.clone(), LeaseNotFound)]));
+    assert!(holds_in_sequence([
         grant.clone(),
         (Revoke { lease: 1 }, Unknown),
         (put.clone(), LeaseNotFound)
     ]));
-    assert!(!is_linearizable_in_sequence([
-        grant,
-        (Revoke { lease: 1 }, ok_response(None)),
-        (put, ok_response(None))
-    ]));
+    assert!(!holds_in_sequence([grant, (Revoke { lease: 1 }, ok(None)), (put, ok(None))]));
 }
 
 #[test]
 fn an_unread_put_with_a_lease_can_explain_a_missing_key() {
     let steps = |lease| {
         [
-            (swap("a", None), ok_response(None)),
-            (Grant { lease: 1 }, ok_response(None)),
+            (swap("a", None), ok(None)),
+            (Grant { lease: 1 }, ok(None)),
             (swap("b", lease), Unknown),
-            (Revoke { lease: 1 }, ok_response(None)),
-            (Get, ok_response(None)),
+            (Revoke { lease: 1 }, ok(None)),
+            (Get, ok(None)),
         ]
     };
-    assert!(is_linearizable_in_sequence(steps(Some(1))));
-    assert!(!is_linearizable_in_sequence(steps(None)));
+    assert!(holds_in_sequence(steps(Some(1))));
+    assert!(!holds_in_sequence(steps(None)));
 }
 
 #[test]
 fn each_of_many_unknown_deletes_takes_effect_at_most_once() {
     let vanishes = |times: usize| {
-        let writes = (0..=times).map(|it| (swap(&it.to_string(), None), ok_response(None)));
-        is_linearizable_in_sequence(vec![(Delete, Unknown); 100].into_iter().chain(writes))
+        let writes = (0..=times).map(|it| (swap(&it.to_string(), None), ok(None)));
+        holds_in_sequence(vec![(Delete, Unknown); 100].into_iter().chain(writes))
     };
     assert!(vanishes(100));
     assert!(!vanishes(101));
@@ -126,23 +111,18 @@ fn a_stale_read_is_found_after_many_unknown_operations_on_leases() {
     let outages = (1..60).flat_map(|lease| {
         [
             (Grant { lease: -lease }, Unknown),
-            (Grant { lease }, ok_response(None)),
+            (Grant { lease }, ok(None)),
             (swap(&format!("u{lease}"), Some(lease)), Unknown),
             (Delete, Unknown),
             (Revoke { lease }, Unknown),
             (Revoke { lease }, LeaseNotFound),
-            (Get, ok_response(None)),
+            (Get, ok(None)),
         ]
     });
-    let end = |found| {
-        [
-            (swap("a", None), ok_response(None)),
-            (swap("b", None), ok_response(Some("a"))),
-            (Get, ok_response(found)),
-        ]
-    };
-    assert!(is_linearizable_in_sequence(outages.clone().chain(end(Some("b")))));
-    assert!(!is_linearizable_in_sequence(outages.chain(end(Some("a")))));
+    let end =
+        |found| [(swap("a", None), ok(None)), (swap("b", None), ok(Some("a"))), (Get, ok(found))];
+    assert!(holds_in_sequence(outages.clone().chain(end(Some("b")))));
+    assert!(!holds_in_sequence(outages.chain(end(Some("a")))));
 }
 
 /// Whether a linearization exists, by brute force and without the checker's reductions.
@@ -157,31 +137,31 @@ fn has_linearization<'a>(state: &KeyState<'a>, open: &[&'a Operation]) -> bool {
     })
 }
 
-fn random_operation(dice: &mut SplitMix64, index: u64) -> Operation {
+fn random_operation(rng: &mut SplitMix64, index: u64) -> Operation {
     let mut earlier =
-        || Some(dice.next_below(2 * index + 1)).filter(|it| *it < index).map(|it| it.to_string());
+        || Some(rng.next_below(2 * index + 1)).filter(|it| *it < index).map(|it| it.to_string());
     let (value, expected, found) = (index.to_string(), earlier(), earlier());
-    let (request, response) = match dice.next_below(8) {
-        0 => (Get, ok_response(found.as_deref())),
-        1 => (Request::Put { value }, ok_response(None)),
-        2 => (swap(&value, Some(1)), ok_response(found.as_deref())),
-        3 if expected == found => (cas(expected.as_deref(), &value), ok_response(found.as_deref())),
+    let (request, response) = match rng.next_below(8) {
+        0 => (Get, ok(found.as_deref())),
+        1 => (Request::Put { value }, ok(None)),
+        2 => (swap(&value, Some(1)), ok(found.as_deref())),
+        3 if expected == found => (cas(expected.as_deref(), &value), ok(found.as_deref())),
         3 => (cas(expected.as_deref(), &value), compare_failed(found.as_deref())),
-        4 => (Delete, ok_response(found.as_deref())),
-        5 => (Grant { lease: 1 }, ok_response(None)),
-        6 => (Revoke { lease: 1 }, ok_response(None)),
+        4 => (Delete, ok(found.as_deref())),
+        5 => (Grant { lease: 1 }, ok(None)),
+        6 => (Revoke { lease: 1 }, ok(None)),
         _ => (Revoke { lease: 1 }, LeaseNotFound),
     };
-    let began = index + dice.next_below(3);
-    let response = if dice.next_below(2) == 0 { Unknown } else { response };
-    shared_operation((began, began + dice.next_below(3)), request, response)
+    let began = index + rng.next_below(3);
+    let response = if rng.next_below(2) == 0 { Unknown } else { response };
+    shared_operation((began, began + rng.next_below(3)), request, response)
 }
 
 #[test]
 fn the_reductions_do_not_change_the_verdict() {
-    let (mut dice, mut linearizable) = (SplitMix64::new(1), 0);
+    let (mut rng, mut linearizable) = (SplitMix64::new(1), 0);
     for _ in 0..5_000 {
-        let operations: Vec<_> = (0..7).map(|index| random_operation(&mut dice, index)).collect();
+        let operations: Vec<_> = (0..7).map(|index| random_operation(&mut rng, index)).collect();
         let expected =
             has_linearization(&KeyState::default(), &operations.iter().collect::<Vec<_>>());
         assert_eq!(is_linearizable(&operations), expected, "{operations:#?}");

@@ -87,16 +87,15 @@ impl RecoveryRequest {
         floor: Option<MinRevision>,
         made_in: DataLineage,
     ) -> Self {
-        let (looks_rejected_since, rejected_at, done_at) = (None, None, None);
         Self {
             kind,
             value,
             floor,
             made_in,
-            looks_rejected_since,
-            rejected_at,
+            looks_rejected_since: None,
+            rejected_at: None,
             is_withdrawn: false,
-            done_at,
+            done_at: None,
         }
     }
 
@@ -165,9 +164,8 @@ impl RecoveryRequests {
 
     /// Whether an in-place restore can still replace the cluster.
     pub(crate) fn has_pending_restore(&self) -> bool {
-        self.0
-            .iter()
-            .any(|it| it.kind == RequestKind::Restore && it.done_at.is_none() && it.is_open())
+        let mut restores = self.0.iter().filter(|it| it.kind == RequestKind::Restore);
+        restores.any(|it| it.done_at.is_none() && it.is_open())
     }
 
     /// Clears the minimum revision of every request. Called when a fault destroys data, since the surviving copies may

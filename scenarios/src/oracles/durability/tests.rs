@@ -15,7 +15,7 @@ fn requests_with(kind: RequestKind, floor: Option<i64>) -> RecoveryRequests {
 }
 
 /// Returns the invariant that is violated if the writes from `revision` on are lost.
-fn violated_invariant(requests: &RecoveryRequests, revision: i64) -> Option<&'static str> {
+fn violation(requests: &RecoveryRequests, revision: i64) -> Option<&'static str> {
     let write = AcknowledgedWrite { revision, sent: Duration::ZERO };
     let loss = WriteLoss { at: Duration::from_secs(99), count: 1, oldest: write, newest: write };
     requests.check_loss(&loss).map(|it| it.invariant)
@@ -38,12 +38,12 @@ fn observation_at<'a>(
 
 #[test]
 fn a_loss_needs_a_request_and_must_stay_above_its_floor() {
-    assert_eq!(violated_invariant(&RecoveryRequests::default(), 5), Some(NO_UNREQUESTED_LOSS));
+    assert_eq!(violation(&RecoveryRequests::default(), 5), Some(NO_UNREQUESTED_LOSS));
     let mut open = requests_with(RequestKind::QuorumRecovery, Some(10));
-    assert_eq!(violated_invariant(&open, 11), None);
-    assert_eq!(violated_invariant(&open, 10), Some(KEEPS_REACHABLE_WRITES));
+    assert_eq!(violation(&open, 11), None);
+    assert_eq!(violation(&open, 10), Some(KEEPS_REACHABLE_WRITES));
     open.clear_min_revisions();
-    assert_eq!(violated_invariant(&open, 1), None);
+    assert_eq!(violation(&open, 1), None);
 }
 
 #[test]
@@ -54,13 +54,11 @@ fn a_restore_that_stays_rejected_or_withdrawn_allows_no_loss() {
         for seconds in [1, 30] {
             open.observe(&change(observation_at(seconds, &same, Some(&value))));
         }
-        violated_invariant(&open, 5)
+        violation(&open, 5)
     };
     assert_eq!(after(|it| it), None);
-    assert_eq!(
-        after(|it| RequestObservation { rejects_restore: true, ..it }),
-        Some(REJECTION_IS_FINAL)
-    );
+    let rejected = after(|it| RequestObservation { rejects_restore: true, ..it });
+    assert_eq!(rejected, Some(REJECTION_IS_FINAL));
     assert_eq!(after(|it| RequestObservation { restore: None, ..it }), Some(REJECTION_IS_FINAL));
     assert_eq!(
         after(|it| RequestObservation { rejects_restore: true, is_undisturbed: false, ..it }),
@@ -73,30 +71,24 @@ fn a_request_closes_once_a_write_has_reached_its_result() {
     let (mut open, recovered) =
         (requests_with(RequestKind::QuorumRecovery, None), lineage("1f", 1));
     open.observe(&observation_at(5, &recovered, None));
-    open.observe(&RequestObservation {
-        last_write: Some(Duration::from_secs(4)),
-        ..observation_at(60, &recovered, None)
-    });
-    assert_eq!(violated_invariant(&open, 5), None, "the client has not seen the result yet");
-    open.observe(&RequestObservation {
-        last_write: Some(Duration::from_secs(6)),
-        ..observation_at(61, &recovered, None)
-    });
-    assert_eq!(violated_invariant(&open, 5), Some(NO_UNREQUESTED_LOSS));
+    let after_write = |written, at| RequestObservation {
+        last_write: Some(Duration::from_secs(written)),
+        ..observation_at(at, &recovered, None)
+    };
+    open.observe(&after_write(4, 60));
+    assert_eq!(violation(&open, 5), None, "the client has not seen the result yet");
+    open.observe(&after_write(6, 61));
+    assert_eq!(violation(&open, 5), Some(NO_UNREQUESTED_LOSS));
 }
 
 #[test]
 fn reusing_volumes_revokes_the_permission_to_start_empty() {
     let mut open = requests_with(RequestKind::NewCluster, None);
-    assert_eq!(violated_invariant(&open, 5), None);
+    assert_eq!(violation(&open, 5), None);
     let floor = Some(MinRevision { revision: 9, because: "the volumes had revision" });
-    open.add(RecoveryRequest::new(
-        RequestKind::ReuseVolumes,
-        "u".to_owned(),
-        floor,
-        lineage("1f", 0),
-    ));
-    assert_eq!(violated_invariant(&open, 5), Some(KEEPS_REACHABLE_WRITES));
+    let kind = RequestKind::ReuseVolumes;
+    open.add(RecoveryRequest::new(kind, "u".to_owned(), floor, lineage("1f", 0)));
+    assert_eq!(violation(&open, 5), Some(KEEPS_REACHABLE_WRITES));
 }
 
 #[test]

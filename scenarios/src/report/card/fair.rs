@@ -44,11 +44,8 @@ pub fn is_scored_by_default(scenario: &Scenario) -> bool {
 #[must_use]
 pub fn relax_scenario(mut scenario: Scenario) -> Scenario {
     let destroys = |it: &Instruction| matches!(it, Instruction::Do(Action::Strike(it)) if it.fault.definition().destroys_data);
-    let more = if instructions(&scenario).any(destroys) {
-        REPAIR_TIMEOUT_EXTENSION
-    } else {
-        TIMEOUT_EXTENSION
-    };
+    let needs_repair = instructions(&scenario).any(destroys);
+    let more = if needs_repair { REPAIR_TIMEOUT_EXTENSION } else { TIMEOUT_EXTENSION };
     for step in &mut scenario.steps {
         step.instructions =
             step.instructions.drain(..).flat_map(|it| relax_instruction(it, more)).collect();
@@ -57,9 +54,7 @@ pub fn relax_scenario(mut scenario: Scenario) -> Scenario {
 }
 
 fn relax_instruction(instruction: Instruction, more: Duration) -> Vec<Instruction> {
-    let Instruction::Expect(mut expectation) = instruction else {
-        return vec![instruction];
-    };
+    let Instruction::Expect(mut expectation) = instruction else { return vec![instruction] };
     let mut eased = Vec::new();
     match &mut expectation {
         // The score card reports both instead: the longest gap in writes, and whether `Available` was true.

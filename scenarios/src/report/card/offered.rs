@@ -91,17 +91,14 @@ pub fn reduce_to_supported(
 ) -> Result<SupportedScenario, UnsupportedSentence> {
     let size = Some(format!("scale to {}", scenario.cluster.size));
     let size = size.filter(|it| adapter.cannot.contains(it));
-    let back = (is_declared_unsupported(adapter, DOWNGRADES) && has_downgrade(scenario))
-        .then(|| DOWNGRADES.to_owned());
+    let back =
+        (cannot(adapter, DOWNGRADES) && has_downgrade(scenario)).then(|| DOWNGRADES.to_owned());
     if let Some(sentence) = first_non_portable_sentence(scenario).or(size).or(back) {
         return Err(UnsupportedSentence(sentence));
     }
     let (mut scenario, mut undone, mut unjudged) = (scenario.clone(), Vec::new(), Vec::new());
-    let volumes = if scenario.cluster.volumes == VolumeRetention::Kept {
-        VOLUMES_RETAINED
-    } else {
-        VOLUMES_DELETED
-    };
+    let retains = scenario.cluster.volumes == VolumeRetention::Kept;
+    let volumes = if retains { VOLUMES_RETAINED } else { VOLUMES_DELETED };
     let mut was_deleted = false;
     for step in &mut scenario.steps {
         for instruction in std::mem::take(&mut step.instructions) {
@@ -113,7 +110,7 @@ pub fn reduce_to_supported(
             was_deleted |= data == DataEffect::Ends;
             if was_deleted
                 && matches!(data, DataEffect::Begins | DataEffect::BeginsAgain)
-                && is_declared_unsupported(adapter, volumes)
+                && cannot(adapter, volumes)
             {
                 return Err(UnsupportedSentence(volumes.to_owned()));
             }
@@ -134,12 +131,8 @@ pub fn reduce_to_supported(
             }
         }
     }
-    unjudged.extend(
-        scenario
-            .finally
-            .extract_if(.., |it| !supports_expectation(adapter, it))
-            .map(|it| it.to_string()),
-    );
+    let skipped = scenario.finally.extract_if(.., |it| !supports_expectation(adapter, it));
+    unjudged.extend(skipped.map(|it| it.to_string()));
     Ok(SupportedScenario { scenario, undone, unjudged })
 }
 
@@ -152,24 +145,19 @@ fn has_downgrade(scenario: &Scenario) -> bool {
 }
 
 fn supports_action(adapter: &Adapter, action: &Action) -> bool {
+    let lacks_template = |change: ClusterChange| !adapter.change.contains_key(&change);
     match action {
-        Action::User(deed)
-            if required_change(deed)
-                .flatten()
-                .is_some_and(|it| !adapter.change.contains_key(&it)) =>
-        {
-            false
-        }
-        Action::Strike(strike) => !is_declared_unsupported(adapter, &strike.fault.to_string()),
-        _ => !is_declared_unsupported(adapter, &action.to_string()),
+        Action::User(deed) if required_change(deed).flatten().is_some_and(lacks_template) => false,
+        Action::Strike(strike) => !cannot(adapter, &strike.fault.to_string()),
+        _ => !cannot(adapter, &action.to_string()),
     }
 }
 
 fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
     match expectation {
-        _ if is_declared_unsupported(adapter, &expectation.to_string()) => false,
-        Expectation::NothingLeft { .. } => !is_declared_unsupported(adapter, VOLUMES_DELETED),
-        Expectation::OnlyVolumesLeft { .. } => !is_declared_unsupported(adapter, VOLUMES_RETAINED),
+        _ if cannot(adapter, &expectation.to_string()) => false,
+        Expectation::NothingLeft { .. } => !cannot(adapter, VOLUMES_DELETED),
+        Expectation::OnlyVolumesLeft { .. } => !cannot(adapter, VOLUMES_RETAINED),
         Expectation::Condition { kind: Condition::Available, .. } => {
             adapter.read.available.is_some()
         }
@@ -180,14 +168,10 @@ fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
 
 fn substitute_expectation(adapter: &Adapter, expectation: &Expectation) -> Option<Instruction> {
     let other = match *expectation {
-        Expectation::NothingLeft { within }
-            if is_declared_unsupported(adapter, VOLUMES_DELETED) =>
-        {
+        Expectation::NothingLeft { within } if cannot(adapter, VOLUMES_DELETED) => {
             Expectation::OnlyVolumesLeft { within }
         }
-        Expectation::OnlyVolumesLeft { within }
-            if is_declared_unsupported(adapter, VOLUMES_RETAINED) =>
-        {
+        Expectation::OnlyVolumesLeft { within } if cannot(adapter, VOLUMES_RETAINED) => {
             Expectation::NothingLeft { within }
         }
         _ => return substitute_wait(expectation),
@@ -201,7 +185,8 @@ pub(super) fn substitute_wait(expectation: &Expectation) -> Option<Instruction> 
         .map(|span| Instruction::Do(Action::Wait(span)))
 }
 
-fn is_declared_unsupported(adapter: &Adapter, sentence: &str) -> bool {
+/// Whether an entry of the adapter's `cannot` list covers `sentence`.
+fn cannot(adapter: &Adapter, sentence: &str) -> bool {
     adapter.cannot.iter().any(|words| starts_with_words(sentence, words))
 }
 
@@ -261,10 +246,8 @@ mod tests {
 
     #[test]
     fn upgrades_are_skipped_and_backup_scenarios_are_rejected() {
-        assert!(
-            reduce_built_in("cozystack", "upgrade-minor").unwrap().undone[0]
-                .starts_with("upgrade to")
-        );
+        let upgrade = reduce_built_in("cozystack", "upgrade-minor").unwrap();
+        assert!(upgrade.undone[0].starts_with("upgrade to"));
         assert!(reduce_built_in("etcd-k8s-operator", "backed-up-while-one-is-cut-off").is_err());
     }
 }

@@ -89,35 +89,27 @@ impl ScoreCard {
         let (gap, false_for) =
             (longest(|it| it.longest_stall_ms), longest(|it| it.remarks.overstated_ms));
         let gap = if gap > 0.0 { format!("{gap:.1} s") } else { "not measured".to_owned() };
+        let gap = format!("; longest gap in writes {gap}");
+        let overcount = format!("; ready count too high for at most {false_for:.1} s");
         let line = |aspect: CheckCategory, what: &str, more: &str| {
             (aspect.name(), format!("{what} in {} of {runs} runs{more}", wrong(aspect)))
         };
         let unscored: BTreeSet<&str> =
             self.runs.iter().flat_map(|it| &it.remarks.unscored).map(String::as_str).collect();
         let unscored = Vec::from_iter(unscored).join("; ");
+        let inconclusive = self.runs.len() - self.conclusive_runs().count();
         vec![
             line(CheckCategory::Data, "lost or put at risk", &unread),
-            line(
-                CheckCategory::Service,
-                "quorum put at risk",
-                &format!("; longest gap in writes {gap}"),
-            ),
+            line(CheckCategory::Service, "quorum put at risk", &gap),
             (CheckCategory::GetsThere.name(), self.convergence_summary()),
-            line(
-                CheckCategory::Status,
-                "inaccurate for too long",
-                &format!("; ready count too high for at most {false_for:.1} s"),
-            ),
+            line(CheckCategory::Status, "inaccurate for too long", &overcount),
             line(
                 CheckCategory::Manners,
                 "left objects behind or modified objects it does not own",
                 "",
             ),
             ("not offered", format!("{} of the scenarios", self.not_offered.len())),
-            (
-                "not judged",
-                format!("{} of the runs", self.runs.len() - self.conclusive_runs().count()),
-            ),
+            ("not judged", format!("{inconclusive} of the runs")),
             ("not scored", if unscored.is_empty() { "nothing".to_owned() } else { unscored }),
         ]
     }
@@ -125,17 +117,13 @@ impl ScoreCard {
     fn convergence_summary(&self) -> String {
         let mut stories: BTreeMap<&str, BTreeSet<bool>> = BTreeMap::new();
         for run in self.conclusive_runs() {
-            stories
-                .entry(&run.story)
-                .or_default()
-                .insert(!run.wrong.contains_key(&CheckCategory::GetsThere));
+            let converged = !run.wrong.contains_key(&CheckCategory::GetsThere);
+            stories.entry(&run.story).or_default().insert(converged);
         }
         let count = |seen: &[bool]| stories.values().filter(|it| it.iter().eq(seen)).count();
         let (always, sometimes, never) = (count(&[true]), count(&[false, true]), count(&[false]));
-        format!(
-            "{always} of {} scenarios always, {sometimes} sometimes, {never} never",
-            stories.len()
-        )
+        let all = stories.len();
+        format!("{always} of {all} scenarios always, {sometimes} sometimes, {never} never")
     }
 }
 

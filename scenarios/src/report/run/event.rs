@@ -13,7 +13,6 @@ use crate::{
 /// Callback that receives events on the thread that executes the run.
 pub type EventSink<'a> = &'a mut (dyn FnMut(RunEvent) + Send);
 
-/// A progress event emitted during a run.
 #[derive(Clone, Debug)]
 pub enum RunEvent {
     Began {
@@ -31,7 +30,6 @@ pub enum RunEvent {
     Looked(Box<ClusterSnapshot>),
     /// A user action, a fault or an invariant violation occurred.
     Marked(Marker),
-    /// A step ended.
     Ended(StepReport),
     /// A soak episode started.
     Episode(Box<Episode>),
@@ -44,17 +42,14 @@ pub enum RunEvent {
 pub struct Marker {
     /// Time since the start of the run.
     pub at: Duration,
-    /// The kind of event.
     pub about: MarkerKind,
     pub what: String,
     /// The affected pod, if any.
     pub whom: Option<String>,
 }
 
-/// The kind of event that a [`Marker`] highlights.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MarkerKind {
-    /// A user action.
     User,
     /// The start of a fault that has a duration.
     FaultBegins,
@@ -62,7 +57,6 @@ pub enum MarkerKind {
     FaultEnds,
     /// An instantaneous fault.
     Fault,
-    /// An invariant violation.
     Violation,
 }
 

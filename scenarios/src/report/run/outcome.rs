@@ -19,7 +19,6 @@ pub struct RunOutcome {
     pub traffic: Option<HistorySummary>,
     /// The client histories in order, if the request asked for them.
     pub histories: Vec<History>,
-    /// The invariant violations that were detected.
     pub violations: Vec<Violation>,
     /// Unhealthy status conditions and recent warning events, if the run failed.
     pub said: Vec<String>,

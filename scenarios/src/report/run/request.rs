@@ -40,9 +40,7 @@ pub struct RunRequest {
     pub scenario: Scenario,
     /// The seed from which all randomness is derived.
     pub seed: u64,
-    /// Whether to keep the trace.
     pub keep_trace: bool,
-    /// Whether to keep the client histories.
     pub keep_histories: bool,
     /// Limits the linearizability search. A run that exhausts it is undecided.
     pub check_budget: SearchBudget,
@@ -58,7 +56,6 @@ pub struct RunRequest {
 }
 
 impl RunRequest {
-    /// Creates a request with default options.
     #[must_use]
     pub fn new(scenario: Scenario, seed: u64) -> Self {
         Self {
@@ -86,7 +83,6 @@ pub struct SoakConfig {
     pub per: Duration,
     /// Interval between progress reports.
     pub report_every: Duration,
-    /// The generator of the episodes.
     pub episodes: Arc<dyn EpisodeGenerator>,
 }
 

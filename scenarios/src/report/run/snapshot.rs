@@ -19,7 +19,6 @@ pub struct ClusterSnapshot {
     pub wanted: u32,
     /// Number of ready members according to the status.
     pub ready: u32,
-    /// The EtcdCluster's status conditions.
     pub conditions: Vec<Condition>,
     /// Number of operator writes since the previous snapshot, by call name.
     pub writes: BTreeMap<String, u64>,
@@ -84,8 +83,7 @@ fn pod_roles(look: &Observation) -> BTreeMap<String, PodRole> {
         None if pod.running => PodRole::Silent,
         None => PodRole::Down,
     };
-    let pods = look.pods.iter();
-    pods.map(|pod| (pod.name.clone(), role(pod))).collect()
+    look.pods.iter().map(|pod| (pod.name.clone(), role(pod))).collect()
 }
 
 #[cfg(test)]
@@ -95,12 +93,8 @@ mod tests {
     use super::*;
 
     fn pod(index: u64, member: Option<MemberStatus>) -> ObservedPod {
-        ObservedPod {
-            name: format!("demo-{index}"),
-            running: true,
-            member,
-            ..ObservedPod::default()
-        }
+        let name = format!("demo-{index}");
+        ObservedPod { name, running: true, member, ..ObservedPod::default() }
     }
 
     #[test]

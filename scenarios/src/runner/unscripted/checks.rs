@@ -6,8 +6,9 @@ use chaos::{Observation, json_path, observation::ObservedCluster};
 use operator::cluster::identity::RESTORE_ANNOTATION;
 use serde_json::{Value, json};
 
+use self::PollResult::{DeadEnd, Done, Waiting};
 use super::{
-    RunFailure, ScenarioRun,
+    RunFailure, ScenarioRun, StepResult,
     state::{degraded_reason, parse_major_minor},
 };
 use crate::{
@@ -15,6 +16,7 @@ use crate::{
     inputs::{TABLE, Yaml},
     oracles::{advice, objects::FlattenedObjects, spec},
     report::Verdict,
+    runner::expect::not_met_in_time,
     scenario::{Expectation, Oracle},
 };
 
@@ -40,23 +42,21 @@ impl ScenarioRun<'_> {
         &mut self,
         expectation: &Expectation,
         oracle: &Oracle,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         match oracle {
             _ if self.oracles.is_finished => {
                 self.record_skipped_line(expectation, "the cluster is in an unrecoverable state");
                 Ok(())
             }
             _ if self.oracles.is_creation_rejected && self.observed_cluster().is_err() => {
-                self.record_skipped_line(
-                    expectation,
-                    "the API server rejected the creation of the cluster",
-                );
+                let why = "the API server rejected the creation of the cluster";
+                self.record_skipped_line(expectation, why);
                 Ok(())
             }
             Oracle::Recovers => self.check_recovers(expectation).await,
             Oracle::Converges => self.check_converges(expectation).await,
             Oracle::BackupSucceeds => self.check_backup_succeeds(expectation).await,
-            Oracle::EditHasEffect(patch) => self.check_edit_has_effect(expectation, patch).await,
+            Oracle::EditHasEffect(patch) => self.check_edit(expectation, patch).await,
             Oracle::SameAsNew => self.check_matches_new_cluster(expectation).await,
         }
     }
@@ -65,30 +65,25 @@ impl ScenarioRun<'_> {
         &mut self,
         expectation: &Expectation,
         progress: impl AsyncFn(&mut Self) -> Result<PollResult, RunFailure>,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         let deadline = self.user.elapsed() + expectation.max_duration();
         let mut dead_end_since = None;
         loop {
             self.observe().await?;
             let now = self.user.elapsed();
             match progress(self).await? {
-                PollResult::Done => return Ok(()),
-                PollResult::DeadEnd(why)
-                    if now >= *dead_end_since.get_or_insert(now) + DEAD_END_TIMEOUT =>
-                {
-                    self.record_skipped_line(
-                        expectation,
-                        &format!("the cluster cannot make progress: {why}"),
-                    );
+                Done => return Ok(()),
+                DeadEnd(why) if now >= *dead_end_since.get_or_insert(now) + DEAD_END_TIMEOUT => {
+                    let why = format!("the cluster cannot make progress: {why}");
+                    self.record_skipped_line(expectation, &why);
                     self.oracles.is_finished = true;
                     return Ok(());
                 }
-                PollResult::DeadEnd(_) => {}
-                PollResult::Waiting(missing) if now >= deadline => {
-                    let reason = format!("`{expectation}` did not come true: {missing}");
-                    return Err(RunFailure::new(Verdict::Liveness, reason));
+                DeadEnd(_) => {}
+                Waiting(missing) if now >= deadline => {
+                    return Err(not_met_in_time(expectation, &missing));
                 }
-                PollResult::Waiting(_) => dead_end_since = None,
+                Waiting(_) => dead_end_since = None,
             }
             self.advance_time_with_interval(POLL_INTERVAL, POLL_INTERVAL).await?;
         }
@@ -100,7 +95,7 @@ impl ScenarioRun<'_> {
         seen.ok_or(RunFailure::new(Verdict::Crash, reason))
     }
 
-    async fn check_recovers(&mut self, expectation: &Expectation) -> Result<(), RunFailure> {
+    async fn check_recovers(&mut self, expectation: &Expectation) -> StepResult {
         let began = self.user.elapsed();
         self.poll_until_done(expectation, async |run| {
             let (look, resource) = run.observed_cluster()?;
@@ -108,9 +103,7 @@ impl ScenarioRun<'_> {
             let keeps_members = spec::spec_rejection(&run.oracles.object).is_some()
                 && look.pods.iter().all(|pod| pod.ready);
             if !keeps_members && look.check_members_agree(resource.wanted).is_err() {
-                return Ok(run
-                    .detect_dead_end(look, resource)
-                    .unwrap_or_else(|| stuck_at_reason(resource)));
+                return Ok(run.dead_end_or_stuck(look, resource));
             }
             let needs_copy_by_hand = !run.has_backup()
                 && look.pods.iter().all(|pod| pod.volume_going)
@@ -118,24 +111,22 @@ impl ScenarioRun<'_> {
             let is_served =
                 run.oracles.last_write_time() > Some(began) && run.user.serves_new_client().await;
             Ok(match (is_served, resource.condition("Available")) {
-                (true, Some(true)) => PollResult::Done,
+                (true, Some(true)) => Done,
                 (true, _) => stuck_at_reason(resource),
                 (false, _) if needs_copy_by_hand => {
-                    PollResult::DeadEnd("all its PVCs are deleted, and it has no backup".to_owned())
+                    DeadEnd("all its PVCs are deleted, and it has no backup".to_owned())
                 }
-                (false, _) => {
-                    PollResult::Waiting("the members agree, but clients are not served".to_owned())
-                }
+                (false, _) => Waiting("the members agree, but clients are not served".to_owned()),
             })
         })
         .await
     }
 
-    fn detect_dead_end(
-        &self,
-        look: &Observation,
-        resource: &ObservedCluster,
-    ) -> Option<PollResult> {
+    fn dead_end_or_stuck(&self, look: &Observation, resource: &ObservedCluster) -> PollResult {
+        self.dead_end(look, resource).unwrap_or_else(|| stuck_at_reason(resource))
+    }
+
+    fn dead_end(&self, look: &Observation, resource: &ObservedCluster) -> Option<PollResult> {
         let (oracles, reason) = (&self.oracles, degraded_reason(resource)?);
         let object = &oracles.object;
         let has_restore = resource.annotations.contains_key(RESTORE_ANNOTATION)
@@ -151,34 +142,28 @@ impl ScenarioRun<'_> {
             _ => false,
         };
         if is_rejected {
-            return Some(PollResult::DeadEnd(format!(
-                "its restore, join or volume source was rejected ({reason})"
-            )));
+            let why = format!("its restore, join or volume source was rejected ({reason})");
+            return Some(DeadEnd(why));
         }
         let has_external_copy = look.others.iter().any(|pod| pod.member.is_some());
         if reason == "QuorumLost"
             && has_external_copy
             && advice::mentions_manual_step(resource, "stop the external members")
         {
-            return Some(PollResult::DeadEnd(
-                "the conditions require manual steps on external members".to_owned(),
-            ));
+            let why = "the conditions require manual steps on external members";
+            return Some(DeadEnd(why.to_owned()));
         }
         if !oracles.is_damaged || self.has_backup() || !NO_QUORUM_REASONS.contains(&reason) {
             return None;
         }
-        self.unrecoverable_reason(look, resource).map(PollResult::DeadEnd)
+        self.why_unrecoverable(look, resource).map(DeadEnd)
     }
 
     /// Returns why the simulated user cannot recover from the members' volumes, or `None` if recovery is possible.
     ///
     /// Simulated volumes have no database file to restore. If only learners have data, the run ends once the advice
     /// names a PVC and data directory that really hold a copy.
-    fn unrecoverable_reason(
-        &self,
-        look: &Observation,
-        resource: &ObservedCluster,
-    ) -> Option<String> {
+    fn why_unrecoverable(&self, look: &Observation, resource: &ObservedCluster) -> Option<String> {
         let lasting = look.pods.iter().filter(|pod| !pod.volume_going);
         let copies: Vec<_> = lasting.filter(|pod| self.user.has_data(pod)).collect();
         if copies.is_empty() {
@@ -200,36 +185,33 @@ impl ScenarioRun<'_> {
         ))
     }
 
-    async fn check_converges(&mut self, expectation: &Expectation) -> Result<(), RunFailure> {
+    async fn check_converges(&mut self, expectation: &Expectation) -> StepResult {
         self.poll_until_done(expectation, async |run| {
             let (look, resource) = run.observed_cluster()?;
             let is_ready = resource.condition("Ready") == Some(true)
                 && resource.condition("Progressing") == Some(false);
-            Ok(match (spec::spec_rejection(&run.oracles.object), look.check_converged(resource.wanted)) {
-                (Some((reason, _)), _) => {
-                    PollResult::DeadEnd(format!("its spec is rejected ({reason})"))
-                }
-                (None, Ok(())) if is_ready => PollResult::Done,
-                (None, _) if awaits_impossible_backup(&run.oracles.object) => PollResult::DeadEnd(
+            let rejection = spec::spec_rejection(&run.oracles.object);
+            Ok(match (rejection, look.check_converged(resource.wanted)) {
+                (Some((reason, _)), _) => DeadEnd(format!("its spec is rejected ({reason})")),
+                (None, Ok(())) if is_ready => Done,
+                (None, _) if awaits_impossible_backup(&run.oracles.object) => DeadEnd(
                     "its version change needs a backup, and the simulator does not provide the \
                      configured store"
                         .to_owned(),
                 ),
                 (None, Err(missing)) if is_ready => {
-                    PollResult::Waiting(format!("the cluster is Ready, but {missing}"))
+                    Waiting(format!("the cluster is Ready, but {missing}"))
                 }
-                (None, _) => run.detect_dead_end(look, resource).unwrap_or_else(|| stuck_at_reason(resource)),
+                (None, _) => run.dead_end_or_stuck(look, resource),
             })
         })
         .await
     }
 
-    async fn check_backup_succeeds(&mut self, expectation: &Expectation) -> Result<(), RunFailure> {
+    async fn check_backup_succeeds(&mut self, expectation: &Expectation) -> StepResult {
         if !TABLE.has_reachable_store(&self.oracles.object["spec"]) {
-            self.record_skipped_line(
-                expectation,
-                "the spec has no backup store that the simulator provides",
-            );
+            let why = "the spec has no backup store that the simulator provides";
+            self.record_skipped_line(expectation, why);
             return Ok(());
         }
         let name = format!("check-{}", self.user.elapsed().as_millis());
@@ -242,10 +224,10 @@ impl ScenarioRun<'_> {
         self.poll_until_done(expectation, async |run| {
             let mut backups = run.observed_cluster()?.0.backups.iter();
             Ok(match backups.any(|it| it.name == name && it.content.is_some()) {
-                true => PollResult::Done,
-                false => PollResult::Waiting(
-                    "the cluster is healthy, but its backup does not complete".to_owned(),
-                ),
+                true => Done,
+                false => {
+                    Waiting("the cluster is healthy, but its backup does not complete".to_owned())
+                }
             })
         })
         .await
@@ -255,11 +237,7 @@ impl ScenarioRun<'_> {
         self.with_retries(async |user, _| user.read_object_settings(cluster).await).await
     }
 
-    async fn check_edit_has_effect(
-        &mut self,
-        expectation: &Expectation,
-        patch: &Yaml,
-    ) -> Result<(), RunFailure> {
+    async fn check_edit(&mut self, expectation: &Expectation, patch: &Yaml) -> StepResult {
         let cluster = self.oracles.object.clone();
         let before = self.object_settings(&cluster).await?;
         self.log_timeline(format!("user: patch the spec with {patch}"));
@@ -269,8 +247,8 @@ impl ScenarioRun<'_> {
         self.poll_until_done(expectation, async |run| {
             let is_rejected = spec::spec_rejection(&run.oracles.object).is_some();
             Ok(match is_rejected || run.object_settings(&cluster).await? != before {
-                true => PollResult::Done,
-                false => PollResult::Waiting(format!(
+                true => Done,
+                false => Waiting(format!(
                     "the edit of {} changes no object, and no condition rejects it",
                     json_path::first_leaf_path(patch.value())
                 )),
@@ -279,10 +257,7 @@ impl ScenarioRun<'_> {
         .await
     }
 
-    async fn check_matches_new_cluster(
-        &mut self,
-        expectation: &Expectation,
-    ) -> Result<(), RunFailure> {
+    async fn check_matches_new_cluster(&mut self, expectation: &Expectation) -> StepResult {
         let (edited, name) =
             (self.oracles.object.clone(), second_cluster_name(&self.scenario.cluster.name));
         let mut spec = edited["spec"].clone();
@@ -294,23 +269,17 @@ impl ScenarioRun<'_> {
         self.poll_until_done(expectation, async |run| {
             let new = run.with_retries(async |user, _| user.cluster_object(&name).await).await?;
             // This matches the scheduler's error text.
-            if new
-                .as_ref()
-                .is_some_and(|it| it["status"]["conditions"].to_string().contains(" Insufficient "))
-            {
-                return Ok(PollResult::DeadEnd(
-                    "the nodes have no room for a second cluster".to_owned(),
-                ));
+            let conditions = new.as_ref().map(|it| it["status"]["conditions"].to_string());
+            if conditions.is_some_and(|it| it.contains(" Insufficient ")) {
+                return Ok(DeadEnd("the nodes have no room for a second cluster".to_owned()));
             }
             let Some(new) = new.filter(|it| it["status"]["phase"] == "Running") else {
-                return Ok(PollResult::Waiting(
-                    "a new cluster with the same spec does not start".to_owned(),
-                ));
+                return Ok(Waiting("a new cluster with the same spec does not start".to_owned()));
             };
             let (edited, new) =
                 (run.object_settings(&edited).await?, run.object_settings(&new).await?);
-            Ok(edited.first_difference(&new).map_or(PollResult::Done, |[path, edited, new]| {
-                PollResult::Waiting(format!("{path} is {edited}, and {new} in a new cluster"))
+            Ok(edited.first_difference(&new).map_or(Done, |[path, edited, new]| {
+                Waiting(format!("{path} is {edited}, and {new} in a new cluster"))
             }))
         })
         .await
@@ -318,27 +287,26 @@ impl ScenarioRun<'_> {
 }
 
 /// Returns the etcd `(major, minor)` versions in the spec and in the status.
-fn desired_and_running_versions(object: &Value) -> Option<((u16, u16), (u16, u16))> {
+fn minor_versions(object: &Value) -> Option<((u16, u16), (u16, u16))> {
     let minor = |part: &str| object[part]["version"].as_str().and_then(parse_major_minor);
     minor("spec").zip(minor("status"))
 }
 
 /// Whether the spec requests an upgrade that skips a minor version, which the operator rejects.
 fn skips_a_minor_release(object: &Value) -> bool {
-    desired_and_running_versions(object)
-        .is_some_and(|((_, wanted), (_, running))| wanted > running + 1)
+    minor_versions(object).is_some_and(|((_, wanted), (_, running))| wanted > running + 1)
 }
 
 /// Whether a minor version change is waiting for a backup to an unreachable store.
 fn awaits_impossible_backup(object: &Value) -> bool {
     object["spec"]["backup"]["store"].is_object()
         && !TABLE.has_reachable_store(&object["spec"])
-        && desired_and_running_versions(object).is_some_and(|(wanted, running)| wanted != running)
+        && minor_versions(object).is_some_and(|(wanted, running)| wanted != running)
 }
 
 /// Describes a stuck operator by its condition reason, so that runs with the same cause are grouped together.
 fn stuck_at_reason(resource: &ObservedCluster) -> PollResult {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));
-    PollResult::Waiting(format!("the operator is stuck at {}", reason.unwrap_or("an empty status")))
+    Waiting(format!("the operator is stuck at {}", reason.unwrap_or("an empty status")))
 }

@@ -13,7 +13,7 @@ use chaos::{
 };
 
 pub(super) use self::state::OracleState;
-use super::{RunFailure, ScenarioRun};
+use super::{RunFailure, ScenarioRun, StepResult};
 use crate::{
     client::{Cluster, User},
     inputs::placeholder,
@@ -30,7 +30,7 @@ use crate::{
 
 impl ScenarioRun<'_> {
     /// Performs a user action, or skips it if the cluster's state does not allow it.
-    pub(super) async fn try_user_action(&mut self, deed: &UserAction) -> Result<(), RunFailure> {
+    pub(super) async fn try_user_action(&mut self, deed: &UserAction) -> StepResult {
         // The oracles read volumes and the backup store, and generated manifests must not reach a real cluster.
         self.user.require_simulated_kubernetes("run an unscripted scenario")?;
         if deed.is_kind(&ANNOTATE) {
@@ -56,10 +56,8 @@ impl ScenarioRun<'_> {
         }
         let act = async |user: &User, cluster: &Cluster| (deed.row.act)(user, cluster, deed).await;
         let is_done = self.attempt_or_skip(deed, act).await?;
-        if matches!(
-            deed.row.data,
-            DataEffect::Begins | DataEffect::BeginsAgain | DataEffect::Returns
-        ) {
+        let effect = deed.row.data;
+        if matches!(effect, DataEffect::Begins | DataEffect::BeginsAgain | DataEffect::Returns) {
             self.oracles.is_creation_rejected = !is_done && self.oracles.spec.was_pruned();
             self.track_recreated_cluster().await?;
             self.oracles.ledger.get_or_insert_with(|| self.user.start_ledger());
@@ -100,11 +98,8 @@ impl ScenarioRun<'_> {
         self.went_back += u32::from(self.oracles.requests.has_pending_restore());
         let is_serving = self.oracles.is_serving(look.at);
         let is_there = look.resource.is_some() || !look.others.is_empty();
-        if is_serving
-            && is_there
-            && self.traffic.is_none()
-            && !self.oracles.requests.has_open_request()
-        {
+        let can_resume = self.traffic.is_none() && !self.oracles.requests.has_open_request();
+        if is_serving && is_there && can_resume {
             // After a quorum recovery, etcd reuses the revisions of lost writes.
             self.told = 0;
             self.start_new_history();
@@ -113,7 +108,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Runs the command that a status condition recommends, if the simulated user's reaction delay has passed.
-    pub(super) async fn follow_advice(&mut self) -> Result<(), RunFailure> {
+    pub(super) async fn follow_advice(&mut self) -> StepResult {
         let Some(resource) = self.last.as_ref().and_then(|look| look.resource.as_ref()) else {
             return Ok(());
         };

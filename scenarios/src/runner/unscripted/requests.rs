@@ -6,9 +6,12 @@ use operator::cluster::identity::{
 };
 use serde_json::Value;
 
-use super::{RunFailure, ScenarioRun};
+use super::{RunFailure, ScenarioRun, StepResult};
 use crate::oracles::{
-    durability::{MinRevision, RecoveryRequest, RequestKind},
+    durability::{
+        MinRevision, RecoveryRequest,
+        RequestKind::{self, NewCluster, QuorumRecovery, Restore, ReuseVolumes},
+    },
     store::{self, StoredRevisions},
 };
 
@@ -20,30 +23,20 @@ impl ScenarioRun<'_> {
         key: &str,
         value: &str,
         is_advised: bool,
-    ) -> Result<(), RunFailure> {
+    ) -> StepResult {
         let request = match key {
             // A recommended recovery must account for the backup store. An unprompted one only has to keep the members'
             // data.
-            RECOVERY_ANNOTATION if !is_advised => {
-                Some((RequestKind::QuorumRecovery, self.highest_voter_revision()))
-            }
-            RECOVERY_ANNOTATION => {
-                Some((RequestKind::QuorumRecovery, self.highest_surviving_revision()))
-            }
-            RESTORE_ANNOTATION if is_advised => {
-                Some((RequestKind::Restore, self.highest_surviving_revision()))
-            }
-            RESTORE_ANNOTATION => {
-                Some((RequestKind::Restore, self.restore_target_revision(value).await?))
-            }
-            USE_VOLUMES_ANNOTATION if is_advised => {
-                Some((RequestKind::ReuseVolumes, self.retained_volume_revision(value)))
-            }
-            USE_VOLUMES_ANNOTATION => Some((RequestKind::ReuseVolumes, None)),
+            RECOVERY_ANNOTATION if !is_advised => Some((QuorumRecovery, self.voter_floor())),
+            RECOVERY_ANNOTATION => Some((QuorumRecovery, self.surviving_floor())),
+            RESTORE_ANNOTATION if is_advised => Some((Restore, self.surviving_floor())),
+            RESTORE_ANNOTATION => Some((Restore, self.restore_floor(value).await?)),
+            USE_VOLUMES_ANNOTATION if is_advised => Some((ReuseVolumes, self.volume_floor(value))),
+            USE_VOLUMES_ANNOTATION => Some((ReuseVolumes, None)),
             _ => None,
         };
         if let Some((kind, floor)) = request {
-            if kind == RequestKind::Restore {
+            if kind == Restore {
                 let names_backup = floor.is_some() && !value.contains('@');
                 self.oracles.is_restore_possible = is_advised || names_backup;
             }
@@ -64,13 +57,13 @@ impl ScenarioRun<'_> {
         floor: Option<MinRevision>,
     ) {
         self.stop_traffic().await;
-        self.went_back += u32::from(kind == RequestKind::Restore);
+        self.went_back += u32::from(kind == Restore);
         let request = RecoveryRequest::new(kind, value, floor, self.oracles.lineage.clone());
         self.oracles.requests.add(request);
     }
 
     /// Opens a request that may lose writes if the user has just recreated a deleted cluster.
-    pub(super) async fn track_recreated_cluster(&mut self) -> Result<(), RunFailure> {
+    pub(super) async fn track_recreated_cluster(&mut self) -> StepResult {
         if self.deleted.is_none() {
             return Ok(());
         }
@@ -86,13 +79,13 @@ impl ScenarioRun<'_> {
                 revision: it.highest,
                 because: "the latest state in the backup store had revision",
             }),
-            to => self.requested_revision_floor(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
+            to => self.requested_floor(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
         };
         // Without a UID, the name may stand for several clusters in the store.
         let is_unique =
             restore["cluster"].as_str().is_some_and(|it| it.ends_with(&self.oracles.lineage.uid));
         self.oracles.is_restore_possible = is_unique && restore["to"].is_null() && floor.is_some();
-        self.open_lossy_request(RequestKind::NewCluster, "spec.bootstrap".to_owned(), floor).await;
+        self.open_lossy_request(NewCluster, "spec.bootstrap".to_owned(), floor).await;
         Ok(())
     }
 
@@ -101,19 +94,17 @@ impl ScenarioRun<'_> {
     }
 
     /// Returns the highest revision in the backup store or on a responsive voter.
-    fn highest_surviving_revision(&self) -> Option<MinRevision> {
+    fn surviving_floor(&self) -> Option<MinRevision> {
         let because = "the backup store had every write up to revision";
         let stored =
             self.stored_revisions().map(|it| MinRevision { revision: it.restorable, because });
-        stored.max(self.highest_voter_revision())
+        stored.max(self.voter_floor())
     }
 
-    fn highest_voter_revision(&self) -> Option<MinRevision> {
+    fn voter_floor(&self) -> Option<MinRevision> {
         // During a fault, the operator may be unable to reach a member that the user can reach.
-        let look = self
-            .last
-            .as_ref()
-            .filter(|look| self.faults.is_healed() && self.destroyed < Some(look.at));
+        let look = self.last.as_ref().filter(|_| self.faults.is_healed());
+        let look = look.filter(|it| self.destroyed < Some(it.at));
         let pods = look.iter().flat_map(|look| &look.pods).filter(|pod| !pod.volume_going);
         let voters = pods.filter_map(|pod| pod.member.as_ref()).filter(|member| {
             !member.learner && format!("{:x}", member.cluster) == self.oracles.lineage.cluster_id
@@ -123,13 +114,10 @@ impl ScenarioRun<'_> {
     }
 
     /// The revision that a `restore` annotation names, directly or through an EtcdBackup.
-    async fn restore_target_revision(
-        &mut self,
-        value: &str,
-    ) -> Result<Option<MinRevision>, RunFailure> {
+    async fn restore_floor(&mut self, value: &str) -> Result<Option<MinRevision>, RunFailure> {
         let target = value.split('/').nth(1).unwrap_or_default();
         if let Some(revision) = target.strip_prefix('@') {
-            return Ok(self.requested_revision_floor(revision.parse().ok()));
+            return Ok(self.requested_floor(revision.parse().ok()));
         }
         let backups =
             self.with_retries(async |user, cluster| user.completed_backups(&cluster.name).await);
@@ -137,18 +125,18 @@ impl ScenarioRun<'_> {
             it["metadata"]["name"] == target
                 && it["status"]["clusterID"] == self.oracles.lineage.cluster_id.as_str()
         });
-        Ok(self.requested_revision_floor(backup.and_then(|it| it["status"]["revision"].as_i64())))
+        Ok(self.requested_floor(backup.and_then(|it| it["status"]["revision"].as_i64())))
     }
 
     /// Returns the requested revision as the minimum to preserve, or `None` after a quorum recovery, which makes
     /// revisions ambiguous.
-    fn requested_revision_floor(&self, revision: Option<i64>) -> Option<MinRevision> {
+    fn requested_floor(&self, revision: Option<i64>) -> Option<MinRevision> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
         Some(MinRevision { revision, because: "the user asked for revision" })
     }
 
     /// Returns the last acknowledged revision, if `uid` is the cluster that served last and its volumes are undamaged.
-    fn retained_volume_revision(&self, uid: &str) -> Option<MinRevision> {
+    fn volume_floor(&self, uid: &str) -> Option<MinRevision> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;
         (uid == oracles.lineage.uid && !oracles.is_damaged)
