@@ -43,14 +43,14 @@ impl User {
             .change
             .iter()
             .map(|(key, it)| (format!("change.{}", key.name()), it.render(&examples)));
-        let only_tried = PatchParams::default().dry_run().validation_strict();
+        let dry_run = PatchParams::default().dry_run().validation_strict();
         for (key, patch) in [("create".to_owned(), created.clone())].into_iter().chain(changes) {
-            if let Err(kube::Error::Api(refusal)) =
-                self.clusters_api().patch(&cluster.name, &only_tried, &Patch::Merge(patch)).await
-                && let Some(at) = refusal.message.find("unknown field")
+            if let Err(kube::Error::Api(status)) =
+                self.clusters_api().patch(&cluster.name, &dry_run, &Patch::Merge(patch)).await
+                && let Some(at) = status.message.find("unknown field")
             {
-                let (doing, why) =
-                    (format!("use `{key}` of the adapter"), refusal.message[at..].to_owned());
+                let doing = format!("use `{key}` of the adapter");
+                let why = status.message[at..].to_owned();
                 return Err(WorldOperationError::Kubernetes { doing, why });
             }
         }
@@ -80,39 +80,35 @@ pub(super) fn translate_manifest(adapter: &Adapter, ours: &Value, image: &str) -
 pub(super) fn translate_patch(adapter: &Adapter, name: &str, spec: &Value) -> Option<Value> {
     let (change, value) =
         SPEC_FIELDS.iter().find_map(|(change, at)| Some((change, spec.pointer(at)?)))?;
-    Some(
-        adapter
-            .change
-            .get(change)?
-            .render(&[("name", name.into()), (change.name(), value.clone())]),
-    )
+    let template = adapter.change.get(change)?;
+    Some(template.render(&[("name", name.into()), (change.name(), value.clone())]))
 }
 
 /// Adjusts an observation for a third-party operator. If the endpoint has no host, uses the best of the pod
 /// `addresses`.
 pub(super) fn adapt_observation(
-    mut look: Observation,
-    way: Option<ClientEndpoint>,
+    mut observation: Observation,
+    endpoint: Option<ClientEndpoint>,
     addresses: &[Option<String>],
 ) -> ObservationWithEndpoint {
-    look.forbidden_acts.clear();
-    if let Some(resource) = &look.resource {
+    observation.forbidden_acts.clear();
+    if let Some(resource) = &observation.resource {
         // If the spec sets no value, accept the operator's default.
-        for pod in &mut look.pods {
+        for pod in &mut observation.pods {
             pod.memory_limit.take_if(|_| resource.memory_limit.is_none());
             pod.volume_size.take_if(|_| resource.volume_size.is_none());
         }
     }
-    let way = way.and_then(|way| match way.host.as_str() {
-        "" => Some(ClientEndpoint { host: best_address(&look, addresses)?, ..way }),
-        _ => Some(way),
+    let endpoint = endpoint.and_then(|endpoint| match endpoint.host.as_str() {
+        "" => Some(ClientEndpoint { host: best_address(&observation, addresses)?, ..endpoint }),
+        _ => Some(endpoint),
     });
-    (look, way)
+    (observation, endpoint)
 }
 
 /// Returns the address of a ready pod, preferring one that serves linearizable reads and is not terminating.
-fn best_address(look: &Observation, addresses: &[Option<String>]) -> Option<String> {
-    let ready = look.pods.iter().zip(addresses).filter(|(pod, _)| pod.ready);
+fn best_address(observation: &Observation, addresses: &[Option<String>]) -> Option<String> {
+    let ready = observation.pods.iter().zip(addresses).filter(|(pod, _)| pod.ready);
     let best = ready.min_by_key(|(pod, _)| {
         let list = pod.member.as_ref().and_then(|member| member.list.as_ref());
         (!list.is_some_and(|list| list.linearizable), pod.deleting)

@@ -1,20 +1,15 @@
 //! Runs the commands that the status conditions recommend, as a user would.
 
 use chaos::{
-    inspect::ignore_not_found_or_conflict,
-    observation::ObservedCluster,
-    world::{WorldOperationError, WorldResult},
+    inspect::ignore_not_found_or_conflict, observation::ObservedCluster, world::WorldResult,
 };
 use kube::api::DeleteParams;
 
 use super::{
-    User, kubernetes_error,
-    manual_edits::{PODS, ResourceType, namespaced_api},
+    Context, User,
+    manual_edits::{PODS, PVCS},
 };
 use crate::oracles::advice::{Advice, SimulatedUser};
-
-pub(super) const PVC_KIND: ResourceType =
-    ("", "v1", "PersistentVolumeClaim", "persistentvolumeclaims");
 
 impl User {
     pub(crate) async fn react_to_advice(
@@ -35,17 +30,10 @@ impl User {
         let doing = format!("delete {kind} {name}");
         let kind = match kind {
             "pod" => PODS,
-            "pvc" => PVC_KIND,
-            _ => {
-                return Err(WorldOperationError::CannotDo {
-                    world: self.world.name(),
-                    what: doing,
-                });
-            }
+            "pvc" => PVCS,
+            _ => return Err(self.unsupported(&doing)),
         };
-        let objects = namespaced_api(self.world.kube(), &self.namespace, kind);
-        let deleted = objects.delete(name, &DeleteParams::default()).await;
-        ignore_not_found_or_conflict(deleted.map(drop))
-            .map_err(|error| kubernetes_error(&doing, error))
+        let deleted = self.api(kind).delete(name, &DeleteParams::default()).await;
+        ignore_not_found_or_conflict(deleted.map(drop)).context(&doing)
     }
 }

@@ -6,15 +6,13 @@ use chaos::{
     inspect::pods,
     world::{WorldOperationError, WorldResult},
 };
-use k8s_openapi::api::core::v1::Pod;
-use kube::{
-    Api,
-    api::{Patch, PatchParams},
-};
 use operator::cluster::identity::RESTART_ANNOTATION;
 use serde_json::{Value, json};
 
-use super::{User, kubernetes_error};
+use super::{
+    Context, User, UserResult,
+    manual_edits::{PODS, merge_patch},
+};
 
 /// An approval annotation as `(key, value)`.
 pub(super) type ApprovalAnnotation = (String, String);
@@ -22,28 +20,25 @@ pub(super) type ApprovalAnnotation = (String, String);
 impl User {
     /// Sets the approval annotation that the status requests.
     pub(crate) async fn approve(&self, cluster: &str) -> WorldResult {
-        self.apply_approval(cluster, &self.requested_approval(cluster).await?).await
+        let (key, value) = self.requested_approval(cluster).await?;
+        self.annotate(cluster, &key, Some(value)).await
     }
 
     /// Saves the approval that the status requests, for later use.
     pub(crate) async fn save_approval(&self, cluster: &str) -> WorldResult {
-        *self.noted.lock() = Some(self.requested_approval(cluster).await?);
+        *self.saved_approval.lock() = Some(self.requested_approval(cluster).await?);
         Ok(())
     }
 
     /// Sets the saved approval, even if the cluster has changed since.
     pub(crate) async fn apply_saved_approval(&self, cluster: &str) -> WorldResult {
         // The parser rejects a scenario that has not saved an approval first.
-        let Some(word) = self.noted.lock().clone() else { return Ok(()) };
-        self.apply_approval(cluster, &word).await
+        let Some((key, value)) = self.saved_approval.lock().clone() else { return Ok(()) };
+        self.annotate(cluster, &key, Some(value)).await
     }
 
-    async fn requested_approval(
-        &self,
-        cluster: &str,
-    ) -> Result<ApprovalAnnotation, WorldOperationError> {
-        let found = self.clusters_api().get(cluster).await;
-        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+    async fn requested_approval(&self, cluster: &str) -> UserResult<ApprovalAnnotation> {
+        let found = self.clusters_api().get(cluster).await.context("read the EtcdCluster")?;
         parse_approval(&found.data["status"]).ok_or_else(|| WorldOperationError::Kubernetes {
             doing: "find the approval that the status requests".to_owned(),
             why: "no condition message contains a `kubectl annotate` command".to_owned(),
@@ -57,30 +52,19 @@ impl User {
         key: &str,
         value: Option<String>,
     ) -> WorldResult {
-        let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
-        let patched = self.clusters_api().patch(cluster, &PatchParams::default(), &patch).await;
-        patched.map(drop).map_err(|error| kubernetes_error("annotate the EtcdCluster", error))
+        let patch = json!({"metadata": {"annotations": {key: value}}});
+        merge_patch(&self.clusters_api(), cluster, &patch).await.context("annotate the EtcdCluster")
     }
 
     /// Sets the restart annotation on all member pods, like `kubectl annotate pod -l`.
     pub(crate) async fn request_member_restarts(&self, cluster: &str) -> WorldResult {
-        let (kube, doing) = (self.world.kube(), "annotate the members' pods");
-        let found = pods::list_members(kube.clone(), &self.namespace, cluster, None).await?;
-        let api: Api<Pod> = Api::namespaced(kube, &self.namespace);
-        let patch = Patch::Merge(json!({"metadata": {"annotations": {RESTART_ANNOTATION: ""}}}));
+        let found = pods::list_members(self.world.kube(), &self.namespace, cluster, None).await?;
+        let patch = json!({"metadata": {"annotations": {RESTART_ANNOTATION: ""}}});
         for (pod, _) in found {
-            let patched = api.patch(&pod.name, &PatchParams::default(), &patch).await;
-            patched.map_err(|error| kubernetes_error(doing, error))?;
+            let patched = merge_patch(&self.api(PODS), &pod.name, &patch).await;
+            patched.context("annotate the members' pods")?;
         }
         Ok(())
-    }
-
-    async fn apply_approval(
-        &self,
-        cluster: &str,
-        (key, value): &ApprovalAnnotation,
-    ) -> WorldResult {
-        self.annotate(cluster, key, Some(value.clone())).await
     }
 }
 

@@ -16,33 +16,31 @@ pub fn incomplete_backups(volume: &Disk) -> Vec<ForbiddenAct> {
 /// Whether `path` exists on the volume.
 #[must_use]
 pub fn has_file(volume: &Disk, path: &str) -> bool {
-    let Ok(path) = Path::parse(path) else {
-        return false;
-    };
+    let Ok(path) = Path::parse(path) else { return false };
     let found = async { volume.files().head(&path).await.is_ok() };
     found.now_or_never().unwrap_or_default()
 }
 
 async fn scan_manifests(files: &dyn ObjectStore) -> Vec<ForbiddenAct> {
     let listed = files.list(None).try_collect::<Vec<_>>().await;
-    let mut half = Vec::new();
+    let mut violations = Vec::new();
     for file in listed.unwrap_or_default() {
         let manifest = file.location;
         if manifest.as_ref().ends_with(".json")
             && let Some(why) = check_manifest(files, &manifest).await
         {
-            half.push(ForbiddenAct::HalfABackup(format!("{manifest} {why}")));
+            violations.push(ForbiddenAct::HalfABackup(format!("{manifest} {why}")));
         }
     }
-    half
+    violations
 }
 
 async fn check_manifest(files: &dyn ObjectStore, manifest: &Path) -> Option<String> {
     let text = files.get(manifest).await.ok()?.bytes().await.ok()?;
-    let named: Value = serde_json::from_slice(&text).ok()?;
-    let (path, size) = (named["path"].as_str()?, named["size"].as_u64()?);
+    let fields: Value = serde_json::from_slice(&text).ok()?;
+    let (path, size) = (fields["path"].as_str()?, fields["size"].as_u64()?);
     // `size` is that of the snapshot before it is compressed or encrypted.
-    let is_packed = named["compressed"] == true || named.get("recipients").is_some();
+    let is_packed = fields["compressed"] == true || fields.get("recipients").is_some();
     match files.head(&Path::from(path)).await {
         Err(_) => Some(format!("refers to {path}, which does not exist")),
         Ok(found) if found.size != size && !is_packed => {

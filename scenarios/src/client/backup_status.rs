@@ -4,24 +4,23 @@ use std::sync::Arc;
 
 use chaos::{
     observation::{BackupContent, ObservedBackup},
-    world::{NAMESPACE, WorldOperationError},
+    world::NAMESPACE,
 };
 use kube::{Error, api::ListParams};
 use serde_json::Value;
 use simulator::{etcd::Disk, kubernetes::api::resource::PERSISTENT_VOLUME_CLAIMS};
 
-use super::{BACKUP_PVC_NAME, User, backup_files::has_file, kubernetes_error};
+use super::{
+    BACKUP_PVC_NAME, Context, User, UserResult, backup_files::has_file, kubernetes_error,
+    manual_edits::BACKUPS,
+};
 
 /// Annotation on the backup taken before an in-place restore. It holds the old cluster ID and the backup being
 /// restored.
 const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
 
 impl User {
-    /// Returns the EtcdBackups of a cluster.
-    pub(super) async fn observe_backups(
-        &self,
-        cluster: &str,
-    ) -> Result<Vec<ObservedBackup>, WorldOperationError> {
+    pub(super) async fn observe_backups(&self, cluster: &str) -> UserResult<Vec<ObservedBackup>> {
         if self.world.adapter().is_some() {
             return Ok(Vec::new());
         }
@@ -33,25 +32,22 @@ impl User {
         Ok(of_cluster.map(|it| self.parse_backup(it)).collect())
     }
 
-    async fn list_backups(&self) -> Result<Vec<Arc<Value>>, WorldOperationError> {
-        let backups = self.operator_crd_api("EtcdBackup");
-        let found = match backups.list(&ListParams::default()).await {
+    async fn list_backups(&self) -> UserResult<Vec<Arc<Value>>> {
+        let found = match self.api(BACKUPS).list(&ListParams::default()).await {
             Ok(found) => found.items,
             // This operator release has no EtcdBackup CRD.
             Err(Error::Api(status)) if status.code == 404 => Vec::new(),
             Err(error) => return Err(kubernetes_error("list the EtcdBackups", error)),
         };
-        let objects = found.into_iter().map(serde_json::to_value);
-        let objects: Result<Vec<Value>, _> = objects.collect();
-        let objects = objects.map_err(|error| kubernetes_error("read the EtcdBackups", error))?;
-        Ok(objects.into_iter().map(Arc::new).collect())
+        let objects = found.into_iter().map(|it| serde_json::to_value(it).map(Arc::new));
+        objects.collect::<Result<_, _>>().context("read the EtcdBackups")
     }
 
     fn parse_backup(&self, object: &Value) -> ObservedBackup {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let (metadata, status) = (&object["metadata"], &object["status"]);
-        let promised = metadata["annotations"][BEFORE_RESTORE_ANNOTATION].as_str();
-        let id = promised.and_then(|it| it.split('/').next());
+        let annotation = metadata["annotations"][BEFORE_RESTORE_ANNOTATION].as_str();
+        let id = annotation.and_then(|it| it.split('/').next());
         let location = status["location"].as_str();
         ObservedBackup {
             name: text(&metadata["name"]),
@@ -74,7 +70,6 @@ impl User {
         })
     }
 
-    /// Whether any backup is in progress.
     pub(super) fn is_backup_running(&self) -> bool {
         let has_ended = |it: &Arc<Value>| {
             let phase = it["status"]["phase"].as_str().unwrap_or_default();

@@ -12,12 +12,10 @@ const ETCD_QUOTA_BYTES: i64 = 2 << 30;
 /// The initial settings of a scenario's EtcdCluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
-    /// The name of the EtcdCluster.
     pub name: String,
     pub size: u32,
     /// The etcd version. The command line can override it.
     pub version: EtcdVersion,
-    /// Whether the volumes are kept when the cluster is deleted.
     pub volumes: VolumeRetention,
     /// Whether clients use TLS from the start.
     pub tls: bool,
@@ -29,12 +27,10 @@ pub struct Cluster {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VolumeRetention {
     Kept,
-    /// The volumes are deleted with the cluster.
     Deleted,
 }
 
 impl Cluster {
-    /// Returns the EtcdCluster `spec` as JSON.
     pub(crate) fn spec(&self) -> Value {
         let retention = match self.volumes {
             VolumeRetention::Kept => "Retain",

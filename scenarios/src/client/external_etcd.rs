@@ -20,10 +20,9 @@ use simulator::etcd::Version as EtcdVersion;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Cluster, ClusterAndPods, User,
+    Cluster, Context, User, UserResult,
     endpoint::CLIENT_PORT,
-    kubernetes_error,
-    manual_edits::{SERVICES, STATEFUL_SETS, namespaced_api},
+    manual_edits::{ResourceType, SERVICES, STATEFUL_SETS},
 };
 
 /// The name of the external members' StatefulSet and Service.
@@ -78,10 +77,10 @@ impl User {
     }
 
     async fn orphan_external_members(&self) -> WorldResult {
-        let sets = namespaced_api(self.world.kube(), &self.namespace, STATEFUL_SETS);
+        let sets = self.api(STATEFUL_SETS);
         let deleted = sets.delete(EXTERNAL_ETCD_NAME, &DeleteParams::orphan()).await;
         ignore_not_found_or_conflict(deleted.map(drop))
-            .map_err(|error| kubernetes_error("delete the external members' StatefulSet", error))
+            .context("delete the external members' StatefulSet")
     }
 
     /// Adds external members to the cluster one at a time, each as a learner that is then promoted.
@@ -98,15 +97,14 @@ impl User {
     /// Waits until `status.members` lists the new voters, as the manual asks. Before that, an operator that cannot reach etcd
     /// has no way to know that stopping its pods would cost other members their majority.
     async fn await_external_voters(&self, cluster: &str, count: u32) -> WorldResult {
-        let began = Instant::now();
-        while began.elapsed() < STATUS_TIMEOUT {
+        let started = Instant::now();
+        while started.elapsed() < STATUS_TIMEOUT {
             let object = self.cluster_object(cluster).await?.unwrap_or_default();
             let members = object["status"]["members"].as_array().into_iter().flatten();
             let voters = members.filter(|it| it["learner"] != true);
             let names: Vec<&str> = voters.filter_map(|it| it["name"].as_str()).collect();
-            if (0..count)
-                .all(|ordinal| names.contains(&format!("{EXTERNAL_ETCD_NAME}-{ordinal}").as_str()))
-            {
+            let is_voter = |n: u32| names.contains(&format!("{EXTERNAL_ETCD_NAME}-{n}").as_str());
+            if (0..count).all(is_voter) {
                 return Ok(());
             }
             sleep(Duration::from_secs(1)).await;
@@ -117,17 +115,12 @@ impl User {
         })
     }
 
-    /// Returns the external members' pods, if any.
-    pub(super) async fn read_external_pods(
-        &self,
-    ) -> Result<Vec<PodWithAddress>, WorldOperationError> {
+    pub(super) async fn read_external_pods(&self) -> UserResult<Vec<PodWithAddress>> {
         if !self.endpoint.has_external_endpoint() {
             return Ok(Vec::new());
         }
         if let Some(stored) = self.simulated_objects(EXTERNAL_ETCD_NAME) {
-            let (_, pods): ClusterAndPods =
-                self.remembered_elsewhere.lock().read(stored, EXTERNAL_ETCD_NAME, None)?;
-            return Ok(pods);
+            return Ok(self.external_cache.lock().read(stored, EXTERNAL_ETCD_NAME, None)?.1);
         }
         pods::list_members(self.world.kube(), &self.namespace, EXTERNAL_ETCD_NAME, None).await
     }
@@ -196,24 +189,16 @@ impl User {
         for (kind, object) in [(SERVICES, service), (STATEFUL_SETS, set)] {
             self.apply_external_object(kind, &object).await?;
         }
-        let way = ClientEndpoint { host: self.external_host(), port: CLIENT_PORT, secret: None };
-        self.endpoint.set_external_endpoint(way);
+        let endpoint =
+            ClientEndpoint { host: self.external_host(), port: CLIENT_PORT, secret: None };
+        self.endpoint.set_external_endpoint(endpoint);
         Ok(())
     }
 
-    async fn apply_external_object(
-        &self,
-        kind: super::manual_edits::ResourceType,
-        object: &Value,
-    ) -> WorldResult {
-        let (objects, params) = (
-            namespaced_api(self.world.kube(), &self.namespace, kind),
-            PatchParams::apply("user").force(),
-        );
+    async fn apply_external_object(&self, kind: ResourceType, object: &Value) -> WorldResult {
+        let (objects, params) = (self.api(kind), PatchParams::apply("user").force());
         let applied = objects.patch(EXTERNAL_ETCD_NAME, &params, &Patch::Apply(object)).await;
-        applied
-            .map(drop)
-            .map_err(|error| kubernetes_error("apply the external members' manifest", error))
+        applied.map(drop).context("apply the external members' manifest")
     }
 }
 
@@ -226,10 +211,10 @@ async fn add_learner(client: &mut Etcd, url: &str) -> Result<String, Error> {
         members = added.member_list().to_vec();
     }
     let listed = members.iter().map(|member| {
-        let url_of = member.peer_urls().first().cloned().unwrap_or_default();
-        let host = url_of.split("//").nth(1).and_then(|it| it.split('.').next());
-        let name = host.filter(|_| url_of == url).map(str::to_owned);
-        format!("{}={url_of}", name.unwrap_or_else(|| format!("{:x}", member.id())))
+        let peer_url = member.peer_urls().first().cloned().unwrap_or_default();
+        let host = peer_url.split("//").nth(1).and_then(|it| it.split('.').next());
+        let name = host.filter(|_| peer_url == url).map(str::to_owned);
+        format!("{}={peer_url}", name.unwrap_or_else(|| format!("{:x}", member.id())))
     });
     Ok(listed.collect::<Vec<_>>().join(","))
 }

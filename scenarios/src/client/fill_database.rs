@@ -7,16 +7,15 @@ use std::time::Duration;
 
 use chaos::{
     traffic::Connector as _,
-    world::{NAMESPACE, WorldOperationError},
+    world::{NAMESPACE, WorldOperationError, WorldResult},
 };
 use etcd_client::{Client, CompactionOptions, DeleteOptions, Error};
 use tokio::time::{Instant, sleep};
 
-use super::User;
+use super::{User, UserResult};
 
 /// The value size of each put. etcd's request limit is 1.5 MiB.
 const MEBIBYTE: usize = 1 << 20;
-/// The prefix of the filler keys.
 const FILLER_KEY_PREFIX: &str = "scenarios/filling/";
 /// etcd's error text when the quota is exceeded.
 const NO_SPACE_ERROR: &str = "database space exceeded";
@@ -25,11 +24,7 @@ const MEMBER_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl User {
-    pub(crate) async fn fill_database(
-        &self,
-        cluster: &str,
-        mebibytes: u32,
-    ) -> Result<(), WorldOperationError> {
+    pub(crate) async fn fill_database(&self, cluster: &str, mebibytes: u32) -> WorldResult {
         let bytes = u64::from(mebibytes) << 20;
         if self.simulate_filler(cluster, bytes).await? {
             return Ok(());
@@ -46,10 +41,7 @@ impl User {
         Ok(())
     }
 
-    pub(crate) async fn delete_filler_data(
-        &self,
-        cluster: &str,
-    ) -> Result<(), WorldOperationError> {
+    pub(crate) async fn delete_filler_data(&self, cluster: &str) -> WorldResult {
         if self.simulate_filler(cluster, 0).await? {
             return Ok(());
         }
@@ -59,20 +51,16 @@ impl User {
 
     /// Grows the simulated database to `bytes` without real writes (0 deletes the filler), waiting for restarting
     /// members. Returns `false` if etcd is not simulated.
-    async fn simulate_filler(
-        &self,
-        cluster: &str,
-        bytes: u64,
-    ) -> Result<bool, WorldOperationError> {
-        let Some(inside) = self.world.pods() else { return Ok(false) };
-        let grow = |pod: &str| inside.runtime.grow_database(NAMESPACE, pod, bytes);
-        let began = Instant::now();
+    async fn simulate_filler(&self, cluster: &str, bytes: u64) -> UserResult<bool> {
+        let Some(simulated) = self.world.pods() else { return Ok(false) };
+        let grow = |pod: &str| simulated.runtime.grow_database(NAMESPACE, pod, bytes);
+        let started = Instant::now();
         loop {
             let (_, pods) = self.read_cluster_and_pods(cluster).await?;
             if pods.iter().any(|(pod, _)| grow(&pod.name)) {
                 return Ok(true);
             }
-            if began.elapsed() >= MEMBER_WAIT_TIMEOUT {
+            if started.elapsed() >= MEMBER_WAIT_TIMEOUT {
                 let why = "no member accepts writes: add `expect N members` first";
                 return Err(WorldOperationError::Etcd(why.to_owned()));
             }

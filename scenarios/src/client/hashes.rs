@@ -4,11 +4,11 @@
 
 use std::{fmt::Display, time::Duration};
 
-use chaos::{inspect::PodWithAddress, world::WorldOperationError};
+use chaos::inspect::PodWithAddress;
 use etcd_client::Client;
 use tokio::time::timeout;
 
-use super::User;
+use super::{User, UserResult};
 
 /// The timeout for a member's response. Hashing may read its whole database.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -18,10 +18,7 @@ type HashComparison = Result<Option<String>, String>;
 
 impl User {
     /// Compares the key-value hashes of all members of the cluster.
-    pub(crate) async fn compare_members(
-        &self,
-        cluster: &str,
-    ) -> Result<HashComparison, WorldOperationError> {
+    pub(crate) async fn compare_members(&self, cluster: &str) -> UserResult<HashComparison> {
         let (_, pods) = self.read_cluster_and_pods(cluster).await?;
         Ok(self.compare_hashes(pods).await)
     }
@@ -36,14 +33,14 @@ impl User {
         }
         let mut hashes = Vec::new();
         for (name, mut client) in members {
-            let has = read_revision(&name, &mut client).await?;
-            if has < newest {
+            let revision = read_revision(&name, &mut client).await?;
+            if revision < newest {
                 return Ok(Some(format!(
-                    "{name} is at revision {has}, behind the other members at {newest}"
+                    "{name} is at revision {revision}, behind the other members at {newest}"
                 )));
             }
-            let told = await_response(&name, client.hash_kv(newest)).await?;
-            hashes.push((name, told.compact_version(), told.hash()));
+            let response = await_response(&name, client.hash_kv(newest)).await?;
+            hashes.push((name, response.compact_version(), response.hash()));
         }
         let (_, since, first) = hashes.first().ok_or("there are no pods")?;
         if hashes.iter().any(|(_, compacted, _)| compacted != since) {
@@ -63,10 +60,9 @@ async fn read_revision(name: &str, client: &mut Client) -> Result<i64, String> {
 
 async fn await_response<T>(
     name: &str,
-    asked: impl Future<Output = Result<T, impl Display>>,
+    request: impl Future<Output = Result<T, impl Display>>,
 ) -> Result<T, String> {
-    let answer = timeout(REQUEST_TIMEOUT, asked)
-        .await
-        .map_err(|_| format!("{name} did not respond in time"))?;
-    answer.map_err(|why| format!("the request to {name} failed: {why}"))
+    let response = timeout(REQUEST_TIMEOUT, request).await;
+    let response = response.map_err(|_| format!("{name} did not respond in time"))?;
+    response.map_err(|why| format!("the request to {name} failed: {why}"))
 }

@@ -1,17 +1,13 @@
 //! Reads a cluster's Kubernetes objects and the contents of the backup store for the oracles.
 
 use bytes::Bytes;
-use chaos::{
-    observation::ObservedPod,
-    targeting::FaultVictim,
-    world::{WorldOperationError, read_files},
-};
+use chaos::{observation::ObservedPod, targeting::FaultVictim, world::read_files};
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
 use super::{
-    CONFIG_MAPS, DISRUPTION_BUDGETS, SERVICES, STATEFUL_SETS, User, kubernetes_error,
-    manual_edits::{PODS, ResourceType, namespaced_api},
+    CONFIG_MAPS, Context, DISRUPTION_BUDGETS, SERVICES, STATEFUL_SETS, User, UserResult,
+    manual_edits::{PODS, ResourceType},
 };
 use crate::oracles::objects::FlattenedObjects;
 
@@ -23,19 +19,15 @@ impl User {
     pub(crate) async fn read_object_settings(
         &self,
         cluster: &Value,
-    ) -> Result<FlattenedObjects, WorldOperationError> {
+    ) -> UserResult<FlattenedObjects> {
         let metadata = |field: &str| cluster["metadata"][field].as_str().unwrap_or_default();
         let (name, uid) = (metadata("name"), metadata("uid"));
         let mut objects = Vec::new();
-        for kind in
-            [STATEFUL_SETS, SERVICES, CONFIG_MAPS, DISRUPTION_BUDGETS, NETWORK_POLICIES, PODS]
-        {
-            let found = namespaced_api(self.world.kube(), &self.namespace, kind)
-                .list(&ListParams::default())
-                .await;
-            for object in
-                found.map_err(|error| kubernetes_error(&format!("list {}", kind.3), error))?
-            {
+        let kinds =
+            [STATEFUL_SETS, SERVICES, CONFIG_MAPS, DISRUPTION_BUDGETS, NETWORK_POLICIES, PODS];
+        for kind in kinds {
+            let found = self.api(kind).list(&ListParams::default()).await;
+            for object in found.context(&format!("list {}", kind.3))? {
                 let mut owners = object.metadata.owner_references.iter().flatten();
                 let is_owned = match kind {
                     PODS => owners.any(|it| it.kind == "StatefulSet" && it.name == name),

@@ -2,16 +2,13 @@
 //!
 //! Objects are identified by kind, name and UID, so a recreated object counts as a different one.
 
-use chaos::{
-    adapter::cluster_api_resource,
-    world::{World, WorldOperationError},
-};
+use chaos::{adapter::cluster_api_resource, world::World};
 use kube::{
     Api, Error, ResourceExt,
     api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
 };
 
-use super::kubernetes_error;
+use super::{UserResult, kubernetes_error};
 
 /// The kinds to list, as `(group, version, kind, plural, is_namespaced)`. Events are left out because they remain for
 /// an hour by design, and Endpoints because they follow their Service.
@@ -38,7 +35,6 @@ const NAMESPACE_DEFAULT_OBJECTS: [&str; 2] =
 /// when Certificates are deleted" in its documentation).
 const CERT_MANAGER_ANNOTATION: &str = "cert-manager.io/certificate-name";
 
-/// An object found in the namespace.
 pub(super) struct ListedObject {
     /// `KIND/NAME/UID`.
     pub(super) identity: String,
@@ -59,7 +55,7 @@ impl ListedObject {
 pub(super) async fn list_objects(
     world: &dyn World,
     namespace: &str,
-) -> Result<Vec<ListedObject>, WorldOperationError> {
+) -> UserResult<Vec<ListedObject>> {
     let mut objects = Vec::new();
     let (kube, own) = (world.kube(), cluster_api_resource(world.adapter()));
     let clusters = (&*own.group, &*own.version, &*own.kind, &*own.plural, true);
@@ -97,7 +93,6 @@ pub(super) async fn list_objects(
             }
         }));
     }
-    objects
-        .retain(|object: &ListedObject| !NAMESPACE_DEFAULT_OBJECTS.contains(&object.name.as_str()));
+    objects.retain(|object| !NAMESPACE_DEFAULT_OBJECTS.contains(&object.name.as_str()));
     Ok(objects)
 }

@@ -21,8 +21,8 @@ impl User {
     /// Starts the ledger client. It stops when the returned ledger is dropped.
     pub(crate) fn start_ledger(&self) -> Arc<Mutex<Ledger>> {
         let ledger = Arc::default();
-        let (door, clock) = (self.endpoint.clone(), self.world.clock());
-        self.world.spawn(Box::pin(run_ledger_writer(Arc::downgrade(&ledger), door, clock)));
+        let (endpoint, clock) = (self.endpoint.clone(), self.world.clock());
+        self.world.spawn(Box::pin(run_ledger_writer(Arc::downgrade(&ledger), endpoint, clock)));
         ledger
     }
 
@@ -34,19 +34,23 @@ impl User {
     }
 }
 
-async fn run_ledger_writer(ledger: Weak<Mutex<Ledger>>, door: Arc<dyn Connector>, clock: Clock) {
+async fn run_ledger_writer(
+    ledger: Weak<Mutex<Ledger>>,
+    endpoint: Arc<dyn Connector>,
+    clock: Clock,
+) {
     let mut connection = Connection::new(0);
     while let Some(ledger) = ledger.upgrade() {
-        if connection.ensure_connected(&*door).await.is_ok() {
+        if connection.ensure_connected(&*endpoint).await.is_ok() {
             let (expected, id) = ledger.lock().record_send(clock.elapsed());
             let swap = async |client: &mut Client| client.txn(compare_and_swap(expected, id)).await;
-            match connection.send_request(&*door, swap).await {
-                Ok(answer) if answer.succeeded() => {
-                    let revision = answer.header().map_or(0, |header| header.revision());
+            match connection.send_request(&*endpoint, swap).await {
+                Ok(response) if response.succeeded() => {
+                    let revision = response.header().map_or(0, |header| header.revision());
                     ledger.lock().acknowledge(id, revision);
                 }
-                Ok(answer) => {
-                    ledger.lock().record_mismatch(current_write_id(&answer), clock.elapsed())
+                Ok(response) => {
+                    ledger.lock().record_mismatch(current_write_id(&response), clock.elapsed())
                 }
                 // The outcome is unknown. The next comparison shows whether the write was applied.
                 Err(_) => {}
@@ -65,7 +69,7 @@ fn compare_and_swap(expected: Option<WriteId>, id: WriteId) -> Txn {
     Txn::new().when([compare]).and_then([put]).or_else([TxnOp::get(LEDGER_KEY, None)])
 }
 
-fn current_write_id(answer: &TxnResponse) -> Option<WriteId> {
-    let TxnOpResponse::Get(found) = answer.op_responses().pop()? else { return None };
+fn current_write_id(response: &TxnResponse) -> Option<WriteId> {
+    let TxnOpResponse::Get(found) = response.op_responses().pop()? else { return None };
     found.kvs().first()?.value_str().ok()?.parse().ok()
 }

@@ -15,8 +15,8 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{
-    Cluster, User, kubernetes_error,
-    manual_edits::{PODS, namespaced_api},
+    Cluster, Context, User, UserResult,
+    manual_edits::{BACKUPS, PODS, merge_patch},
 };
 use crate::inputs::{Yaml, placeholder::PlaceholderValues};
 
@@ -29,9 +29,9 @@ pub(super) struct PlaceholderHistory {
 }
 
 impl PlaceholderHistory {
-    pub(super) fn observe(&mut self, look: &Observation) {
-        self.observe_uid(look.resource.as_ref().map(|it| it.uid.as_str()));
-        self.revision = look.members().map(|it| it.revision).max().unwrap_or(self.revision);
+    pub(super) fn observe(&mut self, observation: &Observation) {
+        self.observe_uid(observation.resource.as_ref().map(|it| it.uid.as_str()));
+        self.revision = observation.members().map(|it| it.revision).max().unwrap_or(self.revision);
     }
 
     fn observe_uid(&mut self, uid: Option<&str>) {
@@ -68,9 +68,11 @@ impl User {
     }
 
     pub(crate) fn require_simulated_kubernetes(&self, what: &str) -> WorldResult {
-        let refusal =
-            || WorldOperationError::CannotDo { world: self.world.name(), what: what.to_owned() };
-        self.world.kubernetes().map(drop).ok_or_else(refusal)
+        self.world.kubernetes().map(drop).ok_or_else(|| self.unsupported(what))
+    }
+
+    pub(super) fn unsupported(&self, what: &str) -> WorldOperationError {
+        WorldOperationError::CannotDo { world: self.world.name(), what: what.to_owned() }
     }
 
     /// Performs a forced server-side apply, sending the YAML text without converting it to JSON.
@@ -85,10 +87,8 @@ impl User {
             self.resource_url(&types, object["metadata"]["namespace"].as_str(), &doing).await?;
         let params = PatchParams::apply("kubectl").force();
         let request = Request::new(url).patch(&name, &params, &Patch::Apply(object));
-        let request = request.map_err(|error| kubernetes_error(&doing, error))?;
-        let request = request.map(|_| manifest.to_string().into_bytes());
-        let applied = self.world.kube().request_text(request).await;
-        applied.map(drop).map_err(|error| kubernetes_error(&doing, error))
+        let request = request.context(&doing)?.map(|_| manifest.to_string().into_bytes());
+        self.world.kube().request_text(request).await.map(drop).context(&doing)
     }
 
     /// Looks up the URL path of a kind through API discovery.
@@ -97,12 +97,11 @@ impl User {
         types: &TypeMeta,
         namespace: Option<&str>,
         doing: &str,
-    ) -> Result<String, WorldOperationError> {
+    ) -> UserResult<String> {
         let kube = self.world.kube();
-        let kind =
-            GroupVersionKind::try_from(types).map_err(|error| kubernetes_error(doing, error))?;
+        let kind = GroupVersionKind::try_from(types).context(doing)?;
         let found = discovery::pinned_kind(&kube, &kind).await;
-        let (resource, capabilities) = found.map_err(|error| kubernetes_error(doing, error))?;
+        let (resource, capabilities) = found.context(doing)?;
         let api: Api<DynamicObject> = match capabilities.scope {
             Scope::Cluster => Api::all_with(kube, &resource),
             Scope::Namespaced => {
@@ -119,34 +118,25 @@ impl User {
         key: &str,
         value: &str,
     ) -> WorldResult {
-        let (name, value) =
-            (format!("{cluster}-{ordinal}"), self.expand_placeholders(cluster, value).await?);
-        let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
-        let pods = namespaced_api(self.world.kube(), &self.namespace, PODS);
-        let patched = pods.patch(&name, &PatchParams::default(), &patch).await;
-        patched.map(drop).map_err(|error| kubernetes_error(&format!("annotate pod {name}"), error))
+        let name = format!("{cluster}-{ordinal}");
+        let value = self.expand_placeholders(cluster, value).await?;
+        let patch = json!({"metadata": {"annotations": {key: value}}});
+        merge_patch(&self.api(PODS), &name, &patch).await.context(&format!("annotate pod {name}"))
     }
 
     /// Returns the EtcdCluster as JSON, if it exists.
-    pub(crate) async fn cluster_object(
-        &self,
-        name: &str,
-    ) -> Result<Option<Arc<Value>>, WorldOperationError> {
+    pub(crate) async fn cluster_object(&self, name: &str) -> UserResult<Option<Arc<Value>>> {
         if let Some(stored) = self.simulated_objects(name) {
             return Ok(stored.cluster);
         }
-        let found = self.clusters_api().get_opt(name).await;
-        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+        let found = self.clusters_api().get_opt(name).await.context("read the EtcdCluster")?;
         Ok(found.map(|it| Arc::new(json!(it))))
     }
 
     /// Returns the completed EtcdBackups of a cluster, with the highest revision last.
-    pub(crate) async fn completed_backups(
-        &self,
-        cluster: &str,
-    ) -> Result<Vec<Value>, WorldOperationError> {
-        let found = self.operator_crd_api("EtcdBackup").list(&ListParams::default()).await;
-        let found = found.map_err(|error| kubernetes_error("list the EtcdBackups", error))?;
+    pub(crate) async fn completed_backups(&self, cluster: &str) -> UserResult<Vec<Value>> {
+        let found = self.api(BACKUPS).list(&ListParams::default()).await;
+        let found = found.context("list the EtcdBackups")?;
         let mut backups: Vec<Value> = found.items.iter().map(|it| json!(it)).collect();
         backups.retain(|it| {
             it["spec"]["clusterRef"]["name"] == cluster && it["status"]["phase"] == "Completed"
@@ -160,23 +150,19 @@ impl User {
         &self,
         cluster: &str,
         text: &str,
-    ) -> Result<String, WorldOperationError> {
+    ) -> UserResult<String> {
         if !text.contains("${") {
             return Ok(text.to_owned());
         }
-        let expanded = self.placeholder_values(cluster).await?.expand(text);
-        expanded.map_err(|error| kubernetes_error("fill in a placeholder", error))
+        self.placeholder_values(cluster).await?.expand(text).context("fill in a placeholder")
     }
 
-    async fn expand_yaml(&self, cluster: &str, yaml: &Yaml) -> Result<Yaml, WorldOperationError> {
+    async fn expand_yaml(&self, cluster: &str, yaml: &Yaml) -> UserResult<Yaml> {
         let text = self.expand_placeholders(cluster, &yaml.to_string()).await?;
-        text.parse().map_err(|error| kubernetes_error("fill in a placeholder", error))
+        text.parse().context("fill in a placeholder")
     }
 
-    async fn placeholder_values(
-        &self,
-        cluster: &str,
-    ) -> Result<PlaceholderValues, WorldOperationError> {
+    async fn placeholder_values(&self, cluster: &str) -> UserResult<PlaceholderValues> {
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let object = self.cluster_object(cluster).await?.unwrap_or_default();
         let backup = self.completed_backups(cluster).await?.pop().unwrap_or_default();
@@ -184,14 +170,14 @@ impl User {
         let snapshot = text(&backup["status"]["location"]).and_then(|location| {
             Some(location[location.find(backup["status"]["cluster"].as_str()?)?..].to_owned())
         });
-        let mut recalled = self.recalled.lock();
-        recalled.observe_uid(object["metadata"]["uid"].as_str());
+        let mut history = self.placeholders.lock();
+        history.observe_uid(object["metadata"]["uid"].as_str());
         Ok(PlaceholderValues {
             cluster_id: text(&object["status"]["clusterID"]),
-            previous_uid: recalled.previous_uid.clone(),
+            previous_uid: history.previous_uid.clone(),
             backup: text(&backup["metadata"]["name"]),
             snapshot,
-            revision: recalled.revision,
+            revision: history.revision,
             time: self.now(),
         })
     }

@@ -9,14 +9,14 @@ use chaos::{
     world::{WorldOperationError, WorldResult},
 };
 use kube::{
-    Api, Client,
+    Api,
     api::{
         ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams,
     },
 };
 use serde_json::Value;
 
-use super::{Cluster, User, kubernetes_error};
+use super::{Cluster, Context, User, UserResult};
 
 /// A Kubernetes resource type as `(group, version, kind, plural)`.
 pub(crate) type ResourceType = (&'static str, &'static str, &'static str, &'static str);
@@ -26,12 +26,27 @@ pub(crate) const CONFIG_MAPS: ResourceType = ("", "v1", "ConfigMap", "configmaps
 pub(crate) const SECRETS: ResourceType = ("", "v1", "Secret", "secrets");
 pub(crate) const SERVICES: ResourceType = ("", "v1", "Service", "services");
 pub(super) const PODS: ResourceType = ("", "v1", "Pod", "pods");
+pub(super) const PVCS: ResourceType = ("", "v1", "PersistentVolumeClaim", "persistentvolumeclaims");
+pub(super) const CLUSTERS: ResourceType =
+    ("etcd.etcd.io", "v1alpha1", "EtcdCluster", "etcdclusters");
+pub(super) const BACKUPS: ResourceType = ("etcd.etcd.io", "v1alpha1", "EtcdBackup", "etcdbackups");
 pub(super) const RESOURCE_QUOTAS: ResourceType = ("", "v1", "ResourceQuota", "resourcequotas");
 pub(super) const LIMIT_RANGES: ResourceType = ("", "v1", "LimitRange", "limitranges");
 pub(crate) const DISRUPTION_BUDGETS: ResourceType =
     ("policy", "v1", "PodDisruptionBudget", "poddisruptionbudgets");
 
 impl User {
+    /// Returns the API for objects of one kind in the user's namespace.
+    pub(super) fn api(&self, (group, version, kind, plural): ResourceType) -> Api<DynamicObject> {
+        let gvk = GroupVersionKind::gvk(group, version, kind);
+        let resource = ApiResource::from_gvk_with_plural(&gvk, plural);
+        Api::namespaced_with(self.world.kube(), &self.namespace, &resource)
+    }
+
+    pub(super) async fn delete(&self, kind: ResourceType, name: &str, doing: &str) -> WorldResult {
+        self.api(kind).delete(name, &DeleteParams::default()).await.map(drop).context(doing)
+    }
+
     /// Patches every object of `kind` that the cluster owns, or deletes them if `patch` is `None`.
     pub(crate) async fn edit_owned_objects(
         &self,
@@ -40,51 +55,40 @@ impl User {
         kind: ResourceType,
         patch: Option<Value>,
     ) -> WorldResult {
-        let (doing, api) =
-            (doing.to_string(), namespaced_api(self.world.kube(), &self.namespace, kind));
+        let (doing, api) = (doing.to_string(), self.api(kind));
         let owner = (cluster_kind(self.world.adapter()).1, cluster.name.as_str());
         for name in list_owned_names(&api, owner, &doing).await? {
             let edited = match &patch {
-                Some(patch) => {
-                    let params = PatchParams::default();
-                    api.patch(&name, &params, &Patch::Merge(patch)).await.map(drop)
-                }
+                Some(patch) => merge_patch(&api, &name, patch).await,
                 None => api.delete(&name, &DeleteParams::background()).await.map(drop),
             };
-            edited.map_err(|error| kubernetes_error(&doing, error))?;
+            edited.context(&doing)?;
         }
         Ok(())
     }
 
     /// Deletes the cluster's CA Secret, `<cluster>-ca`.
     pub(crate) async fn delete_ca_secret(&self, cluster: &str) -> WorldResult {
-        let secrets = namespaced_api(self.world.kube(), &self.namespace, SECRETS);
-        let deleted = secrets.delete(&format!("{cluster}-ca"), &DeleteParams::default()).await;
-        let doing = "delete the CA Secret";
-        deleted.map(drop).map_err(|error| kubernetes_error(doing, error))
+        self.delete(SECRETS, &format!("{cluster}-ca"), "delete the CA Secret").await
     }
 
     /// Deletes the PVCs that the cluster's pods use, regardless of their owner.
     pub(crate) async fn delete_claims(&self, cluster: &str) -> WorldResult {
         let (kube, namespace) = (self.world.kube(), self.namespace.as_str());
-        for (pod, _) in
-            pods::list_members(kube.clone(), namespace, cluster, self.world.adapter()).await?
-        {
+        let members = pods::list_members(kube.clone(), namespace, cluster, self.world.adapter());
+        for (pod, _) in members.await? {
             claims::delete_for_pod(kube.clone(), namespace, &pod.name).await?;
         }
         Ok(())
     }
 }
 
-pub(super) fn namespaced_api(
-    kube: Client,
-    namespace: &str,
-    kind: ResourceType,
-) -> Api<DynamicObject> {
-    let (group, version, kind, plural) = kind;
-    let gvk = GroupVersionKind::gvk(group, version, kind);
-    let resource = ApiResource::from_gvk_with_plural(&gvk, plural);
-    Api::namespaced_with(kube, namespace, &resource)
+pub(super) async fn merge_patch(
+    api: &Api<DynamicObject>,
+    name: &str,
+    patch: &Value,
+) -> kube::Result<()> {
+    api.patch(name, &PatchParams::default(), &Patch::Merge(patch)).await.map(drop)
 }
 
 /// Returns the names of the objects that the cluster owns. Fails if there are none.
@@ -92,23 +96,16 @@ async fn list_owned_names(
     api: &Api<DynamicObject>,
     (kind, cluster): (&str, &str),
     doing: &str,
-) -> Result<Vec<String>, WorldOperationError> {
-    let found = api.list(&ListParams::default()).await;
-    let found = found.map_err(|error| kubernetes_error(doing, error))?;
-    let names: Vec<String> = found
-        .items
-        .into_iter()
-        .filter(|object| {
-            let mut owners = object.metadata.owner_references.iter().flatten();
-            owners.any(|owner| owner.kind == kind && owner.name == cluster)
-        })
-        .filter_map(|object| object.metadata.name)
-        .collect();
+) -> UserResult<Vec<String>> {
+    let found = api.list(&ListParams::default()).await.context(doing)?;
+    let owned = found.items.into_iter().filter(|object| {
+        let mut owners = object.metadata.owner_references.iter().flatten();
+        owners.any(|owner| owner.kind == kind && owner.name == cluster)
+    });
+    let names: Vec<String> = owned.filter_map(|object| object.metadata.name).collect();
     if names.is_empty() {
-        return Err(WorldOperationError::Kubernetes {
-            doing: doing.to_owned(),
-            why: "the cluster owns no object of this kind".to_owned(),
-        });
+        let why = "the cluster owns no object of this kind".to_owned();
+        return Err(WorldOperationError::Kubernetes { doing: doing.to_owned(), why });
     }
     Ok(names)
 }

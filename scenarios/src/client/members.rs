@@ -7,14 +7,13 @@ use chaos::{
     inspect::PodWithAddress,
     observation::{ListedMember, MemberList, MemberStatus, ObservedPod},
 };
-use etcd_client::{Client, Error, GetOptions};
+use etcd_client::{Client, GetOptions};
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::Endpoint;
 
-/// The timeout for each request to a member.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Cached etcd clients, keyed by pod UID.
@@ -32,12 +31,10 @@ impl MemberClients {
     ) -> Vec<ObservedPod> {
         let mut known = self.connections.lock().clone();
         known.retain(|uid, _| pods.iter().any(|(pod, _)| pod.uid == *uid));
-        let answers = join_all(pods.into_iter().map(|(pod, address)| {
+        let responses = join_all(pods.into_iter().map(|(pod, address)| {
             let known = known.get(&pod.uid).cloned();
             async move {
-                let Some(address) = address else {
-                    return (pod, None);
-                };
+                let Some(address) = address else { return (pod, None) };
                 match query_member(endpoint, &address, known).await {
                     Some((client, member)) => {
                         (ObservedPod { member: Some(member), ..pod }, Some(client))
@@ -49,10 +46,8 @@ impl MemberClients {
         .await;
         let mut connections = BTreeMap::new();
         let mut pods = Vec::new();
-        for (pod, client) in answers {
-            if let Some(client) = client {
-                connections.insert(pod.uid.clone(), client);
-            }
+        for (pod, client) in responses {
+            connections.extend(client.map(|client| (pod.uid.clone(), client)));
             pods.push(pod);
         }
         *self.connections.lock() = connections;
@@ -91,20 +86,16 @@ async fn query_member(
 /// Reads the member list. etcd serves it from local state, so a linearizable read goes first to ensure that the member
 /// has applied all earlier changes.
 async fn read_member_list(client: &mut Client) -> Option<MemberList> {
-    let nothing = GetOptions::new().with_count_only();
-    let barrier = timeout(REQUEST_TIMEOUT, client.get("scenarios/barrier", Some(nothing))).await;
+    let count_only = GetOptions::new().with_count_only();
+    let barrier = timeout(REQUEST_TIMEOUT, client.get("scenarios/barrier", Some(count_only))).await;
     let linearizable = matches!(barrier, Ok(Ok(_)));
-    let response: Result<_, Error> = timeout(REQUEST_TIMEOUT, client.member_list()).await.ok()?;
-    let members = response.ok()?;
-    let mut members: Vec<ListedMember> = members
-        .members()
-        .iter()
-        .map(|member| ListedMember {
-            id: member.id(),
-            name: member.name().to_owned(),
-            learner: member.is_learner(),
-        })
-        .collect();
+    let response = timeout(REQUEST_TIMEOUT, client.member_list()).await.ok()?.ok()?;
+    let listed = response.members().iter().map(|member| ListedMember {
+        id: member.id(),
+        name: member.name().to_owned(),
+        learner: member.is_learner(),
+    });
+    let mut members: Vec<ListedMember> = listed.collect();
     members.sort();
     Some(MemberList { linearizable, members })
 }

@@ -41,7 +41,7 @@ use chaos::{
     faults::FaultInjector,
     inspect::{ClientEndpoint, PodWithAddress, kubernetes_error, pods, status},
     observation::ObservedPod,
-    world::{BACKUP_PVC_NAME, World, WorldOperationError},
+    world::{BACKUP_PVC_NAME, World, WorldOperationError, WorldResult},
 };
 pub(crate) use cluster::second_cluster_name;
 pub use cluster::{Cluster, VolumeRetention};
@@ -67,29 +67,24 @@ pub struct User {
     /// Identities of the objects that existed before the first action.
     before: BTreeSet<String>,
     members: MemberClients,
-    remembered: Mutex<ClusterCache>,
-    remembered_elsewhere: Mutex<ClusterCache>,
+    cache: Mutex<ClusterCache>,
+    external_cache: Mutex<ClusterCache>,
     endpoint: Arc<Endpoint>,
     faults: Arc<FaultInjector>,
-    /// The name of the most recently observed cluster.
-    looked_at: Mutex<Option<String>>,
-    /// An approval that the status requested, saved for later use.
-    noted: Mutex<Option<ApprovalAnnotation>>,
+    last_observed: Mutex<Option<String>>,
+    saved_approval: Mutex<Option<ApprovalAnnotation>>,
     /// The Kubernetes objects that the user created and owns.
-    own: Mutex<Vec<user_objects::CreatedObject>>,
-    /// The most recently requested backup.
-    asked: Mutex<Option<backups::RequestedBackup>>,
-    /// The cluster for which an in-place restore was requested.
-    makes_room: Mutex<Option<backups::RequestedRestore>>,
+    user_objects: Mutex<Vec<user_objects::CreatedObject>>,
+    last_backup: Mutex<Option<backups::RequestedBackup>>,
+    requested_restore: Mutex<Option<backups::RequestedRestore>>,
     /// The cluster's contents at the recorded restore target.
-    moment: Mutex<Option<restore_target::RecordedTarget>>,
-    /// The name of the EtcdUser's certificate Secret.
-    tenant: Mutex<Option<String>>,
+    restore_target: Mutex<Option<restore_target::RecordedTarget>>,
+    etcd_user_secret: Mutex<Option<String>>,
     /// The `spec.bootstrap` that the cluster was created with, as a GitOps repository would keep it.
-    in_git: Mutex<Option<serde_json::Value>>,
+    original_bootstrap: Mutex<Option<serde_json::Value>>,
     /// Whether a user-owned Service selects pods by a label.
-    leads_by_label: Mutex<bool>,
-    recalled: Mutex<manifests::PlaceholderHistory>,
+    has_label_service: Mutex<bool>,
+    placeholders: Mutex<manifests::PlaceholderHistory>,
     advice: Mutex<SimulatedUser>,
 }
 
@@ -106,19 +101,19 @@ impl User {
             image: None,
             before: found.into_iter().map(|object| object.identity).collect(),
             members: MemberClients::default(),
-            remembered: Mutex::default(),
-            remembered_elsewhere: Mutex::default(),
+            cache: Mutex::default(),
+            external_cache: Mutex::default(),
             faults: FaultInjector::new(Arc::clone(&world), namespace),
-            looked_at: Mutex::default(),
-            noted: Mutex::default(),
-            own: Mutex::default(),
-            asked: Mutex::default(),
-            makes_room: Mutex::default(),
-            moment: Mutex::default(),
-            tenant: Mutex::default(),
-            in_git: Mutex::default(),
-            leads_by_label: Mutex::default(),
-            recalled: Mutex::default(),
+            last_observed: Mutex::default(),
+            saved_approval: Mutex::default(),
+            user_objects: Mutex::default(),
+            last_backup: Mutex::default(),
+            requested_restore: Mutex::default(),
+            restore_target: Mutex::default(),
+            etcd_user_secret: Mutex::default(),
+            original_bootstrap: Mutex::default(),
+            has_label_service: Mutex::default(),
+            placeholders: Mutex::default(),
             advice: Mutex::default(),
             endpoint: Arc::new(Endpoint::new(world.clone(), namespace)),
             world,
@@ -129,6 +124,19 @@ impl User {
     #[must_use]
     pub fn with_image(self, image: Option<String>) -> Self {
         Self { image, ..self }
+    }
+}
+
+type UserResult<T> = Result<T, WorldOperationError>;
+
+trait Context<T> {
+    /// Converts an error to a Kubernetes error that reads "failed to `doing`: …".
+    fn context(self, doing: &str) -> UserResult<T>;
+}
+
+impl<T, E: std::error::Error> Context<T> for Result<T, E> {
+    fn context(self, doing: &str) -> UserResult<T> {
+        self.map_err(|error| kubernetes_error(doing, error))
     }
 }
 
@@ -144,7 +152,7 @@ impl User {
         &self,
         cluster: &str,
         is_first: bool,
-    ) -> Result<ObservationWithEndpoint, WorldOperationError> {
+    ) -> UserResult<ObservationWithEndpoint> {
         let (found, mut pods) = self.read_cluster_and_pods(cluster).await?;
         let (resource, endpoint) = found.map_or((None, None), |found| (Some(found.0), found.1));
         if let Some(resource) = &resource {
@@ -157,18 +165,18 @@ impl User {
         }
         let addresses: Vec<_> = pods.iter().map(|(_, address)| address.clone()).collect();
         let mut pods = self.query_members(pods).await;
-        let others = pods.split_off(own);
+        let external = pods.split_off(own);
         let mut forbidden_acts =
-            self.world.wire().map(|wire| wire.forbidden_acts()).unwrap_or_default();
+            self.world.wire().map(|it| it.forbidden_acts()).unwrap_or_default();
         // Scanning the store is slow, and incomplete backups can only appear while one is running.
         let volume = self.backup_disk().filter(|_| self.is_backup_running());
         forbidden_acts.extend(volume.iter().flat_map(incomplete_backups));
         forbidden_acts.extend(self.find_stray_pods(cluster).await?);
-        let seen = Observation {
+        let observation = Observation {
             at: self.elapsed(),
             resource,
             pods,
-            others,
+            others: external,
             asked: true,
             hindered: self.faults.is_operator_impaired(),
             forbidden_acts,
@@ -180,33 +188,28 @@ impl User {
             backups: self.observe_backups(cluster).await?,
         };
         if self.world.adapter().is_some() {
-            return Ok(adapter_mapping::adapt_observation(seen, endpoint, &addresses));
+            return Ok(adapter_mapping::adapt_observation(observation, endpoint, &addresses));
         }
-        Ok((seen, endpoint))
+        Ok((observation, endpoint))
     }
 
     /// Re-reads the client endpoint from the status of the most recently observed cluster.
-    async fn refresh_endpoint(&self) -> Result<(), WorldOperationError> {
-        let Some(cluster) = self.looked_at.lock().clone() else {
-            return Ok(());
-        };
-        let way = match self.world.adapter() {
+    async fn refresh_endpoint(&self) -> WorldResult {
+        let Some(cluster) = self.last_observed.lock().clone() else { return Ok(()) };
+        let endpoint = match self.world.adapter() {
             Some(_) => self.observe_cluster(&cluster, true).await?.1,
-            None => self.read_cluster_and_pods(&cluster).await?.0.and_then(|(_, way)| way),
+            None => self.read_cluster_and_pods(&cluster).await?.0.and_then(|it| it.1),
         };
-        if let Some(way) = way {
-            self.endpoint.set_cluster_endpoint(Some(way));
+        if let Some(endpoint) = endpoint {
+            self.endpoint.set_cluster_endpoint(Some(endpoint));
         }
         Ok(())
     }
 
-    async fn read_cluster_and_pods(
-        &self,
-        cluster: &str,
-    ) -> Result<ClusterAndPods, WorldOperationError> {
+    async fn read_cluster_and_pods(&self, cluster: &str) -> UserResult<ClusterAndPods> {
         let adapter = self.world.adapter();
         if let Some(stored) = self.simulated_objects(cluster) {
-            return self.remembered.lock().read(stored, cluster, adapter);
+            return self.cache.lock().read(stored, cluster, adapter);
         }
         let kube = self.world.kube();
         let found = status::get_cluster(kube.clone(), &self.namespace, cluster, adapter).await?;
@@ -216,11 +219,11 @@ impl User {
 
     async fn query_members(&self, pods: Vec<PodWithAddress>) -> Vec<ObservedPod> {
         let uids: Vec<&str> = pods.iter().map(|(pod, _)| pod.uid.as_str()).collect();
-        let Some(glances) = self.world.glances(&uids) else {
+        let Some(snapshots) = self.world.glances(&uids) else {
             return self.members.query_all(&self.endpoint, pods).await;
         };
-        let members = observe::member_statuses(&pods, glances);
-        let told = pods.into_iter().zip(members);
-        told.map(|((pod, _), member)| ObservedPod { member, ..pod }).collect()
+        let members = observe::member_statuses(&pods, snapshots);
+        let pairs = pods.into_iter().zip(members);
+        pairs.map(|((pod, _), member)| ObservedPod { member, ..pod }).collect()
     }
 }

@@ -3,7 +3,6 @@
 
 use std::{fmt, str::FromStr};
 
-/// The kind of a user-owned Kubernetes object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UserObjectKind {
     ConfigMap,
@@ -42,13 +41,8 @@ impl UserObjectKind {
 
 impl fmt::Display for UserObjectKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::ConfigMap => "ConfigMap",
-            Self::Service => "Service",
-            Self::PodDisruptionBudget => "PodDisruptionBudget",
-            Self::ResourceQuota => "ResourceQuota",
-            Self::LimitRange => "LimitRange",
-        })
+        // The variants are named after the Kubernetes kinds.
+        write!(f, "{self:?}")
     }
 }
 

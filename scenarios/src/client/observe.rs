@@ -10,7 +10,7 @@ use chaos::{
     adapter::{Adapter, cluster_kind},
     inspect::{PodWithAddress, pods, status},
     observation::{ListedMember, MemberList, MemberStatus},
-    world::{NAMESPACE, WorldOperationError},
+    world::NAMESPACE,
 };
 use k8s_openapi::api::core::v1 as core;
 use kube::api::DynamicObject;
@@ -21,12 +21,11 @@ use simulator::{
     kubernetes::api::resource::{PERSISTENT_VOLUME_CLAIMS, PODS},
 };
 
-use super::{ClusterAndPods, User, kubernetes_error};
+use super::{ClusterAndPods, Context, User, UserResult};
 
 /// A cluster's objects as stored in the simulated API server.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StoredObjects {
-    /// The EtcdCluster, if it exists.
     pub(super) cluster: Option<Arc<Value>>,
     /// All pods in the namespace.
     pub(super) pods: Vec<Arc<Value>>,
@@ -77,26 +76,22 @@ impl ClusterCache {
         stored: StoredObjects,
         cluster: &str,
         adapter: Option<&Adapter>,
-    ) -> Result<ClusterAndPods, WorldOperationError> {
-        if let Some((before, told)) = &self.last
+    ) -> UserResult<ClusterAndPods> {
+        if let Some((before, parsed)) = &self.last
             && before.is_same(&stored)
         {
-            return Ok(told.clone());
+            return Ok(parsed.clone());
         }
         let object = stored.cluster.as_deref().map(DynamicObject::deserialize).transpose();
-        let object = object.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
-        let found = self
-            .pods
-            .read(&stored.pods)
-            .map_err(|error| kubernetes_error("read the pods", error))?;
-        let claims = self.claims.read(&stored.claims);
-        let claims = claims.map_err(|error| kubernetes_error("read the PVCs", error))?;
-        let told = (
+        let object = object.context("read the EtcdCluster")?;
+        let found = self.pods.read(&stored.pods).context("read the pods")?;
+        let claims = self.claims.read(&stored.claims).context("read the PVCs")?;
+        let parsed = (
             object.as_ref().map(|it| status::parse_cluster(it, adapter)),
             pods::select_members(cluster, found, claims, adapter),
         );
-        self.last = Some((stored, told.clone()));
-        Ok(told)
+        self.last = Some((stored, parsed.clone()));
+        Ok(parsed)
     }
 }
 
@@ -127,38 +122,35 @@ const MAX_APPLY_LAG: u64 = 4;
 /// Derives what each pod's member would respond from its in-process state.
 pub(super) fn member_statuses(
     pods: &[PodWithAddress],
-    glances: Vec<Option<StatusSnapshot>>,
+    snapshots: Vec<Option<StatusSnapshot>>,
 ) -> Vec<Option<MemberStatus>> {
-    let addressed = pods.iter().map(|(_, address)| address.is_some());
-    let seen: Vec<Option<StatusSnapshot>> = glances
-        .into_iter()
-        .zip(addressed)
-        .map(|(glance, has_address)| glance.filter(|_| has_address))
-        .collect();
+    let with_pods = snapshots.into_iter().zip(pods);
+    let reachable: Vec<Option<StatusSnapshot>> =
+        with_pods.map(|(snapshot, (_, address))| snapshot.filter(|_| address.is_some())).collect();
     // A linearizable read succeeds if the member's leader confirms it in the same term and the member has applied all
     // earlier entries. That is immediate if only client writes are in flight.
-    let newest = seen.iter().flatten().max_by_key(|it| it.applied);
-    let catches_up = |glance: &StatusSnapshot, newest: &StatusSnapshot| {
-        let missing = newest.applied - glance.applied;
-        missing == 0 || missing <= MAX_APPLY_LAG && glance.members == newest.members
+    let newest = reachable.iter().flatten().max_by_key(|it| it.applied);
+    let catches_up = |snapshot: &StatusSnapshot, newest: &StatusSnapshot| {
+        let missing = newest.applied - snapshot.applied;
+        missing == 0 || missing <= MAX_APPLY_LAG && snapshot.members == newest.members
     };
-    let leads = |glance: &StatusSnapshot| {
-        let mut leaders = seen.iter().flatten().filter(|it| it.leader == it.id);
-        let followed = (glance.leader, glance.term);
-        leaders.any(|leader| (leader.id, leader.term) == followed && has_quorum(leader, &seen))
+    let leads = |snapshot: &StatusSnapshot| {
+        let mut leaders = reachable.iter().flatten().filter(|it| it.leader == it.id);
+        let followed = (snapshot.leader, snapshot.term);
+        leaders.any(|leader| (leader.id, leader.term) == followed && has_quorum(leader, &reachable))
     };
-    let told = seen.iter().map(|glance| {
-        let glance = glance.as_ref()?;
-        let current = leads(glance) && newest.is_some_and(|newest| catches_up(glance, newest));
-        Some(member_status(glance, current))
+    let statuses = reachable.iter().map(|snapshot| {
+        let snapshot = snapshot.as_ref()?;
+        let current = leads(snapshot) && newest.is_some_and(|newest| catches_up(snapshot, newest));
+        Some(member_status(snapshot, current))
     });
-    told.collect()
+    statuses.collect()
 }
 
 /// Whether a majority of the leader's voters follow it. A leader that was paused may not know that it was replaced.
-fn has_quorum(leader: &StatusSnapshot, seen: &[Option<StatusSnapshot>]) -> bool {
+fn has_quorum(leader: &StatusSnapshot, reachable: &[Option<StatusSnapshot>]) -> bool {
     let follows = |id: u64| {
-        let mut all = seen.iter().flatten();
+        let mut all = reachable.iter().flatten();
         all.any(|it| (it.id, it.leader, it.term) == (id, leader.id, leader.term))
     };
     let voters = leader.members.iter().filter(|(.., learner)| !learner);
@@ -166,24 +158,22 @@ fn has_quorum(leader: &StatusSnapshot, seen: &[Option<StatusSnapshot>]) -> bool 
     following.count() * 2 > voters.count()
 }
 
-fn member_status(glance: &StatusSnapshot, linearizable: bool) -> MemberStatus {
-    let mut members: Vec<ListedMember> = glance
-        .members
-        .iter()
-        .map(|(id, name, learner)| ListedMember { id: *id, name: name.clone(), learner: *learner })
-        .collect();
+fn member_status(snapshot: &StatusSnapshot, linearizable: bool) -> MemberStatus {
+    let listed = snapshot.members.iter().cloned();
+    let mut members: Vec<ListedMember> =
+        listed.map(|(id, name, learner)| ListedMember { id, name, learner }).collect();
     members.sort();
     let list = MemberList { linearizable, members };
     MemberStatus {
-        cluster: glance.cluster,
-        id: glance.id,
-        leader: glance.leader,
-        learner: glance.learner,
-        applied: glance.applied,
-        revision: glance.revision,
-        database: glance.database,
-        version: glance.version.clone(),
-        list: (!glance.learner).then_some(list),
+        cluster: snapshot.cluster,
+        id: snapshot.id,
+        leader: snapshot.leader,
+        learner: snapshot.learner,
+        applied: snapshot.applied,
+        revision: snapshot.revision,
+        database: snapshot.database,
+        version: snapshot.version.clone(),
+        list: (!snapshot.learner).then_some(list),
     }
 }
 
@@ -206,11 +196,11 @@ mod tests {
         })
     }
 
-    fn linearizable_flags(glances: Vec<Option<StatusSnapshot>>) -> Vec<Option<bool>> {
+    fn linearizable_flags(snapshots: Vec<Option<StatusSnapshot>>) -> Vec<Option<bool>> {
         let pod = || (chaos::observation::ObservedPod::default(), Some("10.0.0.1".to_owned()));
-        let pods: Vec<PodWithAddress> = glances.iter().map(|_| pod()).collect();
-        let told = member_statuses(&pods, glances).into_iter();
-        told.map(|member| Some(member?.list?.linearizable)).collect()
+        let pods: Vec<PodWithAddress> = snapshots.iter().map(|_| pod()).collect();
+        let statuses = member_statuses(&pods, snapshots).into_iter();
+        statuses.map(|member| Some(member?.list?.linearizable)).collect()
     }
 
     #[test]
@@ -241,10 +231,10 @@ mod tests {
                 it
             })
         };
-        let told = |leader| linearizable_flags(vec![leader, member_state(2, 1, 5)]);
-        assert_eq!(told(behind(1, 2)), [Some(false), Some(true)], "far behind");
-        assert_eq!(told(behind(9, 1)), [Some(false), Some(true)], "membership change not applied");
-        assert_eq!(told(behind(9, 2)), [Some(true), Some(true)], "only a put not applied");
+        let flags = |leader| linearizable_flags(vec![leader, member_state(2, 1, 5)]);
+        assert_eq!(flags(behind(1, 2)), [Some(false), Some(true)], "far behind");
+        assert_eq!(flags(behind(9, 1)), [Some(false), Some(true)], "membership change not applied");
+        assert_eq!(flags(behind(9, 2)), [Some(true), Some(true)], "only a put not applied");
     }
 
     #[test]
@@ -262,13 +252,13 @@ mod tests {
             }))),
             ..StoredObjects::default()
         };
-        let ready = |told: ClusterAndPods| told.0.map(|(resource, _)| resource.ready);
-        let (mut remembered, first) = (ClusterCache::default(), stored(1));
-        let read = remembered.read(first.clone(), "demo", None).expect("readable");
+        let ready = |parsed: ClusterAndPods| parsed.0.map(|(resource, _)| resource.ready);
+        let (mut cache, first) = (ClusterCache::default(), stored(1));
+        let read = cache.read(first.clone(), "demo", None).expect("readable");
         assert_eq!(ready(read), Some(1));
-        let again = remembered.read(first, "demo", None).expect("readable");
+        let again = cache.read(first, "demo", None).expect("readable");
         assert_eq!(ready(again), Some(1));
-        let changed = remembered.read(stored(2), "demo", None).expect("readable");
+        let changed = cache.read(stored(2), "demo", None).expect("readable");
         assert_eq!(ready(changed), Some(2));
     }
 }

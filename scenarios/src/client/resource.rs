@@ -1,9 +1,6 @@
 //! Creates, patches and deletes the EtcdCluster as a user would.
 
-use chaos::{
-    inspect::{cluster_api, kubernetes_error},
-    world::{WorldOperationError, WorldResult},
-};
+use chaos::{inspect::cluster_api, world::WorldResult};
 use kube::{
     Api, Error,
     api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams},
@@ -12,7 +9,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::{Cluster, User, adapter_mapping};
+use super::{Cluster, Context, User, UserResult, adapter_mapping, manual_edits::merge_patch};
 
 /// The official etcd image, used unless the world overrides it.
 const OFFICIAL_IMAGE: &str = "gcr.io/etcd-development/etcd";
@@ -24,27 +21,26 @@ impl User {
         cluster: &Cluster,
         bootstrap: Option<Value>,
     ) -> WorldResult {
-        self.in_git.lock().clone_from(&bootstrap);
+        self.original_bootstrap.lock().clone_from(&bootstrap);
         let mut resource = self.cluster_manifest(cluster)?;
         if let Some(bootstrap) = bootstrap {
             resource.data["spec"]["bootstrap"] = bootstrap;
             super::cluster::raise_quota_for_join(&mut resource.data["spec"]);
         }
         let created = self.clusters_api().create(&PostParams::default(), &resource).await;
-        created.map_err(|error| kubernetes_error("create the EtcdCluster", error))?;
+        created.context("create the EtcdCluster")?;
         self.check_adapter_fields(cluster, &resource.data).await
     }
 
     /// Returns the `spec.bootstrap` that the cluster was created with, as a GitOps repository would keep it.
     pub(crate) fn original_bootstrap(&self) -> Option<Value> {
-        self.in_git.lock().clone()
+        self.original_bootstrap.lock().clone()
     }
 
-    /// Creates a second cluster in the same namespace.
     pub(crate) async fn create_second_cluster(&self, cluster: &Cluster, size: u32) -> WorldResult {
         let resource = self.cluster_manifest(&cluster.second_cluster(size))?;
         let created = self.clusters_api().create(&PostParams::default(), &resource).await;
-        created.map(drop).map_err(|error| kubernetes_error("create the EtcdCluster", error))
+        created.map(drop).context("create the EtcdCluster")
     }
 
     /// Returns the etcd image name, without a tag.
@@ -73,24 +69,19 @@ impl User {
     }
 
     async fn merge_into_spec(&self, name: &str, spec: Value, doing: &str) -> WorldResult {
-        let patch =
-            Patch::Merge(match self.world.adapter() {
-                Some(adapter) => adapter_mapping::translate_patch(adapter, name, &spec)
-                    .ok_or_else(|| WorldOperationError::CannotDo {
-                        world: self.world.name(),
-                        what: doing.to_owned(),
-                    })?,
-                None => json!({"spec": spec}),
-            });
-        let patched = self.clusters_api().patch(name, &PatchParams::default(), &patch).await;
-        patched.map(drop).map_err(|error| kubernetes_error(doing, error))
+        let patch = match self.world.adapter() {
+            Some(adapter) => adapter_mapping::translate_patch(adapter, name, &spec)
+                .ok_or_else(|| self.unsupported(doing))?,
+            None => json!({"spec": spec}),
+        };
+        merge_patch(&self.clusters_api(), name, &patch).await.context(doing)
     }
 
     pub(crate) async fn delete_cluster(&self, name: &str) -> WorldResult {
         // A later cluster with this name reports its own endpoint.
         self.endpoint.set_cluster_endpoint(None);
         let deleted = self.clusters_api().delete(name, &DeleteParams::background()).await;
-        deleted.map(drop).map_err(|error| kubernetes_error("delete the EtcdCluster", error))
+        deleted.map(drop).context("delete the EtcdCluster")
     }
 
     pub(super) fn clusters_api(&self) -> Api<DynamicObject> {
@@ -98,10 +89,7 @@ impl User {
     }
 
     /// Builds the EtcdCluster manifest. Like a typical user's, it sets more than the required fields.
-    pub(super) fn cluster_manifest(
-        &self,
-        cluster: &Cluster,
-    ) -> Result<DynamicObject, WorldOperationError> {
+    pub(super) fn cluster_manifest(&self, cluster: &Cluster) -> UserResult<DynamicObject> {
         let mut resource = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1",
             "kind": "EtcdCluster",
@@ -114,8 +102,7 @@ impl User {
         if let Some(adapter) = self.world.adapter() {
             resource = adapter_mapping::translate_manifest(adapter, &resource, self.etcd_image());
         }
-        serde_json::from_value(resource)
-            .map_err(|error| kubernetes_error("write the EtcdCluster", error))
+        serde_json::from_value(resource).context("write the EtcdCluster")
     }
 }
 
@@ -124,24 +111,19 @@ impl User {
 pub(super) async fn force_apply(
     clusters: &Api<DynamicObject>,
     manifest: &DynamicObject,
-) -> Result<(), WorldOperationError> {
+) -> WorldResult {
     let name = manifest.metadata.name.as_deref().unwrap_or_default();
     let params = PatchParams::apply("gitops").force();
-    let apply = async |it: &DynamicObject| {
-        let applied = clusters.patch(name, &params, &Patch::Apply(it)).await;
-        applied.map(drop)
-    };
+    let apply =
+        async |it: &DynamicObject| clusters.patch(name, &params, &Patch::Apply(it)).await.map(drop);
     match apply(manifest).await {
         Err(Error::Api(status)) if is_immutable_field_error(&status) => {}
-        applied => return applied.map_err(|error| kubernetes_error("apply the manifest", error)),
+        applied => return applied.context("apply the manifest"),
     }
-    let before = clusters.get(name).await;
-    let mut before = before.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+    let mut before = clusters.get(name).await.context("read the EtcdCluster")?;
     let options = DeleteParams::background();
     let deleted = delete_and_finalize(clusters.clone(), name, &options).await;
-    deleted.map_err(|error| {
-        kubernetes_error("delete the EtcdCluster after its manifest was rejected", error)
-    })?;
+    deleted.context("delete the EtcdCluster after its manifest was rejected")?;
     let created = match apply(manifest).await {
         Err(Error::Api(status)) if is_immutable_field_error(&status) => {
             before.metadata = kube::api::ObjectMeta {
@@ -150,12 +132,11 @@ pub(super) async fn force_apply(
                 annotations: before.metadata.annotations,
                 ..Default::default()
             };
-            let created = clusters.create(&PostParams::default(), &before).await;
-            created.map(drop)
+            clusters.create(&PostParams::default(), &before).await.map(drop)
         }
         created => created,
     };
-    created.map_err(|error| kubernetes_error("recreate the EtcdCluster", error))
+    created.context("recreate the EtcdCluster")
 }
 
 /// Whether kubectl and GitOps tools treat this error as a change to an immutable field.

@@ -4,20 +4,16 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use chaos::{
-    Span,
-    world::{WorldOperationError, WorldResult},
-};
+use chaos::{Span, world::WorldResult};
 use etcd_client::{CompactionOptions, DeleteOptions, GetOptions, KeyValue, PutOptions, Txn, TxnOp};
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::{BACKUP_PVC_NAME, Cluster, User, kubernetes_error};
+use super::{BACKUP_PVC_NAME, Cluster, Context, User, UserResult, manual_edits::CLUSTERS};
 
 /// A key with a long lease, and two keys that are written in one transaction.
 const LEASED_KEY: &str = "scenarios/leased";
 const TRANSACTION_KEYS: [&str; 2] = ["scenarios/together/b", "scenarios/together/a"];
-/// The TTL of the lease on `LEASED_KEY`.
 const LEASE_TTL_SECS: i64 = 36_000;
 
 /// The log archiver reports `following` when it lags only a little, and the operator polls it. After this delay, the
@@ -77,8 +73,7 @@ impl User {
         within: Span,
     ) -> WorldResult {
         self.ensure_backup_pvc().await?;
-        let found = self.operator_crd_api("EtcdCluster").get(&cluster.name).await;
-        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+        let found = self.api(CLUSTERS).get(&cluster.name).await.context("read the EtcdCluster")?;
         let known = found.data["spec"]["backup"]["schedule"].as_str();
         let options = json!({
             "store": {"volume": {"claimName": BACKUP_PVC_NAME}}, "schedule": known.unwrap_or("0 * * * *"),
@@ -90,7 +85,7 @@ impl User {
     /// Records all keys as the restore target. First writes a leased key and a multi-key transaction, which client
     /// traffic does not produce.
     pub(crate) async fn record_restore_target(&self) -> WorldResult {
-        let noted = self.with_etcd(async |client| {
+        let recorded = self.with_etcd(async |client| {
             let lease = client.lease_grant(LEASE_TTL_SECS, None).await?.id();
             client.put(LEASED_KEY, "a", Some(PutOptions::new().with_lease(lease))).await?;
             let put = |key| TxnOp::put(key, "a", None);
@@ -100,24 +95,20 @@ impl User {
             let revision = all.header().map(|it| it.revision()).unwrap_or_default();
             Ok((revision, keys, lease))
         });
-        let (revision, keys, lease) = noted.await?;
+        let (revision, keys, lease) = recorded.await?;
         let (at, then) = (self.elapsed(), self.world.clock().now());
-        *self.moment.lock() =
+        *self.restore_target.lock() =
             Some(RecordedTarget { revision, at, then, keys, lease, is_awaited: false });
         Ok(())
     }
 
     /// Returns why the backup store may not cover the restore target yet, or `None` if it does.
-    pub(crate) async fn check_target_archived(
-        &self,
-        cluster: &str,
-    ) -> Result<Option<String>, WorldOperationError> {
-        let noted = self.moment.lock().as_ref().map(|it| (it.at, it.then));
-        let Some((at, then)) = noted else {
+    pub(crate) async fn check_target_archived(&self, cluster: &str) -> UserResult<Option<String>> {
+        let recorded = self.restore_target.lock().as_ref().map(|it| (it.at, it.then));
+        let Some((at, then)) = recorded else {
             return Ok(Some("no restore target was recorded".to_owned()));
         };
-        let found = self.operator_crd_api("EtcdCluster").get(cluster).await;
-        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+        let found = self.api(CLUSTERS).get(cluster).await.context("read the EtcdCluster")?;
         let status = &found.data["status"]["backup"]["continuous"];
         if status["following"] != true {
             return Ok(Some(format!("status.backup.continuous is {status}")));
@@ -129,88 +120,78 @@ impl User {
                  {status}"
             )));
         }
-        let told = self.elapsed().saturating_sub(at);
-        Ok((told < STATUS_UPDATE_DELAY)
+        let age = self.elapsed().saturating_sub(at);
+        Ok((age < STATUS_UPDATE_DELAY)
             .then(|| "the restore target is too recent for the status to cover it".to_owned()))
     }
 
     /// Deletes all keys and compacts the history, then requests a restore to the recorded target.
     pub(crate) async fn wipe_and_restore(&self, cluster: &Cluster) -> WorldResult {
-        let Some(revision) = self.moment.lock().as_ref().map(|it| it.revision) else {
+        let Some(revision) = self.restore_target.lock().as_ref().map(|it| it.revision) else {
             return Ok(());
         };
-        let gone = self.with_etcd(async |client| {
+        let wiped = self.with_etcd(async |client| {
             let all = DeleteOptions::new().with_all_keys();
             let deleted = client.delete("", Some(all)).await?;
             let last = deleted.header().map(|it| it.revision()).unwrap_or_default();
             client.compact(last, Some(CompactionOptions::new())).await.map(drop)
         });
-        gone.await?;
+        wiped.await?;
         self.request_restore(&cluster.name, &format!("@{revision}")).await?;
-        if let Some(moment) = self.moment.lock().as_mut() {
-            moment.is_awaited = true;
+        if let Some(target) = self.restore_target.lock().as_mut() {
+            target.is_awaited = true;
         }
         Ok(())
     }
 
     /// After a requested restore, checks that the cluster equals the target exactly and returns the first difference.
     /// Clients must not have written since.
-    pub(crate) async fn check_target_restored(
-        &self,
-    ) -> Result<Option<String>, WorldOperationError> {
-        let Some(moment) = self.moment.lock().clone().filter(|it| it.is_awaited) else {
+    pub(crate) async fn check_target_restored(&self) -> UserResult<Option<String>> {
+        let Some(target) = self.restore_target.lock().clone().filter(|it| it.is_awaited) else {
             return Ok(None);
         };
-        let differs = self.compare_with_target(&moment, true).await?;
-        if let Some(moment) = self.moment.lock().as_mut() {
-            moment.is_awaited = false;
+        let differs = self.compare_with_target(&target, true).await?;
+        if let Some(target) = self.restore_target.lock().as_mut() {
+            target.is_awaited = false;
         }
         Ok(differs)
     }
 
     /// Returns the first key of the restore target that was lost, if any. Later client writes are allowed.
-    pub(crate) async fn check_target_readable(
-        &self,
-    ) -> Result<Option<String>, WorldOperationError> {
-        let moment = self.moment.lock().clone();
-        match moment {
-            Some(moment) => self.compare_with_target(&moment, false).await,
+    pub(crate) async fn check_target_readable(&self) -> UserResult<Option<String>> {
+        let target = self.restore_target.lock().clone();
+        match target {
+            Some(target) => self.compare_with_target(&target, false).await,
             None => Ok(Some("no restore target was recorded".to_owned())),
         }
     }
 
     async fn compare_with_target(
         &self,
-        moment: &RecordedTarget,
+        target: &RecordedTarget,
         exactly: bool,
-    ) -> Result<Option<String>, WorldOperationError> {
+    ) -> UserResult<Option<String>> {
         let read = self.with_etcd(async |client| {
             let all = client.get("", Some(GetOptions::new().with_all_keys())).await?;
             let keys = all.kvs().iter().map(|kv| (kv.key().to_vec(), KeyState::from(kv)));
             let keys: BTreeMap<_, _> = keys.collect();
-            let lease = client.lease_time_to_live(moment.lease, None).await?.granted_ttl();
+            let lease = client.lease_time_to_live(target.lease, None).await?.granted_ttl();
             Ok((keys, lease))
         });
         let (keys, granted) = read.await?;
-        let name = |key: &[u8]| String::from_utf8_lossy(key).into_owned();
-        for (key, was) in &moment.keys {
+        for (key, was) in &target.keys {
             let is = keys.get(key);
             let is_same =
-                is == Some(was) || !exactly && is.is_some_and(|is| is.modified > moment.revision);
+                is == Some(was) || !exactly && is.is_some_and(|is| is.modified > target.revision);
             if !is_same {
                 let is = is.map_or("gone".to_owned(), ToString::to_string);
-                return Ok(Some(format!(
-                    "{} is {is}, but at the restore target it was {was}",
-                    name(key)
-                )));
+                let key = String::from_utf8_lossy(key);
+                return Ok(Some(format!("{key} is {is}, but at the restore target it was {was}")));
             }
         }
-        let more = keys.keys().find(|key| exactly && !moment.keys.contains_key(*key));
-        if let Some(key) = more {
-            return Ok(Some(format!(
-                "{} exists, but was written after the restore target",
-                name(key)
-            )));
+        if let Some(key) = keys.keys().find(|key| exactly && !target.keys.contains_key(*key)) {
+            let key = String::from_utf8_lossy(key);
+            return Ok(Some(format!("{key} exists, but was written after the restore target")));
         }
         Ok((granted != LEASE_TTL_SECS).then(|| {
             format!(

@@ -14,8 +14,8 @@ use chaos::{
 use simulator::kubernetes::api::ChurnCount;
 
 use super::{
-    Cluster, User, external_etcd, inventory, issuer, second_cluster_name, third_party_tools,
-    user_objects,
+    Cluster, User, UserResult, external_etcd, inventory, issuer, second_cluster_name,
+    third_party_tools, user_objects,
 };
 
 /// How often the endpoint is re-read from the status while a read-back is still running.
@@ -67,39 +67,32 @@ impl User {
     }
 
     /// Observes the cluster. An unresponsive member is not an error.
-    pub(crate) async fn observe(
-        &self,
-        cluster: &Cluster,
-    ) -> Result<Observation, WorldOperationError> {
-        let (mut seen, endpoint) = self.observe_cluster(&cluster.name, true).await?;
-        seen.destructive_calls = self.world.destructive_calls();
+    pub(crate) async fn observe(&self, cluster: &Cluster) -> UserResult<Observation> {
+        let (mut observation, endpoint) = self.observe_cluster(&cluster.name, true).await?;
+        observation.destructive_calls = self.world.destructive_calls();
         self.endpoint.set_cluster_endpoint(endpoint);
-        self.recalled.lock().observe(&seen);
-        *self.looked_at.lock() = Some(cluster.name.clone());
-        Ok(seen)
+        self.placeholders.lock().observe(&observation);
+        *self.last_observed.lock() = Some(cluster.name.clone());
+        Ok(observation)
     }
 
-    /// Observes the second cluster.
     pub(crate) async fn observe_second_cluster(
         &self,
         cluster: &Cluster,
-    ) -> Result<Observation, WorldOperationError> {
+    ) -> UserResult<Observation> {
         Ok(self.observe_cluster(&second_cluster_name(&cluster.name), false).await?.0)
     }
 
     /// Lists the objects created since the first action, except the user's own and those of the second cluster.
-    pub(crate) async fn leftovers(
-        &self,
-        cluster: &Cluster,
-    ) -> Result<Leftovers, WorldOperationError> {
+    pub(crate) async fn leftovers(&self, cluster: &Cluster) -> UserResult<Leftovers> {
         let mut left = Leftovers::default();
-        let beside = second_cluster_name(&cluster.name);
+        let second_cluster = second_cluster_name(&cluster.name);
         let own: Vec<String> =
-            self.own.lock().iter().map(user_objects::CreatedObject::identity).collect();
+            self.user_objects.lock().iter().map(user_objects::CreatedObject::identity).collect();
         for object in inventory::list_objects(&*self.world, &self.namespace).await? {
             if self.before.contains(&object.identity)
                 || own.contains(&object.identity)
-                || object.belongs_to(&beside)
+                || object.belongs_to(&second_cluster)
                 || object.belongs_to(super::BACKUP_PVC_NAME)
                 || object.belongs_to(third_party_tools::USER_SERVICE_NAME)
                 || object.belongs_to(external_etcd::EXTERNAL_ETCD_NAME)
@@ -114,41 +107,37 @@ impl User {
     }
 
     /// Describes each user-owned object that was modified or deleted.
-    pub(crate) async fn check_user_objects(&self) -> Result<Vec<String>, WorldOperationError> {
-        let made = self.own.lock().clone();
-        let mut touched = Vec::new();
-        for made in &made {
-            touched.extend(
-                user_objects::describe_change(self.world.kube(), &self.namespace, made).await?,
-            );
+    pub(crate) async fn check_user_objects(&self) -> UserResult<Vec<String>> {
+        let created = self.user_objects.lock().clone();
+        let mut changes = Vec::new();
+        for object in &created {
+            changes.extend(self.describe_change(object).await?);
         }
-        Ok(touched)
+        Ok(changes)
     }
 
     /// Starts a client that watches all keys.
     pub(crate) fn start_watcher(&self) -> Watcher {
-        let door: Arc<dyn Connector> = self.endpoint.clone();
-        let spawn = |task| self.world.spawn(task);
-        Watcher::start(door, self.world.clock(), spawn)
+        let connector: Arc<dyn Connector> = self.endpoint.clone();
+        Watcher::start(connector, self.world.clock(), |task| self.world.spawn(task))
     }
 
     /// Starts client traffic against the cluster's endpoint.
     pub(crate) fn start_traffic(&self, rates: TrafficRates) -> Traffic {
-        let door: Arc<dyn Connector> = self.endpoint.clone();
-        Traffic::start(rates, &door, self.world.clock(), |task| self.world.spawn(task))
+        let connector: Arc<dyn Connector> = self.endpoint.clone();
+        Traffic::start(rates, &connector, self.world.clock(), |task| self.world.spawn(task))
     }
 
     /// Reads every acknowledged write back.
     pub(crate) async fn read_back(
         &self,
         history: &History,
-    ) -> Result<read_back::ReadBackReport, WorldOperationError> {
+    ) -> UserResult<read_back::ReadBackReport> {
         let mut reading = pin!(read_back::read_back(history, &*self.endpoint));
         loop {
             if let Ok(result) = tokio::time::timeout(ENDPOINT_REFRESH_INTERVAL, &mut reading).await
             {
-                return result
-                    .map_err(|unreadable| WorldOperationError::Etcd(unreadable.to_string()));
+                return result.map_err(|error| WorldOperationError::Etcd(error.to_string()));
             }
             // The endpoint may be changing. If the status cannot be read, keep the last known one.
             let _ = self.refresh_endpoint().await;
@@ -157,9 +146,9 @@ impl User {
 
     /// Tells a simulated world whether no faults are coming, so that it can skip work that only matters under faults.
     /// The caller turns this off some time before the next fault; see [`Net::rest`](simulator::net::Net::rest).
-    pub(crate) fn set_fault_free(&self, rests: bool) {
+    pub(crate) fn set_fault_free(&self, fault_free: bool) {
         if let Some(kubernetes) = self.world.kubernetes() {
-            kubernetes.net().rest(rests);
+            kubernetes.net().rest(fault_free);
         }
     }
 
@@ -172,6 +161,6 @@ impl User {
 
     /// Returns how often each coverage situation occurred in the operator's intercepted calls.
     pub(crate) fn situation_counts(&self) -> BTreeMap<String, u64> {
-        self.world.wire().map(|wire| wire.situation_counts()).unwrap_or_default()
+        self.world.wire().map(|it| it.situation_counts()).unwrap_or_default()
     }
 }

@@ -3,22 +3,18 @@
 
 use std::sync::Arc;
 
-use chaos::{
-    observation::ForbiddenAct,
-    world::{WorldOperationError, WorldResult},
-};
+use chaos::{observation::ForbiddenAct, world::WorldResult};
 use kube::{
-    Api, ResourceExt,
-    api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams},
+    ResourceExt,
+    api::{DeleteParams, DynamicObject, ListParams, PostParams},
     runtime::wait::delete::delete_and_finalize,
 };
 use serde_json::{Value, json};
 
 use super::{
-    User,
+    Context, User, UserResult,
     backups::create_if_absent,
-    kubernetes_error,
-    manual_edits::{PODS, RESOURCE_QUOTAS, SERVICES, namespaced_api},
+    manual_edits::{BACKUPS, PODS, RESOURCE_QUOTAS, SERVICES, merge_patch},
     resource::force_apply,
 };
 
@@ -31,23 +27,18 @@ const POD_QUOTA_NAME: &str = "just-fits";
 
 impl User {
     pub(crate) async fn delete_pod_quota(&self) -> WorldResult {
-        let quotas = namespaced_api(self.world.kube(), &self.namespace, RESOURCE_QUOTAS);
-        let deleted = quotas.delete(POD_QUOTA_NAME, &DeleteParams::default()).await;
-        deleted.map(drop).map_err(|error| kubernetes_error("delete the ResourceQuota", error))
+        self.delete(RESOURCE_QUOTAS, POD_QUOTA_NAME, "delete the ResourceQuota").await
     }
 
     pub(crate) async fn recreate_backup_objects(&self) -> WorldResult {
-        let backups = self.operator_crd_api("EtcdBackup");
-        let found = backups.list(&ListParams::default()).await;
-        let found = found.map_err(|error| kubernetes_error("list the EtcdBackups", error))?;
+        let backups = self.api(BACKUPS);
+        let found = backups.list(&ListParams::default()).await.context("list the EtcdBackups")?;
         for backup in found {
             let (name, doing) = (backup.name_any(), "copy an EtcdBackup");
             let params = DeleteParams::default();
-            let deleted = delete_and_finalize(backups.clone(), &name, &params).await;
-            deleted.map_err(|error| kubernetes_error(doing, error))?;
-            let copied = exported_copy(&backup).map_err(|error| kubernetes_error(doing, error))?;
-            let created = backups.create(&PostParams::default(), &copied).await;
-            created.map_err(|error| kubernetes_error(doing, error))?;
+            delete_and_finalize(backups.clone(), &name, &params).await.context(doing)?;
+            let copied = exported_copy(&backup).context(doing)?;
+            backups.create(&PostParams::default(), &copied).await.context(doing)?;
         }
         Ok(())
     }
@@ -55,10 +46,8 @@ impl User {
     /// Force-applies the cluster with a common mistake: the version written as an image tag, with a leading `v`.
     pub(crate) async fn force_apply_prefixed_version(&self, cluster: &str) -> WorldResult {
         let clusters = self.clusters_api();
-        let found = clusters.get(cluster).await;
-        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
-        let mut mistaken = exported_copy(&found)
-            .map_err(|error| kubernetes_error("copy the EtcdCluster", error))?;
+        let found = clusters.get(cluster).await.context("read the EtcdCluster")?;
+        let mut mistaken = exported_copy(&found).context("copy the EtcdCluster")?;
         let version = mistaken.data["spec"]["version"].as_str().unwrap_or_default();
         let version = format!("v{}", version.trim_start_matches('v'));
         mistaken.data["spec"]["version"] = json!(version);
@@ -66,15 +55,13 @@ impl User {
     }
 
     pub(crate) async fn create_pod_quota(&self, cluster: &str) -> WorldResult {
-        let found = self.clusters_api().get(cluster).await;
-        let found = found.map_err(|error| kubernetes_error("read the EtcdCluster", error))?;
+        let found = self.clusters_api().get(cluster).await.context("read the EtcdCluster")?;
         let pods = found.data["spec"]["size"].to_string();
         let quota = json!({
             "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": POD_QUOTA_NAME},
             "spec": {"hard": {"pods": pods}},
         });
-        let quotas = namespaced_api(self.world.kube(), &self.namespace, RESOURCE_QUOTAS);
-        create_if_absent(&quotas, quota, "create the ResourceQuota").await
+        create_if_absent(&self.api(RESOURCE_QUOTAS), quota, "create the ResourceQuota").await
     }
 
     pub(crate) async fn create_label_service(&self, cluster: &str) -> WorldResult {
@@ -83,32 +70,23 @@ impl User {
             "apiVersion": "v1", "kind": "Service", "metadata": {"name": USER_SERVICE_NAME},
             "spec": {"selector": labels, "ports": [{"port": 2379}]},
         });
-        let services = namespaced_api(self.world.kube(), &self.namespace, SERVICES);
-        create_if_absent(&services, service, "create a Service").await?;
+        create_if_absent(&self.api(SERVICES), service, "create a Service").await?;
         let patch = json!({"spec": {"podTemplate": {"metadata": {"labels": labels}}}});
-        let clusters = self.clusters_api();
-        let params = PatchParams::default();
-        let patched = clusters.patch(cluster, &params, &Patch::Merge(patch)).await;
-        patched.map_err(|error| kubernetes_error("label the pods", error))?;
-        *self.leads_by_label.lock() = true;
+        merge_patch(&self.clusters_api(), cluster, &patch).await.context("label the pods")?;
+        *self.has_label_service.lock() = true;
         Ok(())
     }
 
     /// Returns a violation for each ready pod that the user's Service selects but that is not a cluster member.
-    pub(super) async fn find_stray_pods(
-        &self,
-        cluster: &str,
-    ) -> Result<Vec<ForbiddenAct>, WorldOperationError> {
-        if !*self.leads_by_label.lock() {
+    pub(super) async fn find_stray_pods(&self, cluster: &str) -> UserResult<Vec<ForbiddenAct>> {
+        if !*self.has_label_service.lock() {
             return Ok(Vec::new());
         }
         let pods = match self.simulated_objects(cluster) {
             Some(stored) => stored.pods,
             None => {
-                let pods: Api<DynamicObject> =
-                    namespaced_api(self.world.kube(), &self.namespace, PODS);
-                let found = pods.list(&ListParams::default()).await;
-                let found = found.map_err(|error| kubernetes_error("list the pods", error))?;
+                let found = self.api(PODS).list(&ListParams::default()).await;
+                let found = found.context("list the pods")?;
                 let pods = found.items.into_iter().map(serde_json::to_value);
                 pods.filter_map(|pod| pod.ok().map(Arc::new)).collect()
             }

@@ -1,17 +1,14 @@
 //! Creates and deletes user-owned objects, and detects changes to them. The status and server-managed metadata are
 //! ignored.
 
-use chaos::world::{WorldOperationError, WorldResult};
-use kube::{
-    Client,
-    api::{DeleteParams, DynamicObject, PostParams},
-};
+use chaos::world::WorldResult;
+use kube::api::{DynamicObject, PostParams};
 use serde_json::{Value, json};
 
 use super::{
-    User, UserObject, kubernetes_error,
+    Context, User, UserObject, UserResult,
     manual_edits::{
-        CONFIG_MAPS, DISRUPTION_BUDGETS, LIMIT_RANGES, RESOURCE_QUOTAS, SERVICES, namespaced_api,
+        CONFIG_MAPS, DISRUPTION_BUDGETS, LIMIT_RANGES, RESOURCE_QUOTAS, ResourceType, SERVICES,
     },
     objects::UserObjectKind,
 };
@@ -29,13 +26,9 @@ impl CreatedObject {
         let uid = self.object["metadata"]["uid"].as_str().unwrap_or_default();
         format!("{}/{}/{uid}", self.own.kind, self.own.name)
     }
-
-    pub(super) fn matches(&self, own: &UserObject) -> bool {
-        self.own == *own
-    }
 }
 
-fn resource_type(own: &UserObject) -> super::manual_edits::ResourceType {
+fn resource_type(own: &UserObject) -> ResourceType {
     match own.kind {
         UserObjectKind::ConfigMap => CONFIG_MAPS,
         UserObjectKind::Service => SERVICES,
@@ -48,41 +41,50 @@ fn resource_type(own: &UserObject) -> super::manual_edits::ResourceType {
 impl User {
     /// Creates a user-owned object and remembers its contents.
     pub(crate) async fn create_user_object(&self, own: Option<UserObject>) -> WorldResult {
-        if let Some(own) = own {
-            let made = create_object(self.world.kube(), &self.namespace, &own).await?;
-            self.own.lock().push(made);
-        }
+        let Some(own) = own else { return Ok(()) };
+        let doing = format!("create the {own}");
+        let object: DynamicObject = serde_json::from_value(manifest(&own)).context(&doing)?;
+        let created = self.api(resource_type(&own)).create(&PostParams::default(), &object).await;
+        let object = serde_json::to_value(created.context(&doing)?).context(&doing)?;
+        self.user_objects.lock().push(CreatedObject { own, object });
         Ok(())
     }
 
     /// Deletes a user-owned object and stops tracking it.
     pub(crate) async fn delete_user_object(&self, own: Option<UserObject>) -> WorldResult {
         let Some(own) = own else { return Ok(()) };
-        self.own.lock().retain(|made| !made.matches(&own));
-        let api = namespaced_api(self.world.kube(), &self.namespace, resource_type(&own));
-        let deleted = api.delete(&own.name, &DeleteParams::default()).await;
-        deleted.map(drop).map_err(|error| kubernetes_error(&format!("delete the {own}"), error))
+        self.user_objects.lock().retain(|created| created.own != own);
+        self.delete(resource_type(&own), &own.name, &format!("delete the {own}")).await
+    }
+
+    /// Describes how the object was modified or deleted since its creation, or returns `None` if it is unchanged.
+    pub(super) async fn describe_change(
+        &self,
+        created: &CreatedObject,
+    ) -> UserResult<Option<String>> {
+        let own = &created.own;
+        let doing = format!("read the {own}");
+        let found = self.api(resource_type(own)).get_opt(&own.name).await.context(&doing)?;
+        let Some(found) = found else { return Ok(Some(format!("the {own} was deleted"))) };
+        let found = serde_json::to_value(found).context(&doing)?;
+        let (before, now) = (user_writable_fields(&created.object), user_writable_fields(&found));
+        Ok((before != now).then(|| format!("the {own} changed from {before} to {now}")))
     }
 }
 
-async fn create_object(
-    kube: Client,
-    namespace: &str,
-    own: &UserObject,
-) -> Result<CreatedObject, WorldOperationError> {
-    let theirs = json!({"app": "something-else"});
+fn manifest(own: &UserObject) -> Value {
+    let labels = json!({"app": "something-else"});
     let (version, content) = match own.kind {
         UserObjectKind::ConfigMap => ("v1", ("data", json!({"app.conf": "mine"}))),
         UserObjectKind::Service => {
-            ("v1", ("spec", json!({"selector": theirs, "ports": [{"port": 80}]})))
+            ("v1", ("spec", json!({"selector": labels, "ports": [{"port": 80}]})))
         }
         UserObjectKind::PodDisruptionBudget => {
-            let spec = json!({"minAvailable": 1, "selector": {"matchLabels": theirs}});
+            let spec = json!({"minAvailable": 1, "selector": {"matchLabels": labels}});
             ("policy/v1", ("spec", spec))
         }
         UserObjectKind::ResourceQuota => {
-            let spec = json!({"hard": {"limits.memory": "64Gi"}});
-            ("v1", ("spec", spec))
+            ("v1", ("spec", json!({"hard": {"limits.memory": "64Gi"}})))
         }
         UserObjectKind::LimitRange => {
             let volumes = json!({"type": "PersistentVolumeClaim", "min": {"storage": "5Gi"}});
@@ -93,33 +95,7 @@ async fn create_object(
         "apiVersion": version, "kind": own.kind.to_string(), "metadata": {"name": own.name},
     });
     object[content.0] = content.1;
-    let doing = format!("create the {own}");
-    let object: DynamicObject =
-        serde_json::from_value(object).map_err(|error| kubernetes_error(&doing, error))?;
-    let made = namespaced_api(kube, namespace, resource_type(own))
-        .create(&PostParams::default(), &object)
-        .await
-        .map_err(|error| kubernetes_error(&doing, error))?;
-    let object = serde_json::to_value(made).map_err(|error| kubernetes_error(&doing, error))?;
-    let own = own.clone();
-    Ok(CreatedObject { own, object })
-}
-
-/// Describes how the object was modified or deleted since its creation, or returns `None` if it is unchanged.
-pub(super) async fn describe_change(
-    kube: Client,
-    namespace: &str,
-    made: &CreatedObject,
-) -> Result<Option<String>, WorldOperationError> {
-    let own = &made.own;
-    let doing = format!("read the {own}");
-    let found = namespaced_api(kube, namespace, resource_type(own)).get_opt(&own.name).await;
-    let Some(found) = found.map_err(|error| kubernetes_error(&doing, error))? else {
-        return Ok(Some(format!("the {own} was deleted")));
-    };
-    let found = serde_json::to_value(found).map_err(|error| kubernetes_error(&doing, error))?;
-    let (before, now) = (user_writable_fields(&made.object), user_writable_fields(&found));
-    Ok((before != now).then(|| format!("the {own} changed from {before} to {now}")))
+    object
 }
 
 /// Returns the object without its status and server-managed metadata.
@@ -129,8 +105,8 @@ fn user_writable_fields(object: &Value) -> Value {
         fields.remove("status");
     }
     if let Some(metadata) = object["metadata"].as_object_mut() {
-        for kept_by_the_server in ["managedFields", "resourceVersion", "generation"] {
-            metadata.remove(kept_by_the_server);
+        for field in ["managedFields", "resourceVersion", "generation"] {
+            metadata.remove(field);
         }
     }
     object

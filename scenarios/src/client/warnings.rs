@@ -1,36 +1,29 @@
 //! Reads Kubernetes Warning events, like `kubectl get events`.
 
-use chaos::world::WorldOperationError;
 use k8s_openapi::api::core::v1::Event;
 use kube::{Api, api::ListParams};
 
-use super::{User, kubernetes_error};
+use super::{Context, User, UserResult};
 
 impl User {
     /// Returns the namespace's distinct Warning events, oldest first, as `("KIND/NAME REASON", message)`.
-    pub(crate) async fn warning_events(
-        &self,
-    ) -> Result<Vec<(String, String)>, WorldOperationError> {
+    pub(crate) async fn warning_events(&self) -> UserResult<Vec<(String, String)>> {
         let events: Api<Event> = Api::namespaced(self.world.kube(), &self.namespace);
         let listed = events.list(&ListParams::default()).await;
-        let mut events = listed.map_err(|error| kubernetes_error("list the events", error))?.items;
+        let mut events = listed.context("list the events")?.items;
         events.retain(|event| event.type_.as_deref() == Some("Warning"));
         events.sort_by_key(last_seen);
-        let mut told: Vec<(String, String)> = Vec::new();
+        let mut warnings: Vec<(String, String)> = Vec::new();
         for event in events {
             let object = &event.involved_object;
-            let (kind, name) = (object.kind.as_deref(), object.name.as_deref());
-            let about = format!(
-                "{}/{} {}",
-                kind.unwrap_or_default(),
-                name.unwrap_or_default(),
-                event.reason.as_deref().unwrap_or_default()
-            );
+            let [kind, name, reason] = [&object.kind, &object.name, &event.reason]
+                .map(|it| it.as_deref().unwrap_or_default());
+            let about = format!("{kind}/{name} {reason}");
             let warning = (about, event.message.unwrap_or_default());
-            told.retain(|it| *it != warning);
-            told.push(warning);
+            warnings.retain(|it| *it != warning);
+            warnings.push(warning);
         }
-        Ok(told)
+        Ok(warnings)
     }
 }
 
@@ -39,8 +32,6 @@ fn last_seen(event: &Event) -> Option<jiff::Timestamp> {
     let series = event.series.as_ref().and_then(|it| it.last_observed_time.as_ref());
     let last = event.last_timestamp.as_ref().map(|it| it.0);
     let created = event.metadata.creation_timestamp.as_ref().map(|it| it.0);
-    [series.map(|it| it.0), last, event.event_time.as_ref().map(|it| it.0), created]
-        .into_iter()
-        .flatten()
-        .max()
+    let first = event.event_time.as_ref().map(|it| it.0);
+    [series.map(|it| it.0), last, first, created].into_iter().flatten().max()
 }
