@@ -3,6 +3,8 @@
 //! Invariants: a replayed state is the state at the log's commit index. See [`super::startup`] for the startup
 //! sequence.
 
+use std::collections::BTreeMap;
+
 use etcd_client::proto::PbMember;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, EntryType, HardState};
@@ -14,16 +16,14 @@ use super::{
     membership::{Change, Membership},
     raft_log::{LogWrite, RaftLog},
     state::ReplicatedState,
+    urls::{Url, urls_to_strings},
     version::Quirks,
 };
 
 /// Returns the members of `--initial-cluster`, with IDs computed as etcd does.
-pub(super) fn initial_members(
-    cluster: &std::collections::BTreeMap<String, Vec<super::urls::Url>>,
-    token: &str,
-) -> Vec<PbMember> {
+pub(super) fn initial_members(cluster: &BTreeMap<String, Vec<Url>>, token: &str) -> Vec<PbMember> {
     let members = cluster.iter().map(|(name, urls)| {
-        let peer_ur_ls = super::urls::urls_to_strings(urls);
+        let peer_ur_ls = urls_to_strings(urls);
         let id = identity::member_id(&peer_ur_ls, token, None);
         PbMember { id, name: name.clone(), peer_ur_ls, ..PbMember::default() }
     });
@@ -51,12 +51,12 @@ pub(super) fn found(own: u64, members: &[PbMember]) -> DataDir {
     }
 }
 
-/// Creates the data directory for a member that joins an existing cluster. Its log is empty, and `told` lists the peers
-/// from which it can receive one.
-pub(super) fn join(own: u64, cluster: u64, told: &[PbMember]) -> DataDir {
-    let told = told.iter().map(|member| (member.id, member.peer_ur_ls.clone())).collect();
+/// Creates the data directory for a member that joins an existing cluster. Its log is empty, and it can receive one
+/// from `peers`.
+pub(super) fn join(own: u64, cluster: u64, peers: &[PbMember]) -> DataDir {
+    let remotes = peers.iter().map(|member| (member.id, member.peer_ur_ls.clone())).collect();
     let identity = Some(DataDirIdentity { member: own, cluster });
-    DataDir { identity, told, ..DataDir::default() }
+    DataDir { identity, remotes, ..DataDir::default() }
 }
 
 /// Rebuilds the state from the data directory's snapshot and committed entries.

@@ -19,7 +19,7 @@ pub(super) struct Command {
     pub(super) op: Option<Op>,
     /// The authenticated caller, or `None` for etcd's internal requests.
     #[prost(message, optional, tag = "15")]
-    pub(super) asker: Option<AuthInfo>,
+    pub(super) caller: Option<AuthInfo>,
 }
 
 /// The operation of a replicated [`Command`].
@@ -124,7 +124,7 @@ pub(super) struct StateDump {
     #[prost(uint64, tag = "10")]
     pub(super) cluster: u64,
     #[prost(int64, tag = "11")]
-    pub(super) made_up: i64,
+    pub(super) synthetic: i64,
     #[prost(bool, tag = "12")]
     pub(super) is_damaged: bool,
     #[prost(string, tag = "13")]

@@ -3,8 +3,6 @@
 //! Invariants: a follower's acknowledgements and votes are durable before they are sent. At most one sync is in flight.
 //! The same seed gives the same election timeouts.
 
-use std::mem;
-
 use raft::{
     Config, ProgressState, RawNode, ReadState, SnapshotStatus, StateRole,
     eraftpb::{ConfChange, ConfState, Entry, Message, MessageType, Snapshot},
@@ -24,7 +22,7 @@ pub(super) struct Consensus {
     dir: Dir,
     seed: u64,
     syncing: Option<PendingSync>,
-    noted_commit: u64,
+    written_commit: u64,
 }
 
 /// A log write that is waiting for its disk sync, with the output to release afterwards.
@@ -67,33 +65,33 @@ impl Consensus {
         mut log: RaftLog,
         members: ConfState,
         applied: u64,
-        pace: RaftTiming,
+        timing: RaftTiming,
         seed: u64,
         dir: Dir,
     ) -> Self {
         log.set_conf_state(members);
         let config = Config {
             id,
-            election_tick: pace.election,
-            heartbeat_tick: pace.heartbeat,
+            election_tick: timing.election,
+            heartbeat_tick: timing.heartbeat,
             applied,
             max_size_per_msg: MAX_MESSAGE_BYTES,
             max_inflight_msgs: 512,
             check_quorum: true,
-            pre_vote: pace.pre_vote,
+            pre_vote: timing.pre_vote,
             ..Config::default()
         };
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let node = RawNode::new(&config, log, &logger)
             .expect("a non-zero ID, an election longer than a heartbeat, and an in-memory log");
-        let mut consensus = Self { node, dir, seed, syncing: None, noted_commit: 0 };
+        let mut consensus = Self { node, dir, seed, syncing: None, written_commit: 0 };
         consensus.set_seeded_election_timeout();
         consensus
     }
 
     /// Records that this process created the log, so that its commit index counts as written by this process.
     pub(super) fn mark_log_created(&mut self) {
-        self.noted_commit = self.commit_index();
+        self.written_commit = self.commit_index();
     }
 
     pub(super) fn tick(&mut self) {
@@ -119,7 +117,6 @@ impl Consensus {
         Some(raft.randomized_election_timeout().saturating_sub(raft.election_elapsed).max(1))
     }
 
-    /// Resets the election timer.
     pub(super) fn restart_election_timer(&mut self) {
         self.node.raft.election_elapsed = 0;
     }
@@ -137,7 +134,6 @@ impl Consensus {
             && self.node.raft.prs().get(message.from).is_none()
     }
 
-    /// Processes a Raft message from a peer.
     pub(super) fn step(&mut self, message: Message) -> Result<(), RaftPanic> {
         self.check_for_lost_log(&message)?;
         // A message that Raft rejects (unknown sender, stale term) is treated as lost.
@@ -224,7 +220,7 @@ impl Consensus {
         };
         let (number, must_sync) = (ready.number(), ready.must_sync());
         if let Some(hard_state) = &write.hard_state {
-            self.noted_commit = hard_state.commit;
+            self.written_commit = hard_state.commit;
         }
         self.node.mut_store().write(&write);
         self.node.advance_append_async(ready);
@@ -263,13 +259,13 @@ impl Consensus {
 
     /// Whether this member is the leader and a follower needs entries that were compacted.
     pub(super) fn follower_needs_snapshot(&self) -> bool {
-        let (raft, lost) = (&self.node.raft, self.node.store().compacted_index());
-        lost > 0
+        let (raft, compacted) = (&self.node.raft, self.node.store().compacted_index());
+        compacted > 0
             && self.is_leader()
             && raft.prs().iter().any(|(id, progress)| {
                 *id != raft.id
                     && progress.state != ProgressState::Snapshot
-                    && progress.next_idx <= lost
+                    && progress.next_idx <= compacted
             })
     }
 
@@ -308,7 +304,7 @@ impl Consensus {
     /// Returns the commit index that this process last wrote, or 0 if it has written none. An index written before a
     /// restart does not count.
     pub(super) fn written_commit_index(&self) -> u64 {
-        self.noted_commit
+        self.written_commit
     }
 
     /// Returns the match index of `member`, or `None` if it is unknown or this member is not the leader.
@@ -332,11 +328,10 @@ impl Consensus {
 
 impl RaftOutput {
     fn merge(&mut self, later: Self) {
-        let Self { mut messages, snapshot, mut committed, mut reads } = later;
-        self.messages.append(&mut messages);
-        self.snapshot = snapshot.or(mem::take(&mut self.snapshot));
-        self.committed.append(&mut committed);
-        self.reads.append(&mut reads);
+        self.messages.extend(later.messages);
+        self.snapshot = later.snapshot.or(self.snapshot.take());
+        self.committed.extend(later.committed);
+        self.reads.extend(later.reads);
     }
 }
 

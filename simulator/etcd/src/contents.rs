@@ -30,7 +30,8 @@ pub struct LogEntryId {
 }
 
 impl DataDirSummary {
-    /// Whether a leader has committed an entry. Before that, the data dir has only its initial members or a restored snapshot.
+    /// Whether a leader has committed an entry. Before that, the data dir has only its initial members or a restored
+    /// snapshot.
     #[must_use]
     pub fn has_had_leader(&self) -> bool {
         self.committed.term > 1
@@ -91,33 +92,25 @@ mod tests {
 
     use raft::eraftpb::{Entry, HardState};
 
-    use super::{
-        super::{
-            disk::{DataDirIdentity, Dir},
-            raft_log::LogWrite,
-        },
-        *,
+    use super::*;
+    use crate::{
+        disk::{DataDirIdentity, Dir},
+        raft_log::LogWrite,
     };
 
-    /// Creates a disk with committed entries of these terms. The last entry's payload is `word`.
-    fn disk_with_entries(terms: &[u64], word: &str) -> Disk {
+    /// Creates a disk with committed entries of these terms. Only the last entry has a payload.
+    fn disk_with_entries(terms: &[u64], payload: &str) -> Disk {
         let disk = Disk::new();
-        let mut dir = DataDir {
-            identity: Some(DataDirIdentity { member: 1, cluster: 7 }),
-            ..DataDir::default()
-        };
+        let identity = Some(DataDirIdentity { member: 1, cluster: 7 });
+        let mut dir = DataDir { identity, ..DataDir::default() };
         let entries = terms.iter().zip(1..).map(|(term, index)| Entry {
             index,
             term: *term,
-            data: if index == terms.len() as u64 { word } else { "" }.into(),
+            data: if index == terms.len() as u64 { payload } else { "" }.into(),
             ..Entry::default()
         });
-        let hard_state = HardState { commit: terms.len() as u64, ..HardState::default() };
-        dir.log.write(&LogWrite {
-            hard_state: Some(hard_state),
-            entries: entries.collect(),
-            snapshot: None,
-        });
+        let hard_state = Some(HardState { commit: terms.len() as u64, ..HardState::default() });
+        dir.log.write(&LogWrite { hard_state, entries: entries.collect(), snapshot: None });
         let disks = BTreeMap::from([("/data".to_owned(), disk.clone())]);
         Dir::locate(&disks, "/data/1").create(dir);
         disk

@@ -35,7 +35,6 @@ const CLUSTER_VERSION_KEY: &str = "clusterVersion";
 const STORAGE_VERSION_KEY: &str = "storageVersion";
 const PADDING_BYTES_KEY: &str = "madeUp";
 
-/// An error while decoding a database file.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DecodeStateError {
     #[error(transparent)]
@@ -81,8 +80,8 @@ pub(super) fn encode_database(state: &ReplicatedState, format: Option<Version>) 
         bucket(name, &mut std::iter::empty());
     }
     if state.store.synthetic_bytes() > 0 {
-        let made_up = row(PADDING_BYTES_KEY, state.store.synthetic_bytes().to_be_bytes());
-        bucket(SIMULATOR_BUCKET, &mut std::iter::once(made_up));
+        let synthetic = row(PADDING_BYTES_KEY, state.store.synthetic_bytes().to_be_bytes());
+        bucket(SIMULATOR_BUCKET, &mut std::iter::once(synthetic));
     }
     let (last, head) = writer.finish();
     [&head[..], &pages, &last].concat()
@@ -109,8 +108,7 @@ pub(super) fn decode_database(file: &[u8]) -> Result<(StateDump, i64), DecodeSta
     let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
     let path = Path::from("db");
     let read = async {
-        let stored = folder.put(&path, file.to_vec().into()).await;
-        stored.map_err(ReadError::from)?;
+        folder.put(&path, file.to_vec().into()).await.map_err(ReadError::from)?;
         read_state_dump(&Database::open(&folder, &path).await?).await
     };
     read.now_or_never().expect("an in-memory store never blocks")
@@ -164,9 +162,9 @@ async fn read_state_dump(database: &Database) -> Result<(StateDump, i64), Decode
         (read_bucket(database, AUTH_BUCKET).await?, read_bucket(database, USERS_BUCKET).await?);
     let auth = AuthStore::from_rows(&own, &users, &read_bucket(database, ROLES_BUCKET).await?);
     dump.auth = Some(auth.ok_or(DecodeStateError::Row(AUTH_BUCKET))?);
-    if let Some(made_up) = read_bucket(database, SIMULATOR_BUCKET).await?.pop() {
-        let bytes = made_up.value.as_ref().try_into();
-        dump.made_up =
+    if let Some(synthetic) = read_bucket(database, SIMULATOR_BUCKET).await?.pop() {
+        let bytes = synthetic.value.as_ref().try_into();
+        dump.synthetic =
             i64::from_be_bytes(bytes.map_err(|_| DecodeStateError::Row(SIMULATOR_BUCKET))?);
     }
     Ok((dump, scheduled))
@@ -189,12 +187,8 @@ mod tests {
     };
 
     fn put(key: &str, value: &str, lease: i64) -> Op {
-        Op::Put(PbPutRequest {
-            key: key.into(),
-            value: value.into(),
-            lease,
-            ..PbPutRequest::default()
-        })
+        let (key, value) = (key.into(), value.into());
+        Op::Put(PbPutRequest { key, value, lease, ..PbPutRequest::default() })
     }
 
     /// Returns a state with keys, leases, a compaction, a user and an alarm.
@@ -220,24 +214,23 @@ mod tests {
         ];
         let mut state = ReplicatedState::default();
         for op in operations {
-            let command = Command { request: 1, op: Some(op), asker: None };
-            let applied = state.apply(&command, Version::new(3, 6, 16).quirks());
-            applied.expect("a valid request");
+            let command = Command { request: 1, op: Some(op), caller: None };
+            state.apply(&command, Version::new(3, 6, 16).quirks()).expect("a valid request");
         }
         state
     }
 
     #[test]
     fn state_round_trips_including_corruption() {
-        let mut sound = sample_state();
+        let mut state = sample_state();
         for damaged in [false, true] {
             if damaged {
-                sound.store.mark_corrupt();
+                state.store.mark_corrupt();
             }
             let (dump, scheduled) =
-                decode_database(&encode_database(&sound, None)).expect("a state");
+                decode_database(&encode_database(&state, None)).expect("a state");
             assert_eq!(scheduled, 3);
-            assert_eq!(ReplicatedState::from_dump(dump), sound);
+            assert_eq!(ReplicatedState::from_dump(dump), state);
         }
     }
 
@@ -264,8 +257,8 @@ mod tests {
             restore.arg("--data-dir").arg(data);
             for command in [&mut status, &mut restore] {
                 let output = command.output().expect("it runs");
-                let told = String::from_utf8_lossy(&output.stderr);
-                assert!(output.status.success(), "{told}");
+                let stderr = String::from_utf8_lossy(&output.stderr);
+                assert!(output.status.success(), "{stderr}");
             }
         }
     }

@@ -46,7 +46,7 @@ pub(super) struct DataDir {
     /// the latest one.
     pub(super) synced_commit: u64,
     /// The peer URLs, by member ID, that this member fetched when it joined.
-    pub(super) told: BTreeMap<u64, Vec<String>>,
+    pub(super) remotes: BTreeMap<u64, Vec<String>>,
     /// The size of the database file in bytes. Only defragmentation shrinks it.
     pub(super) allocated: i64,
     /// The storage version of the database. Releases before 3.6 do not record one.
@@ -85,14 +85,18 @@ impl Disk {
     /// Creates an empty, healthy disk.
     #[must_use]
     pub fn new() -> Self {
+        Self::healthy(BTreeMap::new(), InMemory::new(), String::new())
+    }
+
+    fn healthy(dirs: BTreeMap<String, DataDir>, files: InMemory, folder: String) -> Self {
         let content = DiskState {
-            dirs: BTreeMap::new(),
-            files: Arc::default(),
+            dirs,
+            files: Arc::new(files),
             sync_time: DEFAULT_SYNC_DELAY,
             is_full: false,
             locks: BTreeMap::new(),
         };
-        Self { inner: Arc::new(Mutex::new(content)), folder: String::new() }
+        Self { inner: Arc::new(Mutex::new(content)), folder }
     }
 
     /// Returns a handle to the same disk for a mount with a `subPath`.
@@ -143,7 +147,6 @@ impl Disk {
         }
     }
 
-    /// Sets the duration of each sync.
     pub fn set_sync_time(&self, time: Duration) {
         self.inner.lock().sync_time = time;
     }
@@ -168,14 +171,7 @@ impl Disk {
     #[must_use]
     pub fn duplicate(&self) -> Self {
         let content = self.inner.lock();
-        let copy = DiskState {
-            dirs: content.dirs.clone(),
-            files: Arc::new(content.files.fork()),
-            sync_time: DEFAULT_SYNC_DELAY,
-            is_full: false,
-            locks: BTreeMap::new(),
-        };
-        Self { inner: Arc::new(Mutex::new(copy)), folder: self.folder.clone() }
+        Self::healthy(content.dirs.clone(), content.files.fork(), self.folder.clone())
     }
 
     /// Replaces all content with that of an earlier [`Disk::duplicate`], as restoring a volume
@@ -215,7 +211,6 @@ impl Disk {
         Some((identity.member, identity.cluster))
     }
 
-    /// Calls `read` on every data directory and collects the results.
     pub(super) fn map_data_dirs<T>(&self, read: impl Fn(&DataDir) -> T) -> Vec<T> {
         self.inner.lock().dirs.values().map(read).collect()
     }
@@ -236,17 +231,12 @@ impl Dir {
             let rest = path.strip_prefix(mount.trim_end_matches('/'))?;
             (rest.is_empty() || rest.starts_with('/')).then(|| rest.trim_matches('/').to_owned())
         };
-        disks
-            .iter()
-            .filter_map(|(mount, disk)| Some((mount.len(), disk, inside(mount)?)))
-            .max_by_key(|(length, _, _)| *length)
-            .map_or_else(
-                || Self { disk: Disk::new(), path: path.to_owned() },
-                |(_, disk, path)| {
-                    let path = format!("{}/{path}", disk.folder).trim_matches('/').to_owned();
-                    Self { disk: disk.clone(), path }
-                },
-            )
+        let mounts = disks.iter().filter_map(|(mount, disk)| Some((mount, disk, inside(mount)?)));
+        let Some((_, disk, rest)) = mounts.max_by_key(|(mount, ..)| mount.len()) else {
+            return Self { disk: Disk::new(), path: path.to_owned() };
+        };
+        let path = format!("{}/{rest}", disk.folder).trim_matches('/').to_owned();
+        Self { disk: disk.clone(), path }
     }
 
     /// Locks the database file until the result is dropped. Returns `None` if another process holds the lock.

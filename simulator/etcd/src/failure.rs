@@ -90,7 +90,6 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// Returns the gRPC status code of this error.
     #[must_use]
     pub fn code(&self) -> Code {
         use Failure as F;

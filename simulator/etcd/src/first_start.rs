@@ -23,6 +23,9 @@ use crate::{
     url_comparison::check_urls_equal,
 };
 
+/// The peer URLs in `--initial-cluster`, by member name.
+type InitialCluster = BTreeMap<String, Vec<Url>>;
+
 /// The per-peer timeout when a bootstrapping member checks whether it was already bootstrapped.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The per-peer timeout when a joining member fetches the member list.
@@ -34,8 +37,8 @@ pub(super) async fn create_initial_data_dir(
     config: &Config,
     version: Version,
 ) -> Result<DataDir, String> {
-    let wrong = |error| format!("error setting up initial cluster: {error}");
-    let cluster = parse_initial_cluster(&config.initial_cluster).map_err(wrong)?;
+    let setup_error = |error| format!("error setting up initial cluster: {error}");
+    let cluster = parse_initial_cluster(&config.initial_cluster).map_err(setup_error)?;
     config.check_retention()?;
     let Some(own_urls) = cluster.get(&config.name) else {
         let name = &config.name;
@@ -60,18 +63,15 @@ pub(super) async fn create_initial_data_dir(
 async fn bootstrap_new_cluster(
     process: &Process,
     config: &Config,
-    cluster: &BTreeMap<String, Vec<Url>>,
+    cluster: &InitialCluster,
 ) -> Result<DataDir, String> {
     let members = initial_members(cluster, &config.token);
-    let own = own_id(&members, &config.name);
-    let others = remote_urls(cluster, &config.name);
-    if let Some((remote, _)) =
-        fetch_remote_members(process, config, &others, BOOTSTRAP_TIMEOUT).await
-    {
-        let known = remote.iter().find(|member| member.id == own);
-        if known.is_some_and(|member| !member.client_ur_ls.is_empty()) {
-            return Err(format!("member {own:x} has already been bootstrapped"));
-        }
+    let own = members.iter().find(|member| member.name == config.name).map_or(0, |it| it.id);
+    let peers = remote_urls(cluster, &config.name);
+    let remote = fetch_remote_members(process, config, &peers, BOOTSTRAP_TIMEOUT).await;
+    let known = remote.and_then(|(members, _)| members.into_iter().find(|member| member.id == own));
+    if known.is_some_and(|member| !member.client_ur_ls.is_empty()) {
+        return Err(format!("member {own:x} has already been bootstrapped"));
     }
     let id = cluster_id(members.iter().map(|member| member.id));
     process.trace(format_args!("founds cluster {id:x} with {} members", members.len()));
@@ -83,22 +83,18 @@ async fn join_existing(
     process: &Process,
     config: &Config,
     version: Version,
-    cluster: &BTreeMap<String, Vec<Url>>,
+    cluster: &InitialCluster,
 ) -> Result<DataDir, String> {
-    let others = remote_urls(cluster, &config.name);
-    let Some((existing, cluster_id)) =
-        fetch_remote_members(process, config, &others, MEMBER_LIST_TIMEOUT).await
-    else {
-        return Err("cannot fetch cluster info from peer urls: could not retrieve cluster \
-                    information from the given URLs"
-            .to_owned());
-    };
+    let peers = remote_urls(cluster, &config.name);
+    let remote = fetch_remote_members(process, config, &peers, MEMBER_LIST_TIMEOUT).await;
+    let (existing, cluster_id) = remote.ok_or(
+        "cannot fetch cluster info from peer urls: could not retrieve cluster information from \
+         the given URLs",
+    )?;
     let matched = match_members(process, &existing, cluster).await.map_err(|error| {
         format!("error validating peerURLs {}: {error}", describe_cluster(cluster_id, &existing))
     })?;
-    let Some(own) = matched.get(&config.name).copied() else {
-        return Err(format!("no ID for {:?}", config.name));
-    };
+    let own = *matched.get(&config.name).ok_or_else(|| format!("no ID for {:?}", config.name))?;
     check_versions(process, config, version, &existing, own).await?;
     process.trace(format_args!("joins cluster {cluster_id:x}"));
     Ok(join(own, cluster_id, &existing))
@@ -109,7 +105,7 @@ async fn join_existing(
 async fn match_members(
     process: &Process,
     existing: &[PbMember],
-    cluster: &BTreeMap<String, Vec<Url>>,
+    cluster: &InitialCluster,
 ) -> Result<BTreeMap<String, u64>, String> {
     if existing.len() != cluster.len() {
         return Err("member count is unequal".to_owned());
@@ -120,9 +116,8 @@ async fn match_members(
         let mut found = None;
         let mut last = String::from("<nil>");
         for (name, urls) in cluster {
-            match check_urls_equal(process, &member.peer_ur_ls, &urls_to_strings(urls), deadline)
-                .await
-            {
+            let urls = urls_to_strings(urls);
+            match check_urls_equal(process, &member.peer_ur_ls, &urls, deadline).await {
                 Ok(()) => {
                     found = Some(name.clone());
                     break;
@@ -158,8 +153,7 @@ async fn check_versions(
             else {
                 continue;
             };
-            let theirs = reply.cluster_version.parse::<Version>();
-            match theirs {
+            match reply.cluster_version.parse::<Version>() {
                 Ok(theirs) if theirs > version.to_cluster_version() => {
                     return Err("incompatible with current running cluster".to_owned());
                 }
@@ -176,14 +170,14 @@ async fn query_peer(
     process: &Process,
     config: &Config,
     url: &Url,
-    ask: RequestKind,
+    kind: RequestKind,
     limit: Option<Duration>,
 ) -> Option<PeerReply> {
-    let question = PeerRequest::new(ask, 0, 0, 0);
-    let asked = request_url(process, url, &question, config.peer_dial_timeout());
+    let request = PeerRequest::new(kind, 0, 0, 0);
+    let response = request_url(process, url, &request, config.peer_dial_timeout());
     match limit {
-        Some(limit) => timeout(limit, asked).await.ok()?.ok(),
-        None => asked.await.ok(),
+        Some(limit) => timeout(limit, response).await.ok()?.ok(),
+        None => response.await.ok(),
     }
 }
 
@@ -242,13 +236,9 @@ async fn check_advertised_peer_urls(
     ))
 }
 
-fn own_id(members: &[PbMember], name: &str) -> u64 {
-    members.iter().find(|member| member.name == name).map_or(0, |member| member.id)
-}
-
-fn remote_urls(cluster: &BTreeMap<String, Vec<Url>>, own: &str) -> Vec<Url> {
-    let others = cluster.iter().filter(|(name, _)| name.as_str() != own);
-    let mut urls: Vec<Url> = others.flat_map(|(_, urls)| urls.clone()).collect();
+fn remote_urls(cluster: &InitialCluster, own: &str) -> Vec<Url> {
+    let peers = cluster.iter().filter(|(name, _)| name.as_str() != own);
+    let mut urls: Vec<Url> = peers.flat_map(|(_, urls)| urls.clone()).collect();
     urls.sort();
     urls
 }

@@ -69,7 +69,6 @@ use simulator_net::{HostId, Net, Resolve, clock::Clock, trace::Trace};
 pub struct Launch {
     /// The command line. The leading program name is optional.
     pub argv: Vec<String>,
-    /// The environment variables.
     pub env: BTreeMap<String, String>,
     /// The files that the process can read, by absolute path.
     pub files: BTreeMap<String, Vec<u8>>,

@@ -9,7 +9,6 @@ use raft::eraftpb::ConfState;
 
 use super::failure::Failure;
 
-/// A membership change.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Change {
     /// Adds a voter or a learner.
@@ -116,33 +115,33 @@ impl Membership {
     }
 
     /// Records the name and client URLs that a member published. Ignores unknown and removed members.
-    pub(super) fn publish(&mut self, told: &PbMember) {
-        if let Some(member) = self.members.get_mut(&told.id) {
-            member.name.clone_from(&told.name);
-            member.client_ur_ls.clone_from(&told.client_ur_ls);
+    pub(super) fn publish(&mut self, update: &PbMember) {
+        if let Some(member) = self.members.get_mut(&update.id) {
+            member.name.clone_from(&update.name);
+            member.client_ur_ls.clone_from(&update.client_ur_ls);
         }
     }
 
     /// Updates a member's peer URLs. `drops_learner` reproduces the etcd bug that also clears the learner flag.
     pub(super) fn update_peer_urls(
         &mut self,
-        told: &PbMember,
+        update: &PbMember,
         drops_learner: bool,
     ) -> Result<(), Failure> {
-        if !self.members.contains_key(&told.id) {
+        if !self.members.contains_key(&update.id) {
             return Err(Failure::MemberNotFound);
         }
-        self.check_peer_urls_unused(told)?;
-        if let Some(member) = self.members.get_mut(&told.id) {
-            member.peer_ur_ls.clone_from(&told.peer_ur_ls);
+        self.check_peer_urls_unused(update)?;
+        if let Some(member) = self.members.get_mut(&update.id) {
+            member.peer_ur_ls.clone_from(&update.peer_ur_ls);
             member.is_learner &= !drops_learner;
         }
         Ok(())
     }
 
     fn check_peer_urls_unused(&self, candidate: &PbMember) -> Result<(), Failure> {
-        let others = self.members.values().filter(|member| member.id != candidate.id);
-        let mut taken = others.flat_map(|member| &member.peer_ur_ls);
+        let peers = self.members.values().filter(|member| member.id != candidate.id);
+        let mut taken = peers.flat_map(|member| &member.peer_ur_ls);
         if taken.any(|url| candidate.peer_ur_ls.contains(url)) {
             return Err(Failure::PeerUrlExists);
         }
@@ -228,10 +227,10 @@ mod tests {
     #[test]
     fn an_update_drops_the_learner_flag_only_in_versions_with_that_bug() {
         let learner = PbMember { is_learner: true, ..member(2, "") };
-        let told = PbMember { peer_ur_ls: vec!["http://new:2380".into()], ..learner.clone() };
+        let update = PbMember { peer_ur_ls: vec!["http://new:2380".into()], ..learner.clone() };
         for drops in [false, true] {
             let mut members = Membership::new([member(1, "a"), learner.clone()], []);
-            members.update_peer_urls(&told, drops).expect("a free URL");
+            members.update_peer_urls(&update, drops).expect("a free URL");
             assert_eq!(members.is_learner(2), !drops);
         }
     }

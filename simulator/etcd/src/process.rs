@@ -13,7 +13,7 @@ use std::{
 
 use parking_lot::Mutex;
 use simulator_net::{
-    BoxFuture, HostId, Net, Resolve, Stream, clock::Clock, connect_by_name, trace::Trace,
+    BoxFuture, HostId, Listener, Net, Resolve, Stream, clock::Clock, connect_by_name, trace::Trace,
 };
 use tokio::sync::{Notify, watch};
 
@@ -21,11 +21,11 @@ use super::{
     command::Op, config::PeerTls, crash, crash::Crash, member::Member, server::Server, tls,
     urls::Url, version::Version, web,
 };
-use crate::status_snapshot::StatusSnapshot;
+use crate::{state::ALARM_CORRUPT, status_snapshot::StatusSnapshot};
 
 /// Maximum number of log lines retained.
 const MAX_LOG_LINES: usize = 200;
-/// Maximum number of trailing log lines included in a [`Exit`].
+/// Maximum number of trailing log lines included in an [`Exit`].
 const MAX_EXIT_LOG_LINES: usize = 40;
 
 /// The exit code and final log output of an etcd process.
@@ -38,14 +38,14 @@ pub struct Exit {
 
 /// Handle to a launched etcd process. Dropping it does not stop the process.
 pub struct Running {
-    console: Arc<SharedProcessState>,
+    shared: Arc<SharedProcessState>,
     exit: watch::Receiver<Option<Exit>>,
 }
 
 impl Running {
     /// Sends SIGTERM. The member transfers leadership if it is the leader, then exits.
     pub fn terminate(&self) {
-        self.console.terminate.notify_one();
+        self.shared.terminate.notify_one();
     }
 
     /// Waits for the process to exit. Never completes if its host was killed.
@@ -62,13 +62,13 @@ impl Running {
 
     /// Updates the contents of files mounted into the process.
     pub fn refresh_files(&self, changed: BTreeMap<String, Vec<u8>>) {
-        self.console.files.lock().extend(changed);
+        self.shared.files.lock().extend(changed);
     }
 
     /// Returns the most recent log lines.
     #[must_use]
     pub fn logs(&self) -> Vec<String> {
-        self.console.lines()
+        self.shared.lines()
     }
 
     /// Grows the cluster's database to `bytes` with synthetic data, which takes disk space and transfer time but no
@@ -86,20 +86,14 @@ impl Running {
     /// serving.
     #[must_use]
     pub fn corrupt_database(&self) -> bool {
-        let server = self.server();
-        server.is_some_and(|server| {
-            server.with_member_mut(|member, _| member.flip_bit());
-            true
-        })
+        self.server().map(|server| server.with_member_mut(|member, _| member.flip_bit())).is_some()
     }
 
     /// Whether this member knows of a CORRUPT alarm for any member.
     #[must_use]
     pub fn has_corrupt_alarm(&self) -> bool {
-        let server = self.server();
-        server.is_some_and(|it| {
-            it.with_member(|member| member.state().has_alarm(crate::state::ALARM_CORRUPT))
-        })
+        let has_alarm = |member: &Member| member.state().has_alarm(ALARM_CORRUPT);
+        self.server().is_some_and(|server| server.with_member(has_alarm))
     }
 
     /// Returns the member's current status, or `None` if it is not serving clients.
@@ -125,13 +119,13 @@ impl Running {
     /// Returns the server, or `None` before it starts serving and after the process exits.
     fn server(&self) -> Option<Arc<Server>> {
         let runs = self.exit.borrow().is_none();
-        self.console.server.get().filter(|_| runs)?.upgrade()
+        self.shared.server.get().filter(|_| runs)?.upgrade()
     }
 
     /// Returns the number of client calls per gRPC method.
     #[must_use]
     pub fn calls(&self) -> BTreeMap<&'static str, u64> {
-        self.console.calls.lock().clone()
+        self.shared.calls.lock().clone()
     }
 }
 
@@ -169,14 +163,13 @@ pub(super) struct Process {
     host: HostId,
     clock: Clock,
     trace: Trace,
-    who: String,
-    console: Arc<SharedProcessState>,
+    trace_name: String,
+    shared: Arc<SharedProcessState>,
     exit: watch::Sender<Option<Exit>>,
     /// TLS settings for peer connections. Set once the configuration has been read.
     peer_tls: OnceLock<Option<PeerTls>>,
 }
 
-/// Severity of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LogLevel {
     Info,
@@ -196,7 +189,7 @@ impl Process {
         label: &str,
         files: BTreeMap<String, Vec<u8>>,
     ) -> (Arc<Self>, Running) {
-        let console = Arc::new(SharedProcessState {
+        let shared = Arc::new(SharedProcessState {
             terminate: Notify::new(),
             lines: Mutex::default(),
             calls: Mutex::default(),
@@ -205,19 +198,10 @@ impl Process {
             server: OnceLock::new(),
         });
         let (sender, exit) = watch::channel(None);
-        let running = Running { console: Arc::clone(&console), exit };
-        let who = format!("etcd/{label}");
-        let process = Self {
-            net,
-            resolver,
-            host,
-            clock,
-            trace,
-            who,
-            console,
-            exit: sender,
-            peer_tls: OnceLock::new(),
-        };
+        let running = Running { shared: Arc::clone(&shared), exit };
+        let (trace_name, peer_tls) = (format!("etcd/{label}"), OnceLock::new());
+        let process =
+            Self { net, resolver, host, clock, trace, trace_name, shared, exit: sender, peer_tls };
         (Arc::new(process), running)
     }
 
@@ -235,18 +219,17 @@ impl Process {
     }
 
     pub(super) fn trace(&self, what: impl std::fmt::Display) {
-        self.trace.record(&self.who, what);
+        self.trace.record(&self.trace_name, what);
     }
 
     pub(super) fn count_call(&self, method: &'static str) {
-        let mut calls = self.console.calls.lock();
-        *calls.entry(method).or_default() += 1;
+        *self.shared.calls.lock().entry(method).or_default() += 1;
     }
 
     /// Makes the server accessible through the [`Running`].
     pub(super) fn register_server(&self, server: &Arc<Server>) {
         // A process starts one server.
-        let _ = self.console.server.set(Arc::downgrade(server));
+        let _ = self.shared.server.set(Arc::downgrade(server));
     }
 
     /// Prints a line in the format of etcd's logger.
@@ -264,12 +247,12 @@ impl Process {
             let _ = write!(line, r#","{name}":{}"#, serde_json::Value::from(*value));
         }
         line.push('}');
-        self.console.print(line);
+        self.shared.print(line);
     }
 
     /// Prints a line without log formatting.
     pub(super) fn print(&self, line: impl Into<String>) {
-        self.console.print(line.into());
+        self.shared.print(line.into());
     }
 
     /// Exits with etcd's "invalid downgrade" error, because the cluster version is newer than this member's.
@@ -299,7 +282,7 @@ impl Process {
             if exit.is_some() {
                 return false;
             }
-            let lines = self.console.lines();
+            let lines = self.shared.lines();
             let last_words = lines[lines.len().saturating_sub(MAX_EXIT_LOG_LINES)..].to_vec();
             self.trace(format_args!("exits with code {code}"));
             *exit = Some(Exit { code, last_words });
@@ -309,13 +292,13 @@ impl Process {
 
     /// Reads a mounted file's current contents. The error text matches etcd's.
     pub(super) fn read_file(&self, path: &str) -> Result<Vec<u8>, String> {
-        let found = self.console.files.lock().get(path).cloned();
+        let found = self.shared.files.lock().get(path).cloned();
         found.ok_or_else(|| format!("open {path}: no such file or directory"))
     }
 
     /// Reads a mounted file as it was when the process started.
     pub(super) fn read_initial_file(&self, path: &str) -> Result<Vec<u8>, String> {
-        let found = self.console.first_files.get(path).cloned();
+        let found = self.shared.first_files.get(path).cloned();
         found.ok_or_else(|| format!("open {path}: no such file or directory"))
     }
 
@@ -336,15 +319,11 @@ impl Process {
         }
     }
 
-    /// Waits for SIGTERM.
     pub(super) async fn wait_for_sigterm(&self) {
-        self.console.terminate.notified().await;
+        self.shared.terminate.notified().await;
     }
 
-    pub(super) async fn bind(
-        &self,
-        port: u16,
-    ) -> std::io::Result<Box<dyn simulator_net::Listener>> {
+    pub(super) async fn bind(&self, port: u16) -> std::io::Result<Box<dyn Listener>> {
         self.net.bind(self.host, port).await
     }
 
@@ -358,7 +337,6 @@ impl Process {
         self.net.bandwidth()
     }
 
-    /// Opens a connection to `name:port`.
     pub(super) async fn connect(&self, name: &str, port: u16) -> std::io::Result<Stream> {
         let (net, resolver) = (Arc::clone(&self.net), Arc::clone(&self.resolver));
         if name == "localhost" {
@@ -368,7 +346,6 @@ impl Process {
         connect_by_name(net, resolver, self.host, name, port).await
     }
 
-    /// Sets the TLS settings for peer connections.
     pub(super) fn set_peer_tls(&self, tls: Option<PeerTls>) {
         // A process reads its configuration once.
         let _ = self.peer_tls.set(tls);

@@ -16,7 +16,7 @@ pub(super) struct RaftLog {
     entries: Vec<Entry>,
     snapshot: Snapshot,
     /// Snapshot to send to followers that need compacted entries.
-    offered: Option<Snapshot>,
+    outgoing: Option<Snapshot>,
     /// The configuration that raft starts with; set when the log is opened.
     conf_state: ConfState,
 }
@@ -86,11 +86,8 @@ impl RaftLog {
     pub(super) fn committed_after_snapshot(&self) -> Vec<Entry> {
         let from = index_and_term(&self.snapshot).0;
         let committed = self.hard_state.commit;
-        self.entries
-            .iter()
-            .filter(|entry| entry.index > from && entry.index <= committed)
-            .cloned()
-            .collect()
+        let in_range = |entry: &&Entry| entry.index > from && entry.index <= committed;
+        self.entries.iter().filter(in_range).cloned().collect()
     }
 
     pub(super) fn latest_snapshot(&self) -> &Snapshot {
@@ -98,11 +95,11 @@ impl RaftLog {
     }
 
     pub(super) fn set_outgoing_snapshot(&mut self, snapshot: Option<Snapshot>) {
-        self.offered = snapshot;
+        self.outgoing = snapshot;
     }
 
     pub(super) fn outgoing_snapshot(&self) -> Option<&Snapshot> {
-        self.offered.as_ref()
+        self.outgoing.as_ref()
     }
 
     pub(super) fn compacted_index(&self) -> u64 {
@@ -176,8 +173,8 @@ impl Storage for RaftLog {
     }
 
     fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
-        let offered = self.offered.as_ref();
-        let new_enough = offered.filter(|snapshot| index_and_term(snapshot).0 >= request_index);
+        let outgoing = self.outgoing.as_ref();
+        let new_enough = outgoing.filter(|snapshot| index_and_term(snapshot).0 >= request_index);
         let missing = Error::Store(StorageError::SnapshotTemporarilyUnavailable);
         new_enough.cloned().ok_or(missing)
     }

@@ -26,10 +26,8 @@ const CHECKSUM_BYTES: usize = 32;
 /// An error from restoring a snapshot. The messages imitate `etcdutl`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
-    /// The data dir is not empty.
     #[error("data-dir {0:?} not empty or could not be read")]
     NotEmpty(String),
-    /// The snapshot does not match its checksum.
     #[error("expected sha256 does not match the database")]
     Checksum,
     /// The snapshot does not contain a valid database.
@@ -103,14 +101,9 @@ pub fn restore(
 fn build_data_dir(state: &ReplicatedState, identity: DataDirIdentity) -> DataDir {
     let (index, term) = (1, 1);
     let mut log = RaftLog::default();
-    log.write(&LogWrite {
-        snapshot: Some(encode_snapshot(state, index, term)),
-        ..LogWrite::default()
-    });
-    log.write(&LogWrite {
-        hard_state: Some(HardState { term, vote: 0, commit: index }),
-        ..LogWrite::default()
-    });
+    let snapshot = Some(encode_snapshot(state, index, term));
+    let hard_state = Some(HardState { term, vote: 0, commit: index });
+    log.write(&LogWrite { hard_state, entries: Vec::new(), snapshot });
     DataDir {
         identity: Some(identity),
         log,

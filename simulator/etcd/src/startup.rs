@@ -61,9 +61,9 @@ pub(super) async fn run(process: Arc<Process>, launch: Launch) {
     let config = match Config::read(&argv, &env, &files, version) {
         Ok(config) => config,
         Err(refused) => {
-            for words in refused.words {
-                process.trace(&words);
-                process.print(words);
+            for line in refused.words {
+                process.trace(&line);
+                process.print(line);
             }
             return process.exit(refused.code);
         }
@@ -142,17 +142,15 @@ async fn start_server(
     let metrics = config.listen_metrics.clone();
     let (id, cluster) = (identity.member, identity.cluster);
     process.trace(format_args!("is member {id:x} of cluster {cluster:x}"));
-    let (unix_millis, told) = (process.unix_millis(), data.told.clone());
+    let (unix_millis, remotes) = (process.unix_millis(), data.remotes.clone());
     let dial_timeout = config.peer_dial_timeout();
-    let beginning =
-        Beginning { id, version, config, seed, unix_millis, dir, data, is_first, state };
-    let member = Member::start(beginning, process.now());
-    let peers = Peers::new(Arc::clone(process), id, cluster, told, dial_timeout);
+    let inputs = Beginning { id, version, config, seed, unix_millis, dir, data, is_first, state };
+    let member = Member::start(inputs, process.now());
+    let peers = Peers::new(Arc::clone(process), id, cluster, remotes, dial_timeout);
     let server = Server::new(Arc::clone(process), member, peers);
     server.start();
     for (url, listener) in peer_ports {
-        let serving = peers::serve(Arc::clone(&server), listener, url.is_secure());
-        process.spawn(serving);
+        process.spawn(peers::serve(Arc::clone(&server), listener, url.is_secure()));
     }
     for (_, listener) in bind_listeners(process, &metrics).await? {
         process.spawn(web::serve_metrics(Arc::clone(&server), listener));
@@ -160,8 +158,8 @@ async fn start_server(
     publish_member(&server).await;
     server.mark_serving();
     if server.with_member(|member| member.config().listen_client.iter().any(Url::is_secure)) {
-        let shown = server.with_member(|member| member.config().tls.clone());
-        tls::server_config(process, shown.as_ref()).map_err(StartupError::Listener)?;
+        let files = server.with_member(|member| member.config().tls.clone());
+        tls::server_config(process, files.as_ref()).map_err(StartupError::Listener)?;
     }
     process.log(LogLevel::Info, "ready to serve client requests", &[]);
     process.trace("serves clients");
@@ -236,14 +234,14 @@ fn check_cluster_version(cluster: Option<&str>, own: Version) -> Result<(), Star
 
 /// Publishes this member's name and client URLs to the cluster, retrying until it succeeds.
 async fn publish_member(server: &Arc<Server>) {
-    let told = server.with_member(|member| PbMember {
+    let attributes = server.with_member(|member| PbMember {
         id: member.id(),
         name: member.config().name.clone(),
         client_ur_ls: urls_to_strings(&member.config().advertise_client),
         ..PbMember::default()
     });
     loop {
-        match try_publish(server, told.clone()).await {
+        match try_publish(server, attributes.clone()).await {
             Ok(_) => return,
             // The process is about to exit.
             Err(Failure::Stopped) => std::future::pending().await,
@@ -258,9 +256,9 @@ async fn publish_member(server: &Arc<Server>) {
     }
 }
 
-async fn try_publish(server: &Arc<Server>, told: PbMember) -> Result<Applied, Failure> {
+async fn try_publish(server: &Arc<Server>, attributes: PbMember) -> Result<Applied, Failure> {
     if server.with_member(|member| member.quirks().limits_own_requests) {
-        server.check_request_size(&told)?;
+        server.check_request_size(&attributes)?;
     }
-    server.replicate(Op::Publish(told)).await
+    server.replicate(Op::Publish(attributes)).await
 }

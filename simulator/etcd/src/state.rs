@@ -11,7 +11,7 @@ use etcd_client::proto::{
 };
 
 use super::{
-    auth::{AuthFailure, AuthInfo, AuthStore},
+    auth::{AuthInfo, AuthResult, AuthStore},
     command::{Command, LeaseDump, Op, StateDump, VersionDump},
     failure::Failure,
     membership::Membership,
@@ -47,13 +47,12 @@ pub(super) struct ReplicatedState {
     /// Whether the cluster version was downgraded since the last snapshot. This forces a snapshot, because the older
     /// release has different rules for log entries. Replaying the log sets it again (`ClusterVersionSet` in etcd's
     /// `apply.go`).
-    pub(super) went_back: bool,
+    pub(super) was_downgraded: bool,
     /// The target version of the downgrade in progress.
     pub(super) downgrade: Option<String>,
     pub(super) store: Store,
     /// Granted TTL in seconds, by lease ID.
     pub(super) leases: BTreeMap<i64, i64>,
-    /// Users, roles and permissions.
     pub(super) auth: AuthStore,
     alarms: BTreeSet<(i32, u64)>,
 }
@@ -78,8 +77,8 @@ impl ReplicatedState {
         let Some(op) = &command.op else {
             return Ok(Applied::Nothing);
         };
-        if let Some(asker) = &command.asker {
-            self.authorize(asker, op)?;
+        if let Some(caller) = &command.caller {
+            self.authorize(caller, op)?;
         }
         self.check_corrupt_alarm(op)?;
         self.check_no_space_alarm(op)?;
@@ -119,7 +118,7 @@ impl ReplicatedState {
             Op::ClusterVersion(version) => {
                 let before = self.cluster_version.replace(version.clone());
                 let parsed = |text: &str| text.parse::<Version>().ok();
-                self.went_back |= parsed(version) < before.as_deref().and_then(parsed);
+                self.was_downgraded |= parsed(version) < before.as_deref().and_then(parsed);
                 Ok(Applied::Nothing)
             }
             Op::Downgrade(to) => {
@@ -142,88 +141,72 @@ impl ReplicatedState {
     }
 
     /// Checks that the caller is permitted to perform `op`. Compactions and lease grants need no permission.
-    fn authorize(&self, asker: &AuthInfo, op: &Op) -> Result<(), AuthFailure> {
+    fn authorize(&self, caller: &AuthInfo, op: &Op) -> AuthResult {
         match op {
-            Op::Put(put) => self.authorize_put(asker, put),
-            Op::Delete(delete) => self.authorize_delete(asker, delete),
-            Op::Txn(txn) => self.authorize_txn(asker, txn),
-            Op::LeaseRevoke(revoke) => self.authorize_lease_write(asker, revoke.id),
-            Op::Auth(change) if !change.is_login() => self.auth.check_root(asker),
+            Op::Put(put) => self.authorize_put(caller, put),
+            Op::Delete(delete) => self.authorize_delete(caller, delete),
+            Op::Txn(txn) => self.authorize_txn(caller, txn),
+            Op::LeaseRevoke(revoke) => self.authorize_lease_write(caller, revoke.id),
+            Op::Auth(change) if !change.is_login() => self.auth.check_root(caller),
             _ => Ok(()),
         }
     }
 
-    fn authorize_put(&self, asker: &AuthInfo, put: &PbPutRequest) -> Result<(), AuthFailure> {
-        self.auth.check_write(asker, &put.key, &[])?;
-        self.authorize_lease_write(asker, put.lease)?;
+    fn authorize_put(&self, caller: &AuthInfo, put: &PbPutRequest) -> AuthResult {
+        self.auth.check_write(caller, &put.key, &[])?;
+        self.authorize_lease_write(caller, put.lease)?;
         if put.prev_kv {
-            self.auth.check_read(asker, &put.key, &[])?;
+            self.auth.check_read(caller, &put.key, &[])?;
         }
         Ok(())
     }
 
-    fn authorize_delete(
-        &self,
-        asker: &AuthInfo,
-        delete: &PbDeleteRequest,
-    ) -> Result<(), AuthFailure> {
+    fn authorize_delete(&self, caller: &AuthInfo, delete: &PbDeleteRequest) -> AuthResult {
         let (key, end) = (&delete.key, &delete.range_end);
-        self.auth.check_write(asker, key, end)?;
+        self.auth.check_write(caller, key, end)?;
         if delete.prev_kv {
-            self.auth.check_read(asker, key, end)?;
+            self.auth.check_read(caller, key, end)?;
         }
         Ok(())
     }
 
-    pub(super) fn authorize_txn(
-        &self,
-        asker: &AuthInfo,
-        txn: &PbTxnRequest,
-    ) -> Result<(), AuthFailure> {
+    pub(super) fn authorize_txn(&self, caller: &AuthInfo, txn: &PbTxnRequest) -> AuthResult {
         for compare in &txn.compare {
-            self.auth.check_read(asker, &compare.key, &compare.range_end)?;
+            self.auth.check_read(caller, &compare.key, &compare.range_end)?;
         }
         let operations = txn.success.iter().chain(&txn.failure);
         for operation in operations.filter_map(|it| it.request.as_ref()) {
             match operation {
                 PbTxnOpRequest::RequestRange(range) => {
-                    self.auth.check_read(asker, &range.key, &range.range_end)?;
+                    self.auth.check_read(caller, &range.key, &range.range_end)?;
                 }
-                PbTxnOpRequest::RequestPut(put) => self.authorize_put(asker, put)?,
+                PbTxnOpRequest::RequestPut(put) => self.authorize_put(caller, put)?,
                 PbTxnOpRequest::RequestDeleteRange(delete) => {
-                    self.authorize_delete(asker, delete)?
+                    self.authorize_delete(caller, delete)?
                 }
-                PbTxnOpRequest::RequestTxn(txn) => self.authorize_txn(asker, txn)?,
+                PbTxnOpRequest::RequestTxn(txn) => self.authorize_txn(caller, txn)?,
             }
         }
         Ok(())
     }
 
     /// Checks that the caller can write every key attached to a lease, because revoking it deletes them.
-    pub(super) fn authorize_lease_write(
-        &self,
-        asker: &AuthInfo,
-        lease: i64,
-    ) -> Result<(), AuthFailure> {
-        if lease == 0 || self.auth.check_root(asker).is_ok() {
+    pub(super) fn authorize_lease_write(&self, caller: &AuthInfo, lease: i64) -> AuthResult {
+        if lease == 0 || self.auth.check_root(caller).is_ok() {
             return Ok(());
         }
         let mut keys = self.lease_keys(lease).into_iter();
-        keys.try_for_each(|key| self.auth.check_write(asker, &key, &[]))
+        keys.try_for_each(|key| self.auth.check_write(caller, &key, &[]))
     }
 
     /// Checks that the caller can read every key attached to a lease.
-    pub(super) fn authorize_lease_read(
-        &self,
-        asker: &AuthInfo,
-        lease: i64,
-    ) -> Result<(), AuthFailure> {
-        self.auth.check_authenticated(asker)?;
-        if self.auth.check_root(asker).is_ok() {
+    pub(super) fn authorize_lease_read(&self, caller: &AuthInfo, lease: i64) -> AuthResult {
+        self.auth.check_authenticated(caller)?;
+        if self.auth.check_root(caller).is_ok() {
             return Ok(());
         }
         let mut keys = self.lease_keys(lease).into_iter();
-        keys.try_for_each(|key| self.auth.check_read(asker, &key, &[]))
+        keys.try_for_each(|key| self.auth.check_read(caller, &key, &[]))
     }
 
     /// Returns a header with the revision of the write just applied. It is captured here because later writes may be
@@ -283,16 +266,14 @@ impl ReplicatedState {
 
     fn apply_alarm_request(&mut self, request: &PbAlarmRequest) -> PbAlarmResponse {
         let named = (request.alarm, request.member_id);
+        let alarm = PbAlarmMember { member_id: request.member_id, alarm: request.alarm };
         let alarms = match request.action {
             1 => {
                 self.alarms.insert(named);
-                vec![PbAlarmMember { member_id: request.member_id, alarm: request.alarm }]
+                vec![alarm]
             }
-            2 => {
-                let gone = self.alarms.remove(&named);
-                let alarm = PbAlarmMember { member_id: request.member_id, alarm: request.alarm };
-                if gone { vec![alarm] } else { Vec::new() }
-            }
+            2 if self.alarms.remove(&named) => vec![alarm],
+            2 => Vec::new(),
             _ => {
                 let mut alarms = self.alarms();
                 alarms.retain(|alarm| request.alarm == 0 || alarm.alarm == request.alarm);
@@ -320,7 +301,7 @@ impl ReplicatedState {
             downgrade: self.downgrade.clone().unwrap_or_default(),
             revision: self.store.revision(),
             compacted: self.store.compacted(),
-            made_up: self.store.synthetic_bytes(),
+            synthetic: self.store.synthetic_bytes(),
             is_damaged: self.store.is_corrupt(),
             versions: self.store.dump().map(version).collect(),
             leases: self.leases.iter().map(|(&id, &ttl)| LeaseDump { id, ttl }).collect(),
@@ -340,9 +321,9 @@ impl ReplicatedState {
             cluster: dump.cluster,
             members: Membership::new(dump.members, dump.removed),
             cluster_version: Some(dump.cluster_version).filter(|version| !version.is_empty()),
-            went_back: false,
+            was_downgraded: false,
             downgrade: Some(dump.downgrade).filter(|version| !version.is_empty()),
-            store: Store::load(dump.revision, dump.compacted, dump.made_up, versions)
+            store: Store::load(dump.revision, dump.compacted, dump.synthetic, versions)
                 .with_corruption(dump.is_damaged),
             leases: dump.leases.into_iter().map(|lease| (lease.id, lease.ttl)).collect(),
             auth: dump.auth.unwrap_or_default(),
@@ -360,10 +341,8 @@ mod tests {
     use super::*;
 
     fn apply(state: &mut ReplicatedState, op: Op) -> Result<Applied, Failure> {
-        state.apply(
-            &Command { request: 1, op: Some(op), asker: None },
-            Version::new(3, 6, 16).quirks(),
-        )
+        let command = Command { request: 1, op: Some(op), caller: None };
+        state.apply(&command, Version::new(3, 6, 16).quirks())
     }
 
     fn put(key: &str, lease: i64) -> Op {

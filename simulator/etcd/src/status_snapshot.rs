@@ -9,13 +9,10 @@ use super::member::Member;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StatusSnapshot {
     pub cluster: u64,
-    /// The member's ID.
     pub id: u64,
     /// The leader's ID, or 0 if the member knows no leader.
     pub leader: u64,
-    /// The current Raft term.
     pub term: u64,
-    /// Whether the member is a learner.
     pub learner: bool,
     /// The index of the last applied log entry.
     pub applied: u64,

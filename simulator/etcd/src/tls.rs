@@ -28,11 +28,10 @@ pub(super) async fn accept(
     tls: Option<&ServerTls>,
     stream: Stream,
 ) -> io::Result<(Stream, Option<String>)> {
-    let configuration = server_config(process, tls).map_err(io::Error::other)?;
-    let greeted = TlsAcceptor::from(configuration).accept(stream).await?;
-    let shown = greeted.get_ref().1.peer_certificates();
-    let name = shown.and_then(|shown| common_name(shown.first()?));
-    Ok((Stream::new(greeted), name))
+    let config = server_config(process, tls).map_err(io::Error::other)?;
+    let handshake = TlsAcceptor::from(config).accept(stream).await?;
+    let name = handshake.get_ref().1.peer_certificates().and_then(|it| common_name(it.first()?));
+    Ok((Stream::new(handshake), name))
 }
 
 fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
@@ -48,10 +47,10 @@ pub(super) async fn connect(
     name: &str,
     stream: Stream,
 ) -> io::Result<Stream> {
-    let configuration = peer_client_config(process, tls).map_err(io::Error::other)?;
+    let config = peer_client_config(process, tls).map_err(io::Error::other)?;
     let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-    let greeted = TlsConnector::from(Arc::new(configuration)).connect(name, stream);
-    Ok(Stream::new(greeted.await?))
+    let handshake = TlsConnector::from(Arc::new(config)).connect(name, stream);
+    Ok(Stream::new(handshake.await?))
 }
 
 /// Builds the TLS server configuration. Error texts match etcd 3.5.21 and 3.7.4.
@@ -63,8 +62,7 @@ pub(super) fn server_config(
     let (chain, key) = load_key_pair(process, &tls.certificate, &tls.key)?;
     let provider = Arc::new(ring::default_provider());
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider));
-    let builder = builder.with_protocol_versions(&[&TLS13]);
-    let builder = builder.map_err(|error| error.to_string())?;
+    let builder = builder.with_protocol_versions(&[&TLS13]).map_err(|error| error.to_string())?;
     let builder = match &tls.authorities {
         None => builder.with_no_client_auth(),
         Some(path) => {
@@ -73,11 +71,11 @@ pub(super) fn server_config(
             builder.with_client_cert_verifier(verifier.build().map_err(|it| it.to_string())?)
         }
     };
-    let mut configuration = builder.with_single_cert(chain, key).map_err(key_mismatch_error)?;
-    configuration.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    configuration.session_storage = Arc::new(NoServerSessionStorage {});
-    configuration.send_tls13_tickets = 0;
-    Ok(Arc::new(configuration))
+    let mut config = builder.with_single_cert(chain, key).map_err(key_mismatch_error)?;
+    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
+    Ok(Arc::new(config))
 }
 
 fn peer_client_config(process: &Process, tls: Option<&PeerTls>) -> Result<ClientConfig, String> {
@@ -87,13 +85,11 @@ fn peer_client_config(process: &Process, tls: Option<&PeerTls>) -> Result<Client
     let trusted = tls.server.authorities.as_ref();
     let trusted = trusted.map(|path| process.read_initial_file(path)).transpose()?;
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
-    let builder = builder.with_protocol_versions(&[&TLS13]);
-    let builder = builder.map_err(|error| error.to_string())?;
+    let builder = builder.with_protocol_versions(&[&TLS13]).map_err(|error| error.to_string())?;
     let builder = builder.with_root_certificates(parse_root_store(&trusted.unwrap_or_default()));
-    let shown = builder.with_client_auth_cert(chain, key);
-    let mut configuration = shown.map_err(key_mismatch_error)?;
-    configuration.resumption = Resumption::disabled();
-    Ok(configuration)
+    let mut config = builder.with_client_auth_cert(chain, key).map_err(key_mismatch_error)?;
+    config.resumption = Resumption::disabled();
+    Ok(config)
 }
 
 type CertChainAndKey = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);

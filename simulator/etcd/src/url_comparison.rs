@@ -21,11 +21,8 @@ pub(super) async fn check_urls_equal(
     deadline: Instant,
 ) -> Result<(), String> {
     if one.len() != other.len() {
-        return Err(format!(
-            "len({}) != len({})",
-            format_quoted_list(one),
-            format_quoted_list(other)
-        ));
+        let (one, other) = (format_quoted_list(one), format_quoted_list(other));
+        return Err(format!("len({one}) != len({other})"));
     }
     let (one, other) = (sorted(one), sorted(other));
     if one == other {
@@ -69,11 +66,8 @@ async fn resolve(process: &Process, url: &Url, deadline: Instant) -> Result<Stri
             waits = true;
         }
         if Instant::now() >= deadline {
-            return Err(format!(
-                "failed to resolve {:?} (lookup {}: no such host)",
-                url.to_string(),
-                url.host()
-            ));
+            let (text, host) = (url.to_string(), url.host());
+            return Err(format!("failed to resolve {text:?} (lookup {host}: no such host)"));
         }
         sleep(DNS_RETRY_INTERVAL.min(deadline - Instant::now())).await;
     }

@@ -76,7 +76,6 @@ impl Url {
         Ok(urls)
     }
 
-    /// Returns `http` or `https`.
     #[must_use]
     pub fn scheme(&self) -> &str {
         if self.is_secure() { "https" } else { "http" }
@@ -100,7 +99,6 @@ impl fmt::Display for Url {
     }
 }
 
-/// Converts URLs to strings.
 #[must_use]
 pub fn urls_to_strings(urls: &[Url]) -> Vec<String> {
     urls.iter().map(Url::to_string).collect()

@@ -42,7 +42,6 @@ pub enum AuthFailure {
 }
 
 impl AuthFailure {
-    /// Returns the gRPC status code of this error.
     #[must_use]
     pub fn code(self) -> Code {
         match self {

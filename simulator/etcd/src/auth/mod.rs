@@ -143,7 +143,7 @@ pub(super) struct Login {
     pub(super) token: String,
 }
 
-type AuthResult = Result<(), AuthFailure>;
+pub(super) type AuthResult<T = ()> = Result<T, AuthFailure>;
 
 impl AuthStore {
     /// Returns the auth revision, which increases with every change.
@@ -157,13 +157,12 @@ impl AuthStore {
     }
 
     /// Returns the caller that `token` was issued to.
-    pub(super) fn authenticate_token(&self, token: &str) -> Result<AuthInfo, AuthFailure> {
+    pub(super) fn authenticate_token(&self, token: &str) -> AuthResult<AuthInfo> {
         let token = token.trim_start_matches("Bearer ");
         let user = self.logins.get(token).ok_or(AuthFailure::BadToken)?;
         Ok(self.authenticate_certificate(user))
     }
 
-    /// Checks that `password` is the password of `user`.
     pub(super) fn check_password(&self, user: &str, password: &str) -> AuthResult {
         if !self.enabled {
             return Err(AuthFailure::NotEnabled);
@@ -174,58 +173,52 @@ impl AuthStore {
     }
 
     /// Checks that the caller has the root role, if authentication is enabled.
-    pub(super) fn check_root(&self, asker: &AuthInfo) -> AuthResult {
+    pub(super) fn check_root(&self, caller: &AuthInfo) -> AuthResult {
         if !self.enabled {
             return Ok(());
         }
-        if asker.user.is_empty() {
+        if caller.user.is_empty() {
             return Err(AuthFailure::NoUser);
         }
-        let user = self.users.get(&asker.user).ok_or(AuthFailure::NoSuchUser)?;
+        let user = self.users.get(&caller.user).ok_or(AuthFailure::NoSuchUser)?;
         let is_root = user.roles.iter().any(|role| role == ROOT);
         is_root.then_some(()).ok_or(AuthFailure::Denied)
     }
 
     /// Checks that the caller is authenticated, if authentication is enabled.
-    pub(super) fn check_authenticated(&self, asker: &AuthInfo) -> AuthResult {
-        if self.enabled && asker.revision == 0 {
+    pub(super) fn check_authenticated(&self, caller: &AuthInfo) -> AuthResult {
+        if self.enabled && caller.revision == 0 {
             return Err(AuthFailure::NoUser);
         }
         Ok(())
     }
 
-    pub(super) fn check_read(&self, asker: &AuthInfo, key: &[u8], range_end: &[u8]) -> AuthResult {
-        self.check_permission(asker, key, range_end, PERMISSION_READ)
+    pub(super) fn check_read(&self, caller: &AuthInfo, key: &[u8], end: &[u8]) -> AuthResult {
+        self.check_key(caller, key, end, PERMISSION_READ)
     }
 
-    pub(super) fn check_write(&self, asker: &AuthInfo, key: &[u8], range_end: &[u8]) -> AuthResult {
-        self.check_permission(asker, key, range_end, PERMISSION_WRITE)
+    pub(super) fn check_write(&self, caller: &AuthInfo, key: &[u8], end: &[u8]) -> AuthResult {
+        self.check_key(caller, key, end, PERMISSION_WRITE)
     }
 
-    fn check_permission(
-        &self,
-        asker: &AuthInfo,
-        key: &[u8],
-        range_end: &[u8],
-        kind: i32,
-    ) -> AuthResult {
+    fn check_key(&self, caller: &AuthInfo, key: &[u8], end: &[u8], kind: i32) -> AuthResult {
         if !self.enabled {
             return Ok(());
         }
-        if asker.revision == 0 {
+        if caller.revision == 0 {
             return Err(AuthFailure::NoUser);
         }
-        if asker.revision < self.revision() {
+        if caller.revision < self.revision() {
             return Err(AuthFailure::OldRevision);
         }
-        let user = self.users.get(&asker.user).ok_or(AuthFailure::Denied)?;
+        let user = self.users.get(&caller.user).ok_or(AuthFailure::Denied)?;
         if user.roles.iter().any(|role| role == ROOT) {
             return Ok(());
         }
         let roles = user.roles.iter().filter_map(|role| self.roles.get(role));
         let permissions = roles.flat_map(|role| &role.permissions);
         let permissions = permissions.filter(|it| it.kind == kind || it.kind > PERMISSION_WRITE);
-        covers(permissions, key, range_end).then_some(()).ok_or(AuthFailure::Denied)
+        covers(permissions, key, end).then_some(()).ok_or(AuthFailure::Denied)
     }
 
     pub(super) fn user_names(&self) -> Vec<String> {
@@ -237,30 +230,24 @@ impl AuthStore {
     }
 
     /// Returns the roles of `user`. The caller must be that user or have the root role.
-    pub(super) fn user_roles(
-        &self,
-        asker: &AuthInfo,
-        user: &str,
-    ) -> Result<Vec<String>, AuthFailure> {
-        if asker.user != user {
-            self.check_root(asker)?;
+    pub(super) fn user_roles(&self, caller: &AuthInfo, user: &str) -> AuthResult<Vec<String>> {
+        if caller.user != user {
+            self.check_root(caller)?;
         }
-        let user = self.users.get(user).ok_or(AuthFailure::NoSuchUser)?;
-        Ok(user.roles.clone())
+        Ok(self.users.get(user).ok_or(AuthFailure::NoSuchUser)?.roles.clone())
     }
 
     /// Returns the permissions of `role`. The caller must have that role or the root role.
     pub(super) fn role_permissions(
         &self,
-        asker: &AuthInfo,
+        caller: &AuthInfo,
         role: &str,
-    ) -> Result<Vec<Permission>, AuthFailure> {
-        let own = self.users.get(&asker.user);
+    ) -> AuthResult<Vec<Permission>> {
+        let own = self.users.get(&caller.user);
         if !own.is_some_and(|own| own.roles.iter().any(|it| it == role)) {
-            self.check_root(asker)?;
+            self.check_root(caller)?;
         }
-        let found = self.roles.get(role).ok_or(AuthFailure::NoSuchRole)?;
-        Ok(found.permissions.clone())
+        Ok(self.roles.get(role).ok_or(AuthFailure::NoSuchRole)?.permissions.clone())
     }
 
     #[expect(clippy::too_many_lines, reason = "one arm for each change")]
@@ -281,13 +268,11 @@ impl AuthStore {
                 if self.enabled && delete.name == ROOT {
                     return Err(AuthFailure::BadChange);
                 }
-                let gone = self.users.remove(&delete.name);
-                gone.ok_or(AuthFailure::NoSuchUser)?;
+                self.users.remove(&delete.name).ok_or(AuthFailure::NoSuchUser)?;
                 self.revoke_tokens(&delete.name);
             }
             AuthOp::UserPassword(change) => {
-                let user = self.users.get_mut(&change.name);
-                let user = user.ok_or(AuthFailure::NoSuchUser)?;
+                let user = self.users.get_mut(&change.name).ok_or(AuthFailure::NoSuchUser)?;
                 if user.password.is_some() {
                     user.password = Some(change.password.clone());
                 }
@@ -298,21 +283,19 @@ impl AuthStore {
                     self.users.get(&grant.user).ok_or(AuthFailure::NoSuchUser)?;
                     return Err(AuthFailure::NoSuchRole);
                 }
-                let user = self.users.get_mut(&grant.user);
-                let user = user.ok_or(AuthFailure::NoSuchUser)?;
+                let user = self.users.get_mut(&grant.user).ok_or(AuthFailure::NoSuchUser)?;
                 match user.roles.binary_search(&grant.role) {
                     Ok(_) => return Ok(()),
-                    Err(place) => user.roles.insert(place, grant.role.clone()),
+                    Err(index) => user.roles.insert(index, grant.role.clone()),
                 }
             }
             AuthOp::UserRevoke(revoke) => {
                 if self.enabled && revoke.name == ROOT && revoke.role == ROOT {
                     return Err(AuthFailure::BadChange);
                 }
-                let user = self.users.get_mut(&revoke.name);
-                let user = user.ok_or(AuthFailure::NoSuchUser)?;
-                let place = user.roles.binary_search(&revoke.role);
-                user.roles.remove(place.map_err(|_| AuthFailure::NotGiven)?);
+                let user = self.users.get_mut(&revoke.name).ok_or(AuthFailure::NoSuchUser)?;
+                let index = user.roles.binary_search(&revoke.role);
+                user.roles.remove(index.map_err(|_| AuthFailure::NotGiven)?);
             }
             AuthOp::RoleAdd(add) if add.name.is_empty() => return Err(AuthFailure::NoRole),
             AuthOp::RoleAdd(add) if self.roles.contains_key(&add.name) => {
@@ -325,8 +308,7 @@ impl AuthStore {
                 if self.enabled && delete.role == ROOT {
                     return Err(AuthFailure::BadChange);
                 }
-                let gone = self.roles.remove(&delete.role);
-                gone.ok_or(AuthFailure::NoSuchRole)?;
+                self.roles.remove(&delete.role).ok_or(AuthFailure::NoSuchRole)?;
                 for user in self.users.values_mut() {
                     user.roles.retain(|role| *role != delete.role);
                 }
@@ -339,8 +321,7 @@ impl AuthStore {
     }
 
     fn revoke_permission(&mut self, revoke: &PbAuthRoleRevokePermissionRequest) -> AuthResult {
-        let role = self.roles.get_mut(&revoke.role);
-        let role = role.ok_or(AuthFailure::NoSuchRole)?;
+        let role = self.roles.get_mut(&revoke.role).ok_or(AuthFailure::NoSuchRole)?;
         let before = role.permissions.len();
         let stays = |it: &Permission| it.key != revoke.key || it.range_end != revoke.range_end;
         role.permissions.retain(stays);
@@ -372,8 +353,8 @@ impl AuthStore {
     }
 
     fn grant_permission(&mut self, grant: &PbAuthRoleGrantPermissionRequest) -> AuthResult {
-        let wanted = grant.perm.as_ref().ok_or(AuthFailure::NoPermission)?;
-        let (key, range_end) = (&wanted.key, &wanted.range_end);
+        let granted = grant.perm.as_ref().ok_or(AuthFailure::NoPermission)?;
+        let (key, range_end) = (&granted.key, &granted.range_end);
         let is_range = range_end.is_empty() || range_end == &[0] || key < range_end;
         if key.is_empty() || !is_range {
             return Err(AuthFailure::BadChange);
@@ -381,15 +362,12 @@ impl AuthStore {
         let role = self.roles.get_mut(&grant.name);
         let permissions = &mut role.ok_or(AuthFailure::NoSuchRole)?.permissions;
         let same = permissions.iter_mut().find(|it| it.key == *key && it.range_end == *range_end);
+        let kind = granted.perm_type;
         if let Some(same) = same {
-            same.kind = wanted.perm_type;
+            same.kind = kind;
             return Ok(());
         }
-        permissions.push(Permission {
-            kind: wanted.perm_type,
-            key: key.clone(),
-            range_end: range_end.clone(),
-        });
+        permissions.push(Permission { kind, key: key.clone(), range_end: range_end.clone() });
         permissions.sort_by(|one, other| one.key.cmp(&other.key));
         Ok(())
     }

@@ -21,9 +21,9 @@ pub(super) fn covers<'a>(
 ) -> bool {
     let permissions: Vec<_> =
         permissions.map(|it| (it.key.as_slice(), exclusive_end(&it.key, &it.range_end))).collect();
-    let (mut reached, wanted) = (key.to_vec(), exclusive_end(key, range_end));
+    let (mut reached, limit) = (key.to_vec(), exclusive_end(key, range_end));
     loop {
-        if wanted.as_ref().is_some_and(|wanted| reached >= *wanted) {
+        if limit.as_ref().is_some_and(|limit| reached >= *limit) {
             return true;
         }
         let next = permissions.iter().filter(|(first, end)| {

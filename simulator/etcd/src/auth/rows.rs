@@ -80,15 +80,13 @@ impl AuthStore {
         }
         for row in users {
             let stored = StoredUser::decode(row.value.clone()).ok()?;
-            let has_none = stored.options.is_some_and(|it| it.no_password);
-            let user =
-                User { password: Some(stored.password).filter(|_| !has_none), roles: stored.roles };
-            auth.users.insert(stored.name, user);
+            let no_password = stored.options.is_some_and(|it| it.no_password);
+            let password = (!no_password).then_some(stored.password);
+            auth.users.insert(stored.name, User { password, roles: stored.roles });
         }
         for row in roles {
             let stored = StoredRole::decode(row.value.clone()).ok()?;
-            let permissions = stored.permissions;
-            auth.roles.insert(stored.name, Role { permissions });
+            auth.roles.insert(stored.name, Role { permissions: stored.permissions });
         }
         Some(auth)
     }

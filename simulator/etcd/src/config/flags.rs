@@ -85,7 +85,6 @@ const BOOLEAN_FLAGS: &[&str] = &[
     "version"
 ];
 
-/// Flags that take an integer.
 #[rustfmt::skip]
 const INTEGER_FLAGS: &[&str] = &[
     "election-timeout", "experimental-snapshot-catchup-entries", "heartbeat-interval",
@@ -93,7 +92,6 @@ const INTEGER_FLAGS: &[&str] = &[
     "max-wals", "quota-backend-bytes", "snapshot-catchup-entries", "snapshot-count"
 ];
 
-/// The value type of a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FlagType {
     Switch,
@@ -127,26 +125,22 @@ pub(super) fn parse(
         let Some(bare) = bare.filter(|bare| !bare.is_empty()) else {
             return Err(Refused::invalid_flags(format!("'{argument}' is not a valid flag")));
         };
-        let (name, mut value) = match bare.split_once('=') {
-            Some((name, value)) => (name, Some(value.to_owned())),
-            None => (bare, None),
-        };
+        let (name, inline) = bare.split_once('=').unzip();
+        let name = name.unwrap_or(bare);
         if matches!(name, "h" | "help") {
             return Err(Refused { code: 0, words: vec!["Usage: etcd [flags]".to_owned()] });
         }
         let Some(kind) = flag_type(name, quirks) else {
             return Err(Refused::usage(format!("flag provided but not defined: -{name}")));
         };
-        if value.is_none() {
-            value = match kind {
-                FlagType::Switch => Some("true".to_owned()),
-                FlagType::Number | FlagType::Text => arguments.next().cloned(),
-            };
-        }
-        let value =
-            value.ok_or_else(|| Refused::usage(format!("flag needs an argument: -{name}")))?;
-        validate_value(name, kind, &value).map_err(Refused::usage)?;
-        values.insert(name.to_owned(), value);
+        let missing = || Refused::usage(format!("flag needs an argument: -{name}"));
+        let value = match inline {
+            Some(value) => value,
+            None if kind == FlagType::Switch => "true",
+            None => arguments.next().ok_or_else(missing)?.as_str(),
+        };
+        validate_value(name, kind, value).map_err(Refused::usage)?;
+        values.insert(name.to_owned(), value.to_owned());
     }
     Ok(values)
 }

@@ -22,7 +22,6 @@ pub(super) use tls::{PeerTls, ServerTls};
 
 const DEFAULT_NAME: &str = "default";
 const DEFAULT_MAX_REQUEST_BYTES: u64 = 1536 * 1024;
-/// The default of `--max-txn-ops`.
 const DEFAULT_MAX_TXN_OPS: u64 = 128;
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
@@ -67,7 +66,6 @@ pub(super) struct Config {
     pub(super) skip_initial_ticks: bool,
     pub(super) force_new_cluster: bool,
     pub(super) quota: i64,
-    /// The auto-compaction policy, if enabled.
     pub(super) compaction: Option<AutoCompaction>,
     /// Whether members compare hashes after each compaction (`CompactHashCheck`).
     pub(super) compares_hashes: bool,
@@ -209,8 +207,7 @@ struct FlagValues {
 impl FlagValues {
     fn to_config(&self, quirks: Quirks) -> Result<Config, Refused> {
         // An empty `--name` is used as is, not replaced by the default.
-        let name = self.values.get("name").map_or(DEFAULT_NAME, String::as_str);
-        let name = name.to_owned();
+        let name = self.values.get("name").map_or(DEFAULT_NAME, String::as_str).to_owned();
         let advertise_peer = self.get_urls("initial-advertise-peer-urls", DEFAULT_PEER_URL)?;
         let listen_peer = self.get_urls("listen-peer-urls", DEFAULT_PEER_URL)?;
         let listen_client = self.get_urls("listen-client-urls", DEFAULT_CLIENT_URL)?;
@@ -225,6 +222,8 @@ impl FlagValues {
             return Err(Refused::invalid_flags(problem));
         }
         let own = advertise_peer.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>();
+        // An empty `--initial-cluster` means no members, not the default.
+        let initial_cluster = self.values.get("initial-cluster").cloned();
         let has_compaction_mode = self.values.contains_key("auto-compaction-mode")
             || !(self.from_file && quirks.files_have_no_compaction_mode);
         Ok(Config {
@@ -233,12 +232,7 @@ impl FlagValues {
             listen_client,
             listen_metrics,
             advertise_client,
-            // An empty `--initial-cluster` means no members, not the default.
-            initial_cluster: self
-                .values
-                .get("initial-cluster")
-                .cloned()
-                .unwrap_or_else(|| own.join(",")),
+            initial_cluster: initial_cluster.unwrap_or_else(|| own.join(",")),
             token: self.get_string("initial-cluster-token", "etcd-cluster"),
             existing: self.get_string("initial-cluster-state", "new") == "existing",
             heartbeat: Duration::from_millis(self.get_number("heartbeat-interval", 100)),
@@ -268,8 +262,8 @@ impl FlagValues {
         })
     }
 
-    fn get_limit(&self, flag: &str, usual: u64) -> usize {
-        usize::try_from(self.get_number(flag, usual)).unwrap_or(usize::MAX)
+    fn get_limit(&self, flag: &str, default: u64) -> usize {
+        usize::try_from(self.get_number(flag, default)).unwrap_or(usize::MAX)
     }
 
     fn check_log_level(&self) -> Result<(), Refused> {
@@ -277,11 +271,9 @@ impl FlagValues {
         if LOG_LEVELS.contains(&level.to_lowercase().as_str()) {
             return Ok(());
         }
-        let words = format!("panic: unrecognized level: {level:?}");
-        Err(Refused {
-            code: 2,
-            words: vec![words, String::new(), "goroutine 1 [running]:".to_owned()],
-        })
+        let message = format!("panic: unrecognized level: {level:?}");
+        let words = vec![message, String::new(), "goroutine 1 [running]:".to_owned()];
+        Err(Refused { code: 2, words })
     }
 
     fn check_compaction(&self) -> Result<(), Refused> {
@@ -296,12 +288,8 @@ impl FlagValues {
     }
 
     fn reject_unmodelled_flags(&self) -> Result<(), Refused> {
-        let set = |name: &&&str| {
-            self.values
-                .get(**name)
-                .is_some_and(|value| !matches!(value.as_str(), "" | "false" | "off"))
-        };
-        match UNMODELLED_FLAGS.iter().find(set) {
+        let is_on = |value: &String| !matches!(value.as_str(), "" | "false" | "off");
+        match UNMODELLED_FLAGS.iter().find(|name| self.values.get(**name).is_some_and(is_on)) {
             Some(name) => Err(Refused::invalid_flags(format!("not modelled: --{name}"))),
             None => Ok(()),
         }
@@ -389,8 +377,8 @@ fn read_config_file(
     })?;
     let mut values = BTreeMap::new();
     for (name, value) in parsed {
-        if let Some(whose) = name.strip_suffix("-transport-security") {
-            values.extend(tls::section_to_flags(whose, &value)?);
+        if let Some(section) = name.strip_suffix("-transport-security") {
+            values.extend(tls::section_to_flags(section, &value)?);
             continue;
         }
         let Some(kind) = flags::flag_type(&name, quirks) else {

@@ -65,10 +65,10 @@ fn parse_go_duration(text: &str) -> Result<f64, String> {
         let (Ok(number), false) = (number.parse::<f64>(), unit.is_empty()) else {
             return Err("missing unit in".to_owned());
         };
-        let Some((_, worth)) = DURATION_UNITS.iter().find(|(name, _)| *name == unit) else {
+        let Some((_, unit_seconds)) = DURATION_UNITS.iter().find(|(name, _)| *name == unit) else {
             return Err(format!("unknown unit {unit:?} in"));
         };
-        seconds += number * worth;
+        seconds += number * unit_seconds;
         rest = next;
     }
     Ok(sign * seconds)
@@ -90,8 +90,8 @@ mod tests {
             ("1.5", "missing unit in duration \"1.5\""),
             ("1h2d", "unknown unit \"d\" in duration \"1h2d\""),
         ] {
-            let told = format!("error parsing CompactionRetention: time: {why}");
-            assert_eq!(validate(text), Err(told));
+            let message = format!("error parsing CompactionRetention: time: {why}");
+            assert_eq!(validate(text), Err(message));
         }
     }
 }

@@ -29,15 +29,14 @@ impl FlagValues {
         Some(self.get_string(name, "")).filter(|path| !path.is_empty())
     }
 
-    /// Returns the TLS files for the client port if the flag prefix `whose` is empty, or for the peer port if it is
-    /// `peer-`.
-    pub(super) fn server_tls(&self, whose: &str) -> Option<ServerTls> {
-        let file = |name: &str| self.get_path(&format!("{whose}{name}"));
-        let asks = self.get_bool(&format!("{whose}client-cert-auth"), false);
+    /// Returns the TLS files for the client port if the flag `prefix` is empty, or for the peer port if it is `peer-`.
+    pub(super) fn server_tls(&self, prefix: &str) -> Option<ServerTls> {
+        let file = |name: &str| self.get_path(&format!("{prefix}{name}"));
+        let verifies_clients = self.get_bool(&format!("{prefix}client-cert-auth"), false);
         Some(ServerTls {
             certificate: file("cert-file")?,
             key: file("key-file")?,
-            authorities: file("trusted-ca-file").filter(|_| asks),
+            authorities: file("trusted-ca-file").filter(|_| verifies_clients),
         })
     }
 
@@ -55,7 +54,7 @@ impl FlagValues {
 /// Converts a `*-transport-security` section of the configuration file to flag values. Peer options get the prefix
 /// `peer-`.
 pub(super) fn section_to_flags(
-    whose: &str,
+    port: &str,
     section: &Value,
 ) -> Result<BTreeMap<String, String>, Refused> {
     const MODELLED_OPTIONS: [&str; 6] = [
@@ -67,27 +66,15 @@ pub(super) fn section_to_flags(
         "trusted-ca-file",
     ];
     let options = section.as_object().into_iter().flatten();
-    let (known, others): (Vec<_>, Vec<_>) =
+    let (known, unknown): (Vec<_>, Vec<_>) =
         options.partition(|(name, _)| MODELLED_OPTIONS.contains(&name.as_str()));
-    let others = others.into_iter().map(|(k, v)| (k.clone(), v.clone()));
-    reject_unmodelled_options(whose, &Value::Object(others.collect()))?;
-    let prefix = if whose == "peer" { "peer-" } else { "" };
-    let text = |value: &Value| {
-        let text = value.as_str().map(str::to_owned);
-        text.unwrap_or_else(|| value.to_string())
-    };
-    let known = known.into_iter();
-    Ok(known.map(|(name, value)| (format!("{prefix}{name}"), text(value))).collect())
-}
-
-fn reject_unmodelled_options(section: &str, value: &Value) -> Result<(), Refused> {
     let is_set = |value: &Value| {
         !matches!(value, Value::Null | Value::Bool(false)) && value.as_str() != Some("")
     };
-    match value.as_object() {
-        Some(options) if options.values().any(is_set) => {
-            Err(Refused::invalid_flags(format!("not modelled: {section}-transport-security")))
-        }
-        _ => Ok(()),
+    if unknown.into_iter().any(|(_, value)| is_set(value)) {
+        return Err(Refused::invalid_flags(format!("not modelled: {port}-transport-security")));
     }
+    let prefix = if port == "peer" { "peer-" } else { "" };
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    Ok(known.into_iter().map(|(name, value)| (format!("{prefix}{name}"), text(value))).collect())
 }

@@ -46,7 +46,7 @@ impl Member {
         let result = self.state.apply(&command, self.quirks());
         if let Some(op) = &command.op {
             self.has_grown |= matches!(op, Op::Grow(_));
-            self.leases.on_op_applied(op, &result, now);
+            self.leases.on_op_applied(op, result.is_ok(), now);
             if matches!(op, Op::UpdateMember(_) | Op::Publish(_)) {
                 self.effects.members_changed = true;
             }
@@ -57,12 +57,12 @@ impl Member {
         let writes = matches!(command.op, Some(Op::Put(_) | Op::Txn(_) | Op::LeaseGrant(_)));
         let is_full = writes && self.allocated >= self.config.quota;
         self.effects.full |= is_full && !self.state.has_alarm(ALARM_NO_SPACE);
-        if let Some(asked) = self.waiting.remove(&command.request) {
+        if let Some(sender) = self.waiting.remove(&command.request) {
             if let (Some(what), Ok(_)) = (command.op.as_ref().and_then(Op::describe), &result) {
                 self.effects.lines.push(what);
             }
             // The caller may have dropped the receiver.
-            let _ = asked.send(result);
+            let _ = sender.send(result);
         }
         // `mustDetectDowngrade` in etcd's `membership/cluster.go`.
         let left_behind = |it: &Version| *it > self.version.to_cluster_version();
@@ -73,7 +73,7 @@ impl Member {
 
     fn apply_change(&mut self, entry: &Entry) {
         let (raw, change, request) = decode_change(entry);
-        let result = self.state.members.validate(&change, self.max_learners());
+        let result = self.state.members.validate(&change, self.config.max_learners);
         if result.is_ok() {
             self.apply_valid_change(&raw, change);
         }
@@ -82,10 +82,10 @@ impl Member {
             // "server stopped". Both were observed on leaders and followers.
             return;
         }
-        if let Some(asked) = self.waiting.remove(&request) {
+        if let Some(sender) = self.waiting.remove(&request) {
             let members = self.state.members.list();
             // The caller may have dropped the receiver.
-            let _ = asked.send(result.map(|()| Applied::Members(members)));
+            let _ = sender.send(result.map(|()| Applied::Members(members)));
         }
     }
 
@@ -102,10 +102,6 @@ impl Member {
         } else {
             self.raft.apply_change(raw);
         }
-    }
-
-    fn max_learners(&self) -> usize {
-        self.config.max_learners
     }
 }
 

@@ -60,7 +60,7 @@ pub(super) struct Member {
     next_request: u64,
     reads: PendingReads,
     leases: LeaseDeadlines,
-    beats: TickSchedule,
+    ticks: TickSchedule,
     leadership: Leadership,
     effects: Effects,
     /// Whether a sync was requested through [`Effects::sync`] and has not completed.
@@ -87,7 +87,6 @@ struct Leadership {
 /// Side effects that the member's driver must carry out.
 #[derive(Debug, Default)]
 pub(super) struct Effects {
-    /// Raft messages to send to peers.
     pub(super) messages: Vec<Message>,
     /// Whether the membership or a member's URLs changed.
     pub(super) members_changed: bool,
@@ -95,7 +94,7 @@ pub(super) struct Effects {
     pub(super) leader_changed: bool,
     /// Whether the store has a new revision.
     pub(super) revised: bool,
-    /// The duration of a sync that has started. The driver calls `Member::finish_sync` after it.
+    /// The duration of a sync that has started. The driver calls `Member::synced` after it.
     pub(super) sync: Option<Duration>,
     /// Whether a write exceeded this member's quota while no NOSPACE alarm is active.
     pub(super) full: bool,
@@ -112,7 +111,7 @@ pub(super) enum End {
     Removed,
     /// The member's log lacks entries that it had acknowledged to the leader.
     LogLost { commit: u64, last: u64 },
-    /// The disk is full.
+    /// A write to the full disk failed.
     DiskFull,
     /// The cluster version is a later minor release than this member's.
     LeftBehind(Version),
@@ -135,10 +134,10 @@ pub(super) struct Beginning {
 
 impl Member {
     /// Starts a member whose state has been replayed up to its log's commit index.
-    pub(super) fn start(beginning: Beginning, now: Duration) -> Self {
+    pub(super) fn start(inputs: Beginning, now: Duration) -> Self {
         let Beginning { id, version, config, seed, unix_millis, dir, data, is_first, mut state } =
-            beginning;
-        let pace = RaftTiming {
+            inputs;
+        let timing = RaftTiming {
             election: config.election_ticks(),
             heartbeat: 1,
             pre_vote: config.pre_vote,
@@ -146,7 +145,7 @@ impl Member {
         let applied = data.log.hard_state().commit;
         let snapshot_at = index_and_term(data.log.latest_snapshot()).0;
         let members = state.members.conf_state();
-        let mut raft = Consensus::start(id, data.log, members, applied, pace, seed, dir.clone());
+        let mut raft = Consensus::start(id, data.log, members, applied, timing, seed, dir.clone());
         if is_first {
             raft.mark_log_created();
         }
@@ -172,7 +171,7 @@ impl Member {
             next_request: first_request_id(id, unix_millis),
             reads: PendingReads::default(),
             leases,
-            beats: TickSchedule::new(heartbeat, now),
+            ticks: TickSchedule::new(heartbeat, now),
             leadership: Leadership::default(),
             effects: Effects::default(),
             syncing: false,
@@ -271,8 +270,7 @@ impl Member {
     /// Shrinks the database file by the space that compaction freed.
     pub(super) fn defragment(&mut self) {
         self.allocated = self.state.store.bytes();
-        let allocated = self.allocated;
-        self.dir.update(|dir| dir.allocated = allocated);
+        self.dir.update(|dir| dir.allocated = self.allocated);
         self.effects.lines.push("defragment".to_owned());
     }
 
@@ -281,14 +279,14 @@ impl Member {
         self.propose_as(op, None)
     }
 
-    /// Proposes a command on behalf of `asker`, whose permissions are checked when it is applied.
+    /// Proposes a command on behalf of `caller`, whose permissions are checked when it is applied.
     pub(super) fn propose_as(
         &mut self,
         op: Op,
-        asker: Option<AuthInfo>,
+        caller: Option<AuthInfo>,
     ) -> Option<Answer<Applied>> {
         let request = self.take_request_id();
-        let command = Command { request, op: Some(op), asker };
+        let command = Command { request, op: Some(op), caller };
         if self.stopped || !self.raft.propose(command.encode_to_vec()) {
             return None;
         }
@@ -301,7 +299,6 @@ impl Member {
         self.advance(now);
     }
 
-    /// Processes a Raft message from a peer.
     pub(super) fn step(&mut self, message: Message, now: Duration) {
         if self.stopped {
             return;
@@ -332,7 +329,7 @@ impl Member {
 
     /// Records that the stream from `peer` is connected.
     pub(super) fn link_up(&mut self, peer: u64, version: Version, now: Duration) {
-        self.beats.mark_busy(now);
+        self.ticks.mark_busy(now);
         let since = self.links.get(&peer).map_or(now, |link| link.since);
         self.links.insert(peer, PeerLink { since, version });
     }
@@ -342,7 +339,7 @@ impl Member {
         if self.links.remove(&peer).is_none() {
             return;
         }
-        self.beats.mark_busy(now);
+        self.ticks.mark_busy(now);
         if peer == self.leader() {
             self.on_leader_disconnected(now);
         }
@@ -370,9 +367,9 @@ impl Member {
     /// Stops the member and fails all pending requests with [`Failure::Stopped`].
     pub(super) fn fail_requests(&mut self) {
         self.stopped = true;
-        for (_, asked) in std::mem::take(&mut self.waiting) {
+        for (_, sender) in std::mem::take(&mut self.waiting) {
             // The caller may have dropped the receiver.
-            let _ = asked.send(Err(Failure::Stopped));
+            let _ = sender.send(Err(Failure::Stopped));
         }
         self.reads.fail_all(&Failure::Stopped);
     }
@@ -454,12 +451,12 @@ impl Member {
             return Failure::TimedOutLeaderFailed;
         }
         let leader = self.leader();
-        let cut_off = match leader {
+        let is_disconnected = match leader {
             0 => false,
             leader if leader == self.id => !self.is_connected_to_quorum_since(started),
             leader => !self.is_connected_since(leader, started),
         };
-        if cut_off { Failure::TimedOutConnectionLost } else { Failure::TimedOut }
+        if is_disconnected { Failure::TimedOutConnectionLost } else { Failure::TimedOut }
     }
 
     fn stop(&mut self, end: End) {
@@ -481,9 +478,9 @@ impl Member {
     }
 
     fn register_waiter(&mut self, request: u64) -> Answer<Applied> {
-        let (asked, answer) = oneshot::channel();
-        self.waiting.insert(request, asked);
-        answer
+        let (sender, receiver) = oneshot::channel();
+        self.waiting.insert(request, sender);
+        receiver
     }
 }
 

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, time::Duration};
 use etcd_client::proto::PbLeaseRevokeRequest;
 
 use super::Member;
-use crate::{command::Op, config::Config, failure::Failure, state::Applied, version::Version};
+use crate::{command::Op, config::Config, failure::Failure, version::Version};
 
 /// Interval between the leader's checks of the members' etcd versions.
 pub(super) const VERSION_CHECK_INTERVAL: Duration = Duration::from_secs(4);
@@ -25,15 +25,15 @@ impl Member {
             self.raft.tick();
         }
         self.retry_overdue_reads(now);
-        self.waiting.retain(|_, asked| !asked.is_closed());
-        if self.beats.is_due(VERSION_CHECK_INTERVAL) {
+        self.waiting.retain(|_, sender| !sender.is_closed());
+        if self.ticks.is_due(VERSION_CHECK_INTERVAL) {
             self.update_storage_version();
         }
         if self.is_leader() {
-            if self.beats.is_due(VERSION_CHECK_INTERVAL) {
+            if self.ticks.is_due(VERSION_CHECK_INTERVAL) {
                 self.decide_cluster_version();
             }
-            if self.beats.is_due(LEASE_CHECK_INTERVAL) {
+            if self.ticks.is_due(LEASE_CHECK_INTERVAL) {
                 self.revoke_expired_leases(now);
             }
         }
@@ -65,7 +65,7 @@ impl Member {
 
     /// Returns the minimum lease TTL in seconds.
     pub(crate) fn min_lease_ttl(&self) -> i64 {
-        self.leases.shortest
+        self.leases.min_ttl
     }
 
     /// Renews a lease on the leader.
@@ -107,18 +107,14 @@ impl Member {
             }
             return;
         }
-        let decided = match (current, self.min_member_version()) {
+        let oldest = self.members_versions().and_then(|all| all.into_iter().min());
+        let decided = match (current, oldest) {
             (None, oldest) => oldest.unwrap_or(MIN_CLUSTER_VERSION),
             (Some(current), Some(oldest)) if oldest > current => oldest,
             (Some(_), _) => return,
         };
         // The result is not needed: the next check proposes again if this proposal is lost.
         drop(self.propose(Op::ClusterVersion(decided.to_string())));
-    }
-
-    /// Returns the lowest etcd version among the members, or `None` if any version is unknown.
-    fn min_member_version(&self) -> Option<Version> {
-        self.members_versions()?.into_iter().min()
     }
 
     /// Returns the etcd versions of all members, or `None` if any is unknown.
@@ -130,8 +126,7 @@ impl Member {
     }
 
     fn revoke_expired_leases(&mut self, now: Duration) {
-        let expired = self.leases.expired_ids(now);
-        for id in expired {
+        for id in self.leases.expired_ids(now) {
             // If this proposal is lost, the next expiry check repeats it.
             drop(self.propose(Op::LeaseRevoke(PbLeaseRevokeRequest { id })));
         }
@@ -141,16 +136,16 @@ impl Member {
 /// Lease expiry deadlines. As in etcd, only the leader tracks them.
 #[derive(Debug)]
 pub(super) struct LeaseDeadlines {
-    shortest: i64,
+    min_ttl: i64,
     leads: bool,
     deadlines: BTreeMap<i64, Duration>,
 }
 
 impl LeaseDeadlines {
     pub(super) fn new(config: &Config) -> Self {
-        let shortest = (config.election * 3 / 2).as_secs_f64().ceil();
+        let min_ttl = (config.election * 3 / 2).as_secs_f64().ceil();
         #[expect(clippy::cast_possible_truncation, reason = "an election takes at most 50 s")]
-        Self { shortest: shortest as i64, leads: false, deadlines: BTreeMap::new() }
+        Self { min_ttl: min_ttl as i64, leads: false, deadlines: BTreeMap::new() }
     }
 
     /// Resets the deadlines after a leadership change. A new leader restarts every lease with its full TTL.
@@ -169,23 +164,18 @@ impl LeaseDeadlines {
         }
     }
 
-    pub(super) fn on_op_applied(
-        &mut self,
-        op: &Op,
-        result: &Result<Applied, Failure>,
-        now: Duration,
-    ) {
-        match (op, result) {
-            (Op::LeaseGrant(grant), Ok(_)) if self.leads => {
+    pub(super) fn on_op_applied(&mut self, op: &Op, succeeded: bool, now: Duration) {
+        match op {
+            Op::LeaseGrant(grant) if succeeded && self.leads => {
                 self.reset_deadline(grant.id, grant.ttl, now)
             }
-            (Op::LeaseRevoke(revoke), _) => drop(self.deadlines.remove(&revoke.id)),
+            Op::LeaseRevoke(revoke) => drop(self.deadlines.remove(&revoke.id)),
             _ => {}
         }
     }
 
     fn reset_deadline(&mut self, id: i64, granted: i64, now: Duration) {
-        let seconds = u64::try_from(granted.max(self.shortest)).unwrap_or_default();
+        let seconds = u64::try_from(granted.max(self.min_ttl)).unwrap_or_default();
         self.deadlines.insert(id, now + Duration::from_secs(seconds));
     }
 

@@ -21,7 +21,7 @@ pub(super) struct PendingReads {
 
 #[derive(Debug)]
 struct PendingRead {
-    asked: ResponseSender<()>,
+    sender: ResponseSender<()>,
     retry_at: Duration,
     index: Option<u64>,
 }
@@ -49,7 +49,7 @@ impl PendingReads {
         for id in ready.collect::<Vec<_>>() {
             if let Some(read) = self.waiting.remove(&id) {
                 // The caller may have dropped the receiver.
-                let _ = read.asked.send(Ok(()));
+                let _ = read.sender.send(Ok(()));
             }
         }
     }
@@ -57,7 +57,7 @@ impl PendingReads {
     pub(super) fn fail_all(&mut self, failure: &Failure) {
         for (_, read) in std::mem::take(&mut self.waiting) {
             // The caller may have dropped the receiver.
-            let _ = read.asked.send(Err(failure.clone()));
+            let _ = read.sender.send(Err(failure.clone()));
         }
     }
 }
@@ -66,18 +66,17 @@ impl Member {
     /// Starts a linearizable read. The result arrives once this member has applied all writes committed before the
     /// call.
     pub(crate) fn read(&mut self, now: Duration) -> Answer<()> {
-        let (asked, answer) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         if self.stopped {
             // The receiver sees a closed channel, which means the same as a stopped server.
-            return answer;
+            return receiver;
         }
         let id = self.take_request_id();
-        self.reads
-            .waiting
-            .insert(id, PendingRead { asked, retry_at: now + READ_INDEX_RETRY_DELAY, index: None });
+        let retry_at = now + READ_INDEX_RETRY_DELAY;
+        self.reads.waiting.insert(id, PendingRead { sender, retry_at, index: None });
         self.raft.read_index(read_context(self.id, id));
         self.advance(now);
-        answer
+        receiver
     }
 
     pub(super) fn has_pending_reads(&self) -> bool {
@@ -86,23 +85,19 @@ impl Member {
 
     /// Drops cancelled reads and resends ReadIndex requests that are overdue.
     pub(super) fn retry_overdue_reads(&mut self, now: Duration) {
-        self.reads.waiting.retain(|_, read| !read.asked.is_closed());
-        let mut due = Vec::new();
+        self.reads.waiting.retain(|_, read| !read.sender.is_closed());
         for (id, read) in &mut self.reads.waiting {
             if read.index.is_none() && read.retry_at <= now {
                 read.retry_at = now + READ_INDEX_RETRY_DELAY;
-                due.push(*id);
+                self.raft.read_index(read_context(self.id, *id));
             }
-        }
-        for id in due {
-            self.raft.read_index(read_context(self.id, id));
         }
     }
 
     /// Resends all unconfirmed ReadIndex requests, which are lost when the leader changes.
     pub(super) fn resend_reads(&mut self) {
         let unconfirmed = self.reads.waiting.iter().filter(|(_, read)| read.index.is_none());
-        for id in unconfirmed.map(|(id, _)| *id).collect::<Vec<_>>() {
+        for (&id, _) in unconfirmed {
             self.raft.read_index(read_context(self.id, id));
         }
     }

@@ -18,7 +18,7 @@ impl Member {
         let first = self.snapshot_at == 0 && since > self.config.first_compaction;
         if std::mem::take(&mut self.has_grown) {
             self.compact_log(0);
-        } else if self.state.went_back || first || since > self.config.snapshot_count {
+        } else if self.state.was_downgraded || first || since > self.config.snapshot_count {
             self.compact_log(self.config.catch_up);
         }
         // As in etcd, send the latest state: it may contain a member's published client URLs.
@@ -39,7 +39,7 @@ impl Member {
         let snapshot = self.snapshot();
         self.raft.compact(&snapshot, catch_up);
         self.snapshot_at = self.applied;
-        self.state.went_back = false;
+        self.state.was_downgraded = false;
         self.effects.lines.push(format!("took a snapshot at index {}", self.applied));
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use raft::eraftpb::{Message, MessageType};
 
-use super::Member;
+use super::{Member, periodic::VERSION_CHECK_INTERVAL};
 use crate::membership::quorum;
 
 /// The reduced heartbeat interval of a quiet cluster.
@@ -33,11 +33,11 @@ pub(super) struct TickSchedule {
     /// The time of the last non-routine message or link change.
     busy_at: Duration,
     /// The time of the last message from the leader.
-    heard_at: Duration,
+    leader_seen_at: Duration,
     /// Ticks up to this time do not count towards the election timeout.
     grace_until: Duration,
     /// Whether the whole simulation is idle.
-    rests: bool,
+    is_idle: bool,
 }
 
 impl TickSchedule {
@@ -48,9 +48,9 @@ impl TickSchedule {
             planned: 1,
             count: 0,
             busy_at: now,
-            heard_at: now,
+            leader_seen_at: now,
             grace_until: now,
-            rests: false,
+            is_idle: false,
         }
     }
 
@@ -103,10 +103,10 @@ impl Member {
     pub(crate) fn pass_time(&mut self, now: Duration) {
         if self.stopped {
             // No ticks are due, but the driver computes the next wake-up from the last tick.
-            self.beats.last = now;
+            self.ticks.last = now;
         }
         while !self.stopped
-            && let Some(at) = self.beats.take_due_tick(now)
+            && let Some(at) = self.ticks.take_due_tick(now)
         {
             self.tick(at);
         }
@@ -114,11 +114,11 @@ impl Member {
 
     /// Sets whether the whole simulation is idle. When idling ends, the member acts as if it had just received a
     /// heartbeat.
-    pub(crate) fn set_world_idle(&mut self, rests: bool, now: Duration) {
-        if std::mem::replace(&mut self.beats.rests, rests) && !rests {
-            self.beats.skip_due_ticks(now);
-            self.beats.mark_busy(now);
-            self.beats.heard_at = now;
+    pub(crate) fn set_world_idle(&mut self, is_idle: bool, now: Duration) {
+        if std::mem::replace(&mut self.ticks.is_idle, is_idle) && !is_idle {
+            self.ticks.skip_due_ticks(now);
+            self.ticks.mark_busy(now);
+            self.ticks.leader_seen_at = now;
             self.raft.restart_election_timer();
         }
     }
@@ -126,18 +126,18 @@ impl Member {
     /// Whether heartbeats can be skipped: the simulation is idle, and this member is a quiet leader or is connected to
     /// the leader.
     fn can_skip_heartbeats(&self, now: Duration) -> bool {
-        let all_there = || match self.is_leader() {
+        let is_connected = || match self.is_leader() {
             true => self.is_quiet(now),
             false => self.links.contains_key(&self.leader()),
         };
-        self.beats.rests && all_there()
+        self.ticks.is_idle && is_connected()
     }
 
     /// Returns the latest time at which the driver must call [`Self::pass_time`].
     pub(crate) fn next_wake(&mut self) -> Duration {
         let ticks = self.ticks_until_next_event();
-        self.beats.planned = ticks;
-        self.beats.last + self.beats.heartbeat * u32::try_from(ticks).unwrap_or(u32::MAX)
+        self.ticks.planned = ticks;
+        self.ticks.last + self.ticks.heartbeat * u32::try_from(ticks).unwrap_or(u32::MAX)
     }
 
     fn ticks_until_next_event(&self) -> u64 {
@@ -149,32 +149,28 @@ impl Member {
         }
         if self.is_leader() {
             let alone = self.state.members.ids().count() == 1;
-            let asks_nobody = alone || self.can_skip_heartbeats(self.beats.last);
+            let is_silent = alone || self.can_skip_heartbeats(self.ticks.last);
             return match () {
-                () if !alone && !self.is_quiet(self.beats.last) => 1,
-                () if asks_nobody && self.state.leases.is_empty() => {
-                    self.ticks_until_version_check()
+                () if !alone && !self.is_quiet(self.ticks.last) => 1,
+                () if is_silent && self.state.leases.is_empty() => {
+                    self.ticks.ticks_until_due(VERSION_CHECK_INTERVAL)
                 }
-                () => self.beats.ticks_until_due(QUIET_HEARTBEAT_INTERVAL),
+                () => self.ticks.ticks_until_due(QUIET_HEARTBEAT_INTERVAL),
             };
         }
         match self.raft.ticks_to_election() {
-            Some(_) if self.can_skip_heartbeats(self.beats.last) => IDLE_WAKE_TICKS,
+            Some(_) if self.can_skip_heartbeats(self.ticks.last) => IDLE_WAKE_TICKS,
             Some(ticks) => {
-                let grace = self.beats.grace_until.saturating_sub(self.beats.last);
-                ticks as u64 + (grace.as_micros() / self.beats.heartbeat.as_micros().max(1)) as u64
+                let grace = self.ticks.grace_until.saturating_sub(self.ticks.last);
+                ticks as u64 + (grace.as_micros() / self.ticks.heartbeat.as_micros().max(1)) as u64
             }
             None => IDLE_WAKE_TICKS,
         }
     }
 
-    fn ticks_until_version_check(&self) -> u64 {
-        self.beats.ticks_until_due(super::periodic::VERSION_CHECK_INTERVAL)
-    }
-
     /// Whether a tick at `at` advances Raft's election or heartbeat timer.
     pub(super) fn should_tick_raft(&self, at: Duration) -> bool {
-        (at > self.beats.grace_until || self.is_leader()) && !self.can_skip_heartbeats(at)
+        (at > self.ticks.grace_until || self.is_leader()) && !self.can_skip_heartbeats(at)
     }
 
     /// Whether a linearizable read would probably be confirmed immediately: this member is the leader and is connected
@@ -185,15 +181,10 @@ impl Member {
         }
         let linked = |id: u64| id == self.id || self.links.contains_key(&id);
         if self.is_leader() {
-            let voters = self.state.members.voters();
-            let (mut all, mut there) = (0, 0);
-            for voter in voters {
-                all += 1;
-                there += usize::from(linked(voter.id));
-            }
-            return there >= quorum(all);
+            let voters = || self.state.members.voters();
+            return voters().filter(|voter| linked(voter.id)).count() >= quorum(voters().count());
         }
-        let silent_for = now.saturating_sub(self.beats.heard_at);
+        let silent_for = now.saturating_sub(self.ticks.leader_seen_at);
         let is_fresh = silent_for <= 2 * QUIET_HEARTBEAT_INTERVAL || self.can_skip_heartbeats(now);
         self.leader() != 0 && linked(self.leader()) && is_fresh
     }
@@ -202,16 +193,16 @@ impl Member {
     fn is_quiet(&self, now: Duration) -> bool {
         let all_linked =
             self.state.members.ids().all(|id| id == self.id || self.links.contains_key(&id));
-        all_linked && now.saturating_sub(self.beats.busy_at) >= QUIET_PERIOD
+        all_linked && now.saturating_sub(self.ticks.busy_at) >= QUIET_PERIOD
     }
 
     /// Removes the heartbeats that a quiet leader skips from `messages`.
     pub(super) fn drop_skipped_heartbeats(&mut self, messages: &mut Vec<Message>, now: Duration) {
         if messages.iter().any(|message| !is_routine(message)) {
-            self.beats.mark_busy(now);
+            self.ticks.mark_busy(now);
         } else if self.is_leader()
             && self.is_quiet(now)
-            && !self.beats.is_due(QUIET_HEARTBEAT_INTERVAL)
+            && !self.ticks.is_due(QUIET_HEARTBEAT_INTERVAL)
         {
             messages.retain(|message| !is_bare_heartbeat(message));
         }
@@ -220,26 +211,24 @@ impl Member {
     /// Updates the activity time and the election grace period for a received message.
     pub(super) fn record_received(&mut self, message: &Message, now: Duration) {
         if !is_routine(message) {
-            self.beats.mark_busy(now);
+            self.ticks.mark_busy(now);
         }
         if message.from != self.leader() {
             return;
         }
-        let thin = now.saturating_sub(self.beats.heard_at) > QUIET_HEARTBEAT_INTERVAL / 2;
-        let grace = if thin {
-            (QUIET_HEARTBEAT_INTERVAL.saturating_sub(self.beats.heartbeat)) / 2
-        } else {
-            Duration::ZERO
-        };
-        self.beats.heard_at = now;
-        self.beats.grace_until = now + grace;
+        let is_sparse =
+            now.saturating_sub(self.ticks.leader_seen_at) > QUIET_HEARTBEAT_INTERVAL / 2;
+        let skipped = QUIET_HEARTBEAT_INTERVAL.saturating_sub(self.ticks.heartbeat);
+        let grace = if is_sparse { skipped / 2 } else { Duration::ZERO };
+        self.ticks.leader_seen_at = now;
+        self.ticks.grace_until = now + grace;
     }
 
     /// Restarts the election timer when the leader disconnects. At the normal heartbeat rate, its last heartbeat would
     /// have just arrived.
     pub(super) fn on_leader_disconnected(&mut self, now: Duration) {
-        if self.beats.grace_until > self.beats.heard_at {
-            self.beats.grace_until = now;
+        if self.ticks.grace_until > self.ticks.leader_seen_at {
+            self.ticks.grace_until = now;
             self.raft.restart_election_timer();
         }
     }

@@ -11,7 +11,7 @@ use simulator_net::Stream;
 use tokio::{
     io::BufReader,
     sync::{Notify, watch},
-    time::{Instant, sleep, sleep_until, timeout},
+    time::{Instant, error::Elapsed, sleep, sleep_until, timeout},
 };
 
 use super::{
@@ -45,7 +45,7 @@ pub(super) async fn maintain_stream(
     mut urls: watch::Receiver<Vec<Url>>,
     calls: Arc<Notify>,
 ) {
-    let mut complained = None;
+    let mut last_logged = None;
     let known = urls.clone();
     let dialling = async {
         for attempt in 0.. {
@@ -56,11 +56,11 @@ pub(super) async fn maintain_stream(
             };
             let ended = match &url {
                 Some(url) => run_stream_once(&server, peer, url, &calls).await,
-                None => StreamEnd::NotTaken,
+                None => StreamEnd::Rejected,
             };
             server.with_member_mut(|member, now| member.link_down(peer, now));
             server.peers().set_connected(peer, false);
-            log_stream_end(server.process(), peer, &ended, &mut complained);
+            log_stream_end(server.process(), peer, &ended, &mut last_logged);
             if ended == StreamEnd::Gone {
                 server.with_member_mut(|member, _| member.stop_as_removed());
                 return;
@@ -81,16 +81,16 @@ enum StreamEnd {
     Lost(io::ErrorKind),
     OtherCluster,
     Gone,
-    NotTaken,
+    Rejected,
 }
 
 async fn run_stream_once(server: &Arc<Server>, peer: u64, url: &Url, calls: &Notify) -> StreamEnd {
-    let mut question = server.peers().build_request(RequestKind::Stream, peer);
+    let mut request = server.peers().build_request(RequestKind::Stream, peer);
     let limit = server.with_member(|member| {
-        question.urls = member.config().advertise_peer.iter().map(ToString::to_string).collect();
+        request.urls = member.config().advertise_peer.iter().map(ToString::to_string).collect();
         member.config().peer_dial_timeout()
     });
-    match open_stream(server.process(), url, &question, limit).await {
+    match open_stream(server.process(), url, &request, limit).await {
         Ok((stream, reply)) => match reply.response() {
             Some(PeerResponse::Streaming) => {
                 let kind = tokio::select! {
@@ -104,7 +104,7 @@ async fn run_stream_once(server: &Arc<Server>, peer: u64, url: &Url, calls: &Not
             }
             Some(PeerResponse::OtherCluster) => StreamEnd::OtherCluster,
             Some(PeerResponse::Gone) => StreamEnd::Gone,
-            _ => StreamEnd::NotTaken,
+            _ => StreamEnd::Rejected,
         },
         Err(error) => StreamEnd::Lost(error.kind()),
     }
@@ -117,14 +117,14 @@ async fn run_pipeline(server: &Arc<Server>, peer: u64, url: &Url, calls: &Notify
         && timeout(DIAL_BACK_TIMEOUT, calls.notified()).await.is_err()
     {
         while !server.peers().has_outgoing_stream(peer) {
-            let question = server.peers().build_request(RequestKind::Post, peer);
+            let request = server.peers().build_request(RequestKind::Post, peer);
             if let Ok((stream, reply)) =
-                open_stream(server.process(), url, &question, DIAL_BACK_TIMEOUT).await
+                open_stream(server.process(), url, &request, DIAL_BACK_TIMEOUT).await
                 && reply.response() == Some(PeerResponse::Streaming)
-                && let Some(letters) = server.peers().open_outbox(peer)
+                && let Some(outbox) = server.peers().open_outbox(peer)
             {
                 // The loop reopens a broken connection.
-                let _ = send_messages(server, peer, stream, letters).await;
+                let _ = send_messages(server, peer, stream, outbox).await;
             }
             sleep(REDIAL_INTERVAL).await;
         }
@@ -191,7 +191,7 @@ fn log_stream_end(process: &Process, peer: u64, ended: &StreamEnd, last: &mut Op
             let error = kind.to_string();
             process.log(LogLevel::Warn, message, &[("remote-peer-id", &peer), ("error", &error)]);
         }
-        StreamEnd::Gone | StreamEnd::NotTaken => {}
+        StreamEnd::Gone | StreamEnd::Rejected => {}
     }
 }
 
@@ -200,13 +200,11 @@ fn log_stream_end(process: &Process, peer: u64, ended: &StreamEnd, last: &mut Op
 pub(crate) async fn request_url(
     process: &Process,
     url: &Url,
-    question: &PeerRequest,
+    request: &PeerRequest,
     dial: Duration,
 ) -> io::Result<PeerReply> {
-    let late = |_| io::Error::from(io::ErrorKind::TimedOut);
-    let dialled = timeout(dial, process.connect_to_peer(url)).await;
-    let mut stream = dialled.map_err(late)??;
-    write_message(&mut stream, question).await?;
+    let mut stream = timeout(dial, process.connect_to_peer(url)).await.map_err(timed_out)??;
+    write_message(&mut stream, request).await?;
     read_message(&mut stream).await
 }
 
@@ -214,16 +212,18 @@ pub(crate) async fn request_url(
 pub(super) async fn open_stream(
     process: &Process,
     url: &Url,
-    question: &PeerRequest,
+    request: &PeerRequest,
     limit: Duration,
 ) -> io::Result<(Stream, PeerReply)> {
-    let late = |_| io::Error::from(io::ErrorKind::TimedOut);
-    let dialled = timeout(limit, process.connect_to_peer(url)).await;
-    let mut stream = dialled.map_err(late)??;
-    let asked = async {
-        write_message(&mut stream, question).await?;
+    let mut stream = timeout(limit, process.connect_to_peer(url)).await.map_err(timed_out)??;
+    let exchange = async {
+        write_message(&mut stream, request).await?;
         read_message(&mut stream).await
     };
-    let reply = timeout(TCP_KEEPALIVE_TIMEOUT, asked).await.map_err(late)??;
+    let reply = timeout(TCP_KEEPALIVE_TIMEOUT, exchange).await.map_err(timed_out)??;
     Ok((stream, reply))
+}
+
+pub(super) fn timed_out(_: Elapsed) -> io::Error {
+    io::ErrorKind::TimedOut.into()
 }

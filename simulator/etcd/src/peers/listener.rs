@@ -16,6 +16,7 @@ use tokio::{
 
 use super::{
     OutgoingMessage,
+    dial::timed_out,
     protocol::{
         PeerReply, PeerRequest, PeerResponse, RequestKind, append_frame, read_frame, read_message,
         write_message,
@@ -35,13 +36,7 @@ pub(crate) async fn serve(server: Arc<Server>, mut listener: Box<dyn Listener>, 
         let served = Arc::clone(&server);
         server.process().spawn(async move {
             // The dialling peer handles a broken connection.
-            let _ = match is_secure {
-                false => handle_connection(&served, stream).await,
-                true => match accept_tls(&served, stream).await {
-                    Ok(stream) => handle_connection(&served, stream).await,
-                    Err(error) => Err(error),
-                },
-            };
+            let _ = handle_connection(&served, stream, is_secure).await;
         });
     }
 }
@@ -49,12 +44,11 @@ pub(crate) async fn serve(server: Arc<Server>, mut listener: Box<dyn Listener>, 
 async fn accept_tls(server: &Arc<Server>, stream: Stream) -> io::Result<Stream> {
     let process = server.process();
     let tls = process.peer_tls().map(|tls| &tls.server);
-    let greeted = tls::accept(process, tls, stream).await;
-    let greeted = greeted.inspect_err(|error| {
+    let (stream, _) = tls::accept(process, tls, stream).await.inspect_err(|error| {
         let message = "rejected connection on peer endpoint";
         process.log(LogLevel::Warn, message, &[("error", &error.to_string())]);
-    });
-    greeted.map(|(stream, _)| stream)
+    })?;
+    Ok(stream)
 }
 
 /// How a peer connection is used after the reply has been sent.
@@ -68,20 +62,21 @@ enum ConnectionMode {
     Copy,
 }
 
-async fn handle_connection(server: &Arc<Server>, mut stream: Stream) -> io::Result<()> {
-    let asked = timeout(REQUEST_READ_TIMEOUT, read_message::<PeerRequest>(&mut stream)).await;
-    let question = asked.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-    let (said, then) = handle_request(server, &question).await;
-    let mut reply = PeerReply::new(said);
+async fn handle_connection(server: &Arc<Server>, stream: Stream, tls: bool) -> io::Result<()> {
+    let mut stream = if tls { accept_tls(server, stream).await? } else { stream };
+    let received = timeout(REQUEST_READ_TIMEOUT, read_message::<PeerRequest>(&mut stream)).await;
+    let request = received.map_err(timed_out)??;
+    let (response, mode) = handle_request(server, &request).await;
+    let mut reply = PeerReply::new(response);
     server.with_member(|member| {
         reply.cluster = member.state().cluster;
         reply.version = member.version().to_string();
         reply.cluster_version = member.state().cluster_version.clone().unwrap_or_default();
     });
     write_message(&mut stream, &reply).await?;
-    match then {
-        ConnectionMode::Messages(letters) => {
-            send_messages(server, question.from, stream, letters).await
+    match mode {
+        ConnectionMode::Messages(outbox) => {
+            send_messages(server, request.from, stream, outbox).await
         }
         ConnectionMode::Posts => receive_messages(server, stream).await,
         ConnectionMode::Copy => snapshot_transfer::receive_snapshot(server, stream).await,
@@ -91,57 +86,56 @@ async fn handle_connection(server: &Arc<Server>, mut stream: Stream) -> io::Resu
 
 async fn handle_request(
     server: &Arc<Server>,
-    question: &PeerRequest,
+    request: &PeerRequest,
 ) -> (PeerResponse, ConnectionMode) {
-    let Some(ask) = question.request_kind() else {
+    let Some(kind) = request.request_kind() else {
         return (PeerResponse::NotMe, ConnectionMode::Nothing);
     };
-    let said = match ask {
+    let response = match kind {
         // A joining member sends these before it knows the cluster ID.
         RequestKind::Members => {
             PeerResponse::Members(server.with_member(|member| member.state().members.list()))
         }
         RequestKind::Version => PeerResponse::Version,
-        _ => match rejection_for(server, question) {
-            Some(refusal) => refusal,
-            None => return handle_member_request(server, question, ask).await,
+        _ => match rejection_for(server, request) {
+            Some(rejection) => rejection,
+            None => return handle_member_request(server, request, kind).await,
         },
     };
-    (said, ConnectionMode::Nothing)
+    (response, ConnectionMode::Nothing)
 }
 
-fn rejection_for(server: &Arc<Server>, question: &PeerRequest) -> Option<PeerResponse> {
+fn rejection_for(server: &Arc<Server>, request: &PeerRequest) -> Option<PeerResponse> {
     let (cluster, own, is_removed) = server.with_member(|member| {
         let state = member.state();
-        (state.cluster, member.id(), state.members.is_removed(question.from))
+        (state.cluster, member.id(), state.members.is_removed(request.from))
     });
-    if question.cluster != cluster {
-        if !server.peers().record_cluster_mismatch(question.cluster) {
-            return Some(PeerResponse::OtherCluster);
+    if request.cluster != cluster {
+        if server.peers().record_cluster_mismatch(request.cluster) {
+            let (ours, theirs) = (format!("{cluster:x}"), format!("{:x}", request.cluster));
+            let fields = [("local-member-cluster-id", &*ours), ("remote-peer-cluster-id", &theirs)];
+            server.process().log(LogLevel::Warn, "request cluster ID mismatch", &fields);
         }
-        let (ours, theirs) = (format!("{cluster:x}"), format!("{:x}", question.cluster));
-        let fields = [("local-member-cluster-id", &*ours), ("remote-peer-cluster-id", &theirs)];
-        server.process().log(LogLevel::Warn, "request cluster ID mismatch", &fields);
         return Some(PeerResponse::OtherCluster);
     }
     if is_removed {
         return Some(PeerResponse::Gone);
     }
-    (question.to != own).then_some(PeerResponse::NotMe)
+    (request.to != own).then_some(PeerResponse::NotMe)
 }
 
 async fn handle_member_request(
     server: &Arc<Server>,
-    question: &PeerRequest,
-    ask: RequestKind,
+    request: &PeerRequest,
+    kind: RequestKind,
 ) -> (PeerResponse, ConnectionMode) {
-    let said = match ask {
+    let response = match kind {
         RequestKind::Stream => {
             let peers = server.peers();
-            return match peers.open_outbox(question.from) {
-                Some(letters) => (PeerResponse::Streaming, ConnectionMode::Messages(letters)),
+            return match peers.open_outbox(request.from) {
+                Some(outbox) => (PeerResponse::Streaming, ConnectionMode::Messages(outbox)),
                 None => {
-                    peers.add_remote(server, question.from, &question.urls);
+                    peers.add_remote(server, request.from, &request.urls);
                     (PeerResponse::Unknown, ConnectionMode::Nothing)
                 }
             };
@@ -173,7 +167,7 @@ async fn handle_member_request(
         ),
         RequestKind::Members | RequestKind::Version => PeerResponse::NotMe,
     };
-    (said, ConnectionMode::Nothing)
+    (response, ConnectionMode::Nothing)
 }
 
 /// Receives Raft messages on a connection that the sending peer dialled (etcd's "pipeline").
@@ -192,7 +186,7 @@ pub(super) async fn send_messages(
     server: &Arc<Server>,
     peer: u64,
     stream: Stream,
-    mut letters: mpsc::Receiver<OutgoingMessage>,
+    mut outbox: mpsc::Receiver<OutgoingMessage>,
 ) -> io::Result<()> {
     let (mut reading, mut writing) = tokio::io::split(stream);
     let sending = async {
@@ -200,13 +194,13 @@ pub(super) async fn send_messages(
         loop {
             buffer.clear();
             let mut snapshot = false;
-            match timeout(KEEPALIVE_INTERVAL, letters.recv()).await {
-                Ok(Some(letter)) => snapshot |= append_message(&mut buffer, &letter),
+            match timeout(KEEPALIVE_INTERVAL, outbox.recv()).await {
+                Ok(Some(message)) => snapshot |= append_message(&mut buffer, &message),
                 Ok(None) => return writing.shutdown().await,
                 Err(_) => append_frame(&mut buffer, &[]),
             }
-            while let Ok(letter) = letters.try_recv() {
-                snapshot |= append_message(&mut buffer, &letter);
+            while let Ok(message) = outbox.try_recv() {
+                snapshot |= append_message(&mut buffer, &message);
             }
             writing.write_all(&buffer).await?;
             writing.flush().await?;
@@ -215,7 +209,7 @@ pub(super) async fn send_messages(
             }
         }
     };
-    let hanging_up = async {
+    let closing = async {
         // The peer sends nothing on this connection, so the read only detects a close.
         let mut end = [0];
         reading.read(&mut end).await.map(|_| ())
@@ -223,11 +217,11 @@ pub(super) async fn send_messages(
     tokio::select! {
         biased;
         result = sending => result,
-        result = hanging_up => result,
+        result = closing => result,
     }
 }
 
-fn append_message(buffer: &mut Vec<u8>, letter: &OutgoingMessage) -> bool {
-    append_frame(buffer, &letter.body);
-    letter.is_snapshot
+fn append_message(buffer: &mut Vec<u8>, message: &OutgoingMessage) -> bool {
+    append_frame(buffer, &message.body);
+    message.is_snapshot
 }

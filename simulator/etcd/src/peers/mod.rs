@@ -23,7 +23,7 @@ use protocol::{PeerResponse, RequestKind};
 
 pub(super) use dial::request_url;
 pub(super) use listener::serve;
-pub(super) use snapshot_transfer::start_if_large as begin_copy;
+pub(super) use snapshot_transfer::start_if_large as start_large_snapshot;
 
 /// Maximum number of messages queued for a peer. Further messages are dropped, as in etcd.
 const OUTBOX_CAPACITY: usize = 4096;
@@ -35,10 +35,10 @@ pub(super) struct Peers {
     process: Arc<Process>,
     /// Peer URLs learned outside the Raft log: from the cluster being joined, or from peers that joined while this
     /// member was down. Without them, such a peer could not replicate to this member as leader (etcd's `AddRemote`).
-    told: Mutex<BTreeMap<u64, Vec<String>>>,
+    remotes: Mutex<BTreeMap<u64, Vec<String>>>,
     table: Mutex<BTreeMap<u64, Peer>>,
     /// The last mismatched cluster ID that was rejected. Used to log the mismatch only once.
-    turned_away: Mutex<Option<u64>>,
+    last_mismatch: Mutex<Option<u64>>,
     dial_timeout: Duration,
 }
 
@@ -66,40 +66,39 @@ impl Peers {
         process: Arc<Process>,
         own: u64,
         cluster: u64,
-        told: BTreeMap<u64, Vec<String>>,
+        remotes: BTreeMap<u64, Vec<String>>,
         dial_timeout: Duration,
     ) -> Self {
         Self {
             own,
             cluster,
             process,
-            told: Mutex::new(told),
+            remotes: Mutex::new(remotes),
             dial_timeout,
             table: Mutex::default(),
-            turned_away: Mutex::default(),
+            last_mismatch: Mutex::default(),
         }
     }
 
-    /// Returns the number of known peers.
     pub(super) fn count(&self) -> usize {
         self.table.lock().len()
     }
 
     /// Syncs the peer table with the membership: starts dialling new members and stops dialling removed ones.
     pub(super) fn sync_with_membership(&self, server: &Arc<Server>) {
-        let wanted = server.with_member(|member| {
+        let desired = server.with_member(|member| {
             let members = &member.state().members;
-            let told = self.told.lock();
-            let told = told.iter().filter(|(id, _)| !members.is_removed(**id));
-            let mut wanted: BTreeMap<u64, Vec<String>> =
-                told.map(|(id, urls)| (*id, urls.clone())).collect();
-            wanted.extend(members.list().into_iter().map(|peer| (peer.id, peer.peer_ur_ls)));
-            wanted.remove(&self.own);
-            wanted
+            let remotes = self.remotes.lock();
+            let remotes = remotes.iter().filter(|(id, _)| !members.is_removed(**id));
+            let mut desired: BTreeMap<u64, Vec<String>> =
+                remotes.map(|(id, urls)| (*id, urls.clone())).collect();
+            desired.extend(members.list().into_iter().map(|peer| (peer.id, peer.peer_ur_ls)));
+            desired.remove(&self.own);
+            desired
         });
         let mut table = self.table.lock();
-        table.retain(|id, _| wanted.contains_key(id));
-        for (id, urls) in wanted {
+        table.retain(|id, _| desired.contains_key(id));
+        for (id, urls) in desired {
             let targets = urls.iter().filter_map(|url| Url::parse(url).ok()).collect();
             if let Some(peer) = table.get_mut(&id) {
                 if peer.urls != urls {
@@ -130,11 +129,11 @@ impl Peers {
             .write_to_bytes()
             .expect("encoding a Raft message should not fail: it has no required fields");
         let is_snapshot = kind == MessageType::MsgSnapshot;
-        let letter = OutgoingMessage { body, is_snapshot };
+        let encoded = OutgoingMessage { body, is_snapshot };
         match &peer.outbox {
-            Some(outbox) => outbox.try_send(letter).is_ok(),
+            Some(outbox) => outbox.try_send(encoded).is_ok(),
             None if kind == MessageType::MsgPropose && peer.early.len() < OUTBOX_CAPACITY => {
-                peer.early.push(letter);
+                peer.early.push(encoded);
                 true
             }
             None => false,
@@ -142,11 +141,10 @@ impl Peers {
     }
 
     /// Sends one request to a peer on a new connection. Returns `None` if none of its URLs responds.
-    pub(super) async fn send_request(&self, peer: u64, ask: RequestKind) -> Option<PeerResponse> {
-        let question = self.build_request(ask, peer);
+    pub(super) async fn send_request(&self, peer: u64, kind: RequestKind) -> Option<PeerResponse> {
+        let request = self.build_request(kind, peer);
         for url in self.urls_of(peer) {
-            if let Ok(reply) = request_url(&self.process, &url, &question, self.dial_timeout).await
-            {
+            if let Ok(reply) = request_url(&self.process, &url, &request, self.dial_timeout).await {
                 return reply.response();
             }
         }
@@ -162,23 +160,23 @@ impl Peers {
 
     /// Registers a peer that connected before its addition appeared in this member's log.
     fn add_remote(&self, server: &Arc<Server>, id: u64, urls: &[String]) {
-        self.told.lock().insert(id, urls.to_vec());
+        self.remotes.lock().insert(id, urls.to_vec());
         self.sync_with_membership(server);
     }
 
     /// Creates the outbox for a newly opened stream to `peer`. Returns `None` for an unknown peer.
     fn open_outbox(&self, peer: u64) -> Option<mpsc::Receiver<OutgoingMessage>> {
         let mut table = self.table.lock();
-        let (outbox, letters) = mpsc::channel(OUTBOX_CAPACITY);
+        let (outbox, receiver) = mpsc::channel(OUTBOX_CAPACITY);
         let peer = table.get_mut(&peer)?;
-        for letter in peer.early.drain(..) {
+        for encoded in peer.early.drain(..) {
             // Cannot overflow: `early` has the same limit as the outbox.
-            let _ = outbox.try_send(letter);
+            let _ = outbox.try_send(encoded);
         }
         peer.outbox = Some(outbox);
         peer.connected = Some(true);
         peer.calls.notify_waiters();
-        Some(letters)
+        Some(receiver)
     }
 
     /// Whether a stream is open for sending messages to `peer`.
@@ -189,11 +187,11 @@ impl Peers {
     }
 
     /// Records whether a peer is connected. A disconnect is ignored if the peer was never connected.
-    fn set_connected(&self, peer: u64, is_it: bool) {
+    fn set_connected(&self, peer: u64, connected: bool) {
         let mut table = self.table.lock();
         let known = table.get_mut(&peer).map(|peer| &mut peer.connected);
-        if let Some(known) = known.filter(|known| is_it || known.is_some()) {
-            *known = Some(is_it);
+        if let Some(known) = known.filter(|known| connected || known.is_some()) {
+            *known = Some(connected);
         }
     }
 
@@ -205,11 +203,10 @@ impl Peers {
 
     /// Records a rejected cluster ID. Returns `true` if it differs from the previous one.
     fn record_cluster_mismatch(&self, cluster: u64) -> bool {
-        let mut last = self.turned_away.lock();
-        last.replace(cluster) != Some(cluster)
+        self.last_mismatch.lock().replace(cluster) != Some(cluster)
     }
 
-    fn build_request(&self, ask: RequestKind, to: u64) -> protocol::PeerRequest {
-        protocol::PeerRequest::new(ask, self.cluster, self.own, to)
+    fn build_request(&self, kind: RequestKind, to: u64) -> protocol::PeerRequest {
+        protocol::PeerRequest::new(kind, self.cluster, self.own, to)
     }
 }

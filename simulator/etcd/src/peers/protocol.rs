@@ -19,7 +19,6 @@ pub(crate) enum RequestKind {
     Stream,
     /// Asks the peer to receive the sender's Raft messages on this connection.
     Post,
-    /// Requests the member list.
     Members,
     /// Requests the peer's etcd version.
     Version,
@@ -97,8 +96,8 @@ pub(crate) struct PeerReply {
 }
 
 impl PeerRequest {
-    pub(crate) fn new(ask: RequestKind, cluster: u64, from: u64, to: u64) -> Self {
-        let (kind, argument) = match ask {
+    pub(crate) fn new(request: RequestKind, cluster: u64, from: u64, to: u64) -> Self {
+        let (kind, argument) = match request {
             RequestKind::Stream => (1, 0),
             RequestKind::Members => (2, 0),
             RequestKind::Version => (3, 0),
@@ -131,9 +130,9 @@ impl PeerRequest {
 }
 
 impl PeerReply {
-    pub(crate) fn new(said: PeerResponse) -> Self {
+    pub(crate) fn new(response: PeerResponse) -> Self {
         let mut reply = Self::default();
-        reply.kind = match said {
+        reply.kind = match response {
             PeerResponse::Streaming => 1,
             PeerResponse::Members(members) => {
                 reply.members = members;
@@ -202,7 +201,6 @@ impl PeerReply {
     }
 }
 
-/// Appends a frame to a buffer.
 pub(crate) fn append_frame(buffer: &mut Vec<u8>, body: &[u8]) {
     let length = u32::try_from(body.len()).expect("a frame body should be smaller than 4 GiB");
     buffer.extend_from_slice(&length.to_be_bytes());
@@ -259,16 +257,16 @@ mod tests {
 
     #[test]
     fn requests_and_responses_round_trip() {
-        for ask in [
+        for request in [
             RequestKind::Stream,
             RequestKind::Promote(u64::MAX),
             RequestKind::RenewLease(-5),
             RequestKind::Members,
             RequestKind::Hash(7),
         ] {
-            assert_eq!(PeerRequest::new(ask, 1, 2, 3).request_kind(), Some(ask));
+            assert_eq!(PeerRequest::new(request, 1, 2, 3).request_kind(), Some(request));
         }
-        for said in [
+        for response in [
             PeerResponse::Streaming,
             PeerResponse::Gone,
             PeerResponse::LeaseLeft(None),
@@ -276,7 +274,7 @@ mod tests {
             PeerResponse::Hash(Some(u32::MAX)),
             PeerResponse::Refused(Failure::LearnerNotReady),
         ] {
-            assert_eq!(PeerReply::new(said.clone()).response(), Some(said));
+            assert_eq!(PeerReply::new(response.clone()).response(), Some(response));
         }
     }
 }

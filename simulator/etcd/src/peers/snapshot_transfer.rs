@@ -59,20 +59,19 @@ async fn run_transfer(server: Arc<Server>, message: Message, size: u64) {
 
 async fn send_snapshot(server: &Arc<Server>, message: &Message, size: u64) -> io::Result<()> {
     let peers = server.peers();
-    let question = peers.build_request(RequestKind::Copy, message.to);
+    let request = peers.build_request(RequestKind::Copy, message.to);
     let limit = server.with_member(|member| member.config().peer_dial_timeout());
-    let url = peers.urls_of(message.to).into_iter().next();
-    let url = url.ok_or(io::ErrorKind::NotFound)?;
-    let (mut stream, reply) = open_stream(server.process(), &url, &question, limit).await?;
+    let url = peers.urls_of(message.to).into_iter().next().ok_or(io::ErrorKind::NotFound)?;
+    let (mut stream, reply) = open_stream(server.process(), &url, &request, limit).await?;
     if reply.response() != Some(PeerResponse::Streaming) {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }
     let mut left = size;
     while left > 0 {
         let bandwidth = server.process().bandwidth().max(CHUNKS_PER_SECOND);
-        let part = left.min(bandwidth / CHUNKS_PER_SECOND);
-        sleep(Duration::from_micros(part * 1_000_000 / bandwidth)).await;
-        left -= part;
+        let chunk = left.min(bandwidth / CHUNKS_PER_SECOND);
+        sleep(Duration::from_micros(chunk * 1_000_000 / bandwidth)).await;
+        left -= chunk;
         send_chunk(&mut stream, &[]).await?;
     }
     let body = message
@@ -82,9 +81,9 @@ async fn send_snapshot(server: &Arc<Server>, message: &Message, size: u64) -> io
 }
 
 /// Sends one chunk and waits for its acknowledgement.
-async fn send_chunk(stream: &mut Stream, part: &[u8]) -> io::Result<()> {
+async fn send_chunk(stream: &mut Stream, chunk: &[u8]) -> io::Result<()> {
     let arriving = async {
-        write_frame(stream, part).await?;
+        write_frame(stream, chunk).await?;
         stream.read_u8().await.map(drop)
     };
     timeout(TCP_RETRANSMIT_TIMEOUT, arriving).await?
@@ -93,11 +92,11 @@ async fn send_chunk(stream: &mut Stream, part: &[u8]) -> io::Result<()> {
 /// Receives a snapshot in chunks and passes it to Raft once it is complete.
 pub(super) async fn receive_snapshot(server: &Arc<Server>, mut stream: Stream) -> io::Result<()> {
     loop {
-        let part = timeout(READ_TIMEOUT, read_frame(&mut stream)).await??;
-        let is_last = !part.is_empty();
+        let chunk = timeout(READ_TIMEOUT, read_frame(&mut stream)).await??;
+        let is_last = !chunk.is_empty();
         if is_last {
             let mut message = Message::default();
-            let read = message.merge_from_bytes(&part);
+            let read = message.merge_from_bytes(&chunk);
             read.map_err(|_| io::Error::from(io::ErrorKind::InvalidData))?;
             server.with_member_mut(|member, now| member.step(message, now));
         }

@@ -16,13 +16,16 @@ use prost::Message;
 use tonic::{Code, Request, Response, Status, body::Body, server::Grpc};
 use tonic_prost::ProstCodec;
 
-use super::{GrpcApi, LearnerPolicy, RpcResult};
+use super::{GrpcApi, RpcResult};
 use crate::{
-    auth::{AuthChange, AuthFailure, AuthInfo, AuthOp, AuthStore, Login},
+    auth::{AuthChange, AuthInfo, AuthOp, AuthResult, AuthStore, Login},
     command::Op,
     failure::Failure,
     state::Applied,
 };
+
+type HttpRequest = http::Request<Incoming>;
+type HttpResponse = http::Response<Body>;
 
 /// Path prefix of the Auth service's methods.
 pub(super) const AUTH_PATH_PREFIX: &str = "/etcdserverpb.Auth/";
@@ -35,15 +38,15 @@ pub(super) struct Credentials {
 
 impl GrpcApi {
     /// Identifies the caller by token or client certificate, using this member's current auth state.
-    pub(super) fn identify_caller(&self, who: &Credentials) -> Result<AuthInfo, Failure> {
+    pub(super) fn identify_caller(&self, credentials: &Credentials) -> Result<AuthInfo, Failure> {
         self.server.with_member(|member| {
             let auth = &member.state().auth;
-            if let Some(token) = who.token.as_ref().filter(|_| auth.enabled) {
+            if let Some(token) = credentials.token.as_ref().filter(|_| auth.enabled) {
                 return Ok(auth.authenticate_token(token)?);
             }
             let tls = member.config().tls.as_ref();
-            let counts = tls.is_some_and(|tls| tls.authorities.is_some());
-            let name = self.client.as_ref().filter(|_| counts);
+            let is_verified = tls.is_some_and(|tls| tls.authorities.is_some());
+            let name = self.client.as_ref().filter(|_| is_verified);
             Ok(name.map_or_else(AuthInfo::default, |name| auth.authenticate_certificate(name)))
         })
     }
@@ -51,27 +54,27 @@ impl GrpcApi {
     /// Replicates `op` through Raft on behalf of the caller.
     pub(super) async fn replicate_as_caller(
         &self,
-        who: &Credentials,
+        credentials: &Credentials,
         op: Op,
     ) -> Result<Applied, Failure> {
-        let asker = self.identify_caller(who)?;
-        let asks = self.server.with_member(|member| member.state().auth.enabled);
-        let asker = (asks || asker.revision > 0).then_some(asker);
-        self.server.replicate_as(asker, op).await
+        let caller = self.identify_caller(credentials)?;
+        let is_enabled = self.server.with_member(|member| member.state().auth.enabled);
+        let caller = (is_enabled || caller.revision > 0).then_some(caller);
+        self.server.replicate_as(caller, op).await
     }
 
-    pub(super) fn require_root(&self, who: &Credentials) -> Result<(), Failure> {
-        let asker = self.identify_caller(who)?;
-        self.with_auth_state(|auth| auth.check_root(&asker))
+    pub(super) fn require_root(&self, credentials: &Credentials) -> Result<(), Failure> {
+        let caller = self.identify_caller(credentials)?;
+        self.with_auth_state(|auth| auth.check_root(&caller))
     }
 
     /// Checks that the caller is authenticated. Older etcd releases skip this check.
-    pub(super) fn require_authenticated(&self, who: &Credentials) -> Result<(), Failure> {
+    pub(super) fn require_authenticated(&self, credentials: &Credentials) -> Result<(), Failure> {
         if !self.server.with_member(|member| member.quirks().asks_who_looks) {
             return Ok(());
         }
-        let asker = self.identify_caller(who)?;
-        self.with_auth_state(|auth| auth.check_authenticated(&asker))
+        let caller = self.identify_caller(credentials)?;
+        self.with_auth_state(|auth| auth.check_authenticated(&caller))
     }
 
     /// Converts an auth error to the status that this etcd release's Maintenance service returns.
@@ -80,9 +83,8 @@ impl GrpcApi {
             |member: &super::Member| member.quirks().translates_refusals_in_maintenance;
         match checked {
             Err(Failure::Access(failure)) if !self.server.with_member(translates) => {
-                let told = failure.to_string();
-                let told = told.replace("etcdserver: ", "auth: ");
-                Err(Status::new(Code::Unknown, told))
+                let message = failure.to_string().replace("etcdserver: ", "auth: ");
+                Err(Status::new(Code::Unknown, message))
             }
             checked => Ok(checked?),
         }
@@ -90,43 +92,43 @@ impl GrpcApi {
 
     fn with_auth_state<T>(
         &self,
-        look: impl FnOnce(&AuthStore) -> Result<T, AuthFailure>,
+        read: impl FnOnce(&AuthStore) -> AuthResult<T>,
     ) -> Result<T, Failure> {
-        Ok(self.server.with_member(|member| look(&member.state().auth))?)
+        Ok(self.server.with_member(|member| read(&member.state().auth))?)
     }
 
     /// Handles an Auth call that changes state and responds with only a header.
-    async fn handle_auth_write<A, B>(
+    async fn auth_write<A, B>(
         &self,
         method: &'static str,
-        request: http::Request<Incoming>,
+        request: HttpRequest,
         op: fn(A) -> AuthOp,
-        answer: fn(Option<PbResponseHeader>) -> B,
-    ) -> http::Response<Body>
+        respond: fn(Option<PbResponseHeader>) -> B,
+    ) -> HttpResponse
     where
         A: Message + Default + 'static,
         B: Message + Default + 'static,
     {
         let change = |request: Request<A>| async move {
-            let who = self.admit_request(method, LearnerPolicy::Refuses, &request)?;
+            let credentials = self.admit(method, &request)?;
             let op = Some(op(request.into_inner()));
-            self.replicate_as_caller(&who, Op::Auth(AuthChange { op })).await?;
-            Ok(Response::new(answer(self.header_with_revision())))
+            self.replicate_as_caller(&credentials, Op::Auth(AuthChange { op })).await?;
+            Ok(Response::new(respond(self.header_with_revision())))
         };
         serve_unary(request, change).await
     }
 
-    /// Handles a read-only Auth call: runs `look` on the auth state after a linearizable read.
-    async fn handle_auth_read<T, U>(
+    /// Handles a read-only Auth call: runs `read` on the auth state after a linearizable read.
+    async fn auth_read<T, U>(
         &self,
         method: &'static str,
         request: &Request<T>,
-        look: impl FnOnce(&AuthStore, &AuthInfo) -> Result<U, AuthFailure>,
+        read: impl FnOnce(&AuthStore, &AuthInfo) -> AuthResult<U>,
     ) -> Result<(Option<PbResponseHeader>, U), Status> {
-        let who = self.admit_request(method, LearnerPolicy::Refuses, request)?;
+        let credentials = self.admit(method, request)?;
         self.server.wait_for_read_index().await?;
-        let asker = self.identify_caller(&who)?;
-        let found = self.with_auth_state(|auth| look(auth, &asker))?;
+        let caller = self.identify_caller(&credentials)?;
+        let found = self.with_auth_state(|auth| read(auth, &caller))?;
         Ok((self.header_with_revision(), found))
     }
 }
@@ -145,11 +147,8 @@ struct AuthStatusResponse {
     revision: u64,
 }
 
-/// Serves one unary gRPC call with the handler `answer`.
-async fn serve_unary<A, B, F, T>(
-    request: http::Request<Incoming>,
-    answer: F,
-) -> http::Response<Body>
+/// Serves one unary gRPC call with the handler `respond`.
+async fn serve_unary<A, B, F, T>(request: HttpRequest, respond: F) -> HttpResponse
 where
     A: Message + Default + 'static,
     B: Message + Default + 'static,
@@ -157,82 +156,65 @@ where
     T: Future<Output = RpcResult<B>> + Send,
 {
     let mut grpc = Grpc::new(ProstCodec::<B, A>::default());
-    grpc.unary(tower::service_fn(answer), request).await
+    grpc.unary(tower::service_fn(respond), request).await
 }
 
 impl GrpcApi {
     /// Routes a request to its method of the Auth service.
-    #[expect(clippy::too_many_lines, reason = "one arm for each call")]
-    pub(super) async fn route_auth(
-        &self,
-        request: http::Request<Incoming>,
-    ) -> http::Response<Body> {
+    pub(super) async fn route_auth(&self, request: HttpRequest) -> HttpResponse {
         let path = request.uri().path().to_owned();
         match path.strip_prefix(AUTH_PATH_PREFIX).unwrap_or_default() {
             "AuthEnable" => {
-                let answer = |header| PbAuthEnableResponse { header };
-                self.handle_auth_write(
-                    "AuthEnable",
-                    request,
-                    |_: PbAuthEnableRequest| AuthOp::Enable(true),
-                    answer,
-                )
-                .await
+                let enable = |_: PbAuthEnableRequest| AuthOp::Enable(true);
+                let respond = |header| PbAuthEnableResponse { header };
+                self.auth_write("AuthEnable", request, enable, respond).await
             }
             "AuthDisable" => {
-                let answer = |header| PbAuthDisableResponse { header };
-                self.handle_auth_write(
-                    "AuthDisable",
-                    request,
-                    |_: PbAuthDisableRequest| AuthOp::Enable(false),
-                    answer,
-                )
-                .await
+                let disable = |_: PbAuthDisableRequest| AuthOp::Enable(false);
+                let respond = |header| PbAuthDisableResponse { header };
+                self.auth_write("AuthDisable", request, disable, respond).await
             }
             "AuthStatus" => serve_unary(request, |it| self.auth_status(it)).await,
             "Authenticate" => serve_unary(request, |it| self.authenticate(it)).await,
             "UserAdd" => {
-                let answer = |header| PbAuthUserAddResponse { header };
-                self.handle_auth_write("UserAdd", request, AuthOp::UserAdd, answer).await
+                let respond = |header| PbAuthUserAddResponse { header };
+                self.auth_write("UserAdd", request, AuthOp::UserAdd, respond).await
             }
             "UserGet" => serve_unary(request, |it| self.user_get(it)).await,
             "UserList" => serve_unary(request, |it| self.user_list(it)).await,
             "UserDelete" => {
-                let answer = |header| PbAuthUserDeleteResponse { header };
-                self.handle_auth_write("UserDelete", request, AuthOp::UserDelete, answer).await
+                let respond = |header| PbAuthUserDeleteResponse { header };
+                self.auth_write("UserDelete", request, AuthOp::UserDelete, respond).await
             }
             "UserChangePassword" => {
-                let answer = |header| PbAuthUserChangePasswordResponse { header };
-                self.handle_auth_write("UserChangePassword", request, AuthOp::UserPassword, answer)
-                    .await
+                let respond = |header| PbAuthUserChangePasswordResponse { header };
+                self.auth_write("UserChangePassword", request, AuthOp::UserPassword, respond).await
             }
             "UserGrantRole" => {
-                let answer = |header| PbAuthUserGrantRoleResponse { header };
-                self.handle_auth_write("UserGrantRole", request, AuthOp::UserGrant, answer).await
+                let respond = |header| PbAuthUserGrantRoleResponse { header };
+                self.auth_write("UserGrantRole", request, AuthOp::UserGrant, respond).await
             }
             "UserRevokeRole" => {
-                let answer = |header| PbAuthUserRevokeRoleResponse { header };
-                self.handle_auth_write("UserRevokeRole", request, AuthOp::UserRevoke, answer).await
+                let respond = |header| PbAuthUserRevokeRoleResponse { header };
+                self.auth_write("UserRevokeRole", request, AuthOp::UserRevoke, respond).await
             }
             "RoleAdd" => {
-                let answer = |header| PbAuthRoleAddResponse { header };
-                self.handle_auth_write("RoleAdd", request, AuthOp::RoleAdd, answer).await
+                let respond = |header| PbAuthRoleAddResponse { header };
+                self.auth_write("RoleAdd", request, AuthOp::RoleAdd, respond).await
             }
             "RoleGet" => serve_unary(request, |it| self.role_get(it)).await,
             "RoleList" => serve_unary(request, |it| self.role_list(it)).await,
             "RoleDelete" => {
-                let answer = |header| PbAuthRoleDeleteResponse { header };
-                self.handle_auth_write("RoleDelete", request, AuthOp::RoleDelete, answer).await
+                let respond = |header| PbAuthRoleDeleteResponse { header };
+                self.auth_write("RoleDelete", request, AuthOp::RoleDelete, respond).await
             }
             "RoleGrantPermission" => {
-                let answer = |header| PbAuthRoleGrantPermissionResponse { header };
-                self.handle_auth_write("RoleGrantPermission", request, AuthOp::RoleGrant, answer)
-                    .await
+                let respond = |header| PbAuthRoleGrantPermissionResponse { header };
+                self.auth_write("RoleGrantPermission", request, AuthOp::RoleGrant, respond).await
             }
             "RoleRevokePermission" => {
-                let answer = |header| PbAuthRoleRevokePermissionResponse { header };
-                self.handle_auth_write("RoleRevokePermission", request, AuthOp::RoleRevoke, answer)
-                    .await
+                let respond = |header| PbAuthRoleRevokePermissionResponse { header };
+                self.auth_write("RoleRevokePermission", request, AuthOp::RoleRevoke, respond).await
             }
             _ => Status::unimplemented(format!("not modelled: {path}")).into_http(),
         }
@@ -242,12 +224,11 @@ impl GrpcApi {
         &self,
         request: Request<AuthStatusRequest>,
     ) -> RpcResult<AuthStatusResponse> {
-        let look = |auth: &AuthStore, asker: &AuthInfo| {
-            auth.check_root(asker)?;
+        let read = |auth: &AuthStore, caller: &AuthInfo| {
+            auth.check_root(caller)?;
             Ok((auth.enabled, auth.revision()))
         };
-        let (header, (enabled, revision)) =
-            self.handle_auth_read("AuthStatus", &request, look).await?;
+        let (header, (enabled, revision)) = self.auth_read("AuthStatus", &request, read).await?;
         Ok(Response::new(AuthStatusResponse { header, enabled, revision }))
     }
 
@@ -256,8 +237,8 @@ impl GrpcApi {
         request: Request<PbAuthUserGetRequest>,
     ) -> RpcResult<PbAuthUserGetResponse> {
         let name = request.get_ref().name.clone();
-        let look = |auth: &AuthStore, asker: &AuthInfo| auth.user_roles(asker, &name);
-        let (header, roles) = self.handle_auth_read("UserGet", &request, look).await?;
+        let read = |auth: &AuthStore, caller: &AuthInfo| auth.user_roles(caller, &name);
+        let (header, roles) = self.auth_read("UserGet", &request, read).await?;
         Ok(Response::new(PbAuthUserGetResponse { header, roles }))
     }
 
@@ -265,9 +246,9 @@ impl GrpcApi {
         &self,
         request: Request<PbAuthUserListRequest>,
     ) -> RpcResult<PbAuthUserListResponse> {
-        let look =
-            |auth: &AuthStore, asker: &AuthInfo| auth.check_root(asker).map(|()| auth.user_names());
-        let (header, users) = self.handle_auth_read("UserList", &request, look).await?;
+        let read =
+            |auth: &AuthStore, it: &AuthInfo| auth.check_root(it).map(|()| auth.user_names());
+        let (header, users) = self.auth_read("UserList", &request, read).await?;
         Ok(Response::new(PbAuthUserListResponse { header, users }))
     }
 
@@ -276,15 +257,15 @@ impl GrpcApi {
         request: Request<PbAuthRoleGetRequest>,
     ) -> RpcResult<PbAuthRoleGetResponse> {
         let role = request.get_ref().role.clone();
-        let look = |auth: &AuthStore, asker: &AuthInfo| auth.role_permissions(asker, &role);
-        let (header, permissions) = self.handle_auth_read("RoleGet", &request, look).await?;
+        let read = |auth: &AuthStore, caller: &AuthInfo| auth.role_permissions(caller, &role);
+        let (header, permissions) = self.auth_read("RoleGet", &request, read).await?;
         let mut response = PbAuthRoleGetResponse { header, ..PbAuthRoleGetResponse::default() };
         for permission in permissions {
             // `etcd-client` does not export the permission type.
             response.perm.push(Default::default());
-            if let Some(told) = response.perm.last_mut() {
-                (told.perm_type, told.key) = (permission.kind, permission.key);
-                told.range_end = permission.range_end;
+            if let Some(entry) = response.perm.last_mut() {
+                (entry.perm_type, entry.key) = (permission.kind, permission.key);
+                entry.range_end = permission.range_end;
             }
         }
         Ok(Response::new(response))
@@ -294,9 +275,9 @@ impl GrpcApi {
         &self,
         request: Request<PbAuthRoleListRequest>,
     ) -> RpcResult<PbAuthRoleListResponse> {
-        let look =
-            |auth: &AuthStore, asker: &AuthInfo| auth.check_root(asker).map(|()| auth.role_names());
-        let (header, roles) = self.handle_auth_read("RoleList", &request, look).await?;
+        let read =
+            |auth: &AuthStore, it: &AuthInfo| auth.check_root(it).map(|()| auth.role_names());
+        let (header, roles) = self.auth_read("RoleList", &request, read).await?;
         Ok(Response::new(PbAuthRoleListResponse { header, roles }))
     }
 
@@ -304,7 +285,7 @@ impl GrpcApi {
         &self,
         request: Request<PbAuthenticateRequest>,
     ) -> RpcResult<PbAuthenticateResponse> {
-        self.admit_request("Authenticate", LearnerPolicy::Refuses, &request)?;
+        self.admit("Authenticate", &request)?;
         let PbAuthenticateRequest { name: user, password } = request.into_inner();
         self.server.wait_for_read_index().await?;
         self.with_auth_state(|auth| auth.check_password(&user, &password))?;

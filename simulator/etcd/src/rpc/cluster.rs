@@ -9,7 +9,7 @@ use etcd_client::proto::{
 };
 use tonic::{Request, Response, Status};
 
-use super::{GrpcApi, LearnerPolicy, RpcResult, result_mismatch_error};
+use super::{GrpcApi, RpcResult, result_mismatch_error};
 use crate::{
     command::Op,
     failure::Failure,
@@ -25,18 +25,15 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberAddRequest>,
     ) -> RpcResult<PbMemberAddResponse> {
-        let who = self.admit_request("MemberAdd", LearnerPolicy::Refuses, &request)?;
-        self.require_root(&who)?;
+        self.require_root(&self.admit("MemberAdd", &request)?)?;
         let request = request.into_inner();
         let urls = Url::parse_all(&request.peer_ur_ls).map_err(|_| Failure::BadPeerUrls)?;
         let peer_ur_ls = urls_to_strings(&urls);
         let id = member_id(&peer_ur_ls, "", Some(self.server.process().unix_seconds()));
         let is_learner = request.is_learner;
         let member = PbMember { id, peer_ur_ls, is_learner, ..PbMember::default() };
-        self.trace_rejection(
-            "add",
-            self.server.with_member_mut(|server, now| server.may_add(is_learner, now)),
-        )?;
+        let checked = self.server.with_member_mut(|server, now| server.may_add(is_learner, now));
+        self.trace_rejection("add", checked)?;
         let members =
             members_from_result(self.server.change_membership(Change::Add(member.clone())).await?)?;
         let header = self.header();
@@ -47,13 +44,10 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberRemoveRequest>,
     ) -> RpcResult<PbMemberRemoveResponse> {
-        let who = self.admit_request("MemberRemove", LearnerPolicy::Refuses, &request)?;
-        self.require_root(&who)?;
+        self.require_root(&self.admit("MemberRemove", &request)?)?;
         let id = request.into_inner().id;
-        self.trace_rejection(
-            "remove",
-            self.server.with_member_mut(|member, now| member.may_remove(id, now)),
-        )?;
+        let checked = self.server.with_member_mut(|member, now| member.may_remove(id, now));
+        self.trace_rejection("remove", checked)?;
         let members =
             members_from_result(self.server.change_membership(Change::Remove(id)).await?)?;
         Ok(Response::new(PbMemberRemoveResponse { header: self.header(), members }))
@@ -63,8 +57,7 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberUpdateRequest>,
     ) -> RpcResult<PbMemberUpdateResponse> {
-        let who = self.admit_request("MemberUpdate", LearnerPolicy::Refuses, &request)?;
-        self.require_root(&who)?;
+        self.require_root(&self.admit("MemberUpdate", &request)?)?;
         let request = request.into_inner();
         let urls = Url::parse_all(&request.peer_ur_ls).map_err(|_| Failure::BadPeerUrls)?;
         let member =
@@ -77,11 +70,11 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberListRequest>,
     ) -> RpcResult<PbMemberListResponse> {
-        let who = self.admit_request("MemberList", LearnerPolicy::Refuses, &request)?;
+        let credentials = self.admit("MemberList", &request)?;
         if request.into_inner().linearizable {
             self.server.wait_for_read_index().await?;
         }
-        self.require_authenticated(&who)?;
+        self.require_authenticated(&credentials)?;
         let members = self.server.with_member(|member| member.state().members.list());
         Ok(Response::new(PbMemberListResponse { header: self.header(), members }))
     }
@@ -90,8 +83,7 @@ impl PbClusterService for GrpcApi {
         &self,
         request: Request<PbMemberPromoteRequest>,
     ) -> RpcResult<PbMemberPromoteResponse> {
-        let who = self.admit_request("MemberPromote", LearnerPolicy::Refuses, &request)?;
-        self.require_root(&who)?;
+        self.require_root(&self.admit("MemberPromote", &request)?)?;
         let promoted = self.server.promote_learner(request.into_inner().id).await;
         let members = members_from_result(self.trace_rejection("promote", promoted)?)?;
         Ok(Response::new(PbMemberPromoteResponse { header: self.header(), members }))
@@ -100,11 +92,10 @@ impl PbClusterService for GrpcApi {
 
 impl GrpcApi {
     /// Records a rejected membership change in the trace, where it helps explain the operator's next action.
-    fn trace_rejection<T>(&self, what: &str, judgement: Result<T, Failure>) -> Result<T, Failure> {
-        judgement.inspect_err(|failure| {
-            self.server
-                .process()
-                .trace(format_args!("rejects a request to {what} a member: {failure}"));
+    fn trace_rejection<T>(&self, verb: &str, result: Result<T, Failure>) -> Result<T, Failure> {
+        result.inspect_err(|failure| {
+            let process = self.server.process();
+            process.trace(format_args!("rejects a request to {verb} a member: {failure}"));
         })
     }
 }

@@ -8,7 +8,7 @@ use etcd_client::proto::{
 use prost::Message as _;
 use tonic::{Request, Response};
 
-use super::{GrpcApi, LearnerPolicy, ResponseStream, RpcResult, result_mismatch_error};
+use super::{GrpcApi, ResponseStream, RpcResult, ServedBy, result_mismatch_error};
 use crate::{
     command::Op,
     failure::Failure,
@@ -22,12 +22,9 @@ const PUT_OVERHEAD: usize = 256;
 #[tonic::async_trait]
 impl PbKvService for GrpcApi {
     async fn range(&self, request: Request<PbRangeRequest>) -> RpcResult<PbRangeResponse> {
-        let serves = if request.get_ref().serializable {
-            LearnerPolicy::Serves
-        } else {
-            LearnerPolicy::Refuses
-        };
-        let who = self.admit_request("Range", serves, &request)?;
+        let served_by =
+            if request.get_ref().serializable { ServedBy::All } else { ServedBy::Voters };
+        let credentials = self.admit_on("Range", served_by, &request)?;
         let request = request.into_inner();
         check_range(&request)?;
         if request.serializable {
@@ -35,11 +32,11 @@ impl PbKvService for GrpcApi {
         } else {
             self.server.wait_for_read_index().await?;
         }
-        let asker = self.identify_caller(&who)?;
+        let caller = self.identify_caller(&credentials)?;
         let mut response = self.server.with_member(|member| {
             let state = member.state();
             let (key, end) = (&request.key, &request.range_end);
-            state.auth.check_read(&asker, key, end)?;
+            state.auth.check_read(&caller, key, end)?;
             state.store.range(&request)
         })?;
         response.header = self.header_with_revision();
@@ -52,17 +49,18 @@ impl PbKvService for GrpcApi {
         &self,
         request: Request<PbRangeRequest>,
     ) -> RpcResult<Self::RangeStreamStream> {
-        self.admit_request("RangeStream", LearnerPolicy::Refuses, &request)?;
+        self.admit("RangeStream", &request)?;
         Err(Failure::NotModelled("RangeStream").into())
     }
 
     async fn put(&self, request: Request<PbPutRequest>) -> RpcResult<PbPutResponse> {
-        let who = self.admit_request("Put", LearnerPolicy::Refuses, &request)?;
+        let credentials = self.admit("Put", &request)?;
         let request = request.into_inner();
         check_put(&request)?;
         self.server.check_request_size(&request)?;
         self.enforce_quota(request.key.len() + request.value.len() + PUT_OVERHEAD).await?;
-        let Applied::Put(mut response) = self.replicate_as_caller(&who, Op::Put(request)).await?
+        let Applied::Put(mut response) =
+            self.replicate_as_caller(&credentials, Op::Put(request)).await?
         else {
             return Err(result_mismatch_error());
         };
@@ -71,13 +69,13 @@ impl PbKvService for GrpcApi {
     }
 
     async fn delete_range(&self, request: Request<PbDeleteRequest>) -> RpcResult<PbDeleteResponse> {
-        let who = self.admit_request("DeleteRange", LearnerPolicy::Refuses, &request)?;
+        let credentials = self.admit("DeleteRange", &request)?;
         let request = request.into_inner();
         if request.key.is_empty() {
             return Err(Failure::EmptyKey.into());
         }
         let Applied::Delete(mut response) =
-            self.replicate_as_caller(&who, Op::Delete(request)).await?
+            self.replicate_as_caller(&credentials, Op::Delete(request)).await?
         else {
             return Err(result_mismatch_error());
         };
@@ -86,24 +84,24 @@ impl PbKvService for GrpcApi {
     }
 
     async fn txn(&self, request: Request<PbTxnRequest>) -> RpcResult<PbTxnResponse> {
-        let who = self.admit_request("Txn", LearnerPolicy::Refuses, &request)?;
+        let credentials = self.admit("Txn", &request)?;
         let request = request.into_inner();
-        let most = self.server.with_member(|member| member.config().max_txn_ops);
-        check_txn(&request, most)?;
+        let max_ops = self.server.with_member(|member| member.config().max_txn_ops);
+        check_txn(&request, max_ops)?;
         self.server.check_request_size(&request)?;
         let mut response = if txn_writes(&request) {
             if txn_puts(&request) {
                 self.enforce_quota(request.encoded_len()).await?;
             }
-            match self.replicate_as_caller(&who, Op::Txn(request)).await? {
+            match self.replicate_as_caller(&credentials, Op::Txn(request)).await? {
                 Applied::Txn(response) => response,
                 _ => return Err(result_mismatch_error()),
             }
         } else {
             self.server.wait_for_read_index().await?;
-            let asker = self.identify_caller(&who)?;
+            let caller = self.identify_caller(&credentials)?;
             self.server.with_member(|member| {
-                member.state().authorize_txn(&asker, &request)?;
+                member.state().authorize_txn(&caller, &request)?;
                 member.state().store.read_txn(&request)
             })?
         };
@@ -115,9 +113,9 @@ impl PbKvService for GrpcApi {
         &self,
         request: Request<PbCompactionRequest>,
     ) -> RpcResult<PbCompactionResponse> {
-        let who = self.admit_request("Compact", LearnerPolicy::Refuses, &request)?;
+        let credentials = self.admit("Compact", &request)?;
         if self.server.with_member(|member| member.quirks().asks_who_looks) {
-            self.require_root(&who)?;
+            self.require_root(&credentials)?;
         }
         let op = Op::Compact(request.into_inner());
         let Applied::Compact(mut response) = self.server.replicate(op).await? else {

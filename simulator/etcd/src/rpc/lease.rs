@@ -8,10 +8,7 @@ use etcd_client::proto::{
 use futures::StreamExt as _;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{
-    GrpcApi, LearnerPolicy, ResponseStream, RpcResult, auth_service::Credentials,
-    result_mismatch_error,
-};
+use super::{GrpcApi, ResponseStream, RpcResult, auth_service::Credentials, result_mismatch_error};
 use crate::{auth::AuthFailure, command::Op, failure::Failure, state::Applied};
 
 /// Maximum lease TTL in seconds.
@@ -23,7 +20,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseGrantRequest>,
     ) -> RpcResult<PbLeaseGrantResponse> {
-        self.admit_request("LeaseGrant", LearnerPolicy::Refuses, &request)?;
+        self.admit("LeaseGrant", &request)?;
         let mut request = request.into_inner();
         if request.ttl > MAX_TTL {
             return Err(Failure::LeaseTtlTooLarge.into());
@@ -47,9 +44,10 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseRevokeRequest>,
     ) -> RpcResult<PbLeaseRevokeResponse> {
-        let who = self.admit_request("LeaseRevoke", LearnerPolicy::Refuses, &request)?;
+        let credentials = self.admit("LeaseRevoke", &request)?;
         let op = Op::LeaseRevoke(request.into_inner());
-        let Applied::LeaseRevoke(mut response) = self.replicate_as_caller(&who, op).await? else {
+        let Applied::LeaseRevoke(mut response) = self.replicate_as_caller(&credentials, op).await?
+        else {
             return Err(result_mismatch_error());
         };
         response.header = self.header_with_revision();
@@ -62,23 +60,23 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<Streaming<PbLeaseKeepAliveRequest>>,
     ) -> RpcResult<Self::LeaseKeepAliveStream> {
-        let who = self.admit_request("LeaseKeepAlive", LearnerPolicy::Refuses, &request)?;
+        let credentials = self.admit("LeaseKeepAlive", &request)?;
         let api = self.clone();
-        let answers = request.into_inner().then(move |asked| {
-            let (api, who) = (api.clone(), who.clone());
-            async move { api.handle_keep_alive(&who, asked?.id).await }
+        let responses = request.into_inner().then(move |message| {
+            let (api, credentials) = (api.clone(), credentials.clone());
+            async move { api.handle_keep_alive(&credentials, message?.id).await }
         });
-        Ok(Response::new(Box::pin(answers)))
+        Ok(Response::new(Box::pin(responses)))
     }
 
     async fn lease_time_to_live(
         &self,
         request: Request<PbLeaseTimeToLiveRequest>,
     ) -> RpcResult<PbLeaseTimeToLiveResponse> {
-        let who = self.admit_request("LeaseTimeToLive", LearnerPolicy::Refuses, &request)?;
-        let asker = self.identify_caller(&who)?;
+        let credentials = self.admit("LeaseTimeToLive", &request)?;
+        let caller = self.identify_caller(&credentials)?;
         let PbLeaseTimeToLiveRequest { id, keys } = request.into_inner();
-        self.server.with_member(|member| member.state().authorize_lease_read(&asker, id))?;
+        self.server.with_member(|member| member.state().authorize_lease_read(&caller, id))?;
         let left = self.server.lease_ttl(id).await?;
         let keys = if keys && left.is_some() {
             self.server.with_member(|member| member.state().lease_keys(id))
@@ -95,16 +93,16 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseLeasesRequest>,
     ) -> RpcResult<PbLeaseLeasesResponse> {
-        let who = self.admit_request("LeaseLeases", LearnerPolicy::Refuses, &request)?;
-        let asker = self.identify_caller(&who)?;
+        let credentials = self.admit("LeaseLeases", &request)?;
+        let caller = self.identify_caller(&credentials)?;
         let leases = self.server.with_member(|member| {
-            let (state, asks) = (member.state(), member.quirks().asks_who_looks);
-            if asks {
-                state.auth.check_authenticated(&asker)?;
+            let (state, checks_auth) = (member.state(), member.quirks().asks_who_looks);
+            if checks_auth {
+                state.auth.check_authenticated(&caller)?;
             }
             let leases = state.leases.keys().map(|&id| {
-                if asks {
-                    state.authorize_lease_read(&asker, id)?;
+                if checks_auth {
+                    state.authorize_lease_read(&caller, id)?;
                 }
                 Ok(PbLeaseStatus { id })
             });
@@ -118,13 +116,13 @@ impl PbLeaseService for GrpcApi {
 impl GrpcApi {
     async fn handle_keep_alive(
         &self,
-        who: &Credentials,
+        credentials: &Credentials,
         id: i64,
     ) -> Result<PbLeaseKeepAliveResponse, Status> {
-        let asker = self.identify_caller(who)?;
+        let caller = self.identify_caller(credentials)?;
         self.server.with_member(|member| {
-            member.state().auth.check_authenticated(&asker)?;
-            member.state().authorize_lease_write(&asker, id)
+            member.state().auth.check_authenticated(&caller)?;
+            member.state().authorize_lease_write(&caller, id)
         })?;
         let ttl = match self.server.renew_lease(id).await {
             Ok(seconds) => seconds,

@@ -9,11 +9,9 @@ use etcd_client::proto::{
     PbSnapshotRequest, PbSnapshotResponse, PbStatusRequest, PbStatusResponse,
 };
 use sha2::{Digest as _, Sha256};
-use tonic::{Request, Response};
+use tonic::{Request, Response, Status};
 
-use super::{
-    GrpcApi, LearnerPolicy, ResponseStream, RpcResult, response_header, result_mismatch_error,
-};
+use super::{GrpcApi, ResponseStream, RpcResult, ServedBy, response_header, result_mismatch_error};
 use crate::{
     command::Op,
     database_file,
@@ -33,17 +31,17 @@ const SNAPSHOT_CHUNK_BYTES: usize = 32 * 1024;
 #[tonic::async_trait]
 impl PbMaintenanceService for GrpcApi {
     async fn status(&self, request: Request<PbStatusRequest>) -> RpcResult<PbStatusResponse> {
-        let who = self.admit_request("Status", LearnerPolicy::Serves, &request)?;
-        self.to_maintenance_status(self.require_authenticated(&who))?;
+        let credentials = self.admit_on("Status", ServedBy::All, &request)?;
+        self.to_maintenance_status(self.require_authenticated(&credentials))?;
         Ok(Response::new(self.server.with_member(status_response)))
     }
 
     async fn alarm(&self, request: Request<PbAlarmRequest>) -> RpcResult<PbAlarmResponse> {
-        let who = self.admit_request("Alarm", LearnerPolicy::Refuses, &request)?;
+        let credentials = self.admit("Alarm", &request)?;
         if request.get_ref().action == 0 {
-            self.to_maintenance_status(self.require_authenticated(&who))?;
+            self.to_maintenance_status(self.require_authenticated(&credentials))?;
         } else if self.server.with_member(|member| member.quirks().asks_who_looks) {
-            self.to_maintenance_status(self.require_root(&who))?;
+            self.to_maintenance_status(self.require_root(&credentials))?;
         }
         let op = Op::Alarm(request.into_inner());
         let Applied::Alarm(mut response) = self.server.replicate(op).await? else {
@@ -57,15 +55,13 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbDefragmentRequest>,
     ) -> RpcResult<PbDefragmentResponse> {
-        let who = self.admit_request("Defragment", LearnerPolicy::Refuses, &request)?;
-        self.to_maintenance_status(self.require_root(&who))?;
+        self.admit_root("Defragment", &request)?;
         self.server.defragment().await;
         Ok(Response::new(PbDefragmentResponse::default()))
     }
 
     async fn hash(&self, request: Request<PbHashRequest>) -> RpcResult<PbHashResponse> {
-        let who = self.admit_request("Hash", LearnerPolicy::Refuses, &request)?;
-        self.to_maintenance_status(self.require_root(&who))?;
+        self.admit_root("Hash", &request)?;
         let header = self.header_with_revision();
         let store_hash = |member: &Member| {
             let store = &member.state().store;
@@ -75,15 +71,14 @@ impl PbMaintenanceService for GrpcApi {
     }
 
     async fn hash_kv(&self, request: Request<PbHashKvRequest>) -> RpcResult<PbHashKvResponse> {
-        let who = self.admit_request("HashKV", LearnerPolicy::Refuses, &request)?;
-        self.to_maintenance_status(self.require_root(&who))?;
-        let wanted = request.into_inner().revision;
+        self.admit_root("HashKV", &request)?;
+        let requested = request.into_inner().revision;
         self.server.wait_for_database().await;
         let header = self.header_with_revision();
-        let tells = self.server.with_member(|member| member.quirks().tells_storage);
+        let has_revision = self.server.with_member(|member| member.quirks().tells_storage);
         let (revision, compacted, hash) = self.server.with_member(|member| {
             let store = &member.state().store;
-            let revision = if wanted > 0 { wanted } else { store.revision() };
+            let revision = if requested > 0 { requested } else { store.revision() };
             if revision > store.revision() {
                 return Err(Failure::FutureRevision);
             }
@@ -94,12 +89,8 @@ impl PbMaintenanceService for GrpcApi {
         })?;
         // etcd reports -1 before the first compaction.
         let compact_revision = if compacted > 0 { compacted } else { -1 };
-        Ok(Response::new(PbHashKvResponse {
-            header,
-            hash,
-            compact_revision,
-            hash_revision: if tells { revision } else { 0 },
-        }))
+        let hash_revision = if has_revision { revision } else { 0 };
+        Ok(Response::new(PbHashKvResponse { header, hash, compact_revision, hash_revision }))
     }
 
     type SnapshotStream = ResponseStream<PbSnapshotResponse>;
@@ -109,8 +100,8 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbSnapshotRequest>,
     ) -> RpcResult<Self::SnapshotStream> {
-        let who = self.admit_request("Snapshot", LearnerPolicy::Serves, &request)?;
-        self.to_maintenance_status(self.require_root(&who))?;
+        let credentials = self.admit_on("Snapshot", ServedBy::All, &request)?;
+        self.to_maintenance_status(self.require_root(&credentials))?;
         self.server.wait_for_database().await;
         let (mut state, version) = self.server.with_member(|member| {
             let version = member.quirks().tells_storage.then(|| member.version());
@@ -122,25 +113,24 @@ impl PbMaintenanceService for GrpcApi {
         let checksum = Sha256::digest(&state);
         state.extend_from_slice(&checksum);
         let total = state.len();
-        let pieces = state.chunks(SNAPSHOT_CHUNK_BYTES).enumerate().map(|(index, piece)| {
-            let sent = (index * SNAPSHOT_CHUNK_BYTES + piece.len()).min(total);
+        let chunks = state.chunks(SNAPSHOT_CHUNK_BYTES).enumerate().map(|(index, chunk)| {
+            let sent = (index * SNAPSHOT_CHUNK_BYTES + chunk.len()).min(total);
             Ok(PbSnapshotResponse {
                 header: None,
                 remaining_bytes: (total - sent) as u64,
-                blob: piece.to_vec(),
+                blob: chunk.to_vec(),
                 version: version.clone(),
             })
         });
-        let pieces: Vec<_> = pieces.collect();
-        Ok(Response::new(Box::pin(futures::stream::iter(pieces))))
+        let chunks: Vec<_> = chunks.collect();
+        Ok(Response::new(Box::pin(futures::stream::iter(chunks))))
     }
 
     async fn move_leader(
         &self,
         request: Request<PbMoveLeaderRequest>,
     ) -> RpcResult<PbMoveLeaderResponse> {
-        let who = self.admit_request("MoveLeader", LearnerPolicy::Refuses, &request)?;
-        self.to_maintenance_status(self.require_root(&who))?;
+        self.admit_root("MoveLeader", &request)?;
         if !self.server.with_member(Member::is_leader) {
             return Err(Failure::NotLeader.into());
         }
@@ -152,16 +142,15 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbDowngradeRequest>,
     ) -> RpcResult<PbDowngradeResponse> {
-        let who = self.admit_request("Downgrade", LearnerPolicy::Refuses, &request)?;
-        self.to_maintenance_status(self.require_root(&who))?;
+        self.admit_root("Downgrade", &request)?;
         let request = request.into_inner();
         self.server.wait_for_read_index().await?;
-        let (cluster, enabled, knows) = self.server.with_member(|member| {
+        let (cluster, enabled, is_supported) = self.server.with_member(|member| {
             let state = member.state();
             let version = state.cluster_version.clone().unwrap_or_default();
             (version, state.downgrade.is_some(), member.quirks().tells_storage)
         });
-        if !knows {
+        if !is_supported {
             return Err(Failure::NotModelled("Downgrade before 3.6").into());
         }
         let current: Version = cluster.parse().map_err(|_| result_mismatch_error())?;
@@ -185,6 +174,14 @@ impl PbMaintenanceService for GrpcApi {
             header: self.header_with_revision(),
             version: format!("{}.{}", current.major, current.minor),
         }))
+    }
+}
+
+impl GrpcApi {
+    /// Admits a Maintenance call that needs the root role.
+    fn admit_root<T>(&self, method: &'static str, request: &Request<T>) -> Result<(), Status> {
+        let credentials = self.admit(method, request)?;
+        self.to_maintenance_status(self.require_root(&credentials))
     }
 }
 

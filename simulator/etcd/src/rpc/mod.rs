@@ -37,11 +37,11 @@ pub(super) struct GrpcApi {
     client: Option<String>,
 }
 
-/// Whether a learner serves a call.
+/// The members that serve a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum LearnerPolicy {
-    Serves,
-    Refuses,
+enum ServedBy {
+    All,
+    Voters,
 }
 
 impl GrpcApi {
@@ -61,9 +61,9 @@ impl GrpcApi {
         let this = self.clone();
         match service {
             _ if service == PbKvServer::<Self>::NAME => {
-                let most = self.server.with_member(|member| member.config().max_request)
+                let limit = self.server.with_member(|member| member.config().max_request)
                     + GRPC_OVERHEAD_BYTES;
-                let service = PbKvServer::new(this).max_decoding_message_size(most);
+                let service = PbKvServer::new(this).max_decoding_message_size(limit);
                 translate_size_error(call_service(service, request).await)
             }
             _ if service == PbClusterServer::<Self>::NAME => {
@@ -83,18 +83,27 @@ impl GrpcApi {
         }
     }
 
-    /// Counts a call and returns its credentials. Rejects it if this member is a learner that cannot serve it, or if
-    /// the client requires a leader and there is none.
-    fn admit_request<T>(
+    /// Admits a call that learners reject.
+    fn admit<T>(
         &self,
         method: &'static str,
-        on_learner: LearnerPolicy,
+        request: &tonic::Request<T>,
+    ) -> Result<Credentials, Failure> {
+        self.admit_on(method, ServedBy::Voters, request)
+    }
+
+    /// Counts a call and returns its credentials. Rejects it if this member is a learner that cannot serve it, or if
+    /// the client requires a leader and there is none.
+    fn admit_on<T>(
+        &self,
+        method: &'static str,
+        served_by: ServedBy,
         request: &tonic::Request<T>,
     ) -> Result<Credentials, Failure> {
         self.server.process().count_call(method);
         let wants_leader = requires_leader(request);
         self.server.with_member(|member| {
-            if on_learner == LearnerPolicy::Refuses && member.is_learner() {
+            if served_by == ServedBy::Voters && member.is_learner() {
                 return Err(Failure::LearnerRefuses(member.quirks().learner_refusal));
             }
             if wants_leader && member.leader() == 0 {
@@ -114,25 +123,21 @@ impl GrpcApi {
 
     /// Returns a response header with the revision of the applied write, or the current revision for a read.
     fn header_for_applied(&self, applied: Option<PbResponseHeader>) -> Option<PbResponseHeader> {
-        let Some(PbResponseHeader { revision, .. }) = applied else {
-            return self.header_with_revision();
-        };
-        self.server
-            .with_member(|member| Some(PbResponseHeader { revision, ..response_header(member) }))
+        self.server.with_member(|member| {
+            let revision = applied.map_or(member.state().store.revision(), |it| it.revision);
+            Some(PbResponseHeader { revision, ..response_header(member) })
+        })
     }
 
     /// Returns a response header with the current revision.
     fn header_with_revision(&self) -> Option<PbResponseHeader> {
-        let revision = |member: &Member| member.state().store.revision();
-        self.server
-            .with_member(|m| Some(PbResponseHeader { revision: revision(m), ..response_header(m) }))
+        self.header_for_applied(None)
     }
 }
 
 /// Whether the client set `require-leader`, so that the call fails while there is no leader.
 fn requires_leader<T>(request: &tonic::Request<T>) -> bool {
-    let wanted = request.metadata().get("hasleader");
-    wanted.is_some_and(|value| value == "true")
+    request.metadata().get("hasleader").is_some_and(|value| value == "true")
 }
 
 /// Rewrites tonic's "message too large" error as the one that grpc-go returns. Other responses pass through.
@@ -141,15 +146,15 @@ fn translate_size_error(response: Response<Body>) -> Response<Body> {
     let Some(status) = status.filter(|it| it.code() == Code::OutOfRange) else {
         return response;
     };
-    let (Some((_, found)), Some((_, most))) = (
+    let (Some((_, found)), Some((_, limit))) = (
         status.message().split_once("too large: found "),
         status.message().split_once("the limit is: "),
     ) else {
         return response;
     };
     let number = |text: &str| text.split(' ').next().unwrap_or_default().to_owned();
-    let (found, most) = (number(found), number(most));
-    let message = format!("grpc: received message larger than max ({found} vs. {most})");
+    let (found, limit) = (number(found), number(limit));
+    let message = format!("grpc: received message larger than max ({found} vs. {limit})");
     Status::resource_exhausted(message).into_http()
 }
 
@@ -170,10 +175,8 @@ where
     S: Service<Request<Incoming>, Response = Response<Body>, Error = std::convert::Infallible>,
 {
     // tonic's services are always ready, and cannot fail: failures are statuses.
-    match service.call(request).await {
-        Ok(response) => response,
-        Err(never) => match never {},
-    }
+    let Ok(response) = service.call(request).await;
+    response
 }
 
 /// Returns the internal error for an apply result that does not match its request, which indicates a simulator bug.

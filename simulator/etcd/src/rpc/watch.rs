@@ -15,9 +15,7 @@ use tokio::{
 };
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{
-    GrpcApi, LearnerPolicy, ResponseStream, RpcResult, auth_service::Credentials, requires_leader,
-};
+use super::{GrpcApi, ResponseStream, RpcResult, auth_service::Credentials, requires_leader};
 use crate::{failure::Failure, member::Member, server::Server, store::Span};
 
 /// Maximum number of responses queued for a slow client.
@@ -38,20 +36,19 @@ impl PbWatchService for GrpcApi {
         &self,
         request: Request<Streaming<PbWatchRequest>>,
     ) -> RpcResult<Self::WatchStream> {
-        let who = self.admit_request("Watch", LearnerPolicy::Refuses, &request)?;
+        let credentials = self.admit("Watch", &request)?;
         let wants_leader = requires_leader(&request);
-        let (answers, receiver) = mpsc::channel(RESPONSE_QUEUE_CAPACITY);
-        let watching = WatchSession {
+        let (responses, receiver) = mpsc::channel(RESPONSE_QUEUE_CAPACITY);
+        let session = WatchSession {
             api: self.clone(),
-            who,
-            answers,
+            credentials,
+            responses,
             watchers: BTreeMap::new(),
             next_id: 0,
             wants_leader,
             without_leader: 0,
         };
-        let server = Arc::clone(&self.server);
-        server.process().spawn(watching.run(request.into_inner()));
+        self.server.process().spawn(session.run(request.into_inner()));
         let stream = futures::stream::unfold(receiver, |mut receiver| async move {
             Some((receiver.recv().await?, receiver))
         });
@@ -62,8 +59,8 @@ impl PbWatchService for GrpcApi {
 /// One client's Watch stream and the watchers created on it.
 struct WatchSession {
     api: GrpcApi,
-    who: Credentials,
-    answers: mpsc::Sender<Result<PbWatchResponse, Status>>,
+    credentials: Credentials,
+    responses: mpsc::Sender<Result<PbWatchResponse, Status>>,
     watchers: BTreeMap<i64, Watcher>,
     next_id: i64,
     /// Whether the client set `require-leader`.
@@ -92,11 +89,11 @@ impl WatchSession {
         let mut reports =
             interval_at(Instant::now() + PROGRESS_NOTIFY_INTERVAL, PROGRESS_NOTIFY_INTERVAL);
         loop {
-            let went = tokio::select! {
+            let result = tokio::select! {
                 biased;
                 _ = elections.tick(), if self.wants_leader => self.check_leader().await,
                 _ = reports.tick() => self.report_progress().await,
-                () = self.answers.closed() => Err(StreamClosed),
+                () = self.responses.closed() => Err(StreamClosed),
                 request = requests.next() => match request {
                     Some(Ok(request)) => self.handle_request(request).await,
                     Some(Err(_)) | None => Err(StreamClosed),
@@ -104,7 +101,7 @@ impl WatchSession {
                 // The sender lives as long as the server, which this stream holds.
                 _ = revisions.changed() => self.send_events_to_all().await,
             };
-            if went.is_err() {
+            if result.is_err() {
                 return;
             }
         }
@@ -141,12 +138,7 @@ impl WatchSession {
                     progress: create.progress_notify.then_some(true),
                 };
                 self.watchers.insert(id, watcher);
-                self.send_response(PbWatchResponse {
-                    watch_id: id,
-                    created: true,
-                    ..PbWatchResponse::default()
-                })
-                .await?;
+                self.send_response(PbWatchResponse { created: true, ..response_for(id) }).await?;
                 self.send_events(id).await
             }
             Some(PbWatchRequestUnion::CancelRequest(cancel)) => {
@@ -154,16 +146,11 @@ impl WatchSession {
                 if self.watchers.remove(&watch_id).is_none() {
                     return Ok(());
                 }
-                self.send_response(PbWatchResponse {
-                    watch_id,
-                    canceled: true,
-                    ..PbWatchResponse::default()
-                })
-                .await
+                self.send_response(PbWatchResponse { canceled: true, ..response_for(watch_id) })
+                    .await
             }
             Some(PbWatchRequestUnion::ProgressRequest(_)) => {
-                self.send_response(PbWatchResponse { watch_id: -1, ..PbWatchResponse::default() })
-                    .await
+                self.send_response(response_for(-1)).await
             }
             None => Ok(()),
         }
@@ -183,14 +170,9 @@ impl WatchSession {
     }
 
     async fn reject_watch(&self, cancel_reason: String) -> Result<(), StreamClosed> {
-        self.send_response(PbWatchResponse {
-            watch_id: -1,
-            created: true,
-            canceled: true,
-            cancel_reason,
-            ..PbWatchResponse::default()
-        })
-        .await
+        let response =
+            PbWatchResponse { created: true, canceled: true, cancel_reason, ..response_for(-1) };
+        self.send_response(response).await
     }
 
     /// Closes the stream if there has been no leader for several election timeouts (`monitorLeader` in etcd's
@@ -201,7 +183,7 @@ impl WatchSession {
         if self.without_leader < MAX_LEADERLESS_CHECKS {
             return Ok(());
         }
-        let _ = self.answers.send(Err(Failure::NoLeader.into())).await;
+        let _ = self.responses.send(Err(Failure::NoLeader.into())).await;
         Err(StreamClosed)
     }
 
@@ -216,15 +198,14 @@ impl WatchSession {
             }
         }
         for watch_id in due {
-            let told = PbWatchResponse { watch_id, ..PbWatchResponse::default() };
-            self.send_response(told).await?;
+            self.send_response(response_for(watch_id)).await?;
         }
         Ok(())
     }
 
     fn check_watch_permission(&self, key: &[u8], range_end: &[u8]) -> Result<(), Failure> {
-        let asker = self.api.identify_caller(&self.who)?;
-        let check = |member: &Member| member.state().auth.check_read(&asker, key, range_end);
+        let caller = self.api.identify_caller(&self.credentials)?;
+        let check = |member: &Member| member.state().auth.check_read(&caller, key, range_end);
         Ok(self.server().with_member(check)?)
     }
 
@@ -255,14 +236,9 @@ impl WatchSession {
         });
         if watcher.next_revision < compacted {
             self.watchers.remove(&id);
-            return self
-                .send_response(PbWatchResponse {
-                    watch_id: id,
-                    canceled: true,
-                    compact_revision: compacted,
-                    ..PbWatchResponse::default()
-                })
-                .await;
+            let response =
+                PbWatchResponse { canceled: true, compact_revision: compacted, ..response_for(id) };
+            return self.send_response(response).await;
         }
         watcher.next_revision = watcher.next_revision.max(now + 1);
         let events: Vec<PbEvent> =
@@ -273,14 +249,17 @@ impl WatchSession {
         if let Some(is_idle) = &mut watcher.progress {
             *is_idle = false;
         }
-        self.send_response(PbWatchResponse { watch_id: id, events, ..PbWatchResponse::default() })
-            .await
+        self.send_response(PbWatchResponse { events, ..response_for(id) }).await
     }
 
     async fn send_response(&self, mut response: PbWatchResponse) -> Result<(), StreamClosed> {
         response.header = self.api.header_with_revision();
-        self.answers.send(Ok(response)).await.map_err(|_| StreamClosed)
+        self.responses.send(Ok(response)).await.map_err(|_| StreamClosed)
     }
+}
+
+fn response_for(watch_id: i64) -> PbWatchResponse {
+    PbWatchResponse { watch_id, ..PbWatchResponse::default() }
 }
 
 /// Formats a failure like a grpc-go status error.

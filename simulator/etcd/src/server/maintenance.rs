@@ -61,12 +61,12 @@ impl Server {
     async fn run_periodic_compaction(self: Arc<Self>, period: Duration) {
         let interval = period.min(HOUR);
         let pause = interval / 10;
-        let noted = period.as_nanos() / pause.as_nanos().max(1) + 1;
+        let max_samples = period.as_nanos() / pause.as_nanos().max(1) + 1;
         let (mut revisions, mut due_after) = (VecDeque::new(), period);
         let mut last = Instant::now();
         loop {
             revisions.push_back(self.with_member(|member| member.state().store.revision()));
-            if revisions.len() as u128 > noted {
+            if revisions.len() as u128 > max_samples {
                 revisions.pop_front();
             }
             sleep(pause).await;
@@ -118,25 +118,23 @@ impl Server {
     /// Compares the members' hashes at a compact revision and raises CORRUPT alarms on a mismatch. Returns whether all
     /// peers responded.
     async fn compare_hashes_at(self: &Arc<Self>, revision: i64) -> bool {
-        let (own, hash, others) = self.with_member(|member| {
-            let others = member.state().members.ids();
-            let others: Vec<u64> = others.filter(|id| *id != member.id()).collect();
-            (member.id(), member.hash_at_compaction(revision), others)
+        let (own, hash, peers) = self.with_member(|member| {
+            let peers = member.state().members.ids();
+            let peers: Vec<u64> = peers.filter(|id| *id != member.id()).collect();
+            (member.id(), member.hash_at_compaction(revision), peers)
         });
         let Some(hash) = hash else { return false };
-        let (size, mut all_answered) = (others.len() + 1, true);
+        let (size, mut all_answered) = (peers.len() + 1, true);
         let mut by_hash = BTreeMap::from([(hash, vec![own])]);
-        for other in others {
-            match self.peers.send_request(other, RequestKind::Hash(revision)).await {
-                Some(PeerResponse::Hash(Some(hash))) => {
-                    by_hash.entry(hash).or_default().push(other)
-                }
+        for peer in peers {
+            match self.peers.send_request(peer, RequestKind::Hash(revision)).await {
+                Some(PeerResponse::Hash(Some(hash))) => by_hash.entry(hash).or_default().push(peer),
                 _ => all_answered = false,
             }
         }
         if by_hash.len() > 1 {
-            let names = self.with_member(|member| member.quirks().names_the_corrupt);
-            for member_id in members_reported_corrupt(names, own, by_hash, size) {
+            let attribution = self.with_member(|member| member.quirks().names_the_corrupt);
+            for member_id in members_reported_corrupt(attribution, own, by_hash, size) {
                 let alarm = PbAlarmRequest { action: 1, member_id, alarm: ALARM_CORRUPT };
                 // If this fails, the next comparison raises the alarm.
                 let _ = self.replicate(Op::Alarm(alarm)).await;
@@ -149,47 +147,46 @@ impl Server {
     pub(crate) async fn defragment(self: &Arc<Self>) {
         let bytes = self.with_member(|member| member.state().store.bytes());
         #[expect(clippy::cast_precision_loss, reason = "sizes are far below 2^52")]
-        let lasts = Duration::from_secs_f64(bytes as f64 / DEFRAG_BYTES_PER_SECOND);
-        self.is_rewritten.send_replace(true);
+        let duration = Duration::from_secs_f64(bytes as f64 / DEFRAG_BYTES_PER_SECOND);
+        self.defragmenting.send_replace(true);
         let server = Arc::clone(self);
         self.process.spawn(async move {
-            sleep(lasts).await;
+            sleep(duration).await;
             server.with_member_mut(|member, _| member.defragment());
-            server.is_rewritten.send_replace(false);
+            server.defragmenting.send_replace(false);
         });
         self.wait_for_database().await;
     }
 
     /// Waits until no defragmentation is blocking the database. Raft keeps running meanwhile.
     pub(crate) async fn wait_for_database(&self) {
-        if !*self.is_rewritten.borrow() {
+        if !*self.defragmenting.borrow() {
             return;
         }
-        let mut is_rewritten = self.is_rewritten.subscribe();
+        let mut defragmenting = self.defragmenting.subscribe();
         // The sender lives as long as this server.
-        let _ = is_rewritten.wait_for(|is_rewritten| !is_rewritten).await;
+        let _ = defragmenting.wait_for(|defragmenting| !defragmenting).await;
     }
 }
 
 /// Returns the member IDs to raise CORRUPT alarms for, given the members grouped by hash. ID 0 means the whole cluster.
 fn members_reported_corrupt(
-    names: CorruptionAttribution,
+    attribution: CorruptionAttribution,
     leader: u64,
     by_hash: BTreeMap<u32, Vec<u64>>,
     size: usize,
 ) -> Vec<u64> {
-    let is_sound = |ids: &Vec<u64>| match names {
+    let is_healthy = |ids: &Vec<u64>| match attribution {
         CorruptionAttribution::WhoDiffersFromTheLeader => ids.contains(&leader),
         CorruptionAttribution::Nobody => false,
         CorruptionAttribution::WhoDiffersFromAMajority => ids.len() >= quorum(size),
     };
-    if !by_hash.values().any(is_sound) {
+    if !by_hash.values().any(is_healthy) {
         return vec![0];
     }
-    let others = by_hash.into_values().filter(|ids| !is_sound(ids));
-    let others = others.flatten();
-    match names {
-        CorruptionAttribution::WhoDiffersFromTheLeader => others.min().into_iter().collect(),
-        _ => others.collect(),
+    let peers = by_hash.into_values().filter(|ids| !is_healthy(ids)).flatten();
+    match attribution {
+        CorruptionAttribution::WhoDiffersFromTheLeader => peers.min().into_iter().collect(),
+        _ => peers.collect(),
     }
 }

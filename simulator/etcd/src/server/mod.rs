@@ -49,7 +49,7 @@ pub(super) struct Server {
     revision: watch::Sender<i64>,
     draining: watch::Sender<bool>,
     /// Whether the database is being defragmented.
-    is_rewritten: watch::Sender<bool>,
+    defragmenting: watch::Sender<bool>,
     /// Whether the server has started serving clients.
     serves: AtomicBool,
 }
@@ -80,7 +80,7 @@ impl Server {
             leader: watch::Sender::new(0),
             revision: watch::Sender::new(0),
             draining: watch::Sender::new(false),
-            is_rewritten: watch::Sender::new(false),
+            defragmenting: watch::Sender::new(false),
             serves: AtomicBool::new(false),
         })
     }
@@ -119,8 +119,8 @@ impl Server {
     }
 
     /// Runs a closure with read-only access to the member.
-    pub(super) fn with_member<T>(&self, look: impl FnOnce(&Member) -> T) -> T {
-        look(&self.member.lock())
+    pub(super) fn with_member<T>(&self, read: impl FnOnce(&Member) -> T) -> T {
+        read(&self.member.lock())
     }
 
     /// Runs a closure with mutable access to the member and the current time, then performs the resulting effects.
@@ -177,14 +177,14 @@ impl Server {
             self.process.spawn(async move { drop(server.replicate(Op::Alarm(alarm)).await) });
         }
         if let Some(end) = effects.end {
-            self.handle_member_stop(&end);
+            self.handle_member_stop(end);
         }
     }
 
     fn send_raft_messages(self: &Arc<Self>, messages: Vec<Message>) {
         for message in messages {
             let is_snapshot = message.get_msg_type() == MessageType::MsgSnapshot;
-            if is_snapshot && peers::begin_copy(self, &message) {
+            if is_snapshot && peers::start_large_snapshot(self, &message) {
                 continue;
             }
             if !self.peers.send(&message) {
@@ -224,18 +224,13 @@ impl Server {
 
     /// Returns whether the pending disk sync has completed, and clears it if so.
     fn take_completed_sync(&self, now: Duration) -> bool {
-        let mut timer = self.timer.lock();
-        let ended = timer.sync_at.is_some_and(|at| at <= now);
-        if ended {
-            timer.sync_at = None;
-        }
-        ended
+        self.timer.lock().sync_at.take_if(|at| *at <= now).is_some()
     }
 
     /// Fast-forwards the first election as etcd does: immediately for a single member, otherwise once peers are
     /// connected.
     async fn fast_forward_first_election(self: Arc<Self>) {
-        let (wanted, size) = self.with_member(|member| {
+        let (is_enabled, size) = self.with_member(|member| {
             let known = member.state().members.ids().count().max(self.peers.count() + 1);
             (member.config().skip_initial_ticks, known)
         });
@@ -244,7 +239,7 @@ impl Server {
             return;
         }
         let mut waited = Duration::ZERO;
-        while wanted && waited < PEER_WAIT_TIMEOUT {
+        while is_enabled && waited < PEER_WAIT_TIMEOUT {
             sleep(PEER_POLL_INTERVAL).await;
             waited += PEER_POLL_INTERVAL;
             if self.with_member(Member::active_peer_count) > 1 {
@@ -254,7 +249,7 @@ impl Server {
         }
     }
 
-    fn handle_member_stop(self: &Arc<Self>, end: &End) {
+    fn handle_member_stop(self: &Arc<Self>, end: End) {
         match end {
             End::Removed => {
                 let error = "the member has been permanently removed from the cluster";
@@ -267,28 +262,25 @@ impl Server {
                 {
                     // etcd's `select` picks at random between two ready events: the server has stopped, or a listener
                     // has given up waiting for it to become ready.
-                    let error = "server is stopping";
-                    let fields = [("error", error)];
+                    let fields = [("error", "server is stopping")];
                     self.process.log(LogLevel::Fatal, "listener failed", &fields);
                     return self.drain_and_exit(1);
                 }
                 self.drain_and_exit(0);
             }
             End::LogLost { commit, last } => {
-                let (commit, last) = (*commit, *last);
                 let version = self.with_member(Member::version);
                 self.process.crash(&Crash::LogLost { commit, last }, version);
             }
             End::LeftBehind(determined) => {
                 let version = self.with_member(Member::version);
-                self.process.exit_invalid_downgrade(version, *determined);
+                self.process.exit_invalid_downgrade(version, determined);
             }
             End::DiskFull => {
                 let data_dir = self.with_member(|member| member.config().data_dir.clone());
                 let error = format!("write {data_dir}/member/snap/db: no space left on device");
                 self.process.trace(&error);
-                let fields = [("error", &*error)];
-                self.process.log(LogLevel::Fatal, "failed to commit tx", &fields);
+                self.process.log(LogLevel::Fatal, "failed to commit tx", &[("error", &error)]);
                 self.process.exit(1);
             }
         }

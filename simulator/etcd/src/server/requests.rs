@@ -27,12 +27,9 @@ const REPLICATION_OVERHEAD_BYTES: usize = 17;
 impl Server {
     /// Checks that a request, including its replication overhead, fits within `--max-request-bytes`.
     pub(crate) fn check_request_size(&self, request: &impl prost::Message) -> Result<(), Failure> {
-        let most = self.with_member(|member| member.config().max_request);
-        if request.encoded_len() + REPLICATION_OVERHEAD_BYTES > most {
-            Err(Failure::RequestTooLarge)
-        } else {
-            Ok(())
-        }
+        let limit = self.with_member(|member| member.config().max_request);
+        let fits = request.encoded_len() + REPLICATION_OVERHEAD_BYTES <= limit;
+        if fits { Ok(()) } else { Err(Failure::RequestTooLarge) }
     }
 
     /// Replicates a command through Raft and returns the result of applying it.
@@ -40,10 +37,10 @@ impl Server {
         self.replicate_as(None, op).await
     }
 
-    /// Replicates a command through Raft. If `asker` is set, that caller's permissions are checked when it is applied.
+    /// Replicates a command through Raft. If `caller` is set, that caller's permissions are checked when it is applied.
     pub(crate) async fn replicate_as(
         self: &Arc<Self>,
-        asker: Option<AuthInfo>,
+        caller: Option<AuthInfo>,
         op: Op,
     ) -> Result<Applied, Failure> {
         let deadline = self.request_deadline();
@@ -51,7 +48,7 @@ impl Server {
         // Without a leader, etcd's Raft accepts no proposals, so a timeout is a context deadline error. After the
         // proposal is accepted, it is a request timeout.
         let proposal =
-            self.propose_with_leader(|member| member.propose_as(op.clone(), asker.clone()));
+            self.propose_with_leader(|member| member.propose_as(op.clone(), caller.clone()));
         let answer =
             timeout_at(deadline, proposal).await.map_err(|_| Failure::DeadlineExceeded)??;
         let applied = async {
@@ -117,21 +114,16 @@ impl Server {
             Err(Failure::NotLeader) => {}
             decided => return decided,
         }
-        let deadline = self.request_deadline();
-        loop {
-            let leader = self.wait_for_leader(deadline).await?;
-            let asked = self.peers.send_request(leader, RequestKind::Promote(id));
-            match timeout_at(deadline, asked).await {
-                Ok(Some(PeerResponse::Members(members))) => return Ok(Applied::Members(members)),
-                Ok(Some(PeerResponse::Refused(
-                    failure @ (Failure::LearnerNotReady
-                    | Failure::MemberNotFound
-                    | Failure::NotALearner),
-                ))) => return Err(failure),
-                Ok(_) => self.wait_before_retry(deadline).await?,
-                Err(_) => return Err(Failure::TimedOut),
-            }
-        }
+        self.forward_to_leader(RequestKind::Promote(id), |response| match response {
+            PeerResponse::Members(members) => Some(Ok(Applied::Members(members))),
+            PeerResponse::Refused(
+                failure @ (Failure::LearnerNotReady
+                | Failure::MemberNotFound
+                | Failure::NotALearner),
+            ) => Some(Err(failure)),
+            _ => None,
+        })
+        .await
     }
 
     /// Promotes a learner. Fails unless this member is the leader.
@@ -146,20 +138,12 @@ impl Server {
             Err(Failure::NotLeader) => {}
             decided => return decided,
         }
-        let deadline = self.request_deadline();
-        loop {
-            let leader = self.wait_for_leader(deadline).await?;
-            match timeout_at(deadline, self.peers.send_request(leader, RequestKind::RenewLease(id)))
-                .await
-            {
-                Ok(Some(PeerResponse::Seconds(seconds))) => return Ok(seconds),
-                Ok(Some(PeerResponse::Refused(Failure::LeaseNotFound))) => {
-                    return Err(Failure::LeaseNotFound);
-                }
-                Ok(_) => self.wait_before_retry(deadline).await?,
-                Err(_) => return Err(Failure::TimedOut),
-            }
-        }
+        self.forward_to_leader(RequestKind::RenewLease(id), |response| match response {
+            PeerResponse::Seconds(seconds) => Some(Ok(seconds)),
+            PeerResponse::Refused(failure @ Failure::LeaseNotFound) => Some(Err(failure)),
+            _ => None,
+        })
+        .await
     }
 
     /// Returns a lease's remaining and granted TTL in seconds, as reported by the leader.
@@ -170,17 +154,11 @@ impl Server {
         if self.with_member(Member::is_leader) {
             return Ok(self.with_member_mut(|member, now| member.lease_ttl(id, now)));
         }
-        let deadline = self.request_deadline();
-        loop {
-            let leader = self.wait_for_leader(deadline).await?;
-            match timeout_at(deadline, self.peers.send_request(leader, RequestKind::LeaseLeft(id)))
-                .await
-            {
-                Ok(Some(PeerResponse::LeaseLeft(left))) => return Ok(left),
-                Ok(_) => self.wait_before_retry(deadline).await?,
-                Err(_) => return Err(Failure::TimedOut),
-            }
-        }
+        self.forward_to_leader(RequestKind::LeaseLeft(id), |response| match response {
+            PeerResponse::LeaseLeft(left) => Some(Ok(left)),
+            _ => None,
+        })
+        .await
     }
 
     /// Transfers leadership to voter `to` and waits for the transfer, without a timeout.
@@ -206,8 +184,23 @@ impl Server {
         Instant::now() + self.with_member(|member| member.config().request_timeout())
     }
 
-    async fn wait_before_retry(&self, deadline: Instant) -> Result<(), Failure> {
-        timeout_at(deadline, sleep(FORWARD_RETRY_DELAY)).await.map_err(|_| Failure::TimedOut)
+    /// Sends a request to the leader, and retries until `accept` returns a result or the request times out.
+    async fn forward_to_leader<T>(
+        &self,
+        kind: RequestKind,
+        accept: fn(PeerResponse) -> Option<Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let deadline = self.request_deadline();
+        loop {
+            let leader = self.wait_for_leader(deadline).await?;
+            let response = timeout_at(deadline, self.peers.send_request(leader, kind)).await;
+            if let Some(result) = response.map_err(|_| Failure::TimedOut)?.and_then(accept) {
+                return result;
+            }
+            timeout_at(deadline, sleep(FORWARD_RETRY_DELAY))
+                .await
+                .map_err(|_| Failure::TimedOut)?;
+        }
     }
 
     /// Waits until the leader is known and is in the member list, and returns its ID.
@@ -217,12 +210,10 @@ impl Server {
             let leader = self.with_member(|member| {
                 Some(member.leader()).filter(|id| member.state().members.get(*id).is_some())
             });
-            match leader {
-                Some(leader) => return Ok(leader),
-                None => {
-                    timeout_at(deadline, sleep(election)).await.map_err(|_| Failure::NoLeader)?
-                }
+            if let Some(leader) = leader {
+                return Ok(leader);
             }
+            timeout_at(deadline, sleep(election)).await.map_err(|_| Failure::NoLeader)?;
         }
     }
 }

@@ -58,7 +58,7 @@ pub(super) struct Store {
     index: BTreeMap<Vec<u8>, Vec<HistoryPosition>>,
     bytes: i64,
     /// The part of `bytes` that is synthetic: counted in the size, but not stored.
-    made_up: i64,
+    synthetic: i64,
     /// Whether the store is corrupt in a way that only changes its hash.
     is_damaged: bool,
 }
@@ -71,7 +71,7 @@ impl Default for Store {
             versions: BTreeMap::new(),
             index: BTreeMap::new(),
             bytes: EMPTY_DATABASE_BYTES,
-            made_up: 0,
+            synthetic: 0,
             is_damaged: false,
         }
     }
@@ -82,7 +82,6 @@ impl Store {
         self.is_damaged
     }
 
-    /// Returns the store with its corruption flag set to `is_damaged`.
     pub(super) fn with_corruption(self, is_damaged: bool) -> Self {
         Self { is_damaged, ..self }
     }
@@ -92,10 +91,9 @@ impl Store {
         self.is_damaged = true;
     }
 
-    /// Removes the synthetic bytes from the store's size.
     pub(super) fn clear_synthetic_bytes(&mut self) {
-        self.bytes -= self.made_up;
-        self.made_up = 0;
+        self.bytes -= self.synthetic;
+        self.synthetic = 0;
     }
 
     pub(super) fn revision(&self) -> i64 {
@@ -113,13 +111,13 @@ impl Store {
 
     /// Returns the number of bytes that count towards the size but are not stored.
     pub(super) fn synthetic_bytes(&self) -> i64 {
-        self.made_up
+        self.synthetic
     }
 
     /// Adds synthetic bytes until the size in use is at least `bytes`.
     pub(super) fn grow_to(&mut self, bytes: i64) {
         let missing = (bytes - self.bytes).max(0);
-        self.made_up += missing;
+        self.synthetic += missing;
         self.bytes += missing;
     }
 
@@ -166,11 +164,9 @@ impl Store {
             .map(|(at, version)| PbEvent {
                 r#type: i32::from(version.deleted),
                 kv: Some(version.kv.clone()),
-                prev_kv: if with_previous {
-                    self.previous_version(*at, &version.kv.key)
-                } else {
-                    None
-                },
+                prev_kv: with_previous
+                    .then(|| self.previous_version(*at, &version.kv.key))
+                    .flatten(),
             })
             .collect()
     }
@@ -191,21 +187,14 @@ impl Store {
     pub(super) fn load(
         revision: i64,
         compacted: i64,
-        made_up: i64,
+        synthetic: i64,
         versions: impl IntoIterator<Item = (i64, bool, PbKeyValue)>,
     ) -> Self {
-        let mut store = Self {
-            revision,
-            compacted,
-            made_up,
-            bytes: EMPTY_DATABASE_BYTES + made_up,
-            ..Self::default()
-        };
+        let bytes = EMPTY_DATABASE_BYTES + synthetic;
+        let mut store = Self { revision, compacted, synthetic, bytes, ..Self::default() };
         for (position, deleted, kv) in versions {
-            store.insert(
-                HistoryPosition { revision: kv.mod_revision, position },
-                KeyVersion { kv, deleted },
-            );
+            let at = HistoryPosition { revision: kv.mod_revision, position };
+            store.insert(at, KeyVersion { kv, deleted });
         }
         store
     }
@@ -278,9 +267,9 @@ impl WriteTxn<'_> {
 
     pub(super) fn delete(&mut self, request: &PbDeleteRequest) -> PbDeleteResponse {
         let span = Span::new(&request.key, &request.range_end);
-        let doomed: Vec<PbKeyValue> =
+        let deleted_kvs: Vec<PbKeyValue> =
             self.store.select_range(&span, self.now.revision).into_iter().cloned().collect();
-        for old in &doomed {
+        for old in &deleted_kvs {
             let kv = PbKeyValue {
                 key: old.key.clone(),
                 mod_revision: self.now.revision,
@@ -290,8 +279,8 @@ impl WriteTxn<'_> {
         }
         PbDeleteResponse {
             header: None,
-            deleted: i64::try_from(doomed.len()).unwrap_or(i64::MAX),
-            prev_kvs: if request.prev_kv { doomed } else { Vec::new() },
+            deleted: i64::try_from(deleted_kvs.len()).unwrap_or(i64::MAX),
+            prev_kvs: if request.prev_kv { deleted_kvs } else { Vec::new() },
         }
     }
 

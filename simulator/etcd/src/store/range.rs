@@ -51,7 +51,6 @@ pub(crate) fn check_range(request: &PbRangeRequest) -> Result<(), Failure> {
 }
 
 impl Store {
-    /// Executes a range request.
     pub(crate) fn range(&self, request: &PbRangeRequest) -> Result<PbRangeResponse, Failure> {
         self.range_at(request, self.revision)
     }
@@ -73,11 +72,8 @@ impl Store {
         if request.count_only {
             return Ok(response);
         }
-        let mut kvs: Vec<PbKeyValue> = selected
-            .into_iter()
-            .filter(|kv| passes_revision_filters(request, kv))
-            .cloned()
-            .collect();
+        let kvs = selected.into_iter().filter(|kv| passes_revision_filters(request, kv));
+        let mut kvs: Vec<PbKeyValue> = kvs.cloned().collect();
         sort_results(request, &mut kvs);
         if let Some(limit) = usize::try_from(request.limit).ok().filter(|limit| *limit > 0) {
             response.more = kvs.len() > limit;

@@ -38,15 +38,15 @@ impl Store {
     /// Computes etcd's `HashKV` up to `revision`. Versions at or below the compact revision count only if they are live
     /// at `revision`, unless no key is live.
     pub(crate) fn hash(&self, revision: i64) -> u32 {
-        let shown = self.index.values().filter_map(|history| {
+        let live = self.index.values().filter_map(|history| {
             let at = history.iter().rev().find(|at| at.revision <= revision)?;
             (!self.versions.get(at)?.deleted).then_some(*at)
         });
-        let shown: BTreeSet<HistoryPosition> = shown.collect();
+        let live: BTreeSet<HistoryPosition> = live.collect();
         let mut hasher = KeyHasher::default();
         for (at, version) in &self.versions {
             let is_old = at.revision <= self.compacted;
-            if at.revision <= revision && (!is_old || shown.is_empty() || shown.contains(at)) {
+            if at.revision <= revision && (!is_old || live.is_empty() || live.contains(at)) {
                 hasher.add(&self.encode_row(*at, version));
             }
         }

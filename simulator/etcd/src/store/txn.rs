@@ -230,13 +230,13 @@ impl WriteTxn<'_> {
 }
 
 fn matches_compare(compare: &PbCompare, kv: &PbKeyValue) -> bool {
-    let number = |actual: i64, wanted: i64| actual.cmp(&wanted);
+    let number = |actual: i64, expected: i64| actual.cmp(&expected);
     let ordering = match &compare.target_union {
-        Some(PbTargetUnion::Version(wanted)) => number(kv.version, *wanted),
-        Some(PbTargetUnion::CreateRevision(wanted)) => number(kv.create_revision, *wanted),
-        Some(PbTargetUnion::ModRevision(wanted)) => number(kv.mod_revision, *wanted),
-        Some(PbTargetUnion::Lease(wanted)) => number(kv.lease, *wanted),
-        Some(PbTargetUnion::Value(wanted)) => kv.value.cmp(wanted),
+        Some(PbTargetUnion::Version(expected)) => number(kv.version, *expected),
+        Some(PbTargetUnion::CreateRevision(expected)) => number(kv.create_revision, *expected),
+        Some(PbTargetUnion::ModRevision(expected)) => number(kv.mod_revision, *expected),
+        Some(PbTargetUnion::Lease(expected)) => number(kv.lease, *expected),
+        Some(PbTargetUnion::Value(expected)) => kv.value.cmp(expected),
         None => match compare.target {
             0 => number(kv.version, 0),
             1 => number(kv.create_revision, 0),

@@ -12,8 +12,8 @@ pub(super) fn handle_gateway_call(member: &Member, call: &str) -> (StatusCode, S
         return (StatusCode::NOT_IMPLEMENTED, format!("not modelled: POST /v3/{call}\n"));
     }
     if member.is_learner() {
-        let refusal = json!({"code": 14, "message": "etcdserver: rpc not supported for learner"});
-        return (StatusCode::SERVICE_UNAVAILABLE, refusal.to_string());
+        let error = json!({"code": 14, "message": "etcdserver: rpc not supported for learner"});
+        return (StatusCode::SERVICE_UNAVAILABLE, error.to_string());
     }
     let members = member.state().members.list().into_iter().map(|it| {
         let fields = [

@@ -28,8 +28,8 @@ pub(super) use pages::peek_http_status;
 /// Serves a metrics port until the process exits.
 pub(super) async fn serve_metrics(server: Arc<Server>, mut listener: Box<dyn Listener>) {
     while let Ok((stream, _)) = listener.accept().await {
-        let answering = serve_http1(Arc::clone(&server), stream, PortKind::Metrics);
-        server.process().spawn(answering);
+        let serving = serve_http1(Arc::clone(&server), stream, PortKind::Metrics);
+        server.process().spawn(serving);
     }
 }
 
@@ -38,11 +38,8 @@ pub(super) async fn serve_clients(server: Arc<Server>, mut listener: Box<dyn Lis
     let api = GrpcApi::new(Arc::clone(&server));
     let accepting = async {
         while let Ok((stream, _)) = listener.accept().await {
-            server.process().spawn(serve_client_connection(
-                api.clone(),
-                Arc::clone(&server),
-                stream,
-            ));
+            let serving = serve_client_connection(api.clone(), Arc::clone(&server), stream);
+            server.process().spawn(serving);
         }
     };
     tokio::select! {

@@ -25,7 +25,7 @@ pub(super) async fn handle_request<B>(
     request: &Request<B>,
     port: PortKind,
 ) -> HttpResponse {
-    route_request(server, request, port, ReadMode::Asked).await
+    route_request(server, request, port, ReadMode::ReadIndex).await
 }
 
 /// Routes an HTTP request. `read` selects how a linearizable read is done, if the endpoint needs one.
@@ -71,7 +71,7 @@ pub(crate) fn peek_http_status(server: &Arc<Server>, path: &str) -> Option<Statu
         return None;
     }
     let request = Request::get(path).body(()).ok()?;
-    let page = route_request(server, &request, PortKind::Metrics, ReadMode::Granted);
+    let page = route_request(server, &request, PortKind::Metrics, ReadMode::Skipped);
     page.now_or_never().map(|page| page.status())
 }
 
@@ -79,16 +79,16 @@ pub(crate) fn peek_http_status(server: &Arc<Server>, path: &str) -> Option<Statu
 #[derive(Clone, Copy)]
 enum ReadMode {
     /// Send a ReadIndex request to the leader.
-    Asked,
+    ReadIndex,
     /// Skip the read, because it is known to succeed immediately.
-    Granted,
+    Skipped,
 }
 
 impl ReadMode {
     async fn confirm_read(self, server: &Arc<Server>) -> Result<(), Failure> {
         match self {
-            Self::Asked => server.wait_for_read_index().await,
-            Self::Granted => Ok(()),
+            Self::ReadIndex => server.wait_for_read_index().await,
+            Self::Skipped => Ok(()),
         }
     }
 }
@@ -98,8 +98,7 @@ struct Query<'a>(&'a str);
 
 impl Query<'_> {
     fn has_value(&self, name: &str, value: &str) -> bool {
-        let wanted = Some((name, value));
-        self.0.split('&').any(|pair| pair.split_once('=') == wanted)
+        self.0.split('&').any(|pair| pair.split_once('=') == Some((name, value)))
     }
 
     fn has_param(&self, name: &str) -> bool {
@@ -156,8 +155,7 @@ async fn handle_readyz(server: &Arc<Server>, query: &Query<'_>, read: ReadMode) 
     let mut checks =
         vec![("data_corruption", check_data_corruption(server)), ("serializable_read", Ok(()))];
     if !query.has_value("exclude", "linearizable_read") {
-        let read = read.confirm_read(server).await;
-        let read = read.map_err(|failure| failure.to_string());
+        let read = read.confirm_read(server).await.map_err(|failure| failure.to_string());
         checks.push(("linearizable_read", read));
     }
     if server.with_member(|member| member.quirks().learners_are_unready) {
